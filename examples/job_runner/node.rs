@@ -51,7 +51,7 @@ pub(crate) async fn run(mut args: impl Iterator<Item = String>) -> Result<(), Bo
 async fn work(context: RoleContext) -> RoleResult {
     let (cluster, here) = (context.cluster(), Some(context.cluster().node().clone()));
     let (jobs, results): (Jobs, Results) = (cluster.table("jobs")?, cluster.table("results")?);
-    let mut changes = jobs.watch().room(1);
+    let mut changes = jobs.watch().with_capacity(1);
     while !context.is_stopped() {
         if let Some((job, _)) = jobs.iter().find(|(job, worker)| *worker == here && !results.contains_key(job)) {
             results.insert(&job, &tokio::task::spawn_blocking(move || primes_below(10_000 + job)).await?)?;

@@ -35,7 +35,7 @@ async fn schedule_with(token: FencingToken, context: &RoleContext) -> RoleResult
     let cluster = context.cluster();
     let (jobs, results): (Jobs, Results) = (cluster.table("jobs")?, cluster.table("results")?);
     // Room for one change is enough: only whether there was any matters.
-    let (mut new_jobs, mut new_results) = (jobs.watch().room(1), results.watch().room(1));
+    let (mut new_jobs, mut new_results) = (jobs.watch().with_capacity(1), results.watch().with_capacity(1));
     let mut ledger = BufReader::new(TcpStream::connect(context.arguments()).await?);
     let who = format!("{token} {}", cluster.node());
     let Some(done) = ask(&mut ledger, &who).await? else { return pending().await };

@@ -17,7 +17,7 @@ use super::attendant::{self, Attendant};
 use super::lot::{ATTENDANT, Car, Lot, Refusal, Rules, role_of};
 
 /// How long a caller waits for a gate, all attempts together.
-const PATIENCE: Duration = Duration::from_secs(12);
+const TIMEOUT: Duration = Duration::from_secs(12);
 
 /// How long a gate waits for the attendant. After that, the caller tries again.
 const ATTENTION: Duration = Duration::from_secs(8);
@@ -137,7 +137,7 @@ pub(crate) async fn exit(lot: &Lot, gate: u32, plate: &str) -> Result<(), Refusa
 
 async fn ask(lot: &Lot, gate: u32, call: impl Fn(bool) -> Call) -> Result<(), Refusal> {
     let gate = lot.cluster().role::<Gate>(role_of(gate));
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     let mut again = false;
     loop {
         let left = until.saturating_duration_since(Instant::now());

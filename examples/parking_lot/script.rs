@@ -70,7 +70,7 @@ impl Performance {
         let first = self.larry_is_alone().await?;
         let converged = self.the_others_join().await?;
         let visible = self.cars_come_and_go().await?;
-        let answered = self.every_gate_answers_everybody().await?;
+        let answered = self.every_gate_answers_every_node().await?;
         let admitted_per_s = self.the_lot_fills().await?;
         let failover = self.larry_is_killed().await?;
         let caught_up = self.larry_comes_back().await?;
@@ -113,7 +113,7 @@ impl Performance {
     }
 
     /// Calls every gate from every node. Returns the median time of the calls that needed other nodes for every step.
-    async fn every_gate_answers_everybody(&mut self) -> Result<Duration, Failure> {
+    async fn every_gate_answers_every_node(&mut self) -> Result<Duration, Failure> {
         let mut slowest = Duration::ZERO;
         for node in ALL {
             slowest = slowest.max(self.stage.roll(node, self.gates).await?);

@@ -180,10 +180,10 @@ impl Stage {
     pub(crate) async fn until(
         &mut self,
         what: &str,
-        patience: Duration,
+        timeout: Duration,
         condition: impl Fn(&Seens) -> bool,
     ) -> Result<Instant, Failure> {
-        let give_up = tokio::time::Instant::now() + patience;
+        let give_up = tokio::time::Instant::now() + timeout;
         let mut at = Instant::now();
         while !condition(&self.seen) {
             if let Some((node, _)) = self.seen.iter().find(|(_, seen)| seen.ended) {
@@ -191,7 +191,7 @@ impl Stage {
             }
             match tokio::time::timeout_at(give_up, self.heard.recv()).await {
                 Ok(Some(heard)) => at = self.take(heard)?,
-                _ => return Err(format!("not within {patience:?}: {what}; seen: {:#?}", self.seen)),
+                _ => return Err(format!("not within {timeout:?}: {what}; seen: {:#?}", self.seen)),
             }
         }
         Ok(at)
@@ -244,17 +244,17 @@ impl Stage {
     pub(crate) async fn settle(
         &mut self,
         what: &str,
-        patience: Duration,
+        timeout: Duration,
         nodes: &[&str],
         gates: u32,
     ) -> Result<Instant, Failure> {
-        self.until(&format!("{what}: {nodes:?} agree"), patience, |seen| agree(seen, nodes)).await?;
+        self.until(&format!("{what}: {nodes:?} agree"), timeout, |seen| agree(seen, nodes)).await?;
         for node in nodes {
             self.order(node, "converged").await?;
         }
         let at = Instant::now();
         let once = format!("{what}: each of {gates} gates runs once on {nodes:?}");
-        Ok(self.until(&once, patience, |seen| run_once(seen, nodes, gates)).await?.max(at))
+        Ok(self.until(&once, timeout, |seen| run_once(seen, nodes, gates)).await?.max(at))
     }
 
     /// Calls every gate from a node. All must answer. Returns the time of the slowest one.

@@ -65,7 +65,7 @@ const TICK: Duration = Duration::from_millis(5);
 /// How long after a heal false Down verdicts are still counted.
 const AFTERMATH: Duration = Duration::from_secs(10);
 /// An event that has not happened after this time is an error.
-const PATIENCE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The result of a heal.
 struct Healed {
@@ -288,9 +288,9 @@ fn verdicts_within(simulation: &Simulation, side: &[NodeIndex], from: &BTreeMap<
 fn await_all(simulation: &mut Simulation, condition: impl Fn(&Simulation) -> bool) -> Result<Duration, String> {
     let start = simulation.elapsed();
     while !condition(simulation) {
-        if simulation.elapsed() - start > PATIENCE {
+        if simulation.elapsed() - start > TIMEOUT {
             return Err(format!(
-                "seed {}: not within {PATIENCE:?} of virtual time; {}",
+                "seed {}: not within {TIMEOUT:?} of virtual time; {}",
                 simulation.seed(),
                 spent(simulation)
             ));

@@ -19,28 +19,31 @@ cargo run --release --example simulate -- --nodes 100 --seeds 20 --measure NAME 
 cargo run --release --example simulate -- --nodes 100 --seeds 5 --account NAME [--roles 1000]
 cargo run --release --example simulate -- --nodes 25 --broadcast PER_SECOND [--cut]
 
-  --nodes     how many nodes a cluster begins with
-  --seeds     how many trials; --first is the seed of the first one
-  --plan      one kind of harm for all: hurt, evicted, skewed, lossy or islands; drawn from the seed otherwise
-  --threads   how many trials run at a time; as many as there are cores otherwise
-  --failures  stops after so many trials that failed
+  --nodes     the number of nodes at the start
+  --seeds     the number of trials; --first is the seed of the first one
+  --plan      the kind of faults: hurt, evicted, skewed, lossy or islands; by default the seed decides
+  --threads   the number of trials that run at a time; by default the number of cores
+  --failures  stops after this number of failed trials
   --trace     records the first trial into a file
   --replay    repeats a recorded trial step by step, without the simulated network
-  --story     what has to end well in every seed: split (two halves that both run a role meet again), loss or leave (a
-              node goes, and of twenty roles only those move that it ran)
-  --idle      lets a cluster that nothing happens to run for so many virtual seconds, and says how much faster than
-              real time that was; with --writes its applications write
-  --measure   how long a cluster takes, in virtual time: until a crash or a kill is known, until a cut of --span seconds
-              is healed, until a newcomer is known to all (join), or the last of many that join one after the other
-              (series), until many that start at once have converged; or how often a member is taken for dead in --span
-              seconds: crash, kill, heal, return (of one node that was cut off from all), join, series, many or
-              false-down; heal and return also count the members of one side that took each other for dead; or what is
-              left of --span processes that came one after the other: restarts. --loss is in percent, and --roles how
-              many roles the nodes run
-  --broadcast the given number of writes a second over links of 100 ms, with the preset for wide area networks: when each is on all nodes,
-              and the messages that takes; with --cut a cut through the middle lasts ten seconds
-  --account   what all nodes send on account of one event, by kind of message: idle, kill, join, write, role or
-              claim (of a role whose task fails)";
+  --story     a scenario that must succeed with every seed:
+                split       two halves both run a role, and meet again
+                loss, leave a node crashes or leaves, and only its own roles move
+  --idle      runs a cluster without faults for this number of virtual seconds, and compares that with real time;
+              --writes adds writes
+  --measure   a figure in virtual time; --loss is in percent, --roles is the number of roles:
+                crash, kill until all members know of it
+                heal        until a cut of --span seconds is healed; also counts false Downs
+                return      the same for one node that was cut off from all others
+                join        until all members know a newcomer
+                series      until they know the last of many that join one after the other
+                many        until nodes that start at once have converged
+                false-down  how often a live member is declared Down in --span seconds
+                restarts    what members keep of --span processes that ran one after the other
+  --broadcast this number of writes per second over links of 100 ms, with the preset wan: the time until each is on all
+              nodes, and the datagrams for each; --cut adds a cut of ten seconds through the middle
+  --account   what all nodes send because of one event, by kind of message: idle, kill, join, write, role, or claim
+              (the task of a role fails)";
 
 /// What to do.
 #[derive(Debug, PartialEq)]

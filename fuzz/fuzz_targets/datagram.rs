@@ -29,7 +29,7 @@ use process::{CLUSTER, address};
 const SLIPS: usize = 4;
 
 /// A replica that is in no roster.
-const STRANGER: ReplicaId = ReplicaId(3);
+const OUTSIDER: ReplicaId = ReplicaId(3);
 
 fuzz_target!(|data: &[u8]| {
     let _ = wire::decode::<Row>(data);
@@ -63,7 +63,7 @@ fn datagrams(pair: &mut Pair, bytes: &Bytes) {
         let from = address(1 - node);
         pair.hears(node, Input::Datagram { from, bytes: bytes.clone() });
         let Some((kind, body)) = bytes.split_first() else { return };
-        for sender in [STRANGER, replica(1 - node)] {
+        for sender in [OUTSIDER, replica(1 - node)] {
             let envelope = Envelope { kind: *kind, cluster: wire::cluster_hash(CLUSTER), sender };
             let mut datagram = envelope.open();
             datagram.extend_from_slice(body);

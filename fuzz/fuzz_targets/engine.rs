@@ -173,8 +173,8 @@ fn lie(stage: &mut Stage, at: usize, what: u8, script: &mut Script<'_>) {
         }
         8 => {
             let deadline_ms = (script.byte() % 2 == 0).then(|| u64::from(script.byte()) * 10);
-            let (patience_ms, stop_grace_ms) = (script.byte().into(), script.byte().into());
-            let command = Command::Leave { request: RequestId(7), patience_ms, stop_grace_ms, deadline_ms };
+            let (timeout_ms, stop_grace_ms) = (script.byte().into(), script.byte().into());
+            let command = Command::Leave { request: RequestId(7), timeout_ms, stop_grace_ms, deadline_ms };
             stage.hears(at, Input::Command(command));
         }
         9 => spoil(stage.nodes[at].streams.iter_mut().find(|input| matches!(input, Input::Frame { .. })), script),

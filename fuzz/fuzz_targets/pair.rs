@@ -112,8 +112,8 @@ impl Pair {
 
     /// The application sends the other node a message of these bytes, and an empty one.
     pub(crate) fn mails(&mut self, node: usize, bytes: &Bytes) {
-        let letter = |bytes| AppMessage { number: 1, to: replica(1 - node), until: None, bytes };
-        self.hears(node, Input::Mail(vec![letter(bytes.clone()), letter(Bytes::new())]));
+        let message = |bytes| AppMessage { number: 1, to: replica(1 - node), until: None, bytes };
+        self.hears(node, Input::Messaging(vec![message(bytes.clone()), message(Bytes::new())]));
     }
 
     /// Gives a node an input, and handles everything that follows from it at the same instant.

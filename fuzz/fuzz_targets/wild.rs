@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use arbitrary::{Arbitrary, Result, Unstructured};
-use unisono::internal::crdt::{CausalContext, Dot, Entry, Proof, Roster, Superseded, Tenure};
+use unisono::internal::crdt::{CausalContext, Dot, Entry, NameRight, Proof, Roster, Superseded};
 use unisono::internal::membership::{Identity, MemberRecord, SwimState};
 use unisono::internal::roles::{Claim, ClaimState, FencingToken, InstanceId};
 use unisono::internal::store::{MAX_KEY, MAX_VALUE, Row, StabilityReport, TableName};
@@ -176,13 +176,13 @@ fn context(u: &mut Unstructured<'_>) -> Result<CausalContext> {
     Ok(context)
 }
 
-fn tenure(u: &mut Unstructured<'_>) -> Result<Tenure> {
-    let first = Tenure::first(ReplicaId(replica(u)?.0 % 4), sound(u)?);
+fn name_right(u: &mut Unstructured<'_>) -> Result<NameRight> {
+    let first = NameRight::first(ReplicaId(replica(u)?.0 % 4), sound(u)?);
     let proofs = [Proof::Left, Proof::Down, Proof::Replaced, Proof::Refused, Proof::Silent, Proof::Copied];
     let proof = *u.choose(&proofs)?;
     let passed_on = first.passed_on(Superseded { run: replica(u)?, proof }, sound(u)?);
-    let turn = u.arbitrary::<u32>()?.min(Tenure::MAX_TURN);
-    Ok(Tenure { turn, ..if u.arbitrary()? { first } else { passed_on } })
+    let turn = u.arbitrary::<u32>()?.min(NameRight::MAX_TURN);
+    Ok(NameRight { turn, ..if u.arbitrary()? { first } else { passed_on } })
 }
 
 fn roster(u: &mut Unstructured<'_>) -> Result<Roster> {
@@ -192,7 +192,7 @@ fn roster(u: &mut Unstructured<'_>) -> Result<Roster> {
         match u.int_in_range(0..=3)? {
             0 => roster.evict(replica),
             1 => roster.readmit(replica),
-            _ => roster.admit(replica, node(u)?, tenure(u)?),
+            _ => roster.admit(replica, node(u)?, name_right(u)?),
         };
     }
     Ok(roster)

@@ -12,17 +12,17 @@ use crate::store::Origin;
 use crate::typed::Lww;
 
 /// Long enough for a busy host; conditions usually hold within a fraction of a second.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 type Vehicles = Table<String, Lww<u32>>;
 
 fn builder(name: &str, port: u16, node: &str) -> Builder {
-    Cluster::builder().name(name).port(port).node(node).converge_timeout(PATIENCE)
+    Cluster::builder().name(name).port(port).node(node).converge_timeout(TIMEOUT)
 }
 
 async fn start(builder: Builder) -> Cluster {
     let cluster = builder.start().await.unwrap();
-    cluster.wait_ready(PATIENCE).await.unwrap();
+    cluster.wait_ready(TIMEOUT).await.unwrap();
     cluster
 }
 
@@ -31,7 +31,7 @@ async fn pair(name: &str, port: u16) -> (Cluster, Cluster) {
     let larry = start(builder(name, port, "larry")).await;
     let moe = start(builder(name, port, "moe")).await;
     for node in [&larry, &moe] {
-        node.wait_until(|status| in_view(status) == 2, PATIENCE).await.unwrap();
+        node.wait_until(|status| in_view(status) == 2, TIMEOUT).await.unwrap();
     }
     (larry, moe)
 }
@@ -76,7 +76,7 @@ async fn two_nodes_share_a_table() {
     let (larry, moe) = pair("test-share", 21_200).await;
     let mut changes = vehicles(&moe).watch();
     vehicles(&larry).insert("a", &1).unwrap();
-    let change = tokio::time::timeout(PATIENCE, changes.next()).await.unwrap().unwrap().unwrap();
+    let change = tokio::time::timeout(TIMEOUT, changes.next()).await.unwrap().unwrap().unwrap();
     assert_eq!((change.new, change.origin), (Some(1), Origin::Remote(larry.replica())));
     moe.converged().await.unwrap();
     let (one, other) = (larry.snapshot_with_rows(), moe.snapshot_with_rows());
@@ -90,10 +90,10 @@ async fn the_last_handle_of_the_application_keeps_the_node() {
     let running = Arc::new(AtomicUsize::new(0));
     let larry = start(builder("test-keep", 21_220, "larry").role_kind("gate", counted(&running)).role(gate())).await;
     let moe = start(builder("test-keep", 21_220, "moe")).await;
-    larry.wait_until(|status| in_view(status) == 2, PATIENCE).await.unwrap();
+    larry.wait_until(|status| in_view(status) == 2, TIMEOUT).await.unwrap();
     larry.converged().await.unwrap();
     assert_eq!(running.load(Ordering::SeqCst), 1);
-    let host = moe.wait_until(|status| status.roles.iter().any(|role| !role.hosts.is_empty()), PATIENCE).await.unwrap();
+    let host = moe.wait_until(|status| status.roles.iter().any(|role| !role.hosts.is_empty()), TIMEOUT).await.unwrap();
     assert_eq!(host.roles[0].hosts[0].replica, larry.replica());
 
     let table = vehicles(&larry);
@@ -115,14 +115,14 @@ async fn the_last_handle_of_the_application_keeps_the_node() {
     let down = |status: &Status| {
         status.members.iter().all(|member| member.replica != replica || member.liveness == Liveness::Down)
     };
-    moe.wait_until(down, PATIENCE).await.unwrap();
+    moe.wait_until(down, TIMEOUT).await.unwrap();
     // The runtime of the application drops the aborted task at its next turn.
     let ended = async {
         while running.load(Ordering::SeqCst) > 0 {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(PATIENCE, ended).await.expect("the task of the role ends with its node");
+    tokio::time::timeout(TIMEOUT, ended).await.expect("the task of the role ends with its node");
 }
 
 #[tokio::test]
@@ -130,7 +130,7 @@ async fn a_node_that_leaves_hands_over_its_rows_and_roles() {
     let running = Arc::new(AtomicUsize::new(0));
     let with_gate = |node| builder("test-leave", 21_240, node).role_kind("gate", counted(&running)).role(gate());
     let larry = start(with_gate("larry")).await;
-    larry.wait_until(|_| !larry.lookup("gate-1").is_empty(), PATIENCE).await.unwrap();
+    larry.wait_until(|_| !larry.lookup("gate-1").is_empty(), TIMEOUT).await.unwrap();
     let moe = start(with_gate("moe")).await;
     moe.converged().await.unwrap();
     assert_eq!(moe.lookup("gate-1")[0].replica, larry.replica(), "a role stays where it is");
@@ -141,15 +141,15 @@ async fn a_node_that_leaves_hands_over_its_rows_and_roles() {
     assert_eq!(vehicles(&moe).get("a"), Some(1));
     let moved =
         |status: &Status| status.roles[0].hosts.iter().any(|host| host.replica == moe.replica() && host.token > first);
-    moe.wait_until(moved, PATIENCE).await.unwrap();
+    moe.wait_until(moved, TIMEOUT).await.unwrap();
     moe.converged().await.unwrap();
     assert_eq!(running.load(Ordering::SeqCst), 1);
 
     assert_eq!(larry.status().phase, Phase::Left);
     assert_eq!(larry.leave().await, Err(LeaveError::Gone));
     assert_eq!(larry.converged().await, Err(WaitError::Stopped { why: Ended::Left }));
-    assert_eq!(larry.wait_ready(PATIENCE).await, Err(WaitError::Stopped { why: Ended::Left }));
-    assert_eq!(larry.wait_until(|_| false, PATIENCE).await, Err(WaitError::Stopped { why: Ended::Left }));
+    assert_eq!(larry.wait_ready(TIMEOUT).await, Err(WaitError::Stopped { why: Ended::Left }));
+    assert_eq!(larry.wait_until(|_| false, TIMEOUT).await, Err(WaitError::Stopped { why: Ended::Left }));
     assert_eq!(vehicles(&larry).insert("b", &2), Err(WriteError::Gone(Ended::Left)));
     assert_eq!(vehicles(&larry).get("a"), Some(1));
     assert_eq!(larry.events().next().await, None);
@@ -179,7 +179,7 @@ async fn leaving_does_not_wait_for_a_task_that_blocks() {
     let spec = gate().stop_grace(Duration::from_millis(200));
     let setup = builder("test-blocks", 21_270, "larry").role_kind("gate", blocks).role(spec);
     let larry = start(setup.leave_timeout(Duration::from_millis(200))).await;
-    larry.wait_until(|_| !larry.lookup("gate-1").is_empty(), PATIENCE).await.unwrap();
+    larry.wait_until(|_| !larry.lookup("gate-1").is_empty(), TIMEOUT).await.unwrap();
     let began = tokio::time::Instant::now();
     let error = larry.leave().await.unwrap_err();
     assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
@@ -198,7 +198,7 @@ async fn a_timeout_names_its_cause_and_a_wait_can_be_dropped() {
     assert_eq!(larry.wait_ready(after).await, alone);
     let never = larry.wait_until(|_| false, after).await.unwrap_err();
     assert_eq!(never, WaitError::Timeout { after, blocker: Blocker::Condition });
-    larry.wait_ready(PATIENCE).await.unwrap();
+    larry.wait_ready(TIMEOUT).await.unwrap();
     drop(larry.converged());
     assert_eq!(larry.status().phase, Phase::Standalone);
 }
@@ -233,15 +233,15 @@ async fn a_setting_that_the_network_refuses_is_named() {
 
 #[tokio::test]
 async fn a_role_without_a_factory_is_reported_and_delays_nothing() {
-    let larry = start(builder("test-nobody", 21_340, "larry").role(RoleSpec::new("siren"))).await;
+    let larry = start(builder("test-unplaced", 21_340, "larry").role(RoleSpec::new("siren"))).await;
     larry.converged().await.unwrap();
     let roles = larry.roles();
     assert_eq!((roles[0].candidates, roles[0].hosts.len()), (0, 0));
     assert!(larry.snapshot().to_string().contains("nowhere: no member registered this kind"));
     let kind = |_: RoleContext| async { std::future::pending::<RoleResult>().await };
-    let moe = start(builder("test-nobody", 21_340, "moe").role_kind("siren", kind)).await;
+    let moe = start(builder("test-unplaced", 21_340, "moe").role_kind("siren", kind)).await;
     larry
-        .wait_until(|_| larry.lookup("siren").iter().any(|host| host.replica == moe.replica()), PATIENCE)
+        .wait_until(|_| larry.lookup("siren").iter().any(|host| host.replica == moe.replica()), TIMEOUT)
         .await
         .unwrap();
     assert_eq!(larry.roles()[0].candidates, 1);
@@ -259,7 +259,7 @@ async fn clusters_on_one_port_ignore_each_other_and_report_it() {
             }
         }
     };
-    assert_eq!(tokio::time::timeout(PATIENCE, met).await.unwrap(), moe.address());
+    assert_eq!(tokio::time::timeout(TIMEOUT, met).await.unwrap(), moe.address());
     assert_eq!((larry.members().len(), moe.members().len()), (1, 1));
 }
 
@@ -272,7 +272,7 @@ async fn keeps_name(events: &mut Events) -> bool {
             }
         }
     };
-    tokio::time::timeout(PATIENCE, told).await.unwrap()
+    tokio::time::timeout(TIMEOUT, told).await.unwrap()
 }
 
 #[tokio::test]
@@ -284,7 +284,7 @@ async fn two_live_nodes_with_one_name_both_report_it() {
     let mut of_second = second.events();
     let began = tokio::time::Instant::now();
     let (node, address) = (first.node().clone(), first.address());
-    assert_eq!(second.wait_ready(PATIENCE).await, Err(WaitError::NameTaken { node, address }));
+    assert_eq!(second.wait_ready(TIMEOUT).await, Err(WaitError::NameTaken { node, address }));
     assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
     assert!(keeps_name(&mut events).await && !keeps_name(&mut of_second).await);
     let why = second.wait_converged(Duration::from_millis(200)).await.unwrap_err();
@@ -320,7 +320,7 @@ async fn messages_of_all_sizes_reach_other_nodes_until_these_end() {
         let role = role.clone();
         let length = if number % 50 == 0 { 1_000_000 } else { number };
         tokio::spawn(async move {
-            let answer = role.call_within(vec![7; length], PATIENCE).await.unwrap();
+            let answer = role.call_within(vec![7; length], TIMEOUT).await.unwrap();
             assert!(answer == vec![7; length]);
         })
     });
@@ -328,12 +328,12 @@ async fn messages_of_all_sizes_reach_other_nodes_until_these_end() {
         call.await.unwrap();
     }
     let node = larry.on_node(moe.node());
-    assert_eq!(node.call_within("length", &vec![1_u8; 100_000], PATIENCE).await, Ok(100_000_usize));
+    assert_eq!(node.call_within("length", &vec![1_u8; 100_000], TIMEOUT).await, Ok(100_000_usize));
     let endless = tokio::spawn({
         let role = role.clone();
         async move {
             loop {
-                if let Err(error) = role.call_within(vec![1], PATIENCE).await {
+                if let Err(error) = role.call_within(vec![1], TIMEOUT).await {
                     return error;
                 }
             }
@@ -353,7 +353,7 @@ fn a_node_reports_that_its_runtime_is_gone() {
     let table = vehicles(&larry);
     let mut watch = table.watch();
     assert_eq!(larry.ended(), None);
-    runtime.shutdown_timeout(PATIENCE);
+    runtime.shutdown_timeout(TIMEOUT);
     let why = Ended::Runtime;
     assert_eq!(larry.ended(), Some(why));
     assert_eq!(larry.status().phase, Phase::Left);
@@ -361,7 +361,7 @@ fn a_node_reports_that_its_runtime_is_gone() {
     let other = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     other.block_on(async {
         assert_eq!(watch.next().await, None);
-        assert_eq!(larry.wait_ready(PATIENCE).await, Err(WaitError::Stopped { why }));
+        assert_eq!(larry.wait_ready(TIMEOUT).await, Err(WaitError::Stopped { why }));
         assert_eq!(larry.converged().await, Err(WaitError::Stopped { why }));
         assert_eq!(larry.leave().await, Err(LeaveError::Gone));
     });

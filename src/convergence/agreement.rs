@@ -9,7 +9,7 @@ use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 
 /// How long to wait for agreement before missing instances are started without it.
-pub const PATIENCE: Duration = Duration::from_secs(10);
+pub const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What an update or a deadline changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -20,7 +20,7 @@ pub enum Edge {
     Converged,
     /// No longer agreed.
     Lost,
-    /// Not agreed within the time of `patience`.
+    /// Not agreed within the time of `timeout`.
     Impatient,
 }
 
@@ -34,7 +34,7 @@ pub enum Lag {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum State {
+enum AgreementState {
     /// There is nothing to agree on: this node is in no view yet.
     Nowhere,
     Disagreed {
@@ -55,8 +55,8 @@ enum State {
 #[derive(Clone, Debug)]
 pub struct Agreement {
     settle: Duration,
-    patience: Duration,
-    state: State,
+    timeout: Duration,
+    state: AgreementState,
     own: Option<Fingerprint>,
     view: BTreeSet<ReplicaId>,
 }
@@ -66,14 +66,14 @@ impl Agreement {
     ///
     /// `settle` is how long agreement must last before it counts as converged. It should cover a few round trips, so
     /// that a change that is on its way can arrive. Too short: roles move on an assignment input that is about to
-    /// change. Too long: every move waits for it. `patience` is how long to wait for agreement; see [`PATIENCE`].
-    pub fn new(settle: Duration, patience: Duration) -> Self {
-        Self { settle, patience, state: State::Nowhere, own: None, view: BTreeSet::new() }
+    /// change. Too long: every move waits for it. `timeout` is how long to wait for agreement; see [`TIMEOUT`].
+    pub fn new(settle: Duration, timeout: Duration) -> Self {
+        Self { settle, timeout, state: AgreementState::Nowhere, own: None, view: BTreeSet::new() }
     }
 
     /// Changes both times, also for the current state.
-    pub fn set_times(&mut self, settle: Duration, patience: Duration) {
-        (self.settle, self.patience) = (settle, patience);
+    pub fn set_times(&mut self, settle: Duration, timeout: Duration) {
+        (self.settle, self.timeout) = (settle, timeout);
     }
 
     /// Takes the present state. `reports` holds the newest report of every member, including this node. Reports of
@@ -95,15 +95,15 @@ impl Agreement {
         let agrees = !view.is_empty() && (alone || view.iter().all(|member| reports.get(member) == Some(&own)));
         let was = self.state;
         match (was, agrees) {
-            (State::Agreed { .. }, true) if unchanged => return before,
-            (_, true) => self.state = State::Agreed { since: now, converged: false },
-            (_, false) if view.is_empty() => self.state = State::Nowhere,
-            (State::Disagreed { .. }, false) => return before,
-            (_, false) => self.state = State::Disagreed { since: now, impatient: false },
+            (AgreementState::Agreed { .. }, true) if unchanged => return before,
+            (_, true) => self.state = AgreementState::Agreed { since: now, converged: false },
+            (_, false) if view.is_empty() => self.state = AgreementState::Nowhere,
+            (AgreementState::Disagreed { .. }, false) => return before,
+            (_, false) => self.state = AgreementState::Disagreed { since: now, impatient: false },
         }
         match (was, self.state) {
-            (_, State::Agreed { .. }) => Some(Edge::Agreed),
-            (State::Agreed { .. }, _) => Some(Edge::Lost),
+            (_, AgreementState::Agreed { .. }) => Some(Edge::Agreed),
+            (AgreementState::Agreed { .. }, _) => Some(Edge::Lost),
             _ => before,
         }
     }
@@ -114,12 +114,12 @@ impl Agreement {
             return None;
         }
         match &mut self.state {
-            State::Nowhere => None,
-            State::Disagreed { impatient, .. } => {
+            AgreementState::Nowhere => None,
+            AgreementState::Disagreed { impatient, .. } => {
                 *impatient = true;
                 Some(Edge::Impatient)
             }
-            State::Agreed { converged, .. } => {
+            AgreementState::Agreed { converged, .. } => {
                 *converged = true;
                 Some(Edge::Converged)
             }
@@ -129,25 +129,25 @@ impl Agreement {
     /// When to call [`handle_deadline`](Self::handle_deadline).
     pub fn poll_timeout(&self) -> Option<Instant> {
         match self.state {
-            State::Agreed { since, converged: false } => Some(since + self.settle),
-            State::Disagreed { since, impatient: false } => Some(since + self.patience),
+            AgreementState::Agreed { since, converged: false } => Some(since + self.settle),
+            AgreementState::Disagreed { since, impatient: false } => Some(since + self.timeout),
             _ => None,
         }
     }
 
     /// Whether all members of the view report this node's fingerprint.
     pub fn agreed(&self) -> bool {
-        matches!(self.state, State::Agreed { .. })
+        matches!(self.state, AgreementState::Agreed { .. })
     }
 
     /// Whether the agreement has been unchanged for the settle time.
     pub fn converged(&self) -> bool {
-        matches!(self.state, State::Agreed { converged: true, .. })
+        matches!(self.state, AgreementState::Agreed { converged: true, .. })
     }
 
     /// Whether agreement takes so long that missing instances should be started anyway.
     pub fn impatient(&self) -> bool {
-        matches!(self.state, State::Disagreed { impatient: true, .. })
+        matches!(self.state, AgreementState::Disagreed { impatient: true, .. })
     }
 
     /// The member that delays agreement, and why: the first one without a report, otherwise the first one whose report

@@ -21,7 +21,7 @@ fn reports(of: &[(u64, u128)]) -> BTreeMap<ReplicaId, Fingerprint> {
 }
 
 fn agreement() -> Agreement {
-    Agreement::new(SETTLE, PATIENCE)
+    Agreement::new(SETTLE, TIMEOUT)
 }
 
 #[test]

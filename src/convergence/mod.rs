@@ -10,7 +10,7 @@
 //!   disagreed ────────────────────────────────────▶ agreed ──────────────────────────▶ converged
 //!       │  ▲                                           │                                  │
 //!       │  └───── view or fingerprint changed, or a report differs: at once ──────────────┘
-//!       ▼ after `patience`
+//!       ▼ after `timeout`
 //!   impatient: start missing instances, stop none
 //! ```
 //!
@@ -19,5 +19,5 @@
 mod agreement;
 mod fingerprint;
 
-pub use agreement::{Agreement, Edge, Lag, PATIENCE};
+pub use agreement::{Agreement, Edge, Lag, TIMEOUT};
 pub use fingerprint::{Fingerprint, FingerprintBuilder};

@@ -18,4 +18,4 @@ pub(crate) use entry::EncodedEntry;
 pub use entry::Entry;
 pub use mark::{Mark, Rank};
 pub use record::{Key, Record, Value};
-pub use roster::{Admission, Proof, Roster, Superseded, Tenure};
+pub use roster::{Admission, NameRight, Proof, Roster, Superseded};

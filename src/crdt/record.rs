@@ -165,9 +165,9 @@ impl Record {
 
     /// A record that holds only bytes, with an empty mark.
     fn bare(key: &[u8], value: &[u8], removal: bool) -> Self {
-        let (nobody, never) = (ReplicaId(0), Stamp::default());
-        let dot = Dot { replica: nobody, seq: 0 };
-        let mark = Mark { dot, stamp: never, rank_time: never, rank_author: nobody, expires: None, removal };
+        let (no_replica, never) = (ReplicaId(0), Stamp::default());
+        let dot = Dot { replica: no_replica, seq: 0 };
+        let mark = Mark { dot, stamp: never, rank_time: never, rank_author: no_replica, expires: None, removal };
         Self::new(key, mark, value)
     }
 }

@@ -11,12 +11,12 @@
 //!
 //! A run of a node that supersedes another run replaces it. This is not recorded as an eviction, because two sides that
 //! learn of it in different order would have to count the same. It follows from the entries instead: of the replicas of
-//! a node, only the one with the greatest [`Tenure`] ever seen can be admitted.
+//! a node, only the one with the greatest [`NameRight`] ever seen can be admitted.
 //!
 //! Joining is commutative, associative and idempotent. So all members join the same admissions to the same roster, in
 //! whatever order deltas arrive and islands merge:
 //!
-//! - The state is a map from replica to (length, node, tenure), and nothing else. Each of the three is totally ordered,
+//! - The state is a map from replica to (length, node, name right), and nothing else. Each of the three is totally ordered,
 //!   and joining takes the maximum of each. A maximum over a total order has the three properties. So does a product of
 //!   several, and so does a map of them in which a missing entry is the least.
 //! - Every change other than [`Roster::forget`] raises an entry, so a later state includes the earlier ones.
@@ -27,7 +27,7 @@
 
 mod bound;
 mod excerpts;
-mod tenure;
+mod name_right;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,19 +35,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use xxhash_rust::xxh3::Xxh3Default;
 
-pub use tenure::{Proof, Superseded, Tenure};
+pub use name_right::{NameRight, Proof, Superseded};
 
 use super::codec;
 use crate::id::{NodeId, ReplicaId};
 use crate::time::Stamp;
-use tenure::TenureRank;
+use name_right::NameRank;
 
 /// The replicas that belong to the cluster, and those that did.
 #[derive(Clone, Debug, Default)]
 pub struct Roster {
     entries: BTreeMap<ReplicaId, Admission>,
     /// Derived: for each node, the rank of the run that has its name, admitted or not.
-    holders: BTreeMap<NodeId, TenureRank>,
+    holders: BTreeMap<NodeId, NameRank>,
     /// Derived: the admitted replicas, with the hashes of their entries.
     members: BTreeMap<ReplicaId, u64>,
     /// Derived: the wrapping sum of those hashes. Every digest contains it.
@@ -62,7 +62,7 @@ pub struct Admission {
     /// The node that this replica is a run of.
     pub node: NodeId,
     /// Its right to the name of that node.
-    pub tenure: Tenure,
+    pub name_right: NameRight,
 }
 
 impl Admission {
@@ -71,20 +71,20 @@ impl Admission {
 
     /// Whether these numbers are accepted from a peer.
     fn is_sound(&self) -> bool {
-        (1..=Self::MAX_LENGTH).contains(&self.length) && self.tenure.is_sound()
+        (1..=Self::MAX_LENGTH).contains(&self.length) && self.name_right.is_sound()
     }
 
     /// Whether no later entry could outrank this one: the replica cannot be evicted, or no other run can take its name.
     /// Without forged entries, no replica gets there.
     pub fn is_highest(&self) -> bool {
-        self.length >= Self::MAX_LENGTH || self.tenure.turn >= Tenure::MAX_TURN
+        self.length >= Self::MAX_LENGTH || self.name_right.turn >= NameRight::MAX_TURN
     }
 
     fn hash(&self, replica: ReplicaId) -> u64 {
         let mut hasher = Xxh3Default::new();
         hasher.update(&replica.0.to_le_bytes());
         hasher.update(&self.length.to_le_bytes());
-        self.tenure.hash(&mut hasher);
+        self.name_right.hash(&mut hasher);
         hasher.update(self.node.as_str().as_bytes());
         hasher.digest()
     }
@@ -99,22 +99,22 @@ impl Roster {
         Self::default()
     }
 
-    /// Admits a replica that is unknown here. A known replica keeps its standing, though its tenure may improve: after
+    /// Admits a replica that is unknown here. A known replica keeps its standing, though its name right may improve: after
     /// an eviction, only [`readmit`](Self::readmit) brings it back. Returns whether the roster changed.
-    pub fn admit(&mut self, replica: ReplicaId, node: NodeId, tenure: Tenure) -> bool {
+    pub fn admit(&mut self, replica: ReplicaId, node: NodeId, name_right: NameRight) -> bool {
         let length = self.entries.get(&replica).map_or(1, |known| known.length);
-        self.join_one(replica, &Admission { length, node, tenure })
+        self.join_one(replica, &Admission { length, node, name_right })
     }
 
-    /// The tenure for a run that is admitted now. If the run has the name of its node already, this is
-    /// its present tenure. If another run has the name, `proof` passes on the tenure of that run. If no
-    /// run is known, it is a first tenure.
-    pub fn tenure_of(&self, replica: ReplicaId, node: &NodeId, proof: Proof, now: Stamp) -> Tenure {
+    /// The name right for a run that is admitted now. If the run has the name of its node already, this is
+    /// its present name right. If another run has the name, `proof` passes on the name right of that run. If no
+    /// run is known, it is a first name right.
+    pub fn name_right_of(&self, replica: ReplicaId, node: &NodeId, proof: Proof, now: Stamp) -> NameRight {
         let holder = self.holder_of(node).and_then(|holder| Some((holder, self.entries.get(&holder)?)));
         match holder {
-            Some((holder, admission)) if holder == replica => admission.tenure,
-            Some((run, admission)) => admission.tenure.passed_on(Superseded { run, proof }, now),
-            None => Tenure::first(replica, now),
+            Some((holder, admission)) if holder == replica => admission.name_right,
+            Some((run, admission)) => admission.name_right.passed_on(Superseded { run, proof }, now),
+            None => NameRight::first(replica, now),
         }
     }
 
@@ -162,17 +162,17 @@ impl Roster {
                 self.entries.insert(replica, theirs.clone());
             }
             Some(ours) => {
-                // A replica id never changes its node. Its tenure changes when it takes its name back from a run that
+                // A replica id never changes its node. Its name right changes when it takes its name back from a run that
                 // is gone. Taking the greater keeps this a join even for forged entries.
                 let joined = Admission {
                     length: ours.length.max(theirs.length),
                     node: (&ours.node).max(&theirs.node).clone(),
-                    tenure: ours.tenure.max(theirs.tenure),
+                    name_right: ours.name_right.max(theirs.name_right),
                 };
                 if *ours == joined {
                     return false;
                 }
-                let moved = (&ours.node, ours.tenure) != (&joined.node, joined.tenure);
+                let moved = (&ours.node, ours.name_right) != (&joined.node, joined.name_right);
                 *ours = joined;
                 if moved {
                     self.derive_anew();
@@ -245,7 +245,7 @@ impl Roster {
     /// Whether joining `other` would change nothing.
     pub fn includes(&self, other: &Self) -> bool {
         let within = |ours: &Admission, theirs: &Admission| {
-            theirs.length <= ours.length && theirs.tenure <= ours.tenure && theirs.node <= ours.node
+            theirs.length <= ours.length && theirs.name_right <= ours.name_right && theirs.node <= ours.node
         };
         other.entries.iter().all(|(id, theirs)| self.entries.get(id).is_some_and(|ours| within(ours, theirs)))
     }
@@ -282,7 +282,7 @@ impl Roster {
 
     /// The replica ids that were given up, because two processes had used the same one.
     pub fn copied(&self) -> impl Iterator<Item = ReplicaId> + '_ {
-        let superseded = self.entries.values().filter_map(|admission| admission.tenure.supersedes);
+        let superseded = self.entries.values().filter_map(|admission| admission.name_right.supersedes);
         superseded.filter(|superseded| superseded.proof == Proof::Copied).map(|superseded| superseded.run)
     }
 
@@ -329,8 +329,8 @@ impl Roster {
     }
 }
 
-fn note(holders: &mut BTreeMap<NodeId, TenureRank>, replica: ReplicaId, Admission { node, tenure, .. }: &Admission) {
-    let standing = tenure.standing(replica);
+fn note(holders: &mut BTreeMap<NodeId, NameRank>, replica: ReplicaId, Admission { node, name_right, .. }: &Admission) {
+    let standing = name_right.standing(replica);
     match holders.get_mut(node) {
         Some(holder) => *holder = (*holder).max(standing),
         None => drop(holders.insert(node.clone(), standing)),

@@ -45,8 +45,8 @@ impl Beacon {
         let beacon: Self = wire::decode(body).ok()?;
         let ip = beacon.address.ip();
         let broadcast = matches!(ip, std::net::IpAddr::V4(v4) if v4.is_broadcast());
-        let nobody = beacon.address.port() == 0 || ip.is_unspecified() || ip.is_multicast() || broadcast;
-        (front.kind == wire::BEACON && Versions::OURS.has(front.version) && !nobody).then_some(beacon)
+        let is_unusable = beacon.address.port() == 0 || ip.is_unspecified() || ip.is_multicast() || broadcast;
+        (front.kind == wire::BEACON && Versions::OURS.has(front.version) && !is_unusable).then_some(beacon)
     }
 }
 

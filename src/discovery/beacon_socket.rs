@@ -153,12 +153,12 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_taken_port_is_tried_again_until_it_is_free() {
-        let stranger = std::net::UdpSocket::bind("0.0.0.0:0").unwrap();
-        let port = stranger.local_addr().unwrap().port();
+        let outsider = std::net::UdpSocket::bind("0.0.0.0:0").unwrap();
+        let port = outsider.local_addr().unwrap().port();
         let mut socket = BeaconSocket::new(Ipv4Addr::LOCALHOST.into(), port);
         let minute = tokio::time::timeout(Duration::from_secs(60), socket.receive());
         assert!(minute.await.is_err(), "heard something on a port that is not its own");
-        drop(stranger);
+        drop(outsider);
         let caller = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
         let call = async {
             loop {

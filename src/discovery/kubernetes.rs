@@ -282,7 +282,7 @@ impl Lookup for Kubernetes {
         self.config.port.is_none() && self.config.port_name.is_none()
     }
 
-    fn patience(&self) -> Duration {
+    fn timeout(&self) -> Duration {
         self.config.timeout.saturating_add(Duration::from_secs(1))
     }
 

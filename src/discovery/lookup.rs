@@ -40,7 +40,7 @@ const AFTER_CHANGE: (Duration, Duration) = (Duration::from_millis(200), Duration
 const SPREAD: Duration = Duration::from_secs(1);
 
 /// Default timeout of a lookup.
-const PATIENCE: Duration = Duration::from_secs(15);
+const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Maximum number of addresses that are tried after each lookup. The next ones follow after the next lookup. One member
 /// is enough to find all others, and a new node should not contact every member of a large cluster.
@@ -72,8 +72,8 @@ pub trait Lookup: Send + Sync + 'static {
     }
 
     /// The timeout of one lookup. After that it is cancelled and counts as failed.
-    fn patience(&self) -> Duration {
-        PATIENCE
+    fn timeout(&self) -> Duration {
+        TIMEOUT
     }
 
     /// Looks up the addresses once. Must be cancel safe.
@@ -148,8 +148,8 @@ impl<L: Lookup> Lookup for Tuned<L> {
         self.logs_results
     }
 
-    fn patience(&self) -> Duration {
-        self.lookup.patience()
+    fn timeout(&self) -> Duration {
+        self.lookup.timeout()
     }
 
     fn look_up<'a>(&'a self, context: &'a StrategyContext) -> LookupResult<'a> {
@@ -223,9 +223,9 @@ async fn keep_looking(lookup: &impl Lookup, context: StrategyContext) {
     let mut failures = 0_u32;
     loop {
         let began = Instant::now();
-        let patience = lookup.patience();
-        let answer = tokio::time::timeout(patience, lookup.look_up(&context)).await;
-        let answer = answer.unwrap_or_else(|_| Err(format!("no answer within {patience:?}").into()));
+        let timeout = lookup.timeout();
+        let answer = tokio::time::timeout(timeout, lookup.look_up(&context)).await;
+        let answer = answer.unwrap_or_else(|_| Err(format!("no answer within {timeout:?}").into()));
         let pauses = match answer {
             Ok(found) => {
                 known = found;
@@ -327,7 +327,7 @@ mod tests {
     async fn a_lookup_that_hangs_is_cancelled_and_repeated() {
         let (context, _found, _alone) = context();
         let task = run(ask("frozen", std::future::pending::<Result<Vec<SocketAddr>, LookupError>>), &context);
-        tokio::time::sleep(PATIENCE * 2).await;
+        tokio::time::sleep(TIMEOUT * 2).await;
         let status = context.statuses().remove(0);
         assert_eq!((status.failures, status.error.as_deref()), (1, Some("no answer within 15s")));
         task.abort();

@@ -17,7 +17,7 @@ use super::options::{KubernetesAddress, KubernetesConfig, KubernetesSource};
 pub(super) struct Object {
     #[serde(default)]
     metadata: ObjectMeta,
-    endpoints: Option<Vec<Endpoint>>,
+    endpoints: Option<Vec<SliceEndpoint>>,
     ports: Option<Vec<Port>>,
     subsets: Option<Vec<Subset>>,
     spec: Option<PodSpec>,
@@ -26,7 +26,7 @@ pub(super) struct Object {
 
 /// Part of an endpoint slice.
 #[derive(Clone, Debug, Deserialize)]
-struct Endpoint {
+struct SliceEndpoint {
     addresses: Option<Vec<String>>,
     hostname: Option<String>,
     conditions: Option<Conditions>,
@@ -191,7 +191,7 @@ pub(super) fn pods(config: &KubernetesConfig, namespace: &str, objects: &[Object
 
 /// The endpoints that are not terminating. Readiness does not matter: a node becomes ready by finding others.
 fn of_slice(config: &KubernetesConfig, slice: &Object) -> Vec<Spot> {
-    let stays = |endpoint: &&Endpoint| endpoint.conditions.as_ref().and_then(|at| at.terminating) != Some(true);
+    let stays = |endpoint: &&SliceEndpoint| endpoint.conditions.as_ref().and_then(|at| at.terminating) != Some(true);
     let port = port(config, slice.ports.as_deref().unwrap_or_default());
     let labels = slice.metadata.labels.as_ref();
     let service = labels.and_then(|labels| labels.get("kubernetes.io/service-name")).map(String::as_str);

@@ -11,16 +11,16 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::task::{Context, Poll, Waker};
 
-use crate::engine::{AppMessage, MailEvent};
+use crate::engine::{AppMessage, MessageEvent};
 
 /// Limits of the queue to the engine: messages and bytes.
-const LETTERS: usize = 16_384;
+const MESSAGES: usize = 16_384;
 const BYTES: usize = 8 << 20;
 
 /// Takes arriving messages.
 pub trait Recipient: Send + Sync {
     /// Messages arrived, or were not sent.
-    fn mail(self: Arc<Self>, event: MailEvent);
+    fn messaging(self: Arc<Self>, event: MessageEvent);
     /// The node is gone: no more messages arrive or leave.
     fn closed(self: Arc<Self>);
 }
@@ -42,7 +42,7 @@ pub struct AppMessages {
 
 #[derive(Debug)]
 struct Outgoing {
-    letters: Vec<AppMessage>,
+    messages: Vec<AppMessage>,
     bytes: usize,
     waker: Option<Waker>,
     open: bool,
@@ -50,7 +50,7 @@ struct Outgoing {
 
 impl AppMessages {
     pub(super) fn new() -> Self {
-        let bag = Outgoing { letters: Vec::new(), bytes: 0, waker: None, open: true };
+        let bag = Outgoing { messages: Vec::new(), bytes: 0, waker: None, open: true };
         Self { bag: Mutex::new(bag), recipient: OnceLock::new() }
     }
 
@@ -63,17 +63,17 @@ impl AppMessages {
     ///
     /// # Errors
     /// [`NotTaken`] if it will not be sent.
-    pub fn send(&self, letter: AppMessage) -> Result<(), NotTaken> {
+    pub fn send(&self, message: AppMessage) -> Result<(), NotTaken> {
         let waker = {
             let mut bag = self.lock();
             if !bag.open {
                 return Err(NotTaken::Gone);
             }
-            if bag.letters.len() >= LETTERS || bag.bytes + letter.bytes.len() > BYTES {
+            if bag.messages.len() >= MESSAGES || bag.bytes + message.bytes.len() > BYTES {
                 return Err(NotTaken::Full);
             }
-            bag.bytes += letter.bytes.len();
-            bag.letters.push(letter);
+            bag.bytes += message.bytes.len();
+            bag.messages.push(message);
             bag.waker.take()
         };
         if let Some(waker) = waker {
@@ -85,19 +85,19 @@ impl AppMessages {
     /// Takes all queued messages; pending while there are none. Only one task may poll this.
     pub(crate) fn poll_take(&self, context: &mut Context<'_>) -> Poll<Vec<AppMessage>> {
         let mut bag = self.lock();
-        if bag.letters.is_empty() {
+        if bag.messages.is_empty() {
             if !bag.waker.as_ref().is_some_and(|waker| waker.will_wake(context.waker())) {
                 bag.waker = Some(context.waker().clone());
             }
             return Poll::Pending;
         }
         bag.bytes = 0;
-        Poll::Ready(std::mem::take(&mut bag.letters))
+        Poll::Ready(std::mem::take(&mut bag.messages))
     }
 
-    pub(super) fn deliver(&self, event: MailEvent) {
+    pub(super) fn deliver(&self, event: MessageEvent) {
         if let Some(recipient) = self.recipient.get().and_then(Weak::upgrade) {
-            recipient.mail(event);
+            recipient.messaging(event);
         }
     }
 
@@ -106,7 +106,7 @@ impl AppMessages {
         let left = {
             let mut bag = self.lock();
             bag.open = false;
-            (std::mem::take(&mut bag.letters), bag.waker.take())
+            (std::mem::take(&mut bag.messages), bag.waker.take())
         };
         drop(left);
         if let Some(recipient) = self.recipient.get().and_then(Weak::upgrade) {
@@ -122,7 +122,7 @@ impl AppMessages {
 
 impl fmt::Debug for AppMessages {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Mail").field("waiting", &self.lock().letters.len()).finish_non_exhaustive()
+        f.debug_struct("AppMessages").field("waiting", &self.lock().messages.len()).finish_non_exhaustive()
     }
 }
 
@@ -133,19 +133,19 @@ mod tests {
     use super::*;
     use crate::id::ReplicaId;
 
-    fn letter(length: usize) -> AppMessage {
+    fn message(length: usize) -> AppMessage {
         AppMessage { number: 0, to: ReplicaId(1), until: None, bytes: vec![0; length].into() }
     }
 
     #[tokio::test]
     async fn the_queue_is_bounded_and_taken_at_once() {
-        let mail = AppMessages::new();
-        let taken = std::iter::repeat_with(|| mail.send(letter(1))).take_while(Result::is_ok).count();
-        assert_eq!(taken, LETTERS);
-        assert_eq!(poll_fn(|context| mail.poll_take(context)).await.len(), LETTERS);
-        let taken = std::iter::repeat_with(|| mail.send(letter(1 << 20))).take_while(Result::is_ok).count();
+        let messaging = AppMessages::new();
+        let taken = std::iter::repeat_with(|| messaging.send(message(1))).take_while(Result::is_ok).count();
+        assert_eq!(taken, MESSAGES);
+        assert_eq!(poll_fn(|context| messaging.poll_take(context)).await.len(), MESSAGES);
+        let taken = std::iter::repeat_with(|| messaging.send(message(1 << 20))).take_while(Result::is_ok).count();
         assert_eq!(taken, BYTES >> 20);
-        mail.close();
-        assert_eq!(mail.send(letter(1)), Err(NotTaken::Gone));
+        messaging.close();
+        assert_eq!(messaging.send(message(1)), Err(NotTaken::Gone));
     }
 }

@@ -76,7 +76,7 @@ pub struct AppRuntime {
     /// Runs the tasks of the application: roles and strategies.
     pub runtime: Handle,
     /// How long it may be silent before others take over the roles.
-    pub patience: Duration,
+    pub timeout: Duration,
 }
 
 /// The event loop's view of the application's runtime.
@@ -109,10 +109,10 @@ impl Beats {
     pub(super) fn listen(application: Option<&AppRuntime>, end: &End, tasks: &mut JoinSet<()>) -> Self {
         let (told, news) = mpsc::channel(1);
         let beats = Self { news, gone: end.gone(), listening: Arc::default() };
-        if let Some(AppRuntime { runtime, patience }) = application {
+        if let Some(AppRuntime { runtime, timeout }) = application {
             let listening = Arc::downgrade(&beats.listening);
             let heart = Heart { beats: Arc::default(), end: end.clone(), listening };
-            tasks.spawn(listen(Arc::clone(&heart.beats), *patience, told));
+            tasks.spawn(listen(Arc::clone(&heart.beats), *timeout, told));
             tasks.spawn_on(beat(heart), runtime);
         }
         beats
@@ -127,15 +127,15 @@ async fn beat(heart: Heart) {
 }
 
 /// Counts missed beats, not time: a process that was suspended as a whole has missed none.
-async fn listen(beats: Arc<AtomicU64>, patience: Duration, told: mpsc::Sender<Pulse>) {
-    let patience = u32::try_from(patience.as_millis().div_ceil(BEAT.as_millis())).unwrap_or(u32::MAX).max(1);
+async fn listen(beats: Arc<AtomicU64>, timeout: Duration, told: mpsc::Sender<Pulse>) {
+    let timeout = u32::try_from(timeout.as_millis().div_ceil(BEAT.as_millis())).unwrap_or(u32::MAX).max(1);
     let (mut heard, mut missed, mut pulse) = (0, 0_u32, Pulse::Turns);
     loop {
         sleep(BEAT).await;
         let beats = beats.load(Ordering::Relaxed);
         missed = if std::mem::replace(&mut heard, beats) == beats { missed.saturating_add(1) } else { 0 };
         let now = match missed {
-            missed if missed >= patience => Pulse::Hung,
+            missed if missed >= timeout => Pulse::Hung,
             missed if missed >= STALLED => Pulse::Stalled,
             0 => Pulse::Turns,
             _ => pulse,
@@ -176,12 +176,12 @@ mod tests {
         let node = thread.runtime().clone();
         let application = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let runtime = application.handle().clone();
-        let patience = Duration::from_secs(30);
+        let timeout = Duration::from_secs(30);
         let mut tasks = JoinSet::new();
         let end = End::new();
         let beats = {
             let _entered = node.enter();
-            Beats::listen(Some(&AppRuntime { runtime, patience }), &end, &mut tasks)
+            Beats::listen(Some(&AppRuntime { runtime, timeout }), &end, &mut tasks)
         };
         assert!(!beats.gone.get());
         drop(application);

@@ -9,7 +9,7 @@
 //! Everything here is bounded. When something is full, callers wait, but the event loop never does:
 //!
 //! - The queue holds [`QUEUE`] requests. The event loop always empties it, so each caller gets its turn.
-//! - The engine answers most commands at once. A command that stays open takes one of [`Places::OPEN`] permits until it
+//! - The engine answers most commands at once. A command that stays open takes one of [`RequestSlots::OPEN`] permits until it
 //!   is answered or its caller has dropped it. Each kind of command has its own permits, so no call blocks another call
 //!   that it depends on: `converged` waits for roles, and the task of a role may wait for tables before the role is up.
 //! - An open request keeps its newest `Waiting` and its answer. A slow caller misses older `Waiting` replies.
@@ -38,7 +38,7 @@ pub struct Commander {
     orders: mpsc::Sender<Order>,
     /// Signals that a caller has dropped an open request.
     dropped: mpsc::Sender<()>,
-    places: Places,
+    places: RequestSlots,
     next: Arc<AtomicU64>,
 }
 
@@ -52,20 +52,20 @@ pub(crate) struct Order {
 
 /// The permits of requests that stay open. Each kind has its own.
 #[derive(Clone, Debug)]
-pub(super) struct Places {
+pub(super) struct RequestSlots {
     converged: Arc<Semaphore>,
     tables: Arc<Semaphore>,
-    visible: Arc<Semaphore>,
+    replicated: Arc<Semaphore>,
     leave: Arc<Semaphore>,
 }
 
-impl Places {
+impl RequestSlots {
     /// Maximum number of open requests of one kind. The engine checks each of them after every change.
     pub(super) const OPEN: usize = 1_024;
 
     fn new() -> Self {
         let places = || Arc::new(Semaphore::new(Self::OPEN));
-        Self { converged: places(), tables: places(), visible: places(), leave: places() }
+        Self { converged: places(), tables: places(), replicated: places(), leave: places() }
     }
 
     /// The permits for this command; `None` if the engine answers it at once.
@@ -73,7 +73,7 @@ impl Places {
         match command {
             Command::AwaitConverged { .. } => Some(&self.converged),
             Command::AwaitTables { .. } => Some(&self.tables),
-            Command::AwaitVisible { .. } => Some(&self.visible),
+            Command::WaitReplicated { .. } => Some(&self.replicated),
             Command::Leave { .. } => Some(&self.leave),
             _ => None,
         }
@@ -85,7 +85,7 @@ impl Commander {
         let (orders, receiver) = mpsc::channel(QUEUE);
         // Capacity 1 is enough: after a signal the event loop checks all requests.
         let (dropped, word) = mpsc::channel(1);
-        let commander = Self { orders, dropped, places: Places::new(), next: Arc::new(AtomicU64::new(1)) };
+        let commander = Self { orders, dropped, places: RequestSlots::new(), next: Arc::new(AtomicU64::new(1)) };
         (commander, receiver, PendingRequests { open: BTreeMap::new(), dropped: word, abandoned: Vec::new() })
     }
 

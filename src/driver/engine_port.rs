@@ -6,7 +6,7 @@
 //!                ── tell ────▶ events ──────────────────────▶ Driver::events
 //!                ── reply ───▶ PendingRequests ─────────────▶ Requests
 //!     Orders ◀── (number, Command) ────────────────────────── Driver::commander
-//!     AppMessages ◀── application messages, both ways ──────▶ Driver::mail
+//!     AppMessages ◀── application messages, both ways ──────▶ Driver::messaging
 //!   KeepAlive, dropped with the Driver ◀───────────────────── Driver
 //! ```
 //!
@@ -28,7 +28,7 @@ use super::discover::Finders;
 use super::end::{End, Ended};
 use super::ordered_watch::WatchSender;
 use crate::discovery::{BeaconCounts, DiscoveryNotes};
-use crate::engine::{Command, Event, Input, MailEvent, Phase, Reply, RequestId, Status, differences};
+use crate::engine::{Command, Event, Input, MessageEvent, Phase, Reply, RequestId, Status, differences};
 
 /// How many events a receiver may be behind before it misses some.
 const EVENTS: usize = 1_024;
@@ -39,7 +39,7 @@ pub(crate) struct EnginePort {
     status: WatchSender<Arc<Status>>,
     events: broadcast::Sender<Event>,
     waiting: PendingRequests,
-    mail: Arc<AppMessages>,
+    messaging: Arc<AppMessages>,
     end: End,
     span: Span,
 }
@@ -58,7 +58,7 @@ pub(crate) struct HandleParts {
     status: super::WatchReceiver<Arc<Status>>,
     events: broadcast::WeakSender<Event>,
     commander: Commander,
-    mail: Arc<AppMessages>,
+    messaging: Arc<AppMessages>,
     end: End,
     span: Span,
 }
@@ -71,17 +71,17 @@ impl EnginePort {
         let (commander, orders, waiting) = Commander::channel();
         let status = WatchSender::new(status);
         let events = broadcast::Sender::new(EVENTS);
-        let mail = Arc::new(AppMessages::new());
+        let messaging = Arc::new(AppMessages::new());
         let end = End::new();
         let ends = HandleParts {
             status: status.reader(),
             events: events.downgrade(),
             commander,
-            mail: Arc::clone(&mail),
+            messaging: Arc::clone(&messaging),
             end: end.clone(),
             span: span.clone(),
         };
-        (Self { status, events, waiting, mail, end, span }, orders, ends)
+        (Self { status, events, waiting, messaging, end, span }, orders, ends)
     }
 
     pub(crate) fn publish(&self, status: Arc<Status>) {
@@ -119,8 +119,8 @@ impl EnginePort {
     }
 
     /// Passes an event about application messages to their recipient.
-    pub(crate) fn deliver(&self, event: MailEvent) {
-        self.mail.deliver(event);
+    pub(crate) fn deliver(&self, event: MessageEvent) {
+        self.messaging.deliver(event);
     }
 
     /// The next input that is not an order: a request whose caller no longer waits, or all queued application messages.
@@ -128,7 +128,7 @@ impl EnginePort {
         if let Poll::Ready(request) = self.waiting.poll_abandoned(context) {
             return Poll::Ready(Input::Command(Command::Forget { request }));
         }
-        self.mail.poll_take(context).map(Input::Mail)
+        self.messaging.poll_take(context).map(Input::Messaging)
     }
 
     pub(crate) fn reply(&mut self, request: RequestId, reply: Reply) {
@@ -143,7 +143,7 @@ impl EnginePort {
 
 impl Drop for EnginePort {
     fn drop(&mut self) {
-        self.mail.close();
+        self.messaging.close();
         // Nothing drives the engine any more. If no reason is recorded yet, the runtime has dropped the engine's task.
         let has_left = self.status.get().phase == Phase::Left;
         self.end.set(if has_left { Ended::Left } else { Ended::Runtime });
@@ -190,15 +190,26 @@ fn spec_differences(event: &Event) -> Option<String> {
 }
 
 impl HandleParts {
-    /// Builds the handle. It owns `life`, which ends with it.
+    /// Builds the handle. It owns `keep_alive`, which ends with it.
     pub(crate) fn driver(
         self,
         counts: Arc<Counts>,
         beacons: Arc<BeaconCounts>,
-        life: impl KeepAlive + 'static,
+        keep_alive: impl KeepAlive + 'static,
     ) -> Driver {
-        let Self { status, events, commander, mail, end, span } = self;
+        let Self { status, events, commander, messaging, end, span } = self;
         let (finders, _) = Finders::new(DiscoveryNotes::default());
-        Driver { status, events, commander, mail, finders, counts, beacons, end, span, _life: Box::new(life) }
+        Driver {
+            status,
+            events,
+            commander,
+            messaging,
+            finders,
+            counts,
+            beacons,
+            end,
+            span,
+            _keep_alive: Box::new(keep_alive),
+        }
     }
 }

@@ -54,16 +54,16 @@ impl Bound {
     pub fn run<M: Machine>(self, mut run: RunConfig<M>) -> Driver {
         let counts = Arc::<Counts>::default();
         let beacons = Arc::<BeaconCounts>::default();
-        let (face, orders, ends) = EnginePort::new(&run.cluster, run.engine.status());
+        let (port, orders, ends) = EnginePort::new(&run.cluster, run.engine.status());
         // All tasks of the node log in its span.
-        let _span = face.span().clone().entered();
+        let _span = port.span().clone().entered();
         let alone = watch::Sender::new(run.engine.status().is_alone());
         let mut tasks = JoinSet::new();
         let (application, thread) = run.apart.take().unzip();
-        let beats = Beats::listen(application.as_ref(), &face.end(), &mut tasks);
+        let beats = Beats::listen(application.as_ref(), &port.end(), &mut tasks);
         let runtime = application.map(|application| application.runtime);
         let search =
-            Search::start(&self, &mut run, notes(&face), alone.subscribe(), &beacons, (&mut tasks, runtime.as_ref()));
+            Search::start(&self, &mut run, notes(&port), alone.subscribe(), &beacons, (&mut tasks, runtime.as_ref()));
         let finders = search.finders.clone();
 
         let (streams, inbox) = StreamTasks::new(self.bound.ip(), Arc::clone(&counts));
@@ -85,7 +85,7 @@ impl Bound {
             datagrams: Datagrams::new(self.udp, Arc::clone(&counts)),
             streams,
             roles: Roles::new(run.runner, run.stop_grace).on(runtime),
-            face,
+            port,
             pending: VecDeque::new(),
             left: Vec::new(),
             counts: Arc::clone(&counts),
@@ -123,8 +123,8 @@ fn written(store: &dyn OutboxSource) -> Arc<Notify> {
 }
 
 /// The notes about strategies. Each lookup is also sent as an event, which discovery has logged already.
-fn notes(face: &EnginePort) -> DiscoveryNotes {
-    let events = face.events();
+fn notes(port: &EnginePort) -> DiscoveryNotes {
+    let events = port.events();
     DiscoveryNotes::new(Box::new(move |LookupRecord { strategy, took, outcome }| {
         let (found, error) = outcome.map_or_else(|why| (0, Some(why)), |found| (found, None));
         if let Some(events) = events.upgrade() {
@@ -154,7 +154,7 @@ struct EventLoop<M> {
     datagrams: Datagrams,
     streams: StreamTasks,
     roles: Roles,
-    face: EnginePort,
+    port: EnginePort,
     /// Inputs that result from outputs. They are handled in the next turn.
     pending: VecDeque<Input>,
     /// The replies that end this node, sent when everything is closed.
@@ -185,7 +185,7 @@ impl<M: Machine> EventLoop<M> {
     fn spawn(mut self, mut sources: Sources, thread: Option<Thread>) -> AbortOnDrop {
         let run = async move {
             let _thread = thread;
-            let end = self.face.end();
+            let end = self.port.end();
             let mut ended = caught(self.run(&mut sources)).await;
             if ended.is_ok() {
                 ended = caught(self.shut_down(sources)).await;
@@ -245,14 +245,14 @@ impl<M: Machine> EventLoop<M> {
             Some(address) = sources.found.recv() => self.handle(Input::Discovered { address }),
             Some(caller) = sources.callers.recv() => self.handle(match caller {
                 Caller::Member { address, replica } => Input::Beacon { address, replica },
-                Caller::OfCluster { address, cluster } => Input::Stranger { address, cluster },
+                Caller::OfCluster { address, cluster } => Input::ForeignBeacon { address, cluster },
                 Caller::OfVersion { from, bytes } => Input::Datagram { from, bytes },
             }),
             () = sources.written.notified() => self.handle(Input::StoreChanged),
             report = self.roles.next() => self.handle(Input::Role(report)),
             1.. = sources.orders.recv_many(&mut sources.ordered, BATCH) => {
                 for order in sources.ordered.drain(..) {
-                    let command = self.face.command(order);
+                    let command = self.port.command(order);
                     if matches!(command, Command::Leave { .. }) {
                         self.finders.close();
                         if let Some(calls) = self.calls.take() {
@@ -262,7 +262,7 @@ impl<M: Machine> EventLoop<M> {
                     self.machine.handle(self.clock.now(), Input::Command(command));
                 }
             }
-            input = poll_fn(|context| self.face.poll_input(context)) => self.handle(input),
+            input = poll_fn(|context| self.port.poll_input(context)) => self.handle(input),
             Some(()) = self.streams.reap() => {}
             () = sleep_until(deadline) => {}
         }
@@ -276,7 +276,7 @@ impl<M: Machine> EventLoop<M> {
     fn moved(&mut self, news: AddressMove) {
         let (told, sockets) = match news {
             AddressMove::To(told, sockets) => (told, sockets),
-            AddressMove::Lost => return self.face.tell(Event::AddressLost { address: self.address.own }),
+            AddressMove::Lost => return self.port.tell(Event::AddressLost { address: self.address.own }),
         };
         if let Some((udp, tcp, bound)) = sockets {
             let udp = Arc::new(udp);
@@ -353,19 +353,19 @@ impl<M: Machine> EventLoop<M> {
                     None
                 }
                 Output::Event(event) => {
-                    self.face.tell(event);
+                    self.port.tell(event);
                     None
                 }
-                Output::Mail(event) => {
-                    self.face.deliver(event);
+                Output::Messaging(event) => {
+                    self.port.deliver(event);
                     None
                 }
-                Output::DrawNumber => (self.draw)().map(Input::Drawn),
+                Output::RequestRandomNumber => (self.draw)().map(Input::RandomNumber),
                 Output::Reply { request, reply } => {
                     if reply.is_left() {
                         self.left.push((request, reply));
                     } else {
-                        self.face.reply(request, reply);
+                        self.port.reply(request, reply);
                     }
                     None
                 }
@@ -377,7 +377,7 @@ impl<M: Machine> EventLoop<M> {
     fn publish(&self, status: Arc<Status>) {
         let alone = status.is_alone();
         self.alone.send_if_modified(|before| std::mem::replace(before, alone) != alone);
-        self.face.publish(status);
+        self.port.publish(status);
     }
 
     /// Closes everything after the node has left, then answers the requests to leave: a new node can use the port then.
@@ -388,7 +388,7 @@ impl<M: Machine> EventLoop<M> {
         let _ = tokio::join!(tokio::time::timeout(LAST_WORDS, ended), self.streams.shutdown(LAST_WORDS));
         drop(self.datagrams);
         for (request, reply) in self.left {
-            self.face.reply(request, reply);
+            self.port.reply(request, reply);
         }
     }
 }

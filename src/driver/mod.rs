@@ -53,7 +53,7 @@ pub use end::Ended;
 pub use frames::cut_frames;
 use machine::{Machine, OutboxSource};
 pub use ordered_watch::{WatchReceiver, WatchSender};
-pub use role_control::{RoleControl, StartingGuard};
+pub use role_control::{NotReadyGuard, RoleControl};
 pub use role_task::{RoleFuture, RoleRunner};
 
 use crate::discovery::{BeaconCounts, Strategy};
@@ -101,13 +101,13 @@ pub struct Driver {
     status: WatchReceiver<Arc<Status>>,
     events: broadcast::WeakSender<Event>,
     commander: Commander,
-    mail: Arc<AppMessages>,
+    messaging: Arc<AppMessages>,
     finders: Finders,
     counts: Arc<Counts>,
     beacons: Arc<BeaconCounts>,
     end: end::End,
     span: tracing::Span,
-    _life: Box<dyn engine_port::KeepAlive>,
+    _keep_alive: Box<dyn engine_port::KeepAlive>,
 }
 
 impl Driver {
@@ -152,8 +152,8 @@ impl Driver {
     }
 
     /// The application messages of this node. Does not keep the node alive.
-    pub fn mail(&self) -> Arc<AppMessages> {
-        Arc::clone(&self.mail)
+    pub fn messaging(&self) -> Arc<AppMessages> {
+        Arc::clone(&self.messaging)
     }
 
     /// The discovery strategies of this node. Does not keep the node alive.

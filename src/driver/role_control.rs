@@ -21,26 +21,26 @@ pub struct RoleControl {
     stop: WatchReceiver<bool>,
     token: WatchReceiver<FencingToken>,
     handed: Option<Bytes>,
-    desk: Arc<RoleOutput>,
+    output: Arc<RoleOutput>,
 }
 
 /// The values that the task sets.
 #[derive(Debug)]
 struct RoleOutput {
     left: Mutex<Option<Bytes>>,
-    coming: Mutex<usize>,
+    not_ready: Mutex<usize>,
     up: WatchSender<bool>,
 }
 
 /// While one of these exists, the role is still starting.
 #[derive(Debug)]
-pub struct StartingGuard(Arc<RoleOutput>);
+pub struct NotReadyGuard(Arc<RoleOutput>);
 
 impl RoleControl {
     /// Creates the channel. The task is asked to end when `stop` turns true.
     pub(super) fn new(stop: WatchReceiver<bool>, token: WatchReceiver<FencingToken>, handed: Option<Bytes>) -> Self {
-        let desk = RoleOutput { left: Mutex::new(None), coming: Mutex::new(0), up: WatchSender::new(true) };
-        Self { stop, token, handed, desk: Arc::new(desk) }
+        let output = RoleOutput { left: Mutex::new(None), not_ready: Mutex::new(0), up: WatchSender::new(true) };
+        Self { stop, token, handed, output: Arc::new(output) }
     }
 
     /// Waits until the role is asked to end. Cancel safe.
@@ -75,32 +75,32 @@ impl RoleControl {
 
     /// Leaves a state to the successor. The last call counts.
     pub fn leave_state(&self, state: Bytes) {
-        *lock(&self.desk.left) = Some(state);
+        *lock(&self.output.left) = Some(state);
     }
 
     /// Keeps the role in its start phase until the returned guard is dropped.
-    pub fn coming(&self) -> StartingGuard {
-        *lock(&self.desk.coming) += 1;
-        self.desk.up.set(false);
-        StartingGuard(Arc::clone(&self.desk))
+    pub fn not_ready(&self) -> NotReadyGuard {
+        *lock(&self.output.not_ready) += 1;
+        self.output.up.set(false);
+        NotReadyGuard(Arc::clone(&self.output))
     }
 
     /// Waits until the role is up. Cancel safe.
     pub(super) async fn up(&self) {
-        let _ = self.desk.up.reader().wait_for(|up| *up).await;
+        let _ = self.output.up.reader().wait_for(|up| *up).await;
     }
 
     /// Takes the state that the task left to its successor.
     pub(super) fn left(&self) -> Option<Bytes> {
-        lock(&self.desk.left).take()
+        lock(&self.output.left).take()
     }
 }
 
-impl Drop for StartingGuard {
+impl Drop for NotReadyGuard {
     fn drop(&mut self) {
-        let mut coming = lock(&self.0.coming);
-        *coming -= 1;
-        if *coming == 0 {
+        let mut not_ready = lock(&self.0.not_ready);
+        *not_ready -= 1;
+        if *not_ready == 0 {
             self.0.up.set(true);
         }
     }

@@ -181,7 +181,7 @@ impl Roles {
     }
 }
 
-/// Runs a role and reports when it is up: after the first poll, or when the role has dropped its last `StartingGuard`.
+/// Runs a role and reports when it is up: after the first poll, or when the role has dropped its last `NotReadyGuard`.
 async fn attend(
     future: impl Future<Output = Result<(), String>>,
     line: RoleControl,

@@ -175,11 +175,11 @@ impl StreamTasks {
         Some(())
     }
 
-    /// Lets all streams write their queued frames for at most `patience`, then drops them.
-    pub(super) async fn shutdown(&mut self, patience: Duration) {
+    /// Lets all streams write their queued frames for at most `timeout`, then drops them.
+    pub(super) async fn shutdown(&mut self, timeout: Duration) {
         self.open.clear();
         let all = async { while self.tasks.join_next().await.is_some() {} };
-        let _ = tokio::time::timeout(patience, all).await;
+        let _ = tokio::time::timeout(timeout, all).await;
         self.tasks.shutdown().await;
     }
 

@@ -59,7 +59,7 @@ pub(in crate::engine) struct Coalescer {
     /// The pause if no member joins.
     shortest: Duration,
     settle: Duration,
-    crowd: Crowd,
+    size: ClusterSize,
     joins: Option<JoinSeries>,
     /// Until then, no change waits for joining members.
     urgent_until: Instant,
@@ -67,7 +67,7 @@ pub(in crate::engine) struct Coalescer {
 
 /// How many members and roles there are.
 #[derive(Clone, Copy, Default, Debug)]
-pub(in crate::engine) struct Crowd {
+pub(in crate::engine) struct ClusterSize {
     /// The number of members, or 0 if they are few.
     pub(in crate::engine) members: usize,
     /// The number of roles, or 0 if they are few.
@@ -114,7 +114,7 @@ impl Coalescer {
             pause: Duration::ZERO,
             shortest: Duration::ZERO,
             settle: Duration::ZERO,
-            crowd: Crowd::default(),
+            size: ClusterSize::default(),
             joins: None,
             urgent_until: Instant::ZERO,
         }
@@ -142,9 +142,9 @@ impl Coalescer {
     }
 
     /// Starts a turn. Its changes may be processed `at_once`, or after a pause.
-    pub(in crate::engine) fn begin(&mut self, now: Instant, settle: Duration, crowd: Crowd, at_once: bool) {
-        let for_all = for_each(FOR_EACH_ROLE, crowd.roles).max(for_each(FOR_EACH_MEMBER, crowd.members));
-        (self.settle, self.crowd) = (settle, crowd);
+    pub(in crate::engine) fn begin(&mut self, now: Instant, settle: Duration, size: ClusterSize, at_once: bool) {
+        let for_all = for_each(FOR_EACH_ROLE, size.roles).max(for_each(FOR_EACH_MEMBER, size.members));
+        (self.settle, self.size) = (settle, size);
         let over = self.joins.take_if(|joins| now >= joins.ends(settle));
         if over.is_some_and(|joins| joins.expires(settle) < joins.rests(settle)) {
             self.urgent_until = now + BREAK.max(settle.saturating_mul(2));
@@ -205,7 +205,7 @@ impl Coalescer {
 
     /// A pause that is long enough for the size of the cluster: at least `each` for each member of a large one.
     pub(in crate::engine) fn at_least(&self, pause: Duration, each: Duration) -> Duration {
-        pause.max(for_each(each, self.crowd.members))
+        pause.max(for_each(each, self.size.members))
     }
 
     /// If several members are joining one after the other: when this ends, unless another one joins.
@@ -227,15 +227,15 @@ mod tests {
     }
 
     /// Changes every millisecond between `from` and `to`. Returns when they are processed.
-    fn processed(pace: &mut Coalescer, from: u32, to: u32, joins_every: u32) -> Vec<u32> {
+    fn processed(coalescer: &mut Coalescer, from: u32, to: u32, joins_every: u32) -> Vec<u32> {
         let mut moments = Vec::new();
         for ms in from..to {
-            pace.begin(at(ms), SETTLE, Crowd::default(), false);
+            coalescer.begin(at(ms), SETTLE, ClusterSize::default(), false);
             if ms % joins_every == 0 {
-                pace.joined(at(ms));
+                coalescer.joined(at(ms));
             }
-            if pace.may_catch_up() {
-                pace.caught_up(at(ms));
+            if coalescer.may_catch_up() {
+                coalescer.caught_up(at(ms));
                 moments.push(ms);
             }
         }
@@ -244,51 +244,51 @@ mod tests {
 
     #[test]
     fn the_pause_grows_while_members_join_and_not_for_a_single_one() {
-        let mut pace = Coalescer::new();
-        assert_eq!(processed(&mut pace, 1_000, 1_050, 1_000), [1_000, 1_010, 1_020, 1_030, 1_040]);
-        let mut pace = Coalescer::new();
-        assert_eq!(processed(&mut pace, 2_000, 2_300, 10), [2_000, 2_010, 2_020, 2_120, 2_220]);
-        assert_eq!(processed(&mut pace, 2_400, 2_430, 10_000), [2_400, 2_410, 2_420], "after a rest as at first");
+        let mut coalescer = Coalescer::new();
+        assert_eq!(processed(&mut coalescer, 1_000, 1_050, 1_000), [1_000, 1_010, 1_020, 1_030, 1_040]);
+        let mut coalescer = Coalescer::new();
+        assert_eq!(processed(&mut coalescer, 2_000, 2_300, 10), [2_000, 2_010, 2_020, 2_120, 2_220]);
+        assert_eq!(processed(&mut coalescer, 2_400, 2_430, 10_000), [2_400, 2_410, 2_420], "after a rest as at first");
     }
 
     #[test]
     fn a_death_does_not_wait_for_joining_members() {
-        let mut pace = Coalescer::new();
-        processed(&mut pace, 1_000, 1_300, 10);
-        assert_eq!(pace.rests_at(at(1_300)), Some(at(1_390)));
-        pace.begin(at(1_300), SETTLE, Crowd::default(), false);
-        assert!(!pace.may_catch_up());
-        pace.urgent(at(1_300));
-        assert!(pace.may_catch_up() && pace.rests_at(at(1_300)).is_none());
-        pace.caught_up(at(1_300));
-        let moments = processed(&mut pace, 1_301, 1_350, 10);
+        let mut coalescer = Coalescer::new();
+        processed(&mut coalescer, 1_000, 1_300, 10);
+        assert_eq!(coalescer.rests_at(at(1_300)), Some(at(1_390)));
+        coalescer.begin(at(1_300), SETTLE, ClusterSize::default(), false);
+        assert!(!coalescer.may_catch_up());
+        coalescer.urgent(at(1_300));
+        assert!(coalescer.may_catch_up() && coalescer.rests_at(at(1_300)).is_none());
+        coalescer.caught_up(at(1_300));
+        let moments = processed(&mut coalescer, 1_301, 1_350, 10);
         assert_eq!(moments, [1_310, 1_320, 1_330, 1_340], "and neither does what follows from it");
     }
 
     #[test]
     fn reports_wait_for_a_rest_but_not_for_long() {
-        let mut pace = Coalescer::new();
-        processed(&mut pace, 1_000, 1_011, 10);
-        assert_eq!(pace.rests_at(at(1_011)), None, "two members are not many");
-        processed(&mut pace, 1_011, 1_021, 10);
-        assert_eq!(pace.rests_at(at(1_021)), Some(at(1_120)));
-        assert_eq!(pace.rests_at(at(1_120)), None);
-        processed(&mut pace, 1_021, 5_951, 10);
-        assert_eq!(pace.rests_at(at(5_951)), Some(at(6_000)), "although members still join");
-        processed(&mut pace, 5_951, 6_300, 10);
-        assert_eq!(pace.rests_at(at(6_300)), None, "what has waited gets through");
-        processed(&mut pace, 6_300, 6_321, 10);
-        assert_eq!(pace.rests_at(at(6_321)), Some(at(6_420)), "the next series");
+        let mut coalescer = Coalescer::new();
+        processed(&mut coalescer, 1_000, 1_011, 10);
+        assert_eq!(coalescer.rests_at(at(1_011)), None, "two members are not many");
+        processed(&mut coalescer, 1_011, 1_021, 10);
+        assert_eq!(coalescer.rests_at(at(1_021)), Some(at(1_120)));
+        assert_eq!(coalescer.rests_at(at(1_120)), None);
+        processed(&mut coalescer, 1_021, 5_951, 10);
+        assert_eq!(coalescer.rests_at(at(5_951)), Some(at(6_000)), "although members still join");
+        processed(&mut coalescer, 5_951, 6_300, 10);
+        assert_eq!(coalescer.rests_at(at(6_300)), None, "what has waited gets through");
+        processed(&mut coalescer, 6_300, 6_321, 10);
+        assert_eq!(coalescer.rests_at(at(6_321)), Some(at(6_420)), "the next series");
     }
 
     #[test]
     fn a_newcomer_knows_whether_others_joined_just_before_it() {
         let ages = |ages: &[u32]| ages.iter().map(|age| MS * *age).collect::<Vec<_>>();
         for (before, rests) in [(ages(&[5_000, 400]), false), (ages(&[400, 200]), true), (ages(&[600, 301]), false)] {
-            let mut pace = Coalescer::new();
-            pace.begin(at(9_000), SETTLE, Crowd::default(), false);
-            pace.join_series(at(9_000), before.clone());
-            assert_eq!(pace.rests_at(at(9_001)).is_some(), rests, "{before:?}");
+            let mut coalescer = Coalescer::new();
+            coalescer.begin(at(9_000), SETTLE, ClusterSize::default(), false);
+            coalescer.join_series(at(9_000), before.clone());
+            assert_eq!(coalescer.rests_at(at(9_001)).is_some(), rests, "{before:?}");
         }
     }
 }

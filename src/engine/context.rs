@@ -38,7 +38,7 @@ pub(in crate::engine) struct Context {
     pub(in crate::engine) outputs: VecDeque<Output>,
     pub(in crate::engine) stats: EngineStats,
     pub(in crate::engine) status: Published,
-    pub(in crate::engine) pace: Coalescer,
+    pub(in crate::engine) coalescer: Coalescer,
     pub(in crate::engine) departure: Departure,
 }
 
@@ -66,7 +66,7 @@ impl Context {
             outputs: VecDeque::new(),
             stats: EngineStats::default(),
             status: Published::default(),
-            pace: Coalescer::new(),
+            coalescer: Coalescer::new(),
             departure: Departure::None,
             config,
             store,
@@ -86,7 +86,7 @@ impl Context {
     /// Whether this node has evicted itself. Before that, it still serves
     /// its rows, because it waits until other members have fetched them.
     pub(in crate::engine) fn said_goodbye(&self) -> bool {
-        self.departure >= Departure::Goodbye || (self.is_leaving() && is_broken(Rule::LeaverServesNobody))
+        self.departure >= Departure::Goodbye || (self.is_leaving() && is_broken(Rule::LeaverDoesNotServe))
     }
 
     /// Whether this node has left or was replaced. It then sends nothing more.

@@ -18,7 +18,7 @@ use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 
 /// With more members than this, changes are processed in batches.
-pub(in crate::engine) const CROWD: usize = 16;
+pub(in crate::engine) const LARGE_CLUSTER: usize = 16;
 
 /// How many members pass on fingerprint reports. There are two, in case one is lost.
 const HUBS: usize = 2;
@@ -194,10 +194,10 @@ impl Members {
         self.live.contains(&member) && self.swim.member(member).is_some_and(|(_, state)| state == SwimState::Alive)
     }
 
-    /// Whether there are more than [`CROWD`] other members, in the
+    /// Whether there are more than [`LARGE_CLUSTER`] other members, in the
     /// roster or not, so that changes are processed in batches.
     pub(in crate::engine) fn is_large_cluster(&self) -> bool {
-        self.alive.len() > CROWD
+        self.alive.len() > LARGE_CLUSTER
     }
 
     /// Whether each member sends its own news to all others, so that no member passes news on.
@@ -207,7 +207,7 @@ impl Members {
 
     /// Whether the members are many, and each of them learns of a newcomer directly from its sponsor.
     pub(in crate::engine) fn hears_from_sponsors(&self) -> bool {
-        self.live.len() > CROWD && self.tells_all()
+        self.live.len() > LARGE_CLUSTER && self.tells_all()
     }
 
     /// Whether a member that is not Down listens at this address.

@@ -54,7 +54,7 @@ use transport::foreign_clusters;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use app_message::{AppMessage, Arrived, MAX_LETTER, MailEvent, Unsent};
+pub use app_message::{AppMessage, Arrived, MAX_APP_MESSAGE, MessageEvent, Unsent};
 pub use blocker::{Blocker, MemberLag, NotReady, RoleLag};
 pub use config::{EngineConfig, Timing};
 pub use event::Event;
@@ -76,7 +76,7 @@ pub use crate::roles::{RoleReport, RoleStart};
 use crate::id::ReplicaId;
 use crate::store::Store;
 use crate::time::{Instant, Now};
-use coalescer::Crowd;
+use coalescer::ClusterSize;
 use context::Context;
 use timers::Timer;
 
@@ -148,7 +148,7 @@ impl Engine {
             self.replication.update_clock_offset(&self.cx);
         }
         let Some(input) =
-            self.messaging.mail_input(&mut self.cx, &self.members, &mut self.transport, &mut self.streams, input)
+            self.messaging.handle_input(&mut self.cx, &self.members, &mut self.transport, &mut self.streams, input)
         else {
             return;
         };
@@ -162,10 +162,10 @@ impl Engine {
             Input::Discovered { address } => self.members.discovered(&mut self.cx, &mut self.transport, address),
             Input::Beacon { address, replica } => {
                 self.join.called(&self.cx);
-                self.replication.early.called(replica);
+                self.replication.pending.called(replica);
                 self.members.beacon(&mut self.cx, &mut self.transport, address, replica);
             }
-            Input::Stranger { address, cluster } => self.transport.other_cluster(&mut self.cx, address, cluster),
+            Input::ForeignBeacon { address, cluster } => self.transport.other_cluster(&mut self.cx, address, cluster),
             Input::Accepted { stream, from } => self.streams.stream_accepted(&self.cx, stream, from),
             Input::Connected { stream } => {
                 self.streams.stream_connected(&mut self.cx, &self.members, &self.transport, stream);
@@ -186,8 +186,8 @@ impl Engine {
             }
             Input::Command(command) => self.command(command),
             Input::Application(pulse) => self.roles.application(&mut self.cx, &self.members, pulse),
-            Input::Drawn(number) => self.take_new_id(number),
-            Input::Mail(_) => unreachable!("letters were dealt with before"),
+            Input::RandomNumber(number) => self.take_new_id(number),
+            Input::Messaging(_) => unreachable!("messages were dealt with before"),
         }
         self.turn();
     }
@@ -239,7 +239,7 @@ impl Engine {
         loop {
             let moved = self.drain_membership()
                 | self.drain_outbox()
-                | self.roles.drain_work(&mut self.cx, &mut self.members)
+                | self.roles.reconcile(&mut self.cx, &mut self.members)
                 | self.tend_checks();
             if !moved {
                 break;
@@ -281,13 +281,14 @@ impl Engine {
             Input::Role(_) => roles.is_none(),
             _ => !are_many && roles.is_none(),
         };
-        let crowd = Crowd { members: if are_many { self.members.alive.len() } else { 0 }, roles: roles.unwrap_or(0) };
-        self.cx.pace.begin(self.cx.now.instant, self.cx.config.timing.settle, crowd, at_once);
+        let size =
+            ClusterSize { members: if are_many { self.members.alive.len() } else { 0 }, roles: roles.unwrap_or(0) };
+        self.cx.coalescer.begin(self.cx.now.instant, self.cx.config.timing.settle, size, at_once);
     }
 
     /// Ends a turn: if changes have to wait, sets the timer for the end of the pause.
     fn end_turn(&mut self) {
-        if let Some(next) = self.cx.pace.next().filter(|_| self.is_behind()) {
+        if let Some(next) = self.cx.coalescer.next().filter(|_| self.is_behind()) {
             self.cx.timers.set(Timer::CatchUp, next);
         }
     }

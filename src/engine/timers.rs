@@ -33,10 +33,10 @@ pub(super) enum Timer {
     /// Expire the rows that are due.
     Expiry,
     /// End the current stage of leaving, because its timeout is over.
-    LeavePatience,
+    LeaveTimeout,
 }
 
-const TIMERS: usize = Timer::LeavePatience as usize + 1;
+const TIMERS: usize = Timer::LeaveTimeout as usize + 1;
 
 /// When each timer is due.
 #[derive(Debug, Default)]

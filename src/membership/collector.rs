@@ -164,9 +164,9 @@ impl foca::Runtime<Identity> for Collector {
 }
 
 /// A runtime that ignores everything. It serves to make `foca` encode its state.
-pub(super) struct Nobody;
+pub(super) struct NoRuntime;
 
-impl foca::Runtime<Identity> for Nobody {
+impl foca::Runtime<Identity> for NoRuntime {
     fn notify(&mut self, _: Notification<'_, Identity>) {}
     fn send_to(&mut self, _: Identity, _: &[u8]) {}
     fn submit_after(&mut self, _: Timer<Identity>, _: Duration) {}

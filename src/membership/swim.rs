@@ -11,7 +11,7 @@ use foca::{Foca, Member, NoCustomBroadcast, Timer};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
-use super::collector::{Collector, Nobody};
+use super::collector::{Collector, NoRuntime};
 use super::list::MemberList;
 use super::tap::Tap;
 use super::{Identity, MemberRecord, SwimState, SwimTiming, direct};
@@ -48,7 +48,7 @@ pub struct Swim {
     /// Members that this node accused and that did not answer since, and when they are notified again.
     accused: BTreeMap<ReplicaId, (Identity, Instant)>,
     left: bool,
-    outbid: address_conflict::AddressConflict,
+    address_conflict: address_conflict::AddressConflict,
     hearsay: hearsay::Hearsay,
     repeats: spread::Repeats,
     stats: SwimStats,
@@ -76,7 +76,7 @@ impl Swim {
             announce_down_at: None,
             accused: BTreeMap::new(),
             left: false,
-            outbid: address_conflict::AddressConflict::default(),
+            address_conflict: address_conflict::AddressConflict::default(),
             hearsay: hearsay::Hearsay::default(),
             repeats: spread::Repeats::default(),
             stats: SwimStats::default(),
@@ -187,8 +187,8 @@ impl Swim {
         self.tell_accused();
         self.ask_suspected();
         self.judge_accused();
-        let outlasted = self.outbid.outlasted(now);
-        self.outputs.extend(outlasted.map(|rival| SwimOutput::Contested { rival, keeps: true }));
+        let outlasted = self.address_conflict.outlasted(now);
+        self.outputs.extend(outlasted.map(|rival| SwimOutput::AddressConflict { rival, keeps: true }));
     }
 
     fn fire(&mut self, timer: Timer<Identity>) {
@@ -280,7 +280,7 @@ impl Swim {
         if accused {
             // Without members to gossip to, `foca` raised the incarnation but sent no header that
             // shows it. This call makes one.
-            let _ = self.foca.announce(own, &mut Nobody);
+            let _ = self.foca.announce(own, &mut NoRuntime);
             self.note_own();
         }
     }

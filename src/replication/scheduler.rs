@@ -177,22 +177,22 @@ impl Scheduler {
         true
     }
 
-    /// Takes the authors with gaps in the context, in order; returns those whose gap is older than `patience`.
-    pub fn holes(&mut self, now: Instant, authors: &[ReplicaId], patience: Duration) -> Vec<ReplicaId> {
+    /// Takes the authors with gaps in the context, in order; returns those whose gap is older than `timeout`.
+    pub fn holes(&mut self, now: Instant, authors: &[ReplicaId], timeout: Duration) -> Vec<ReplicaId> {
         self.holes.retain(|author, _| authors.binary_search(author).is_ok());
         let mut old = Vec::new();
         for author in authors {
             let since = *self.holes.entry(*author).or_insert(now);
-            if now.since(since) >= patience {
+            if now.since(since) >= timeout {
                 old.push(*author);
             }
         }
         old
     }
 
-    /// When the oldest gap becomes older than `patience`.
-    pub fn next_hole(&self, patience: Duration) -> Option<Instant> {
-        self.holes.values().min().map(|since| *since + patience)
+    /// When the oldest gap becomes older than `timeout`.
+    pub fn next_hole(&self, timeout: Duration) -> Option<Instant> {
+        self.holes.values().min().map(|since| *since + timeout)
     }
 
     /// Whether a session with `peer` may start now.

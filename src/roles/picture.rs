@@ -24,11 +24,11 @@ pub struct Candidate {
 }
 
 impl Candidate {
-    /// Whether the assignment treats both candidates as equal. `weighed`: whether it reads loads.
-    pub(crate) fn is_like(&self, other: &Self, weighed: bool) -> bool {
+    /// Whether the assignment treats both candidates as equal. `uses_loads`: whether it reads loads.
+    pub(crate) fn is_like(&self, other: &Self, uses_loads: bool) -> bool {
         let Self { node, replica, kinds, labels, load } = self;
         (node, replica, kinds, labels) == (&other.node, &other.replica, &other.kinds, &other.labels)
-            && (!weighed || *load == other.load)
+            && (!uses_loads || *load == other.load)
     }
 }
 

@@ -82,18 +82,18 @@ impl Store {
 
     fn collectable(&self, core: &Core, now: Now) -> Vec<Tombstone> {
         if is_broken(Rule::AgeGc) {
-            return core.graves_until(Stamp::from_millis(now.wall_ms.saturating_sub(300)));
+            return core.tombstones_until(Stamp::from_millis(now.wall_ms.saturating_sub(300)));
         }
         #[cfg(feature = "sabotage")]
         if is_broken(Rule::DotGc) {
-            return self.graves_seen_by_all(core);
+            return self.tombstones_seen_by_all(core);
         }
-        core.stable_time().map_or_else(Vec::new, |stable| core.graves_until(stable))
+        core.stable_time().map_or_else(Vec::new, |stable| core.tombstones_until(stable))
     }
 
     /// The tombstones whose dots every member is known to have seen.
     #[cfg(feature = "sabotage")]
-    fn graves_seen_by_all(&self, core: &Core) -> Vec<Tombstone> {
+    fn tombstones_seen_by_all(&self, core: &Core) -> Vec<Tombstone> {
         let knows = |member: &ReplicaId, dot| {
             *member == core.replica || core.fed_contexts.get(member).is_some_and(|context| context.contains(dot))
         };
@@ -144,7 +144,7 @@ impl Store {
 
     pub(super) fn forget_owners(&self, core: &mut Core, is_gone: impl Fn(&Core, ReplicaId) -> bool) {
         for table in self.all_tables().into_iter().filter(|table| table.name().is_owner()) {
-            let shards = table.freeze();
+            let shards = table.snapshot_shards();
             let mut gone: Vec<_> = shards
                 .iter()
                 .flat_map(|shard| shard.iter())
@@ -167,7 +167,7 @@ impl Core {
         self.stability.stable_time(&self.roster, self.departed_hash())
     }
 
-    fn graves_until(&self, stable: Stamp) -> Vec<Tombstone> {
+    fn tombstones_until(&self, stable: Stamp) -> Vec<Tombstone> {
         self.tombstones.iter().take_while(|(stamp, ..)| *stamp <= stable).cloned().collect()
     }
 }

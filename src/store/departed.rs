@@ -145,7 +145,7 @@ impl Store {
 
 /// The live rows of these authors, ordered by key.
 fn orphans(table: &StoredTable, authors: &BTreeSet<ReplicaId>) -> Vec<Record> {
-    let shards = table.freeze();
+    let shards = table.snapshot_shards();
     let fits = |mark: Mark| !mark.removal && mark.stamp < Row::MAX_STAMP;
     let is_orphan = |mark: Mark| fits(mark) && authors.contains(&mark.dot.replica);
     let rows = shards.iter().flat_map(|shard| shard.iter()).filter(|record| is_orphan(record.mark()));

@@ -85,17 +85,17 @@ pub struct StoreConfig {
     /// Limit for local writes that wait for the engine, in bytes. Too small: bursts overflow and are left to repair,
     /// which is slower. Too large: a stalled engine holds that much memory.
     pub outbox_bytes: usize,
-    /// How many threads can read a large table without contention, 64 at most. Each lane takes about 400 bytes per
+    /// How many threads can read a large table without contention, 64 at most. Each stripe takes about 400 bytes per
     /// large table. Has no effect on results.
-    pub lanes: usize,
+    pub stripes: usize,
     /// Whether local writes are sent to other replicas. If not, removals leave no tombstones.
     pub sends: bool,
 }
 
 impl StoreConfig {
-    /// The defaults: an outbox of 16 MiB, one lane, and local writes are sent.
+    /// The defaults: an outbox of 16 MiB, one stripe, and local writes are sent.
     pub fn new(replica: ReplicaId, hash_seed: u64) -> Self {
-        Self { replica, hash_seed, outbox_bytes: 16 << 20, sends: true, lanes: 1 }
+        Self { replica, hash_seed, outbox_bytes: 16 << 20, sends: true, stripes: 1 }
     }
 }
 
@@ -245,7 +245,7 @@ impl Store {
             return Arc::clone(table);
         }
         let mut tables = self.tables.write().unwrap_or_else(PoisonError::into_inner);
-        let new = || StoredTable::new(name.clone(), self.config.hash_seed, self.config.lanes);
+        let new = || StoredTable::new(name.clone(), self.config.hash_seed, self.config.stripes);
         Arc::clone(tables.entry(name.clone()).or_insert_with(new))
     }
 

@@ -69,7 +69,7 @@ fn rows_to_renew(table: &StoredTable, former: ReplicaId, held: u64) -> Vec<Recor
         }
         mark.dot.replica == former && mark.dot.seq > held && mark.stamp < Row::MAX_STAMP
     };
-    let shards = table.freeze();
+    let shards = table.snapshot_shards();
     let mut rows: Vec<Record> = shards.iter().flat_map(|shard| shard.iter()).filter(is_due).cloned().collect();
     rows.sort_unstable_by(|one, other| one.key().cmp(other.key()));
     rows

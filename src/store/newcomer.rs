@@ -20,7 +20,7 @@ impl Store {
         }
         let mut core = self.lock();
         for table in self.all_tables() {
-            let shards = table.freeze();
+            let shards = table.snapshot_shards();
             let mut keys: Vec<_> = shards.iter().flat_map(|shard| shard.iter()).map(Record::share_key).collect();
             drop(shards);
             keys.sort_unstable();

@@ -3,15 +3,15 @@
 //!
 //! ```text
 //!              shard 0   shard 1  …  shard 15
-//!    main   ┌────●─────────●────────────●────┐  authoritative: for writes, snapshots, and reads that miss their lane
-//!    lane 0 │    ●                      ●    │  handles to the same shards, each with its own lock, for the threads
-//!    lane 1 └──────────────●────────────●────┘  of this lane; a write to a shard removes its handles
+//!  main     ┌────●─────────●────────────●────┐  authoritative: for writes, snapshots, and reads that miss their stripe
+//!  stripe 0 │    ●                      ●    │  handles to the same shards, each with its own lock, for the threads
+//!  stripe 1 └──────────────●────────────●────┘  of this stripe; a write to a shard removes its handles
 //! ```
 //!
 //! A lock that two cores take in turns moves between their CPU caches, even if they only read. That takes longer than
-//! the lookup. So each thread reads through a lane, and fills the lane with shards that are not being written. A writer
-//! empties the lanes that hold the shard it is about to change. Without readers there are no lanes to empty, so writes
-//! alone pay nothing. Only tables with many rows have lanes.
+//! the lookup. So each thread reads through a stripe, and fills the stripe with shards that are not being written. A writer
+//! empties the stripes that hold the shard it is about to change. Without readers there are no stripes to empty, so writes
+//! alone pay nothing. Only tables with many rows have stripes.
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -19,54 +19,54 @@ use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWrite
 
 use super::shard::{SHARDS, Shard};
 
-/// A table gets lanes when one of its shards has this many rows. The lanes take a kilobyte or two.
-const LANES_FROM_ROWS: usize = 64;
+/// A table gets stripes when one of its shards has this many rows. The stripes take a kilobyte or two.
+const STRIPES_FROM_ROWS: usize = 64;
 
-/// A reader puts a shard into its lane on one of this many misses. Otherwise alternating writes and reads would empty
-/// and fill the lanes every time.
+/// A reader puts a shard into its stripe on one of this many misses. Otherwise alternating writes and reads would empty
+/// and fill the stripes every time.
 const FILLS_ONE_IN: usize = 8;
 
 /// The shards of a table and their locks.
 pub(super) struct ReadCache {
     main: [RwLock<Arc<Shard>>; SHARDS],
-    /// Which lanes hold each shard, one bit per lane. Changes only under the shard's main lock.
+    /// Which stripes hold each shard, one bit per stripe. Changes only under the shard's main lock.
     filled: [AtomicU64; SHARDS],
-    lanes: OnceLock<Box<[Lane]>>,
+    stripes: OnceLock<Box<[Stripe]>>,
     count: usize,
 }
 
-/// One lane. Its alignment keeps it on cache lines of its own.
+/// One stripe. Its alignment keeps it on cache lines of its own.
 #[derive(Default)]
 #[repr(align(128))]
-struct Lane {
+struct Stripe {
     shards: [RwLock<Option<Arc<Shard>>>; SHARDS],
 }
 
 impl ReadCache {
-    /// Creates a cache with `count` lanes, 64 at most. With none or one, there is only the main lock.
+    /// Creates a cache with `count` stripes, 64 at most. With none or one, there is only the main lock.
     pub(super) fn new(seed: u64, count: usize) -> Self {
         let empty = Arc::new(Shard::new(seed));
         Self {
             // All shards share one empty shard until their first row arrives: most tables of most nodes are small.
             main: std::array::from_fn(|_| RwLock::new(Arc::clone(&empty))),
             filled: Default::default(),
-            lanes: OnceLock::new(),
+            stripes: OnceLock::new(),
             count: count.min(64),
         }
     }
 
     /// Runs `look` on a shard. `look` must be quick and must not use this cache.
     pub(super) fn read<R>(&self, shard: usize, look: impl FnOnce(&Shard) -> R) -> R {
-        let Some(lanes) = self.lanes.get() else { return look(&read(&self.main[shard])) };
-        let number = lane_of_this_thread() % lanes.len();
-        let lane = &lanes[number].shards[shard];
-        if let Some(shard) = &*read(lane) {
+        let Some(stripes) = self.stripes.get() else { return look(&read(&self.main[shard])) };
+        let number = stripe_of_this_thread() % stripes.len();
+        let stripe = &stripes[number].shards[shard];
+        if let Some(shard) = &*read(stripe) {
             return look(shard);
         }
         let main = read(&self.main[shard]);
         if has_chance() {
-            // The main lock first, then the lane's, as in `change`.
-            *write(lane) = Some(Arc::clone(&main));
+            // The main lock first, then the stripe's, as in `change`.
+            *write(stripe) = Some(Arc::clone(&main));
             self.filled[shard].fetch_or(1 << number, Ordering::Relaxed);
         }
         look(&main)
@@ -74,7 +74,7 @@ impl ReadCache {
 
     /// All shards at one instant. All read locks are held together, so the result never contains a
     /// write without the writes before it.
-    pub(super) fn freeze(&self) -> [Arc<Shard>; SHARDS] {
+    pub(super) fn snapshot_shards(&self) -> [Arc<Shard>; SHARDS] {
         let guards = std::array::from_fn::<_, SHARDS, _>(|index| read(&self.main[index]));
         std::array::from_fn(|index| Arc::clone(&guards[index]))
     }
@@ -94,23 +94,23 @@ impl ReadCache {
         }
         let shard = Arc::make_mut(&mut main);
         let result = change(shard);
-        let has_many = shard.len() >= LANES_FROM_ROWS;
+        let has_many = shard.len() >= STRIPES_FROM_ROWS;
         drop(main);
         if has_many && self.count > 1 {
-            self.lanes.get_or_init(|| std::iter::repeat_with(Lane::default).take(self.count).collect());
+            self.stripes.get_or_init(|| std::iter::repeat_with(Stripe::default).take(self.count).collect());
         }
         result
     }
 
-    /// Locks a shard for writing and removes it from all lanes.
+    /// Locks a shard for writing and removes it from all stripes.
     fn write(&self, shard: usize) -> RwLockWriteGuard<'_, Arc<Shard>> {
         let main = write(&self.main[shard]);
         let mut filled = self.filled[shard].load(Ordering::Relaxed);
         if filled != 0 {
             self.filled[shard].store(0, Ordering::Relaxed);
-            let lanes = self.lanes.get().map_or(&[][..], |lanes| lanes);
+            let stripes = self.stripes.get().map_or(&[][..], |stripes| stripes);
             while filled != 0 {
-                *write(&lanes[filled.trailing_zeros() as usize].shards[shard]) = None;
+                *write(&stripes[filled.trailing_zeros() as usize].shards[shard]) = None;
                 filled &= filled - 1;
             }
         }
@@ -119,18 +119,18 @@ impl ReadCache {
 }
 
 thread_local! {
-    static LANE: Cell<usize> = const { Cell::new(usize::MAX) };
+    static STRIPE: Cell<usize> = const { Cell::new(usize::MAX) };
     static MISSES: Cell<usize> = const { Cell::new(0) };
 }
 
 /// The number of this thread, in the order in which threads first read.
-fn lane_of_this_thread() -> usize {
+fn stripe_of_this_thread() -> usize {
     static THREADS: AtomicUsize = AtomicUsize::new(0);
-    LANE.with(|lane| {
-        if lane.get() == usize::MAX {
-            lane.set(THREADS.fetch_add(1, Ordering::Relaxed));
+    STRIPE.with(|stripe| {
+        if stripe.get() == usize::MAX {
+            stripe.set(THREADS.fetch_add(1, Ordering::Relaxed));
         }
-        lane.get()
+        stripe.get()
     })
 }
 
@@ -165,36 +165,36 @@ mod tests {
         Record::new(&[key], mark, &seq.to_le_bytes())
     }
 
-    fn seq(lanes: &ReadCache, key: u8) -> u64 {
-        lanes.read(3, |shard| shard.get(&[key]).map_or(0, |record| record.mark().dot.seq))
+    fn seq(stripes: &ReadCache, key: u8) -> u64 {
+        stripes.read(3, |shard| shard.get(&[key]).map_or(0, |record| record.mark().dot.seq))
     }
 
     fn with_rows(rows: u8) -> ReadCache {
-        let lanes = ReadCache::new(1, 2);
+        let stripes = ReadCache::new(1, 2);
         for key in 0..rows {
-            lanes.change(3, |shard| shard.replace(record(key, 1)));
+            stripes.change(3, |shard| shard.replace(record(key, 1)));
         }
-        lanes
+        stripes
     }
 
     #[test]
     fn small_tables_have_no_lanes() {
-        assert!(with_rows(63).lanes.get().is_none());
-        assert_eq!(with_rows(64).lanes.get().map(|lanes| lanes.len()), Some(2));
+        assert!(with_rows(63).stripes.get().is_none());
+        assert_eq!(with_rows(64).stripes.get().map(|stripes| stripes.len()), Some(2));
     }
 
     #[test]
-    fn a_lane_is_filled_by_readers_and_emptied_by_the_writer() {
-        let lanes = with_rows(64);
-        let filled = || lanes.filled[3].load(Ordering::Relaxed);
+    fn a_stripe_is_filled_by_readers_and_emptied_by_the_writer() {
+        let stripes = with_rows(64);
+        let filled = || stripes.filled[3].load(Ordering::Relaxed);
         assert_eq!(filled(), 0, "there was no read");
         for _ in 0..FILLS_ONE_IN {
-            assert_eq!(seq(&lanes, 7), 1);
+            assert_eq!(seq(&stripes, 7), 1);
         }
         assert_eq!(filled().count_ones(), 1, "this thread's");
-        let held = lanes.freeze();
-        lanes.change(3, |shard| shard.replace(record(7, 2)));
-        assert_eq!((filled(), seq(&lanes, 7)), (0, 2));
+        let held = stripes.snapshot_shards();
+        stripes.change(3, |shard| shard.replace(record(7, 2)));
+        assert_eq!((filled(), seq(&stripes, 7)), (0, 2));
         assert_eq!(held[3].get(&[7]).map(|record| record.mark().dot.seq), Some(1), "a snapshot stays as it was");
         assert_eq!(Arc::strong_count(&held[3]), 1, "nothing else holds what was replaced");
     }
@@ -209,12 +209,12 @@ mod tests {
 
     #[test]
     fn no_reader_goes_back_in_time() {
-        let lanes = with_rows(64);
+        let stripes = with_rows(64);
         let is_over = AtomicBool::new(false);
         let read = || {
             let mut last = 0;
             while !is_over.load(Ordering::Relaxed) {
-                let next = seq(&lanes, 7);
+                let next = seq(&stripes, 7);
                 assert!(next >= last, "{next} after {last}");
                 last = next;
             }
@@ -224,8 +224,8 @@ mod tests {
             let _over = Over(&is_over);
             (0..3).for_each(|_| drop(scope.spawn(read)));
             for next in 2..=20_000 {
-                lanes.change(3, |shard| shard.replace(record(7, next)));
-                assert_eq!(seq(&lanes, 7), next, "the writer sees what it wrote");
+                stripes.change(3, |shard| shard.replace(record(7, next)));
+                assert_eq!(seq(&stripes, 7), next, "the writer sees what it wrote");
             }
         });
     }

@@ -98,8 +98,8 @@ impl Store {
             // Counted under the lock, under which `collect` checks it.
             let hold = Hold::new(&self.holds);
             let shards = self.all_tables().into_iter().flat_map(|table| {
-                let frozen = table.freeze();
-                frozen.into_iter().map(move |shard| (table.name().clone(), shard))
+                let snapshot = table.snapshot_shards();
+                snapshot.into_iter().map(move |shard| (table.name().clone(), shard))
             });
             Serving {
                 context: core.context.clone(),

@@ -52,7 +52,7 @@ pub struct StoredTable {
     hash: u64,
     is_owner: bool,
     names_departed: bool,
-    lanes: ReadCache,
+    stripes: ReadCache,
     live: AtomicUsize,
     /// Bytes of the live keys and their values.
     bytes: AtomicU64,
@@ -66,14 +66,14 @@ pub struct StoredTable {
 }
 
 impl StoredTable {
-    pub(super) fn new(name: TableName, hash_seed: u64, lanes: usize) -> Arc<Self> {
+    pub(super) fn new(name: TableName, hash_seed: u64, stripes: usize) -> Arc<Self> {
         Arc::new_cyclic(|own| Self {
             own: own.clone(),
             hash: hash::table_hash(&name),
             is_owner: name.is_owner(),
             names_departed: name.as_str() == DEPARTED,
             name,
-            lanes: ReadCache::new(hash_seed, lanes),
+            stripes: ReadCache::new(hash_seed, stripes),
             live: AtomicUsize::new(0),
             bytes: AtomicU64::new(0),
             sum: AtomicU64::new(0),
@@ -140,7 +140,7 @@ impl StoredTable {
     /// A snapshot of the table at one instant. Its length is exact only under the store's write lock. Cheap to take;
     /// while it exists, each shard that is written is copied once.
     pub fn snapshot(&self) -> RowsSnapshot {
-        RowsSnapshot { hash: self.hash, live: self.len(), shards: self.freeze() }
+        RowsSnapshot { hash: self.hash, live: self.len(), shards: self.snapshot_shards() }
     }
 
     /// Sends each change to `sink` from now on.
@@ -166,7 +166,7 @@ impl StoredTable {
 
     /// Whether the table has neither rows nor tombstones nor watchers.
     pub(super) fn is_bare(&self) -> bool {
-        self.is_empty() && self.watchers() == 0 && self.freeze().iter().all(|shard| shard.is_empty())
+        self.is_empty() && self.watchers() == 0 && self.snapshot_shards().iter().all(|shard| shard.is_empty())
     }
 
     /// Keeps readers of a view of this table from seeing half of a step.
@@ -237,17 +237,17 @@ impl StoredTable {
     }
 
     fn find<R>(&self, place: u64, key: &[u8], found: impl FnOnce(&Record) -> R) -> Option<R> {
-        self.lanes.read(shard_of(place), |shard| shard.get(key).map(found))
+        self.stripes.read(shard_of(place), |shard| shard.get(key).map(found))
     }
 
     /// All shards at one instant.
-    pub(super) fn freeze(&self) -> [Arc<Shard>; SHARDS] {
-        self.lanes.freeze()
+    pub(super) fn snapshot_shards(&self) -> [Arc<Shard>; SHARDS] {
+        self.stripes.snapshot_shards()
     }
 
     /// Replaces or removes the record of a key; returns the former. Call this only under the store's write lock.
     pub(super) fn swap(&self, place: u64, key: &[u8], record: Option<Record>) -> Option<Record> {
-        self.lanes.change(shard_of(place), |shard| match record {
+        self.stripes.change(shard_of(place), |shard| match record {
             Some(record) => shard.replace(record),
             None => shard.remove(key),
         })

@@ -182,7 +182,7 @@ pub(super) struct SimulatedHost {
     pub(super) options: NodeOptions,
     pub(super) address: SocketAddr,
     /// Counts the processes that ran here. An input for an earlier process is lost.
-    pub(super) life: u64,
+    pub(super) generation: u64,
     /// When the process started. Its monotonic clock counts from then.
     pub(super) booted: Instant,
     pub(super) engine: Option<Engine>,
@@ -231,7 +231,7 @@ impl SimulatedHost {
         Self {
             options,
             address: SocketAddr::from((ip, 4_871)),
-            life: 0,
+            generation: 0,
             booted: Instant::ZERO,
             engine: None,
             store,
@@ -261,7 +261,7 @@ impl SimulatedHost {
     /// Starts the discovery of a new process, with its own random numbers.
     pub(super) fn start_calling(&mut self, now: Instant, seed: u64) {
         let address = xxh3_64_with_seed(self.address.to_string().as_bytes(), seed);
-        self.lots = SmallRng::seed_from_u64(address.wrapping_add(self.life));
+        self.lots = SmallRng::seed_from_u64(address.wrapping_add(self.generation));
         self.pace = BeaconTimer::start(now, true, BeaconTimer::COMPANY);
         self.call_at = None;
     }
@@ -299,8 +299,8 @@ impl SimulatedHost {
     /// Starts a new process with the given replica id and seed, and with an empty store.
     pub(super) fn boot(&mut self, now: Now, replica: ReplicaId, seed: u64) -> EngineConfig {
         self.end();
-        self.life += 1;
-        let replica = if is_broken(Rule::ReuseId) && self.life > 1 { self.store.replica() } else { replica };
+        self.generation += 1;
+        let replica = if is_broken(Rule::ReuseId) && self.generation > 1 { self.store.replica() } else { replica };
         self.store = Arc::new(Store::new(StoreConfig::new(replica, seed)));
         let identity =
             Identity { address: self.address, node: self.options.node.clone(), replica, boot: now.wall_ms, renewal: 0 };

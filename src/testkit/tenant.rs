@@ -13,7 +13,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use crate::engine::{Event, Input, MailEvent, Reply, RequestId, RoleReport, Status};
+use crate::engine::{Event, Input, MessageEvent, Reply, RequestId, RoleReport, Status};
 use crate::roles::{FencingToken, InstanceId, RoleStart};
 
 /// Carries out the requests of an engine to its application, and returns the actions of the
@@ -38,7 +38,7 @@ pub(super) trait Tenant: fmt::Debug + Send {
     fn event(&mut self, event: Event);
 
     /// Receives application messages, or the news that some were not sent.
-    fn mail(&mut self, event: MailEvent);
+    fn messaging(&mut self, event: MessageEvent);
 
     /// Receives the reply to a command, except for the command to leave.
     fn reply(&mut self, request: RequestId, reply: Reply);

@@ -85,7 +85,7 @@ fn a_lost_row_costs_one_session_of_the_node_that_misses_it() {
 }
 
 /// A change in a large cluster at rest, for the canaries.
-pub(crate) fn change_in_a_crowd(seed: u64) -> Result<(), String> {
+pub(crate) fn change_in_a_large_cluster(seed: u64) -> Result<(), String> {
     let (mut simulation, nodes) = at_rest_with(seed, 25, |options| options.eager_to_all(16));
     let before = role_added(&mut simulation, &nodes);
     simulation.run_for(AFTER);

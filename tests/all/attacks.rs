@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use serde::Serialize;
-use unisono::internal::crdt::{Admission, Dot, Entry, Tenure, Value};
+use unisono::internal::crdt::{Admission, Dot, Entry, NameRight, Value};
 use unisono::internal::engine::{Event, Timing};
 use unisono::internal::membership::{Identity, MemberRecord, SwimState};
 use unisono::internal::store::{Digest, Key, Row, StabilityReport, TableName};
@@ -91,8 +91,8 @@ fn alive(simulation: &Simulation, node: NodeIndex, change: impl FnOnce(Identity)
     vec![MemberRecord { identity, incarnation: 0, state: SwimState::Alive }]
 }
 
-fn entry(replica: ReplicaId, node: &str, length: u32, tenure: Tenure) -> (ReplicaId, Admission) {
-    (replica, Admission { length, node: NodeId::new(node).unwrap(), tenure })
+fn entry(replica: ReplicaId, node: &str, length: u32, name_right: NameRight) -> (ReplicaId, Admission) {
+    (replica, Admission { length, node: NodeId::new(node).unwrap(), name_right })
 }
 
 /// The receivers kept the living member out of their view permanently.
@@ -146,12 +146,12 @@ fn a_member_with_a_forged_second_address_stays() {
 /// The living node stood back, or its name was taken for as long as the forged process was remembered.
 #[test]
 fn a_forged_successor_does_not_keep_a_name() {
-    let first = Tenure { began: (Stamp(0), ReplicaId(0)), turn: 0, admitted: Stamp(0), supersedes: None };
-    for (turn, restarts) in [(0, false), (0, true), (Tenure::MAX_TURN, false), (Tenure::MAX_TURN, true)] {
+    let first = NameRight { began: (Stamp(0), ReplicaId(0)), turn: 0, admitted: Stamp(0), supersedes: None };
+    for (turn, restarts) in [(0, false), (0, true), (NameRight::MAX_TURN, false), (NameRight::MAX_TURN, true)] {
         // As long as the member list holds the forged successor as Down, the roster remembers it.
         survives(15 * SECOND, |simulation, [larry, gary, harry]| {
             let lives = alive(simulation, gary, |own| Identity { address: nowhere(), replica: FORGED, ..own });
-            let successor = vec![entry(FORGED, "gary", 1, Tenure { turn, ..first })];
+            let successor = vec![entry(FORGED, "gary", 1, NameRight { turn, ..first })];
             for (from, to) in [(harry, [larry, gary]), (larry, [gary, harry])] {
                 say(simulation, from, &to, &(NEWS, &lives));
                 say(simulation, from, &to, &(ROSTER, &successor));
@@ -169,7 +169,7 @@ fn forged_members_are_forgotten() {
     survives(HOUR, |simulation, [larry, gary, harry]| {
         let forged = |number: u64, length| {
             let replica = ReplicaId(1_000 + number);
-            entry(replica, &format!("n{number}"), length, Tenure::first(replica, Stamp(number)))
+            entry(replica, &format!("n{number}"), length, NameRight::first(replica, Stamp(number)))
         };
         let before = malformed(simulation, larry);
         say(simulation, gary, &[larry], &(ROSTER, vec![forged(0, u32::MAX)]));

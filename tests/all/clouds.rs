@@ -16,7 +16,7 @@ use unisono::clouds::{Azure, Preemption};
 use unisono::discovery::{Lookup, Rancher, StrategyContext};
 use unisono::{Cluster, Config, Event, RoleContext, RoleSpec};
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A request: method, path, value of the header that the provider requires, and body.
 #[derive(Clone, Debug)]
@@ -130,7 +130,7 @@ async fn a_node_leaves_before_its_machine_ends_and_names_aborted_tasks() {
     };
     let cluster = builder.role_kind("long", long).role(RoleSpec::new("long")).start().await.unwrap();
     cluster
-        .wait_until(|status| status.roles.iter().any(|role| role.running().next().is_some()), PATIENCE)
+        .wait_until(|status| status.roles.iter().any(|role| role.running().next().is_some()), TIMEOUT)
         .await
         .unwrap();
     let mut told = cluster.events();
@@ -153,7 +153,7 @@ async fn a_node_leaves_before_its_machine_ends_and_names_aborted_tasks() {
     assert!(aborted.len() == 1 && aborted[0].contains("long"), "{aborted:?}");
     let is_told = |event| matches!(event, Some(Ok(Event::MachineTaken { left: Some(_), .. })));
     let found = async { while !is_told(told.next().await) {} };
-    tokio::time::timeout(PATIENCE, found).await.unwrap();
+    tokio::time::timeout(TIMEOUT, found).await.unwrap();
     service.asked();
     notice.let_go().await.unwrap();
     let [asked] = &service.asked()[..] else { panic!("one request") };
@@ -185,7 +185,7 @@ async fn notices_of_aws_and_google_are_read() {
         let early = tokio::time::timeout(Duration::from_millis(200), preemption.notice()).await;
         assert!(early.is_err(), "{early:?}");
         taken.send_replace(true);
-        let notice = tokio::time::timeout(PATIENCE, preemption.notice()).await.unwrap();
+        let notice = tokio::time::timeout(TIMEOUT, preemption.notice()).await.unwrap();
         assert_eq!(notice.why, why);
         assert!(notice.left().is_some_and(|left| left > Duration::from_secs(20)), "{notice:?}");
     }

@@ -29,7 +29,7 @@ use crate::support::stage::Failure;
 const NODE: &str = "UNISONO_FENCED";
 
 const NODES: [&str; 3] = ["larry", "gary", "harry"];
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Sends a request to the resource. Returns `None` if it refuses the token.
 async fn ask(resource: &mut BufReader<TcpStream>, request: String) -> Result<Option<u64>, RoleError> {
@@ -75,7 +75,7 @@ fn node() {
         let spec = RoleSpec::new("counter").arguments(resource);
         let builder = Cluster::builder().name(cluster).node(name).net("127.0.0.0/8");
         let cluster = builder.role_kind("counter", counter).role(spec).start().await.map_err(|why| why.to_string())?;
-        cluster.wait_ready(PATIENCE).await.map_err(|why| why.to_string())?;
+        cluster.wait_ready(TIMEOUT).await.map_err(|why| why.to_string())?;
         // The process runs until the test closes its input.
         let mut rest = Vec::new();
         tokio::io::stdin().read_to_end(&mut rest).await.map_err(|why| why.to_string())?;
@@ -142,7 +142,7 @@ impl World {
             let last = resource.accepted.last();
             format!("{} writes were accepted, the last {last:?}, {} refused", resource.accepted.len(), resource.refused)
         };
-        tokio::time::timeout(PATIENCE, waits).await.map_err(|_| format!("not within {PATIENCE:?}: {what}; {}", seen()))
+        tokio::time::timeout(TIMEOUT, waits).await.map_err(|_| format!("not within {TIMEOUT:?}: {what}; {}", seen()))
     }
 
     /// Waits for the next accepted write of a node that `is_it` selects, and returns that node.

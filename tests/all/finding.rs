@@ -13,7 +13,7 @@ use unisono::{
     member::Events,
 };
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A node without broadcast.
 fn quiet(cluster: &str, node: &str, own_port: u16) -> Builder {
@@ -22,14 +22,14 @@ fn quiet(cluster: &str, node: &str, own_port: u16) -> Builder {
 
 async fn start(builder: Builder) -> Cluster {
     let cluster = builder.start().await.unwrap();
-    cluster.wait_ready(PATIENCE).await.unwrap();
+    cluster.wait_ready(TIMEOUT).await.unwrap();
     cluster
 }
 
 async fn see_each_other(nodes: &[&Cluster]) {
     let all = |status: &Status| status.members.iter().filter(|member| member.in_view).count() == nodes.len();
     for node in nodes {
-        node.wait_until(all, PATIENCE).await.unwrap();
+        node.wait_until(all, TIMEOUT).await.unwrap();
     }
 }
 
@@ -43,7 +43,7 @@ async fn until(events: &mut Events, mut found: impl FnMut(&Event) -> bool) -> Ev
             }
         }
     };
-    tokio::time::timeout(PATIENCE, wait).await.expect("the event comes")
+    tokio::time::timeout(TIMEOUT, wait).await.expect("the event comes")
 }
 
 /// Starts five nodes one after the other. Prints how long the third and the fifth took until all nodes saw each other.
@@ -155,7 +155,7 @@ async fn a_killed_node_joins_again_at_its_old_address() {
         // Like a crash: the node sends nothing.
         drop(moe);
         larry
-            .wait_until(|status| status.members.iter().filter(|member| member.in_view).count() == 1, PATIENCE)
+            .wait_until(|status| status.members.iter().filter(|member| member.in_view).count() == 1, TIMEOUT)
             .await
             .unwrap();
     }
@@ -221,7 +221,7 @@ async fn a_rolling_replacement_of_all_nodes_loses_no_row_and_no_role() {
         // The list shows the new address a while later.
         listed.lock().unwrap()[usize::from(number)] = own(23_870 + number);
         let runs = |status: &Status| status.roles.iter().all(|role| role.running().count() == 3);
-        nodes[usize::from(number)].wait_until(runs, PATIENCE).await.unwrap();
+        nodes[usize::from(number)].wait_until(runs, TIMEOUT).await.unwrap();
     }
     println!("a node that was replaced was in every view within {longest:?} at the latest");
     for node in &nodes {
@@ -263,7 +263,7 @@ async fn strategies_serve_another_network_layer_and_survive_failures() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, again).await.unwrap();
+    tokio::time::timeout(TIMEOUT, again).await.unwrap();
     run.abort();
     let mut tried = tried.lock().unwrap().clone();
     tried.sort_unstable();

@@ -5,14 +5,14 @@
 //!   values    rows, and the values in them            types that tests can name
 //!   spoken    messages between engines                tuples of their fields, decoded and encoded by the engine
 //!   swim      failure detection ─┐
-//!   letters   application        ├─ tuples of their fields; nodes understand them, and answer with pinned bytes
+//!   messages  application        ├─ tuples of their fields; nodes understand them, and answer with pinned bytes
 //!   packets   messages          ─┘
 //!   traffic   simulated nodes send nothing else
 //! ```
 //!
 //! `UNISONO_ACCEPT=1 cargo test --all-features golden` writes the file anew.
 
-mod letters;
+mod messages;
 mod packets;
 mod spoken;
 mod swim;
@@ -69,7 +69,7 @@ impl Sample {
 
 /// All messages, in the order of the file.
 fn samples() -> Vec<Sample> {
-    let parts = [values::samples(), spoken::samples(), swim::samples(), letters::samples(), packets::samples()];
+    let parts = [values::samples(), spoken::samples(), swim::samples(), messages::samples(), packets::samples()];
     parts.into_iter().flatten().collect()
 }
 

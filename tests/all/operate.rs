@@ -61,9 +61,9 @@ fn an_operator_can_forget_a_node_that_will_not_return() {
         let denied = |error: OperateError| if let OperateError::Denied(why) = error { Some(why) } else { None };
         let error = nodes[0].forget(&gone).await.unwrap_err();
         assert_eq!(denied(error), Some(Denial::Lives(gone.clone())));
-        let nobody = "nobody".parse().unwrap();
-        let error = nodes[0].forget(&nobody).await.unwrap_err();
-        assert_eq!(denied(error), Some(Denial::Unknown(nobody)));
+        let unknown = "unknown".parse().unwrap();
+        let error = nodes[0].forget(&unknown).await.unwrap_err();
+        assert_eq!(denied(error), Some(Denial::Unknown(unknown)));
 
         let cut = cluster.partition(&[&["n3"]]);
         nodes[0].wait_until(|status| is_down(status, "n3"), LONG).await.unwrap();

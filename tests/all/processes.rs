@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::support::stage::{Failure, Stage, all_see};
 use crate::support::{parking_lot, play};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]
 fn the_script_of_the_example_succeeds_and_tells_every_step() {
@@ -80,7 +80,7 @@ fn no_more_cars_than_spaces_and_mistakes_are_answered_in_words() {
         stage.order("larry", "enter 1 \"A 1\"").await?;
         stage.order("gary", "enter 2 \"B 2\"").await?;
         let both = |seen: &_| all_see(seen, &PAIR, "A 1") && all_see(seen, &PAIR, "B 2");
-        stage.until("both see both cars", PATIENCE, both).await?;
+        stage.until("both see both cars", TIMEOUT, both).await?;
         for (node, command, answer) in [
             ("larry", "enter 1 \"C 3\"", "the lot is full: 2 cars on 2 spaces"),
             ("gary", "enter 1 \"C 3\"", "the lot is full: 2 cars on 2 spaces"),
@@ -93,7 +93,7 @@ fn no_more_cars_than_spaces_and_mistakes_are_answered_in_words() {
             assert_eq!(said, answer, "{node}: {command}");
         }
         stage.order("larry", "exit 2 \"B 2\"").await?;
-        stage.until("B 2 is gone", PATIENCE, |seen| PAIR.iter().all(|node| !all_see(seen, &[node], "B 2"))).await?;
+        stage.until("B 2 is gone", TIMEOUT, |seen| PAIR.iter().all(|node| !all_see(seen, &[node], "B 2"))).await?;
         stage.order("gary", "enter 1 \"C 3\"").await?;
         assert!(!stage.seen()["larry"].overfull && !stage.seen()["gary"].overfull);
         Ok(())
@@ -106,7 +106,7 @@ fn a_node_that_leaves_hands_over_its_gates_and_its_cars() {
         let mut stage = pair("leave", 4, "").await?;
         stage.order("larry", "enter 1 \"A 1\"").await?;
         stage.leave("larry").await?;
-        stage.settle("gary runs every gate", PATIENCE, &["gary"], 4).await?;
+        stage.settle("gary runs every gate", TIMEOUT, &["gary"], 4).await?;
         let cars = stage.lot("gary").await?;
         assert_eq!(cars.iter().map(|car| car.plate.as_str()).collect::<Vec<_>>(), ["A 1"]);
         assert!(!stage.seen()["gary"].accused.contains("larry"), "leaving is not dying");
@@ -120,7 +120,7 @@ fn a_node_that_is_sent_sigterm_leaves_in_order() {
         let mut stage = pair("terminate", 4, "").await?;
         stage.order("larry", "enter 1 \"A 1\"").await?;
         stage.terminate("larry").await?;
-        stage.settle("gary runs every gate", PATIENCE, &["gary"], 4).await?;
+        stage.settle("gary runs every gate", TIMEOUT, &["gary"], 4).await?;
         let cars = stage.lot("gary").await?;
         assert_eq!(cars.iter().map(|car| car.plate.as_str()).collect::<Vec<_>>(), ["A 1"]);
         assert!(!stage.seen()["gary"].accused.contains("larry"), "leaving is not dying");
@@ -166,6 +166,6 @@ async fn pair(test: &str, gates: u32, options: &str) -> Result<Stage, Failure> {
             .args(options.split_whitespace());
         stage.start(node, command)?;
     }
-    stage.settle("two nodes meet", PATIENCE, &PAIR, gates).await?;
+    stage.settle("two nodes meet", TIMEOUT, &PAIR, gates).await?;
     Ok(stage)
 }

@@ -17,7 +17,7 @@ async fn three(lab: &Lab, net: &str, settings: &[(&str, &str)]) -> Result<(Stage
         command.args(["--spaces", &SPACES.to_string()]).envs(settings.iter().copied());
         stage.start(node, command.into())?;
     }
-    let settled = stage.settle(&format!("three meet in {net} {settings:?}"), PATIENCE, &THREE, GATES).await?;
+    let settled = stage.settle(&format!("three meet in {net} {settings:?}"), TIMEOUT, &THREE, GATES).await?;
     Ok((stage, settled - began))
 }
 
@@ -126,14 +126,14 @@ fn a_node_goes_on_at_another_address_of_its_host() {
             lab.ip(3, &format!("address del 10.77.0.{old}/24 dev eth0"))?;
             lab.ip(3, &format!("address add 10.77.0.{new}/24 broadcast 10.77.0.255 dev eth0"))?;
             let knows = |seen: &Seens| seen["cora"].address == Some(format!("10.77.0.{new}"));
-            stage.until("it listens at the new address", PATIENCE, knows).await?;
+            stage.until("it listens at the new address", TIMEOUT, knows).await?;
             moved.push(stage.settle("all agree again", LONG, &THREE, GATES).await? - changed);
             enter(&mut stage, "cora", &format!("AT {new}"), &THREE).await?;
         }
         tell(&spans("another address → all agree, each gate runs once", &moved));
         // The address is gone for a while, and then returns.
         lab.ip(3, "address del 10.77.0.23/24 dev eth0")?;
-        stage.until("it says so", PATIENCE, |seen| seen["cora"].address.is_none()).await?;
+        stage.until("it says so", TIMEOUT, |seen| seen["cora"].address.is_none()).await?;
         lab.ip(3, "address add 10.77.0.23/24 broadcast 10.77.0.255 dev eth0")?;
         let back = Instant::now();
         let settled = stage.settle("it is back", LONG, &THREE, GATES).await?;

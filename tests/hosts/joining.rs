@@ -32,7 +32,7 @@ fn a_newcomer_joins_beside_processes_without_free_descriptors() {
         let mut joined = vec![];
         for round in 0..rounds() {
             stage.kill(newcomer).await?;
-            stage.settle("four go on", PATIENCE, &NODES[..4], GATES).await?;
+            stage.settle("four go on", TIMEOUT, &NODES[..4], GATES).await?;
             let starved = (0..4).filter(|at| *at != round % 4).map(|at| stage.pid(NODES[at]));
             let starved = starved.collect::<Result<Vec<u32>, Failure>>()?;
             starved.iter().try_for_each(|pid| starve(*pid))?;
@@ -42,13 +42,13 @@ fn a_newcomer_joins_beside_processes_without_free_descriptors() {
                 alone.set(alone.get() || seen[newcomer].view.len() == 1);
                 alone.get() || seen[newcomer].view.len() == 5
             };
-            let at = stage.until("the newcomer is in", PATIENCE, is_in).await?;
+            let at = stage.until("the newcomer is in", TIMEOUT, is_in).await?;
             if alone.get() {
                 return Err(format!("round {round}: the newcomer made a cluster of its own"));
             }
             joined.push(at - began);
             starved.iter().try_for_each(|pid| limit_descriptors(*pid, 1_024))?;
-            stage.settle("all have descriptors again", PATIENCE, &NODES, GATES).await?;
+            stage.settle("all have descriptors again", TIMEOUT, &NODES, GATES).await?;
         }
         tell(&spans("started beside three without descriptors → in", &joined));
         let promise = Duration::from_secs(2);

@@ -32,7 +32,7 @@ const GATES: u32 = 5;
 /// Enough spaces for the cars of each side of the split, but not for both.
 const SPACES: usize = 30;
 /// The timeout for messages between nodes: far above the usual time, so that a slow machine does not fail.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout for steps that first need a suspicion timeout.
 const LONG: Duration = Duration::from_secs(60);
 
@@ -94,7 +94,7 @@ async fn five(lab: &Lab) -> Result<Stage, Failure> {
     for node in NODES {
         start(lab, &mut stage, node)?;
     }
-    let settled = stage.settle("five find each other by broadcast", PATIENCE, &NODES, GATES).await?;
+    let settled = stage.settle("five find each other by broadcast", TIMEOUT, &NODES, GATES).await?;
     tell(&spans("five started → agreed, each gate runs once", &[settled - began]));
     Ok(stage)
 }
@@ -116,7 +116,7 @@ async fn nothing_moves(stage: &mut Stage) -> Result<(), Failure> {
 /// Admits a car at one node and waits until the witnesses see it.
 async fn enter(stage: &mut Stage, node: &str, plate: &str, witnesses: &[&str]) -> Result<(), Failure> {
     stage.order(node, &format!("enter 1 \"{plate}\"")).await?;
-    stage.until(&format!("{witnesses:?} see {plate}"), PATIENCE, |seen| all_see(seen, witnesses, plate)).await?;
+    stage.until(&format!("{witnesses:?} see {plate}"), TIMEOUT, |seen| all_see(seen, witnesses, plate)).await?;
     Ok(())
 }
 
@@ -162,8 +162,8 @@ fn a_host_that_is_cut_off_is_down_everywhere_and_returns() {
             let is_down = |seen: &Seens| rest.iter().all(|&node| seen[node].down.contains(lost));
             down.push(stage.until(&format!("{lost} is down everywhere"), LONG, is_down).await? - cut);
             let moved = |seen: &Seens| run_once(seen, &rest, GATES);
-            elsewhere.push(stage.until(&format!("{lost}'s gates run elsewhere"), PATIENCE, moved).await? - cut);
-            stage.settle("the rest agrees", PATIENCE, &rest, GATES).await?;
+            elsewhere.push(stage.until(&format!("{lost}'s gates run elsewhere"), TIMEOUT, moved).await? - cut);
+            stage.settle("the rest agrees", TIMEOUT, &rest, GATES).await?;
             enter(&mut stage, rest[0], &format!("REST {round}"), &rest).await?;
             // The other side of the cut continues too: it agrees with itself, runs every gate and admits cars.
             stage.settle("the lost one runs all gates for itself", LONG, &[lost], GATES).await?;
@@ -209,10 +209,10 @@ fn a_process_killed_on_a_living_host_is_down_everywhere_at_once() {
             let is_down = |seen: &Seens| rest.iter().all(|&node| seen[node].down.contains(lost));
             known.push(stage.until(&format!("{lost} is down everywhere"), LONG, is_down).await? - killed);
             let moved = |seen: &Seens| run_once(seen, &rest, GATES);
-            elsewhere.push(stage.until(&format!("{lost}'s gates run elsewhere"), PATIENCE, moved).await? - killed);
-            stage.settle("the rest agrees", PATIENCE, &rest, GATES).await?;
+            elsewhere.push(stage.until(&format!("{lost}'s gates run elsewhere"), TIMEOUT, moved).await? - killed);
+            stage.settle("the rest agrees", TIMEOUT, &rest, GATES).await?;
             let again = start(&lab, &mut stage, lost)?;
-            back.push(stage.settle("it comes back", PATIENCE, &NODES, GATES).await? - again);
+            back.push(stage.settle("it comes back", TIMEOUT, &NODES, GATES).await? - again);
         }
         tell(&spans("kill -9 → down at all four others", &known));
         tell(&spans("kill -9 → its gates run elsewhere", &elsewhere));
@@ -243,10 +243,10 @@ fn a_paused_process_returns_and_catches_up() {
 
             let goes_on = stage.signal(still, "CONT").await?;
             let is_up = |seen: &Seens| rest.iter().all(|&node| !seen[node].down.contains(still));
-            let seen_up = stage.until(&format!("{still} is up everywhere"), PATIENCE, is_up).await?;
+            let seen_up = stage.until(&format!("{still} is up everywhere"), TIMEOUT, is_up).await?;
             up.push(seen_up.saturating_duration_since(goes_on));
-            back.push(stage.settle("it is back", PATIENCE, &NODES, GATES).await? - goes_on);
-            stage.until("it knows what happened", PATIENCE, |seen| all_see(seen, &[still], &car)).await?;
+            back.push(stage.settle("it is back", TIMEOUT, &NODES, GATES).await? - goes_on);
+            stage.until("it knows what happened", TIMEOUT, |seen| all_see(seen, &[still], &car)).await?;
             nothing_moves(&mut stage).await?;
             one_lot(&mut stage, 2).await?;
             stage.order(rest[0], &format!("exit 1 \"{car}\"")).await?;
@@ -289,7 +289,7 @@ fn a_split_with_writes_on_both_sides_heals_into_one_map() {
         one_lot(&mut stage, 40).await?;
         // Each side had space for its cars, but together there are too many. All nodes keep them and report that.
         let overfull = |seen: &Seens| NODES.iter().all(|&node| seen[node].overfull);
-        stage.until("all say that there are more cars than spaces", PATIENCE, overfull).await?;
+        stage.until("all say that there are more cars than spaces", TIMEOUT, overfull).await?;
         match stage.order("cora", "enter 1 \"ONE MORE\"").await {
             Err(why) if why.contains("the lot is full") => Ok(()),
             other => Err(format!("a full lot should admit no car: {other:?}")),
@@ -315,22 +315,22 @@ fn a_firewall_between_two_nodes_makes_no_member_down() {
         let (one, gate) = gate_at(stage.seen()).ok_or("no gate runs")?;
         let other = NODES.into_iter().find(|node| *node != one).ok_or("there is one node only")?;
         let wall = lab.reject(host_of(one), host_of(other))?;
-        let nobody_is_down = |seen: &Seens| seen.values().all(|seen| seen.down.is_empty() && !seen.ended);
+        let no_member_is_down = |seen: &Seens| seen.values().all(|seen| seen.down.is_empty() && !seen.ended);
         // Longer than the detection of a host that is really gone.
-        throughout(&mut stage, "no member is taken for dead", Duration::from_secs(20), nobody_is_down).await?;
+        throughout(&mut stage, "no member is taken for dead", Duration::from_secs(20), no_member_is_down).await?;
         // These two nodes cannot reach each other, and still use the same gate.
         for (node, plate) in [(one, "DETOUR 1"), (other, "DETOUR 2")] {
             stage.order(node, &format!("exit {gate} \"{plate}\"")).await?;
             let gone = |seen: &Seens| seen.values().all(|seen| !seen.cars.contains_key(plate));
-            stage.until(&format!("all see {plate} leave"), PATIENCE, gone).await?;
+            stage.until(&format!("all see {plate} leave"), TIMEOUT, gone).await?;
         }
         if wall.packets()? == 0 {
             return Err("the firewall met no packet, so nothing was shown".to_owned());
         }
         drop(wall);
-        stage.settle("five agree without the firewall", PATIENCE, &NODES, GATES).await?;
+        stage.settle("five agree without the firewall", TIMEOUT, &NODES, GATES).await?;
         one_lot(&mut stage, 0).await?;
-        if nobody_is_down(stage.seen()) { Ok(()) } else { Err(format!("somebody was killed: {:#?}", stage.seen())) }
+        if no_member_is_down(stage.seen()) { Ok(()) } else { Err(format!("a member went Down: {:#?}", stage.seen())) }
     });
 }
 

@@ -21,7 +21,7 @@ fn agreed(seen: &Seens, processes: &[&str], names: &[&str]) -> bool {
     processes.iter().all(agrees) && run_once(seen, processes, GATES)
 }
 
-fn nobody_is_down(seen: &Seens) -> bool {
+fn no_member_is_down(seen: &Seens) -> bool {
     seen.values().all(|seen| seen.down.is_empty() && !seen.ended)
 }
 
@@ -41,7 +41,7 @@ fn a_process_with_a_name_in_use_is_refused_within_two_seconds() {
             let began = Instant::now();
             let mut newcomer = command.spawn().map_err(|why| why.to_string())?;
             let stdin = newcomer.stdin.take();
-            let ended = tokio::time::timeout(PATIENCE, newcomer.wait_with_output()).await;
+            let ended = tokio::time::timeout(TIMEOUT, newcomer.wait_with_output()).await;
             drop(stdin);
             let ended = ended.map_err(|_| "it was not refused".to_owned())?.map_err(|why| why.to_string())?;
             refused.push(began.elapsed());
@@ -51,7 +51,7 @@ fn a_process_with_a_name_in_use_is_refused_within_two_seconds() {
             }
         }
         // Longer than the detection of a host that is really gone.
-        throughout(&mut stage, "no member is taken for dead", Duration::from_secs(5), nobody_is_down).await?;
+        throughout(&mut stage, "no member is taken for dead", Duration::from_secs(5), no_member_is_down).await?;
         let keeps: Vec<_> = NODES.into_iter().filter(|node| stage.seen()[*node].keeps_name.is_some()).collect();
         tell(&spans("started under a name in use → refused", &refused));
         match refused.iter().max() {
@@ -81,9 +81,9 @@ fn a_departed_process_is_replaced_on_another_host_at_once() {
             let host = if leaves { host_of(name) } else { 6 };
             let began = stage.start(name, process(&lab, host, name))?;
             let is_ready = |seen: &Seens| seen[name].ready;
-            let ready = stage.until("it is ready", PATIENCE, is_ready).await? - began;
+            let ready = stage.until("it is ready", TIMEOUT, is_ready).await? - began;
             if leaves { &mut left } else { &mut killed }.push(ready);
-            stage.settle("all agree", PATIENCE, &NODES, GATES).await?;
+            stage.settle("all agree", TIMEOUT, &NODES, GATES).await?;
         }
         tell(&spans("killed and started at once on another host → ready", &killed));
         tell(&spans("left and started on another host → ready", &left));
@@ -105,13 +105,13 @@ fn a_paused_process_is_replaced_and_then_stops_its_gates() {
         stage.signal(still, "STOP").await?;
         let began = stage.start("successor", process(&lab, 6, still))?;
         let is_there = |seen: &Seens| agreed(seen, &processes, &NODES);
-        let replaced = stage.until("the successor is in the view", PATIENCE, is_there).await? - began;
+        let replaced = stage.until("the successor is in the view", TIMEOUT, is_there).await? - began;
         let goes_on = stage.signal(still, "CONT").await?;
         let is_over = |seen: &Seens| seen[still].keeps_name == Some(false) && seen[still].gates.is_empty();
-        let over = stage.until("it says so, and its gates end", PATIENCE, is_over).await?;
+        let over = stage.until("it says so, and its gates end", TIMEOUT, is_over).await?;
         let knows = |seen: &Seens| seen["successor"].keeps_name == Some(true);
-        stage.until("its successor knows of it", PATIENCE, knows).await?;
-        stage.until("all others agree as before", PATIENCE, is_there).await?;
+        stage.until("its successor knows of it", TIMEOUT, knows).await?;
+        stage.until("all others agree as before", TIMEOUT, is_there).await?;
         let over = over.saturating_duration_since(goes_on);
         tell(&spans("SIGSTOP, its successor started → all agree, each gate runs once", &[replaced]));
         tell(&spans("SIGCONT → it says that it was superseded, and its gates end", &[over]));
@@ -132,7 +132,7 @@ fn of_two_started_on_two_sides_of_a_cut_the_earlier_stays() {
         stage.settle("the other side agrees, and runs every gate", LONG, three, GATES).await?;
         for (side, host) in [("west", 6), ("east", 7)] {
             stage.start(side, process(&lab, host, "carl"))?;
-            stage.until("it is ready", PATIENCE, |seen| seen[side].ready).await?;
+            stage.until("it is ready", TIMEOUT, |seen| seen[side].ready).await?;
         }
         let heal = Instant::now();
         lab.heal()?;

@@ -22,7 +22,7 @@ async fn three(lab: &Lab) -> Result<Stage, Failure> {
 
 /// Waits until all three nodes agree, each gate runs once, and each gate answers every node.
 async fn whole(stage: &mut Stage) -> Result<(), Failure> {
-    stage.settle("three run twenty gates", PATIENCE, &HOSTS, ROLES).await?;
+    stage.settle("three run twenty gates", TIMEOUT, &HOSTS, ROLES).await?;
     for node in HOSTS {
         stage.roll(node, ROLES).await?;
     }
@@ -34,13 +34,13 @@ async fn whole(stage: &mut Stage) -> Result<(), Failure> {
 async fn all_answer(stage: &mut Stage, nodes: &[&str]) -> Result<Instant, Failure> {
     let mut missing: Vec<&str> = nodes.to_vec();
     let mut at = Instant::now();
-    let give_up = at + PATIENCE;
+    let give_up = at + TIMEOUT;
     for node in nodes {
         stage.tell(node, "roll").await?;
     }
     while let [node, ..] = missing[..] {
         let answered = |seen: &Seens| seen[node].answer.is_some() || seen[node].ended;
-        let heard = stage.until(&format!("{node} answers `roll`"), PATIENCE, answered).await?;
+        let heard = stage.until(&format!("{node} answers `roll`"), TIMEOUT, answered).await?;
         match stage.answer(node, "roll").await? {
             Line::Roll { answered, .. } if answered.len() == ROLES as usize => {
                 at = at.max(heard);
@@ -79,7 +79,7 @@ fn after_a_kill_every_role_answers_every_survivor() {
             let killed = stage.kill(lost).await?;
             answering.push(all_answer(&mut stage, &rest).await?.saturating_duration_since(killed));
             let moved = |seen: &Seens| run_once(seen, &rest, ROLES);
-            let up = stage.until("each gate runs once", PATIENCE, moved).await?;
+            let up = stage.until("each gate runs once", TIMEOUT, moved).await?;
             running.push(up.saturating_duration_since(killed));
             let again = start_with(&lab, &mut stage, lost, ROLES)?;
             whole(&mut stage).await?;
@@ -109,7 +109,7 @@ fn after_a_heal_each_role_runs_once_and_answers_every_node() {
             let heals = Instant::now();
             lab.heal()?;
             let once = |seen: &Seens| run_once(seen, &HOSTS, ROLES);
-            let mut at = stage.until("each gate runs once", PATIENCE, once).await?;
+            let mut at = stage.until("each gate runs once", TIMEOUT, once).await?;
             at = at.max(all_answer(&mut stage, &HOSTS).await?);
             healed.push(at.saturating_duration_since(heals));
             whole(&mut stage).await?;

@@ -54,7 +54,7 @@ impl Cluster {
     /// cluster.converged().await?;
     ///
     /// let gate = cluster.explain("gate-1").await?;
-    /// assert_eq!(gate.candidates[0].chosen, Some(PlacementReason::Incumbent));
+    /// assert_eq!(gate.candidates[0].placement, Some(PlacementReason::Incumbent));
     /// let barrier = cluster.explain("barrier").await?;
     /// assert_eq!((barrier.wanted, barrier.assigned), (0, 0));
     /// assert!(matches!(barrier.candidates[0].obstacle, Some(Obstacle::Label { .. })));

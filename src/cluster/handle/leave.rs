@@ -92,13 +92,13 @@ impl Cluster {
             return Err(LeaveError::Gone);
         }
         let began = Instant::now();
-        let patience = self.node.patience;
+        let timeouts = self.node.timeouts;
         // The servers end first, because they may write to tables when they end.
-        let third = deadline.map_or(patience.stop_grace, |deadline| patience.stop_grace.min(deadline / 3));
+        let third = deadline.map_or(timeouts.stop_grace, |deadline| timeouts.stop_grace.min(deadline / 3));
         let servers = self.node.servers.stop_all(third).await;
         let rest = deadline.map(|deadline| deadline.saturating_sub(began.elapsed()));
         // The engine answers within this time. If it does not, the application must still be able to end.
-        let limit = rest.unwrap_or_else(|| patience.leave + self.node.longest_grace() + SLACK);
+        let limit = rest.unwrap_or_else(|| timeouts.leave + self.node.longest_grace() + SLACK);
         let within = rest.map(|rest| rest - CLOSING.min(rest / 8));
         let left = tokio::time::timeout(limit, self.ask_to_leave(within)).await;
         self.node.stop(Ended::Left);
@@ -120,11 +120,11 @@ impl Cluster {
 
     /// Asks the engine to leave, and returns its reply when it has left.
     async fn ask_to_leave(&self, within: Option<Duration>) -> Result<Reply, LeaveError> {
-        let patience = self.node.patience;
-        let patience_ms = millis(patience.leave);
-        let stop_grace_ms = millis(patience.stop_grace);
+        let timeouts = self.node.timeouts;
+        let timeout_ms = millis(timeouts.leave);
+        let stop_grace_ms = millis(timeouts.stop_grace);
         let deadline_ms = within.map(millis);
-        let command = |request| Command::Leave { request, patience_ms, stop_grace_ms, deadline_ms };
+        let command = |request| Command::Leave { request, timeout_ms, stop_grace_ms, deadline_ms };
         let mut replies = self.node.commander.request(command).await.map_err(|Gone| LeaveError::Gone)?;
         loop {
             match replies.next().await {

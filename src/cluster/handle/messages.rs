@@ -28,7 +28,7 @@ impl Cluster {
     /// # }
     /// ```
     pub fn role<P: RoleProtocol>(&self, role: impl Into<String>) -> RoleRef<P> {
-        RoleRef::new(Arc::clone(&self.node.post), role.into())
+        RoleRef::new(Arc::clone(&self.node.router), role.into())
     }
 
     /// A node of the cluster, to call the handlers that it registered with
@@ -42,7 +42,7 @@ impl Cluster {
     /// # }
     /// ```
     pub fn on_node(&self, node: &NodeId) -> NodeRef {
-        NodeRef::new(Arc::clone(&self.node.post), node.clone())
+        NodeRef::new(Arc::clone(&self.node.router), node.clone())
     }
 
     /// All nodes of the cluster, to call the handler that each of them registered under one name.
@@ -59,6 +59,6 @@ impl Cluster {
     /// # }
     /// ```
     pub fn on_all_nodes(&self) -> AllNodes {
-        AllNodes::new(Arc::clone(&self.node.post))
+        AllNodes::new(Arc::clone(&self.node.router))
     }
 }

@@ -11,12 +11,12 @@ mod explain;
 mod leave;
 mod messages;
 mod operate;
+mod replicated;
 mod roles;
 mod signals;
 mod snapshot;
 #[cfg(feature = "clouds")]
 mod taken;
-mod visible;
 mod waiting;
 
 pub use cluster::Cluster;

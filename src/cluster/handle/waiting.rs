@@ -95,7 +95,7 @@ impl Cluster {
     /// The error names the member or the condition that was waited for last. While all nodes write steadily, there may
     /// be no moment at which all tables are equal. Cancel safe.
     pub async fn converged(&self) -> Result<(), WaitError> {
-        self.wait_converged(self.node.patience.converge).await
+        self.wait_converged(self.node.timeouts.converge).await
     }
 
     /// [`Cluster::converged`] with this timeout. Up to 1,024 such calls can be open on a node at a time; further calls

@@ -17,12 +17,12 @@ use crate::id::NodeId;
 /// All nodes of the cluster, to call their handlers; from [`Cluster::on_all_nodes`](crate::Cluster::on_all_nodes).
 #[derive(Clone)]
 pub struct AllNodes {
-    post: Arc<Router>,
+    router: Arc<Router>,
 }
 
 impl AllNodes {
-    pub(in crate::cluster) fn new(post: Arc<Router>) -> Self {
-        Self { post }
+    pub(in crate::cluster) fn new(router: Arc<Router>) -> Self {
+        Self { router }
     }
 
     /// Calls a handler on all nodes in the view at the same time, this one included. Waits for all answers, for at most
@@ -52,11 +52,11 @@ impl AllNodes {
         R: DeserializeOwned + Send + 'static,
     {
         let request = packet::encode(request).map_err(|why| MessageError::NotUnderstood { why });
-        let status = self.post.here.status();
+        let status = self.router.here.status();
         let members = status.iter().flat_map(|status| &status.members).filter(|member| member.in_view);
         let mut calls = JoinSet::new();
         for name in members.map(|member| member.node.clone()) {
-            let (node, handler) = (NodeRef::new(Arc::clone(&self.post), name.clone()), handler.to_owned());
+            let (node, handler) = (NodeRef::new(Arc::clone(&self.router), name.clone()), handler.to_owned());
             let request = request.clone();
             calls.spawn(async move {
                 let answer = match request {

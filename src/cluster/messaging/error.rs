@@ -136,7 +136,7 @@ pub enum HandlerError {
 }
 
 /// The error for a message that was not begun and is not sent again, from the reason of the last attempt.
-pub(super) fn unbegun(why: &NotBegun, role: &str, node: &str, after: Duration) -> MessageError {
+pub(super) fn not_begun(why: &NotBegun, role: &str, node: &str, after: Duration) -> MessageError {
     match why {
         NotBegun::NotHere | NotBegun::Ended => MessageError::NoInstance { role: role.to_owned(), after },
         NotBegun::Full => MessageError::Full { to: format!("the role {role:?} on {node}") },

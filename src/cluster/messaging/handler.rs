@@ -49,10 +49,10 @@ impl HandlerError {
 }
 
 /// Answers the calls of a handler until the node is gone or the handler is removed.
-pub(in crate::cluster) fn serve(post: &Router, name: &str, handler: Handler) -> Result<(), HandlerError> {
+pub(in crate::cluster) fn serve(router: &Router, name: &str, handler: Handler) -> Result<(), HandlerError> {
     HandlerError::check(name)?;
     let runtime = Runtime::try_current().map_err(|_| HandlerError::NoRuntime)?;
-    runtime.spawn(answer(post.add_handler(name)?, handler, post.here.gone.clone()));
+    runtime.spawn(answer(router.add_handler(name)?, handler, router.here.gone.clone()));
     Ok(())
 }
 

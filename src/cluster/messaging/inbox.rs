@@ -52,7 +52,7 @@ pub(super) struct CallerGuard(Option<Waits>);
 
 enum Waits {
     Here(oneshot::Sender<Outcome>),
-    There { post: Weak<dyn ReplySender>, to: ReplicaId, call: u64 },
+    There { router: Weak<dyn ReplySender>, to: ReplicaId, call: u64 },
 }
 
 /// A message in an inbox.
@@ -114,15 +114,15 @@ impl CallerGuard {
         (Self(Some(Waits::Here(sender))), receiver)
     }
 
-    pub(super) fn there(post: Weak<dyn ReplySender>, to: ReplicaId, call: u64) -> Self {
-        Self(Some(Waits::There { post, to, call }))
+    pub(super) fn there(router: Weak<dyn ReplySender>, to: ReplicaId, call: u64) -> Self {
+        Self(Some(Waits::There { router, to, call }))
     }
 
     /// Whether the caller no longer waits, as far as is known.
     pub(super) fn is_gone(&self) -> bool {
         match &self.0 {
             Some(Waits::Here(sender)) => sender.is_closed(),
-            Some(Waits::There { post, .. }) => post.strong_count() == 0,
+            Some(Waits::There { router, .. }) => router.strong_count() == 0,
             None => true,
         }
     }
@@ -135,11 +135,11 @@ impl CallerGuard {
         match self.0.take() {
             // An error means that the caller no longer waits.
             Some(Waits::Here(sender)) => drop(sender.send(Outcome::Reply(Body::Value(Box::new(reply))))),
-            Some(Waits::There { post, to, call }) => {
-                if let Some(post) = post.upgrade() {
+            Some(Waits::There { router, to, call }) => {
+                if let Some(router) = router.upgrade() {
                     match packet::encode(&reply) {
-                        Ok(body) => post.reply(to, call, &body),
-                        Err(why) => post.refuse(to, call, &why),
+                        Ok(body) => router.reply(to, call, &body),
+                        Err(why) => router.refuse(to, call, &why),
                     }
                 }
             }
@@ -151,9 +151,9 @@ impl CallerGuard {
     pub(super) fn reply_encoded(mut self, reply: Bytes) {
         match self.0.take() {
             Some(Waits::Here(sender)) => drop(sender.send(Outcome::Reply(Body::Bytes(reply)))),
-            Some(Waits::There { post, to, call }) => {
-                if let Some(post) = post.upgrade() {
-                    post.reply(to, call, &reply);
+            Some(Waits::There { router, to, call }) => {
+                if let Some(router) = router.upgrade() {
+                    router.reply(to, call, &reply);
                 }
             }
             None => {}
@@ -167,9 +167,9 @@ impl CallerGuard {
     fn refused(&mut self, why: &str) {
         match self.0.take() {
             Some(Waits::Here(sender)) => drop(sender.send(Outcome::Refused(why.to_owned()))),
-            Some(Waits::There { post, to, call }) => {
-                if let Some(post) = post.upgrade() {
-                    post.refuse(to, call, why);
+            Some(Waits::There { router, to, call }) => {
+                if let Some(router) = router.upgrade() {
+                    router.refuse(to, call, why);
                 }
             }
             None => {}
@@ -180,9 +180,9 @@ impl CallerGuard {
     pub(super) fn not_begun(mut self, why: NotBegun, body: Option<Body>) {
         match self.0.take() {
             Some(Waits::Here(sender)) => drop(sender.send(Outcome::NotBegun(why, body))),
-            Some(Waits::There { post, to, call }) => {
-                if let Some(post) = post.upgrade() {
-                    post.not_begun(to, call, why);
+            Some(Waits::There { router, to, call }) => {
+                if let Some(router) = router.upgrade() {
+                    router.not_begun(to, call, why);
                 }
             }
             None => {}
@@ -220,7 +220,7 @@ impl Inbox {
         Arc::new(Self { state: Mutex::new(state), filled: Notify::new() })
     }
 
-    pub(super) fn set_room(&self, messages: usize) {
+    pub(super) fn set_capacity(&self, messages: usize) {
         self.lock().most = messages.max(1);
     }
 
@@ -326,7 +326,7 @@ mod tests {
     #[tokio::test]
     async fn a_full_inbox_gives_messages_back() {
         let inbox = Inbox::new();
-        inbox.set_room(2);
+        inbox.set_capacity(2);
         let kept: Vec<_> = (0..2).map(item).collect();
         let (items, _outcomes): (Vec<_>, Vec<_>) = kept.into_iter().unzip();
         items.into_iter().for_each(|item| assert!(inbox.push(item).is_ok()));
@@ -356,7 +356,7 @@ mod tests {
         inbox.push(wanted).ok().unwrap();
         tokio::time::advance(Duration::from_secs(1)).await;
         assert_eq!(number(inbox.next().await.unwrap().body), 3);
-        assert!(late_outcome.await.is_err(), "nothing is said to whoever is gone");
+        assert!(late_outcome.await.is_err(), "a caller that is gone gets no answer");
     }
 
     #[tokio::test]

@@ -47,7 +47,7 @@ impl<P: RoleProtocol> Mailbox<P> {
     /// Sets how many messages can wait, at least one.
     #[must_use]
     pub fn with_capacity(self, messages: usize) -> Self {
-        self.inbox.set_room(messages);
+        self.inbox.set_capacity(messages);
         self
     }
 

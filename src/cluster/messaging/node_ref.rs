@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use super::MessageError;
-use super::error::unbegun;
+use super::error::not_begun;
 use super::inbox::{Body, CallerGuard, Item, Outcome};
 use super::packet::{self, MessageTarget, NotBegun};
 use super::router::{FOR_EVER, Router};
@@ -24,13 +24,13 @@ use crate::id::{NodeId, ReplicaId};
 /// to a [`RoleRef`](crate::role::RoleRef).
 #[derive(Clone)]
 pub struct NodeRef {
-    post: Arc<Router>,
+    router: Arc<Router>,
     node: NodeId,
 }
 
 impl NodeRef {
-    pub(in crate::cluster) fn new(post: Arc<Router>, node: NodeId) -> Self {
-        Self { post, node }
+    pub(in crate::cluster) fn new(router: Arc<Router>, node: NodeId) -> Self {
+        Self { router, node }
     }
 
     /// How long [`NodeRef::call`] waits.
@@ -69,15 +69,15 @@ impl NodeRef {
     {
         let peer = self.member()?;
         if handler.len() > MAX_HANDLER {
-            return Err(self.unbegun(&NotBegun::NotHere, handler));
+            return Err(self.not_begun(&NotBegun::NotHere, handler));
         }
         let until = Instant::now() + timeout.min(FOR_EVER);
         let target = MessageTarget::Handler(handler);
         let outcome = async {
-            if peer == self.post.here.replica() {
+            if peer == self.router.here.replica() {
                 let (caller, outcome) = CallerGuard::here();
                 let item = Item { body: Body::Bytes(bytes), caller: Some(caller), from: peer, until: Some(until) };
-                let Some(inbox) = self.post.inbox(target) else {
+                let Some(inbox) = self.router.inbox(target) else {
                     return Some(Outcome::NotBegun(NotBegun::NotHere, None));
                 };
                 match inbox.push(item) {
@@ -85,7 +85,7 @@ impl NodeRef {
                     Err((why, _)) => Some(Outcome::NotBegun(why, None)),
                 }
             } else {
-                match self.post.call(peer, target, &bytes, until) {
+                match self.router.call(peer, target, &bytes, until) {
                     Ok(mut pending) => pending.outcome().await,
                     Err(why) => Some(Outcome::NotBegun(why, None)),
                 }
@@ -99,24 +99,24 @@ impl NodeRef {
             }
             Outcome::Refused(why) => Err(MessageError::Refused { why }),
             Outcome::Interrupted => Err(MessageError::Interrupted { node: self.node.to_string() }),
-            Outcome::NotBegun(why, _) => Err(self.unbegun(&why, handler)),
+            Outcome::NotBegun(why, _) => Err(self.not_begun(&why, handler)),
         }
     }
 
     /// The replica id of the run of the node that takes part now.
     fn member(&self) -> Result<ReplicaId, MessageError> {
-        let status = self.post.here.status().ok_or(MessageError::Gone)?;
+        let status = self.router.here.status().ok_or(MessageError::Gone)?;
         let lives = |member: &&crate::engine::Member| member.node == self.node && member.liveness != Liveness::Down;
         let found = status.members.iter().filter(lives).max_by_key(|member| member.in_view);
         found.map(|member| member.replica).ok_or_else(|| MessageError::NoSuchNode { node: self.node.clone() })
     }
 
-    fn unbegun(&self, why: &NotBegun, handler: &str) -> MessageError {
+    fn not_begun(&self, why: &NotBegun, handler: &str) -> MessageError {
         match why {
             NotBegun::NotHere => MessageError::NoSuchHandler { node: self.node.clone(), handler: handler.to_owned() },
             NotBegun::Ended => MessageError::NotReachable { node: self.node.to_string() },
             NotBegun::Full => MessageError::Full { to: format!("the handler {handler:?} on {}", self.node) },
-            why => unbegun(why, "", self.node.as_str(), Duration::ZERO),
+            why => not_begun(why, "", self.node.as_str(), Duration::ZERO),
         }
     }
 }

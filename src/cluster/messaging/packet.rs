@@ -100,9 +100,9 @@ pub(super) fn seal(head: &PacketHeader<'_>, body: &[u8]) -> Bytes {
 }
 
 /// Splits an application message into its header and the encoded value.
-pub(super) fn open(letter: &Bytes) -> Result<(PacketHeader<'_>, Bytes), Malformed> {
-    let (head, body) = wire::decode_prefix(letter)?;
-    Ok((head, letter.slice_ref(body)))
+pub(super) fn open(message: &Bytes) -> Result<(PacketHeader<'_>, Bytes), Malformed> {
+    let (head, body) = wire::decode_prefix(message)?;
+    Ok((head, message.slice_ref(body)))
 }
 
 #[cfg(test)]
@@ -120,8 +120,8 @@ mod tests {
             PacketHeader::NotBegun { call: 1, why: NotBegun::NotUnderstood("no".to_owned()) },
         ];
         for head in heads {
-            let letter = seal(&head, b"body");
-            assert_eq!(open(&letter), Ok((head, Bytes::from_static(b"body"))));
+            let message = seal(&head, b"body");
+            assert_eq!(open(&message), Ok((head, Bytes::from_static(b"body"))));
         }
         assert_eq!(open(&Bytes::from_static(&[9, 9])), Err(Malformed));
         assert_eq!(open(&Bytes::new()), Err(Malformed));

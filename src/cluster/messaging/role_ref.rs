@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::error::unbegun;
+use super::error::not_begun;
 use super::inbox::{Body, CallerGuard, Inbox, Item, Outcome};
 use super::packet::{self, MessageTarget, NotBegun};
 use super::router::{FOR_EVER, Router};
@@ -27,7 +27,7 @@ use crate::roles::ClaimState;
 /// most once, as on the direct path. The relay passes the bytes on without reading them. A cast that no relay delivers
 /// is lost.
 pub struct RoleRef<P: RoleProtocol> {
-    post: Arc<Router>,
+    router: Arc<Router>,
     role: Arc<str>,
     turn: Arc<AtomicUsize>,
     protocol: PhantomData<fn() -> P>,
@@ -37,11 +37,11 @@ pub struct RoleRef<P: RoleProtocol> {
 const PAUSES: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(100));
 
 impl<P: RoleProtocol> RoleRef<P> {
-    pub(in crate::cluster) fn new(post: Arc<Router>, role: String) -> Self {
+    pub(in crate::cluster) fn new(router: Arc<Router>, role: String) -> Self {
         // Nodes begin with different instances, so that not all of them send to the same one first.
         #[expect(clippy::cast_possible_truncation, reason = "any number will do")]
-        let turn = Arc::new(AtomicUsize::new(post.here.replica().0 as usize));
-        Self { post, role: role.into(), turn, protocol: PhantomData }
+        let turn = Arc::new(AtomicUsize::new(router.here.replica().0 as usize));
+        Self { router, role: role.into(), turn, protocol: PhantomData }
     }
 }
 
@@ -95,19 +95,19 @@ impl<P: RoleProtocol> RoleRef<P> {
         let mut body = Body::Value(Box::new(cast));
         let status = self.status()?;
         if let Some(inbox) = self.here(&status) {
-            let item = Item { body, caller: None, from: self.post.here.replica(), until: None };
+            let item = Item { body, caller: None, from: self.router.here.replica(), until: None };
             match inbox.push(item) {
                 Ok(()) => return Ok(()),
                 Err((NotBegun::Ended, item)) => body = item.body,
-                Err((why, _)) => return Err(self.unbegun(&why, self.post.here.node.as_str(), Duration::ZERO)),
+                Err((why, _)) => return Err(self.not_begun(&why, self.router.here.node.as_str(), Duration::ZERO)),
             }
         }
         let Some(host) = self.choose(&status) else {
-            return Err(self.unbegun(&NotBegun::NotHere, "", Duration::ZERO));
+            return Err(self.not_begun(&NotBegun::NotHere, "", Duration::ZERO));
         };
         let bytes = body.encoded::<P::Cast>().map_err(|why| MessageError::NotUnderstood { why })?;
-        let sent = self.post.cast(host.replica, MessageTarget::Role(&self.role), &bytes);
-        sent.map_err(|why| self.unbegun(&why, host.node.as_str(), Duration::ZERO))
+        let sent = self.router.cast(host.replica, MessageTarget::Role(&self.role), &bytes);
+        sent.map_err(|why| self.not_begun(&why, host.node.as_str(), Duration::ZERO))
     }
 
     /// Sends a message without an answer to all running instances, as [`RoleRef::cast`] does to one. Returns to how
@@ -121,16 +121,16 @@ impl<P: RoleProtocol> RoleRef<P> {
         let bytes = packet::encode(cast).map_err(|why| MessageError::NotUnderstood { why })?;
         let mut told = 0;
         let status = self.status()?;
-        if let Some(inbox) = self.post.inbox(MessageTarget::Role(&self.role)) {
+        if let Some(inbox) = self.router.inbox(MessageTarget::Role(&self.role)) {
             let body = Body::Bytes(bytes.clone());
-            let item = Item { body, caller: None, from: self.post.here.replica(), until: None };
+            let item = Item { body, caller: None, from: self.router.here.replica(), until: None };
             told += usize::from(inbox.push(item).is_ok());
         }
         for host in self.running(&status) {
-            match self.post.cast(host.replica, MessageTarget::Role(&self.role), &bytes) {
+            match self.router.cast(host.replica, MessageTarget::Role(&self.role), &bytes) {
                 Ok(()) => told += 1,
                 Err(why @ (NotBegun::TooLarge(_) | NotBegun::Gone)) => {
-                    return Err(self.unbegun(&why, host.node.as_str(), Duration::ZERO));
+                    return Err(self.not_begun(&why, host.node.as_str(), Duration::ZERO));
                 }
                 Err(_) => {}
             }
@@ -145,7 +145,7 @@ impl<P: RoleProtocol> RoleRef<P> {
 
     /// The inbox of the instance on this node, if messages should go there.
     fn here(&self, status: &Status) -> Option<Arc<Inbox>> {
-        let inbox = self.post.inbox(MessageTarget::Role(&self.role))?;
+        let inbox = self.router.inbox(MessageTarget::Role(&self.role))?;
         let own = status.replica;
         let runs_here =
             find(status, &self.role).unwrap_or_default().iter().any(|host| host.replica == own && runs(host));
@@ -154,7 +154,7 @@ impl<P: RoleProtocol> RoleRef<P> {
 
     /// The status, if the role is in it.
     fn status(&self) -> Result<Arc<Status>, MessageError> {
-        let status = self.post.here.status().ok_or(MessageError::Gone)?;
+        let status = self.router.here.status().ok_or(MessageError::Gone)?;
         match status.phase {
             // A joining node may not know the role yet. The roles of a leaving node may still have messages to send.
             Phase::Joining | Phase::Left => Ok(status),
@@ -194,7 +194,7 @@ impl<P: RoleProtocol> RoleRef<P> {
                 Err(status) => status,
             };
             let seen = find(&status, &self.role);
-            let statuses = self.post.here.statuses.clone();
+            let statuses = self.router.here.statuses.clone();
             tokio::select! {
                 biased;
                 changed = statuses.wait_for(|status| find(status, &self.role) != seen) => {
@@ -211,13 +211,13 @@ impl<P: RoleProtocol> RoleRef<P> {
         attempt: &mut Attempt,
         until: Instant,
     ) -> Result<Result<P::Reply, Arc<Status>>, MessageError> {
-        let post = &self.post;
+        let router = &self.router;
         let target = MessageTarget::Role(&self.role);
         let status = self.status()?;
         if let Some(inbox) = self.here(&status) {
             let (caller, outcome) = CallerGuard::here();
             let body = attempt.body.take().ok_or(MessageError::Gone)?;
-            let item = Item { body, caller: Some(caller), from: self.post.here.replica(), until: Some(until) };
+            let item = Item { body, caller: Some(caller), from: self.router.here.replica(), until: Some(until) };
             let outcome = match inbox.push(item) {
                 Ok(()) => {
                     attempt.sent = true;
@@ -225,13 +225,13 @@ impl<P: RoleProtocol> RoleRef<P> {
                 }
                 Err((why, item)) => Some(Outcome::NotBegun(why, Some(item.body))),
             };
-            let reply = self.settle(attempt, outcome, self.post.here.node.as_str())?;
+            let reply = self.settle(attempt, outcome, self.router.here.node.as_str())?;
             return Ok(reply.ok_or(status));
         }
         let Some(host) = self.choose(&status) else { return Ok(Err(status)) };
         let body = attempt.body.as_mut().ok_or(MessageError::Gone)?;
         let bytes = body.encoded::<P::Call>().map_err(|why| MessageError::NotUnderstood { why })?;
-        let outcome = match post.call(host.replica, target, &bytes, until) {
+        let outcome = match router.call(host.replica, target, &bytes, until) {
             Ok(mut pending) => {
                 attempt.sent = true;
                 pending.outcome().await
@@ -261,7 +261,7 @@ impl<P: RoleProtocol> RoleRef<P> {
                 attempt.body = body.or(attempt.body.take());
                 let is_final = matches!(why, NotBegun::TooLarge(_) | NotBegun::NotUnderstood(_) | NotBegun::Gone);
                 if is_final || attempt.body.is_none() {
-                    return Err(self.unbegun(&why, node, Duration::ZERO));
+                    return Err(self.not_begun(&why, node, Duration::ZERO));
                 }
                 attempt.last = Some((why, node.to_owned()));
                 Ok(None)
@@ -275,11 +275,11 @@ impl<P: RoleProtocol> RoleRef<P> {
             return MessageError::Timeout { after };
         }
         let (why, node) = attempt.last.clone().unwrap_or((NotBegun::NotHere, String::new()));
-        self.unbegun(&why, &node, after)
+        self.not_begun(&why, &node, after)
     }
 
-    fn unbegun(&self, why: &NotBegun, node: &str, after: Duration) -> MessageError {
-        unbegun(why, &self.role, node, after)
+    fn not_begun(&self, why: &NotBegun, node: &str, after: Duration) -> MessageError {
+        not_begun(why, &self.role, node, after)
     }
 }
 
@@ -294,8 +294,8 @@ fn find<'a>(status: &'a Status, role: &str) -> Option<&'a [RoleHost]> {
 
 impl<P: RoleProtocol> Clone for RoleRef<P> {
     fn clone(&self) -> Self {
-        let Self { post, role, turn, protocol } = self;
-        Self { post: Arc::clone(post), role: Arc::clone(role), turn: Arc::clone(turn), protocol: *protocol }
+        let Self { router, role, turn, protocol } = self;
+        Self { router: Arc::clone(router), role: Arc::clone(role), turn: Arc::clone(turn), protocol: *protocol }
     }
 }
 

@@ -13,11 +13,11 @@ use super::error::HandlerError;
 use super::inbox::{Body, CallerGuard, Inbox, Item, Outcome, ReplySender};
 use super::packet::{self, MessageTarget, NotBegun, PacketHeader};
 use crate::driver::{AppMessages, Clock, NotTaken, Recipient, WatchReceiver};
-use crate::engine::{AppMessage, Arrived, MAX_LETTER, MailEvent, Status, Unsent};
+use crate::engine::{AppMessage, Arrived, MAX_APP_MESSAGE, MessageEvent, Status, Unsent};
 use crate::id::{NodeId, ReplicaId};
 
 /// Maximum size of an encoded value, in bytes: an application message without its header.
-pub(super) const MAX_BODY: usize = MAX_LETTER - 512;
+pub(super) const MAX_BODY: usize = MAX_APP_MESSAGE - 512;
 
 /// How long an answer is kept for a peer that does not take it.
 const ANSWER: Duration = Duration::from_secs(30);
@@ -48,7 +48,7 @@ impl Here {
 /// Sends and receives the application messages of a node.
 pub(in crate::cluster) struct Router {
     pub(super) here: Here,
-    mail: Arc<AppMessages>,
+    messaging: Arc<AppMessages>,
     clock: Clock,
     calls: Mutex<Calls>,
     roles: Mutex<BTreeMap<String, Arc<Inbox>>>,
@@ -66,7 +66,7 @@ struct Calls {
 /// A call that was sent to another node. If this is dropped before the answer, that node learns that the caller no
 /// longer waits.
 pub(super) struct PendingCall<'a> {
-    post: &'a Router,
+    router: &'a Router,
     number: u64,
     peer: ReplicaId,
     target: MessageTarget<'a>,
@@ -75,7 +75,7 @@ pub(super) struct PendingCall<'a> {
 
 /// The inbox of a role while its task runs. It is closed when this is dropped.
 pub(in crate::cluster) struct OpenInbox {
-    post: Arc<Router>,
+    router: Arc<Router>,
     role: String,
     inbox: Arc<Inbox>,
 }
@@ -98,19 +98,19 @@ impl ReplySender for Router {
 }
 
 impl Router {
-    pub(in crate::cluster) fn new(here: Here, mail: Arc<AppMessages>, clock: Clock) -> Arc<Self> {
+    pub(in crate::cluster) fn new(here: Here, messaging: Arc<AppMessages>, clock: Clock) -> Arc<Self> {
         let (calls, roles, handlers) = (Mutex::default(), Mutex::default(), Mutex::new(Some(BTreeMap::new())));
-        let post = Arc::new(Self { here, mail, clock, calls, roles, handlers });
-        let recipient: Weak<Self> = Arc::downgrade(&post);
-        post.mail.set_recipient(recipient);
-        post
+        let router = Arc::new(Self { here, messaging, clock, calls, roles, handlers });
+        let recipient: Weak<Self> = Arc::downgrade(&router);
+        router.messaging.set_recipient(recipient);
+        router
     }
 
     /// Opens the inbox of a role whose task starts here.
     pub(in crate::cluster) fn open(self: &Arc<Self>, role: &str) -> OpenInbox {
         let inbox = Inbox::new();
         locked(&self.roles).insert(role.to_owned(), Arc::clone(&inbox));
-        OpenInbox { post: Arc::clone(self), role: role.to_owned(), inbox }
+        OpenInbox { router: Arc::clone(self), role: role.to_owned(), inbox }
     }
 
     /// Opens the inbox of a handler.
@@ -162,7 +162,7 @@ impl Router {
             calls.waiting.insert(number, (peer, sender));
             number
         };
-        let pending = PendingCall { post: self, number, peer, target, outcome };
+        let pending = PendingCall { router: self, number, peer, target, outcome };
         let bytes = packet::seal(&PacketHeader::Call { call: number, to: target }, body);
         let left = until.saturating_duration_since(Instant::now());
         match self.send(number, peer, left, bytes) {
@@ -188,15 +188,15 @@ impl Router {
 
     fn send(&self, number: u64, to: ReplicaId, left: Duration, bytes: Bytes) -> Result<(), NotTaken> {
         let until = Some(self.clock.now().instant + left);
-        self.mail.send(AppMessage { number, to, until, bytes })
+        self.messaging.send(AppMessage { number, to, until, bytes })
     }
 
-    fn arrived(self: &Arc<Self>, from: ReplicaId, letter: &Arrived) {
-        let Ok((head, body)) = packet::open(&letter.bytes) else {
+    fn arrived(self: &Arc<Self>, from: ReplicaId, message: &Arrived) {
+        let Ok((head, body)) = packet::open(&message.bytes) else {
             tracing::trace!(%from, "an invalid application message was dropped");
             return;
         };
-        let until = letter.left.map(|left| Instant::now() + left);
+        let until = message.left.map(|left| Instant::now() + left);
         match head {
             PacketHeader::Call { call, to } => {
                 let answers: Weak<Self> = Arc::downgrade(self);
@@ -259,10 +259,10 @@ impl Router {
 }
 
 impl Recipient for Router {
-    fn mail(self: Arc<Self>, event: MailEvent) {
+    fn messaging(self: Arc<Self>, event: MessageEvent) {
         match event {
-            MailEvent::Arrived { from, letters } => letters.iter().for_each(|letter| self.arrived(from, letter)),
-            MailEvent::Returned { to, numbers, why } => {
+            MessageEvent::Arrived { from, messages } => messages.iter().for_each(|message| self.arrived(from, message)),
+            MessageEvent::Returned { to, numbers, why } => {
                 for number in numbers.into_iter().filter(|number| *number > 0) {
                     let why = match why {
                         Unsent::Full => NotBegun::Full,
@@ -271,7 +271,7 @@ impl Recipient for Router {
                     self.told(to, number, Outcome::NotBegun(why, None));
                 }
             }
-            MailEvent::Interrupted { peer } => self.interrupted(peer),
+            MessageEvent::Interrupted { peer } => self.interrupted(peer),
         }
     }
 
@@ -297,11 +297,11 @@ impl PendingCall<'_> {
 
 impl Drop for PendingCall<'_> {
     fn drop(&mut self) {
-        if locked(&self.post.calls).waiting.remove(&self.number).is_some() {
+        if locked(&self.router.calls).waiting.remove(&self.number).is_some() {
             let head = PacketHeader::Forget { call: self.number, to: self.target };
             // An error means that the queue is full or that this node is gone. The receiver then skips the call after
             // its timeout.
-            let _ = self.post.send(0, self.peer, ANSWER, packet::seal(&head, &[]));
+            let _ = self.router.send(0, self.peer, ANSWER, packet::seal(&head, &[]));
         }
     }
 }
@@ -315,7 +315,7 @@ impl OpenInbox {
 impl Drop for OpenInbox {
     fn drop(&mut self) {
         self.inbox.close(&NotBegun::Ended);
-        let mut roles = locked(&self.post.roles);
+        let mut roles = locked(&self.router.roles);
         if roles.get(&self.role).is_some_and(|inbox| Arc::ptr_eq(inbox, &self.inbox)) {
             roles.remove(&self.role);
         }

@@ -40,13 +40,13 @@ pub(in crate::cluster) struct HandleTimeouts {
 pub(in crate::cluster) struct Node {
     pub(in crate::cluster) node: NodeId,
     pub(in crate::cluster) address: SocketAddr,
-    pub(in crate::cluster) patience: HandleTimeouts,
+    pub(in crate::cluster) timeouts: HandleTimeouts,
     pub(in crate::cluster) local: Arc<TableContext>,
     pub(in crate::cluster) load: LoadEntry,
     pub(in crate::cluster) commander: Commander,
     pub(in crate::cluster) finders: Finders,
     pub(in crate::cluster) servers: Servers,
-    pub(in crate::cluster) post: Arc<Router>,
+    pub(in crate::cluster) router: Arc<Router>,
     status: WatchReceiver<Arc<Status>>,
     /// The longest stop grace of a role that was started here, in milliseconds.
     longest_grace_ms: AtomicU64,
@@ -59,25 +59,25 @@ pub(in crate::cluster) struct Node {
 pub(in crate::cluster) struct NodeParts {
     pub(in crate::cluster) node: NodeId,
     pub(in crate::cluster) address: SocketAddr,
-    pub(in crate::cluster) patience: HandleTimeouts,
+    pub(in crate::cluster) timeouts: HandleTimeouts,
     pub(in crate::cluster) local: TableContext,
     pub(in crate::cluster) load: LoadEntry,
-    pub(in crate::cluster) post: Arc<Router>,
+    pub(in crate::cluster) router: Arc<Router>,
 }
 
 impl Node {
     pub(in crate::cluster) fn new(parts: NodeParts, driver: Driver) -> Self {
-        let NodeParts { node, address, patience, local, load, post } = parts;
+        let NodeParts { node, address, timeouts, local, load, router } = parts;
         Self {
             node,
             address,
-            patience,
+            timeouts,
             local: Arc::new(local),
             load,
             commander: driver.commander(),
             finders: driver.finders(),
             servers: Servers::new(),
-            post,
+            router,
             status: driver.status(),
             longest_grace_ms: AtomicU64::new(0),
             events: driver.events(),
@@ -109,7 +109,7 @@ impl Node {
 
     /// Maximum time that the task of a role may take to end here.
     pub(in crate::cluster) fn longest_grace(&self) -> Duration {
-        self.patience.stop_grace.max(Duration::from_millis(self.longest_grace_ms.load(Ordering::Relaxed)))
+        self.timeouts.stop_grace.max(Duration::from_millis(self.longest_grace_ms.load(Ordering::Relaxed)))
     }
 
     pub(in crate::cluster) fn statuses(&self) -> WatchReceiver<Arc<Status>> {

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 
 use crate::cluster::Cluster;
 use crate::cluster::messaging::{Inbox, Mailbox, RoleProtocol};
-use crate::driver::{RoleControl, StartingGuard};
+use crate::driver::{NotReadyGuard, RoleControl};
 use crate::roles::{FencingToken, RoleSpec};
 
 /// Why a role's task failed. Any error and any text converts to it with `?` or `.into()`.
@@ -31,7 +31,7 @@ pub struct RoleContext {
 #[derive(Debug)]
 #[must_use = "the role is up as soon as this is dropped"]
 pub struct ReadinessGuard {
-    _coming: StartingGuard,
+    _not_ready: NotReadyGuard,
 }
 
 /// The arguments of a role have another type than its task expects.
@@ -188,7 +188,7 @@ impl RoleContext {
     /// });
     /// ```
     pub fn starting(&self) -> ReadinessGuard {
-        ReadinessGuard { _coming: self.line.coming() }
+        ReadinessGuard { _not_ready: self.line.not_ready() }
     }
 
     /// The state that the previous instance left with [`RoleContext::hand_over`], if this instance took its place by a

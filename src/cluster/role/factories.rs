@@ -70,7 +70,7 @@ impl RoleRunner for Runner {
         let factory = self.factories.get(&spec.kind).cloned();
         let cluster = self.cluster.clone();
         // The role counts as starting until its task was polled once, so that the task can take a guard of its own.
-        let coming = line.coming();
+        let not_ready = line.not_ready();
         Box::pin(async move {
             let factory = factory.ok_or_else(|| format!("no factory for the kind {:?} here", spec.kind))?;
             let Some(Some(cluster)) = cluster.wait_for(Option::is_some).await else {
@@ -78,13 +78,13 @@ impl RoleRunner for Runner {
             };
             cluster.node.note_grace(spec.stop_grace);
             // The inbox is closed when the task ends for any reason.
-            let opened = cluster.node.post.open(&spec.name);
+            let opened = cluster.node.router.open(&spec.name);
             let inbox = Arc::clone(opened.inbox());
             let context = RoleContext { spec, line, cluster, inbox };
             // The factory is called within the task, so that its panic fails the task and not the driver.
             let mut task = factory(context);
             let polled = poll_fn(|context| Poll::Ready(task.as_mut().poll(context))).await;
-            drop(coming);
+            drop(not_ready);
             let ended = match polled {
                 Poll::Ready(ended) => ended,
                 Poll::Pending => task.await,

@@ -61,7 +61,7 @@ impl Handlers {
 
     /// Serves the handlers until the node is gone.
     pub(in crate::cluster) fn serve(self, cluster: &Cluster) -> Result<(), HandlerError> {
-        self.by_name.iter().try_for_each(|(name, make)| serve(&cluster.node.post, name, make(cluster.uncounted())))
+        self.by_name.iter().try_for_each(|(name, make)| serve(&cluster.node.router, name, make(cluster.uncounted())))
     }
 }
 
@@ -94,13 +94,13 @@ impl Cluster {
         F: Fn(Q, HandlerContext) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = R> + Send + 'static,
     {
-        serve(&self.node.post, &name.into(), told(self.uncounted(), Arc::new(handler)))
+        serve(&self.node.router, &name.into(), told(self.uncounted(), Arc::new(handler)))
     }
 
     /// Removes a handler, and returns whether there was one. Calls that it has begun continue. Calls that wait get
     /// [`MessageError::NoSuchHandler`](crate::error::MessageError::NoSuchHandler).
     pub fn remove_handler(&self, name: &str) -> bool {
-        self.node.post.remove_handler(name)
+        self.node.router.remove_handler(name)
     }
 }
 

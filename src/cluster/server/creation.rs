@@ -101,7 +101,7 @@ pub(super) async fn right(cluster: &Cluster, table: &str) -> Result<Option<Right
         tokio::select! {
             biased;
             () = recorded(&records, &bell) => continue,
-            converged = cluster.wait_tables(cluster.node.patience.converge) => match converged {
+            converged = cluster.wait_tables(cluster.node.timeouts.converge) => match converged {
                 Err(WaitError::Stopped { .. }) => return Err(GONE.to_owned()),
                 Err(error) => tracing::info!(table, %error, "a table is created before all members have converged"),
                 Ok(()) => {}

@@ -71,7 +71,7 @@ pub(super) struct ServerShared<S: DistrServer> {
     table: Table<S::Key, S::Value>,
     /// The name of its role, if it is a role.
     role: Option<String>,
-    door: WatchSender<Endpoint<S>>,
+    endpoint: WatchSender<Endpoint<S>>,
     stop: WatchSender<bool>,
     starts: AtomicU64,
     gone: WatchReceiver<bool>,
@@ -89,7 +89,7 @@ impl<S: DistrServer> ServerShared<S> {
             config,
             table,
             role,
-            door: WatchSender::new(Endpoint { state: ServerState::Starting, mailbox: None }),
+            endpoint: WatchSender::new(Endpoint { state: ServerState::Starting, mailbox: None }),
             stop: WatchSender::new(false),
             starts: AtomicU64::new(0),
             gone,
@@ -110,11 +110,11 @@ impl<S: DistrServer> ServerShared<S> {
     }
 
     pub(super) fn state(&self) -> ServerState {
-        self.door.get().state
+        self.endpoint.get().state
     }
 
-    pub(super) fn doors(&self) -> WatchReceiver<Endpoint<S>> {
-        self.door.reader()
+    pub(super) fn endpoints(&self) -> WatchReceiver<Endpoint<S>> {
+        self.endpoint.reader()
     }
 
     /// Turns true when the node is gone.
@@ -126,23 +126,23 @@ impl<S: DistrServer> ServerShared<S> {
     pub(super) fn start(&self) -> mpsc::Receiver<ServerMessage<S>> {
         let (sender, mailbox) = mpsc::channel(self.config.capacity());
         self.starts.fetch_add(1, Ordering::Relaxed);
-        self.door.set(Endpoint { state: ServerState::Starting, mailbox: Some(sender) });
+        self.endpoint.set(Endpoint { state: ServerState::Starting, mailbox: Some(sender) });
         mailbox
     }
 
     /// Marks the server as running.
     pub(super) fn run(&self) {
-        self.door.set(Endpoint { state: ServerState::Running, ..self.door.get() });
+        self.endpoint.set(Endpoint { state: ServerState::Running, ..self.endpoint.get() });
     }
 
     /// Sets the state, and takes no more messages.
     pub(super) fn shut(&self, state: ServerState) {
-        self.door.set(Endpoint { state, mailbox: None });
+        self.endpoint.set(Endpoint { state, mailbox: None });
     }
 
     /// Puts a message into the mailbox, or returns why that is not possible.
-    pub(super) fn post(&self, message: ServerMessage<S>) -> Result<(), CastError> {
-        let Endpoint { state, mailbox } = self.door.get();
+    pub(super) fn router(&self, message: ServerMessage<S>) -> Result<(), CastError> {
+        let Endpoint { state, mailbox } = self.endpoint.get();
         let Some(mailbox) = mailbox else { return Err(refusal(&state)) };
         mailbox.try_send(message).map_err(|error| match error {
             TrySendError::Full(_) => CastError::Full { capacity: self.config.capacity() },

@@ -53,7 +53,7 @@ impl<S: DistrServer> LocalServer<S> {
     /// [`LocalServer::call`] with this timeout.
     pub async fn call_within(&self, call: S::Call, timeout: Duration) -> Result<S::Reply, CallError> {
         let (answer, reply) = oneshot::channel();
-        self.shared.post(ServerMessage::Call(call, ReplyTo::Handle(answer)))?;
+        self.shared.router(ServerMessage::Call(call, ReplyTo::Handle(answer)))?;
         match tokio::time::timeout(timeout, reply).await {
             Ok(Ok(outcome)) => outcome,
             Ok(Err(_)) => Err(self.shared.refusal().into()),
@@ -64,7 +64,7 @@ impl<S: DistrServer> LocalServer<S> {
     /// Sends a message without an answer to the server. `Ok` means that it is in the mailbox. It is lost if the server
     /// fails or ends before it takes the message.
     pub fn cast(&self, cast: S::Cast) -> Result<(), CastError> {
-        self.shared.post(ServerMessage::Cast(cast))
+        self.shared.router(ServerMessage::Cast(cast))
     }
 
     /// The present state of the server.
@@ -79,18 +79,18 @@ impl<S: DistrServer> LocalServer<S> {
     /// last only for a moment may be missed. Cancel safe.
     pub async fn wait_until(&self, mut condition: impl FnMut(&ServerState) -> bool) -> Option<ServerState> {
         let mut wanted = false;
-        let doors = self.shared.doors();
-        let settled = doors.wait_for(|door| {
-            wanted = condition(&door.state);
-            let is_last = matches!(door.state, ServerState::Stopped | ServerState::GaveUp { .. });
+        let endpoints = self.shared.endpoints();
+        let settled = endpoints.wait_for(|endpoint| {
+            wanted = condition(&endpoint.state);
+            let is_last = matches!(endpoint.state, ServerState::Stopped | ServerState::GaveUp { .. });
             wanted || (is_last && self.shared.role().is_none())
         });
-        let door = tokio::select! {
+        let endpoint = tokio::select! {
             biased;
-            door = settled => door,
+            endpoint = settled => endpoint,
             _ = self.shared.gone().wait_for(|gone| *gone) => None,
         };
-        door.map(|door| door.state).filter(|_| wanted)
+        endpoint.map(|endpoint| endpoint.state).filter(|_| wanted)
     }
 
     /// How often the server was started so far.

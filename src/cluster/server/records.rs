@@ -41,7 +41,7 @@ pub(super) enum Created {
     No,
     By(TableCreation),
     /// By a later version of this crate, whose record cannot be read here.
-    BySomebody,
+    ByAnyNode,
 }
 
 impl TableCreations {
@@ -53,7 +53,7 @@ impl TableCreations {
     pub(super) fn created(&self) -> Created {
         match self.store.get(&self.tables, &self.key) {
             None => Created::No,
-            Some(row) => wire::decode(&row).map_or(Created::BySomebody, Created::By),
+            Some(row) => wire::decode(&row).map_or(Created::ByAnyNode, Created::By),
         }
     }
 
@@ -206,7 +206,7 @@ mod tests {
     fn a_record_that_cannot_be_read_still_counts() {
         let (store, visits) = records(1);
         store.put(at(1), &TableName::new("_tables").unwrap(), b"visits", &[0xff; 3]).unwrap();
-        assert_eq!(visits.created(), Created::BySomebody);
+        assert_eq!(visits.created(), Created::ByAnyNode);
         let creating = TableName::new("@creating").unwrap();
         store.put_own(at(1), &creating, b"visits", &[0xff; 20]).unwrap();
         assert!(!visits.is_first(|_| true));

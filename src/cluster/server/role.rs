@@ -89,18 +89,18 @@ where
     let table = cluster.table(config.table().clone())?;
     let node = &cluster.node;
     let shared = node.servers.role(context.role(), config, table, node.local.gone());
-    let desk = Receiver::open(&shared).with_outside(reached.map(|Reached(reached)| reached(&context)));
+    let receiver = Receiver::open(&shared).with_outside(reached.map(|Reached(reached)| reached(&context)));
     let context = ServerContext { cluster: cluster.clone(), shared, stop: Stop::Role(context) };
     let judge = |why: &str| ServerState::Restarting { why: why.to_owned() };
-    let doors = context.shared.doors();
+    let endpoints = context.shared.endpoints();
     let up = async {
-        let _ = doors.wait_for(|door| door.state == ServerState::Running).await;
+        let _ = endpoints.wait_for(|endpoint| endpoint.state == ServerState::Running).await;
         drop(starting);
         std::future::pending().await
     };
     tokio::select! {
         biased;
-        ended = live(&context, desk, || server, judge) => Ok(ended?),
+        ended = live(&context, receiver, || server, judge) => Ok(ended?),
         never = up => never,
     }
 }

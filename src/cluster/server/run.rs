@@ -24,20 +24,20 @@ type Changes<S> = Option<Watch<<S as DistrServer>::Key, ValueOf<S>>>;
 /// the mailbox have an answer. `judge` returns the state of a server that failed.
 pub(super) async fn live<S: DistrServer>(
     context: &ServerContext<S>,
-    mut desk: Receiver<S>,
+    mut receiver: Receiver<S>,
     build: impl FnOnce() -> S,
     judge: impl FnOnce(&str) -> ServerState,
 ) -> Result<(), String> {
-    let ended = caught(serve(context, build, &mut desk)).await.and_then(|ended| ended);
+    let ended = caught(serve(context, build, &mut receiver)).await.and_then(|ended| ended);
     let table = context.table().name();
     match &ended {
-        Ok(()) => desk.close(ServerState::Stopped, ""),
+        Ok(()) => receiver.close(ServerState::Stopped, ""),
         Err(why) if context.stop.is_requested() => {
             tracing::warn!(table, why, "a server failed while it stopped");
-            desk.close(ServerState::Stopped, why);
+            receiver.close(ServerState::Stopped, why);
         }
         // The caller logs this failure, or the event about the end of the role reports it.
-        Err(why) => desk.close(judge(why), why),
+        Err(why) => receiver.close(judge(why), why),
     }
     ended
 }
@@ -45,7 +45,7 @@ pub(super) async fn live<S: DistrServer>(
 async fn serve<S: DistrServer>(
     context: &ServerContext<S>,
     build: impl FnOnce() -> S,
-    desk: &mut Receiver<S>,
+    receiver: &mut Receiver<S>,
 ) -> Result<(), String> {
     let mut server = build();
     let right = tokio::select! {
@@ -63,8 +63,8 @@ async fn serve<S: DistrServer>(
     let mut changes = context.shared.config().wants_changes().then(|| context.table().watch());
     server.init(context).await.map_err(|error| describe(&*error))?;
     context.shared.run();
-    work(&mut server, context, desk, &mut changes).await?;
-    desk.close(ServerState::Stopping, "");
+    work(&mut server, context, receiver, &mut changes).await?;
+    receiver.close(ServerState::Stopping, "");
     server.terminate(context).await;
     Ok(())
 }
@@ -83,18 +83,18 @@ async fn right<S: DistrServer>(context: &ServerContext<S>) -> Result<Option<Righ
 async fn work<S: DistrServer>(
     server: &mut S,
     context: &ServerContext<S>,
-    desk: &mut Receiver<S>,
+    receiver: &mut Receiver<S>,
     changes: &mut Changes<S>,
 ) -> Result<(), String> {
     let mut changes_first = false;
     loop {
         // Messages and changes take turns, so that neither blocks the other permanently.
         changes_first = !changes_first;
-        let done = match next(&context.stop, desk, changes, changes_first).await {
+        let done = match next(&context.stop, receiver, changes, changes_first).await {
             Next::Stop => return Ok(()),
             Next::Message(ServerMessage::Call(call, answer)) => {
-                desk.take(answer);
-                server.handle_call(call, context).await.map(|reply| desk.answer(reply))
+                receiver.take(answer);
+                server.handle_call(call, context).await.map(|reply| receiver.answer(reply))
             }
             Next::Message(ServerMessage::Cast(cast)) => server.handle_cast(cast, context).await,
             Next::Change(change) => server.handle_change(change, context).await,
@@ -113,7 +113,7 @@ enum Next<S: DistrServer> {
 /// so that a simulated run can be repeated.
 async fn next<S: DistrServer>(
     stop: &Stop,
-    desk: &mut Receiver<S>,
+    receiver: &mut Receiver<S>,
     changes: &mut Changes<S>,
     changes_first: bool,
 ) -> Next<S> {
@@ -132,13 +132,13 @@ async fn next<S: DistrServer>(
             biased;
             () = stop.requested() => Next::Stop,
             change = change => Next::Change(change),
-            message = desk.next() => Next::Message(message),
+            message = receiver.next() => Next::Message(message),
         }
     } else {
         tokio::select! {
             biased;
             () = stop.requested() => Next::Stop,
-            message = desk.next() => Next::Message(message),
+            message = receiver.next() => Next::Message(message),
             change = change => Next::Change(change),
         }
     }

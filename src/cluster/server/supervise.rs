@@ -84,7 +84,7 @@ impl Cluster {
         let context = ServerContext { cluster: self.uncounted(), shared: Arc::clone(&shared), stop };
         let counted = Counted::new(node, number, context.table().name());
         // From now on, calls wait for the server.
-        let desk = Receiver::open(&shared);
+        let receiver = Receiver::open(&shared);
         let mut first = Some(first);
         let build = move || first.take().unwrap_or_else(&mut factory);
         runtime.spawn(async move {
@@ -93,7 +93,7 @@ impl Cluster {
             tokio::select! {
                 biased;
                 () = gone(&context.cluster.node) => {}
-                () = supervise(&context, desk, build, restarts) => {}
+                () = supervise(&context, receiver, build, restarts) => {}
             }
         });
         Ok(LocalServer::new(shared))
@@ -113,7 +113,7 @@ async fn gone(node: &Node) {
 
 async fn supervise<S: DistrServer>(
     context: &ServerContext<S>,
-    mut desk: Receiver<S>,
+    mut receiver: Receiver<S>,
     mut build: impl FnMut() -> S,
     mut restarts: FailureHistory,
 ) {
@@ -134,7 +134,7 @@ async fn supervise<S: DistrServer>(
         };
         tokio::select! {
             biased;
-            _ = live(context, desk, &mut build, judge) => {}
+            _ = live(context, receiver, &mut build, judge) => {}
             () = overrun(context) => return,
         }
         let Some(pause) = pause else { return };
@@ -143,7 +143,7 @@ async fn supervise<S: DistrServer>(
             () = context.stop.requested() => return,
             () = tokio::time::sleep(pause) => {}
         }
-        desk = Receiver::open(&context.shared);
+        receiver = Receiver::open(&context.shared);
     }
 }
 
@@ -154,8 +154,8 @@ async fn overrun<S: DistrServer>(context: &ServerContext<S>) {
     let asked = tokio::time::Instant::now();
     let abort = node.servers.abort();
     // `None` means that the node is gone. Then the wait ends too.
-    let aborted = tokio::time::timeout(node.patience.stop_grace, abort.wait_for(|abort| *abort)).await;
-    let grace = aborted.map_or(node.patience.stop_grace, |_| asked.elapsed());
+    let aborted = tokio::time::timeout(node.timeouts.stop_grace, abort.wait_for(|abort| *abort)).await;
+    let grace = aborted.map_or(node.timeouts.stop_grace, |_| asked.elapsed());
     let table = context.table().name();
     tracing::warn!(table, ?grace, "a server was dropped, because it did not end within its stop grace");
     context.shared.set_overran(grace);

@@ -16,7 +16,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::entropy::Draw;
+use super::entropy::RandomSource;
 use super::error::StartError;
 #[cfg(feature = "testkit")]
 use super::plan::SimulatedHost;
@@ -317,7 +317,7 @@ impl Builder {
         let settings = self.config.settings()?;
         self.check_kinds()?;
         self.config.check_ports(&self.strategies)?;
-        let draw = Draw::new()?;
+        let draw = RandomSource::new()?;
         let config = BindConfig {
             nets: settings.nets.clone(),
             cluster_port: self.config.port,

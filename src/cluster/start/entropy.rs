@@ -18,7 +18,7 @@ pub struct EntropyError {
 
 /// The random numbers that a node draws when it starts.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Draw {
+pub(super) struct RandomSource {
     /// The replica id of this run.
     pub(super) replica: ReplicaId,
     /// The seed of the engine's random decisions.
@@ -27,7 +27,7 @@ pub(super) struct Draw {
     pub(super) hash_seed: u64,
 }
 
-impl Draw {
+impl RandomSource {
     pub(super) fn new() -> Result<Self, EntropyError> {
         Ok(Self { replica: ReplicaId(word()?), seed: word()?, hash_seed: word()? })
     }
@@ -48,7 +48,7 @@ mod tests {
 
     #[test]
     fn no_two_runs_are_the_same() {
-        let (one, two) = (Draw::new().unwrap(), Draw::new().unwrap());
+        let (one, two) = (RandomSource::new().unwrap(), RandomSource::new().unwrap());
         assert_ne!(one.replica, two.replica);
         assert_ne!(one.seed, two.seed);
         assert_ne!(one.hash_seed, two.hash_seed);

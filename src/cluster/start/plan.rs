@@ -54,7 +54,7 @@ pub(crate) struct StartPlan {
 
 /// The parts of the application's future handle.
 pub(crate) struct Handle {
-    patience: HandleTimeouts,
+    timeouts: HandleTimeouts,
     pub(super) monitor: MonitorConfig,
     handlers: Handlers,
     made: WatchSender<Option<Cluster>>,
@@ -83,7 +83,7 @@ impl StartPlan {
     pub(super) fn new(config: &Config, settings: &Settings, mut factories: Factories) -> Self {
         let handlers = std::mem::take(&mut factories.handlers);
         let made = WatchSender::new(None);
-        let patience = HandleTimeouts {
+        let timeouts = HandleTimeouts {
             converge: settings.converge_timeout,
             leave: settings.leave_timeout,
             stop_grace: settings.stop_grace,
@@ -98,7 +98,7 @@ impl StartPlan {
             roles: config.roles.clone(),
             runner: Box::new(factories.into_runner(made.reader())),
             stop_grace: settings.stop_grace,
-            handle: Handle { patience, monitor: settings.monitor, handlers, made },
+            handle: Handle { timeouts, monitor: settings.monitor, handlers, made },
         }
     }
 
@@ -127,8 +127,8 @@ impl Handle {
         let load = LoadEntry::new(&store, board, Arc::new(Monitor::new(self.monitor.history)));
         let local = TableContext::new(store, clock.clone(), &node, driver.end());
         let here = Here { node: node.clone(), statuses: driver.status(), gone: local.gone() };
-        let post = Router::new(here, driver.mail(), clock);
-        let parts = NodeParts { node, address, patience: self.patience, local, load, post };
+        let router = Router::new(here, driver.messaging(), clock);
+        let parts = NodeParts { node, address, timeouts: self.timeouts, local, load, router };
         let cluster = Cluster::counted(Arc::new(Node::new(parts, driver)));
         // An error does no harm: the names were checked before, and a node that is gone answers no calls.
         let _ = self.handlers.serve(&cluster);

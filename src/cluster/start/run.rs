@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::net::UdpSocket;
 use tokio::runtime::Handle;
 
-use super::entropy::{self, Draw};
+use super::entropy::{self, RandomSource};
 use super::error::StartError;
 use super::host_name::default_node;
 use super::plan::{StartPlan, StartedNode};
@@ -34,14 +34,14 @@ pub(super) struct NodeRuntime(Option<(AppRuntime, Thread)>);
 impl NodeRuntime {
     /// Starts a thread if `own_thread` is set. If tokio's clock is paused, the node stays on the application's runtime,
     /// because it must follow the clock of the test.
-    pub(super) async fn choose(own_thread: bool, patience: Duration) -> Result<Self, StartError> {
+    pub(super) async fn choose(own_thread: bool, timeout: Duration) -> Result<Self, StartError> {
         // tokio panics if the runtime has no IO. Strategies and roles need IO even if the node itself runs elsewhere.
         let _ = caught(UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))).await.map_err(|_| StartError::NoRuntime)?;
         if !own_thread || clock::is_paused() {
             return Ok(Self(None));
         }
         let thread = Thread::start().map_err(StartError::Thread)?;
-        Ok(Self(Some((AppRuntime { runtime: Handle::current(), patience }, thread))))
+        Ok(Self(Some((AppRuntime { runtime: Handle::current(), timeout }, thread))))
     }
 
     /// Binds the sockets on the runtime that will serve them.
@@ -55,14 +55,20 @@ impl NodeRuntime {
     }
 }
 
-pub(super) fn run(plan: StartPlan, discovery: Discovery, draw: Draw, bound: Bound, home: NodeRuntime) -> Cluster {
-    let Draw { replica, seed, hash_seed } = draw;
+pub(super) fn run(
+    plan: StartPlan,
+    discovery: Discovery,
+    draw: RandomSource,
+    bound: Bound,
+    home: NodeRuntime,
+) -> Cluster {
+    let RandomSource { replica, seed, hash_seed } = draw;
     let clock = Clock::start();
     let now = clock.now();
     let address = bound.address();
     let node = plan.node.clone().unwrap_or_else(|| default_node(address));
-    let lanes = std::thread::available_parallelism().map_or(1, NonZero::get);
-    let store = Arc::new(Store::new(StoreConfig { lanes, ..StoreConfig::new(replica, hash_seed) }));
+    let stripes = std::thread::available_parallelism().map_or(1, NonZero::get);
+    let store = Arc::new(Store::new(StoreConfig { stripes, ..StoreConfig::new(replica, hash_seed) }));
     let identity = Identity { address, node: node.clone(), replica, boot: now.wall_ms, renewal: 0 };
     let mut engine = Engine::new(now, plan.engine_config(identity, seed), Arc::clone(&store));
     engine.set_subnets(bound.nets().to_vec());

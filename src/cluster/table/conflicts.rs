@@ -18,7 +18,7 @@ use crate::store::{self, ConflictSink};
 use crate::typed::{Encoding, Lww, RowError, decode_key};
 
 /// Maximum number of unread conflicts. Beyond it, the reader misses the oldest.
-const ROOM: usize = 16_384;
+const CAPACITY: usize = 16_384;
 
 /// A write of another node that lost against a concurrent write of this node.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -57,7 +57,7 @@ where
     /// Every reported conflict is a real one: neither node had seen the write of the other. Some conflicts are not
     /// reported, because one of the two writes was replaced before they met on this node.
     pub fn conflicts(&self) -> Conflicts<K, V> {
-        let (inlet, conflicts) = queue(ROOM, self.local.gone());
+        let (inlet, conflicts) = queue(CAPACITY, self.local.gone());
         self.stored().watch_conflicts(Arc::new(ConflictSinkQueue(inlet)));
         let skipped = self.skipped.clone();
         Conflicts { conflicts, skipped, decode: E::value, types: std::marker::PhantomData }
@@ -119,7 +119,7 @@ mod tests {
     #[test]
     fn conflicts_are_a_stream() {
         let gone = WatchSender::new(false);
-        let (inlet, conflicts) = queue(ROOM, gone.reader());
+        let (inlet, conflicts) = queue(CAPACITY, gone.reader());
         let (sink, skipped) = (ConflictSinkQueue(inlet), Skipped::new("vehicles"));
         let types = std::marker::PhantomData;
         let mut conflicts = Conflicts::<String, u32> { conflicts, skipped, decode: decode_value, types };

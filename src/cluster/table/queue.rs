@@ -18,12 +18,12 @@ use crate::driver::WatchReceiver;
 const KEPT: usize = 32;
 
 struct Queue<T> {
-    state: Mutex<State<T>>,
+    state: Mutex<QueueState<T>>,
 }
 
-struct State<T> {
+struct QueueState<T> {
     items: VecDeque<T>,
-    room: usize,
+    capacity: usize,
     missed: u64,
     /// Whether both ends exist.
     open: bool,
@@ -44,9 +44,9 @@ pub(super) struct Outlet<T> {
     gone: Option<Gone>,
 }
 
-/// A queue that holds up to `room` unread items. It also ends when `gone` turns true.
-pub(super) fn queue<T>(room: usize, gone: WatchReceiver<bool>) -> (Inlet<T>, Outlet<T>) {
-    let state = State { items: VecDeque::new(), room, missed: 0, open: true, reader: None };
+/// A queue that holds up to `capacity` unread items. It also ends when `gone` turns true.
+pub(super) fn queue<T>(capacity: usize, gone: WatchReceiver<bool>) -> (Inlet<T>, Outlet<T>) {
+    let state = QueueState { items: VecDeque::new(), capacity, missed: 0, open: true, reader: None };
     let queue = Arc::new(Queue { state: Mutex::new(state) });
     let gone: Gone = Box::pin(async move { gone.wait_for(|gone| *gone).await });
     (Inlet(Arc::clone(&queue)), Outlet { queue, gone: Some(gone) })
@@ -54,12 +54,12 @@ pub(super) fn queue<T>(room: usize, gone: WatchReceiver<bool>) -> (Inlet<T>, Out
 
 impl<T> Queue<T> {
     /// Takes the lock even if it is poisoned: items are added and removed only as a whole.
-    fn lock(&self) -> MutexGuard<'_, State<T>> {
+    fn lock(&self) -> MutexGuard<'_, QueueState<T>> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl<T> State<T> {
+impl<T> QueueState<T> {
     /// The next item, or how many were dropped before it. `Some(None)` at the end; `None` if the reader has to wait.
     fn take(&mut self) -> Option<Option<Result<T, Lagged>>> {
         let missed = std::mem::take(&mut self.missed);
@@ -86,7 +86,7 @@ impl<T> Inlet<T> {
             if !state.open {
                 return false;
             }
-            let oldest = if state.items.len() >= state.room { state.items.pop_front() } else { None };
+            let oldest = if state.items.len() >= state.capacity { state.items.pop_front() } else { None };
             state.missed += u64::from(oldest.is_some());
             state.items.push_back(item);
             (oldest, state.reader.take())
@@ -123,11 +123,11 @@ impl<T> Outlet<T> {
     }
 
     /// Sets the maximum number of unread items; surplus items are dropped, the oldest first.
-    pub(super) fn set_room(&self, room: usize) {
+    pub(super) fn set_capacity(&self, capacity: usize) {
         let too_many = {
             let mut state = self.queue.lock();
-            state.room = room.max(1);
-            let surplus = state.items.len().saturating_sub(state.room);
+            state.capacity = capacity.max(1);
+            let surplus = state.items.len().saturating_sub(state.capacity);
             state.missed += surplus as u64;
             state.items.drain(..surplus).collect::<Vec<_>>()
         };
@@ -182,9 +182,9 @@ mod tests {
     }
 
     /// A queue of a node that lives as long as the sender.
-    fn living<T>(room: usize) -> (Inlet<T>, Outlet<T>, WatchSender<bool>) {
+    fn living<T>(capacity: usize) -> (Inlet<T>, Outlet<T>, WatchSender<bool>) {
         let gone = WatchSender::new(false);
-        let (inlet, outlet) = queue(room, gone.reader());
+        let (inlet, outlet) = queue(capacity, gone.reader());
         (inlet, outlet, gone)
     }
 
@@ -194,7 +194,7 @@ mod tests {
         assert!((0..5).all(|number| inlet.push(number)));
         assert_eq!(outlet.next().await, Some(Err(Lagged { missed: 2 })));
         assert_eq!(outlet.next().await, Some(Ok(2)));
-        outlet.set_room(1);
+        outlet.set_capacity(1);
         assert_eq!(outlet.next().await, Some(Err(Lagged { missed: 1 })));
         drop(inlet);
         assert_eq!((outlet.next().await, outlet.next().await), (Some(Ok(4)), None), "what was put in is read");

@@ -14,12 +14,12 @@ use crate::typed::{BorrowKey, Gathered, TableValue, decode_key, encode_key, fold
 
 /// A table as it was when [`Table::snapshot`](super::Table::snapshot) was called. Later writes do not change it.
 pub struct TableSnapshot<K, T> {
-    state: State,
+    state: SnapshotRows,
     skipped: Skipped,
     types: PhantomData<fn() -> (K, T)>,
 }
 
-enum State {
+enum SnapshotRows {
     Rows(RowsSnapshot),
     Shares(Gathered),
 }
@@ -27,25 +27,25 @@ enum State {
 impl<K, T> TableSnapshot<K, T> {
     pub(super) fn take(opened: &Opened, skipped: Skipped) -> Self {
         let state = match &opened.groups {
-            Some(groups) => State::Shares(groups.all()),
-            None => State::Rows(opened.store.picture(&opened.stored)),
+            Some(groups) => SnapshotRows::Shares(groups.all()),
+            None => SnapshotRows::Rows(opened.store.picture(&opened.stored)),
         };
         Self { state, skipped, types: PhantomData }
     }
 
     pub(super) fn of_rows(snapshot: RowsSnapshot, skipped: Skipped) -> Self {
-        Self { state: State::Rows(snapshot), skipped, types: PhantomData }
+        Self { state: SnapshotRows::Rows(snapshot), skipped, types: PhantomData }
     }
 
     pub(super) fn of_shares(groups: Gathered, skipped: Skipped) -> Self {
-        Self { state: State::Shares(groups), skipped, types: PhantomData }
+        Self { state: SnapshotRows::Shares(groups), skipped, types: PhantomData }
     }
 
     /// How many keys had a value, including values of another type.
     pub fn len(&self) -> usize {
         match &self.state {
-            State::Rows(snapshot) => snapshot.len(),
-            State::Shares(groups) => groups.len(),
+            SnapshotRows::Rows(snapshot) => snapshot.len(),
+            SnapshotRows::Shares(groups) => groups.len(),
         }
     }
 
@@ -64,8 +64,8 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> TableSnapshot<K, T> {
     {
         let key = encode_key(key).ok()?;
         self.skipped.count(match &self.state {
-            State::Rows(snapshot) => snapshot.get(&key).map(|row| T::read_row(&row)).transpose(),
-            State::Shares(groups) => fold::<T>(&groups.group(&key)),
+            SnapshotRows::Rows(snapshot) => snapshot.get(&key).map(|row| T::read_row(&row)).transpose(),
+            SnapshotRows::Shares(groups) => fold::<T>(&groups.group(&key)),
         })?
     }
 
@@ -76,14 +76,14 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> TableSnapshot<K, T> {
 
     pub(super) fn into_rows(self) -> Rows<K, T::Value> {
         match self.state {
-            State::Rows(snapshot) => {
+            SnapshotRows::Rows(snapshot) => {
                 let decoded = |row: &Record| {
                     let value = row.value()?;
                     Some(decode_key(row.key()).and_then(|key| Ok((key, T::read_row(value)?))))
                 };
                 Rows::new(snapshot.walk(decoded), self.skipped)
             }
-            State::Shares(groups) => {
+            SnapshotRows::Shares(groups) => {
                 let rows = groups.walk().filter_map(|(key, shares)| {
                     let value = fold::<T>(&shares.counting).transpose()?;
                     Some(value.and_then(|value| Ok((decode_key(&key)?, value))))
@@ -94,7 +94,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> TableSnapshot<K, T> {
     }
 }
 
-impl State {
+impl SnapshotRows {
     fn share(&self) -> Self {
         match self {
             Self::Rows(snapshot) => Self::Rows(snapshot.clone()),

@@ -94,9 +94,9 @@ async fn cleared_and_dropped_tables_make_room_for_others() {
     kept.add(&1, 1).unwrap();
     drop(kept);
     for number in 2..3_000 {
-        let room = open(number).unwrap();
-        room.add(&1, 1).unwrap();
-        room.clear().unwrap();
+        let capacity = open(number).unwrap();
+        capacity.add(&1, 1).unwrap();
+        capacity.clear().unwrap();
     }
     assert_eq!(open(1).unwrap().get(&1), Some(1), "it has a row");
     open(0).unwrap().add(&1, 1).unwrap();

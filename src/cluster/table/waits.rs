@@ -20,7 +20,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     /// All changes from now on, by this node and by the others.
     ///
     /// A watcher never blocks a writer. If it falls more than 16,384 changes behind, or more than its
-    /// [room](Watch::room), it misses the oldest changes and receives their number as [`Lagged`](super::Lagged).
+    /// [capacity](Watch::with_capacity), it misses the oldest changes and receives their number as [`Lagged`](super::Lagged).
     ///
     /// Each step reports a changed key once. A step is one call that writes, however many rows it writes, or the rows
     /// that arrived together from another node. A write that leaves the value unchanged is reported as well.
@@ -72,8 +72,8 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
 
     /// The present rows, and all changes from now on. Each write is in exactly one of the two.
     pub fn watch_with_rows(&self) -> (Rows<K, T::Value>, Watch<K, T::Value>) {
-        let (frozen, watch) = self.watch_those(None, decode::<K, T>);
-        (frozen.into_rows(), watch)
+        let (snapshot, watch) = self.watch_those(None, decode::<K, T>);
+        (snapshot.into_rows(), watch)
     }
 
     /// The present value of a key, and its changes from now on.
@@ -105,13 +105,13 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
         let (watch, sink) = Watch::new::<T>(self.local.gone(), self.skipped.clone(), None, decode::<K, T>);
         // `keyed` runs under the store's lock even for the first watcher. So an index function that calls this panics
         // at the lock, and does not hang.
-        let (frozen, keyed, number) = self.opened.store.look(self.stored(), |rows| {
+        let (snapshot, keyed, number) = self.opened.store.look(self.stored(), |rows| {
             let keyed = self.opened.keyed();
             let number = keyed.add(&bytes, sink);
-            (self.freeze_rows(rows), Arc::downgrade(&keyed), number)
+            (self.snapshot_rows(rows), Arc::downgrade(&keyed), number)
         });
         let unhook = move || keyed.upgrade().into_iter().for_each(|keyed| keyed.remove(&bytes, number));
-        (frozen.get(key), watch.unhooked_by(unhook))
+        (snapshot.get(key), watch.unhooked_by(unhook))
     }
 
     /// The present rows of a range of keys, in no particular order, and their changes from now on.
@@ -124,10 +124,10 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     {
         let wanted = range.clone();
         let is_wanted = move |key: &[u8]| decode_key::<K>(key).is_ok_and(|key| wanted.contains(&key));
-        let (frozen, watch) = self.watch_those(Some(Box::new(is_wanted)), decode::<K, T>);
+        let (snapshot, watch) = self.watch_those(Some(Box::new(is_wanted)), decode::<K, T>);
         let skipped = self.skipped.clone();
         let is_within = move |key: &K| called(|| range.contains(key)).map_err(|why| skipped.panicked(&why)) == Ok(true);
-        let rows = frozen.into_rows().filter(move |(key, _)| is_within(key));
+        let rows = snapshot.into_rows().filter(move |(key, _)| is_within(key));
         (Rows::new(rows.map(Ok), self.skipped.clone()), watch)
     }
 
@@ -139,16 +139,16 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     /// Attaches a watch to the table. The snapshot shows the table at the moment from which the watch receives changes.
     fn attach<V>(&self, watch: Watch<K, V>, sink: WatchSink) -> (TableSnapshot<K, T>, Watch<K, V>) {
         let sink = Arc::new(Guarded::new(sink, self.skipped.clone()));
-        let frozen = self.opened.store.look(self.stored(), |rows| {
+        let snapshot = self.opened.store.look(self.stored(), |rows| {
             self.opened.watch(sink);
-            self.freeze_rows(rows)
+            self.snapshot_rows(rows)
         });
         let opened = Arc::downgrade(&self.opened);
-        (frozen, watch.unhooked_by(move || opened.upgrade().into_iter().for_each(|opened| opened.forget_dead())))
+        (snapshot, watch.unhooked_by(move || opened.upgrade().into_iter().for_each(|opened| opened.forget_dead())))
     }
 
     /// A snapshot of the table. Call this only under the store's lock.
-    fn freeze_rows(&self, rows: RowsSnapshot) -> TableSnapshot<K, T> {
+    fn snapshot_rows(&self, rows: RowsSnapshot) -> TableSnapshot<K, T> {
         match &self.opened.groups {
             Some(groups) => TableSnapshot::of_shares(groups.all(), self.skipped.clone()),
             None => TableSnapshot::of_rows(rows, self.skipped.clone()),

@@ -22,9 +22,9 @@ use crate::store::{self, ChangeSink, Origin};
 use crate::typed::{Group, RowError, TableValue, decode_key, fold};
 
 /// Default maximum number of unread changes. Beyond it, the watcher misses the oldest.
-const ROOM: usize = 16_384;
+const CAPACITY: usize = 16_384;
 /// The same for values that consist of shares, where each change holds all shares of a key.
-const ROOM_OF_SHARES: usize = 1_024;
+const CAPACITY_OF_SHARES: usize = 1_024;
 
 /// A change of the value of one key.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -68,7 +68,7 @@ pub(super) type Wanted = Box<dyn Fn(&[u8]) -> bool + Send + Sync>;
 /// The changes come in the order in which this node applied them.
 ///
 /// An idle watch takes less than a kilobyte. Unread changes stay in memory together with their rows: up to 16,384
-/// changes (1,024 if values consist of shares), or the number set with [`room`](Self::room).
+/// changes (1,024 if values consist of shares), or the number set with [`Self::with_capacity`].
 ///
 /// Implements [`futures_core::Stream`].
 pub struct Watch<K, V> {
@@ -92,7 +92,7 @@ impl<K: DeserializeOwned, V> Watch<K, V> {
         wanted: Option<Wanted>,
         decode: Decode<K, V>,
     ) -> (Self, WatchSink) {
-        let (inlet, changes) = queue(if T::SHARES.is_some() { ROOM_OF_SHARES } else { ROOM }, gone);
+        let (inlet, changes) = queue(if T::SHARES.is_some() { CAPACITY_OF_SHARES } else { CAPACITY }, gone);
         (Self { changes, decode, skipped, unhook: None }, WatchSink { inlet, wanted, keys_only: false })
     }
 
@@ -104,8 +104,8 @@ impl<K: DeserializeOwned, V> Watch<K, V> {
 
     /// Sets the maximum number of unread changes, at least 1. Beyond it the oldest are dropped.
     #[must_use]
-    pub fn room(self, changes: usize) -> Self {
-        self.changes.set_room(changes);
+    pub fn with_capacity(self, changes: usize) -> Self {
+        self.changes.set_capacity(changes);
         self
     }
 
@@ -113,7 +113,7 @@ impl<K: DeserializeOwned, V> Watch<K, V> {
     ///
     /// Skips and counts rows that are not of this table's type.
     ///
-    /// Returns [`Lagged`] if the reader fell further behind than its [room](Self::room). After that,
+    /// Returns [`Lagged`] if the reader fell further behind than its [capacity](Self::with_capacity). After that,
     /// [`Table::watch_with_rows`](super::Table::watch_with_rows) returns the present rows and a stream that continues
     /// from there without a gap.
     ///
@@ -252,7 +252,7 @@ mod tests {
     #[tokio::test]
     async fn a_slow_watcher_is_told_how_much_it_missed_and_goes_on() {
         let (watch, sink, _gone, _) = watch();
-        let mut watch = watch.room(1_024);
+        let mut watch = watch.with_capacity(1_024);
         for number in 0..1_030 {
             assert!(sink.changed(&change("a", None, Some(number))), "the writer is never held up");
         }
@@ -261,9 +261,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_watcher_may_be_behind_by_exactly_its_room() {
-        let room = u32::try_from(ROOM).unwrap();
-        for (changes, lagged) in [(room - 1, None), (room, None), (room + 1, Some(Lagged { missed: 1 }))] {
+    async fn a_watcher_may_be_behind_by_exactly_its_capacity() {
+        let capacity = u32::try_from(CAPACITY).unwrap();
+        for (changes, lagged) in [(capacity - 1, None), (capacity, None), (capacity + 1, Some(Lagged { missed: 1 }))] {
             let (mut watch, sink, _gone, _) = watch();
             for number in 0..changes {
                 assert!(sink.changed(&change("a", None, Some(number))));

@@ -54,6 +54,6 @@ impl Roster {
     /// id.
     fn order(&self, news: &Self, replica: ReplicaId, admission: &Admission) -> (bool, bool, Stamp, ReplicaId) {
         let is_last = self.holder_of(&admission.node) == Some(replica);
-        (news.entries.contains_key(&replica), is_last, admission.tenure.admitted, replica)
+        (news.entries.contains_key(&replica), is_last, admission.name_right.admitted, replica)
     }
 }

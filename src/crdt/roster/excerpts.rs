@@ -1,6 +1,6 @@
 //! Excerpts of a roster. Each is a roster itself, to be sent to others and joined there in any order.
 
-use super::{Admission, Roster, Tenure};
+use super::{Admission, NameRight, Roster};
 use crate::id::{NodeId, ReplicaId};
 
 impl Roster {
@@ -56,13 +56,13 @@ impl Roster {
         entries.chunks(replicas.max(1)).map(part).collect()
     }
 
-    /// The other runs of `node` in this roster that rank above `replica` with this `tenure`.
+    /// The other runs of `node` in this roster that rank above `replica` with this `name_right`.
     #[must_use]
-    pub fn ahead_of(&self, replica: ReplicaId, node: &NodeId, tenure: &Tenure) -> Self {
+    pub fn ahead_of(&self, replica: ReplicaId, node: &NodeId, name_right: &NameRight) -> Self {
         let mut ahead = Self::default();
-        let standing = tenure.standing(replica);
+        let standing = name_right.standing(replica);
         for (&other, admission) in self.entries.iter().filter(|(other, _)| **other != replica) {
-            if admission.node == *node && admission.tenure.standing(other) > standing {
+            if admission.node == *node && admission.name_right.standing(other) > standing {
                 ahead.join_one(other, admission);
             }
         }

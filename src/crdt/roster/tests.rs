@@ -15,13 +15,13 @@ fn at(stamp: u64) -> Stamp {
 
 /// Replica `r` is a run of node `r % 3`. Stamps of one node collide now and then.
 fn admit(roster: &mut Roster, replica: u64) -> bool {
-    roster.admit(ReplicaId(replica), node(replica % 3), Tenure::first(ReplicaId(replica), at(100 + replica / 6)))
+    roster.admit(ReplicaId(replica), node(replica % 3), NameRight::first(ReplicaId(replica), at(100 + replica / 6)))
 }
 
 /// The same, in place of the run that has the name.
 fn supersede(roster: &mut Roster, replica: u64, now: u64) -> bool {
-    let tenure = roster.tenure_of(ReplicaId(replica), &node(replica % 3), Proof::Silent, at(now));
-    roster.admit(ReplicaId(replica), node(replica % 3), tenure)
+    let name_right = roster.name_right_of(ReplicaId(replica), &node(replica % 3), Proof::Silent, at(now));
+    roster.admit(ReplicaId(replica), node(replica % 3), name_right)
 }
 
 fn roster() -> impl Strategy<Value = Roster> {
@@ -88,12 +88,12 @@ proptest! {
     #[test]
     fn only_the_holder_of_a_nodes_name_is_a_member(roster in roster()) {
         for member in roster.members() {
-            let Admission { node, tenure, length } = roster.get(member).unwrap();
+            let Admission { node, name_right, length } = roster.get(member).unwrap();
             prop_assert_eq!(length % 2, 1);
             prop_assert_eq!(roster.holder_of(node), Some(member));
             let runs = roster.iter().filter(|(_, other)| other.node == *node);
-            prop_assert!(runs.into_iter().all(|(id, other)| other.tenure.standing(id) <= tenure.standing(member)));
-            prop_assert!(roster.ahead_of(member, node, tenure).is_empty());
+            prop_assert!(runs.into_iter().all(|(id, other)| other.name_right.standing(id) <= name_right.standing(member)));
+            prop_assert!(roster.ahead_of(member, node, name_right).is_empty());
         }
         prop_assert!(roster.iter().all(|(id, _)| roster.is_admitted(id) != roster.is_evicted(id)));
     }
@@ -117,7 +117,7 @@ proptest! {
     fn without_proof_the_earlier_admission_stands(one in (100_u64..103, 0_u64..4), other in (100_u64..103, 4_u64..8)) {
         let side = |(stamp, id): (u64, u64)| {
             let mut roster = Roster::new();
-            roster.admit(ReplicaId(id), node(1), Tenure::first(ReplicaId(id), at(stamp)));
+            roster.admit(ReplicaId(id), node(1), NameRight::first(ReplicaId(id), at(stamp)));
             roster
         };
         let (there, back) = (joined(side(one), &side(other)), joined(side(other), &side(one)));
@@ -125,11 +125,11 @@ proptest! {
         prop_assert_eq!(there.holder_of(&node(1)), Some(ReplicaId(one.min(other).1)));
         // Both superseded the same run.
         let mut before = Roster::new();
-        before.admit(ReplicaId(8), node(1), Tenure::first(ReplicaId(8), at(1)));
+        before.admit(ReplicaId(8), node(1), NameRight::first(ReplicaId(8), at(1)));
         let side = |(stamp, id): (u64, u64)| {
             let mut roster = before.clone();
-            let tenure = roster.tenure_of(ReplicaId(id), &node(1), Proof::Down, at(stamp));
-            roster.admit(ReplicaId(id), node(1), tenure);
+            let name_right = roster.name_right_of(ReplicaId(id), &node(1), Proof::Down, at(stamp));
+            roster.admit(ReplicaId(id), node(1), name_right);
             roster
         };
         prop_assert_eq!(joined(side(one), &side(other)).holder_of(&node(1)), Some(ReplicaId(one.min(other).1)));
@@ -147,8 +147,8 @@ proptest! {
     fn even_forged_names_converge(lengths in prop::collection::vec((0_u64..2, 1_u32..3, 0_u64..3, 0_u64..3, 0_u32..2), 1..6)) {
         let single = |&(id, length, name, stamp, turn): &(u64, u32, u64, u64, u32)| {
             let mut roster = Roster::new();
-            let tenure = Tenure { turn, ..Tenure::first(ReplicaId(id), at(stamp)) };
-            roster.join_one(ReplicaId(id), &Admission { length, node: node(name), tenure });
+            let name_right = NameRight { turn, ..NameRight::first(ReplicaId(id), at(stamp)) };
+            roster.join_one(ReplicaId(id), &Admission { length, node: node(name), name_right });
             roster
         };
         let forward = lengths.iter().map(single).fold(Roster::new(), |all, one| joined(all, &one));
@@ -173,10 +173,10 @@ fn an_eviction_lasts_until_islands_meet() {
 #[test]
 fn a_run_that_supersedes_another_replaces_it_permanently() {
     let mut roster = Roster::new();
-    roster.admit(ReplicaId(9), node(1), Tenure::first(ReplicaId(9), at(100)));
-    let tenure = roster.tenure_of(ReplicaId(5), &node(1), Proof::Down, at(50));
-    assert_eq!(tenure.supersedes, Some(Superseded { run: ReplicaId(9), proof: Proof::Down }));
-    roster.admit(ReplicaId(5), node(1), tenure);
+    roster.admit(ReplicaId(9), node(1), NameRight::first(ReplicaId(9), at(100)));
+    let name_right = roster.name_right_of(ReplicaId(5), &node(1), Proof::Down, at(50));
+    assert_eq!(name_right.supersedes, Some(Superseded { run: ReplicaId(9), proof: Proof::Down }));
+    roster.admit(ReplicaId(5), node(1), name_right);
     assert_eq!(roster.members().collect::<Vec<_>>(), [ReplicaId(5)]);
     assert!(roster.is_superseded(ReplicaId(9)) && roster.is_evicted(ReplicaId(9)));
     roster.evict(ReplicaId(5));
@@ -187,23 +187,23 @@ fn a_run_that_supersedes_another_replaces_it_permanently() {
 #[test]
 fn a_name_that_was_passed_on_is_taken_back_only_with_proof() {
     let mut roster = Roster::new();
-    roster.admit(ReplicaId(1), node(1), Tenure::first(ReplicaId(1), at(100)));
+    roster.admit(ReplicaId(1), node(1), NameRight::first(ReplicaId(1), at(100)));
     let before = roster.clone();
-    let tenure = roster.tenure_of(ReplicaId(2), &node(1), Proof::Silent, at(200));
-    roster.admit(ReplicaId(2), node(1), tenure);
-    let ahead = roster.ahead_of(ReplicaId(1), &node(1), &before.get(ReplicaId(1)).unwrap().tenure);
+    let name_right = roster.name_right_of(ReplicaId(2), &node(1), Proof::Silent, at(200));
+    roster.admit(ReplicaId(2), node(1), name_right);
+    let ahead = roster.ahead_of(ReplicaId(1), &node(1), &before.get(ReplicaId(1)).unwrap().name_right);
     assert_eq!(ahead.iter().map(|(id, _)| id).collect::<Vec<_>>(), [ReplicaId(2)]);
-    let first = Tenure::first(ReplicaId(1), at(50));
+    let first = NameRight::first(ReplicaId(1), at(50));
     assert!(!joined(roster.clone(), &before).is_admitted(ReplicaId(1)));
-    assert!(first > tenure, "an earlier succession would have it, and it was no such");
-    let back = roster.tenure_of(ReplicaId(1), &node(1), Proof::Down, at(300));
+    assert!(first > name_right, "an earlier succession would have it, and it was no such");
+    let back = roster.name_right_of(ReplicaId(1), &node(1), Proof::Down, at(300));
     roster.admit(ReplicaId(1), node(1), back);
     assert_eq!((roster.holder_of(&node(1)), back.turn), (Some(ReplicaId(1)), 2));
 }
 
 fn supersede_as(roster: &mut Roster, replica: u64, name: u64) {
-    let tenure = roster.tenure_of(ReplicaId(replica), &node(name), Proof::Left, at(replica));
-    roster.admit(ReplicaId(replica), node(name), tenure);
+    let name_right = roster.name_right_of(ReplicaId(replica), &node(name), Proof::Left, at(replica));
+    roster.admit(ReplicaId(replica), node(name), name_right);
 }
 
 #[test]
@@ -278,10 +278,10 @@ fn an_entry_that_nothing_can_outrank_counts_only_while_its_run_lives() {
     let mut before = Roster::new();
     supersede_as(&mut before, 2, 1);
     let zero = (Stamp(0), ReplicaId(0));
-    let highest = Tenure { began: zero, turn: Tenure::MAX_TURN, admitted: Stamp(0), supersedes: None };
-    let first = Tenure::first(ReplicaId(1), at(1));
-    for (length, tenure) in [(1, highest), (2, highest), (Admission::MAX_LENGTH, first)] {
-        let forged = vec![(ReplicaId(1), Admission { length, node: node(1), tenure })];
+    let highest = NameRight { began: zero, turn: NameRight::MAX_TURN, admitted: Stamp(0), supersedes: None };
+    let first = NameRight::first(ReplicaId(1), at(1));
+    for (length, name_right) in [(1, highest), (2, highest), (Admission::MAX_LENGTH, first)] {
+        let forged = vec![(ReplicaId(1), Admission { length, node: node(1), name_right })];
         let forged: Roster = postcard::from_bytes(&postcard::to_stdvec(&forged).unwrap()).unwrap();
         let mut roster = joined(before.clone(), &forged);
         assert!(!roster.is_admitted(ReplicaId(2)));
@@ -292,8 +292,8 @@ fn an_entry_that_nothing_can_outrank_counts_only_while_its_run_lives() {
 
 #[test]
 fn a_live_replica_can_return_from_every_eviction_that_is_decoded() {
-    let tenure = Tenure::first(ReplicaId(1), at(1));
-    let forged = vec![(ReplicaId(1), Admission { length: Admission::MAX_LENGTH - 1, node: node(1), tenure })];
+    let name_right = NameRight::first(ReplicaId(1), at(1));
+    let forged = vec![(ReplicaId(1), Admission { length: Admission::MAX_LENGTH - 1, node: node(1), name_right })];
     let mut roster: Roster = postcard::from_bytes(&postcard::to_stdvec(&forged).unwrap()).unwrap();
     assert!(roster.is_evicted(ReplicaId(1)));
     for _ in 0..2 {
@@ -305,27 +305,27 @@ fn a_live_replica_can_return_from_every_eviction_that_is_decoded() {
 
 #[test]
 fn entries_with_absurd_numbers_are_not_decoded() {
-    let sound = Tenure::first(ReplicaId(1), at(1));
+    let sound = NameRight::first(ReplicaId(1), at(1));
     let late = Stamp::from_millis(crate::time::MAX_TIME_MS).next();
     let cases = [
         (1, sound, true),
         (Admission::MAX_LENGTH + 1, sound, false),
         (u32::MAX, sound, false),
-        (1, Tenure { turn: u32::MAX, ..sound }, false),
-        (1, Tenure { admitted: late, ..sound }, false),
-        (1, Tenure { began: (late, ReplicaId(1)), ..sound }, false),
+        (1, NameRight { turn: u32::MAX, ..sound }, false),
+        (1, NameRight { admitted: late, ..sound }, false),
+        (1, NameRight { began: (late, ReplicaId(1)), ..sound }, false),
     ];
-    for (length, tenure, is_decoded) in cases {
-        let entry = Admission { length, node: node(1), tenure };
+    for (length, name_right, is_decoded) in cases {
+        let entry = Admission { length, node: node(1), name_right };
         let bytes = postcard::to_stdvec(&vec![(ReplicaId(1), entry)]).unwrap();
-        assert_eq!(postcard::from_bytes::<Roster>(&bytes).is_ok(), is_decoded, "{length}, {tenure:?}");
+        assert_eq!(postcard::from_bytes::<Roster>(&bytes).is_ok(), is_decoded, "{length}, {name_right:?}");
     }
 }
 
 #[test]
 fn unordered_or_never_admitted_entries_are_not_decoded() {
     let one = |id: u64, length: u32| {
-        (ReplicaId(id), Admission { length, node: node(1), tenure: Tenure::first(ReplicaId(id), at(1)) })
+        (ReplicaId(id), Admission { length, node: node(1), name_right: NameRight::first(ReplicaId(id), at(1)) })
     };
     for forged in [vec![one(1, 0)], vec![one(2, 1), one(1, 1)], vec![one(1, 1), one(1, 1)]] {
         assert!(postcard::from_bytes::<Roster>(&postcard::to_stdvec(&forged).unwrap()).is_err());

@@ -23,8 +23,8 @@ async fn nodes_of_one_host_find_each_other_with_no_list() {
 #[tokio::test]
 async fn nodes_find_each_other_although_the_beacon_port_is_taken() {
     // Does not share the port, like a program that knows nothing of this crate.
-    let stranger = UdpSocket::bind("0.0.0.0:0").unwrap();
-    let port = stranger.local_addr().unwrap().port();
+    let outsider = UdpSocket::bind("0.0.0.0:0").unwrap();
+    let port = outsider.local_addr().unwrap().port();
     let mut first = Node::start(port, calling()).await;
     let mut second = Node::start(port, calling()).await;
     finds(&mut first, second.address).await;
@@ -40,11 +40,12 @@ async fn clusters_on_one_port_do_not_mix() {
         first.driver.beacon_counts().foreign.load(std::sync::atomic::Ordering::Relaxed) > 0
     })
     .await;
-    let told = |input| if let Input::Stranger { address, cluster } = input { Some((address, cluster)) } else { None };
-    let stranger = first.input("the foreign node", told).await;
-    assert_eq!(stranger, (foreign.address, crate::wire::cluster_hash("other")));
+    let told =
+        |input| if let Input::ForeignBeacon { address, cluster } = input { Some((address, cluster)) } else { None };
+    let outsider = first.input("the foreign node", told).await;
+    assert_eq!(outsider, (foreign.address, crate::wire::cluster_hash("other")));
     let third = Node::start(port, calling()).await;
     let found = |input| if let Input::Beacon { address, .. } = input { Some(address) } else { None };
-    let found = first.input("anybody", found).await;
+    let found = first.input("an address", found).await;
     assert_eq!(found, third.address, "and not {}", foreign.address);
 }

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Waker};
 
 use super::*;
 use crate::driver::Gone;
-use crate::driver::command::{Commander, Places, QUEUE};
+use crate::driver::command::{Commander, QUEUE, RequestSlots};
 use crate::driver::role_task::{REPORTS, Roles};
 use crate::engine::{Blocker, Command, NotReady, Reply, RequestId, RoleReport};
 use crate::roles::InstanceId;
@@ -44,7 +44,7 @@ async fn unread_replies_are_replaced_by_later_ones() {
     node.give([Output::Reply { request, reply: Reply::Converged }]);
     until("all is given", || node.shared.outputs.lock().unwrap().is_empty()).await;
     let mut replies = Vec::new();
-    while let Some(reply) = timeout(PATIENCE, unread.next()).await.unwrap() {
+    while let Some(reply) = timeout(TIMEOUT, unread.next()).await.unwrap() {
         replies.push(reply);
     }
     assert_eq!(replies, [waiting(9_999), Reply::Converged]);
@@ -55,25 +55,25 @@ async fn open_calls_block_only_calls_of_the_same_kind() {
     let mut node = Node::start(cluster_port(), Setup::default()).await;
     let commander = node.driver.commander();
     let mut open = Vec::new();
-    for _ in 0..Places::OPEN {
-        open.push(timeout(PATIENCE, commander.request(converged)).await.unwrap().unwrap());
+    for _ in 0..RequestSlots::OPEN {
+        open.push(timeout(TIMEOUT, commander.request(converged)).await.unwrap().unwrap());
     }
     assert!(at_once(commander.request(converged)).is_none(), "all places are taken");
 
-    let leave = |request| Command::Leave { request, patience_ms: 1, stop_grace_ms: 1, deadline_ms: None };
+    let leave = |request| Command::Leave { request, timeout_ms: 1, stop_grace_ms: 1, deadline_ms: None };
     let others: [fn(RequestId) -> Command; 3] =
         [|request| Command::Stats { request }, |request| Command::AwaitTables { request }, leave];
     for other in others {
-        timeout(PATIENCE, commander.request(other)).await.expect("held up by other calls").unwrap();
+        timeout(TIMEOUT, commander.request(other)).await.expect("held up by other calls").unwrap();
     }
     node.input("the last of them", |input| matches!(input, Input::Command(Command::Leave { .. })).then_some(())).await;
 
     open.pop();
-    open.push(timeout(PATIENCE, commander.request(converged)).await.expect("a place is free again").unwrap());
+    open.push(timeout(TIMEOUT, commander.request(converged)).await.expect("a place is free again").unwrap());
     let late = tokio::spawn(async move { commander.request(converged).await.err() });
     tokio::task::yield_now().await;
     drop(node);
-    assert_eq!(timeout(PATIENCE, late).await.expect("it waits for a node that is gone").unwrap(), Some(Gone));
+    assert_eq!(timeout(TIMEOUT, late).await.expect("it waits for a node that is gone").unwrap(), Some(Gone));
 }
 
 #[tokio::test]
@@ -84,7 +84,7 @@ async fn no_report_is_lost_when_the_queue_is_full() {
             Ok(())
         })
     });
-    let mut roles = Roles::new(Box::new(Runner(build)), PATIENCE);
+    let mut roles = Roles::new(Box::new(Runner(build)), TIMEOUT);
     let count = 3 * REPORTS as u64;
     let started = |at| InstanceId { stamp: Stamp(at), replica: ReplicaId(1) };
     for at in 0..count {
@@ -101,7 +101,7 @@ async fn no_report_is_lost_when_the_queue_is_full() {
     }
     let (mut up, mut stopped) = (BTreeSet::new(), BTreeSet::new());
     while stopped.len() < usize::try_from(count).unwrap() {
-        match timeout(PATIENCE, roles.next()).await.expect("a report is missing") {
+        match timeout(TIMEOUT, roles.next()).await.expect("a report is missing") {
             RoleReport::Running { started, .. } => assert!(up.insert(started)),
             RoleReport::Stopped { started, .. } => assert!(up.contains(&started) && stopped.insert(started)),
             failed @ RoleReport::Failed { .. } => panic!("{failed:?}"),

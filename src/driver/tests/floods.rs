@@ -26,7 +26,7 @@ fn begun(length: usize, sent: usize) -> Vec<u8> {
 async fn open(from: Ipv4Addr, to: &Node) -> TcpStream {
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind((from, 0).into()).unwrap();
-    timeout(PATIENCE, socket.connect(to.address)).await.expect("no connection").unwrap()
+    timeout(TIMEOUT, socket.connect(to.address)).await.expect("no connection").unwrap()
 }
 
 /// The number that the node gave to a stream.
@@ -40,7 +40,7 @@ async fn number(node: &mut Node, of: &TcpStream) -> StreamId {
 }
 
 async fn ends(stream: &mut TcpStream) {
-    let read = timeout(PATIENCE, stream.read(&mut [0])).await.expect("the stream stays open");
+    let read = timeout(TIMEOUT, stream.read(&mut [0])).await.expect("the stream stays open");
     assert!(!matches!(read, Ok(1..)), "{read:?}");
 }
 
@@ -111,7 +111,7 @@ async fn watch_streams_that_begin_long_frames_cost_no_memory() {
     }
     for peer in &mut peers {
         // An error means that the node has closed the stream already.
-        let _ = timeout(PATIENCE, peer.write_all(&begun(MAX_FRAME, MAX_FRAME - 1))).await.expect("the stream hangs");
+        let _ = timeout(TIMEOUT, peer.write_all(&begun(MAX_FRAME, MAX_FRAME - 1))).await.expect("the stream hangs");
         assert!(count(&node.driver.counts().frame_bytes) <= SHORT_FRAME as u64);
     }
     while !open_streams.is_empty() {

@@ -23,7 +23,7 @@ use crate::roles::{FencingToken, RoleSpec, RoleStart};
 use crate::time::{Instant, Now};
 
 /// How long a test waits before it fails.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 type Build = Box<dyn FnMut(Arc<RoleSpec>, RoleControl) -> RoleFuture + Send>;
 
@@ -177,7 +177,7 @@ impl Node {
                 }
             }
         };
-        timeout(PATIENCE, found).await.unwrap_or_else(|_| panic!("waited in vain for {what}"))
+        timeout(TIMEOUT, found).await.unwrap_or_else(|_| panic!("waited in vain for {what}"))
     }
 }
 
@@ -188,5 +188,5 @@ async fn until(what: &str, mut condition: impl FnMut() -> bool) {
             tokio::task::yield_now().await;
         }
     };
-    timeout(PATIENCE, looked).await.unwrap_or_else(|_| panic!("waited in vain until {what}"));
+    timeout(TIMEOUT, looked).await.unwrap_or_else(|_| panic!("waited in vain until {what}"));
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::*;
 use crate::driver::{Ended, Gone};
 use crate::driver::{NotTaken, Recipient};
-use crate::engine::{AppMessage, MailEvent};
+use crate::engine::{AppMessage, MessageEvent};
 use crate::engine::{Blocker, Command, Event, Reply, RoleReport, RoleStart};
 use crate::roles::InstanceId;
 use crate::time::Stamp;
@@ -63,7 +63,7 @@ fn with_roles(stop_grace: Duration) -> Setup {
 
 #[tokio::test]
 async fn a_role_runs_until_it_is_asked_to_stop() {
-    let mut node = Node::start(cluster_port(), with_roles(PATIENCE * 2)).await;
+    let mut node = Node::start(cluster_port(), with_roles(TIMEOUT * 2)).await;
     for role in ["gate", "panics when asked"] {
         node.give([start(role, 1), start(role, 1)]);
         assert_eq!(report(&mut node).await, format!("{role}@1 running"));
@@ -80,7 +80,7 @@ async fn a_role_runs_until_it_is_asked_to_stop() {
 
 #[tokio::test]
 async fn a_role_that_ends_by_itself_fails_with_a_reason() {
-    let mut node = Node::start(cluster_port(), with_roles(PATIENCE)).await;
+    let mut node = Node::start(cluster_port(), with_roles(TIMEOUT)).await;
     for (role, why) in
         [("panics", "panicked: on the run"), ("fails", "out of paper"), ("returns", "returned without being asked to")]
     {
@@ -108,7 +108,7 @@ async fn a_role_decides_when_it_is_up_and_hands_over_its_state() {
     let build: Build = Box::new(move |spec, line| {
         let mut wait = wait.clone();
         Box::pin(async move {
-            let (slow, one, other) = (spec.name == "slow", line.coming(), line.coming());
+            let (slow, one, other) = (spec.name == "slow", line.not_ready(), line.not_ready());
             drop(one);
             if slow {
                 wait.wait_for(|go| *go).await.unwrap();
@@ -134,7 +134,7 @@ async fn a_role_decides_when_it_is_up_and_hands_over_its_state() {
 
 #[tokio::test]
 async fn a_spec_may_have_a_stop_grace_of_its_own() {
-    let mut node = Node::start(cluster_port(), with_roles(PATIENCE * 10)).await;
+    let mut node = Node::start(cluster_port(), with_roles(TIMEOUT * 10)).await;
     let spec = Arc::new(RoleSpec::new("stubborn").stop_grace(Duration::from_millis(50)));
     node.give([Output::StartRole(RoleStart { spec, started: started(1), token: token(1), handed: None })]);
     assert_eq!(report(&mut node).await, "stubborn@1 running");
@@ -146,7 +146,7 @@ async fn a_spec_may_have_a_stop_grace_of_its_own() {
 
 #[tokio::test]
 async fn a_role_can_be_aborted_before_its_grace_is_over() {
-    let mut node = Node::start(cluster_port(), with_roles(PATIENCE * 10)).await;
+    let mut node = Node::start(cluster_port(), with_roles(TIMEOUT * 10)).await;
     let abort = |role: &str| Output::AbortRole { role: role.to_owned(), started: started(1) };
     node.give([start("stubborn", 1), start("gate", 1)]);
     assert_eq!(report(&mut node).await, "stubborn@1 running");
@@ -160,7 +160,7 @@ async fn a_role_can_be_aborted_before_its_grace_is_over() {
     ]);
     let ended = node.input("a report", |input| if let Input::Role(report) = input { Some(report) } else { None }).await;
     let RoleReport::Stopped { role, aborted_after: Some(after), .. } = ended else { panic!("{ended:?}") };
-    assert!(role == "stubborn" && after < PATIENCE, "{after:?}");
+    assert!(role == "stubborn" && after < TIMEOUT, "{after:?}");
 }
 
 #[tokio::test]
@@ -178,9 +178,9 @@ async fn commands_are_answered_and_forgotten() {
     for reply in [waiting.clone(), Reply::Converged] {
         node.give([Output::Reply { request: first, reply }]);
     }
-    assert_eq!(timeout(PATIENCE, answered.next()).await.unwrap(), Some(waiting));
-    assert_eq!(timeout(PATIENCE, answered.next()).await.unwrap(), Some(Reply::Converged));
-    assert_eq!(timeout(PATIENCE, answered.next()).await.unwrap(), None);
+    assert_eq!(timeout(TIMEOUT, answered.next()).await.unwrap(), Some(waiting));
+    assert_eq!(timeout(TIMEOUT, answered.next()).await.unwrap(), Some(Reply::Converged));
+    assert_eq!(timeout(TIMEOUT, answered.next()).await.unwrap(), None);
 
     let abandoned = commander.request(await_converged).await.unwrap();
     let second = node.input("the command", asked).await;
@@ -195,32 +195,32 @@ async fn statuses_and_events_are_published() {
     assert_eq!(statuses.get().phase, Phase::Joining);
     let ready = Status { phase: Phase::Standalone, ..(*status(ReplicaId(1))).clone() };
     node.give([Output::Status(Arc::new(ready)), Output::Event(Event::Ready)]);
-    timeout(PATIENCE, statuses.wait_for(|status| status.phase == Phase::Standalone)).await.unwrap().unwrap();
-    assert_eq!(timeout(PATIENCE, events.recv()).await.unwrap().unwrap(), Event::Ready);
+    timeout(TIMEOUT, statuses.wait_for(|status| status.phase == Phase::Standalone)).await.unwrap().unwrap();
+    assert_eq!(timeout(TIMEOUT, events.recv()).await.unwrap().unwrap(), Event::Ready);
     drop(node);
-    assert!(timeout(PATIENCE, statuses.wait_for(|_| false)).await.unwrap().is_none());
-    timeout(PATIENCE, events.recv()).await.unwrap().unwrap_err();
+    assert!(timeout(TIMEOUT, statuses.wait_for(|_| false)).await.unwrap().is_none());
+    timeout(TIMEOUT, events.recv()).await.unwrap().unwrap_err();
 }
 
 #[tokio::test]
 async fn once_a_leave_is_answered_everything_is_closed() {
-    let mut node = Node::start(cluster_port(), with_roles(PATIENCE)).await;
+    let mut node = Node::start(cluster_port(), with_roles(TIMEOUT)).await;
     let mut leave = node
         .driver
         .commander()
-        .request(|request| Command::Leave { request, patience_ms: 1, stop_grace_ms: 1, deadline_ms: None })
+        .request(|request| Command::Leave { request, timeout_ms: 1, stop_grace_ms: 1, deadline_ms: None })
         .await
         .unwrap();
     let request = |input| if let Input::Command(Command::Leave { request, .. }) = input { Some(request) } else { None };
     let request = node.input("the command", request).await;
     node.give([start("stubborn", 1), Output::Reply { request, reply: Reply::Left }]);
-    assert_eq!(timeout(PATIENCE, leave.next()).await.unwrap(), Some(Reply::Left));
+    assert_eq!(timeout(TIMEOUT, leave.next()).await.unwrap(), Some(Reply::Left));
     let port = node.address.port();
     bind(&BindConfig { port: Some(port), ..on_loopback(port - 1) }).await.expect("the port is free");
     let gone = node
         .driver
         .commander()
-        .request(|request| Command::Leave { request, patience_ms: 1, stop_grace_ms: 1, deadline_ms: None })
+        .request(|request| Command::Leave { request, timeout_ms: 1, stop_grace_ms: 1, deadline_ms: None })
         .await;
     assert_eq!(gone.err(), Some(Gone));
 }
@@ -257,20 +257,20 @@ async fn a_panic_of_the_engine_ends_all_waits() {
     });
     node.give([Output::Status(Arc::new(crowded))]);
     let end = node.driver.end();
-    assert_eq!(timeout(PATIENCE, unanswered.next()).await.unwrap(), None);
-    assert_eq!(timeout(PATIENCE, end.gone().wait_for(|gone| *gone)).await.unwrap(), Some(true));
+    assert_eq!(timeout(TIMEOUT, unanswered.next()).await.unwrap(), None);
+    assert_eq!(timeout(TIMEOUT, end.gone().wait_for(|gone| *gone)).await.unwrap(), Some(true));
     assert_eq!(end.get(), Some(Ended::Panicked));
-    timeout(PATIENCE, statuses.wait_for(|_| false)).await.expect("the status channel stays open");
+    timeout(TIMEOUT, statuses.wait_for(|_| false)).await.expect("the status channel stays open");
     let again = commander.request(|request| Command::AwaitConverged { request }).await;
     assert_eq!(again.err(), Some(Gone));
 }
 
 /// Keeps the events that arrive.
 #[derive(Default)]
-struct Kept(Mutex<(Vec<MailEvent>, bool)>);
+struct Kept(Mutex<(Vec<MessageEvent>, bool)>);
 
 impl Recipient for Kept {
-    fn mail(self: Arc<Self>, event: MailEvent) {
+    fn messaging(self: Arc<Self>, event: MessageEvent) {
         self.0.lock().unwrap().0.push(event);
     }
 
@@ -282,20 +282,22 @@ impl Recipient for Kept {
 #[tokio::test]
 async fn messages_pass_between_application_and_machine() {
     let mut node = Node::start(cluster_port(), Setup::default()).await;
-    let (mail, kept) = (node.driver.mail(), Arc::<Kept>::default());
+    let (messaging, kept) = (node.driver.messaging(), Arc::<Kept>::default());
     let recipient: Weak<Kept> = Arc::downgrade(&kept);
-    mail.set_recipient(recipient);
-    let letter = |number| AppMessage { number, to: ReplicaId(7), until: None, bytes: Bytes::from_static(b"hello") };
+    messaging.set_recipient(recipient);
+    let message = |number| AppMessage { number, to: ReplicaId(7), until: None, bytes: Bytes::from_static(b"hello") };
     for number in 0..10 {
-        mail.send(letter(number)).unwrap();
+        messaging.send(message(number)).unwrap();
     }
     // All messages were sent without an await in between.
-    let sent = node.input("letters", |input| if let Input::Mail(letters) = input { Some(letters) } else { None }).await;
-    assert_eq!(sent, (0..10).map(letter).collect::<Vec<_>>());
-    let event = MailEvent::Interrupted { peer: ReplicaId(7) };
-    node.give([Output::Mail(event.clone())]);
+    let sent = node
+        .input("messages", |input| if let Input::Messaging(messages) = input { Some(messages) } else { None })
+        .await;
+    assert_eq!(sent, (0..10).map(message).collect::<Vec<_>>());
+    let event = MessageEvent::Interrupted { peer: ReplicaId(7) };
+    node.give([Output::Messaging(event.clone())]);
     until("it is handed over", || kept.0.lock().unwrap().0 == [event.clone()]).await;
     drop(node);
     until("it is closed", || kept.0.lock().unwrap().1).await;
-    assert_eq!(mail.send(letter(0)), Err(NotTaken::Gone));
+    assert_eq!(messaging.send(message(0)), Err(NotTaken::Gone));
 }

@@ -52,9 +52,9 @@ async fn nodes_take_the_first_free_ports_and_exchange_datagrams() {
     assert_eq!(one.driver.counts().datagrams_oversized.load(Ordering::Relaxed), 1);
 
     // An incoming datagram that is too long is dropped as well.
-    let stranger = UdpSocket::bind("127.0.0.1:0").unwrap();
-    stranger.send_to(&over, other.address).unwrap();
-    stranger.send_to(&bytes, other.address).unwrap();
+    let outsider = UdpSocket::bind("127.0.0.1:0").unwrap();
+    outsider.send_to(&over, other.address).unwrap();
+    outsider.send_to(&bytes, other.address).unwrap();
     assert_eq!(other.input("a datagram", datagram).await.1, bytes);
     assert_eq!(other.driver.counts().datagrams_oversized.load(Ordering::Relaxed), 1);
 }
@@ -96,7 +96,7 @@ async fn a_frame_over_the_limit_closes_its_stream_only() {
     let over = u32::try_from(MAX_FRAME).unwrap() + 1;
     hostile.write_all(&over.to_be_bytes()).await.unwrap();
     closed(&mut other, bad).await;
-    assert_eq!(timeout(PATIENCE, hostile.read(&mut [0])).await.unwrap().unwrap(), 0);
+    assert_eq!(timeout(TIMEOUT, hostile.read(&mut [0])).await.unwrap().unwrap(), 0);
     assert_eq!(other.driver.counts().frames_oversized.load(Ordering::Relaxed), 1);
 
     one.give([Output::Frame { stream: StreamId(2), bytes: Bytes::from_static(b"second") }]);
@@ -110,11 +110,11 @@ async fn a_frame_over_the_limit_closes_its_stream_only() {
 #[tokio::test]
 async fn a_refused_connect_differs_from_a_failed_one() {
     let (mut one, other) = pair().await;
-    let nobody = other.address;
+    let unused = other.address;
     drop(other);
-    until("the port is free", || std::net::TcpStream::connect(nobody).is_err()).await;
+    until("the port is free", || std::net::TcpStream::connect(unused).is_err()).await;
     one.give([
-        Output::Connect { stream: StreamId(2), to: nobody },
+        Output::Connect { stream: StreamId(2), to: unused },
         Output::Connect { stream: StreamId(4), to: "[::1]:9".parse().unwrap() },
     ]);
     let mut failed = std::collections::BTreeMap::new();
@@ -193,7 +193,7 @@ async fn dropping_the_driver_frees_the_port_and_closes_streams() {
             }
         }
     };
-    let bound = timeout(PATIENCE, freed).await.expect("the port stays taken");
+    let bound = timeout(TIMEOUT, freed).await.expect("the port stays taken");
     assert_eq!(bound.address().port(), config.port.unwrap());
 }
 
@@ -246,5 +246,5 @@ async fn late_bytes_of_the_peer_do_not_reset_the_last_frame() {
         }
         assert_eq!(peer.read(&mut buffer).await.unwrap(), 0);
     };
-    timeout(PATIENCE, talk).await.expect("the last frame never came");
+    timeout(TIMEOUT, talk).await.expect("the last frame never came");
 }

@@ -1,9 +1,9 @@
 //! Application messages: opaque bytes that the application sends to other members.
 //!
 //! ```text
-//!   Input::Mail ─▶ queue of the peer ─▶ stream ─▶ ... ─▶ Output::Mail(Arrived)
-//!                     └ Down, unreachable, queue full ─▶ Output::Mail(Returned): it was certainly not sent
-//!                                        └ the stream broke ─▶ Output::Mail(Interrupted): it may have arrived
+//!   Input::Messaging ─▶ queue of the peer ─▶ stream ─▶ ... ─▶ Output::Messaging(Arrived)
+//!                     └ Down, unreachable, queue full ─▶ Output::Messaging(Returned): it was certainly not sent
+//!                                        └ the stream broke ─▶ Output::Messaging(Interrupted): it may have arrived
 //! ```
 //!
 //! The engine opens a stream when there is a message for a peer, and closes it after a minute without one. So messages
@@ -24,18 +24,18 @@ use crate::wire::MAX_FRAME;
 pub(in crate::engine) const AROUND: usize = 64;
 
 /// Maximum size of an application message, in bytes.
-pub const MAX_LETTER: usize = MAX_FRAME - AROUND;
+pub const MAX_APP_MESSAGE: usize = MAX_FRAME - AROUND;
 
 /// An application message to another member.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AppMessage {
-    /// Identifies the message in [`MailEvent::Returned`].
+    /// Identifies the message in [`MessageEvent::Returned`].
     pub number: u64,
     /// The receiver.
     pub to: ReplicaId,
     /// When the message expires, by this node's clock. It is not sent after that.
     pub until: Option<Instant>,
-    /// At most [`MAX_LETTER`] bytes.
+    /// At most [`MAX_APP_MESSAGE`] bytes.
     pub bytes: Bytes,
 }
 
@@ -50,13 +50,13 @@ pub struct Arrived {
 
 /// What happened to application messages.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub enum MailEvent {
+pub enum MessageEvent {
     /// They arrived, in the order in which they were sent.
     Arrived {
         /// The sender, a member of the roster.
         from: ReplicaId,
         /// The messages.
-        letters: Vec<Arrived>,
+        messages: Vec<Arrived>,
     },
     /// They were not sent and will not be.
     Returned {

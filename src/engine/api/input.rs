@@ -45,7 +45,7 @@ pub enum Input {
         replica: ReplicaId,
     },
     /// A strategy found a node of another cluster. The engine emits an event for each cluster, once an hour at most.
-    Stranger {
+    ForeignBeacon {
         /// The advertised address of that node.
         address: SocketAddr,
         /// The [`cluster_hash`](crate::wire::cluster_hash) of the name of its cluster.
@@ -102,11 +102,11 @@ pub enum Input {
     /// A request of the application.
     Command(Command),
     /// Application messages to other members, in order.
-    Mail(Vec<AppMessage>),
+    Messaging(Vec<AppMessage>),
     /// The runtime of the application stopped responding, or responds again. Roles run on it.
     Application(Pulse),
-    /// The random number that [`Output::DrawNumber`](crate::engine::Output::DrawNumber) asked for.
-    Drawn(u64),
+    /// The random number that [`Output::RequestRandomNumber`](crate::engine::Output::RequestRandomNumber) asked for.
+    RandomNumber(u64),
 }
 
 /// Whether the runtime of the application responds, if the node does not run on that runtime itself.
@@ -140,7 +140,7 @@ pub enum Command {
         request: RequestId,
     },
     /// Wait until other members hold what this node wrote.
-    AwaitVisible {
+    WaitReplicated {
         /// The number that the reply carries.
         request: RequestId,
         /// The number of writes of this node that they must hold: those made before the wait.
@@ -177,7 +177,7 @@ pub enum Command {
         /// The number that the reply carries.
         request: RequestId,
         /// The timeout of the handover, in milliseconds. The time that role tasks take to end does not count.
-        patience_ms: u64,
+        timeout_ms: u64,
         /// The stop grace of roles whose spec sets none, in milliseconds.
         stop_grace_ms: u64,
         /// The limit for the whole leave, in milliseconds from now. Tasks that have not ended are

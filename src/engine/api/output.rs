@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::Serialize;
 
-use crate::engine::{Blocker, Event, MailEvent, RequestId, Status, StreamId};
+use crate::engine::{Blocker, Event, MessageEvent, RequestId, Status, StreamId};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::TimingError;
 use crate::roles::{FencingToken, InstanceId, RoleChange, RoleSpecError, RoleStart};
@@ -74,7 +74,7 @@ pub enum Output {
     /// An event for the application.
     Event(Event),
     /// Application messages arrived, were returned, or may be lost.
-    Mail(MailEvent),
+    Messaging(MessageEvent),
     /// The answer to a command.
     Reply {
         /// The number of the request.
@@ -93,8 +93,8 @@ pub enum Output {
         /// [`wire::SHORT_FRAME`](crate::wire::SHORT_FRAME).
         long_frames: bool,
     },
-    /// Draw a random number from the operating system; answered by `Drawn`. Without an answer, the engine asks again.
-    DrawNumber,
+    /// Draw a random number from the operating system; answered by `RandomNumber`. Without an answer, the engine asks again.
+    RequestRandomNumber,
 }
 
 /// Rows that left the cluster together with a node: no other member is known to hold them.

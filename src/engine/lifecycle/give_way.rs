@@ -27,11 +27,11 @@ impl Leave {
     pub(in crate::engine) fn give_way(&mut self, cx: &mut Context, roles: &mut RoleManager) {
         cx.store.close();
         cx.store.forget_own_rows();
-        let patience = LeaveTimeouts { hand_over: HAND_OVER, stop_grace: Duration::ZERO, deadline: None };
+        let timeouts = LeaveTimeouts { hand_over: HAND_OVER, stop_grace: Duration::ZERO, deadline: None };
         let stage = LeaveStage::GivingWay { until: cx.store.base_of(cx.own), asked: None };
-        self.leaving = Some(Leaving::new(RequestId(0), cx.now.instant, patience, stage));
+        self.leaving = Some(Leaving::new(RequestId(0), cx.now.instant, timeouts, stage));
         cx.departure = Departure::Leaving;
-        cx.timers.set(Timer::LeavePatience, cx.now.instant + HAND_OVER);
+        cx.timers.set(Timer::LeaveTimeout, cx.now.instant + HAND_OVER);
         cx.timers.set_earlier(Timer::Probe, cx.now.instant);
         roles.stop_all(cx.now);
         roles.reread();

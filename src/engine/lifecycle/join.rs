@@ -179,8 +179,8 @@ impl Joining {
             return founds;
         }
         self.note_silent_sponsors(cx, streams);
-        let crowd = members.is_large_cluster();
-        let oldest = self.asked.front().filter(|_| crowd && self.asked.len() >= ASK_AT_ONCE);
+        let is_large = members.is_large_cluster();
+        let oldest = self.asked.front().filter(|_| is_large && self.asked.len() >= ASK_AT_ONCE);
         if let Some(rested) = oldest.map(|at| *at + RETRY).filter(|rested| now < *rested) {
             cx.timers.set_earlier(Timer::Join, rested);
             return false;
@@ -217,14 +217,14 @@ impl Joining {
         there: Vec<(ReplicaId, SocketAddr)>,
     ) {
         let now = cx.now.instant;
-        let crowd = members.is_large_cluster();
+        let is_large = members.is_large_cluster();
         // A member that answers at all usually answers at once. Then no other member needs to be asked.
         let asking = &self.asking;
         let patient = asking.values().any(|since| now.since(*since) < RETRY) || asking.len() >= ASK_AT_ONCE;
         let next = there.into_iter().filter(|(replica, _)| self.is_ripe(now, *replica)).min_by_key(|(replica, _)| {
-            // Members not asked yet come first, then the one asked longest ago. In a crowd, each
+            // Members not asked yet come first, then the one asked longest ago. In a large cluster, each
             // node begins with another.
-            let turn = if crowd { replica.0 ^ cx.own.0 } else { replica.0 };
+            let turn = if is_large { replica.0 ^ cx.own.0 } else { replica.0 };
             (self.answers.get(replica).map(|(at, _)| *at), turn)
         });
         let mut again = now + RETRY;
@@ -292,8 +292,9 @@ impl Joining {
     /// the last resort is due, each of them was asked, and none says that it has a cluster.
     fn may_found(&self, cx: &Context, members: &Members, there: &[(ReplicaId, SocketAddr)]) -> bool {
         let now = cx.now.instant;
-        let crowd = members.is_large_cluster();
-        let (new, failed) = (crowd && self.has_sampled(JoinAnswer::New), crowd && self.has_sampled(JoinAnswer::Failed));
+        let is_large = members.is_large_cluster();
+        let (new, failed) =
+            (is_large && self.has_sampled(JoinAnswer::New), is_large && self.has_sampled(JoinAnswer::Failed));
         let is_new = |replica: ReplicaId| new || self.is_new(now, replica, there.len());
         // Nodes that know each other need no random wait: the lowest id is first.
         let called_until = self.called_at.map_or(Instant::ZERO, |called| called + cx.answer_within());

@@ -56,7 +56,7 @@ impl Leave {
         roles: &mut RoleManager,
         replication: &Replication,
         request: RequestId,
-        patience: LeaveTimeouts,
+        timeouts: LeaveTimeouts,
     ) {
         let since = cx.now.instant;
         match &self.leaving {
@@ -66,25 +66,25 @@ impl Leave {
             }
             Some(_) => {
                 self.note_request(request);
-                return self.hurry(cx, patience.deadline);
+                return self.hurry(cx, timeouts.deadline);
             }
             None => {}
         }
-        self.leaving = Some(Leaving::new(request, since, patience, LeaveStage::Draining));
+        self.leaving = Some(Leaving::new(request, since, timeouts, LeaveStage::Draining));
         cx.departure = Departure::Leaving;
         cx.status.changed();
         let others = roles.view().any(|member| member != cx.own);
         if !(cx.formed() && others) {
             return self.stop_roles(cx, roles);
         }
-        self.wait_until(cx, since + patience.hand_over / 2);
+        self.wait_until(cx, since + timeouts.hand_over / 2);
         roles.declare_self(cx, members);
     }
 
     /// Ends the present stage at this time, or earlier if the deadline requires it.
     fn wait_until(&self, cx: &mut Context, until: Instant) {
         let limit = self.leaving.as_ref().and_then(|leaving| leaving.limit(cx.now.instant));
-        cx.timers.set(Timer::LeavePatience, limit.map_or(until, |limit| limit.min(until)));
+        cx.timers.set(Timer::LeaveTimeout, limit.map_or(until, |limit| limit.min(until)));
     }
 
     /// Another request to leave arrived. It may shorten the deadline.
@@ -96,7 +96,7 @@ impl Leave {
         if !matches!(leaving.stage, LeaveStage::Goodbye { .. } | LeaveStage::Gone)
             && let Some(limit) = leaving.limit(now)
         {
-            cx.timers.set_earlier(Timer::LeavePatience, limit);
+            cx.timers.set_earlier(Timer::LeaveTimeout, limit);
         }
     }
 
@@ -106,11 +106,11 @@ impl Leave {
         roles.stop_all(cx.now);
         let Some(leaving) = &mut self.leaving else { return };
         leaving.stage = LeaveStage::Stopping { aborting: false };
-        let grace = leaving.patience.stop_grace;
+        let grace = leaving.timeouts.stop_grace;
         let graces = roles.unfinished().map(|(_, _, spec)| spec.stop_grace.unwrap_or(grace));
         let last = cx.now.instant + graces.max().unwrap_or_default() + SLACK;
         let broken = is_broken(Rule::LeaveCutsOff);
-        let until = if broken { leaving.since + leaving.patience.hand_over } else { last };
+        let until = if broken { leaving.since + leaving.timeouts.hand_over } else { last };
         self.wait_until(cx, until);
     }
 
@@ -123,7 +123,7 @@ impl Leave {
             leaving.stage = LeaveStage::Stopping { aborting: true };
             let aborts = unfinished.into_iter().map(|(role, started)| Output::AbortRole { role, started });
             cx.outputs.extend(aborts);
-            cx.timers.set(Timer::LeavePatience, cx.now.instant + ABORT);
+            cx.timers.set(Timer::LeaveTimeout, cx.now.instant + ABORT);
             return false;
         }
         let after = cx.now.instant.since(leaving.since);
@@ -146,7 +146,7 @@ impl Leave {
     fn hand_over(&mut self, cx: &mut Context) {
         let Some(leaving) = &mut self.leaving else { return };
         leaving.stage = LeaveStage::Handing;
-        let until = cx.now.instant + leaving.patience.hand_over / 4;
+        let until = cx.now.instant + leaving.timeouts.hand_over / 4;
         self.wait_until(cx, until);
     }
 
@@ -155,8 +155,8 @@ impl Leave {
     fn save(&mut self, cx: &mut Context, members: &Members, transport: &mut Transport, replication: &mut Replication) {
         let Some(leaving) = &mut self.leaving else { return };
         leaving.stage = LeaveStage::Saving(cx.store.base_of(cx.own));
-        let patience = leaving.patience.hand_over;
-        let until = (leaving.since + patience).max(cx.now.instant + patience / 2);
+        let timeouts = leaving.timeouts.hand_over;
+        let until = (leaving.since + timeouts).max(cx.now.instant + timeouts / 2);
         self.wait_until(cx, until);
         self.ask_all(cx, members, transport, replication);
     }
@@ -164,8 +164,8 @@ impl Leave {
     /// Another process has this node's name and place permanently. Members no longer count on this
     /// node, so it must run no role and send nothing.
     pub(in crate::engine) fn stand_back(&mut self, cx: &mut Context, members: &mut Members, roles: &mut RoleManager) {
-        let patience = LeaveTimeouts { hand_over: Duration::ZERO, stop_grace: Duration::ZERO, deadline: None };
-        self.leaving = Some(Leaving::new(RequestId(0), cx.now.instant, patience, LeaveStage::Gone));
+        let timeouts = LeaveTimeouts { hand_over: Duration::ZERO, stop_grace: Duration::ZERO, deadline: None };
+        self.leaving = Some(Leaving::new(RequestId(0), cx.now.instant, timeouts, LeaveStage::Gone));
         cx.departure = Departure::Gone;
         cx.store.close();
         roles.stop_all(cx.now);
@@ -190,7 +190,7 @@ impl Leave {
                 LeaveStage::Handing if roles.handed_over() => self.save(cx, members, transport, replication),
                 LeaveStage::Saving(until) => {
                     let until = *until;
-                    let is_saved = self.nobody_stays(cx, members, replication)
+                    let is_saved = self.no_member_stays(cx, members, replication)
                         || self.best_holder(members, replication) >= until
                         || (self.none_stays_but_the_down(members, replication) && !cx.store.holds_anything());
                     return is_saved.then(|| self.say_goodbye(cx, members, replication));
@@ -222,7 +222,7 @@ impl Leave {
 
     /// Whether all other members leave too, and none in the roster may come back. Then there is nothing to wait for. A
     /// node of another island that was just met counts as staying: it takes over the rows when the islands merge.
-    fn nobody_stays(&self, cx: &Context, members: &Members, replication: &Replication) -> bool {
+    fn no_member_stays(&self, cx: &Context, members: &Members, replication: &Replication) -> bool {
         let Some(leaving) = &self.leaving else { return false };
         let mut others = members.roster.members().filter(|member| *member != cx.own);
         // A process that was refused, because a live member has its name, takes over nothing.
@@ -240,7 +240,7 @@ impl Leave {
     }
 
     /// The timeout of a stage is over. The next stage begins, even if other members do not hold everything yet.
-    pub(in crate::engine) fn patience_is_over(
+    pub(in crate::engine) fn timed_out(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -299,7 +299,8 @@ impl Leave {
     /// separately, and must not overtake the news that the node left on purpose.
     fn say_goodbye(&mut self, cx: &mut Context, members: &Members, replication: &Replication) -> LeaveStep {
         cx.store.close();
-        let alone = self.none_stays_but_the_down(members, replication) || self.nobody_stays(cx, members, replication);
+        let alone =
+            self.none_stays_but_the_down(members, replication) || self.no_member_stays(cx, members, replication);
         let unsaved = unsaved(cx, members, self.best_holder(members, replication), alone);
         if let Some(leaving) = &mut self.leaving {
             let until = cx.now.instant + GOODBYE;
@@ -319,7 +320,7 @@ impl Leave {
         replication: &mut Replication,
     ) {
         if let Some(Leaving { stage: LeaveStage::Goodbye { until, .. }, .. }) = &self.leaving {
-            cx.timers.set(Timer::LeavePatience, *until);
+            cx.timers.set(Timer::LeaveTimeout, *until);
         }
         self.ask_all(cx, members, transport, replication);
     }
@@ -339,7 +340,7 @@ impl Leave {
         }
         let now = cx.now.instant;
         let settle = cx.config.timing.settle;
-        if messaging.has_no_mail() || noted.is_some_and(|noted| now.since(noted) >= settle) {
+        if messaging.is_idle() || noted.is_some_and(|noted| now.since(noted) >= settle) {
             return true;
         }
         if noted.is_none()
@@ -347,7 +348,7 @@ impl Leave {
         {
             *noted = Some(now);
             *until = (*until).min(now + settle);
-            cx.timers.set(Timer::LeavePatience, *until);
+            cx.timers.set(Timer::LeaveTimeout, *until);
         }
         false
     }
@@ -358,7 +359,7 @@ impl Leave {
             return None;
         };
         cx.departure = Departure::Gone;
-        cx.timers.stop(Timer::LeavePatience);
+        cx.timers.stop(Timer::LeaveTimeout);
         let aborted = std::mem::take(&mut leaving.aborted);
         let reply = if !aborted.is_empty() {
             Reply::LeftWithAborted { aborted, unsaved }

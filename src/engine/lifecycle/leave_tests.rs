@@ -9,7 +9,7 @@ use crate::engine::{Reply, RequestId};
 use crate::id::ReplicaId;
 use crate::store::TableName;
 
-const PATIENCE: LeaveTimeouts =
+const TIMEOUT: LeaveTimeouts =
     LeaveTimeouts { hand_over: Duration::from_secs(4), stop_grace: Duration::from_secs(1), deadline: None };
 
 /// A node that was asked to leave.
@@ -22,7 +22,7 @@ impl Leaver {
     fn new(mut parts: Parts) -> Self {
         let mut leave = Leave::default();
         let Parts { cx, members, roles, replication, .. } = &mut parts;
-        leave.begin(cx, members, roles, replication, RequestId(7), PATIENCE);
+        leave.begin(cx, members, roles, replication, RequestId(7), TIMEOUT);
         Self { parts, leave }
     }
 
@@ -31,9 +31,9 @@ impl Leaver {
         self.leave.advance(cx, members, transport, roles, replication, messaging)
     }
 
-    fn patience_is_over(&mut self) -> Option<LeaveStep> {
+    fn timed_out(&mut self) -> Option<LeaveStep> {
         let Parts { cx, members, transport, roles, replication, messaging, .. } = &mut self.parts;
-        self.leave.patience_is_over(cx, members, transport, roles, replication, messaging)
+        self.leave.timed_out(cx, members, transport, roles, replication, messaging)
     }
 
     /// Does what the engine does when a node says goodbye.
@@ -68,7 +68,7 @@ fn rows_that_no_other_member_took_are_named() {
     let mut leaver = Leaver::new(parts);
     assert!(leaver.advance().is_none(), "gary may take them yet");
     leaver.parts.cx.now = after(4_000);
-    assert!(matches!(leaver.patience_is_over(), Some(LeaveStep::Evict)));
+    assert!(matches!(leaver.timed_out(), Some(LeaveStep::Evict)));
     leaver.say_goodbye();
     assert!(leaver.advance().is_none(), "gary is to take note");
     leaver.parts.cx.now = after(4_499);
@@ -88,10 +88,10 @@ fn a_node_that_gives_way_answers_a_request_to_leave() {
     let mut leave = Leave::default();
     let Parts { cx, members, roles, replication, .. } = &mut parts;
     leave.give_way(cx, roles);
-    leave.begin(cx, members, roles, replication, RequestId(7), PATIENCE);
+    leave.begin(cx, members, roles, replication, RequestId(7), TIMEOUT);
     let mut leaver = Leaver { parts, leave };
     assert!(leaver.advance().is_none(), "gary may take the row yet");
-    match leaver.patience_is_over() {
+    match leaver.timed_out() {
         Some(LeaveStep::StandBack(Some((RequestId(7), Reply::LeftWithUnsaved(lost))))) => {
             assert_eq!(lost.names, ["cars/ABC 123"]);
         }

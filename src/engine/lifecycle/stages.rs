@@ -21,7 +21,7 @@ pub(in crate::engine) struct LeaveTimeouts {
 pub(super) struct Leaving {
     pub(super) request: RequestId,
     pub(super) since: Instant,
-    pub(super) patience: LeaveTimeouts,
+    pub(super) timeouts: LeaveTimeouts,
     /// When the leave must be over.
     pub(super) deadline: Option<Instant>,
     pub(super) stage: LeaveStage,
@@ -71,9 +71,9 @@ pub(super) enum LeaveStage {
 }
 
 impl Leaving {
-    pub(super) fn new(request: RequestId, since: Instant, patience: LeaveTimeouts, stage: LeaveStage) -> Self {
-        let deadline = patience.deadline.map(|deadline| since + deadline);
-        Self { request, since, patience, deadline, stage, aborted: Vec::new() }
+    pub(super) fn new(request: RequestId, since: Instant, timeouts: LeaveTimeouts, stage: LeaveStage) -> Self {
+        let deadline = timeouts.deadline.map(|deadline| since + deadline);
+        Self { request, since, timeouts, deadline, stage, aborted: Vec::new() }
     }
 
     /// When the deadline ends the present stage, if there is a deadline.

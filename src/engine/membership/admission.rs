@@ -43,7 +43,7 @@ impl Members {
         let is_busy = match hello.purpose {
             Purpose::Join => !self.may_admit(cx, &hello.identity) || *name == Name::Leaves,
             Purpose::Knock => cx.is_leaving(),
-            Purpose::Push | Purpose::Mail => !(cx.formed() && is_known),
+            Purpose::Push | Purpose::Messaging => !(cx.formed() && is_known),
             Purpose::Repair | Purpose::Watch => false,
         };
         let is_full = || !cx.formed() || cx.said_goodbye() || streams.serving() >= SERVE_AT_ONCE;

@@ -49,7 +49,7 @@ impl Members {
             // answers are enough.
             let few_answer = calls && self.is_large_cluster();
             let answers = !few_answer || transport.seeks(address) || self.looks_after_one(cx);
-            if answers && transport.guard.may_greet(cx.now.instant) {
+            if answers && transport.rate_limiter.may_greet(cx.now.instant) {
                 transport.ping(cx, self, address, calls);
             }
         } else if self.looks_after_one(cx) && cx.random.random_ratio(1, seldom) {

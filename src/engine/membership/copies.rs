@@ -14,7 +14,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::crdt::{Proof, Roster, Superseded, Tenure};
+use crate::crdt::{NameRight, Proof, Roster, Superseded};
 use crate::engine::Output;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
@@ -58,7 +58,7 @@ impl Names {
         let IdCopies { found, changed, asked, .. } = &mut self.copies;
         if *found && cx.formed() && !cx.is_leaving() && is_over(*changed, PAUSE) && is_over(*asked, AGAIN) {
             *asked = Some(now);
-            cx.outputs.push_back(Output::DrawNumber);
+            cx.outputs.push_back(Output::RequestRandomNumber);
         }
     }
 
@@ -108,9 +108,10 @@ impl Members {
         let now = cx.store.estimated(cx.now);
         let former = self.roster.get(cx.own);
         let superseded = Superseded { run: cx.own, proof: Proof::Copied };
-        let tenure = former.map_or_else(|| Tenure::first(replica, now), |own| own.tenure.passed_on(superseded, now));
+        let name_right =
+            former.map_or_else(|| NameRight::first(replica, now), |own| own.name_right.passed_on(superseded, now));
         let mut next = self.roster.about([cx.own]);
-        next.admit(replica, self.swim.identity().node.clone(), tenure);
+        next.admit(replica, self.swim.identity().node.clone(), name_right);
         next
     }
 }
@@ -127,7 +128,7 @@ mod tests {
             cx.now = after(millis);
             names.id_is_copied();
             names.ask_for_new_id(cx);
-            cx.put_outs().iter().any(|output| matches!(output, Output::DrawNumber))
+            cx.put_outs().iter().any(|output| matches!(output, Output::RequestRandomNumber))
         };
         let first = [0, 999, 1_000].map(|millis| asks(&mut cx, &mut names, millis));
         assert_eq!(first, [true, false, true], "the driver may have had no number");

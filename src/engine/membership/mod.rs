@@ -16,7 +16,7 @@ use crate::time::Instant;
 /// lives. Also whether another process uses the replica id of this node, and whether the cluster has room for it.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Names {
-    pub(in crate::engine) namesakes: name_conflict::NameConflict,
+    pub(in crate::engine) conflict: name_conflict::NameConflict,
     pub(in crate::engine) checks: succession::Checks,
     pub(in crate::engine) copies: copies::IdCopies,
     /// When a member last reported that the cluster has its maximum number of members.

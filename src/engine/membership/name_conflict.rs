@@ -41,7 +41,7 @@ const LAST_WORDS: Duration = Duration::from_secs(10);
 /// What this node knows of other nodes with its name.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct NameConflict {
-    said: Throttle<(ReplicaId, bool)>,
+    throttle: Throttle<(ReplicaId, bool)>,
     last: Option<Instant>,
     /// The node that has the name in the cluster that refused this node, and when this node was last refused.
     keeper: Option<(Identity, Instant)>,
@@ -51,7 +51,12 @@ pub(in crate::engine) struct NameConflict {
 
 impl Names {
     /// Tells the node to which this node gave way, for a while, that it was there. Also forgets an old refusal.
-    pub(in crate::engine) fn tend_namesakes(&mut self, cx: &mut Context, members: &Members, transport: &mut Transport) {
+    pub(in crate::engine) fn tend_name_conflict(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+    ) {
         let now = cx.now.instant;
         if is_broken(Rule::NamesOfTheDead) {
             let own = members.swim.identity().clone();
@@ -59,19 +64,19 @@ impl Names {
             let former = runs.map(|(replica, _)| replica).filter(|replica| *replica != own.replica).max();
             former.into_iter().for_each(|replica| self.say_name_taken(cx, &Identity { replica, ..own.clone() }, true));
         }
-        if self.namesakes.keeper.as_ref().is_some_and(|(_, at)| now.since(*at) >= REFUSED) {
-            self.namesakes.keeper = None;
+        if self.conflict.keeper.as_ref().is_some_and(|(_, at)| now.since(*at) >= REFUSED) {
+            self.conflict.keeper = None;
             cx.status.changed();
         }
-        if let Some((heir, since)) = &self.namesakes.heir {
+        if let Some((heir, since)) = &self.conflict.heir {
             let (to, address) = (heir.replica, heir.address);
             if now.since(*since) < LAST_WORDS {
-                self.tell_namesake(cx, members, transport, to, address);
+                self.notify_rival(cx, members, transport, to, address);
             }
         }
     }
 
-    fn tell_namesake(
+    fn notify_rival(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -84,32 +89,32 @@ impl Names {
             return transport.ping(cx, members, address, false);
         }
         let from = Box::new(members.swim.identity().clone());
-        transport.send_to(cx, members, address, &ControlMessage::Namesake { to, from });
+        transport.send_to(cx, members, address, &ControlMessage::NameConflict { to, from });
     }
 
     /// Another replica lived beside this one, and was refused for the name or gave way.
     pub(in crate::engine) fn met(&mut self, cx: &mut Context, members: &Members, other: &Identity) {
         let own = members.swim.identity();
-        let is_namesake = other.node == own.node && other.replica != own.replica && other.address != own.address;
+        let has_same_name = other.node == own.node && other.replica != own.replica && other.address != own.address;
         let keeps = cx.formed() && !cx.is_leaving() && members.roster.is_admitted(cx.own);
-        if is_namesake && keeps && !members.leavers.contains_key(&other.replica) {
+        if has_same_name && keeps && !members.leavers.contains_key(&other.replica) {
             self.say_name_taken(cx, other, true);
         }
     }
 
     /// Another process claims this node's own address.
-    pub(in crate::engine) fn contested(&mut self, cx: &mut Context, rival: &Identity, keeps: bool) {
-        self.namesakes.last = None;
+    pub(in crate::engine) fn address_taken(&mut self, cx: &mut Context, rival: &Identity, keeps: bool) {
+        self.conflict.last = None;
         self.say_name_taken(cx, rival, keeps);
     }
 
     fn say_name_taken(&mut self, cx: &mut Context, other: &Identity, keeps: bool) {
         let now = cx.now.instant;
-        if self.namesakes.last.is_some_and(|last| now.since(last) < PAUSE) {
+        if self.conflict.last.is_some_and(|last| now.since(last) < PAUSE) {
             return;
         }
-        if self.namesakes.said.is_due(now, (other.replica, keeps), AGAIN) {
-            self.namesakes.last = Some(now);
+        if self.conflict.throttle.is_due(now, (other.replica, keeps), AGAIN) {
+            self.conflict.last = Some(now);
             let Identity { node, replica, address, .. } = other.clone();
             cx.event(Event::NameTaken { node, other: replica, address, keeps });
         }
@@ -126,21 +131,21 @@ impl Names {
         if cx.formed() || keeper.node != members.swim.identity().node {
             return;
         }
-        self.namesakes.keeper = Some((keeper.clone(), cx.now.instant));
-        self.tell_namesake(cx, members, transport, keeper.replica, keeper.address);
+        self.conflict.keeper = Some((keeper.clone(), cx.now.instant));
+        self.notify_rival(cx, members, transport, keeper.replica, keeper.address);
         self.say_name_taken(cx, keeper, false);
         cx.status.changed();
     }
 
     /// The node that has this node's name in a cluster that just refused this node.
     fn refused_by(&self, cx: &Context) -> Option<&Identity> {
-        let (keeper, at) = self.namesakes.keeper.as_ref()?;
+        let (keeper, at) = self.conflict.keeper.as_ref()?;
         (!cx.formed() && cx.now.instant.since(*at) < REFUSED).then_some(keeper)
     }
 
     /// The node that has this node's name, if this node is not admitted for that reason, or had to give way.
     pub(in crate::engine) fn name_taken_by(&self, cx: &Context) -> Option<&Identity> {
-        self.namesakes.heir.as_ref().map(|(heir, _)| heir).or_else(|| self.refused_by(cx))
+        self.conflict.heir.as_ref().map(|(heir, _)| heir).or_else(|| self.refused_by(cx))
     }
 
     /// Why an existing cluster does not admit this node, if it does not. Then this node founds no
@@ -163,9 +168,9 @@ impl Names {
         holder: ReplicaId,
     ) -> bool {
         let Some((heir, _)) = members.swim.member(holder) else { return false };
-        self.namesakes.heir = Some((heir.clone(), cx.now.instant));
-        self.tell_namesake(cx, members, transport, heir.replica, heir.address);
-        self.namesakes.last = None;
+        self.conflict.heir = Some((heir.clone(), cx.now.instant));
+        self.notify_rival(cx, members, transport, heir.replica, heir.address);
+        self.conflict.last = None;
         self.say_name_taken(cx, heir, false);
         true
     }
@@ -178,7 +183,7 @@ mod tests {
     use crate::engine::tests::{Parts, after, identity, parts};
 
     #[test]
-    fn each_namesake_is_reported_once_and_at_most_one_a_minute() {
+    fn each_name_conflict_is_reported_once_and_at_most_one_a_minute() {
         let Parts { mut cx, members, mut names, .. } = parts();
         let met = [(0, 3, true), (1, 3, false), (59_999, 4, false), (60_000, 4, true), (180_000, 3, false)];
         for (millis, run, is_told) in met {

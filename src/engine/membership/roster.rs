@@ -16,7 +16,7 @@ use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 
 /// Number of replicas that fit a datagram on every path. Each takes 10 bytes for its id, 5 for its
-/// length, 66 for the longest name and 47 for its tenure.
+/// length, 66 for the longest name and 47 for its name right.
 pub(in crate::engine) const PART: usize = 8;
 
 /// The pause between evictions for the tombstone quota.
@@ -60,9 +60,9 @@ impl Members {
     /// one. A newcomer that was evicted during an earlier attempt starts again without rows, so it brings none back.
     pub(in crate::engine) fn admission(&self, cx: &Context, identity: &Identity, proof: Proof) -> Roster {
         let (replica, node) = (identity.replica, &identity.node);
-        let tenure = self.roster.tenure_of(replica, node, proof, cx.store.estimated(cx.now));
+        let name_right = self.roster.name_right_of(replica, node, proof, cx.store.estimated(cx.now));
         let mut admitted = self.roster.about([replica]);
-        admitted.admit(replica, node.clone(), tenure);
+        admitted.admit(replica, node.clone(), name_right);
         if !admitted.is_admitted(replica) {
             admitted.readmit(replica);
         }
@@ -108,11 +108,11 @@ impl Members {
         // Before its first pull is complete, this node knows no writes.
         let wrote_nothing = |replica: &&ReplicaId| cx.formed() && cx.store.base_of(**replica) == 0;
         let are_many = silent.iter().filter(wrote_nothing).nth(FEW).is_some();
-        let patience = |replica: ReplicaId| {
+        let timeout = |replica: ReplicaId| {
             let usual = cx.config.timing.evict_after;
             if are_many && wrote_nothing(&&replica) { usual.min(WITHOUT_WRITES) } else { usual }
         };
-        let too_long = |replica: ReplicaId, since: Instant| hasty || now.since(since) >= patience(replica);
+        let too_long = |replica: ReplicaId, since: Instant| hasty || now.since(since) >= timeout(replica);
         let long = since.filter(|(replica, since)| too_long(*replica, *since)).map(|(replica, _)| replica);
         long.take(EVICTED_AT_ONCE).collect()
     }
@@ -160,7 +160,7 @@ impl Members {
 
     /// How long before this replica each other member was admitted, by the clocks of their sponsors.
     pub(in crate::engine) fn joined_before(&self, replica: ReplicaId) -> Vec<Duration> {
-        let admitted = |replica| self.roster.get(replica).map(|admission| admission.tenure.admitted.as_millis());
+        let admitted = |replica| self.roster.get(replica).map(|admission| admission.name_right.admitted.as_millis());
         let Some(at) = admitted(replica) else { return Vec::new() };
         let others = self.roster.members().filter(|other| *other != replica).filter_map(admitted);
         others.map(|other| Duration::from_millis(at.saturating_sub(other))).collect()
@@ -235,8 +235,8 @@ impl Members {
             // node while this node stood still.
             let node = self.swim.identity().node.clone();
             let proof = if self.roster.is_admitted(holder) { Proof::Down } else { Proof::Left };
-            let tenure = self.roster.tenure_of(cx.own, &node, proof, cx.store.estimated(cx.now));
-            self.roster.admit(cx.own, node, tenure);
+            let name_right = self.roster.name_right_of(cx.own, &node, proof, cx.store.estimated(cx.now));
+            self.roster.admit(cx.own, node, name_right);
         }
         if !cx.formed() || (!was_admitted && self.roster.is_admitted(cx.own)) {
             // It has no rows yet that could make it an island. If it is not formed, its next sponsor admits it again.
@@ -253,8 +253,8 @@ impl Members {
         let node = self.swim.identity().node.clone();
         let mut back = self.roster.about([cx.own]);
         back.join(by);
-        let tenure = back.tenure_of(cx.own, &node, proof, cx.store.estimated(cx.now));
-        back.admit(cx.own, node, tenure);
+        let name_right = back.name_right_of(cx.own, &node, proof, cx.store.estimated(cx.now));
+        back.admit(cx.own, node, name_right);
         back.return_as_island(cx.own);
         back
     }

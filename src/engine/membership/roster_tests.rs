@@ -1,8 +1,8 @@
 //! Tests of how a node reacts to the rosters of other nodes.
 
-use crate::crdt::{Proof, Roster, Tenure};
+use crate::crdt::{NameRight, Proof, Roster};
 use crate::engine::members::OwnPlace;
-use crate::engine::tests::{NOW, OWN, PEER, Parts, STRANGER, after, alive, identity, parts};
+use crate::engine::tests::{NOW, OUTSIDER, OWN, PEER, Parts, after, alive, identity, parts};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::Identity;
 use crate::time::Stamp;
@@ -14,7 +14,7 @@ fn evicted(parts: &Parts) -> Roster {
 
 /// Another replica of larry, admitted by a member that found this one gone.
 fn heir(parts: &Parts) -> (Identity, Roster) {
-    let heir = identity("larry", STRANGER, 4_879);
+    let heir = identity("larry", OUTSIDER, 4_879);
     let admission = parts.members.admission(&parts.cx, &heir, Proof::Silent);
     (heir, admission)
 }
@@ -47,7 +47,7 @@ fn a_node_gives_way_only_to_a_live_replica_of_its_name() {
             parts.members.swim.apply(NOW.instant, vec![alive(heir)]);
         }
         let (place, _) = parts.members.join_roster(&parts.cx, &admission);
-        assert_eq!(place == OwnPlace::TakenBy(STRANGER), lives, "{place:?}");
+        assert_eq!(place == OwnPlace::TakenBy(OUTSIDER), lives, "{place:?}");
         assert_eq!(parts.members.roster.is_admitted(OWN), !lives);
     }
 }
@@ -69,8 +69,8 @@ fn a_down_member_is_evicted_after_evict_after() {
 fn forged(count: usize) -> Roster {
     let mut forged = Roster::new();
     for id in 100..100 + count as u64 {
-        let tenure = Tenure::first(ReplicaId(id), Stamp::from_millis(1));
-        forged.admit(ReplicaId(id), NodeId::new(format!("n{id}")).unwrap(), tenure);
+        let name_right = NameRight::first(ReplicaId(id), Stamp::from_millis(1));
+        forged.admit(ReplicaId(id), NodeId::new(format!("n{id}")).unwrap(), name_right);
     }
     forged
 }
@@ -100,9 +100,9 @@ fn many_silent_members_without_writes_stay_for_a_minute() {
 /// A run of `node` that nothing could outrank.
 fn highest(node: &str) -> Roster {
     let began = (Stamp(0), ReplicaId(0));
-    let tenure = Tenure { began, turn: Tenure::MAX_TURN, admitted: Stamp(0), supersedes: None };
+    let name_right = NameRight { began, turn: NameRight::MAX_TURN, admitted: Stamp(0), supersedes: None };
     let mut forged = Roster::new();
-    forged.admit(STRANGER, NodeId::new(node).unwrap(), tenure);
+    forged.admit(OUTSIDER, NodeId::new(node).unwrap(), name_right);
     forged
 }
 
@@ -111,26 +111,26 @@ fn an_entry_that_nothing_could_outrank_counts_only_while_its_run_lives() {
     let Parts { cx, mut members, .. } = parts();
     let (forged, before) = (highest("gary"), members.roster.clone());
     assert!(members.without_highest(&cx, &forged).is_some_and(|rest| rest.is_empty()));
-    members.swim.apply(NOW.instant, vec![alive(identity("gary", STRANGER, 4_879))]);
+    members.swim.apply(NOW.instant, vec![alive(identity("gary", OUTSIDER, 4_879))]);
     assert_eq!(members.without_highest(&cx, &forged), None);
     members.join_roster(&cx, &forged);
     assert!(members.forget_highest(&cx).is_none() && !members.roster.is_admitted(PEER));
-    members.swim.declare_down(NOW.instant, STRANGER).unwrap();
+    members.swim.declare_down(NOW.instant, OUTSIDER).unwrap();
     let news = members.forget_highest(&cx).unwrap();
-    assert_eq!((news.members, news.evicted, &members.roster), (vec![OWN, PEER], vec![STRANGER], &before));
+    assert_eq!((news.members, news.evicted, &members.roster), (vec![OWN, PEER], vec![OUTSIDER], &before));
 }
 
 #[test]
 fn a_newcomer_is_admitted_alike_alone_and_together_with_members() {
     let joined = |with_gary: bool| {
         let Parts { cx, mut members, .. } = parts();
-        let mut admission = members.admission(&cx, &identity("harry", STRANGER, 4_879), Proof::Left);
+        let mut admission = members.admission(&cx, &identity("harry", OUTSIDER, 4_879), Proof::Left);
         if with_gary {
             admission.join(&members.roster.about([PEER]));
         }
         let (place, news) = members.join_roster(&cx, &admission);
         let news = news.unwrap();
-        assert!(news.members.contains(&STRANGER));
+        assert!(news.members.contains(&OUTSIDER));
         assert!([news.others, news.returned, news.evicted].concat().is_empty());
         (place, news.delta, members.roster)
     };
@@ -142,7 +142,7 @@ fn a_full_roster_takes_no_newcomer() {
     let Parts { cx, mut members, .. } = parts();
     members.join_roster(&cx, &forged(Roster::MAX_KEPT));
     assert_eq!(members.roster.len(), Roster::MAX_KEPT);
-    let admission = members.admission(&cx, &identity("harry", STRANGER, 4_879), Proof::Left);
+    let admission = members.admission(&cx, &identity("harry", OUTSIDER, 4_879), Proof::Left);
     let (place, news) = members.join_roster(&cx, &admission);
-    assert!(place == OwnPlace::Kept && news.is_none() && members.roster.get(STRANGER).is_none());
+    assert!(place == OwnPlace::Kept && news.is_none() && members.roster.get(OUTSIDER).is_none());
 }

@@ -188,7 +188,7 @@ impl Names {
     /// Withholds the part of a roster that gives this node's name to another replica, and returns the
     /// rest. That part is joined once the other replica has answered. That other members consider it alive
     /// is not enough: it may have died a moment ago.
-    pub(in crate::engine) fn withhold_contested(
+    pub(in crate::engine) fn withhold_rivals(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -196,11 +196,11 @@ impl Names {
         other: &Roster,
     ) -> Option<Roster> {
         let own = members.roster.get(cx.own).filter(|_| members.roster.is_admitted(cx.own) && !cx.said_goodbye())?;
-        let told = other.get(cx.own).map_or(own.tenure, |told| told.tenure);
+        let told = other.get(cx.own).map_or(own.name_right, |told| told.name_right);
         // Two forged rosters may give the name away only together. So the entries count as they are after the join.
         let mut joined = members.roster.about(other.iter().map(|(replica, _)| replica));
         joined.join(other);
-        let ahead = joined.ahead_of(cx.own, &own.node, &own.tenure.max(told));
+        let ahead = joined.ahead_of(cx.own, &own.node, &own.name_right.max(told));
         let holder = ahead.holder_of(&own.node).filter(|holder| ahead.is_admitted(*holder))?;
         if self.checks.answered == Some(holder) {
             return None;
@@ -256,8 +256,8 @@ impl Names {
     fn found_of(&self, cx: &Context, members: &Members, run: ReplicaId) -> Option<RunFate> {
         let check = self.checks.open.get(&run)?;
         let member = members.swim.member(run).map(|(_, liveness)| liveness);
-        let is_contested = !check.withheld.is_empty();
-        let known = if is_contested {
+        let has_rival = !check.withheld.is_empty();
+        let known = if has_rival {
             (member == Some(SwimState::Down)).then_some(Proof::Down)
         } else {
             members.is_known_gone(cx, run)
@@ -268,7 +268,7 @@ impl Names {
         if check.found.is_some() {
             return check.found;
         }
-        if member.is_some() && is_contested {
+        if member.is_some() && has_rival {
             // The members find out whether it is dead. If only the path to it is cut, they pass on its
             // answer. A node that is gone waits for neither.
             return cx.is_gone().then_some(RunFate::Lives);

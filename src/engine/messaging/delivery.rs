@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::engine::app_message::{AppMessage, Arrived, MAX_LETTER, MailEvent, Unsent};
+use crate::engine::app_message::{AppMessage, Arrived, MAX_APP_MESSAGE, MessageEvent, Unsent};
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::message::kind;
 use crate::engine::messaging::Messaging;
 use crate::engine::messaging_queue::{
-    ClosedStream, MessageHeader, PeerLink, QueuedMessage, ReceivedMessage, split_letter,
+    ClosedStream, MessageHeader, PeerLink, QueuedMessage, ReceivedMessage, split_message,
 };
 use crate::engine::table::{StreamPhase, StreamTable};
 use crate::engine::transport::Transport;
@@ -23,7 +23,7 @@ const IDLE: Duration = Duration::from_secs(60);
 
 impl Messaging {
     /// Handles an input that is only about application messages. Returns any other input.
-    pub(in crate::engine) fn mail_input(
+    pub(in crate::engine) fn handle_input(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -32,15 +32,15 @@ impl Messaging {
         input: Input,
     ) -> Option<Input> {
         match input {
-            Input::Mail(letters) => self.send_mail(cx, members, transport, streams, letters),
-            Input::Frame { stream, bytes } => match streams.mail_peer(cx, stream) {
-                Some(peer) => self.mail_came(cx, members, transport, streams, peer, stream, &bytes),
+            Input::Messaging(messages) => self.send_messages(cx, members, transport, streams, messages),
+            Input::Frame { stream, bytes } => match streams.peer_of_link(cx, stream) {
+                Some(peer) => self.frame_received(cx, members, transport, streams, peer, stream, &bytes),
                 None => return Some(Input::Frame { stream, bytes }),
             },
-            Input::Flushed { stream } => match streams.mail_peer(cx, stream) {
+            Input::Flushed { stream } => match streams.peer_of_link(cx, stream) {
                 Some(peer) => {
-                    self.mail.flushed(peer, stream);
-                    self.pump_mail(cx, peer);
+                    self.queues.flushed(peer, stream);
+                    self.flush_queue(cx, peer);
                 }
                 None => return Some(Input::Flushed { stream }),
             },
@@ -49,59 +49,59 @@ impl Messaging {
         None
     }
 
-    pub(in crate::engine) fn send_mail(
+    pub(in crate::engine) fn send_messages(
         &mut self,
         cx: &mut Context,
         members: &Members,
         transport: &mut Transport,
         streams: &mut StreamTable,
-        letters: Vec<AppMessage>,
+        messages: Vec<AppMessage>,
     ) {
         let mut touched = Vec::new();
-        for letter in letters {
-            let (to, number) = (letter.to, letter.number);
-            if let Err(why) = self.take_letter(cx, members, transport, streams, letter) {
+        for message in messages {
+            let (to, number) = (message.to, message.number);
+            if let Err(why) = self.take_message(cx, members, transport, streams, message) {
                 let numbers = vec![number];
-                cx.outputs.push_back(Output::Mail(MailEvent::Returned { to, numbers, why }));
+                cx.outputs.push_back(Output::Messaging(MessageEvent::Returned { to, numbers, why }));
             } else if touched.last() != Some(&to) {
                 touched.push(to);
             }
         }
         touched.sort_unstable();
         touched.dedup();
-        touched.into_iter().for_each(|peer| self.pump_mail(cx, peer));
+        touched.into_iter().for_each(|peer| self.flush_queue(cx, peer));
     }
 
-    fn take_letter(
+    fn take_message(
         &mut self,
         cx: &mut Context,
         members: &Members,
         transport: &mut Transport,
         streams: &mut StreamTable,
-        letter: AppMessage,
+        message: AppMessage,
     ) -> Result<(), Unsent> {
-        let to = letter.to;
-        if letter.bytes.len() > MAX_LETTER {
+        let to = message.to;
+        if message.bytes.len() > MAX_APP_MESSAGE {
             return Err(Unsent::TooLarge);
         }
         if cx.is_gone() || !members.live().contains(&to) {
             return Err(Unsent::NoMember);
         }
         if self.goes_around(cx, to) {
-            return self.send_around(cx, members, transport, streams, letter);
+            return self.send_around(cx, members, transport, streams, message);
         }
-        self.enqueue(cx, members, streams, to, QueuedMessage { front: MessageHeader::Letter, letter })
+        self.enqueue(cx, members, streams, to, QueuedMessage { front: MessageHeader::Direct, message })
     }
 
-    pub(in crate::engine) fn pump_mail(&mut self, cx: &mut Context, peer: ReplicaId) {
-        while let Some((stream, bytes)) = self.mail.poll(cx.now.instant, peer) {
+    pub(in crate::engine) fn flush_queue(&mut self, cx: &mut Context, peer: ReplicaId) {
+        while let Some((stream, bytes)) = self.queues.poll(cx.now.instant, peer) {
             cx.stats.stream_bytes += bytes.len() as u64;
             cx.outputs.push_back(Output::Frame { stream, bytes });
         }
     }
 
     /// The peer accepts messages on a stream that this node opened.
-    pub(in crate::engine) fn mail_welcomed(
+    pub(in crate::engine) fn link_welcomed(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -110,13 +110,13 @@ impl Messaging {
         peer: ReplicaId,
         stream: StreamId,
     ) {
-        self.mail.opened(cx.now.instant, peer, stream);
+        self.queues.opened(cx.now.instant, peer, stream);
         self.link_restored(cx, members, transport, streams, peer);
-        self.pump_mail(cx, peer);
+        self.flush_queue(cx, peer);
     }
 
     /// A member of the roster opened a stream for messages.
-    pub(in crate::engine) fn mail_accepted(
+    pub(in crate::engine) fn link_accepted(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -125,12 +125,12 @@ impl Messaging {
         peer: ReplicaId,
         stream: StreamId,
     ) {
-        self.mail.accepted(cx.now.instant, peer, stream);
+        self.queues.accepted(cx.now.instant, peer, stream);
         self.link_restored(cx, members, transport, streams, peer);
-        self.pump_mail(cx, peer);
+        self.flush_queue(cx, peer);
     }
 
-    fn mail_came(
+    fn frame_received(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -143,24 +143,24 @@ impl Messaging {
         // A leaving member still answers messages that were in transit to it.
         if !members.roster.is_admitted(from) && !members.leavers.contains_key(&from) {
             cx.stats.outside_roster += 1;
-            return self.end_mail(cx, members, transport, streams, stream);
+            return self.close_link(cx, members, transport, streams, stream);
         }
-        match read_letters(bytes) {
+        match read_messages(bytes) {
             Ok(came) => {
-                self.mail.heard(cx.now.instant, from);
+                self.queues.heard(cx.now.instant, from);
                 self.link_restored(cx, members, transport, streams, from);
-                self.take_letters(cx, members, transport, streams, from, came);
+                self.take_messages(cx, members, transport, streams, from, came);
             }
             Err(Malformed) => {
                 cx.stats.malformed += 1;
-                self.end_mail(cx, members, transport, streams, stream);
+                self.close_link(cx, members, transport, streams, stream);
             }
         }
     }
 
     /// Handles what arrived on a stream, in order: messages for this node, relayed messages, and
     /// notices about messages.
-    fn take_letters(
+    fn take_messages(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -169,21 +169,21 @@ impl Messaging {
         from: ReplicaId,
         came: Vec<(MessageHeader, Arrived)>,
     ) {
-        let mut letters = Vec::new();
-        for (front, letter) in came {
-            if front == MessageHeader::Letter {
-                letters.push(letter);
+        let mut messages = Vec::new();
+        for (front, message) in came {
+            if front == MessageHeader::Direct {
+                messages.push(message);
                 continue;
             }
-            self.arrived(cx, from, &mut letters);
+            self.arrived(cx, from, &mut messages);
             match front {
-                MessageHeader::Letter | MessageHeader::Pong => {}
-                MessageHeader::Onward { to, number } => self.pass_on(cx, members, streams, from, to, number, letter),
+                MessageHeader::Direct | MessageHeader::Pong => {}
+                MessageHeader::Onward { to, number } => self.pass_on(cx, members, streams, from, to, number, message),
                 MessageHeader::Of(origin)
                     if members.roster.is_admitted(origin) || members.leavers.contains_key(&origin) =>
                 {
                     self.came_around(cx, members, transport, streams, origin, from);
-                    self.arrived(cx, origin, &mut vec![letter]);
+                    self.arrived(cx, origin, &mut vec![message]);
                 }
                 MessageHeader::Of(_) => cx.stats.outside_roster += 1,
                 MessageHeader::Back { to, number } => self.given_back(cx, members, transport, from, to, number),
@@ -191,18 +191,18 @@ impl Messaging {
                 MessageHeader::Ping => self.say(cx, from, MessageHeader::Pong),
             }
         }
-        self.arrived(cx, from, &mut letters);
+        self.arrived(cx, from, &mut messages);
     }
 
-    fn arrived(&mut self, cx: &mut Context, from: ReplicaId, letters: &mut Vec<Arrived>) {
-        if !letters.is_empty() {
-            let letters = std::mem::take(letters);
-            cx.outputs.push_back(Output::Mail(MailEvent::Arrived { from, letters }));
+    fn arrived(&mut self, cx: &mut Context, from: ReplicaId, messages: &mut Vec<Arrived>) {
+        if !messages.is_empty() {
+            let messages = std::mem::take(messages);
+            cx.outputs.push_back(Output::Messaging(MessageEvent::Arrived { from, messages }));
         }
     }
 
     /// Closes a stream that carries messages, or was to carry them.
-    pub(in crate::engine) fn end_mail(
+    pub(in crate::engine) fn close_link(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -213,7 +213,7 @@ impl Messaging {
         if let Some(state) = streams.close(cx, stream)
             && let Some(peer) = state.peer
         {
-            self.mail_ended(
+            self.link_ended(
                 cx,
                 members,
                 transport,
@@ -227,7 +227,7 @@ impl Messaging {
 
     /// A stream that carried messages, or was to carry them, is gone. Messages that were
     /// certainly not sent take another way, or are returned.
-    pub(in crate::engine) fn mail_ended(
+    pub(in crate::engine) fn link_ended(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -237,7 +237,7 @@ impl Messaging {
         stream: StreamId,
         never_opened: bool,
     ) {
-        let Some(ended) = self.mail.ended(peer, stream) else { return };
+        let Some(ended) = self.queues.ended(peer, stream) else { return };
         let ClosedStream { was_open, used, unsent, onward, senders } = ended;
         if never_opened {
             self.link_broken(cx, members, transport, peer);
@@ -249,12 +249,14 @@ impl Messaging {
             self.lost_relay(cx, members, transport, peer);
         }
         let mut own = Vec::new();
-        for QueuedMessage { front, letter } in unsent {
+        for QueuedMessage { front, message } in unsent {
             match front {
-                MessageHeader::Letter => own.push(letter),
-                MessageHeader::Onward { to, .. } => self.send_all_around(cx, members, transport, streams, to, [letter]),
+                MessageHeader::Direct => own.push(message),
+                MessageHeader::Onward { to, .. } => {
+                    self.send_all_around(cx, members, transport, streams, to, [message]);
+                }
                 MessageHeader::Of(sender) => {
-                    self.say(cx, sender, MessageHeader::Back { to: peer, number: letter.number });
+                    self.say(cx, sender, MessageHeader::Back { to: peer, number: message.number });
                 }
                 MessageHeader::Back { .. } | MessageHeader::Broke(_) | MessageHeader::Ping | MessageHeader::Pong => {}
             }
@@ -263,34 +265,34 @@ impl Messaging {
             self.send_all_around(cx, members, transport, streams, peer, own);
         } else {
             let why = if members.live().contains(&peer) { Unsent::NotReachable } else { Unsent::NoMember };
-            self.return_letters(cx, peer, own, why);
+            self.return_messages(cx, peer, own, why);
         }
         if broke {
             for peer in onward.into_iter().chain([peer]) {
-                cx.outputs.push_back(Output::Mail(MailEvent::Interrupted { peer }));
+                cx.outputs.push_back(Output::Messaging(MessageEvent::Interrupted { peer }));
             }
             senders.into_iter().for_each(|sender| self.say(cx, sender, MessageHeader::Broke(peer)));
         }
-        self.pump_mail(cx, peer);
+        self.flush_queue(cx, peer);
     }
 
     /// Whether no message was sent or received recently.
-    pub(in crate::engine) fn has_no_mail(&self) -> bool {
-        self.mail.links.is_empty()
+    pub(in crate::engine) fn is_idle(&self) -> bool {
+        self.queues.links.is_empty()
     }
 
     /// Closes idle streams. The node that opened a stream closes it.
-    pub(in crate::engine) fn tend_mail(&mut self, cx: &mut Context, streams: &mut StreamTable) {
+    pub(in crate::engine) fn tend_links(&mut self, cx: &mut Context, streams: &mut StreamTable) {
         let now = cx.now.instant;
-        self.mail.drop_late(now);
+        self.queues.drop_late(now);
         let rests = |link: &mut PeerLink| link.is_at_rest() && now.since(link.used) >= IDLE;
-        let resting = self.mail.links.iter_mut().filter_map(|(peer, link)| {
+        let resting = self.queues.links.iter_mut().filter_map(|(peer, link)| {
             let stream = link.out.as_ref().filter(|way| way.open)?.stream;
             rests(link).then_some((*peer, stream))
         });
         let resting: Vec<_> = resting.collect();
         for (peer, stream) in resting {
-            self.mail.ended(peer, stream);
+            self.queues.ended(peer, stream);
             streams.open.remove(&stream);
             cx.outputs.push_back(Output::Close { stream });
         }
@@ -299,24 +301,24 @@ impl Messaging {
 
 impl StreamTable {
     /// The peer of a stream that carries messages. Also notes that the stream is active.
-    fn mail_peer(&mut self, cx: &Context, stream: StreamId) -> Option<ReplicaId> {
+    fn peer_of_link(&mut self, cx: &Context, stream: StreamId) -> Option<ReplicaId> {
         let now = cx.now.instant;
-        let state = self.open.get_mut(&stream).filter(|state| matches!(state.phase, StreamPhase::Mail))?;
+        let state = self.open.get_mut(&stream).filter(|state| matches!(state.phase, StreamPhase::Messaging))?;
         state.heard = now;
         state.peer
     }
 }
 
-fn read_letters(frame: &Bytes) -> Result<Vec<(MessageHeader, Arrived)>, Malformed> {
+fn read_messages(frame: &Bytes) -> Result<Vec<(MessageHeader, Arrived)>, Malformed> {
     let (kind, mut body) = wire::split_frame(frame)?;
-    if kind != kind::MAIL {
+    if kind != kind::APP_MESSAGES {
         return Err(Malformed);
     }
-    let mut letters = Vec::new();
+    let mut messages = Vec::new();
     while !body.is_empty() {
-        let ReceivedMessage { front, left, letter, rest } = split_letter(body)?;
-        letters.push((front, Arrived { left, bytes: frame.slice_ref(letter) }));
+        let ReceivedMessage { front, left, message, rest } = split_message(body)?;
+        messages.push((front, Arrived { left, bytes: frame.slice_ref(message) }));
         body = rest;
     }
-    Ok(letters)
+    Ok(messages)
 }

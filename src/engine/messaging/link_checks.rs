@@ -57,7 +57,7 @@ impl Messaging {
         }
         self.links.told.retain(|_, told| now.since(*told) < TOLD);
         self.links.looked.retain(|_, looked| now.since(*looked) < RETRY.1);
-        if !self.links.broken.is_empty() || self.mail.awaits_signs() {
+        if !self.links.broken.is_empty() || self.queues.awaits_signs() {
             self.watch_links(cx);
         }
     }
@@ -104,10 +104,10 @@ impl Messaging {
         let Some(broken) = self.links.broken.get_mut(&peer).filter(|broken| now >= broken.retry_at) else { return };
         broken.pause = (broken.pause * 2).min(RETRY.1);
         broken.retry_at = now + broken.pause;
-        let is_opening = self.mail.links.get(&peer).is_some_and(|link| link.out.is_some());
+        let is_opening = self.queues.links.get(&peer).is_some_and(|link| link.out.is_some());
         if !is_opening && let Some(address) = members.address_of(peer) {
-            let stream = streams.open_stream(cx, members, peer, address, Purpose::Mail, false);
-            self.mail.opening(now, peer, stream);
+            let stream = streams.open_stream(cx, members, peer, address, Purpose::Messaging, false);
+            self.queues.opening(now, peer, stream);
         }
     }
 
@@ -119,16 +119,16 @@ impl Messaging {
         transport: &mut Transport,
         streams: &mut StreamTable,
     ) {
-        let (now, patience) = (cx.now.instant, cx.silence() / 2);
+        let (now, timeout) = (cx.now.instant, cx.silence() / 2);
         let waits = streams.open.values().filter(|state| {
             let opens = matches!(state.phase, StreamPhase::Connecting | StreamPhase::Greeting);
-            opens && state.outgoing && state.purpose == Purpose::Mail && now.since(state.heard) >= patience
+            opens && state.outgoing && state.purpose == Purpose::Messaging && now.since(state.heard) >= timeout
         });
         let waits: Vec<ReplicaId> = waits.filter_map(|state| state.peer).collect();
         for peer in waits {
-            if self.mail.has_waiting(peer) && self.link_broken(cx, members, transport, peer) {
-                let letters = self.mail.take_own(peer);
-                self.send_all_around(cx, members, transport, streams, peer, letters);
+            if self.queues.has_waiting(peer) && self.link_broken(cx, members, transport, peer) {
+                let messages = self.queues.take_own(peer);
+                self.send_all_around(cx, members, transport, streams, peer, messages);
             }
         }
     }
@@ -143,13 +143,13 @@ impl Messaging {
         streams: &mut StreamTable,
     ) {
         let (now, silence) = (cx.now.instant, cx.silence());
-        let [ask, give_up] = self.mail.silent(now, silence);
+        let [ask, give_up] = self.queues.silent(now, silence);
         for (peer, _) in ask {
             self.say(cx, peer, MessageHeader::Ping);
         }
         for (peer, stream) in give_up {
             if members.is_alive(peer) && self.link_broken(cx, members, transport, peer) {
-                self.end_mail(cx, members, transport, streams, stream);
+                self.close_link(cx, members, transport, streams, stream);
             }
         }
     }

@@ -14,7 +14,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use crate::engine::app_message::{AppMessage, MailEvent, Unsent};
+use crate::engine::app_message::{AppMessage, MessageEvent, Unsent};
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::messaging::Messaging;
@@ -33,7 +33,7 @@ pub(super) const SEARCH: Duration = Duration::from_secs(1);
 pub(super) const RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
 
 /// Maximum number of messages, and of their bytes, that wait until a relay is found.
-const WAITING_LETTERS: usize = 1_024;
+const WAITING_MESSAGES: usize = 1_024;
 const WAITING_BYTES: usize = 4 << 20;
 
 /// The broken links of this node, and the limit of what it relays for other members.
@@ -79,13 +79,13 @@ impl BrokenLink {
         }
     }
 
-    pub(super) fn wait(&mut self, letter: AppMessage) -> Result<(), Unsent> {
-        let bytes = self.waiting_bytes + letter.bytes.len();
-        if self.waiting.len() >= WAITING_LETTERS || bytes > WAITING_BYTES {
+    pub(super) fn wait(&mut self, message: AppMessage) -> Result<(), Unsent> {
+        let bytes = self.waiting_bytes + message.bytes.len();
+        if self.waiting.len() >= WAITING_MESSAGES || bytes > WAITING_BYTES {
             return Err(Unsent::Full);
         }
         self.waiting_bytes = bytes;
-        self.waiting.push_back(letter);
+        self.waiting.push_back(message);
         Ok(())
     }
 
@@ -153,20 +153,20 @@ impl Messaging {
         members: &Members,
         transport: &mut Transport,
         streams: &mut StreamTable,
-        letter: AppMessage,
+        message: AppMessage,
     ) -> Result<(), Unsent> {
-        let (now, to) = (cx.now.instant, letter.to);
+        let (now, to) = (cx.now.instant, message.to);
         let Some(broken) = self.links.broken.get_mut(&to) else { return Err(Unsent::NotReachable) };
         if let Some(relay) = broken.over {
-            return self.send_over(cx, members, streams, relay, letter);
+            return self.send_over(cx, members, streams, relay, message);
         }
         if now >= broken.search_until + SEARCH {
-            broken.wait(letter)?;
+            broken.wait(message)?;
             broken.failed.clear();
             self.look_for_relay(cx, members, transport, to);
             return Ok(());
         }
-        if now >= broken.search_until { Err(Unsent::NotReachable) } else { broken.wait(letter) }
+        if now >= broken.search_until { Err(Unsent::NotReachable) } else { broken.wait(message) }
     }
 
     /// Sends messages over a relay that were about to go directly. Those that cannot be sent are returned.
@@ -177,26 +177,26 @@ impl Messaging {
         transport: &mut Transport,
         streams: &mut StreamTable,
         peer: ReplicaId,
-        letters: impl IntoIterator<Item = AppMessage>,
+        messages: impl IntoIterator<Item = AppMessage>,
     ) {
-        for letter in letters {
-            let numbers = vec![letter.number];
-            if let Err(why) = self.send_around(cx, members, transport, streams, letter) {
-                cx.outputs.push_back(Output::Mail(MailEvent::Returned { to: peer, numbers, why }));
+        for message in messages {
+            let numbers = vec![message.number];
+            if let Err(why) = self.send_around(cx, members, transport, streams, message) {
+                cx.outputs.push_back(Output::Messaging(MessageEvent::Returned { to: peer, numbers, why }));
             }
         }
     }
 
-    pub(in crate::engine) fn return_letters(
+    pub(in crate::engine) fn return_messages(
         &mut self,
         cx: &mut Context,
         to: ReplicaId,
-        letters: impl IntoIterator<Item = AppMessage>,
+        messages: impl IntoIterator<Item = AppMessage>,
         why: Unsent,
     ) {
-        let numbers: Vec<u64> = letters.into_iter().map(|letter| letter.number).collect();
+        let numbers: Vec<u64> = messages.into_iter().map(|message| message.number).collect();
         if !numbers.is_empty() {
-            cx.outputs.push_back(Output::Mail(MailEvent::Returned { to, numbers, why }));
+            cx.outputs.push_back(Output::Messaging(MessageEvent::Returned { to, numbers, why }));
         }
     }
 
@@ -218,14 +218,14 @@ impl Messaging {
             }
         }
         let waiting = broken.take_waiting();
-        self.send_mail(cx, members, transport, streams, waiting.into());
+        self.send_messages(cx, members, transport, streams, waiting.into());
     }
 
     /// The member is gone: nothing is sent to it any more, directly or over a relay.
     pub(in crate::engine) fn forget_link(&mut self, cx: &mut Context, peer: ReplicaId) {
         if let Some(mut broken) = self.links.broken.remove(&peer) {
             let waiting = broken.take_waiting();
-            self.return_letters(cx, peer, waiting, Unsent::NoMember);
+            self.return_messages(cx, peer, waiting, Unsent::NoMember);
         }
         self.links.told.remove(&peer);
         self.links.looked.remove(&peer);

@@ -21,11 +21,11 @@ use crate::engine::StreamId;
 use crate::engine::app_message::AppMessage;
 use crate::id::ReplicaId;
 use crate::time::Instant;
-pub(in crate::engine) use frame::{Amount, MessageHeader, QueuedMessage, ReceivedMessage, split_letter};
+pub(in crate::engine) use frame::{Amount, MessageHeader, QueuedMessage, ReceivedMessage, split_message};
 pub(in crate::engine) use link::{MessageStream, PeerLink};
 
 /// Maximum number of messages, and of their bytes, that wait for one peer.
-pub(in crate::engine) const PEER_LETTERS: usize = 16_384;
+pub(in crate::engine) const PEER_MESSAGES: usize = 16_384;
 pub(in crate::engine) const PEER_BYTES: usize = 8 << 20;
 /// Maximum number of bytes that wait for all peers together.
 pub(in crate::engine) const ALL_BYTES: usize = 64 << 20;
@@ -51,7 +51,7 @@ pub(in crate::engine) struct ClosedStream {
 
 /// The message queues and message streams of this node.
 #[derive(Debug, Default)]
-pub(in crate::engine) struct Messaging {
+pub(in crate::engine) struct MessageQueues {
     pub(in crate::engine) links: BTreeMap<ReplicaId, PeerLink>,
     /// Number of bytes that wait in all queues.
     bytes: usize,
@@ -59,11 +59,15 @@ pub(in crate::engine) struct Messaging {
     passing: Amount,
 }
 
-impl Messaging {
+impl MessageQueues {
     /// Queues a message, or returns it if there is no room.
     #[cfg(test)]
-    pub(in crate::engine) fn push(&mut self, now: Instant, letter: AppMessage) -> Result<&mut PeerLink, QueuedMessage> {
-        self.enqueue(now, letter.to, QueuedMessage { front: MessageHeader::Letter, letter })
+    pub(in crate::engine) fn push(
+        &mut self,
+        now: Instant,
+        message: AppMessage,
+    ) -> Result<&mut PeerLink, QueuedMessage> {
+        self.enqueue(now, message.to, QueuedMessage { front: MessageHeader::Direct, message })
     }
 
     /// Queues a message for this peer, which need not be the receiver. Returns the message if there is no room.
@@ -74,8 +78,8 @@ impl Messaging {
         queued: QueuedMessage,
     ) -> Result<&mut PeerLink, QueuedMessage> {
         let link = self.links.entry(peer).or_insert_with(|| PeerLink::new(now));
-        let bytes = queued.letter.bytes.len();
-        let has_room = link.queue.len() < PEER_LETTERS
+        let bytes = queued.message.bytes.len();
+        let has_room = link.queue.len() < PEER_MESSAGES
             && link.bytes.saturating_add(bytes) <= PEER_BYTES
             && self.bytes.saturating_add(bytes) <= ALL_BYTES;
         if !has_room {
@@ -96,7 +100,7 @@ impl Messaging {
         link.carrier().filter(|way| way.under_way < FRAMES_AT_ONCE)?;
         let before = link.bytes;
         // Scans the queue only if relayed messages wait.
-        let passes_on = self.passing.letters > 0;
+        let passes_on = self.passing.messages > 0;
         if passes_on {
             self.passing -= link.passing();
         }
@@ -161,12 +165,12 @@ impl Messaging {
     pub(in crate::engine) fn take_own(&mut self, peer: ReplicaId) -> Vec<AppMessage> {
         let Some(link) = self.links.get_mut(&peer) else { return Vec::new() };
         let (own, others): (VecDeque<_>, VecDeque<_>) =
-            std::mem::take(&mut link.queue).into_iter().partition(|queued| queued.front == MessageHeader::Letter);
+            std::mem::take(&mut link.queue).into_iter().partition(|queued| queued.front == MessageHeader::Direct);
         link.queue = others;
-        let bytes: usize = own.iter().map(|queued| queued.letter.bytes.len()).sum();
+        let bytes: usize = own.iter().map(|queued| queued.message.bytes.len()).sum();
         link.bytes -= bytes;
         self.bytes -= bytes;
-        own.into_iter().map(|queued| queued.letter).collect()
+        own.into_iter().map(|queued| queued.message).collect()
     }
 
     /// Whether a message for this member was handed to the relay, on a stream that still exists.
@@ -232,8 +236,8 @@ impl Messaging {
         let mut passing = Amount::default();
         for link in self.links.values_mut() {
             let before = link.bytes;
-            link.queue.retain(|queued| !queued.letter.is_late(now));
-            link.bytes = link.queue.iter().map(|queued| queued.letter.bytes.len()).sum();
+            link.queue.retain(|queued| !queued.message.is_late(now));
+            link.bytes = link.queue.iter().map(|queued| queued.message.bytes.len()).sum();
             self.bytes -= before - link.bytes;
             passing += link.passing();
         }

@@ -10,6 +10,6 @@ mod search;
 /// The messages that wait or are in transit, and the broken links.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Messaging {
-    pub(in crate::engine) mail: messaging_queue::Messaging,
+    pub(in crate::engine) queues: messaging_queue::MessageQueues,
     pub(in crate::engine) links: links::Links,
 }

@@ -13,7 +13,7 @@
 
 use bytes::Bytes;
 
-use crate::engine::app_message::{AppMessage, MailEvent, Unsent};
+use crate::engine::app_message::{AppMessage, MessageEvent, Unsent};
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::message::Purpose;
@@ -27,7 +27,7 @@ use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 
 /// Maximum number of relayed messages that wait here, and maximum number of their bytes.
-const LETTERS: usize = 1_024;
+const MESSAGES: usize = 1_024;
 const BYTES: usize = 4 << 20;
 
 /// Maximum number of bytes relayed per second, and at once. The overhead of each message counts too.
@@ -66,12 +66,12 @@ impl Messaging {
         members: &Members,
         streams: &mut StreamTable,
         relay: ReplicaId,
-        letter: AppMessage,
+        message: AppMessage,
     ) -> Result<(), Unsent> {
-        let front = MessageHeader::Onward { to: letter.to, number: letter.number };
-        self.enqueue(cx, members, streams, relay, QueuedMessage { front, letter })?;
+        let front = MessageHeader::Onward { to: message.to, number: message.number };
+        self.enqueue(cx, members, streams, relay, QueuedMessage { front, message })?;
         cx.stats.sent_over_relays += 1;
-        self.pump_mail(cx, relay);
+        self.flush_queue(cx, relay);
         Ok(())
     }
 
@@ -85,10 +85,10 @@ impl Messaging {
         queued: QueuedMessage,
     ) -> Result<(), Unsent> {
         let now = cx.now.instant;
-        let has_way = self.mail.enqueue(now, peer, queued).map_err(|_| Unsent::Full)?.has_way();
+        let has_way = self.queues.enqueue(now, peer, queued).map_err(|_| Unsent::Full)?.has_way();
         if !has_way && let Some(address) = members.address_of(peer) {
-            let stream = streams.open_stream(cx, members, peer, address, Purpose::Mail, false);
-            self.mail.opening(now, peer, stream);
+            let stream = streams.open_stream(cx, members, peer, address, Purpose::Messaging, false);
+            self.queues.opening(now, peer, stream);
         }
         self.watch_links(cx);
         Ok(())
@@ -103,26 +103,26 @@ impl Messaging {
         from: ReplicaId,
         to: ReplicaId,
         number: u64,
-        letter: Arrived,
+        message: Arrived,
     ) {
         let now = cx.now.instant;
-        let Arrived { left, bytes } = letter;
+        let Arrived { left, bytes } = message;
         let length = bytes.len();
-        let waiting = self.mail.passing();
-        let has_room = waiting.letters < LETTERS && waiting.bytes + length <= BYTES;
+        let waiting = self.queues.passing();
+        let has_room = waiting.messages < MESSAGES && waiting.bytes + length <= BYTES;
         let may = !cx.is_gone() && members.live().contains(&to) && !self.links.is_broken(to) && has_room;
-        let letter = AppMessage { number, to, until: left.map(|left| now + left), bytes };
+        let message = AppMessage { number, to, until: left.map(|left| now + left), bytes };
         let front = MessageHeader::Of(from);
         if !may
             || !self.links.passing.take(now, length)
-            || self.enqueue(cx, members, streams, to, QueuedMessage { front, letter }).is_err()
+            || self.enqueue(cx, members, streams, to, QueuedMessage { front, message }).is_err()
         {
             cx.stats.relays_refused += 1;
             return self.say(cx, from, MessageHeader::Back { to, number });
         }
         cx.stats.relayed += 1;
         cx.stats.relayed_bytes += length as u64;
-        self.pump_mail(cx, to);
+        self.flush_queue(cx, to);
         if is_broken(Rule::RelayedTwice) {
             self.say(cx, from, MessageHeader::Back { to, number });
         }
@@ -131,10 +131,10 @@ impl Messaging {
     /// Sends a notice about messages to a peer, if there is a stream to it. If the stream is gone, the peer needs
     /// no notice: the end of the stream says the same.
     pub(in crate::engine) fn say(&mut self, cx: &mut Context, peer: ReplicaId, front: MessageHeader) {
-        if self.mail.links.get(&peer).is_some_and(crate::engine::messaging_queue::PeerLink::has_way) {
-            let letter = AppMessage { number: 0, to: peer, until: None, bytes: Bytes::new() };
-            let _ = self.mail.enqueue(cx.now.instant, peer, QueuedMessage { front, letter });
-            self.pump_mail(cx, peer);
+        if self.queues.links.get(&peer).is_some_and(crate::engine::messaging_queue::PeerLink::has_way) {
+            let message = AppMessage { number: 0, to: peer, until: None, bytes: Bytes::new() };
+            let _ = self.queues.enqueue(cx.now.instant, peer, QueuedMessage { front, message });
+            self.flush_queue(cx, peer);
         }
     }
 
@@ -148,10 +148,10 @@ impl Messaging {
         to: ReplicaId,
         number: u64,
     ) {
-        if self.mail.went_over(relay, to) {
+        if self.queues.went_over(relay, to) {
             self.relay_failed(cx, members, transport, to, relay);
             let why = Unsent::NotReachable;
-            cx.outputs.push_back(Output::Mail(MailEvent::Returned { to, numbers: vec![number], why }));
+            cx.outputs.push_back(Output::Messaging(MessageEvent::Returned { to, numbers: vec![number], why }));
         }
     }
 
@@ -164,9 +164,9 @@ impl Messaging {
         relay: ReplicaId,
         to: ReplicaId,
     ) {
-        if self.mail.went_over(relay, to) {
+        if self.queues.went_over(relay, to) {
             self.relay_failed(cx, members, transport, to, relay);
-            cx.outputs.push_back(Output::Mail(MailEvent::Interrupted { peer: to }));
+            cx.outputs.push_back(Output::Messaging(MessageEvent::Interrupted { peer: to }));
         }
     }
 }

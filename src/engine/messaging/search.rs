@@ -70,7 +70,7 @@ impl Messaging {
         broken.search_until = now;
         broken.failed.clear();
         let waiting = broken.take_waiting();
-        self.return_letters(cx, peer, waiting, Unsent::NotReachable);
+        self.return_messages(cx, peer, waiting, Unsent::NotReachable);
     }
 
     /// A member asks whether this node reaches another one. This node answers if it does. If it does

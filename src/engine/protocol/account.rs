@@ -30,7 +30,7 @@ fn read(datagram: &[u8]) -> Result<String, Malformed> {
             ControlMessage::Refused(_) | ControlMessage::Look(_) => "watchers",
             ControlMessage::Reach(_) | ControlMessage::Reaches(_) => "relays",
             ControlMessage::Leave => "goodbye",
-            ControlMessage::Namesake { .. } | ControlMessage::Knock { .. } | ControlMessage::Here { .. } => "names",
+            ControlMessage::NameConflict { .. } | ControlMessage::Knock { .. } | ControlMessage::Here { .. } => "names",
             ControlMessage::Ping(_) | ControlMessage::Pong(_) => "ping of an address",
         }
         .to_owned(),

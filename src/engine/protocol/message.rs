@@ -25,7 +25,7 @@ pub(in crate::engine) mod kind {
     /// A [`ControlMessage`](super::ControlMessage) in a datagram, a [`Control`](super::Control) in a frame.
     pub(crate) const MESSAGE: u8 = 3;
     /// A sequence of application messages; in frames only.
-    pub(crate) const MAIL: u8 = 4;
+    pub(crate) const APP_MESSAGES: u8 = 4;
     /// Fingerprint reports, as rows, that the receiver passes on to all members; in datagrams only.
     pub(crate) const REPORTS: u8 = 5;
 }
@@ -52,7 +52,7 @@ pub(in crate::engine) enum ControlMessage {
     /// The sender leaves the cluster gracefully.
     Leave,
     /// The sender is alive and has the receiver's name. It was refused for that, or gave way.
-    Namesake {
+    NameConflict {
         /// The replica that this message is for.
         to: ReplicaId,
         /// The sender.
@@ -131,7 +131,7 @@ pub(in crate::engine) enum Purpose {
     /// To push rows that are written here.
     Push,
     /// To carry application messages in both directions.
-    Mail,
+    Messaging,
     /// To check which process listens at the address, and that it answers.
     Knock,
 }

@@ -13,9 +13,9 @@ impl RoleManager {
 
     /// Uses the latest assignment input, and what the members declare about themselves.
     fn explanation(&self, role: &str) -> Option<Explanation> {
-        let drawn = self.drawn();
-        let mut explanation = roles::explain(&drawn.picture(), role)?;
-        explanation.fingerprint = drawn.fingerprint.to_string();
+        let input = self.input();
+        let mut explanation = roles::explain(&input.picture(), role)?;
+        explanation.fingerprint = input.fingerprint.to_string();
         explanation.converged = self.converged();
         let unable = |obstacle: &Option<Obstacle>| *obstacle == Some(Obstacle::Kind);
         for candidate in explanation.candidates.iter_mut().filter(|candidate| unable(&candidate.obstacle)) {
@@ -28,7 +28,7 @@ impl RoleManager {
     }
 
     pub(in crate::engine) fn what_if(&mut self, cx: &mut Context, request: RequestId, change: &WhatIf) {
-        let reply = Reply::Moves(roles::what_if(&self.drawn().picture(), change));
+        let reply = Reply::Moves(roles::what_if(&self.input().picture(), change));
         cx.reply(request, reply);
     }
 }

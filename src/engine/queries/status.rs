@@ -9,7 +9,7 @@ use crate::membership::{self, Identity};
 
 /// Collects the status of the cluster, as this node sees it.
 pub(in crate::engine) fn status(cx: &Context, members: &Members, names: &Names, roles: &RoleManager) -> Status {
-    let drawn = roles.drawn();
+    let input = roles.input();
     let own = members.swim.identity();
     let myself = Member {
         node: own.node.clone(),
@@ -45,7 +45,7 @@ pub(in crate::engine) fn status(cx: &Context, members: &Members, names: &Names, 
         Phase::Left
     } else if !cx.formed() {
         Phase::Joining
-    } else if drawn.candidates.len() > 1 {
+    } else if input.candidates.len() > 1 {
         Phase::Clustered
     } else {
         Phase::Standalone
@@ -55,7 +55,7 @@ pub(in crate::engine) fn status(cx: &Context, members: &Members, names: &Names, 
         replica: own.replica,
         phase,
         members: all,
-        fingerprint: drawn.fingerprint.to_string(),
+        fingerprint: input.fingerprint.to_string(),
         agreed: roles.converged(),
         roles: roles.statuses().to_vec(),
         name_taken_by: names.name_taken_by(cx).map(|identity| identity.address),

@@ -46,7 +46,7 @@ impl Queries {
     /// Drops a request whose caller no longer waits.
     pub(in crate::engine) fn forget(&mut self, request: RequestId) {
         self.waiting.waiters.retain(|waiter| waiter.request != request);
-        self.forget_visible(request);
+        self.forget_replicated(request);
     }
 
     /// Asks the members whose state the waiting callers need.
@@ -59,7 +59,7 @@ impl Queries {
         replication: &mut Replication,
         messaging: &mut Messaging,
     ) {
-        self.ask_visible(cx, members, transport, replication);
+        self.ask_replicated(cx, members, transport, replication);
         if self.waiting.waiters.is_empty() {
             return;
         }
@@ -103,9 +103,9 @@ impl Queries {
         messaging: &Messaging,
         names: &Names,
     ) {
-        self.check_visible(cx, members, replication);
-        let is_behind = !cx.pace.may_catch_up() && roles.is_stale();
-        if self.waiting.waiters.is_empty() || !cx.pace.may_tell() || is_behind {
+        self.check_replicated(cx, members, replication);
+        let is_behind = !cx.coalescer.may_catch_up() && roles.is_stale();
+        if self.waiting.waiters.is_empty() || !cx.coalescer.may_tell() || is_behind {
             return;
         }
         let blocker = self.blocker(cx, members, transport, roles, replication, messaging, names);
@@ -153,7 +153,7 @@ impl Queries {
         if let Some(blocker) = roles.lag() {
             return Some(blocker);
         }
-        roles.drawn().candidates.iter().filter(|member| member.replica != cx.own).find_map(|member| {
+        roles.input().candidates.iter().filter(|member| member.replica != cx.own).find_map(|member| {
             let lag = self.table_lag(cx, members, replication, messaging, member.replica)?;
             Some(Blocker::Member { node: member.node.clone(), lag })
         })

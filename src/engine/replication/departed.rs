@@ -50,7 +50,7 @@ impl Replication {
             cx.store.tend_departed(cx.now, cx.config.departed_authors);
         }
         let in_session =
-            |phase: &StreamPhase| !matches!(phase, StreamPhase::Idle | StreamPhase::Greeted | StreamPhase::Mail);
+            |phase: &StreamPhase| !matches!(phase, StreamPhase::Idle | StreamPhase::Greeted | StreamPhase::Messaging);
         if streams.open.values().any(|stream| in_session(&stream.phase)) {
             return;
         }
@@ -82,7 +82,7 @@ impl Replication {
 mod tests {
     use super::*;
     use crate::crdt::Proof;
-    use crate::engine::tests::{NOW, PEER, Parts, STRANGER, identity, parts, row, stream};
+    use crate::engine::tests::{NOW, OUTSIDER, PEER, Parts, identity, parts, row, stream};
 
     fn join(cx: &Context, members: &mut Members, other: &Roster) {
         let (_, news) = members.join_roster(cx, other);
@@ -98,12 +98,12 @@ mod tests {
         jumped.entry.dot.seq = 9;
         cx.store.merge(NOW, vec![jumped]);
         // Gary went on under another id, and has left since.
-        let admission = members.admission(&cx, &identity("gary", STRANGER, 4_872), Proof::Copied);
+        let admission = members.admission(&cx, &identity("gary", OUTSIDER, 4_872), Proof::Copied);
         join(&cx, &mut members, &admission);
-        let eviction = members.eviction(STRANGER).unwrap();
+        let eviction = members.eviction(OUTSIDER).unwrap();
         join(&cx, &mut members, &eviction);
         cx.store.report(NOW);
-        for (phase, gaps) in [(StreamPhase::Asked(None), vec![PEER]), (StreamPhase::Mail, vec![])] {
+        for (phase, gaps) in [(StreamPhase::Asked(None), vec![PEER]), (StreamPhase::Messaging, vec![])] {
             stream(&mut streams, false, phase);
             replication.forget_departed(&cx, &mut members, &streams);
             assert_eq!(cx.store.gaps(), gaps);

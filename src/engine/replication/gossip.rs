@@ -94,7 +94,7 @@ impl Replication {
     /// After a change: compares digests soon, and more often for a while.
     pub(in crate::engine) fn touch(&mut self, cx: &mut Context) {
         let (now, pause) = (cx.now.instant, cx.digest_pause());
-        if let Some(rest) = cx.pace.rests_at(now) {
+        if let Some(rest) = cx.coalescer.rests_at(now) {
             // While members keep joining, nearly all digests differ.
             self.gossip.busy_until = rest + pause * BUSY;
             return cx.timers.set(Timer::Digest, rest + pause);
@@ -110,7 +110,7 @@ impl Replication {
         transport: &mut Transport,
     ) {
         let now = cx.now.instant;
-        if let Some(rest) = cx.pace.rests_at(now) {
+        if let Some(rest) = cx.coalescer.rests_at(now) {
             return cx.timers.set(Timer::Digest, rest + cx.digest_pause());
         }
         let busy = now < self.gossip.busy_until || !self.gossip.recheck.is_empty();
@@ -218,7 +218,7 @@ impl Replication {
             return;
         }
         let own = self.compared(cx, members);
-        if own != theirs && cx.pace.rests_at(cx.now.instant).is_none() {
+        if own != theirs && cx.coalescer.rests_at(cx.now.instant).is_none() {
             // In a large cluster, enough other members ask it, too.
             let most = if members.is_large_cluster() { 1 } else { RECHECK };
             if self.gossip.recheck.len() < most {
@@ -304,6 +304,6 @@ impl Context {
     /// The pause between digests shortly after a change.
     fn digest_pause(&self) -> Duration {
         let busy = self.config.timing.digest_busy;
-        self.pace.at_least(busy, FOR_EACH_MEMBER).min(busy * 2)
+        self.coalescer.at_least(busy, FOR_EACH_MEMBER).min(busy * 2)
     }
 }

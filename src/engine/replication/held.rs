@@ -59,7 +59,7 @@ mod tests {
     use super::*;
     use crate::crdt::Proof;
     use crate::engine::message::DigestMessage;
-    use crate::engine::tests::{NOW, OWN, PEER, Parts, STRANGER, after, digest_message, identity, parts};
+    use crate::engine::tests::{NOW, OUTSIDER, OWN, PEER, Parts, after, digest_message, identity, parts};
     use crate::store::TableName;
 
     #[test]
@@ -78,7 +78,7 @@ mod tests {
         for (answer, has_silent_member, held) in [(2, false, 2), (3, false, 0), (2, true, 0)] {
             let Parts { mut cx, mut members, mut replication, .. } = parts();
             if has_silent_member {
-                let admission = members.admission(&cx, &identity("harry", STRANGER, 4_873), Proof::Left);
+                let admission = members.admission(&cx, &identity("harry", OUTSIDER, 4_873), Proof::Left);
                 members.join_roster(&cx, &admission);
             }
             for key in [b"a", b"b"] {

@@ -82,7 +82,7 @@ impl Replication {
     fn gather_reports(&mut self, cx: &mut Context, reports: Vec<Row>) {
         let room = MOST_REPORTS.saturating_sub(self.gossip.reports.len());
         self.gossip.reports.extend(reports.into_iter().take(room));
-        let gathers = cx.pace.at_least(cx.config.timing.settle / GATHERINGS, FOR_EACH_MEMBER);
+        let gathers = cx.coalescer.at_least(cx.config.timing.settle / GATHERINGS, FOR_EACH_MEMBER);
         cx.timers.set_earlier(Timer::Forward, cx.now.instant + gathers);
     }
 }

@@ -81,7 +81,7 @@ impl PendingRows {
 impl Replication {
     /// Keeps the rows of a sender outside the roster if it may soon be admitted, and the rows of members until this node
     /// itself is ready. Returns whether it kept them.
-    pub(in crate::engine) fn keep_early(
+    pub(in crate::engine) fn keep_pending(
         &mut self,
         cx: &Context,
         members: &Members,
@@ -89,25 +89,25 @@ impl Replication {
         rows: impl FnOnce() -> Vec<Row>,
     ) -> bool {
         let (waits_for, soon) = if cx.formed() {
-            (sender, self.early.may_be_admitted(members, sender))
+            (sender, self.pending.may_be_admitted(members, sender))
         } else {
             (cx.own, members.roster.is_admitted(sender))
         };
-        soon && rows().into_iter().all(|row| self.early.keep(waits_for, row))
+        soon && rows().into_iter().all(|row| self.pending.keep(waits_for, row))
     }
 
     /// Keeps the rows whose owner may soon be admitted, and returns the others.
-    pub(in crate::engine) fn sort_early(
+    pub(in crate::engine) fn split_pending(
         &mut self,
         cx: &mut Context,
         members: &Members,
         mut rows: Vec<Row>,
     ) -> Vec<Row> {
-        let is_early = |owner| owner != cx.own && self.early.may_be_admitted(members, owner);
+        let is_early = |owner| owner != cx.own && self.pending.may_be_admitted(members, owner);
         let early: Vec<Row> = rows.extract_if(.., |row| row.owner().is_some_and(is_early)).collect();
         for row in early {
             if let Some(owner) = row.owner()
-                && !self.early.keep(owner, row)
+                && !self.pending.keep(owner, row)
             {
                 cx.stats.rows_refused += 1;
             }
@@ -117,7 +117,7 @@ impl Replication {
 
     /// Merges the kept rows of newcomers that were admitted now, as if the rows arrived now. Or, if this
     /// node became ready now, the rows that it received before. Does nothing before that.
-    pub(in crate::engine) fn merge_early(
+    pub(in crate::engine) fn merge_pending(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -129,7 +129,7 @@ impl Replication {
             return;
         }
         for replica in admitted {
-            if let Some(rows) = self.early.take(*replica) {
+            if let Some(rows) = self.pending.take(*replica) {
                 self.merge_eager(cx, members, roles, rows);
             }
         }

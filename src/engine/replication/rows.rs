@@ -96,7 +96,7 @@ impl Replication {
         let early = is_broken(Rule::EarlyEager);
         if !(cx.formed() || early) || !members.roster.is_admitted(sender) {
             let rows = || replication::unpack(body).unwrap_or_default();
-            if !self.keep_early(cx, members, sender, rows) {
+            if !self.keep_pending(cx, members, sender, rows) {
                 cx.stats.outside_roster += 1;
             }
             return Ok(());
@@ -130,7 +130,7 @@ impl Replication {
         roles: &mut RoleManager,
         rows: Vec<Row>,
     ) {
-        let rows = self.sort_early(cx, members, rows);
+        let rows = self.split_pending(cx, members, rows);
         let merged = cx.store.merge_eager(cx.now, rows);
         self.merged(cx, members, roles, &merged);
         if !members.tells_all() && !merged.news.is_empty() {
@@ -212,9 +212,9 @@ impl Replication {
             // All protocol versions share the body; only the front differs.
             let mut sealed = BTreeMap::new();
             for to in &addresses {
-                let version = transport.speech.version_for(*to);
+                let version = transport.versions.version_for(*to);
                 let bytes =
-                    sealed.entry(version).or_insert_with(|| transport.speech.seal_in(version, body.clone())).clone();
+                    sealed.entry(version).or_insert_with(|| transport.versions.seal_in(version, body.clone())).clone();
                 transport.put_out(cx, members, *to, bytes, false);
             }
         }

@@ -207,11 +207,11 @@ impl Replication {
             return;
         }
         let gaps = self.open_holes(cx, members);
-        let patience = cx.config.timing.gap_timeout;
-        self.scheduler.holes(cx.now.instant, &gaps, patience);
-        match self.scheduler.next_hole(patience) {
+        let timeout = cx.config.timing.gap_timeout;
+        self.scheduler.holes(cx.now.instant, &gaps, timeout);
+        match self.scheduler.next_hole(timeout) {
             Some(at) if members.is_large_cluster() => {
-                cx.timers.set_earlier(Timer::Holes, at.max(cx.now.instant + patience));
+                cx.timers.set_earlier(Timer::Holes, at.max(cx.now.instant + timeout));
             }
             Some(at) => cx.timers.set_earlier(Timer::Holes, at),
             None => cx.timers.stop(Timer::Holes),

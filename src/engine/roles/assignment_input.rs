@@ -70,7 +70,7 @@ impl AssignmentInput {
     fn assign(&mut self, own: ReplicaId, specs: &Affected, affected: &Affected) -> Affected {
         let Self { candidates, roles, holdings, roster, balance, calm, kept, prints, .. } = self;
         let picture = Picture { candidates, roles, holdings, roster: *roster, balance: *balance, calm: *calm };
-        prints.draw(&picture, specs, affected);
+        prints.compute(&picture, specs, affected);
         let moved = match broken(&picture, own, prints) {
             Some((assignment, notes)) => kept.replace(assignment, notes),
             None => {
@@ -110,20 +110,20 @@ impl RoleManager {
         self.refresh(cx);
         let touched = self.system.touched();
         let (specs, mut affected) = (std::mem::take(&mut touched.specs), std::mem::take(&mut touched.claims));
-        if whole && self.draw_members(cx, members) {
+        if whole && self.compute_candidates(cx, members) {
             affected = Affected::All;
         }
-        self.drawn.read_specs(&self.system, &specs);
-        self.drawn.read_claims(&self.system, &affected);
+        self.input.read_specs(&self.system, &specs);
+        self.input.read_claims(&self.system, &affected);
         affected.join(&specs);
-        let moved = self.drawn.assign(cx.own, &specs, &affected);
+        let moved = self.input.assign(cx.own, &specs, &affected);
         affected.join(&moved);
         affected
     }
 
     /// Builds the list of candidates from membership and from what the
     /// members declare. Returns whether a change concerns every role.
-    fn draw_members(&mut self, cx: &mut Context, members: &mut Members) -> bool {
+    fn compute_candidates(&mut self, cx: &mut Context, members: &mut Members) -> bool {
         let system = &self.system;
         let alive = |replica: ReplicaId| {
             replica == cx.own
@@ -151,27 +151,27 @@ impl RoleManager {
         let told = first.and_then(|first| system.members().get(&first)).is_some_and(|info| info.calm);
         let calm = self.note_members(cx, members, &candidates) && told;
         let outside = members.living_outside(&in_view);
-        let (drawn, roster) = (&mut self.drawn, members.roster.members().count());
-        let is_same = (drawn.roster, drawn.balance, drawn.calm) == (roster, balance, calm)
-            && drawn.outside == outside
-            && drawn.candidates.len() == candidates.len()
-            && drawn
+        let (input, roster) = (&mut self.input, members.roster.members().count());
+        let is_same = (input.roster, input.balance, input.calm) == (roster, balance, calm)
+            && input.outside == outside
+            && input.candidates.len() == candidates.len()
+            && input
                 .candidates
                 .iter()
                 .zip(&candidates)
-                .all(|(one, other)| one.is_like(other, drawn.kept.notes().weighed));
-        (drawn.roster, drawn.balance, drawn.calm) = (roster, balance, calm);
-        (drawn.candidates, drawn.outside) = (candidates, outside);
-        let before = std::mem::replace(&mut drawn.in_view, in_view);
-        drawn.stalled.retain(|replica| drawn.in_view.contains(replica));
+                .all(|(one, other)| one.is_like(other, input.kept.notes().uses_loads));
+        (input.roster, input.balance, input.calm) = (roster, balance, calm);
+        (input.candidates, input.outside) = (candidates, outside);
+        let before = std::mem::replace(&mut input.in_view, in_view);
+        input.stalled.retain(|replica| input.in_view.contains(replica));
         let system = &self.system;
-        for Candidate { node, replica, .. } in &drawn.candidates {
+        for Candidate { node, replica, .. } in &input.candidates {
             let (node, replica) = (node.clone(), *replica);
             if system.is_stalled(replica) {
-                if drawn.stalled.insert(replica) {
+                if input.stalled.insert(replica) {
                     cx.event(Event::Stalled { node: node.clone(), replica });
                 }
-            } else if drawn.stalled.remove(&replica) {
+            } else if input.stalled.remove(&replica) {
                 cx.event(Event::Resumed { node: node.clone(), replica });
             }
             if members.said_down.remove(&replica) {
@@ -187,13 +187,13 @@ impl RoleManager {
     /// change, so that it has to be computed again. If not, the loads only serve explanations.
     pub(in crate::engine) fn read_loads(&mut self, cx: &Context) -> bool {
         self.refresh(cx);
-        let RoleManager { system, drawn, .. } = self;
+        let RoleManager { system, input, .. } = self;
         let load = |candidate: &Candidate| system.load(candidate.replica);
-        if drawn.kept.notes().weighed {
+        if input.kept.notes().uses_loads {
             // The update of the whole assignment input takes them over, and notices the change.
-            return drawn.candidates.iter().any(|candidate| candidate.load != load(candidate));
+            return input.candidates.iter().any(|candidate| candidate.load != load(candidate));
         }
-        drawn.candidates.iter_mut().for_each(|candidate| candidate.load = load(candidate));
+        input.candidates.iter_mut().for_each(|candidate| candidate.load = load(candidate));
         false
     }
 }

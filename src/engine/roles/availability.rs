@@ -45,19 +45,19 @@ pub(in crate::engine) struct PicturedRole<'a> {
     /// For how many of them there is a place.
     pub(in crate::engine) placed: usize,
     /// Whether its partition policy keeps it from this side of a partition.
-    pub(in crate::engine) held_back: bool,
+    pub(in crate::engine) policy_block: bool,
     /// The claims on it.
     pub(in crate::engine) claims: &'a [Holding],
 }
 
 impl<'a> PicturedRole<'a> {
-    fn of(drawn: &'a AssignmentInput, spec: &'a RoleSpec) -> Self {
+    fn of(input: &'a AssignmentInput, spec: &'a RoleSpec) -> Self {
         Self {
             role: &spec.name,
             count: spec.count as usize,
-            placed: drawn.assignment().hosts(&spec.name).len(),
-            held_back: drawn.is_held_back(spec),
-            claims: drawn.claims_of(&spec.name),
+            placed: input.assignment().hosts(&spec.name).len(),
+            policy_block: input.is_blocked_by_policy(spec),
+            claims: input.claims_of(&spec.name),
         }
     }
 }
@@ -71,8 +71,8 @@ struct TrackedRole {
     ran: usize,
     /// Holders that yield to a successor, which runs first.
     yielding: BTreeMap<ReplicaId, Yielding>,
-    overlap: Option<Span>,
-    gap: Option<Span>,
+    overlap: Option<Period>,
+    gap: Option<Period>,
 }
 
 /// Make before break: the old instance ends when its successor runs.
@@ -87,7 +87,7 @@ struct Yielding {
 
 /// A gap or an overlap.
 #[derive(Debug)]
-struct Span {
+struct Period {
     /// When it was first seen.
     seen: Instant,
     /// For how long it had lasted by then.
@@ -99,7 +99,7 @@ struct Span {
     ended: Option<Instant>,
 }
 
-impl Span {
+impl Period {
     fn new(seen: Instant, before: Duration) -> Self {
         Self { seen, before, most: 0, told: false, ended: None }
     }
@@ -157,7 +157,7 @@ impl AvailabilityTracker {
         self.open.retain(|role| {
             let Some(watched) = roles.get_mut(role) else { return false };
             told.extend(watched.end_overlap(role, now, shortest));
-            let lasts = |span: &&mut Span| !span.told && span.ended.is_none() && span.lasted(now) >= LASTING;
+            let lasts = |span: &&mut Period| !span.told && span.ended.is_none() && span.lasted(now) >= LASTING;
             if let Some(span) = watched.overlap.as_mut().filter(lasts) {
                 span.told = true;
                 told.push(overlap(role, span, now, false));
@@ -242,7 +242,7 @@ impl TrackedRole {
             starts.sort_unstable();
             let began = starts[allowed].stamp.as_millis();
             let before = Duration::from_millis((moment.stamp)().as_millis().saturating_sub(began));
-            Span::new(now, before)
+            Period::new(now, before)
         });
         span.most = span.most.max(starts.len());
         span.ended = None;
@@ -251,7 +251,7 @@ impl TrackedRole {
 
     /// Returns the event for an overlap that ended long enough ago.
     fn end_overlap(&mut self, role: &str, now: Instant, shortest: Duration) -> Option<Event> {
-        let is_over = |span: &mut Span| span.ended.is_some_and(|ended| now.since(ended) >= AGAIN);
+        let is_over = |span: &mut Period| span.ended.is_some_and(|ended| now.since(ended) >= AGAIN);
         let over = self.overlap.take_if(is_over)?;
         let real = over.told || over.lasted(now) >= shortest;
         real.then(|| overlap(role, &over, now, true))
@@ -260,7 +260,7 @@ impl TrackedRole {
     fn look_at_gap(&mut self, now: Instant, seen: &PicturedRole<'_>) -> Option<Event> {
         // The role must not run on this side, so nothing is missing. When
         // more members come into view, nothing has been missing before.
-        if seen.held_back {
+        if seen.policy_block {
             (self.ran, self.gap) = (0, None);
             return None;
         }
@@ -271,7 +271,7 @@ impl TrackedRole {
         let running = self.running(seen.claims);
         let wanted = self.ran.min(seen.placed);
         if running < wanted {
-            let span = self.gap.get_or_insert(Span::new(now, Duration::ZERO));
+            let span = self.gap.get_or_insert(Period::new(now, Duration::ZERO));
             span.most = span.most.max(wanted - running);
             return None;
         }
@@ -280,12 +280,12 @@ impl TrackedRole {
     }
 }
 
-fn overlap(role: &str, span: &Span, now: Instant, over: bool) -> Event {
+fn overlap(role: &str, span: &Period, now: Instant, over: bool) -> Event {
     let instances = u32::try_from(span.most).unwrap_or(u32::MAX);
     Event::RoleOverlap { role: role.to_owned(), instances, lasted: span.lasted(now), over }
 }
 
-fn gap(role: &str, span: &Span, now: Instant, over: bool) -> Event {
+fn gap(role: &str, span: &Period, now: Instant, over: bool) -> Event {
     let missing = u32::try_from(span.most).unwrap_or(u32::MAX);
     Event::RoleGap { role: role.to_owned(), missing, lasted: span.lasted(now), over }
 }
@@ -301,29 +301,29 @@ fn took_over(claims: &[Holding], former: &Claim, to: ReplicaId) -> bool {
 impl RoleManager {
     /// Measures the availability of the affected roles. A leaving
     /// node sees less and less of them, so it reports nothing.
-    pub(in crate::engine) fn measure_service(&mut self, cx: &mut Context, affected: &Affected) {
+    pub(in crate::engine) fn track_availability(&mut self, cx: &mut Context, affected: &Affected) {
         if cx.is_leaving() {
             return;
         }
         let shortest = cx.shortest_overlap();
         let store = &cx.store;
         let now = cx.now;
-        let Self { drawn, service, .. } = self;
+        let Self { input, tracker, .. } = self;
         let stamp = &mut || store.estimated(now);
-        let mut moment = Moment { now: now.instant, view: &drawn.in_view, shortest, stamp };
-        let drawn = &*drawn;
+        let mut moment = Moment { now: now.instant, view: &input.in_view, shortest, stamp };
+        let input = &*input;
         let see = |affected: &Affected| {
-            let specs = affected.entries_of(&drawn.roles, |spec| &spec.name);
-            specs.into_iter().map(|spec| PicturedRole::of(drawn, spec)).collect()
+            let specs = affected.entries_of(&input.roles, |spec| &spec.name);
+            specs.into_iter().map(|spec| PicturedRole::of(input, spec)).collect()
         };
-        let told = service.look(&mut moment, affected, see);
+        let told = tracker.look(&mut moment, affected, see);
         told.into_iter().for_each(|event| cx.event(event));
     }
 
     /// Reports gaps and overlaps that have lasted for long, and overlaps that have ended.
     pub(in crate::engine) fn tell_lasting(&mut self, cx: &mut Context) {
         if !cx.is_leaving() {
-            let told = self.service.lasting(cx.now.instant, cx.shortest_overlap());
+            let told = self.tracker.lasting(cx.now.instant, cx.shortest_overlap());
             told.into_iter().for_each(|event| cx.event(event));
         }
     }

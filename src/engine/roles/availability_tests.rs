@@ -9,17 +9,17 @@ const WALL_MS: u64 = 1_000_000;
 
 /// A role, and the tracker that watches it over time.
 struct Watch {
-    service: AvailabilityTracker,
+    tracker: AvailabilityTracker,
     count: usize,
     placed: usize,
-    held_back: bool,
+    policy_block: bool,
     view: BTreeSet<ReplicaId>,
 }
 
 impl Watch {
     fn new(count: usize) -> Self {
         let view = (1..=4).map(ReplicaId).collect();
-        Self { service: AvailabilityTracker::default(), count, placed: count, held_back: false, view }
+        Self { tracker: AvailabilityTracker::default(), count, placed: count, policy_block: false, view }
     }
 
     /// Shows the tracker the claims: the holder, start and state of each.
@@ -36,14 +36,14 @@ impl Watch {
             role: "gate",
             count: self.count,
             placed: self.placed,
-            held_back: self.held_back,
+            policy_block: self.policy_block,
             claims: &claims,
         };
-        self.service.look(&mut moment, &Affected::All, |_| vec![seen])
+        self.tracker.look(&mut moment, &Affected::All, |_| vec![seen])
     }
 
     fn lasting(&mut self, at_ms: u64) -> Vec<Event> {
-        self.service.lasting(Instant::ZERO + Duration::from_millis(at_ms), Duration::from_millis(200))
+        self.tracker.lasting(Instant::ZERO + Duration::from_millis(at_ms), Duration::from_millis(200))
     }
 }
 
@@ -254,10 +254,10 @@ fn a_role_that_is_held_back_has_no_gap_before_it_runs_again() {
     let mut watch = Watch::new(1);
     watch.at(0, &[(1, 0, Running)]);
     assert_eq!(watch.at(1_000, &[]), []);
-    (watch.placed, watch.held_back) = (0, true);
+    (watch.placed, watch.policy_block) = (0, true);
     assert_eq!(watch.at(1_100, &[]), []);
     assert_eq!(watch.lasting(60_000), []);
-    (watch.placed, watch.held_back) = (1, false);
+    (watch.placed, watch.policy_block) = (1, false);
     assert_eq!(watch.at(60_000, &[]), [], "its host comes into sight a little later");
     assert_eq!(watch.at(60_010, &[(2, 1_000, Running)]), []);
 }
@@ -272,6 +272,6 @@ fn roles_that_are_gone_are_forgotten() {
         shortest: Duration::ZERO,
         stamp: &mut Stamp::default,
     };
-    assert_eq!(watch.service.look(&mut moment, &Affected::All, |_| vec![]), []);
-    assert!(watch.service.roles.is_empty());
+    assert_eq!(watch.tracker.look(&mut moment, &Affected::All, |_| vec![]), []);
+    assert!(watch.tracker.roles.is_empty());
 }

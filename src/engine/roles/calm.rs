@@ -55,7 +55,7 @@ impl RoleManager {
             return;
         }
         let first = self.view().next() == Some(cx.own);
-        let uneven = self.drawn().kept.notes().uneven;
+        let uneven = self.input().kept.notes().uneven;
         let calm = &mut self.calm;
         let lasted = calm.since.is_some_and(|since| cx.now.instant.since(since) >= Balance::CALM);
         if first && uneven && lasted && !calm.told {

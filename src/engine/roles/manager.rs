@@ -54,11 +54,11 @@ impl RoleManager {
             reporting: Reporting::default(),
             agreement: Agreement::new(timing.settle, timing.agreement_timeout),
             supervisor: Supervisor::new(own, seed),
-            drawn: AssignmentInput::default(),
+            input: AssignmentInput::default(),
             system: System::new(),
             calm: Calm::default(),
             registry: Registry::new(&config.roles),
-            service: AvailabilityTracker::default(),
+            tracker: AvailabilityTracker::default(),
             flapping: Flapping::default(),
             pulse: Pulse::default(),
             told_roles: PlacementNotifier::default(),
@@ -72,12 +72,12 @@ impl RoleManager {
     }
 
     /// Members came or went, or changed what they declare.
-    pub(in crate::engine) fn redraw(&mut self) {
+    pub(in crate::engine) fn invalidate(&mut self) {
         self.stale = StaleParts::Members;
     }
 
     /// Specs or claims changed, or the fingerprint has to be reported.
-    pub(in crate::engine) fn redraw_roles(&mut self) {
+    pub(in crate::engine) fn invalidate_roles(&mut self) {
         self.stale = self.stale.max(StaleParts::Roles);
     }
 
@@ -90,7 +90,7 @@ impl RoleManager {
     /// Rows of the system tables may have changed without a call of [`Self::note`].
     pub(in crate::engine) fn reread(&mut self) {
         self.system.note_all();
-        self.redraw();
+        self.invalidate();
     }
 
     /// These rows changed. If members keep joining, their first rows may wait, and so may reports.
@@ -112,10 +112,10 @@ impl RoleManager {
                 StaleParts::Roles
             };
             self.stale = self.stale.max(stale);
-            let is_newcomer = |owner: ReplicaId| !self.drawn.in_view.contains(&owner);
+            let is_newcomer = |owner: ReplicaId| !self.input.in_view.contains(&owner);
             let joins = stale == StaleParts::Members && row.owner().is_some_and(is_newcomer);
             if stale >= StaleParts::Roles && !joins && cx.formed() {
-                cx.pace.urgent(cx.now.instant);
+                cx.coalescer.urgent(cx.now.instant);
             }
         }
     }
@@ -156,11 +156,11 @@ impl RoleManager {
 
     /// The number of roles, if there are more than [`MANY`], so that their changes are processed in batches.
     pub(in crate::engine) fn many(&self) -> Option<usize> {
-        Some(self.drawn.roles.len()).filter(|roles| *roles > MANY)
+        Some(self.input.roles.len()).filter(|roles| *roles > MANY)
     }
 
-    pub(in crate::engine) fn drawn(&self) -> &AssignmentInput {
-        &self.drawn
+    pub(in crate::engine) fn input(&self) -> &AssignmentInput {
+        &self.input
     }
 
     /// The roles of the cluster, and where they run.
@@ -176,7 +176,7 @@ impl RoleManager {
     /// This row of the table of roles changed.
     pub(in crate::engine) fn note_row(&mut self, table: &TableName, key: &Key) {
         self.system.note(table, key);
-        self.redraw_roles();
+        self.invalidate_roles();
     }
 
     /// This row of the table of tokens changed.
@@ -211,11 +211,11 @@ impl RoleManager {
     }
 
     pub(in crate::engine) fn view(&self) -> impl Iterator<Item = ReplicaId> {
-        self.drawn.candidates.iter().map(|candidate| candidate.replica)
+        self.input.candidates.iter().map(|candidate| candidate.replica)
     }
 
     pub(in crate::engine) fn in_view(&self, member: ReplicaId) -> bool {
-        self.drawn.in_view.contains(&member)
+        self.input.in_view.contains(&member)
     }
 
     /// What keeps the view from converging.
@@ -224,7 +224,7 @@ impl RoleManager {
             return None;
         }
         let laggard = self.agreement.laggard(self.system.reports());
-        let named = laggard.and_then(|(member, lag)| Some((self.drawn.node(member)?.clone(), lag)));
+        let named = laggard.and_then(|(member, lag)| Some((self.input.node(member)?.clone(), lag)));
         Some(match named {
             Some((node, Lag::Silent)) => Blocker::Member { node, lag: MemberLag::NoFingerprint },
             Some((node, Lag::Differs(reported))) => {
@@ -243,7 +243,7 @@ impl RoleManager {
     pub(in crate::engine) fn unsettled_role(&mut self) -> Option<Blocker> {
         let unchecked = std::mem::take(&mut self.pending.unchecked);
         let unsettled = |spec: &&&RoleSpec| self.role_lag(spec).is_some();
-        let now = unchecked.entries_of(&self.drawn.roles, |spec| &spec.name);
+        let now = unchecked.entries_of(&self.input.roles, |spec| &spec.name);
         let now: Vec<String> = now.iter().filter(unsettled).map(|spec| spec.name.clone()).collect();
         match &unchecked {
             Affected::All => self.unsettled.clear(),
@@ -254,16 +254,16 @@ impl RoleManager {
             }
         }
         self.unsettled.extend(now);
-        let first = self.drawn.picture().spec(self.unsettled.first()?)?;
+        let first = self.input.picture().spec(self.unsettled.first()?)?;
         Some(Blocker::Role { role: first.name.clone(), lag: self.role_lag(first)? })
     }
 
     fn role_lag(&self, spec: &RoleSpec) -> Option<RoleLag> {
-        let hosts = self.drawn.assignment().hosts(&spec.name);
-        let claims = self.drawn.claims_of(&spec.name);
+        let hosts = self.input.assignment().hosts(&spec.name);
+        let claims = self.input.claims_of(&spec.name);
         // All these claims are of members of the view, so each holder has a name.
         if let Some(passing) = claims.iter().find(|holding| passes(&holding.claim.state))
-            && let Some(node) = self.drawn.node(passing.holder)
+            && let Some(node) = self.input.node(passing.holder)
         {
             return Some(RoleLag::Unsteady { node: node.clone(), state: passing.claim.state.clone() });
         }
@@ -279,11 +279,11 @@ impl RoleManager {
 
     /// An instance whose token is about to be raised, or a token that is about to be removed.
     fn token_lag(&self, role: &str, running: &BTreeSet<ReplicaId>) -> Option<RoleLag> {
-        let (drawn, given) = (&self.drawn, self.system.given());
-        let ended = self.system.known().ended(&drawn.picture(), &drawn.outside, drawn.assignment(), role)?;
-        let mut claims = drawn.claims_of(role).iter();
+        let (input, given) = (&self.input, self.system.given());
+        let ended = self.system.known().ended(&input.picture(), &input.outside, input.assignment(), role)?;
+        let mut claims = input.claims_of(role).iter();
         if let Some(low) = claims.find(|holding| ended > holding.claim.token && running.contains(&holding.holder))
-            && let Some(node) = drawn.node(low.holder)
+            && let Some(node) = input.node(low.holder)
         {
             return Some(RoleLag::TokenRise { node: node.clone() });
         }

@@ -9,6 +9,7 @@ mod pending;
 pub(super) mod placement;
 mod prints;
 mod pulse;
+mod reconcile;
 pub(super) mod registry;
 pub(super) mod reporting;
 pub(super) mod role_rows;
@@ -16,7 +17,6 @@ pub(super) mod signals;
 mod statuses;
 pub(super) mod system;
 pub(super) mod tokens;
-mod work;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -41,11 +41,11 @@ pub(in crate::engine) struct RoleManager {
     reporting: reporting::Reporting,
     agreement: Agreement,
     supervisor: Supervisor,
-    pub(in crate::engine) drawn: assignment_input::AssignmentInput,
+    pub(in crate::engine) input: assignment_input::AssignmentInput,
     pub(in crate::engine) system: system::System,
     pub(in crate::engine) calm: calm::Calm,
     pub(in crate::engine) registry: registry::Registry,
-    pub(in crate::engine) service: availability::AvailabilityTracker,
+    pub(in crate::engine) tracker: availability::AvailabilityTracker,
     pub(in crate::engine) flapping: flapping::Flapping,
     /// Whether the application's runtime responds.
     pulse: Pulse,

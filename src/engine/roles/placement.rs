@@ -64,7 +64,7 @@ impl AssignmentInput {
             claims.any(|h| h.holder == replica && matches!(h.claim.state, ClaimState::Failed { .. }))
         };
         let all_failed = able.all(|candidate| failed(candidate.replica));
-        Some(if self.is_held_back(spec) {
+        Some(if self.is_blocked_by_policy(spec) {
             Unplaced::Partition
         } else if all_failed {
             Unplaced::AllFailed
@@ -74,26 +74,26 @@ impl AssignmentInput {
     }
 
     /// Whether the partition policy of a role keeps it from running on this side of a partition.
-    pub(in crate::engine) fn is_held_back(&self, spec: &RoleSpec) -> bool {
-        spec.partition != PartitionPolicy::Overlap && self.assignment().is_held_back(&spec.name)
+    pub(in crate::engine) fn is_blocked_by_policy(&self, spec: &RoleSpec) -> bool {
+        spec.partition != PartitionPolicy::Overlap && self.assignment().is_blocked_by_policy(&spec.name)
     }
 }
 
 impl PlacementNotifier {
     /// Returns an event if the balance setting of the cluster differs from this node's, and that was not reported yet.
-    fn balance(&mut self, drawn: &AssignmentInput, declared: Balance) -> Option<Event> {
-        let standing = Some(drawn.balance).filter(|standing| *standing != declared);
+    fn balance(&mut self, input: &AssignmentInput, declared: Balance) -> Option<Event> {
+        let standing = Some(input.balance).filter(|standing| *standing != declared);
         let news = std::mem::replace(&mut self.balance, standing) != standing;
         standing.filter(|_| news).map(|standing| Event::BalanceDiffers { standing, declared })
     }
 
     /// Events about roles that have lost or found a place.
-    fn places(&mut self, drawn: &AssignmentInput, affected: &Affected) -> Vec<Event> {
+    fn places(&mut self, input: &AssignmentInput, affected: &Affected) -> Vec<Event> {
         let mut told = Vec::new();
         let mut former = affected.take_from(&mut self.unplaced);
-        for spec in affected.entries_of(&drawn.roles, |spec| &spec.name) {
+        for spec in affected.entries_of(&input.roles, |spec| &spec.name) {
             let (role, kind) = (spec.name.clone(), spec.kind.clone());
-            match (former.remove(&spec.name), drawn.unplaced(spec)) {
+            match (former.remove(&spec.name), input.unplaced(spec)) {
                 (None, None) => continue,
                 (Some(_), None) => told.push(Event::RolePlaced { role }),
                 (before, Some(why)) => {
@@ -110,15 +110,15 @@ impl PlacementNotifier {
     /// Events about roles that a member of the view gave up, or may try again.
     fn failures(
         &mut self,
-        drawn: &AssignmentInput,
+        input: &AssignmentInput,
         affected: &Affected,
         still_claims: impl Fn(&str, ReplicaId) -> bool,
     ) -> Vec<Event> {
         let mut told = Vec::new();
-        for Holding { role, holder, claim } in drawn.picture().claims_on(affected) {
+        for Holding { role, holder, claim } in input.picture().claims_on(affected) {
             let ClaimState::Failed { why, until_ms } = &claim.state else { continue };
             if self.gave_up.insert((role.clone(), *holder), claim.started) != Some(claim.started)
-                && let Some(node) = drawn.node(*holder)
+                && let Some(node) = input.node(*holder)
             {
                 let role = role.clone();
                 let node = node.clone();
@@ -127,11 +127,11 @@ impl PlacementNotifier {
             }
         }
         self.gave_up.retain(|(role, holder), _| {
-            let Some(node) = drawn.node(*holder) else { return still_claims(role, *holder) };
-            let claims = drawn.claims_of(role).iter();
+            let Some(node) = input.node(*holder) else { return still_claims(role, *holder) };
+            let claims = input.claims_of(role).iter();
             let excluded =
                 claims.filter(|h| h.holder == *holder).any(|h| matches!(h.claim.state, ClaimState::Failed { .. }));
-            if !excluded && drawn.picture().spec(role).is_some() {
+            if !excluded && input.picture().spec(role).is_some() {
                 told.push(Event::RoleExclusionOver { role: role.clone(), node: node.clone(), replica: *holder });
             }
             excluded
@@ -146,10 +146,10 @@ impl RoleManager {
         if cx.is_leaving() {
             return;
         }
-        let Self { drawn, system, told_roles, .. } = self;
-        let mut told = told_roles.places(drawn, affected);
-        told.extend(told_roles.balance(drawn, cx.config.balance));
-        told.extend(told_roles.failures(drawn, affected, |role, holder| system.has_claim(role, holder)));
+        let Self { input, system, told_roles, .. } = self;
+        let mut told = told_roles.places(input, affected);
+        told.extend(told_roles.balance(input, cx.config.balance));
+        told.extend(told_roles.failures(input, affected, |role, holder| system.has_claim(role, holder)));
         told.into_iter().for_each(|event| cx.event(event));
     }
 }
@@ -181,13 +181,13 @@ mod tests {
         ClaimState::Failed { why: why.to_owned(), until_ms: 7 }
     }
 
-    fn drawn(candidates: Vec<Candidate>, spec: RoleSpec, holdings: Vec<Holding>) -> AssignmentInput {
-        let mut drawn = AssignmentInput { candidates, roles: vec![spec], holdings, ..AssignmentInput::default() };
-        drawn.roster = 1;
+    fn input(candidates: Vec<Candidate>, spec: RoleSpec, holdings: Vec<Holding>) -> AssignmentInput {
+        let mut input = AssignmentInput { candidates, roles: vec![spec], holdings, ..AssignmentInput::default() };
+        input.roster = 1;
         let mut kept = KeptAssignment::default();
-        kept.update(&drawn.picture(), &Affected::All, &Affected::All);
-        drawn.kept = kept;
-        drawn
+        kept.update(&input.picture(), &Affected::All, &Affected::All);
+        input.kept = kept;
+        input
     }
 
     fn why(event: &[Event]) -> Vec<Option<Unplaced>> {
@@ -203,19 +203,19 @@ mod tests {
     fn an_unplaced_role_is_reported_once_per_reason_and_when_placed() {
         let gate = || RoleSpec::new("gate").only_on("zone", "a");
         let mut told = PlacementNotifier::default();
-        let nobody = drawn(vec![member(1, &["lamp"], "a")], gate(), vec![]);
-        assert_eq!(why(&told.places(&nobody, &Affected::All)), [Some(Unplaced::NoKind)]);
-        assert_eq!(told.places(&nobody, &Affected::All), []);
-        let elsewhere = drawn(vec![member(1, &["gate"], "b")], gate(), vec![]);
+        let unknown = input(vec![member(1, &["lamp"], "a")], gate(), vec![]);
+        assert_eq!(why(&told.places(&unknown, &Affected::All)), [Some(Unplaced::NoKind)]);
+        assert_eq!(told.places(&unknown, &Affected::All), []);
+        let elsewhere = input(vec![member(1, &["gate"], "b")], gate(), vec![]);
         assert_eq!(why(&told.places(&elsewhere, &Affected::All)), [Some(Unplaced::NoLabels)]);
         let fine = || vec![member(1, &["gate"], "a")];
-        assert_eq!(why(&told.places(&drawn(fine(), gate(), vec![]), &Affected::All)), [None]);
-        assert_eq!(told.places(&drawn(fine(), gate(), vec![]), &Affected::All), []);
-        let excluded = drawn(fine(), gate(), vec![claim("gate", 1, failed("stuck"))]);
+        assert_eq!(why(&told.places(&input(fine(), gate(), vec![]), &Affected::All)), [None]);
+        assert_eq!(told.places(&input(fine(), gate(), vec![]), &Affected::All), []);
+        let excluded = input(fine(), gate(), vec![claim("gate", 1, failed("stuck"))]);
         assert_eq!(why(&told.places(&excluded, &Affected::All)), [Some(Unplaced::AllFailed)]);
-        let small = drawn(fine(), gate().partition(PartitionPolicy::Quorum(2)), vec![]);
+        let small = input(fine(), gate().partition(PartitionPolicy::Quorum(2)), vec![]);
         assert_eq!(why(&told.places(&small, &Affected::All)), [Some(Unplaced::Partition)]);
-        assert!(small.is_held_back(&small.roles[0]));
+        assert!(small.is_blocked_by_policy(&small.roles[0]));
         assert_eq!(told.places(&AssignmentInput::default(), &Affected::All), [], "no node wants it any more");
         assert!(told.unplaced.is_empty());
     }
@@ -225,19 +225,19 @@ mod tests {
         let gate = || RoleSpec::new("gate");
         let two = || vec![member(1, &["gate"], "a"), member(2, &["gate"], "a")];
         let mut told = PlacementNotifier::default();
-        let mut tell = |drawn: &AssignmentInput| told.failures(drawn, &Affected::All, |_, _| true);
-        let gave_up = drawn(two(), gate(), vec![claim("gate", 1, failed("stuck"))]);
+        let mut tell = |input: &AssignmentInput| told.failures(input, &Affected::All, |_, _| true);
+        let gave_up = input(two(), gate(), vec![claim("gate", 1, failed("stuck"))]);
         let node = NodeId::new("n1").unwrap();
         let (role, replica) = ("gate".to_owned(), ReplicaId(1));
         let expected =
             Event::RoleGaveUp { role: role.clone(), node: node.clone(), replica, why: "stuck".to_owned(), until_ms: 7 };
         assert_eq!(tell(&gave_up), [expected]);
         assert_eq!(tell(&gave_up), []);
-        assert_eq!(tell(&drawn(vec![member(2, &["gate"], "a")], gate(), vec![])), [], "it is only out of sight");
+        assert_eq!(tell(&input(vec![member(2, &["gate"], "a")], gate(), vec![])), [], "it is only out of sight");
         assert_eq!(tell(&gave_up), []);
         let over = Event::RoleExclusionOver { role, node, replica };
-        assert_eq!(tell(&drawn(two(), gate(), vec![claim("gate", 2, ClaimState::Running)])), [over]);
-        assert_eq!(tell(&drawn(two(), gate(), vec![])), []);
+        assert_eq!(tell(&input(two(), gate(), vec![claim("gate", 2, ClaimState::Running)])), [over]);
+        assert_eq!(tell(&input(two(), gate(), vec![])), []);
         told.failures(&gave_up, &Affected::All, |_, _| true);
         assert_eq!(told.failures(&AssignmentInput::default(), &Affected::All, |_, _| false), []);
         assert!(told.gave_up.is_empty(), "its claims are gone for good");

@@ -46,7 +46,7 @@ impl Sum {
 impl Prints {
     /// Updates the hashes after a change of the assignment input: `specs` are the roles with a new
     /// spec, `affected` those with new claims. After any other change, all roles are affected.
-    pub(in crate::engine) fn draw(&mut self, picture: &Picture<'_>, specs: &Affected, affected: &Affected) {
+    pub(in crate::engine) fn compute(&mut self, picture: &Picture<'_>, specs: &Affected, affected: &Affected) {
         if *affected == Affected::All || !specs.is_empty() {
             self.view = hash(|piece| picture.describe_view(piece));
         }
@@ -111,7 +111,7 @@ mod tests {
         let specs = |names: &[&str]| names.iter().map(|name| RoleSpec::new(*name)).collect::<Vec<_>>();
         let of = |prints: &mut Prints, roles: &[RoleSpec], holdings: &[Holding], affected: &Affected| {
             let picture = Picture { candidates: &[], roles, holdings, roster: 1, balance: Balance::Even, calm: false };
-            prints.draw(&picture, affected, affected);
+            prints.compute(&picture, affected, affected);
             prints.fingerprint()
         };
         let one = |role: &str| Affected::Roles([role.to_owned()].into());

@@ -153,7 +153,7 @@ mod tests {
             larry.queue.set(length).unwrap();
             larry.pass(Duration::from_secs(2));
             assert_eq!(load(&larry), bucket, "ln(1 + 5 / 0.1) / ln(1.25) = 17.6");
-            assert_eq!(larry.engine.roles.drawn().candidates[0].load, bucket);
+            assert_eq!(larry.engine.roles.input().candidates[0].load, bucket);
         }
     }
 
@@ -161,7 +161,7 @@ mod tests {
     fn a_changing_load_does_not_disturb_the_agreement() {
         let mut larry = Larry::new(true);
         larry.pass(Duration::from_secs(2));
-        let fingerprint = larry.engine.roles.drawn().fingerprint;
+        let fingerprint = larry.engine.roles.input().fingerprint;
         let declared = |larry: &Larry| {
             let rows = |name: &str| larry.engine.cx.store.owner_rows(&TableName::new(name).unwrap());
             (rows("@members"), rows("@agree"))
@@ -172,7 +172,7 @@ mod tests {
             larry.pass(Duration::from_secs(1));
             assert!(larry.engine.roles.converged());
         }
-        assert_eq!((larry.engine.roles.drawn().fingerprint, declared(&larry)), (fingerprint, before));
+        assert_eq!((larry.engine.roles.input().fingerprint, declared(&larry)), (fingerprint, before));
     }
 
     #[test]

@@ -49,22 +49,22 @@ impl RoleManager {
             return false;
         }
         let is_first = self.is_first(cx);
-        let drawn = &self.drawn;
+        let input = &self.input;
         let rows = self.system.given();
         let known = self.system.known();
-        let picture = drawn.picture();
+        let picture = input.picture();
         let mut marked = Vec::new();
         let mut removed = Vec::new();
         let mut passed = Vec::new();
         for role in known.affected(&affected) {
-            let Some(ended) = known.ended(&picture, &drawn.outside, drawn.assignment(), &role) else { continue };
+            let Some(ended) = known.ended(&picture, &input.outside, input.assignment(), &role) else { continue };
             let role = role.as_str();
             let highest = (role.to_owned(), ended);
             let before = removed.len();
             if is_first {
                 removed.extend(rows.obsolete(role, ended).map(|token| (role.to_owned(), token)));
             }
-            let lives = drawn.in_view.contains(&ended.replica) || drawn.outside.contains(&ended.replica);
+            let lives = input.in_view.contains(&ended.replica) || input.outside.contains(&ended.replica);
             if (removed.len() > before && !rows.is_marked(role, ended)) || (!lives && !rows.has(role, ended)) {
                 marked.push(highest.clone());
             }
@@ -92,10 +92,10 @@ impl RoleManager {
         self.looked_at_tokens = cx.now.instant;
         let memory_ms = u64::try_from(TOKEN_MEMORY.as_millis()).unwrap_or(u64::MAX);
         let young = cx.store.estimated(cx.now).as_millis().saturating_sub(memory_ms);
-        let (drawn, system) = (&self.drawn, &self.system);
+        let (input, system) = (&self.input, &self.system);
         let mut old: Vec<(String, FencingToken)> = Vec::new();
         for (role, tokens) in system.known().iter() {
-            if drawn.picture().spec(role).is_none() && system.claims_on(role).next().is_none() {
+            if input.picture().spec(role).is_none() && system.claims_on(role).next().is_none() {
                 let tokens = tokens.filter(|token| token.stamp.as_millis() < young);
                 old.extend(tokens.map(|token| (role.to_owned(), token)));
             }

@@ -11,7 +11,7 @@ impl Engine {
         match command {
             Command::AwaitConverged { request } => self.queries.await_converged(&mut self.cx, request, true),
             Command::AwaitTables { request } => self.queries.await_converged(&mut self.cx, request, false),
-            Command::AwaitVisible { request, until, who } => {
+            Command::WaitReplicated { request, until, who } => {
                 self.queries.wait_replicated(&mut self.cx, &self.members, &self.roles, request, until, who);
             }
             Command::Stats { request } => {
@@ -29,14 +29,14 @@ impl Engine {
                 let done = self.evict_node(&node);
                 self.reply(request, done);
             }
-            Command::Leave { request, patience_ms, stop_grace_ms, deadline_ms } => {
-                let patience = LeaveTimeouts {
-                    hand_over: Duration::from_millis(patience_ms),
+            Command::Leave { request, timeout_ms, stop_grace_ms, deadline_ms } => {
+                let timeouts = LeaveTimeouts {
+                    hand_over: Duration::from_millis(timeout_ms),
                     stop_grace: Duration::from_millis(stop_grace_ms),
                     deadline: deadline_ms.map(Duration::from_millis),
                 };
                 let Self { cx, members, roles, replication, leave, .. } = self;
-                leave.begin(cx, members, roles, replication, request, patience);
+                leave.begin(cx, members, roles, replication, request, timeouts);
             }
             Command::AddRole { request, spec } => {
                 let done = self.roles.add_role(&mut self.cx, *spec);

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use crate::engine::Engine;
 use crate::engine::message::{ControlMessage, DigestMessage, kind};
 use crate::engine::transport::budget::MOST_FOR_A_PROOF;
-use crate::engine::transport::contact::Steps;
+use crate::engine::transport::contact::AwaitingProof;
 use crate::engine::transport::rate_limiter::Traffic;
 use crate::id::ReplicaId;
 use crate::membership::SwimState;
@@ -51,7 +51,7 @@ impl Engine {
             self.transport.budget.end();
             return false;
         }
-        self.transport.speech.hear(from, front.versions);
+        self.transport.versions.hear(from, front.versions);
         self.members.swim.heard_from(self.cx.now.instant, envelope.sender);
         let outcome = match envelope.kind {
             kind::SWIM => wire::split_padded(body)
@@ -90,10 +90,10 @@ impl Engine {
             return true;
         }
         if is_member {
-            return transport.guard.admits_member(now, sender, at_home, Traffic::of(kind));
+            return transport.rate_limiter.admits_member(now, sender, at_home, Traffic::of(kind));
         }
         let has_answered = transport.has_answered(cx, from);
-        transport.guard.admits_stranger(now, has_answered)
+        transport.rate_limiter.admits_non_member(now, has_answered)
     }
 
     /// Handles a digest.
@@ -134,7 +134,7 @@ impl Engine {
             ControlMessage::Digest(digest) => self.digest(from, sender, *digest),
             // The news of its eviction may have arrived first.
             ControlMessage::Leave => self.member_leaves(sender),
-            ControlMessage::Namesake { to, from } => {
+            ControlMessage::NameConflict { to, from } => {
                 if to == cx.own && from.replica == sender {
                     names.met(cx, members, &from);
                 } else {
@@ -162,7 +162,7 @@ impl Engine {
     fn ponged(&mut self, from: SocketAddr, sender: ReplicaId, number: u64) {
         let Self { cx, members, transport, .. } = self;
         let Some((address, steps)) = transport.ponged(cx, members, from, sender, number) else { return };
-        let Steps { announces, lists, hears } = steps;
+        let AwaitingProof { announces, lists, hears } = steps;
         if let Some((record, spread)) = lists {
             members.proved(cx, transport, record, spread);
         }
@@ -184,7 +184,7 @@ impl Engine {
         match message {
             ControlMessage::Digest(_)
             | ControlMessage::Leave
-            | ControlMessage::Namesake { .. }
+            | ControlMessage::NameConflict { .. }
             | ControlMessage::Knock { .. } => {}
             ControlMessage::Ping(_) | ControlMessage::Pong(_) => {}
             ControlMessage::Here { .. } => names.answered_for(cx, members, transport, sender, message),

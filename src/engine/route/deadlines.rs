@@ -7,14 +7,14 @@ impl Engine {
     pub(in crate::engine) fn deadline(&mut self) {
         let now = self.cx.now.instant;
         self.cx.timers.take_due(Timer::CatchUp, now);
-        self.catch_up_for_work();
+        self.catch_up_for_roles();
         // A replica that was ever admitted has answered on a stream, so its address is not forged.
         let roster = &self.members.roster;
         self.members.swim.handle_deadline(now, |replica| roster.get(replica).is_some());
         self.members.watchers.handle_deadline(now);
         // The housekeeping below counts the Down members, so report those that were found just now before it.
         self.drain_membership();
-        self.roles.work_deadline(&mut self.cx);
+        self.roles.handle_deadline(&mut self.cx);
         if self.cx.timers.take_due(Timer::Expiry, now) {
             self.cx.store.expire(self.cx.now);
         }
@@ -34,7 +34,7 @@ impl Engine {
         // The end of the turn takes the rows from the outbox.
         self.cx.timers.take_due(Timer::Push, now);
         if self.cx.timers.take_due(Timer::Report, now) {
-            self.roles.redraw_roles();
+            self.roles.invalidate_roles();
         }
         if self.cx.timers.take_due(Timer::Holes, now) {
             self.replication.repair_holes(&mut self.cx, &self.members, &mut self.streams);
@@ -55,7 +55,7 @@ impl Engine {
         if self.cx.timers.take_due(Timer::Ready, now) {
             self.roles.ready_again(&mut self.cx, &self.members);
         }
-        if self.cx.timers.take_due(Timer::LeavePatience, now) {
+        if self.cx.timers.take_due(Timer::LeaveTimeout, now) {
             self.leave_on();
         }
     }
@@ -63,13 +63,13 @@ impl Engine {
     /// Housekeeping, once a second.
     fn tick(&mut self) {
         self.cx.timers.set(Timer::Tick, self.cx.now.instant + TICK);
-        self.cx.stats.rows_of_unknown += self.replication.early.clear();
+        self.cx.stats.rows_of_unknown += self.replication.pending.clear();
         self.evict_long_down();
-        self.names.tend_namesakes(&mut self.cx, &self.members, &mut self.transport);
+        self.names.tend_name_conflict(&mut self.cx, &self.members, &mut self.transport);
         self.transport.tend_contacts(&mut self.cx, &self.members);
-        self.transport.forget_speech(&self.members);
-        self.close_hanging_streams();
-        self.messaging.tend_mail(&mut self.cx, &mut self.streams);
+        self.transport.forget_versions(&self.members);
+        self.close_idle_streams();
+        self.messaging.tend_links(&mut self.cx, &mut self.streams);
         self.replication.calm_down(&mut self.cx, &mut self.streams);
         self.roles.judge_lateness(&mut self.cx, &self.members);
         self.replication.exchange_members(&mut self.cx, &self.members, &mut self.streams);
@@ -114,13 +114,13 @@ impl Engine {
 
     /// Processes waiting changes before a deadline of the agreement or
     /// of the roles: these must not act on outdated assignment input.
-    fn catch_up_for_work(&mut self) {
+    fn catch_up_for_roles(&mut self) {
         let due = self.roles.poll_timeout().is_some_and(|due| due <= self.cx.now.instant);
-        if due && !self.cx.pace.may_catch_up() && self.is_behind() {
-            self.cx.pace.hurry();
+        if due && !self.cx.coalescer.may_catch_up() && self.is_behind() {
+            self.cx.coalescer.hurry();
             self.drain_membership();
             self.drain_outbox();
-            self.roles.drain_work(&mut self.cx, &mut self.members);
+            self.roles.reconcile(&mut self.cx, &mut self.members);
         }
     }
 }

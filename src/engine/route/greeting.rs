@@ -47,7 +47,7 @@ impl Engine {
     fn receive(&mut self, Greeting { stream, hello, version }: Greeting, proved: Option<Proved>) {
         let peer = hello.identity.replica;
         // One such stream from each peer is enough. The peer may not have closed the former one yet.
-        if matches!(hello.purpose, Purpose::Push | Purpose::Mail)
+        if matches!(hello.purpose, Purpose::Push | Purpose::Messaging)
             && let Some(former) = self.streams.find(false, hello.purpose, peer)
         {
             self.drop_stream(former, None);
@@ -60,7 +60,7 @@ impl Engine {
             Purpose::Repair => StreamPhase::Asked(None),
             Purpose::Watch | Purpose::Knock => StreamPhase::Idle,
             Purpose::Push => StreamPhase::Pushed,
-            Purpose::Mail => StreamPhase::Mail,
+            Purpose::Messaging => StreamPhase::Messaging,
         };
         let admits = matches!(hello.purpose, Purpose::Join | Purpose::Repair);
         let Self { cx, members, transport, streams, messaging, .. } = self;
@@ -72,8 +72,8 @@ impl Engine {
         };
         streams.tell_peer(cx, members, stream);
         transport.first_frame(cx, stream, version, &welcome);
-        if hello.purpose == Purpose::Mail {
-            messaging.mail_accepted(cx, members, transport, streams, peer, stream);
+        if hello.purpose == Purpose::Messaging {
+            messaging.link_accepted(cx, members, transport, streams, peer, stream);
         }
     }
 
@@ -116,10 +116,10 @@ impl Engine {
                 state.phase = StreamPhase::Pushing;
                 self.replication.push_welcomed(&mut self.cx, &mut self.streams, peer);
             }
-            Purpose::Mail => {
-                state.phase = StreamPhase::Mail;
+            Purpose::Messaging => {
+                state.phase = StreamPhase::Messaging;
                 let Self { cx, members, transport, streams, messaging, .. } = self;
-                messaging.mail_welcomed(cx, members, transport, streams, peer, stream);
+                messaging.link_welcomed(cx, members, transport, streams, peer, stream);
             }
             Purpose::Join => {
                 self.join.join_welcomed(&mut self.cx, &mut self.streams, peer);

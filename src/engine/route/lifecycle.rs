@@ -25,9 +25,9 @@ impl Engine {
         // The declarations below go to the members that are known now.
         self.follow_members();
         let own = self.cx.own;
-        self.replication.merge_early(&mut self.cx, &self.members, &mut self.roles, &[own]);
+        self.replication.merge_pending(&mut self.cx, &self.members, &mut self.roles, &[own]);
         if self.members.is_large_cluster() {
-            self.cx.pace.join_series(self.cx.now.instant, self.members.joined_before(own));
+            self.cx.coalescer.join_series(self.cx.now.instant, self.members.joined_before(own));
         }
         self.roles.declare(&mut self.cx, &self.members);
         self.cx.status.changed();
@@ -53,7 +53,7 @@ impl Engine {
     /// Ends the current stage of leaving, because its timeout is over.
     pub(in crate::engine) fn leave_on(&mut self) {
         let Self { cx, members, transport, roles, replication, messaging, leave, .. } = self;
-        let step = leave.patience_is_over(cx, members, transport, roles, replication, messaging);
+        let step = leave.timed_out(cx, members, transport, roles, replication, messaging);
         self.leave_by(step);
     }
 

@@ -18,7 +18,7 @@ impl Engine {
                 SwimOutput::Send { to, bytes } => {
                     self.transport.send_swim(&mut self.cx, &self.members, to, &bytes);
                 }
-                SwimOutput::Contested { rival, keeps } => self.names.contested(&mut self.cx, &rival, keeps),
+                SwimOutput::AddressConflict { rival, keeps } => self.names.address_taken(&mut self.cx, &rival, keeps),
                 SwimOutput::Elsewhere { address } => {
                     self.names.look_for_copy(&mut self.cx, &self.members, &mut self.streams, address);
                 }
@@ -36,7 +36,7 @@ impl Engine {
         let mut moved = !changed.is_empty();
         if moved {
             self.members_changed(changed);
-        } else if self.members.stale && self.cx.pace.may_catch_up() {
+        } else if self.members.stale && self.cx.coalescer.may_catch_up() {
             self.follow_members();
         }
         while let Some(output) = self.members.watchers.poll() {
@@ -48,10 +48,10 @@ impl Engine {
 
     /// Handles a change of the liveness of these replicas, or of their places in the roster.
     pub(in crate::engine) fn members_changed(&mut self, changed: impl IntoIterator<Item = ReplicaId>) {
-        self.roles.redraw();
+        self.roles.invalidate();
         self.cx.status.dirty = true;
         self.members.stale = true;
-        if self.cx.pace.may_catch_up() {
+        if self.cx.coalescer.may_catch_up() {
             self.follow_members();
         } else {
             changed.into_iter().for_each(|replica| self.members.follow_one(replica));
@@ -60,7 +60,7 @@ impl Engine {
 
     /// Updates everything that is derived from liveness and from the roster.
     pub(in crate::engine) fn follow_members(&mut self) {
-        self.cx.pace.caught_up(self.cx.now.instant);
+        self.cx.coalescer.caught_up(self.cx.now.instant);
         self.members.follow();
         let live = &self.members.live;
         self.replication.peers.count(|peer| live.contains(&peer));
@@ -133,7 +133,7 @@ impl Engine {
         if self.members.down_since.insert(replica, self.cx.now.instant).is_some() {
             return;
         }
-        self.cx.pace.urgent(self.cx.now.instant);
+        self.cx.coalescer.urgent(self.cx.now.instant);
         self.roles.count_down(&mut self.cx, &self.members);
         self.replication.scheduler.forget(replica);
         self.close_streams_with(replica);

@@ -17,14 +17,14 @@ use crate::membership::StreamWatchers;
 
 impl Engine {
     /// Takes a new replica id from a random number that the driver drew, if this node still needs one.
-    pub(in crate::engine) fn take_new_id(&mut self, drawn: u64) {
+    pub(in crate::engine) fn take_new_id(&mut self, input: u64) {
         if !self.names.takes_new_id(&self.cx) {
             return;
         }
         let old = self.cx.own;
         // The generators of two machines that were just cloned may return the same number, but their addresses differ.
         let address = self.members.swim.identity().address.to_string();
-        let new = ReplicaId(xxh3_64_with_seed(address.as_bytes(), drawn));
+        let new = ReplicaId(xxh3_64_with_seed(address.as_bytes(), input));
         let next = self.members.going_on_as(&self.cx, new);
         let told = ControlMessage::Roster(next.clone());
         self.transport.broadcast(&mut self.cx, &mut self.members, &told, None);

@@ -102,7 +102,7 @@ impl Engine {
     fn join_roster(&mut self, other: &Roster) -> Option<Roster> {
         let sound = self.members.without_highest(&self.cx, other);
         let other = sound.as_ref().unwrap_or(other);
-        let rest = self.names.withhold_contested(&mut self.cx, &self.members, &mut self.streams, other);
+        let rest = self.names.withhold_rivals(&mut self.cx, &self.members, &mut self.streams, other);
         let (place, news) = self.members.join_roster(&self.cx, rest.as_ref().unwrap_or(other));
         match place {
             OwnPlace::Kept => {}
@@ -123,9 +123,9 @@ impl Engine {
         self.replication.roster_changed(news);
         self.streams.tell_of_members(&mut self.cx, &self.members, &news.members);
         if !news.evicted.is_empty() || !news.returned.is_empty() {
-            self.cx.pace.urgent(self.cx.now.instant);
+            self.cx.coalescer.urgent(self.cx.now.instant);
         } else if self.cx.formed() && self.members.is_large_cluster() {
-            self.cx.pace.joined(self.cx.now.instant);
+            self.cx.coalescer.joined(self.cx.now.instant);
         }
         if !news.evicted.is_empty() {
             // The store deletes the owner rows of evicted members.
@@ -137,7 +137,7 @@ impl Engine {
         debug_assert!(self.cx.store.has_roster(&self.members.roster.member_set()));
         self.members_changed(news.members.iter().chain(&news.others).copied());
         self.replication.touch(&mut self.cx);
-        self.replication.merge_early(&mut self.cx, &self.members, &mut self.roles, &news.members);
+        self.replication.merge_pending(&mut self.cx, &self.members, &mut self.roles, &news.members);
     }
 
     /// Sends a change of the roster to other members, and with it the record of the newcomer that it admits.

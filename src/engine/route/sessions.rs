@@ -57,7 +57,7 @@ impl Engine {
                 self.join.join_failed(&mut self.cx, peer, None);
             }
             Purpose::Join => self.become_ready(),
-            Purpose::Repair | Purpose::Watch | Purpose::Push | Purpose::Mail | Purpose::Knock => {
+            Purpose::Repair | Purpose::Watch | Purpose::Push | Purpose::Messaging | Purpose::Knock => {
                 self.replication.scheduler.ended(peer);
                 self.replication.ask_digest(&mut self.cx, &self.members, &mut self.transport, peer, false);
             }

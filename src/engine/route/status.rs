@@ -61,8 +61,8 @@ impl Engine {
 
     /// The fingerprint of the assignment input, and the assignment that this node computed from it.
     pub fn assignment(&self) -> (Fingerprint, &Assignment) {
-        let drawn = self.roles.drawn();
-        (drawn.fingerprint, drawn.assignment())
+        let input = self.roles.input();
+        (input.fingerprint, input.assignment())
     }
 
     /// Whether all members of the view report the same fingerprint, even if only since a moment ago.
@@ -74,7 +74,7 @@ impl Engine {
     /// The assignment input.
     #[cfg(feature = "testkit")]
     pub(crate) fn picture(&self) -> Picture<'_> {
-        self.roles.drawn().picture()
+        self.roles.input().picture()
     }
 
     /// The members of the view.
@@ -90,7 +90,7 @@ impl Engine {
 
     /// Publishes the status if it changed.
     pub(in crate::engine) fn publish_status(&mut self) {
-        if self.cx.status.is_due(self.cx.pace.may_tell()) {
+        if self.cx.status.is_due(self.cx.coalescer.may_tell()) {
             let status = self.status();
             let news = self.cx.status.publish(status);
             self.cx.outputs.extend(news.map(Output::Status));

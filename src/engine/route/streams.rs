@@ -14,19 +14,19 @@ const SILENCE: Duration = Duration::from_secs(10);
 
 impl Engine {
     /// Closes streams on which data is due but nothing arrives.
-    pub(in crate::engine) fn close_hanging_streams(&mut self) {
+    pub(in crate::engine) fn close_idle_streams(&mut self) {
         let now = self.cx.now.instant;
         let is_due = |id: StreamId, state: &Stream| match state.phase {
             StreamPhase::Idle => false,
             StreamPhase::Pushing => state.peer.is_some_and(|peer| self.replication.pushing.is_waiting(peer)),
-            StreamPhase::Mail => state.peer.is_some_and(|peer| self.messaging.mail.is_waiting(peer, id)),
+            StreamPhase::Messaging => state.peer.is_some_and(|peer| self.messaging.queues.is_waiting(peer, id)),
             _ => true,
         };
         let hangs = |id: StreamId, state: &Stream| is_due(id, state) && now.since(state.heard) > SILENCE;
-        let hanging = self.streams.open.iter().filter(|(id, state)| hangs(**id, state));
-        let hanging: Vec<_> = hanging.map(|(id, _)| *id).collect();
-        self.cx.stats.streams_silent += hanging.len() as u64;
-        for stream in hanging {
+        let timed_out = self.streams.open.iter().filter(|(id, state)| hangs(**id, state));
+        let timed_out: Vec<_> = timed_out.map(|(id, _)| *id).collect();
+        self.cx.stats.streams_silent += timed_out.len() as u64;
+        for stream in timed_out {
             self.drop_stream(stream, None);
         }
     }
@@ -61,8 +61,8 @@ impl Engine {
     /// Informs the part that uses a stream that the stream ended early.
     fn lost(&mut self, stream: StreamId, state: &Stream, refused: bool, refusal: Option<&Refusal>) {
         let now = self.cx.now.instant;
-        if let (Purpose::Mail, Some(peer)) = (state.purpose, state.peer) {
-            return self.messaging.mail_ended(
+        if let (Purpose::Messaging, Some(peer)) = (state.purpose, state.peer) {
+            return self.messaging.link_ended(
                 &mut self.cx,
                 &self.members,
                 &mut self.transport,
@@ -80,7 +80,7 @@ impl Engine {
             (Purpose::Repair, _) => self.replication.scheduler.ended(peer),
             (Purpose::Push, _) => self.replication.push_ended(&mut self.cx, &mut self.streams, peer),
             (Purpose::Knock, _) => self.names.knock_failed(peer, refused, refusal),
-            (Purpose::Mail, _) => {}
+            (Purpose::Messaging, _) => {}
         }
     }
 

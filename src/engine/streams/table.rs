@@ -1,8 +1,8 @@
 //! Streams and the handshake that opens each.
 //!
 //! ```text
-//!   opened here    Connecting ─▶ Greeting ─▶ Idle (watch)   or   Pulling (join, repair)   or   Pushing   or   Mail
-//!   accepted       Greeted    ─▶ Idle (watch)   or   Asked ─▶ Serving                     or   Pushed    or   Mail
+//!   opened here    Connecting ─▶ Greeting ─▶ Idle (watch)   or   Pulling (join, repair)   or   Pushing   or   Messaging
+//!   accepted       Greeted    ─▶ Idle (watch)   or   Asked ─▶ Serving                     or   Pushed    or   Messaging
 //! ```
 
 use std::collections::BTreeMap;
@@ -67,7 +67,7 @@ pub(in crate::engine) enum StreamPhase {
     /// Rows that are written at the other end come in.
     Pushed,
     /// Application messages go out and come in.
-    Mail,
+    Messaging,
 }
 
 /// All streams, by number.
@@ -150,7 +150,7 @@ impl StreamTable {
         state.phase = StreamPhase::Greeting;
         state.heard = cx.now.instant;
         let hello = Hello { purpose: state.purpose, ..hello };
-        let version = transport.speech.version_for(state.address);
+        let version = transport.versions.version_for(state.address);
         self.tell_peer(cx, members, stream);
         transport.first_frame(cx, stream, version, &Control::Hello(Box::new(hello)));
     }
@@ -162,7 +162,7 @@ impl StreamTable {
         let long_frames = match state.purpose {
             Purpose::Watch | Purpose::Knock => false,
             Purpose::Push => !state.outgoing,
-            Purpose::Join | Purpose::Repair | Purpose::Mail => true,
+            Purpose::Join | Purpose::Repair | Purpose::Messaging => true,
         };
         cx.outputs.push_back(Output::Peer { stream, member, long_frames });
     }

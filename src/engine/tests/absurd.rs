@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::*;
-use crate::crdt::{Admission, CausalContext, Roster, Superseded, Tenure};
+use crate::crdt::{Admission, CausalContext, NameRight, Roster, Superseded};
 use crate::engine::EvictionReason;
 use crate::engine::message::{Control, Have, control_frame, kind};
 use crate::membership::SwimState;
@@ -26,14 +26,14 @@ fn is_malformed(engine: &mut Engine, message: &impl Serialize) -> bool {
 
 fn entry(id: u64, length: u32) -> (ReplicaId, Admission) {
     let (replica, node) = (ReplicaId(id), NodeId::new(format!("n{id}")).unwrap());
-    (replica, Admission { length, node, tenure: Tenure::first(replica, Stamp::from_millis(5)) })
+    (replica, Admission { length, node, name_right: NameRight::first(replica, Stamp::from_millis(5)) })
 }
 
 #[test]
 fn an_identity_from_a_later_century_is_malformed() {
     for (boot, malformed) in [(u64::MAX, true), (MAX_TIME_MS + 1, true), (MAX_TIME_MS, false)] {
         let mut engine = engine(true);
-        let forged = alive(Identity { replica: STRANGER, boot, ..larry() });
+        let forged = alive(Identity { replica: OUTSIDER, boot, ..larry() });
         assert_eq!(is_malformed(&mut engine, &(NEWS, vec![forged])), malformed, "{boot}");
         assert!(engine.members.swim.identity().boot <= MAX_TIME_MS);
     }
@@ -95,8 +95,8 @@ fn one_frame_carries_the_largest_roster_with_the_longest_member_list_or_context(
     let mut roster = Roster::new();
     for number in 0..Roster::MAX_KEPT {
         let supersedes = Some(Superseded { run: id(0), proof: Proof::Silent });
-        let tenure = Tenure { began: (late, id(0)), turn: Tenure::MAX_TURN, admitted: late, supersedes };
-        roster.admit(id(number), name(number), tenure);
+        let name_right = NameRight { began: (late, id(0)), turn: NameRight::MAX_TURN, admitted: late, supersedes };
+        roster.admit(id(number), name(number), name_right);
     }
     let record = |number| MemberRecord {
         identity: Identity {

@@ -14,7 +14,7 @@ use foca::{Header, Message};
 use serde::Serialize;
 
 use super::*;
-use crate::crdt::{Roster, Tenure};
+use crate::crdt::{NameRight, Roster};
 use crate::engine::message::{ControlMessage, DigestMessage};
 use crate::replication;
 use crate::wire::{Envelope, Versions};
@@ -27,7 +27,7 @@ fn forged() -> SocketAddr {
 
 /// A process that does not exist, at this address.
 fn harry(address: SocketAddr) -> Identity {
-    Identity { address, ..identity("harry", STRANGER, 9) }
+    Identity { address, ..identity("harry", OUTSIDER, 9) }
 }
 
 /// Harry, at an address that only the datagrams name.
@@ -76,7 +76,7 @@ fn is_ping(bytes: &Bytes) -> bool {
 /// Sends a body in the name of an unknown replica and of gary. Returns how many datagrams were caused.
 fn amplifies_nothing(what: &str, kind: u8, body: &[u8]) -> usize {
     let mut count = 0;
-    for sender in [STRANGER, PEER] {
+    for sender in [OUTSIDER, PEER] {
         let bytes = datagram(kind, sender, body);
         let caused = caused(&bytes);
         assert!(caused.iter().sum::<usize>() <= bytes.len(), "{what} of {} bytes causes {caused:?}", bytes.len());
@@ -88,7 +88,7 @@ fn amplifies_nothing(what: &str, kind: u8, body: &[u8]) -> usize {
 /// One control message of each variant.
 fn messages() -> Vec<ControlMessage> {
     let mut roster = Roster::new();
-    roster.admit(STRANGER, named().node, Tenure::first(STRANGER, Stamp::from_millis(5)));
+    roster.admit(OUTSIDER, named().node, NameRight::first(OUTSIDER, Stamp::from_millis(5)));
     let (who, sent) = (Box::new(named()), NOW.instant);
     let digest = DigestMessage { detailed: true, ..digest_message() };
     vec![
@@ -101,8 +101,8 @@ fn messages() -> Vec<ControlMessage> {
         ControlMessage::Reach(PEER),
         ControlMessage::Reaches(PEER),
         ControlMessage::Leave,
-        ControlMessage::Namesake { to: OWN, from: who.clone() },
-        ControlMessage::Knock { at: OWN, by: STRANGER, sent },
+        ControlMessage::NameConflict { to: OWN, from: who.clone() },
+        ControlMessage::Knock { at: OWN, by: OUTSIDER, sent },
         ControlMessage::Here { who, by: OWN, sent, stays: true },
         ControlMessage::Ping(u64::MAX),
         ControlMessage::Pong(u64::MAX),
@@ -198,9 +198,13 @@ fn a_list_of_addresses_is_not_amplified() {
 
 #[test]
 fn no_other_datagram_is_amplified() {
-    assert_eq!(names_in("mod kind {\n"), ["SWIM", "ROWS", "MESSAGE", "MAIL", "REPORTS"], "cover each new kind here");
-    for kind in [kind::ROWS, kind::REPORTS, kind::MAIL] {
-        for author in [PEER, STRANGER] {
+    assert_eq!(
+        names_in("mod kind {\n"),
+        ["SWIM", "ROWS", "MESSAGE", "APP_MESSAGES", "REPORTS"],
+        "cover each new kind here"
+    );
+    for kind in [kind::ROWS, kind::REPORTS, kind::APP_MESSAGES] {
+        for author in [PEER, OUTSIDER] {
             let body = replication::pack_all([&row("cars", author, b"key")], Vec::new());
             assert_eq!(amplifies_nothing("a row", kind, &body), 0);
         }
@@ -209,7 +213,7 @@ fn no_other_datagram_is_amplified() {
         amplifies_nothing("an empty datagram", kind, &[]);
     }
     // Of another cluster, and of a version that this node does not speak.
-    let envelope = Envelope { kind: kind::MESSAGE, cluster: 1, sender: STRANGER };
+    let envelope = Envelope { kind: kind::MESSAGE, cluster: 1, sender: OUTSIDER };
     let foreign = wire::seal(wire::encode_onto(envelope.open(), &ControlMessage::Ping(u64::MAX)));
     assert_eq!(caused(&foreign), [foreign.len()]);
     let later = Versions { low: 1, high: 9 };
@@ -230,7 +234,7 @@ fn encoded(value: &impl Serialize) -> usize {
 #[test]
 fn a_beacon_causes_one_ping() {
     let mut engine = engine(true);
-    engine.handle(NOW, Input::Beacon { address: forged(), replica: STRANGER });
+    engine.handle(NOW, Input::Beacon { address: forged(), replica: OUTSIDER });
     let sent = std::iter::from_fn(|| engine.poll_output()).filter_map(|output| match output {
         Output::Datagram { to, bytes } => Some((to, bytes.len())),
         _ => None,

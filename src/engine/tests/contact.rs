@@ -1,20 +1,20 @@
 //! A process answers from its address before it is a member.
 
 use super::*;
-use crate::crdt::{Roster, Tenure};
+use crate::crdt::{NameRight, Roster};
 use crate::engine::message::ControlMessage;
 use crate::membership::{SwimOutput, SwimState};
 use crate::wire::Envelope;
 
 /// A node that larry does not know yet.
 fn harry() -> Identity {
-    identity("harry", STRANGER, 4_873)
+    identity("harry", OUTSIDER, 4_873)
 }
 
 /// Harry's engine, which has no cluster yet.
 fn newcomer() -> Engine {
     let config = EngineConfig::new("parking", harry(), Timing::local(), 2);
-    let mut engine = Engine::new(NOW, config, Arc::new(Store::new(StoreConfig::new(STRANGER, 1))));
+    let mut engine = Engine::new(NOW, config, Arc::new(Store::new(StoreConfig::new(OUTSIDER, 1))));
     while engine.poll_output().is_some() {}
     engine
 }
@@ -74,7 +74,7 @@ fn lists(engine: &Engine, who: &Identity) -> bool {
 fn two_nodes_know_each_other_after_two_round_trips() {
     for overtakes in [false, true] {
         let (mut larry, mut harry) = (member(), newcomer());
-        larry.handle(NOW, Input::Beacon { address: self::harry().address, replica: STRANGER });
+        larry.handle(NOW, Input::Beacon { address: self::harry().address, replica: OUTSIDER });
         let ping = sent(&mut larry, &self::harry());
         hears(&mut harry, &self::larry(), ping.clone());
         let pong = sent(&mut harry, &self::larry());
@@ -101,7 +101,7 @@ fn the_next_beacon_repeats_a_lost_answer() {
     let (mut larry, mut harry) = (member(), newcomer());
     for (millis, is_lost) in [(0, true), (40, false)] {
         let now = after(millis);
-        larry.handle(now, Input::Beacon { address: self::harry().address, replica: STRANGER });
+        larry.handle(now, Input::Beacon { address: self::harry().address, replica: OUTSIDER });
         let ping = sent(&mut larry, &self::harry());
         hears_at(&mut harry, now, &self::larry(), ping);
         let answer = sent(&mut harry, &self::larry());
@@ -207,7 +207,7 @@ fn asked(datagrams: &[Bytes]) -> Option<u64> {
 /// The admission of harry.
 fn admission() -> Roster {
     let mut roster = Roster::new();
-    roster.admit(STRANGER, harry().node, Tenure::first(STRANGER, Stamp::from_millis(5)));
+    roster.admit(OUTSIDER, harry().node, NameRight::first(OUTSIDER, Stamp::from_millis(5)));
     roster
 }
 
@@ -236,7 +236,7 @@ fn a_newcomer_is_asked_again_when_it_sends_something_else() {
     let lost = asked(&sent(&mut larry, &harry()));
     assert!(lost.is_some());
     // Longer than a ping, so that it pays for one.
-    let offer = ControlMessage::Offer(vec![Dot { replica: STRANGER, seq: 1 }; 8]);
+    let offer = ControlMessage::Offer(vec![Dot { replica: OUTSIDER, seq: 1 }; 8]);
     for (millis, again) in [(29, None), (30, lost)] {
         let bytes = datagram(&harry(), &offer);
         larry.handle(after(millis), Input::Datagram { from: harry().address, bytes });
@@ -324,7 +324,7 @@ fn an_address_outside_the_subnets_needs_a_member_outside() {
 #[test]
 fn a_flood_of_forged_datagrams_does_not_keep_a_newcomer_out() {
     let mut larry = member();
-    larry.handle(NOW, Input::Beacon { address: harry().address, replica: STRANGER });
+    larry.handle(NOW, Input::Beacon { address: harry().address, replica: OUTSIDER });
     let number = asked(&sent(&mut larry, &harry())).unwrap();
     for forged in 0..10_000_u16 {
         let [high, low] = forged.to_be_bytes();

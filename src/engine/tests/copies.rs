@@ -6,7 +6,7 @@ use crate::wire::Envelope;
 
 /// Whether the engine wants a number for a new replica id.
 fn wants_new_id(engine: &mut Engine) -> bool {
-    std::iter::from_fn(|| engine.poll_output()).any(|output| matches!(output, Output::DrawNumber))
+    std::iter::from_fn(|| engine.poll_output()).any(|output| matches!(output, Output::RequestRandomNumber))
 }
 
 #[test]

@@ -5,7 +5,7 @@ use crate::membership::{DownCause, SwimState};
 
 /// A third member, which the watch ring needs for two watchers of gary.
 fn harry() -> Identity {
-    identity("harry", STRANGER, 4_873)
+    identity("harry", OUTSIDER, 4_873)
 }
 
 /// Larry's engine, which holds gary as alive, and also harry if there are `three`.
@@ -62,7 +62,7 @@ fn a_silent_member_did_not_answer() {
 #[test]
 fn news_names_the_member_that_sent_it() {
     let mut larry = larry(true);
-    tells(&mut larry, STRANGER);
+    tells(&mut larry, OUTSIDER);
     assert_eq!(cause(&mut larry).0, DownCause::ToldBy(harry().node));
 }
 
@@ -74,7 +74,7 @@ fn a_refusal_is_named_with_the_others_that_were_refused() {
 
     let mut three = larry(true);
     is_refused(&mut three);
-    three.members.watchers.told_refused(NOW.instant, STRANGER, PEER);
+    three.members.watchers.told_refused(NOW.instant, OUTSIDER, PEER);
     assert_eq!(cause(&mut three).0, DownCause::Refused { others: vec![harry().node] });
 }
 
@@ -82,13 +82,13 @@ fn a_refusal_is_named_with_the_others_that_were_refused() {
 fn an_own_refusal_comes_before_the_word_of_another_member() {
     let mut larry = larry(true);
     is_refused(&mut larry);
-    tells(&mut larry, STRANGER);
+    tells(&mut larry, OUTSIDER);
     assert_eq!(cause(&mut larry).0, DownCause::Refused { others: vec![] });
 }
 
 #[test]
 fn another_process_at_the_address_is_named() {
-    let next = Identity { replica: STRANGER, boot: 8, ..gary() };
+    let next = Identity { replica: OUTSIDER, boot: 8, ..gary() };
     let mut answered = larry(false);
     answered.members.watchers.answered_by(NOW.instant, PEER, &next);
     assert_eq!(cause(&mut answered).0, DownCause::Replaced);

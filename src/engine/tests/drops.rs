@@ -19,13 +19,13 @@ fn says(engine: &mut Engine, sender: ReplicaId, message: &ControlMessage) {
 fn each_dropped_datagram_is_counted_under_its_reason() {
     let mut engine = engine(true);
     says(&mut engine, OWN, &ControlMessage::Ping(1));
-    says(&mut engine, PEER, &ControlMessage::Namesake { to: STRANGER, from: Box::new(gary()) });
+    says(&mut engine, PEER, &ControlMessage::NameConflict { to: OUTSIDER, from: Box::new(gary()) });
     assert_eq!(engine.stats().misdirected, 2);
     says(&mut engine, PEER, &ControlMessage::Pong(1));
     assert_eq!(engine.stats().late, 1);
-    says(&mut engine, STRANGER, &ControlMessage::Offer(Vec::new()));
+    says(&mut engine, OUTSIDER, &ControlMessage::Offer(Vec::new()));
     assert_eq!(engine.stats().outside_roster, 1);
-    let rows = [row("cars", STRANGER, b"key")];
+    let rows = [row("cars", OUTSIDER, b"key")];
     datagram(&mut engine, kind::ROWS, PEER, |bytes| replication::pack_all(&rows, bytes));
     assert_eq!((engine.stats().rows_of_unknown, engine.stats().rows_refused), (1, 0));
     datagram(&mut engine, kind::REPORTS, PEER, |bytes| replication::pack_all(&rows, bytes));

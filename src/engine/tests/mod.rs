@@ -5,9 +5,9 @@ mod absurd;
 mod amplification;
 mod contact;
 mod copies;
-mod crowd;
 mod down_causes;
 mod drops;
+mod large_cluster;
 mod members;
 mod names;
 mod push;
@@ -38,7 +38,7 @@ use crate::wire::{self, Versions};
 
 pub(super) const OWN: ReplicaId = ReplicaId(1);
 pub(super) const PEER: ReplicaId = ReplicaId(2);
-pub(super) const STRANGER: ReplicaId = ReplicaId(3);
+pub(super) const OUTSIDER: ReplicaId = ReplicaId(3);
 pub(super) const NOW: Now = Now { instant: Instant::ZERO, wall_ms: 1_000_000 };
 
 /// The time `millis` milliseconds after [`NOW`].

@@ -17,27 +17,27 @@ fn names_taken(engine: &mut Engine) -> Vec<(ReplicaId, bool)> {
 /// Another replica of `larry`.
 fn second_larry() -> Identity {
     let node = NodeId::new("larry").unwrap();
-    Identity { address: ([127, 0, 0, 1], 4_879).into(), node, replica: STRANGER, boot: 7, renewal: 0 }
+    Identity { address: ([127, 0, 0, 1], 4_879).into(), node, replica: OUTSIDER, boot: 7, renewal: 0 }
 }
 
 #[test]
-fn only_a_message_to_this_replica_proves_a_live_namesake() {
+fn only_a_message_to_this_replica_proves_a_name_conflict() {
     let mut engine = engine(true);
     let from = Box::new(second_larry());
     for (to, second, said) in [(ReplicaId(9), 0, 0), (OWN, 1, 1), (OWN, 100, 0)] {
-        let envelope = Envelope { kind: kind::MESSAGE, cluster: wire::cluster_hash("parking"), sender: STRANGER };
-        let message = ControlMessage::Namesake { to, from: from.clone() };
+        let envelope = Envelope { kind: kind::MESSAGE, cluster: wire::cluster_hash("parking"), sender: OUTSIDER };
+        let message = ControlMessage::NameConflict { to, from: from.clone() };
         let bytes = wire::seal(wire::encode_onto(envelope.open(), &message));
         let now = Now { instant: Instant::ZERO + second * TICK, wall_ms: NOW.wall_ms };
         engine.handle(now, Input::Datagram { from: from.address, bytes });
         let taken = names_taken(&mut engine);
-        assert_eq!(taken, vec![(STRANGER, true); said], "to {to}, after {second} s");
+        assert_eq!(taken, vec![(OUTSIDER, true); said], "to {to}, after {second} s");
     }
 }
 
 #[test]
 fn a_newcomer_refused_for_its_name_does_not_form_a_cluster() {
-    for keeper in [STRANGER, PEER] {
+    for keeper in [OUTSIDER, PEER] {
         let mut engine = engine(false);
         let refusal = Refusal::NameTaken(Box::new(Identity { replica: keeper, ..second_larry() }));
         let mut now = NOW;

@@ -48,7 +48,7 @@ fn knows(engine: &Engine, author: ReplicaId, seq: u64) -> bool {
 
 #[test]
 fn only_members_push_to_members() {
-    for (formed, by, taken) in [(true, PEER, true), (true, STRANGER, false), (false, PEER, false)] {
+    for (formed, by, taken) in [(true, PEER, true), (true, OUTSIDER, false), (false, PEER, false)] {
         let mut engine = engine(formed);
         let stream = pushed(&mut engine, by);
         says(&mut engine, stream, frame(&[write(PEER, 1)]));
@@ -128,7 +128,7 @@ fn the_slowest_push_is_given_up_if_it_blocks_the_others() {
     let mut engine = engine(true);
     let frame = || bytes::Bytes::from(vec![0; BACKLOG_BYTES / 2]);
     (0..3).for_each(|_| engine.replication.pushing.backlog.push(frame()));
-    for (peer, id, next) in [(PEER, 2, 0), (STRANGER, 4, 1), (ReplicaId(4), 6, 3)] {
+    for (peer, id, next) in [(PEER, 2, 0), (OUTSIDER, 4, 1), (ReplicaId(4), 6, 3)] {
         let opened = stream(&mut engine.streams, true, StreamPhase::Pushing);
         let state = engine.streams.open.remove(&opened).unwrap();
         engine.streams.open.insert(StreamId(id), Stream { purpose: Purpose::Push, peer: Some(peer), ..state });

@@ -36,7 +36,7 @@ fn peers(engine: &mut Engine, of: StreamId) -> Vec<(Option<ReplicaId>, bool)> {
 
 #[test]
 fn long_frames_are_due_on_streams_of_rows_and_messages_only() {
-    let purposes = [Purpose::Watch, Purpose::Knock, Purpose::Repair, Purpose::Push, Purpose::Mail];
+    let purposes = [Purpose::Watch, Purpose::Knock, Purpose::Repair, Purpose::Push, Purpose::Messaging];
     for (purpose, long_frames) in purposes.into_iter().zip([false, false, true, true, true]) {
         let mut engine = engine(true);
         let stream = stream(&mut engine.streams, false, StreamPhase::Greeted);
@@ -49,12 +49,12 @@ fn long_frames_are_due_on_streams_of_rows_and_messages_only() {
 #[test]
 fn a_stream_is_one_of_a_member_once_the_admission_is_known() {
     let mut engine = engine(true);
-    let harry = identity("harry", STRANGER, 4_873);
+    let harry = identity("harry", OUTSIDER, 4_873);
     let stream = stream(&mut engine.streams, false, StreamPhase::Greeted);
     engine.handle(NOW, Input::Frame { stream, bytes: hello(harry.clone(), Purpose::Watch) });
     assert_eq!(peers(&mut engine, stream), [(None, false)]);
     engine.admit(&harry, Proof::Left);
-    assert_eq!(peers(&mut engine, stream), [(Some(STRANGER), false)]);
+    assert_eq!(peers(&mut engine, stream), [(Some(OUTSIDER), false)]);
 }
 
 #[test]
@@ -84,10 +84,10 @@ fn member_lists_are_exchanged_early_if_a_newcomer_is_missing() {
         replication.peers.hear(NOW, PEER, OWN, true, answer);
         replication.gossip.exchanged = after(1_000).instant;
         if is_missing {
-            members.silent_since.insert(STRANGER, after(1_000).instant);
+            members.silent_since.insert(OUTSIDER, after(1_000).instant);
         }
         if is_listed {
-            members.swim.apply(NOW.instant, vec![alive(identity("harry", STRANGER, 4_873))]);
+            members.swim.apply(NOW.instant, vec![alive(identity("harry", OUTSIDER, 4_873))]);
         }
         let is_early = is_missing && !is_listed;
         for (millis, is_due) in [(1_999, false), (2_000, is_early), (11_000, !is_early)] {
@@ -109,8 +109,8 @@ fn a_session_commits_its_end_and_lifts_the_clock() {
 
 #[test]
 fn a_session_with_a_row_that_was_refused_commits_nothing() {
-    let owner = [&STRANGER.0.to_be_bytes()[..], b"name"].concat();
-    let engine = pull(&[row("@claims", STRANGER, &owner), row("cars", PEER, b"key")]);
+    let owner = [&OUTSIDER.0.to_be_bytes()[..], b"name"].concat();
+    let engine = pull(&[row("@claims", OUTSIDER, &owner), row("cars", PEER, b"key")]);
     assert_eq!(engine.stats().rows_refused, 1);
     assert!(engine.cx.store.knows(Dot { replica: PEER, seq: 1 }), "what came counts");
     assert!(!engine.cx.store.knows(Dot { replica: PEER, seq: 7 }), "what the end claims does not");
@@ -136,19 +136,19 @@ fn a_newcomer_is_admitted_when_it_answers_the_welcome() {
     let identity = Identity {
         address: ([127, 0, 0, 1], 4_873).into(),
         node: NodeId::new("gary").unwrap(),
-        replica: STRANGER,
+        replica: OUTSIDER,
         boot: 40_000,
         renewal: 0,
     };
     let stream = stream(&mut engine.streams, false, StreamPhase::Greeted);
     engine.handle(NOW, Input::Frame { stream, bytes: hello(identity, Purpose::Join) });
-    assert!(engine.members.roster.is_admitted(PEER) && !engine.members.roster.is_admitted(STRANGER));
+    assert!(engine.members.roster.is_admitted(PEER) && !engine.members.roster.is_admitted(OUTSIDER));
     assert_eq!(peers(&mut engine, stream), [(None, true)]);
     let (knows, have) = (engine.members.roster.fingerprint(), Box::new(Have::Context(CausalContext::default())));
     let bytes = control_frame(&Control::Pull { roster: None, members: None, knows, have, expected: Vec::new() });
     engine.handle(NOW, Input::Frame { stream, bytes });
-    assert!(!engine.members.roster.is_admitted(PEER) && engine.members.roster.is_admitted(STRANGER));
-    assert_eq!(peers(&mut engine, stream), [(Some(STRANGER), true)], "its stream is one of a member now");
+    assert!(!engine.members.roster.is_admitted(PEER) && engine.members.roster.is_admitted(OUTSIDER));
+    assert_eq!(peers(&mut engine, stream), [(Some(OUTSIDER), true)], "its stream is one of a member now");
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use super::*;
 use std::time::Duration;
 
-use crate::crdt::{CausalContext, Proof, Roster, Superseded, Tenure};
+use crate::crdt::{CausalContext, NameRight, Proof, Roster, Superseded};
 use crate::engine::EvictionReason;
 use crate::engine::membership::succession::Name;
 use crate::engine::message::{Control, ControlMessage, Have, Hello, Purpose, Refusal, control_frame, kind};
@@ -31,7 +31,7 @@ fn sponsor(others: bool) -> Engine {
 
 /// Lets a newcomer with gary's name ask to join. Returns its stream and the outputs.
 fn come(engine: &mut Engine) -> (StreamId, Vec<Output>) {
-    let identity = identity("gary", STRANGER, 4_873);
+    let identity = identity("gary", OUTSIDER, 4_873);
     let (stream, from) = (StreamId(101), identity.address);
     let (spoken, cluster) = (Versions::OURS, "parking".to_owned());
     let hello = Hello { spoken, cluster, identity, purpose: Purpose::Join, roster: 0, members: 0 };
@@ -113,7 +113,7 @@ fn admitted(engine: &mut Engine, now: Now, stream: StreamId) -> Option<Supersede
     let (knows, have) = (engine.members.roster.fingerprint(), Box::new(Have::Context(CausalContext::default())));
     let bytes = control_frame(&Control::Pull { roster: None, members: None, knows, have, expected: Vec::new() });
     engine.handle(now, Input::Frame { stream, bytes });
-    engine.members.roster.get(STRANGER).filter(|_| engine.members.roster.is_admitted(STRANGER))?.tenure.supersedes
+    engine.members.roster.get(OUTSIDER).filter(|_| engine.members.roster.is_admitted(OUTSIDER))?.name_right.supersedes
 }
 
 #[test]
@@ -129,7 +129,7 @@ fn a_holder_that_answers_a_datagram_keeps_its_name() {
         assert_eq!(answer(&late, newcomer), None, "an answer to another question");
         let outputs = message(&mut engine, after(20), &from, &here(NOW.instant));
         assert!(is_refused(answer(&outputs, newcomer)));
-        assert!(engine.members.roster.is_admitted(PEER) && engine.members.roster.get(STRANGER).is_none());
+        assert!(engine.members.roster.is_admitted(PEER) && engine.members.roster.get(OUTSIDER).is_none());
     }
 }
 
@@ -218,7 +218,7 @@ fn a_holder_that_is_not_listed_is_checked_at_first() {
     let mut engine = engine(true);
     engine.members.silent_since.insert(PEER, NOW.instant);
     for (millis, name) in [(1_999, Name::Unsure(PEER)), (2_000, Name::Free(Some((PEER, Proof::Down))))] {
-        let newcomer = identity("gary", STRANGER, 4_873);
+        let newcomer = identity("gary", OUTSIDER, 4_873);
         engine.cx.now = after(millis);
         assert_eq!(engine.members.name_for(&engine.cx, &newcomer, None), name, "after {millis} ms");
     }
@@ -229,8 +229,8 @@ fn a_holder_that_is_not_listed_is_checked_at_first() {
 fn of_two_replicas_at_one_address_the_live_one_has_the_name() {
     for newcomer_answers in [true, false] {
         let mut engine = sponsor(true);
-        let address = identity("gary", STRANGER, 4_873).address;
-        let holder = Identity { replica: PEER, ..identity("gary", STRANGER, 4_873) };
+        let address = identity("gary", OUTSIDER, 4_873).address;
+        let holder = Identity { replica: PEER, ..identity("gary", OUTSIDER, 4_873) };
         engine.members.swim.apply(NOW.instant, vec![alive(holder)]);
         engine.handle(NOW, Input::StoreChanged);
         while engine.poll_output().is_some() {}
@@ -241,7 +241,7 @@ fn of_two_replicas_at_one_address_the_live_one_has_the_name() {
             _ => None,
         };
         let stream = outputs.iter().find_map(connect).unwrap();
-        let who = if newcomer_answers { STRANGER } else { PEER };
+        let who = if newcomer_answers { OUTSIDER } else { PEER };
         let identity = Box::new(identity("gary", who, 4_873));
         let welcome = Control::Welcome { identity, roster: None, members: None, spoken: Versions::OURS };
         engine.handle(after(1), Input::Connected { stream });
@@ -255,15 +255,15 @@ fn of_two_replicas_at_one_address_the_live_one_has_the_name() {
     }
 }
 
-/// The tenure of a replica that superseded larry.
-fn successor_of_larry(engine: &Engine) -> Tenure {
-    engine.members.roster.tenure_of(STRANGER, &larry().node, Proof::Silent, Stamp::from_millis(5))
+/// The name right of a replica that superseded larry.
+fn successor_of_larry(engine: &Engine) -> NameRight {
+    engine.members.roster.name_right_of(OUTSIDER, &larry().node, Proof::Silent, Stamp::from_millis(5))
 }
 
-/// A roster that says that [`STRANGER`] was admitted as a run of this node.
-fn admitting(node: &NodeId, tenure: Tenure) -> Roster {
+/// A roster that says that [`OUTSIDER`] was admitted as a run of this node.
+fn admitting(node: &NodeId, name_right: NameRight) -> Roster {
     let mut roster = Roster::new();
-    roster.admit(STRANGER, node.clone(), tenure);
+    roster.admit(OUTSIDER, node.clone(), name_right);
     roster
 }
 
@@ -273,10 +273,10 @@ fn admitting(node: &NodeId, tenure: Tenure) -> Roster {
 fn a_superseded_replica_gives_way_only_to_a_live_successor() {
     for lives in [true, false] {
         let mut engine = sponsor(true);
-        let heir = identity("larry", STRANGER, 4_879);
-        let tenure = successor_of_larry(&engine);
+        let heir = identity("larry", OUTSIDER, 4_879);
+        let name_right = successor_of_larry(&engine);
         let relay = identity("mary", RELAY, 4_874);
-        message(&mut engine, NOW, &relay, &ControlMessage::Roster(admitting(&heir.node, tenure)));
+        message(&mut engine, NOW, &relay, &ControlMessage::Roster(admitting(&heir.node, name_right)));
         assert!(engine.members.roster.is_admitted(OWN) && engine.cx.formed(), "nothing is known of the other yet");
         if lives {
             let here = ControlMessage::Here { who: Box::new(heir.clone()), by: OWN, sent: NOW.instant, stays: true };
@@ -290,11 +290,11 @@ fn a_superseded_replica_gives_way_only_to_a_live_successor() {
             assert_eq!(engine.status().name_taken_by, Some(address));
         } else {
             run(&mut engine, after(499));
-            assert_eq!(engine.members.roster.get(STRANGER), None);
+            assert_eq!(engine.members.roster.get(OUTSIDER), None);
             run(&mut engine, after(500));
             assert!(engine.members.roster.is_admitted(OWN) && engine.cx.formed());
-            let tenure = engine.members.roster.get(OWN).unwrap().tenure;
-            assert_eq!(tenure.supersedes, Some(Superseded { run: STRANGER, proof: Proof::Silent }));
+            let name_right = engine.members.roster.get(OWN).unwrap().name_right;
+            assert_eq!(name_right.supersedes, Some(Superseded { run: OUTSIDER, proof: Proof::Silent }));
             // Meanwhile, the others may have collected tombstones of rows that it still holds, and the other way round.
             assert_eq!(engine.members.roster.get(OWN).unwrap().length, 3, "others take it for an island");
             assert!(engine.replication.needs_bucket_repair.contains(&RELAY), "it takes others for one");
@@ -306,7 +306,7 @@ fn a_superseded_replica_gives_way_only_to_a_live_successor() {
 #[test]
 fn a_replica_keeps_its_name_until_its_successor_answers() {
     let mut engine = sponsor(true);
-    let heir = identity("larry", STRANGER, 4_879);
+    let heir = identity("larry", OUTSIDER, 4_879);
     let relay = identity("mary", RELAY, 4_874);
     let roster = admitting(&heir.node, successor_of_larry(&engine));
     message(&mut engine, NOW, &relay, &ControlMessage::Roster(roster));
@@ -317,23 +317,23 @@ fn a_replica_keeps_its_name_until_its_successor_answers() {
         engine.handle(now, Input::Deadline);
         assert!(engine.members.roster.is_admitted(OWN) && !engine.cx.is_gone(), "step {step}");
     }
-    engine.members.swim.declare_down(after(5_000).instant, STRANGER).unwrap();
+    engine.members.swim.declare_down(after(5_000).instant, OUTSIDER).unwrap();
     engine.handle(after(5_000), Input::StoreChanged);
-    let tenure = engine.members.roster.get(OWN).unwrap().tenure;
-    assert_eq!(tenure.supersedes, Some(Superseded { run: STRANGER, proof: Proof::Down }));
+    let name_right = engine.members.roster.get(OWN).unwrap().name_right;
+    assert_eq!(name_right.supersedes, Some(Superseded { run: OUTSIDER, proof: Proof::Down }));
     assert!(engine.members.roster.is_admitted(OWN) && engine.cx.formed());
 }
 
-/// The first roster gives the tenure to a run of another node. The second one changes the node.
+/// The first roster gives the name right to a run of another node. The second one changes the node.
 #[test]
 fn two_forged_rosters_do_not_take_a_name_without_proof() {
     let mut engine = sponsor(true);
-    engine.members.swim.apply(NOW.instant, vec![alive(identity("larry", STRANGER, 4_879))]);
+    engine.members.swim.apply(NOW.instant, vec![alive(identity("larry", OUTSIDER, 4_879))]);
     let relay = identity("mary", RELAY, 4_874);
     let ahead = successor_of_larry(&engine);
-    let behind = Tenure::first(STRANGER, Stamp::from_millis(2 * NOW.wall_ms));
-    for (node, tenure) in [("adam", ahead), ("larry", behind)] {
-        let roster = admitting(&NodeId::new(node).unwrap(), tenure);
+    let behind = NameRight::first(OUTSIDER, Stamp::from_millis(2 * NOW.wall_ms));
+    for (node, name_right) in [("adam", ahead), ("larry", behind)] {
+        let roster = admitting(&NodeId::new(node).unwrap(), name_right);
         message(&mut engine, NOW, &relay, &ControlMessage::Roster(roster));
         assert!(engine.members.roster.is_admitted(OWN) && !engine.cx.is_gone(), "{node}");
     }
@@ -344,10 +344,10 @@ fn two_forged_rosters_do_not_take_a_name_without_proof() {
 fn forged_successors_are_checked_a_few_at_a_time() {
     let mut engine = sponsor(true);
     let relay = identity("mary", RELAY, 4_874);
-    let tenure = successor_of_larry(&engine);
+    let name_right = successor_of_larry(&engine);
     for run in 1_000..1_100 {
         let mut roster = Roster::new();
-        roster.admit(ReplicaId(run), larry().node, tenure);
+        roster.admit(ReplicaId(run), larry().node, name_right);
         message(&mut engine, NOW, &relay, &ControlMessage::Roster(roster));
     }
     let outputs = run(&mut engine, after(100));
@@ -370,11 +370,11 @@ fn a_replica_answers_knocks_and_passes_on_those_of_members() {
             |(to, message)| matches!(message, ControlMessage::Knock { .. } | ControlMessage::Here { .. }).then_some(to);
         messages(outputs).filter_map(about_runs).collect()
     };
-    let stranger = identity("gary", STRANGER, 4_873);
+    let outsider = identity("gary", OUTSIDER, 4_873);
     assert_eq!(sent(&message(&mut engine, NOW, &relay, &knock(OWN, RELAY))), [relay.address]);
     assert_eq!(sent(&message(&mut engine, NOW, &relay, &knock(PEER, RELAY))), [gary().address]);
-    assert_eq!(sent(&message(&mut engine, NOW, &relay, &knock(PEER, STRANGER))), [], "two hops");
-    assert_eq!(sent(&message(&mut engine, NOW, &stranger, &knock(PEER, STRANGER))), [], "no member");
+    assert_eq!(sent(&message(&mut engine, NOW, &relay, &knock(PEER, OUTSIDER))), [], "two hops");
+    assert_eq!(sent(&message(&mut engine, NOW, &outsider, &knock(PEER, OUTSIDER))), [], "no member");
     let here = |by| ControlMessage::Here { who: Box::new(gary()), by, sent: NOW.instant, stays: true };
     assert_eq!(sent(&message(&mut engine, NOW, &gary(), &here(RELAY))), [relay.address]);
     assert_eq!(sent(&message(&mut engine, NOW, &relay, &here(RELAY))), [], "not by the one that was asked after");

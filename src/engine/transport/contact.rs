@@ -53,7 +53,7 @@ const AGAIN: Duration = Duration::from_millis(30);
 /// `Event::Unanswered` is emitted after this many pings and this
 /// much time without an answer from a node that sends beacons.
 const TRIES: u32 = 4;
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How the record of a new process reaches the other members, once the process has answered this node.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -68,7 +68,7 @@ pub(in crate::engine) enum Spread {
 
 /// The steps that wait for the answer of an address.
 #[derive(Debug, Default)]
-pub(in crate::engine) struct Steps {
+pub(in crate::engine) struct AwaitingProof {
     /// This node announces itself there, whichever process it is.
     pub(in crate::engine) announces: bool,
     /// The process that a member named there comes into the member list.
@@ -87,7 +87,7 @@ struct Contact {
     last: Instant,
     pings: u32,
     answered: Option<Instant>,
-    steps: Steps,
+    steps: AwaitingProof,
     /// Whether discovery found this address, and not only a datagram.
     found: bool,
     /// Whether a beacon named it.
@@ -99,7 +99,7 @@ struct Contact {
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Contacts(BTreeMap<SocketAddr, Contact>);
 
-impl Steps {
+impl AwaitingProof {
     /// Adds later steps. A later datagram replaces the former one, but an announcement stays until the next one.
     ///
     /// A member that has not noticed a restart announces itself once, and then sends what is for the former process.
@@ -142,7 +142,7 @@ impl Contacts {
             last: now,
             pings: 0,
             answered: None,
-            steps: Steps::default(),
+            steps: AwaitingProof::default(),
             found: false,
             calls: false,
             told: false,
@@ -203,7 +203,13 @@ impl Transport {
     }
 
     /// Lets steps wait for the answer of an address. Pings the address, unless that has just been done.
-    pub(super) fn after_answer(&mut self, cx: &mut Context, members: &Members, address: SocketAddr, steps: Steps) {
+    pub(super) fn after_answer(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        address: SocketAddr,
+        steps: AwaitingProof,
+    ) {
         let now = cx.now.instant;
         let contact = self.contacts.of(now, address);
         contact.steps.add(steps);
@@ -254,7 +260,7 @@ impl Transport {
         from: SocketAddr,
         sender: ReplicaId,
         number: u64,
-    ) -> Option<(SocketAddr, Steps)> {
+    ) -> Option<(SocketAddr, AwaitingProof)> {
         let (number, asks) = halves(number);
         let found = self.contacts.0.iter_mut().find(|(_, contact)| contact.number == Some(number));
         let Some((&address, contact)) = found else {
@@ -285,7 +291,7 @@ impl Transport {
         let is_sought = |address| !members.is_live_address(address);
         self.contacts.0.retain(|address, contact| now.since(contact.last) < MEMORY && is_sought(*address));
         let silent = |(_, contact): &(&SocketAddr, &mut Contact)| {
-            contact.calls && !contact.told && contact.pings >= TRIES && now.since(contact.since) >= PATIENCE
+            contact.calls && !contact.told && contact.pings >= TRIES && now.since(contact.since) >= TIMEOUT
         };
         let silent: Vec<(SocketAddr, bool)> = self
             .contacts

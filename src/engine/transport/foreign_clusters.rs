@@ -82,7 +82,7 @@ impl Transport {
     }
 
     fn say_other_cluster(&mut self, cx: &mut Context, address: SocketAddr, cluster: u64, name: Option<String>) {
-        if self.strangers.clusters.is_due(cx.now.instant, cluster, AGAIN) {
+        if self.foreign_clusters.clusters.is_due(cx.now.instant, cluster, AGAIN) {
             cx.event(Event::OtherCluster { address, name });
         }
     }
@@ -94,16 +94,16 @@ mod tests {
 
     #[test]
     fn each_cluster_is_reported_hourly_and_only_64_are_remembered() {
-        let (mut said, start) = (Throttle::default(), Instant::ZERO + AGAIN);
-        assert!(said.is_due(start, 0_u64, AGAIN));
-        assert!(!said.is_due(start + AGAIN - CROWDED, 0, AGAIN));
-        assert!(said.is_due(start + AGAIN, 0, AGAIN));
+        let (mut throttle, start) = (Throttle::default(), Instant::ZERO + AGAIN);
+        assert!(throttle.is_due(start, 0_u64, AGAIN));
+        assert!(!throttle.is_due(start + AGAIN - CROWDED, 0, AGAIN));
+        assert!(throttle.is_due(start + AGAIN, 0, AGAIN));
         let later = start + AGAIN + CROWDED;
-        let due = (1..1_000).filter(|what| said.is_due(later, *what, AGAIN)).count();
-        assert_eq!((due, said.at.len()), (63, 64));
-        assert!(said.is_due(later + CROWDED, 1_000, AGAIN), "the oldest makes room");
-        assert!(!said.is_due(later + CROWDED, 1_001, AGAIN), "not for all clusters at once");
-        assert_eq!(said.at.len(), 64);
-        assert!(!said.at.contains_key(&0));
+        let due = (1..1_000).filter(|what| throttle.is_due(later, *what, AGAIN)).count();
+        assert_eq!((due, throttle.at.len()), (63, 64));
+        assert!(throttle.is_due(later + CROWDED, 1_000, AGAIN), "the oldest makes room");
+        assert!(!throttle.is_due(later + CROWDED, 1_001, AGAIN), "not for all clusters at once");
+        assert_eq!(throttle.at.len(), 64);
+        assert!(!throttle.at.contains_key(&0));
     }
 }

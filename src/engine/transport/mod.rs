@@ -22,23 +22,23 @@ use crate::wire::Versions;
 /// protocol versions of other nodes, and nodes that are not members.
 #[derive(Debug)]
 pub(in crate::engine) struct Transport {
-    pub(in crate::engine) guard: RateLimiter,
+    pub(in crate::engine) rate_limiter: RateLimiter,
     pub(in crate::engine) budget: Budget,
-    pub(in crate::engine) speech: ProtocolVersions,
+    pub(in crate::engine) versions: ProtocolVersions,
     pub(in crate::engine) contacts: Contacts,
     pub(in crate::engine) subnets: Subnets,
-    pub(in crate::engine) strangers: ForeignClusters,
+    pub(in crate::engine) foreign_clusters: ForeignClusters,
 }
 
 impl Transport {
     pub(in crate::engine) fn new(now: Instant, protocol: Versions) -> Self {
         Self {
-            guard: RateLimiter::new(now),
+            rate_limiter: RateLimiter::new(now),
             budget: Budget::default(),
-            speech: ProtocolVersions::new(protocol),
+            versions: ProtocolVersions::new(protocol),
             contacts: Contacts::default(),
             subnets: Subnets::default(),
-            strangers: ForeignClusters::default(),
+            foreign_clusters: ForeignClusters::default(),
         }
     }
 }

@@ -17,7 +17,7 @@ use std::net::{IpAddr, SocketAddr};
 use bytes::Bytes;
 use ipnet::IpNet;
 
-use super::contact::{Spread, Steps};
+use super::contact::{AwaitingProof, Spread};
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::transport::Transport;
@@ -62,7 +62,7 @@ impl Transport {
         if let Some(source) = source.filter(|source| !self.is_proved(cx, members, source.address)) {
             if is_of_one(source.address) {
                 let hears = Some((source.replica, Bytes::copy_from_slice(bytes)));
-                self.after_answer(cx, members, source.address, Steps { hears, ..Steps::default() });
+                self.after_answer(cx, members, source.address, AwaitingProof { hears, ..AwaitingProof::default() });
             }
             return Ok(());
         }
@@ -115,6 +115,11 @@ impl Transport {
         }
         // The process answers, so a suspicion that others may have is over.
         let record = MemberRecord { state: SwimState::Alive, ..record };
-        self.after_answer(cx, members, address, Steps { lists: Some((record, spread)), ..Steps::default() });
+        self.after_answer(
+            cx,
+            members,
+            address,
+            AwaitingProof { lists: Some((record, spread)), ..AwaitingProof::default() },
+        );
     }
 }

@@ -32,7 +32,7 @@ const SAY_AGAIN: Duration = Duration::from_secs(3_600);
 const REFUSED: Duration = Duration::from_secs(3);
 
 /// How many addresses without a member are remembered in addition to the members.
-const STRANGERS: usize = 256;
+const NON_MEMBERS: usize = 256;
 
 /// The known protocol versions of other nodes.
 #[derive(Debug)]
@@ -46,15 +46,15 @@ pub(in crate::engine) struct ProtocolVersions {
     /// reported. That member may know members that this node does not know.
     told: Versions,
     answered: Throttle<SocketAddr>,
-    said: Throttle<SocketAddr>,
+    throttle: Throttle<SocketAddr>,
     /// The member whose versions kept this node out of the cluster, and when.
     refused: Option<(SocketAddr, Versions, Instant)>,
 }
 
 impl ProtocolVersions {
     pub(in crate::engine) fn new(own: Versions) -> Self {
-        let (answered, said) = (Throttle::default(), Throttle::default());
-        Self { own, heard: BTreeMap::new(), mixed: false, told: own, answered, said, refused: None }
+        let (answered, throttle) = (Throttle::default(), Throttle::default());
+        Self { own, heard: BTreeMap::new(), mixed: false, told: own, answered, throttle, refused: None }
     }
 
     /// The version in which to write to an address.
@@ -65,7 +65,7 @@ impl ProtocolVersions {
 
     /// Records the versions of a node.
     pub(in crate::engine) fn hear(&mut self, from: SocketAddr, versions: Versions) {
-        if self.heard.len() < MAX_MEMBERS + STRANGERS || self.heard.contains_key(&from) {
+        if self.heard.len() < MAX_MEMBERS + NON_MEMBERS || self.heard.contains_key(&from) {
             self.heard.insert(from, versions);
             self.mixed |= versions != self.own;
         }
@@ -90,44 +90,44 @@ impl ProtocolVersions {
 impl Transport {
     /// Whether this node can read a datagram with this front.
     pub(in crate::engine) fn reads(&self, front: Front) -> bool {
-        front.kind != wire::VERSIONS && self.speech.own.has(front.version)
+        front.kind != wire::VERSIONS && self.versions.own.has(front.version)
     }
 
     fn misheard(&mut self, cx: &mut Context, from: SocketAddr, front: Front) {
-        self.speech.hear(from, front.versions);
-        if self.speech.own.shared(front.versions).is_none() {
+        self.versions.hear(from, front.versions);
+        if self.versions.own.shared(front.versions).is_none() {
             self.say_no_common_protocol(cx, from, front.versions);
         }
     }
 
     fn say_no_common_protocol(&mut self, cx: &mut Context, address: SocketAddr, theirs: Versions) {
-        if self.speech.said.is_due(cx.now.instant, address, SAY_AGAIN) {
-            let ours = self.speech.own;
+        if self.versions.throttle.is_due(cx.now.instant, address, SAY_AGAIN) {
+            let ours = self.versions.own;
             cx.event(Event::NoCommonProtocol { address, theirs, ours });
         }
     }
 
     /// Forgets the versions of nodes that are not members, once there are many of them.
-    pub(in crate::engine) fn forget_speech(&mut self, members: &Members) {
-        if self.speech.heard.len() > members.live().len() + STRANGERS {
+    pub(in crate::engine) fn forget_versions(&mut self, members: &Members) {
+        if self.versions.heard.len() > members.live().len() + NON_MEMBERS {
             let swim = &members.swim;
-            self.speech.heard.retain(|address, _| swim.at(*address).is_some());
+            self.versions.heard.retain(|address, _| swim.at(*address).is_some());
         }
-        let own = self.speech.own;
-        self.speech.mixed = self.speech.heard.values().any(|theirs| *theirs != own);
+        let own = self.versions.own;
+        self.versions.mixed = self.versions.heard.values().any(|theirs| *theirs != own);
     }
 
     /// The versions that this node and all live members have in common, as far as is known. There may be none if the
     /// sides of a partition were updated without each other. The result is then the versions of this node alone.
     pub(in crate::engine) fn spoken_by_all(&self, members: &Members) -> Versions {
-        let own = self.speech.own;
-        if !self.speech.mixed && self.speech.told == own {
+        let own = self.versions.own;
+        if !self.versions.mixed && self.versions.told == own {
             // This is almost always the case, and every digest needs the result.
             return own;
         }
-        let of = |member| self.speech.heard.get(&members.address_of(member)?);
+        let of = |member| self.versions.heard.get(&members.address_of(member)?);
         // Other members may know the versions of a member from which this node has received nothing yet.
-        let each = members.live().iter().map(|member| of(*member).copied().unwrap_or(self.speech.told));
+        let each = members.live().iter().map(|member| of(*member).copied().unwrap_or(self.versions.told));
         each.filter(|theirs| *theirs != own).try_fold(own, Versions::shared).unwrap_or(own)
     }
 
@@ -141,7 +141,7 @@ impl Transport {
         spoken: Versions,
     ) {
         if !cx.formed() || members.roster.is_admitted(member) {
-            self.speech.told = spoken;
+            self.versions.told = spoken;
         }
     }
 
@@ -152,7 +152,7 @@ impl Transport {
             return None;
         }
         let addresses = members.live().iter().filter_map(|member| members.address_of(*member));
-        let ranges = addresses.filter_map(|address| Some((address, *self.speech.heard.get(&address)?)));
+        let ranges = addresses.filter_map(|address| Some((address, *self.versions.heard.get(&address)?)));
         let blocker = ranges.into_iter().find(|(_, theirs)| theirs.shared(spoken).is_none());
         let (address, theirs) = blocker.unwrap_or_else(|| (members.swim.identity().address, all));
         Some(Refusal::Protocol(theirs, address))
@@ -168,13 +168,13 @@ impl Transport {
         sender: ReplicaId,
         spoken: Versions,
     ) {
-        let own = self.speech.own;
+        let own = self.versions.own;
         if own.shared(spoken).is_some() {
             return;
         }
         let known = members.swim.members().filter_map(|(identity, _)| {
             let address = identity.address;
-            Some((address, *self.speech.heard.get(&address)?))
+            Some((address, *self.versions.heard.get(&address)?))
         });
         let blocker = known.into_iter().find(|(_, theirs)| own.shared(*theirs).is_none());
         let blocker = blocker.or_else(|| Some((members.address_of(sender)?, spoken)));
@@ -183,21 +183,21 @@ impl Transport {
 
     /// Handles a refusal: a member and this node have no version in common.
     pub(in crate::engine) fn refused_by_speaker(&mut self, cx: &mut Context, address: SocketAddr, theirs: Versions) {
-        self.speech.refused = Some((address, theirs, cx.now.instant));
+        self.versions.refused = Some((address, theirs, cx.now.instant));
         self.say_no_common_protocol(cx, address, theirs);
     }
 
     /// Why this node is not ready, if its versions are the reason.
     pub(in crate::engine) fn refused_for_protocol(&self, cx: &Context) -> Option<NotReady> {
-        let (address, theirs, at) = self.speech.refused?;
-        let ours = self.speech.own;
+        let (address, theirs, at) = self.versions.refused?;
+        let ours = self.versions.own;
         let is_kept_out = !cx.formed() && cx.now.instant.since(at) < REFUSED;
         is_kept_out.then_some(NotReady::NoCommonProtocol { address, theirs, ours })
     }
 
     /// Sends this side's first frame on a stream. Nodes of every version can read its front.
     pub(in crate::engine) fn first_frame(&self, cx: &mut Context, stream: StreamId, version: u8, control: &Control) {
-        let bytes = self.speech.seal_in(version, wire::encode_onto(wire::open(kind::MESSAGE), control));
+        let bytes = self.versions.seal_in(version, wire::encode_onto(wire::open(kind::MESSAGE), control));
         cx.stats.stream_bytes += bytes.len() as u64;
         cx.outputs.push_back(Output::Frame { stream, bytes });
     }
@@ -220,7 +220,7 @@ impl Transport {
             return Ok((front, None));
         }
         if outgoing {
-            self.speech.hear(from, front.versions);
+            self.versions.hear(from, front.versions);
         }
         if front.kind == kind::MESSAGE {
             Ok((front, Some(FrameBody::Control(wire::decode(body)?))))
@@ -241,12 +241,12 @@ impl Transport {
     ) -> bool {
         cx.stats.other_protocol += 1;
         self.misheard(cx, from, front);
-        if front.kind == wire::BEACON && self.speech.own.shared(front.versions).is_some() {
+        if front.kind == wire::BEACON && self.versions.own.shared(front.versions).is_some() {
             return true;
         }
-        if front.kind != wire::VERSIONS && self.speech.answered.is_due(cx.now.instant, from, ANSWER_AGAIN) {
+        if front.kind != wire::VERSIONS && self.versions.answered.is_due(cx.now.instant, from, ANSWER_AGAIN) {
             // The answer is as long as the shortest possible datagram.
-            let answer = self.speech.say_versions();
+            let answer = self.versions.say_versions();
             self.put_out(cx, members, from, answer, false);
         }
         false
@@ -254,7 +254,7 @@ impl Transport {
 
     /// Answers a stream in an unreadable version with the versions of this node, and nothing else.
     pub(in crate::engine) fn answer_unread(&self, cx: &mut Context, stream: StreamId) {
-        let bytes = self.speech.say_versions();
+        let bytes = self.versions.say_versions();
         cx.outputs.push_back(Output::Frame { stream, bytes });
     }
 }
@@ -267,13 +267,13 @@ mod tests {
     #[test]
     fn unknown_nodes_get_the_lowest_version_others_the_best_shared() {
         let address = |port| SocketAddr::from(([10, 0, 0, 1], port));
-        let mut speech = ProtocolVersions::new(Versions { low: 2, high: 5 });
-        speech.hear(address(1), Versions { low: 1, high: 3 });
-        speech.hear(address(2), Versions { low: 4, high: 9 });
-        speech.hear(address(3), Versions { low: 6, high: 9 });
-        assert_eq!([1, 2, 3, 4].map(|port| speech.version_for(address(port))), [3, 5, 2, 2]);
-        (0..u16::MAX).for_each(|port| speech.hear(address(port), Versions::OURS));
-        assert_eq!(speech.heard.len(), MAX_MEMBERS + STRANGERS);
+        let mut versions = ProtocolVersions::new(Versions { low: 2, high: 5 });
+        versions.hear(address(1), Versions { low: 1, high: 3 });
+        versions.hear(address(2), Versions { low: 4, high: 9 });
+        versions.hear(address(3), Versions { low: 6, high: 9 });
+        assert_eq!([1, 2, 3, 4].map(|port| versions.version_for(address(port))), [3, 5, 2, 2]);
+        (0..u16::MAX).for_each(|port| versions.hear(address(port), Versions::OURS));
+        assert_eq!(versions.heard.len(), MAX_MEMBERS + NON_MEMBERS);
     }
 
     /// Whether this is the answer to a node that cannot be read: only the versions of this node.
@@ -291,15 +291,16 @@ mod tests {
             cx.now = after(1_000 * second);
             transport.budget.begin(from, asked.len());
             transport.unread(&mut cx, &members, from, front);
-            let said = cx.put_outs();
+            let throttle = cx.put_outs();
             let answer = |output: &Output| match output {
                 Output::Datagram { to, bytes } => *to == from && is_answer(bytes) && bytes.len() <= asked.len(),
                 _ => false,
             };
             let told = Event::NoCommonProtocol { address: from, theirs, ours: Versions::OURS };
-            let told = said.iter().filter(|output| matches!(output, Output::Event(event) if *event == told)).count();
-            let answered = said.iter().filter(|output| answer(output)).count();
-            assert_eq!((answered, told, said.len()), (answers, events, answers + events), "after {second} s");
+            let told =
+                throttle.iter().filter(|output| matches!(output, Output::Event(event) if *event == told)).count();
+            let answered = throttle.iter().filter(|output| answer(output)).count();
+            assert_eq!((answered, told, throttle.len()), (answers, events, answers + events), "after {second} s");
         }
         // An answer is not answered. Otherwise two nodes would answer each other endlessly.
         let answer = wire::seal_in(7, theirs, wire::open(wire::VERSIONS));

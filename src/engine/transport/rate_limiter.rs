@@ -31,7 +31,7 @@ const MESSAGES: Rate = Rate { per_second: 20_000, at_once: 20_000 };
 
 /// How many datagrams all non-members together may send. Those that have answered this node lately have a share of
 /// their own, equally large. A thousand nodes that join at once get through within a second or two.
-const STRANGERS: Rate = Rate { per_second: 2_000, at_once: 4_000 };
+const NON_MEMBERS: Rate = Rate { per_second: 2_000, at_once: 4_000 };
 
 /// How many unknown addresses from discovery may be contacted. If discovery finds a thousand at once, the first of them
 /// report the others. The limit is low because beacons can be forged.
@@ -106,20 +106,20 @@ pub(in crate::engine) struct RateLimiter {
     /// keep out what the member itself sends.
     members: BTreeMap<(ReplicaId, bool), [Bucket; 3]>,
     /// Of non-members: those that have not answered this node lately, and those that have.
-    strangers: [Bucket; 2],
+    non_members: [Bucket; 2],
     greetings: Bucket,
 }
 
 impl RateLimiter {
     pub(in crate::engine) fn new(now: Instant) -> Self {
-        let (strangers, greetings) = ([Bucket::full(now, STRANGERS); 2], Bucket::full(now, GREETINGS));
-        Self { members: BTreeMap::new(), strangers, greetings }
+        let (non_members, greetings) = ([Bucket::full(now, NON_MEMBERS); 2], Bucket::full(now, GREETINGS));
+        Self { members: BTreeMap::new(), non_members, greetings }
     }
 
     /// Whether a datagram of a non-member is to be handled. `has_answered`: a process at its address has answered this
     /// node lately. It is about to join, so a flood with forged sources must not keep it out.
-    pub(in crate::engine) fn admits_stranger(&mut self, now: Instant, has_answered: bool) -> bool {
-        self.strangers[usize::from(has_answered)].take(now, STRANGERS)
+    pub(in crate::engine) fn admits_non_member(&mut self, now: Instant, has_answered: bool) -> bool {
+        self.non_members[usize::from(has_answered)].take(now, NON_MEMBERS)
     }
 
     /// Whether a datagram of a member is to be handled. `at_home`: it comes from the known address of that member.
@@ -153,17 +153,17 @@ mod tests {
 
     #[test]
     fn discovery_leads_to_a_limited_number_of_contacts_at_once() {
-        let mut guard = RateLimiter::new(Instant::ZERO);
-        assert_eq!((0..1_000).filter(|_| guard.may_greet(Instant::ZERO)).count() as u64, GREETINGS.at_once);
+        let mut rate_limiter = RateLimiter::new(Instant::ZERO);
+        assert_eq!((0..1_000).filter(|_| rate_limiter.may_greet(Instant::ZERO)).count() as u64, GREETINGS.at_once);
         let later = Instant::ZERO + Duration::from_millis(500);
-        assert_eq!((0..1_000).filter(|_| guard.may_greet(later)).count() as u64, GREETINGS.per_second / 2);
+        assert_eq!((0..1_000).filter(|_| rate_limiter.may_greet(later)).count() as u64, GREETINGS.per_second / 2);
     }
 
     #[test]
     fn a_member_may_send_exactly_as_many_at_once_as_is_stated() {
-        let mut guard = RateLimiter::new(Instant::ZERO);
+        let mut rate_limiter = RateLimiter::new(Instant::ZERO);
         for traffic in [Traffic::Membership, Traffic::Rows, Traffic::Messages] {
-            let mut send = || guard.admits_member(Instant::ZERO, ReplicaId(3), true, traffic);
+            let mut send = || rate_limiter.admits_member(Instant::ZERO, ReplicaId(3), true, traffic);
             let most = traffic.rate().at_once;
             let taken = (0..most - 1).filter(|_| send()).count() as u64;
             assert_eq!((taken, send(), send()), (most - 1, true, false), "{traffic:?}");
@@ -174,29 +174,29 @@ mod tests {
     #[test]
     fn a_flood_of_messages_is_cut_and_keeps_nothing_else_out() {
         let (gary, start) = (ReplicaId(3), Instant::ZERO);
-        let mut guard = RateLimiter::new(start);
+        let mut rate_limiter = RateLimiter::new(start);
         let taken = (0..920_000_u32).filter(|number| {
             let now = start + Duration::from_secs(10) * *number / 920_000;
-            guard.admits_member(now, gary, true, Traffic::Messages)
+            rate_limiter.admits_member(now, gary, true, Traffic::Messages)
         });
         let most = MESSAGES.at_once + 10 * MESSAGES.per_second;
         let taken = taken.count() as u64;
         assert!((most * 9 / 10..=most).contains(&taken), "{taken}");
         let end = start + Duration::from_secs(10);
-        assert!(guard.admits_member(end, gary, true, Traffic::Membership), "its answers to probes get through");
-        assert!(guard.admits_member(end, gary, false, Traffic::Messages), "the flood came from another address");
-        assert!(guard.admits_member(end, ReplicaId(4), true, Traffic::Messages), "another member");
+        assert!(rate_limiter.admits_member(end, gary, true, Traffic::Membership), "its answers to probes get through");
+        assert!(rate_limiter.admits_member(end, gary, false, Traffic::Messages), "the flood came from another address");
+        assert!(rate_limiter.admits_member(end, ReplicaId(4), true, Traffic::Messages), "another member");
     }
 
     #[test]
     fn non_members_share_one_limit_and_those_that_answered_another() {
-        let mut guard = RateLimiter::new(Instant::ZERO);
+        let mut rate_limiter = RateLimiter::new(Instant::ZERO);
         for has_answered in [false, true] {
-            let flood = (0..10_000_u32).filter(|_| guard.admits_stranger(Instant::ZERO, has_answered)).count();
-            assert_eq!(flood as u64, STRANGERS.at_once);
+            let flood = (0..10_000_u32).filter(|_| rate_limiter.admits_non_member(Instant::ZERO, has_answered)).count();
+            assert_eq!(flood as u64, NON_MEMBERS.at_once);
         }
-        assert!(guard.admits_member(Instant::ZERO, ReplicaId(3), true, Traffic::Messages));
+        assert!(rate_limiter.admits_member(Instant::ZERO, ReplicaId(3), true, Traffic::Messages));
         let later = Instant::ZERO + Duration::from_secs(1);
-        assert!(guard.admits_stranger(later, false));
+        assert!(rate_limiter.admits_non_member(later, false));
     }
 }

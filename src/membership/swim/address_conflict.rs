@@ -88,11 +88,12 @@ mod tests {
 
     #[test]
     fn only_a_persistent_rival_gets_the_address() {
-        let mut outbid = AddressConflict::default();
+        let mut address_conflict = AddressConflict::default();
         for predecessor in 1..=MOST + 2 {
-            assert_eq!(outbid.answer(Instant::ZERO, &identity(predecessor)), Resolution::Move);
+            assert_eq!(address_conflict.answer(Instant::ZERO, &identity(predecessor)), Resolution::Move);
         }
-        let answers: Vec<Resolution> = (0..MOST + 2).map(|_| outbid.answer(Instant::ZERO, &identity(100))).collect();
+        let answers: Vec<Resolution> =
+            (0..MOST + 2).map(|_| address_conflict.answer(Instant::ZERO, &identity(100))).collect();
         assert_eq!(answers[..MOST], [Resolution::Move; MOST]);
         assert_eq!(answers[MOST..], [Resolution::GiveWay, Resolution::Nothing]);
     }

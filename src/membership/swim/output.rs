@@ -19,7 +19,7 @@ pub enum SwimOutput {
     /// The member list changed.
     Change(MemberChange),
     /// Another process claims this node's address, and each moved past the other several times.
-    Contested {
+    AddressConflict {
         /// The other process.
         rival: Identity,
         /// Whether this node keeps the address, because the other process gave up. Otherwise the

@@ -76,11 +76,11 @@ impl Swim {
         let ahead = ahead.filter(|ahead| ahead.supersedes(self.identity()) && !self.left);
         let Some(rival) = ahead else { return };
         let Some(moved) = self.identity().moved_past(&rival) else { return };
-        match self.outbid.answer(self.collector.now, &rival) {
+        match self.address_conflict.answer(self.collector.now, &rival) {
             Resolution::Move => {
                 let _ = self.foca.change_identity(moved, &mut self.collector);
             }
-            Resolution::GiveWay => self.outputs.push_back(SwimOutput::Contested { rival, keeps: false }),
+            Resolution::GiveWay => self.outputs.push_back(SwimOutput::AddressConflict { rival, keeps: false }),
             Resolution::Nothing => {}
         }
     }

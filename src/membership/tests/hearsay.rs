@@ -38,17 +38,17 @@ fn after_a_return() -> (Swim, MemberRecord) {
 type Accuse<'a> = dyn Fn(&mut Swim, Instant) + 'a;
 
 /// Runs `look` once for each way in which records arrive.
-fn by_each_door(mut look: impl FnMut(&mut Swim, &Accuse<'_>)) {
+fn by_each_path(mut look: impl FnMut(&mut Swim, &Accuse<'_>)) {
     let down = || record(SUBJECT, SwimState::Down);
     let (_, accuser) = after_a_return();
     let gossip = direct::gossip(&accuser, &identity(0), down()).unwrap();
-    let doors: [&Accuse<'_>; 3] = [
+    let endpoints: [&Accuse<'_>; 3] = [
         &|swim, now| swim.handle_datagram(now, &gossip).unwrap(),
         &|swim, now| drop(swim.apply_news(now, replica(ACCUSER), vec![down()], false)),
         &|swim, now| swim.exchanged(now, replica(ACCUSER), Some(vec![down()])),
     ];
-    for door in doors {
-        look(&mut after_a_return().0, door);
+    for path in endpoints {
+        look(&mut after_a_return().0, path);
     }
 }
 
@@ -64,7 +64,7 @@ fn sent_to_subject(swim: &mut Swim) -> usize {
 
 #[test]
 fn contact_since_the_accuser_went_away_refutes_without_a_probe() {
-    by_each_door(|swim, accuse| {
+    by_each_path(|swim, accuse| {
         swim.heard_from(at(1_001), replica(SUBJECT));
         accuse(swim, at(10_001));
         assert_eq!((liveness(swim), sent_to_subject(swim)), (SwimState::Alive, 0));
@@ -74,7 +74,7 @@ fn contact_since_the_accuser_went_away_refutes_without_a_probe() {
 
 #[test]
 fn an_accused_member_is_asked_once_and_stays_if_it_answers() {
-    by_each_door(|swim, accuse| {
+    by_each_path(|swim, accuse| {
         swim.heard_from(at(999), replica(SUBJECT));
         accuse(swim, at(10_001));
         accuse(swim, at(10_002));
@@ -88,7 +88,7 @@ fn an_accused_member_is_asked_once_and_stays_if_it_answers() {
 
 #[test]
 fn an_accused_member_that_does_not_answer_is_suspected() {
-    by_each_door(|swim, accuse| {
+    by_each_path(|swim, accuse| {
         let timeout = SwimTiming::lan().probe_timeout;
         accuse(swim, at(10_001));
         for due in [at(10_001) + timeout / 2, at(10_001) + timeout] {
@@ -104,7 +104,7 @@ fn an_accused_member_that_does_not_answer_is_suspected() {
 
 #[test]
 fn a_verdict_about_a_silent_suspect_is_applied_at_once() {
-    by_each_door(|swim, accuse| {
+    by_each_path(|swim, accuse| {
         swim.exchanged(at(10_000), replica(ACCUSER), None);
         let SwimTiming { suspicion, probe_timeout, .. } = SwimTiming::lan();
         swim.apply(at(10_000), vec![record(SUBJECT, SwimState::Suspect)]);
@@ -127,7 +127,7 @@ fn told_by(swim: &mut Swim) -> Option<ReplicaId> {
 
 #[test]
 fn an_unanswered_question_counts_before_the_word_of_another_member() {
-    by_each_door(|swim, accuse| {
+    by_each_path(|swim, accuse| {
         swim.exchanged(at(10_000), replica(ACCUSER), None);
         let SwimTiming { suspicion, probe_timeout, .. } = SwimTiming::lan();
         swim.apply(at(10_000), vec![record(SUBJECT, SwimState::Suspect)]);
@@ -150,10 +150,10 @@ fn news_and_a_goodbye_name_their_sender() {
 
 #[test]
 fn only_news_is_applied_without_a_check() {
-    let mut door = 0;
-    by_each_door(|swim, accuse| {
-        let (is_news, timeout) = (door == 1, SwimTiming::lan().probe_timeout);
-        door += 1;
+    let mut path = 0;
+    by_each_path(|swim, accuse| {
+        let (is_news, timeout) = (path == 1, SwimTiming::lan().probe_timeout);
+        path += 1;
         swim.exchanged(at(10_000), replica(ACCUSER), None);
         // The subject was suspected before, and was heard since.
         swim.apply(at(9_000), vec![record(SUBJECT, SwimState::Suspect)]);
@@ -250,9 +250,9 @@ fn a_member_that_was_missing_or_renewed_counts_as_away() {
 #[test]
 fn contacts_are_forgotten_with_their_members() {
     let (mut swim, _) = after_a_return();
-    for stranger in 100..200 {
-        swim.heard_from(at(10_000), ReplicaId(stranger));
-        swim.missing(at(10_000), ReplicaId(stranger));
+    for outsider in 100..200 {
+        swim.heard_from(at(10_000), ReplicaId(outsider));
+        swim.missing(at(10_000), ReplicaId(outsider));
     }
     swim.forget_unknown(|replica| replica == ReplicaId(150));
     assert_eq!(swim.remembered_contacts(), 3, "the accuser, and the one that is known otherwise twice");

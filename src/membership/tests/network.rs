@@ -160,7 +160,9 @@ impl Network {
                 SwimOutput::Change(change) => self.changes[node].push((self.now, change)),
                 SwimOutput::Send { to, bytes } => self.send(node, to, bytes),
                 SwimOutput::Elsewhere { .. } => {}
-                SwimOutput::Contested { rival, .. } => panic!("{rival} is a second one at the address of node {node}"),
+                SwimOutput::AddressConflict { rival, .. } => {
+                    panic!("{rival} is a second one at the address of node {node}")
+                }
             }
         }
     }

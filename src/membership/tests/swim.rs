@@ -181,12 +181,12 @@ fn a_ping_to_a_suspect_carries_the_suspicion() {
 #[test]
 fn a_node_told_that_it_is_down_answers_with_a_new_identity() {
     let mut swim = Swim::new(identity(0), &SwimTiming::lan(), 1);
-    let stranger = MemberRecord { identity: identity(1), incarnation: 0, state: SwimState::Alive };
-    let down = MemberRecord { state: SwimState::Down, ..stranger.clone() };
-    swim.apply(Instant::ZERO, vec![stranger.clone()]);
+    let outsider = MemberRecord { identity: identity(1), incarnation: 0, state: SwimState::Alive };
+    let down = MemberRecord { state: SwimState::Down, ..outsider.clone() };
+    swim.apply(Instant::ZERO, vec![outsider.clone()]);
     swim.apply(Instant::ZERO, vec![down]);
     while swim.poll().is_some() {}
-    let notice = direct::turn_undead(&stranger, &identity(0)).unwrap();
+    let notice = direct::turn_undead(&outsider, &identity(0)).unwrap();
     swim.handle_datagram(Instant::ZERO, &notice).unwrap();
     let sent = std::iter::from_fn(|| swim.poll()).filter(|output| matches!(output, SwimOutput::Send { .. })).count();
     assert_eq!(sent, 2, "a notice in return, since it is Down here, and an announcement");
@@ -334,7 +334,7 @@ fn a_conflict_about_an_address_ends_and_both_report_it() {
             swims[this].apply(now, vec![record]);
             swims[this].handle_deadline(now, |_| true);
             let said = std::iter::from_fn(|| swims[this].poll()).filter_map(|output| match output {
-                SwimOutput::Contested { rival, keeps } => Some((rival.replica, keeps)),
+                SwimOutput::AddressConflict { rival, keeps } => Some((rival.replica, keeps)),
                 _ => None,
             });
             contested[this].extend(said);
@@ -355,5 +355,5 @@ fn moving_past_a_predecessor_is_no_conflict() {
     }
     swim.handle_deadline(Instant::ZERO + secs(60), |_| true);
     assert_eq!((swim.identity().boot, swim.stats().renewals), (7_001, 2));
-    assert!(!std::iter::from_fn(|| swim.poll()).any(|output| matches!(output, SwimOutput::Contested { .. })));
+    assert!(!std::iter::from_fn(|| swim.poll()).any(|output| matches!(output, SwimOutput::AddressConflict { .. })));
 }

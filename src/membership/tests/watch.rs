@@ -333,12 +333,12 @@ fn wrong_accusations_are_remembered_while_the_member_is_down() {
 fn only_watchers_of_a_member_can_accuse_it() {
     let mut mesh = Mesh::new(10);
     let watching = mesh.watching(TARGET);
-    let stranger = *mesh.watchers.keys().find(|one| !watching.contains(one) && **one != TARGET).unwrap();
+    let outsider = *mesh.watchers.keys().find(|one| !watching.contains(one) && **one != TARGET).unwrap();
     let opens = mesh.opens;
     let now = mesh.now;
     let one = mesh.watchers.get_mut(&watching[0]).unwrap();
-    one.told_refused(now, stranger, TARGET);
-    one.asked(now, stranger, TARGET);
+    one.told_refused(now, outsider, TARGET);
+    one.asked(now, outsider, TARGET);
     one.told_refused(now, watching[0], TARGET);
     mesh.settle();
     assert_eq!(mesh.opens, opens);

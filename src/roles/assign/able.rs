@@ -103,7 +103,7 @@ pub(super) struct Apart {
     /// For each node, the roles whose claims say that a task may run there.
     occupied: Vec<BTreeSet<usize>>,
     /// The names of the roles without a spec, in the order of their numbers.
-    strangers: Vec<String>,
+    unknown: Vec<String>,
 }
 
 impl Apart {
@@ -126,7 +126,7 @@ impl Apart {
                 let other = *numbers.entry(name).or_insert(next);
                 if other == next {
                     apart.of.push(BTreeSet::new());
-                    apart.strangers.push(name.clone());
+                    apart.unknown.push(name.clone());
                 }
                 apart.of[index].insert(other);
                 apart.of[other].insert(index);
@@ -154,7 +154,7 @@ impl Apart {
     }
 
     /// The name of a role without a spec.
-    pub(super) fn stranger(&self, number: usize, roles: usize) -> Option<&str> {
-        self.strangers.get(number.checked_sub(roles)?).map(String::as_str)
+    pub(super) fn outsider(&self, number: usize, roles: usize) -> Option<&str> {
+        self.unknown.get(number.checked_sub(roles)?).map(String::as_str)
     }
 }

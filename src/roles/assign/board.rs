@@ -110,7 +110,7 @@ impl PlacedInstance {
 }
 
 /// One role on the board.
-pub(super) struct RoleRow<'a> {
+pub(super) struct BoardRow<'a> {
     pub(super) spec: &'a RoleSpec,
     /// The candidates that can build it, have the labels and are not excluded.
     pub(super) able: Vec<Seat>,
@@ -119,7 +119,7 @@ pub(super) struct RoleRow<'a> {
     /// The number of instances that can run: at most one per able node.
     pub(super) wanted: usize,
     /// Whether the partition policy prevents it from running on this side.
-    pub(super) held_back: bool,
+    pub(super) policy_block: bool,
     pub(super) hosts: BTreeMap<Seat, PlacedInstance>,
     /// Candidates that get the role as soon as another role has left their node.
     pub(super) waits: BTreeSet<Seat>,
@@ -133,7 +133,7 @@ pub(super) struct Board<'a> {
     pub(super) candidates: &'a [&'a Candidate],
     /// The node of each seat, as a number. Two runs of one node share it while the old run is not yet Down.
     pub(super) node_of: Vec<usize>,
-    pub(super) rows: Vec<RoleRow<'a>>,
+    pub(super) rows: Vec<BoardRow<'a>>,
     /// The rows in the order in which they are placed: roles that fewer nodes can host come first, then by name. So a
     /// role that has a choice leaves room for a role that has none.
     pub(super) order: Vec<usize>,
@@ -152,7 +152,7 @@ pub(super) struct Board<'a> {
     pub(super) balance: Balance,
     /// See [`AssignmentNotes`].
     pub(super) uneven: bool,
-    weighed: Cell<bool>,
+    uses_loads: Cell<bool>,
 }
 
 impl<'a> Board<'a> {
@@ -172,9 +172,9 @@ impl<'a> Board<'a> {
         let mut rows = Vec::with_capacity(roles.len());
         for (spec, (suited, base)) in roles.iter().zip(able::suited(roles, candidates)) {
             let spread = spec.spread_over.as_deref().and_then(|own| labels.iter().position(|label| *label == own));
-            let held_back = !able::may_run(spec.partition, nodes, picture.roster);
+            let policy_block = !able::may_run(spec.partition, nodes, picture.roster);
             let claims = picture.of(&spec.name);
-            rows.push(RoleRow { spread, base, ..row(spec, suited, claims, &seat_of, &node_of, held_back) });
+            rows.push(BoardRow { spread, base, ..row(spec, suited, claims, &seat_of, &node_of, policy_block) });
         }
         // The mean covers only nodes that can host a role, because no role can move to a member without a factory.
         let useful: BTreeSet<usize> = rows.iter().flat_map(|row| &row.able).map(|seat| node_of[*seat]).collect();
@@ -199,7 +199,7 @@ impl<'a> Board<'a> {
             useful,
             balance: picture.balance,
             uneven: false,
-            weighed: Cell::new(false),
+            uses_loads: Cell::new(false),
         };
         for index in 0..board.rows.len() {
             for seat in board.rows[index].hosts.keys() {
@@ -222,12 +222,12 @@ impl<'a> Board<'a> {
 
     /// The weight of a node's load, in roles; see [`score::in_roles`].
     pub(super) fn load_of(&self, seat: Seat, base: u8) -> u64 {
-        self.weighed.set(true);
+        self.uses_loads.set(true);
         score::in_roles(self.candidates[seat].load, base)
     }
 
     pub(super) fn notes(&self) -> AssignmentNotes {
-        AssignmentNotes { weighed: self.weighed.get(), uneven: self.uneven }
+        AssignmentNotes { uses_loads: self.uses_loads.get(), uneven: self.uneven }
     }
 
     /// The seats of a node.
@@ -242,7 +242,7 @@ impl<'a> Board<'a> {
     /// The name of a role, by its number.
     pub(super) fn role(&self, number: usize) -> String {
         let asked_for = self.rows.get(number).map(|row| row.spec.name.as_str());
-        asked_for.or_else(|| self.apart.stranger(number, self.rows.len())).unwrap_or_default().to_owned()
+        asked_for.or_else(|| self.apart.outsider(number, self.rows.len())).unwrap_or_default().to_owned()
     }
 
     pub(super) fn put(&mut self, row: usize, seat: Seat, why: PlacementReason) {
@@ -306,8 +306,8 @@ impl<'a> Board<'a> {
         for row in self.rows {
             let name = &row.spec.name;
             let short = row.spec.count.saturating_sub(u32::try_from(row.hosts.len()).unwrap_or(u32::MAX));
-            if row.held_back {
-                assignment.held_back.insert(name.clone());
+            if row.policy_block {
+                assignment.policy_block.insert(name.clone());
             } else if short > 0 {
                 assignment.missing.insert(name.clone(), short);
             }
@@ -341,12 +341,12 @@ fn row<'a>(
     claims: &[Holding],
     seat_of: &BTreeMap<ReplicaId, Seat>,
     node_of: &[usize],
-    held_back: bool,
-) -> RoleRow<'a> {
+    policy_block: bool,
+) -> BoardRow<'a> {
     let excluded: BTreeSet<Seat> =
         able::excluded(claims).iter().filter_map(|holder| seat_of.get(holder).copied()).collect();
     let able: Vec<Seat> = suited.into_iter().filter(|seat| !excluded.contains(seat)).collect();
-    let wanted = if held_back { 0 } else { places(&able, node_of).min(spec.count as usize) };
+    let wanted = if policy_block { 0 } else { places(&able, node_of).min(spec.count as usize) };
     let seat = |replica: &ReplicaId| seat_of.get(replica).copied().filter(|seat| able.binary_search(seat).is_ok());
 
     let mut hosts = BTreeMap::new();
@@ -368,5 +368,5 @@ fn row<'a>(
         }
     }
     let (waits, given_up) = (BTreeSet::new(), BTreeMap::new());
-    RoleRow { spec, able, base: 0, wanted, held_back, hosts, waits, given_up, spread: None }
+    BoardRow { spec, able, base: 0, wanted, policy_block, hosts, waits, given_up, spread: None }
 }

@@ -30,7 +30,7 @@ pub struct Explanation {
     /// The number of instances that have a node.
     pub assigned: usize,
     /// Why the role does not run at all on this side of a partition.
-    pub held_back: Option<PolicyBlock>,
+    pub policy_block: Option<PolicyBlock>,
     /// The fair share of a node, in instances of all roles: ⌈mean⌉, or ⌈1.25 · mean⌉ with [`Balance::Sticky`] and
     /// [`Balance::Off`].
     pub cap: usize,
@@ -80,9 +80,9 @@ pub struct RankedCandidate {
     /// The current run of the node.
     pub replica: ReplicaId,
     /// Why it should host the role; `None` if it should not.
-    pub chosen: Option<PlacementReason>,
+    pub placement: Option<PlacementReason>,
     /// Why it must give the role up; `None` if it keeps the role or does not have it.
-    pub given_up: Option<RemovalReason>,
+    pub removal: Option<RemovalReason>,
     /// Whether it gets the role as soon as a role that must be kept apart has left the node.
     pub waits: bool,
     /// Why it cannot get the role; `None` if it can.
@@ -116,7 +116,7 @@ impl Board<'_> {
         let row = &self.rows[index];
         let mut view: Vec<NodeId> = self.candidates.iter().map(|candidate| candidate.node.clone()).collect();
         view.dedup();
-        let held_back = PolicyBlock { policy: row.spec.partition, nodes: self.nodes, roster: picture.roster };
+        let policy_block = PolicyBlock { policy: row.spec.partition, nodes: self.nodes, roster: picture.roster };
         let counts = self.zone_counts(index);
         let mut seats: Vec<Seat> = (0..self.candidates.len()).collect();
         // The hosts first, then the others in the order in which they would get the next instance.
@@ -132,7 +132,7 @@ impl Board<'_> {
             roster: picture.roster,
             wanted: row.wanted,
             assigned: row.hosts.len(),
-            held_back: row.held_back.then_some(held_back),
+            policy_block: row.policy_block.then_some(policy_block),
             cap: self.cap,
             balance: picture.balance,
             calm: picture.calm,
@@ -147,15 +147,15 @@ impl Board<'_> {
         let node = self.node_of[seat];
         let claims = picture.holdings.iter().filter(|h| h.role == row.spec.name && h.holder == candidate.replica);
         let claim = claims.map(|h| &h.claim).next();
-        let chosen = row.hosts.get(&seat).map(|host| host.why.clone());
+        let placement = row.hosts.get(&seat).map(|host| host.why.clone());
         let waits = row.waits.contains(&seat);
         let obstacle =
-            if chosen.is_none() && !waits { self.obstacle(index, seat, claim.map(|c| &c.state)) } else { None };
+            if placement.is_none() && !waits { self.obstacle(index, seat, claim.map(|c| &c.state)) } else { None };
         let zone = row.spec.spread_over.as_ref().and_then(|label| candidate.labels.get(label).cloned());
         RankedCandidate {
             node: candidate.node.clone(),
             replica: candidate.replica,
-            given_up: row.given_up.get(&seat).cloned(),
+            removal: row.given_up.get(&seat).cloned(),
             waits,
             obstacle,
             claim: claim.map(|c| ClaimInfo {
@@ -170,7 +170,7 @@ impl Board<'_> {
             score: self.suits(index, seat).0,
             zone,
             in_zone: self.in_zone(index, counts, seat),
-            chosen,
+            placement,
         }
     }
 

@@ -80,7 +80,7 @@ impl Assignment {
                 moved.add(role);
             }
         }
-        self.held_back.symmetric_difference(&before.held_back).for_each(|role| moved.add(role));
+        self.policy_block.symmetric_difference(&before.policy_block).for_each(|role| moved.add(role));
         moved
     }
 }

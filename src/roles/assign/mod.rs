@@ -48,7 +48,7 @@
 //!
 //! Loads and calm can change at any time. The fingerprint of the cluster covers the resulting assignment instead. So a
 //! load that does not change the assignment costs no agreement. In a stable cluster, loads are not read
-//! ([`AssignmentNotes::weighed`]) unless one node has two instances fewer than another, so the assignment is usually
+//! ([`AssignmentNotes::uses_loads`]) unless one node has two instances fewer than another, so the assignment is usually
 //! not even computed again.
 //!
 //! It costs O(roles · candidates) to find that a stable cluster needs no change, and O(nodes · log nodes + roles on the
@@ -83,7 +83,7 @@ use crate::id::ReplicaId;
 pub struct Assignment {
     hosts: BTreeMap<String, Vec<ReplicaId>>,
     missing: BTreeMap<String, u32>,
-    held_back: BTreeSet<String>,
+    policy_block: BTreeSet<String>,
     cap: usize,
 }
 
@@ -100,19 +100,19 @@ impl Assignment {
 
     /// The roles with fewer instances than wanted, and how many are missing. Too few members can build their kind, have
     /// the labels, are not excluded and host no role that must be kept apart. Roles that are
-    /// [held back](Self::held_back) are not included.
+    /// [held back](Self::policy_block) are not included.
     pub fn missing(&self) -> impl Iterator<Item = (&str, u32)> {
         self.missing.iter().map(|(role, missing)| (role.as_str(), *missing))
     }
 
     /// The roles that do not run on this side of a partition, because the side is too small for their policy.
-    pub fn held_back(&self) -> impl Iterator<Item = &str> {
-        self.held_back.iter().map(String::as_str)
+    pub fn policy_block(&self) -> impl Iterator<Item = &str> {
+        self.policy_block.iter().map(String::as_str)
     }
 
-    /// Whether a role is among those that are [held back](Self::held_back).
-    pub(crate) fn is_held_back(&self, role: &str) -> bool {
-        self.held_back.contains(role)
+    /// Whether a role is among those that are [held back](Self::policy_block).
+    pub(crate) fn is_blocked_by_policy(&self, role: &str) -> bool {
+        self.policy_block.contains(role)
     }
 
     /// The fair share of a node, in instances: ⌈mean⌉, or ⌈1.25 · mean⌉ with [`Balance::Sticky`] and [`Balance::Off`].
@@ -135,7 +135,7 @@ impl Assignment {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct AssignmentNotes {
     /// Whether loads were read. If not, the assignment does not depend on them.
-    pub(crate) weighed: bool,
+    pub(crate) uses_loads: bool,
     /// Whether a role would be moved for balance if the cluster were calm.
     pub(crate) uneven: bool,
 }

@@ -67,13 +67,13 @@ impl fmt::Display for PolicyBlock {
 impl RankedCandidate {
     /// Why it has the role, or why not.
     fn reason(&self, full: bool) -> String {
-        if let Some(chosen) = &self.chosen {
+        if let Some(chosen) = &self.placement {
             return chosen.to_string();
         }
         if self.waits {
             return "has it next, once a role that must not be beside it has gone".to_owned();
         }
-        if let Some(given_up) = &self.given_up {
+        if let Some(given_up) = &self.removal {
             return given_up.to_string();
         }
         self.obstacle.as_ref().map_or_else(
@@ -102,8 +102,8 @@ impl fmt::Display for Explanation {
             "role {} ({}): {} asked for, {wanted} can run, {assigned} assigned",
             spec.name, spec.kind, spec.count
         )?;
-        if let Some(held_back) = &self.held_back {
-            writeln!(f, "held back: {held_back}")?;
+        if let Some(policy_block) = &self.policy_block {
+            writeln!(f, "held back: {policy_block}")?;
         }
         let names: Vec<&str> = view.iter().map(|node| node.as_str()).collect();
         writeln!(f, "view {fingerprint}, {state}, {} nodes of {roster}: {}", view.len(), names.join(" "))?;
@@ -118,7 +118,7 @@ impl fmt::Display for Explanation {
                 (None, _) => "-".to_owned(),
                 (Some(_), zone) => format!("{} ({})", zone.as_deref().unwrap_or("none"), one.in_zone),
             };
-            let mark = if one.chosen.is_some() { "*" } else { "" };
+            let mark = if one.placement.is_some() { "*" } else { "" };
             lines.push([
                 mark.to_owned(),
                 one.node.to_string(),

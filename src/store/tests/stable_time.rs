@@ -103,8 +103,8 @@ fn reports_under_another_roster_do_not_count() {
     c.set_roster(&members(3), 2);
     gossip(&[a, b, c], 1_040);
     assert_eq!((a.collect(at(1_040)), c.collect(at(1_040))), (1, 1));
-    let stranger = StabilityReport { replica: id(9), ..a.report(at(1_041)) };
-    a.observe_report(stranger);
+    let outsider = StabilityReport { replica: id(9), ..a.report(at(1_041)) };
+    a.observe_report(outsider);
     assert!(a.reports().iter().all(|report| report.replica != id(9)));
 }
 

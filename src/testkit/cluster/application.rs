@@ -21,7 +21,7 @@ use crate::cluster::start::{Handle, StartedNode};
 use crate::driver::engine_port::{EnginePort, Orders};
 use crate::driver::role_task::Roles;
 use crate::driver::{Clock, RoleRunner};
-use crate::engine::{Event, Input, MailEvent, Reply, RequestId, RoleReport, Status};
+use crate::engine::{Event, Input, MessageEvent, Reply, RequestId, RoleReport, Status};
 use crate::roles::{FencingToken, InstanceId, RoleStart};
 use crate::signals::GaugeBoard;
 use crate::testkit::host::SimulatedHost;
@@ -29,12 +29,12 @@ use crate::testkit::tenant::{Act, Tenant};
 
 /// The application on a simulated host.
 pub(super) struct Application {
-    face: EnginePort,
+    port: EnginePort,
     orders: Orders,
     roles: Roles,
     written: mpsc::Receiver<()>,
     /// Ends when the application drops its last handle.
-    life: oneshot::Receiver<Infallible>,
+    keep_alive: oneshot::Receiver<Infallible>,
 }
 
 impl Application {
@@ -43,7 +43,7 @@ impl Application {
         let engine = host.engine.as_mut().expect("the process was just started");
         let board = Arc::<GaugeBoard>::default();
         engine.set_board(Arc::clone(&board));
-        let (face, orders, ends) = EnginePort::new(&host.options.cluster, Arc::new(engine.status()));
+        let (port, orders, ends) = EnginePort::new(&host.options.cluster, Arc::new(engine.status()));
         let (wake, written) = mpsc::channel(1);
         // Earlier writes woke no receiver, so report them now.
         let _ = wake.try_send(());
@@ -51,7 +51,7 @@ impl Application {
             // An error means that a wake-up is already pending, or that the receiver is gone.
             let _ = wake.try_send(());
         }));
-        let (alive, life) = oneshot::channel();
+        let (alive, keep_alive) = oneshot::channel();
         let driver = ends.driver(Arc::default(), Arc::default(), alive);
         let run = StartedNode {
             node: host.options.node.clone(),
@@ -60,7 +60,7 @@ impl Application {
             board,
             clock,
         };
-        host.tenant = Some(Box::new(Self { face, orders, roles, written, life }));
+        host.tenant = Some(Box::new(Self { port, orders, roles, written, keep_alive }));
         handle.make(run, driver)
     }
 
@@ -72,7 +72,7 @@ impl Application {
 
 impl Tenant for Application {
     fn start_role(&mut self, start: RoleStart) -> Option<RoleReport> {
-        self.face.span().in_scope(|| self.roles.start(&start))
+        self.port.span().in_scope(|| self.roles.start(&start))
     }
 
     fn stop_role(&mut self, role: String, started: InstanceId) {
@@ -89,31 +89,31 @@ impl Tenant for Application {
     }
 
     fn status(&mut self, status: Arc<Status>) {
-        self.face.publish(status);
+        self.port.publish(status);
     }
 
     fn event(&mut self, event: Event) {
-        self.face.tell(event);
+        self.port.tell(event);
     }
 
-    fn mail(&mut self, event: MailEvent) {
-        self.face.deliver(event);
+    fn messaging(&mut self, event: MessageEvent) {
+        self.port.deliver(event);
     }
 
     fn reply(&mut self, request: RequestId, reply: Reply) {
-        self.face.reply(request, reply);
+        self.port.reply(request, reply);
     }
 
     /// As in the event loop, the caller gets the reply after the role tasks have ended.
     fn left(mut self: Box<Self>, request: RequestId, reply: Reply) {
         tokio::spawn(async move {
             self.roles.shutdown().await;
-            self.face.reply(request, reply);
+            self.port.reply(request, reply);
         });
     }
 
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<Act> {
-        if Pin::new(&mut self.life).poll(context).is_ready() {
+        if Pin::new(&mut self.keep_alive).poll(context).is_ready() {
             return Poll::Ready(Act::End);
         }
         if let Poll::Ready(Some(())) = self.written.poll_recv(context) {
@@ -123,14 +123,14 @@ impl Tenant for Application {
             return Poll::Ready(Act::Input(Input::Role(report)));
         }
         if let Poll::Ready(Some(order)) = self.orders.poll_recv(context) {
-            return Poll::Ready(Act::Input(Input::Command(self.face.command(order))));
+            return Poll::Ready(Act::Input(Input::Command(self.port.command(order))));
         }
-        self.face.poll_input(context).map(Act::Input)
+        self.port.poll_input(context).map(Act::Input)
     }
 }
 
 impl fmt::Debug for Application {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Application").field("face", &self.face).finish_non_exhaustive()
+        f.debug_struct("Application").field("face", &self.port).finish_non_exhaustive()
     }
 }

@@ -35,7 +35,7 @@ impl TestCluster {
         differences(&self.shared.with(|stage| stage.look()))
     }
 
-    /// Waits until all running nodes are one converged cluster, for at most [`TestCluster::PATIENCE`]. Unlike
+    /// Waits until all running nodes are one converged cluster, for at most [`TestCluster::TIMEOUT`]. Unlike
     /// [`TestCluster::settle`], it does not accept the sides of a partition as separate clusters.
     ///
     /// # Panics
@@ -45,11 +45,11 @@ impl TestCluster {
     pub fn assert_converged(&self) -> impl Future<Output = ()> + '_ {
         let asked = std::panic::Location::caller();
         async move {
-            let together = self.wait(Self::PATIENCE, |stage| vec![stage.look()]).await;
+            let together = self.wait(Self::TIMEOUT, |stage| vec![stage.look()]).await;
             if together.is_ok() {
                 return;
             }
-            let (seed, within) = (self.seed(), Self::PATIENCE);
+            let (seed, within) = (self.seed(), Self::TIMEOUT);
             let differences =
                 self.differences().map_or_else(|| "nothing differs now".to_owned(), |all| all.to_string());
             panic!("{asked}: seed {seed}: not one converged cluster after {within:?} of virtual time\n{differences}");

@@ -24,7 +24,7 @@ const EVERY: Duration = Duration::from_millis(5);
 impl TestCluster {
     /// The timeout of [`TestCluster::settle`] and [`TestCluster::assert_converged`]. It is longer than a cluster needs
     /// to declare a vanished host Down, or to merge two sides.
-    pub const PATIENCE: Duration = Duration::from_secs(120);
+    pub const TIMEOUT: Duration = Duration::from_secs(120);
 
     /// Waits until the nodes that can reach each other have converged. Returns the virtual time that this took.
     ///
@@ -38,9 +38,9 @@ impl TestCluster {
     ///
     /// # Errors
     ///
-    /// [`Unsettled`] after [`TestCluster::PATIENCE`], with the nodes that lag and the reasons.
+    /// [`Unsettled`] after [`TestCluster::TIMEOUT`], with the nodes that lag and the reasons.
     pub async fn settle(&self) -> Result<Duration, Unsettled> {
-        self.settle_within(Self::PATIENCE).await
+        self.settle_within(Self::TIMEOUT).await
     }
 
     /// [`TestCluster::settle`] with another timeout.

@@ -181,7 +181,7 @@ mod tests {
                 let larry = cluster.start("larry", |builder| builder).await.unwrap();
                 let shared = std::sync::Arc::clone(&cluster.shared);
                 tokio::spawn(async move { shared.give_up("out of paper".to_owned()) });
-                let _ = larry.wait_until(|_| false, TestCluster::PATIENCE).await;
+                let _ = larry.wait_until(|_| false, TestCluster::TIMEOUT).await;
                 std::future::pending::<()>().await;
             });
         };

@@ -29,14 +29,14 @@ impl Invariant for Policies {
     }
 
     fn look(&mut self, scene: ObservedCluster<'_>) -> Verdict {
-        self.nobody_starts(scene)?;
+        self.no_node_starts(scene)?;
         one_side_runs(scene)
     }
 }
 
 impl Policies {
     /// Checks that no node starts a role that the policy has long forbidden on its side.
-    fn nobody_starts(&mut self, scene: ObservedCluster<'_>) -> Verdict {
+    fn no_node_starts(&mut self, scene: ObservedCluster<'_>) -> Verdict {
         for node in scene.simulation.alive() {
             let events = scene.simulation.events(node);
             let from = self.events.insert(node, events.len()).unwrap_or(0);

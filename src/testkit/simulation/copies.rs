@@ -25,12 +25,12 @@ impl Simulation {
         let index = self.hosts.len();
         let recorder = self.recorder.as_mut().expect("a simulation with copies is recorded");
         let (engine, store) = recorder.copy(node, NodeIndex(index)).expect("the node runs");
-        let life = self.hosts[node.0].life;
-        let streams = self.ends_of(node.0, life);
+        let generation = self.hosts[node.0].generation;
+        let streams = self.ends_of(node.0, generation);
         let original = &self.hosts[node.0];
         let mut copy = SimulatedHost::new(index, original.options.clone());
         (copy.engine, copy.store) = (Some(engine), store);
-        (copy.life, copy.booted, copy.accepted) = (life, original.booted, original.accepted);
+        (copy.generation, copy.booted, copy.accepted) = (generation, original.booted, original.accepted);
         copy.status.clone_from(&original.status);
         (copy.tasks, copy.pretended) = (original.tasks.clone(), original.pretended.clone());
         copy.start_calling(self.now, self.seed);

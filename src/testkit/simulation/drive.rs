@@ -31,8 +31,8 @@ impl Simulation {
 
     fn happen(&mut self, happening: Happening) -> usize {
         match happening {
-            Happening::Input { host, life, input } => {
-                if self.hosts[host].life == life {
+            Happening::Input { host, generation, input } => {
+                if self.hosts[host].generation == generation {
                     self.arrive(host, input);
                 }
                 host
@@ -41,14 +41,14 @@ impl Simulation {
                 self.arrive(host, input);
                 host
             }
-            Happening::Wake { host, life } => {
-                if self.hosts[host].life == life {
+            Happening::Wake { host, generation } => {
+                if self.hosts[host].generation == generation {
                     self.wake(host);
                 }
                 host
             }
-            Happening::Beacon { host, life } => {
-                if self.hosts[host].life == life {
+            Happening::Beacon { host, generation } => {
+                if self.hosts[host].generation == generation {
                     self.beacon(host);
                 }
                 host
@@ -61,8 +61,8 @@ impl Simulation {
                 self.arrive(host, input);
                 host
             }
-            Happening::Task { host, life, task } => {
-                if self.hosts[host].life == life {
+            Happening::Task { host, generation, task } => {
+                if self.hosts[host].generation == generation {
                     self.take_turn(host, task);
                 }
                 host
@@ -84,7 +84,7 @@ impl Simulation {
             }
             return;
         }
-        let end = (host, there.life);
+        let end = (host, there.generation);
         let end = |stream| (end.0, end.1, stream);
         match &input {
             Input::Frame { stream, .. } | Input::Flushed { stream } if !self.has_end(end(*stream)) => return,
@@ -121,8 +121,8 @@ impl Simulation {
         // A wake-up that comes too early checks again. One that comes too late would miss a deadline.
         if there.wake_at.is_none_or(|wake_at| wake_at > due) {
             there.wake_at = Some(due);
-            let life = there.life;
-            self.queue.push(due, Happening::Wake { host, life });
+            let generation = there.generation;
+            self.queue.push(due, Happening::Wake { host, generation });
         }
     }
 
@@ -162,8 +162,8 @@ impl Simulation {
         // An event that comes too early checks again.
         if there.engine.is_some() && there.call_at.is_none_or(|call_at| call_at > due) {
             there.call_at = Some(due);
-            let life = there.life;
-            self.queue.push(due, Happening::Beacon { host, life });
+            let generation = there.generation;
+            self.queue.push(due, Happening::Beacon { host, generation });
         }
     }
 
@@ -212,7 +212,7 @@ impl Simulation {
         } else if hearer.cluster == caller.cluster {
             Input::Beacon { address, replica: self.hosts[host].store.replica() }
         } else {
-            Input::Stranger { address, cluster: wire::cluster_hash(&caller.cluster) }
+            Input::ForeignBeacon { address, cluster: wire::cluster_hash(&caller.cluster) }
         }
     }
 
@@ -236,7 +236,7 @@ impl Simulation {
     }
 
     fn carry_out(&mut self, host: usize, output: Output) {
-        let life = self.hosts[host].life;
+        let generation = self.hosts[host].generation;
         let (size, limit) = match &output {
             Output::Datagram { bytes, .. } => (bytes.len(), MAX_DATAGRAM),
             Output::Frame { bytes, .. } => (bytes.len(), MAX_FRAME),
@@ -249,9 +249,9 @@ impl Simulation {
         match output {
             Output::Datagram { to, bytes } => self.datagram(host, to, bytes),
             Output::Connect { stream, to } => self.connect(host, stream, to),
-            Output::Frame { stream, bytes } => self.send_frame((host, life, stream), bytes),
-            Output::Close { stream } => self.hang_up((host, life, stream)),
-            Output::Peer { stream, long_frames, .. } => self.set_frames((host, life, stream), long_frames),
+            Output::Frame { stream, bytes } => self.send_frame((host, generation, stream), bytes),
+            Output::Close { stream } => self.hang_up((host, generation, stream)),
+            Output::Peer { stream, long_frames, .. } => self.set_frames((host, generation, stream), long_frames),
             Output::StartRole(start) => self.start_task(host, start),
             Output::RaiseToken { role, started, token } => self.raise_task(host, role, started, token),
             Output::StopRole { role, started } => self.stop_task(host, role, started),
@@ -264,10 +264,10 @@ impl Simulation {
                 self.set_beacon(host);
             }
             Output::Event(event) => self.hosts[host].tell(event),
-            Output::Mail(event) => self.hosts[host].mail(event),
-            Output::DrawNumber => {
+            Output::Messaging(event) => self.hosts[host].messaging(event),
+            Output::RequestRandomNumber => {
                 let number = self.random.random();
-                self.input(host, Duration::ZERO, Input::Drawn(number));
+                self.input(host, Duration::ZERO, Input::RandomNumber(number));
             }
             Output::Reply { request, reply } => {
                 if self.hosts[host].reply(request, reply) {

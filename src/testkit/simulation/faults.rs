@@ -23,8 +23,8 @@ impl Simulation {
     /// notified. [`Self::restart`] restores the power.
     pub fn unplug(&mut self, node: NodeIndex) {
         self.end_process(node);
-        let life = self.hosts[node.0].life;
-        self.drop_ends(node.0, life);
+        let generation = self.hosts[node.0].generation;
+        self.drop_ends(node.0, generation);
         self.hosts[node.0].plugged = false;
     }
 
@@ -37,8 +37,8 @@ impl Simulation {
             recorder.step(self.now, now, node.0, || TraceStep::End);
         }
         host.end();
-        let life = host.life;
-        self.ends_of(node.0, life)
+        let generation = host.generation;
+        self.ends_of(node.0, generation)
     }
 
     /// Starts a new process on the host of a node, without the state of the former one.
@@ -72,9 +72,9 @@ impl Simulation {
         if !std::mem::take(&mut host.paused) {
             return;
         }
-        let life = host.life;
+        let generation = host.generation;
         for input in std::mem::take(&mut host.backlog) {
-            self.schedule(Duration::ZERO, super::Happening::Input { host: node.0, life, input });
+            self.schedule(Duration::ZERO, super::Happening::Input { host: node.0, generation, input });
         }
         // Schedule the wake-up again, since it may have passed during the pause.
         self.hosts[node.0].wake_at = None;
@@ -125,18 +125,18 @@ impl Simulation {
 
     /// Asks a node to leave, with a timeout for the handover. The reply is in [`Self::replies`], under number 0. Role
     /// tasks without their own stop grace have 5 s to end.
-    pub fn leave(&mut self, node: NodeIndex, patience: Duration) {
-        self.leave_by(node, patience, None);
+    pub fn leave(&mut self, node: NodeIndex, timeout: Duration) {
+        self.leave_by(node, timeout, None);
     }
 
     /// Like [`Self::leave`], with a limit for the whole leave.
-    pub fn leave_within(&mut self, node: NodeIndex, patience: Duration, deadline: Duration) {
-        self.leave_by(node, patience, Some(deadline));
+    pub fn leave_within(&mut self, node: NodeIndex, timeout: Duration, deadline: Duration) {
+        self.leave_by(node, timeout, Some(deadline));
     }
 
-    fn leave_by(&mut self, node: NodeIndex, patience: Duration, deadline: Option<Duration>) {
-        let (patience_ms, deadline_ms) = (millis(patience), deadline.map(millis));
-        let leave = Command::Leave { request: RequestId(0), patience_ms, stop_grace_ms: 5_000, deadline_ms };
+    fn leave_by(&mut self, node: NodeIndex, timeout: Duration, deadline: Option<Duration>) {
+        let (timeout_ms, deadline_ms) = (millis(timeout), deadline.map(millis));
+        let leave = Command::Leave { request: RequestId(0), timeout_ms, stop_grace_ms: 5_000, deadline_ms };
         self.input(node.0, Duration::ZERO, Input::Command(leave));
     }
 }

@@ -61,7 +61,7 @@ impl Simulation {
         let running = || self.hosts.iter().filter_map(|host| host.engine.as_ref());
         let named = |engine: &Engine| -> Vec<_> {
             let admissions = engine.roster().iter().map(|(_, admission)| admission);
-            admissions.filter_map(|admission| Some(admission.tenure.supersedes?.run)).collect()
+            admissions.filter_map(|admission| Some(admission.name_right.supersedes?.run)).collect()
         };
         let superseded: BTreeSet<_> = running().flat_map(named).collect();
         let is_ousted =
@@ -81,7 +81,7 @@ impl Simulation {
 
     /// Number of open streams of a node.
     pub fn open_streams(&self, node: NodeIndex) -> usize {
-        let ends = self.ends_of(node.0, self.hosts[node.0].life);
+        let ends = self.ends_of(node.0, self.hosts[node.0].generation);
         ends.into_iter().filter(|end| self.is_accepted(*end)).count()
     }
 

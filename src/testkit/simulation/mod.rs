@@ -55,7 +55,7 @@ pub(super) enum Happening {
     /// An input for this process of the host only.
     Input {
         host: usize,
-        life: u64,
+        generation: u64,
         input: Input,
     },
     /// A packet for the host's address. The process that runs there on arrival receives it.
@@ -65,11 +65,11 @@ pub(super) enum Happening {
     },
     Wake {
         host: usize,
-        life: u64,
+        generation: u64,
     },
     Beacon {
         host: usize,
-        life: u64,
+        generation: u64,
     },
     /// A beacon reaches a host.
     Call {
@@ -80,7 +80,7 @@ pub(super) enum Happening {
     /// The next step of a simulated role task in this process.
     Task {
         host: usize,
-        life: u64,
+        generation: u64,
         task: Box<(String, InstanceId, Turn)>,
     },
     GiveUp {
@@ -298,8 +298,8 @@ impl Simulation {
     }
 
     pub(super) fn input(&mut self, host: usize, after: Duration, input: Input) {
-        let life = self.hosts[host].life;
-        self.schedule(after, Happening::Input { host, life, input });
+        let generation = self.hosts[host].generation;
+        self.schedule(after, Happening::Input { host, generation, input });
     }
 
     /// Whether packets get from one host to another.

@@ -23,7 +23,7 @@ use crate::testkit::network::{Carrier, Link, Opening, Way};
 use crate::time::Instant;
 use crate::wire::SHORT_FRAME;
 
-/// One end of a stream: the host, the number of the process there (`life`), and the stream id.
+/// One end of a stream: the host, the number of the process there (`generation`), and the stream id.
 pub(super) type StreamEnd = (usize, u64, StreamId);
 
 /// Timeout of an attempt to open a stream.
@@ -111,8 +111,8 @@ impl Simulation {
             }
             _ => {
                 self.hosts[target].accepted += 1;
-                let far = (target, self.hosts[target].life, StreamId(self.hosts[target].accepted * 2 + 1));
-                let near = (from, self.hosts[from].life, stream);
+                let far = (target, self.hosts[target].generation, StreamId(self.hosts[target].accepted * 2 + 1));
+                let near = (from, self.hosts[from].generation, stream);
                 self.pipes.insert(near, Pipe::new(far, self.now + after));
                 self.pipes.insert(far, Pipe::new(near, self.now + after * 2));
                 if opening == Opening::Accepted {
@@ -154,8 +154,8 @@ impl Simulation {
     }
 
     fn flushed(&mut self, near: StreamEnd, after: Duration) {
-        let (host, life, stream) = near;
-        self.schedule(after, Happening::Input { host, life, input: Input::Flushed { stream } });
+        let (host, generation, stream) = near;
+        self.schedule(after, Happening::Input { host, generation, input: Input::Flushed { stream } });
     }
 
     /// Sends the waiting data if the path is open. Returns whether no data waits any more.
@@ -188,8 +188,8 @@ impl Simulation {
                     if let Some(back) = self.pipes.get_mut(&far) {
                         back.ending = true;
                     }
-                    let (host, life, stream) = far;
-                    self.queue.push(at, Happening::Input { host, life, input: Input::Closed { stream } });
+                    let (host, generation, stream) = far;
+                    self.queue.push(at, Happening::Input { host, generation, input: Input::Closed { stream } });
                 }
             }
         }
@@ -207,9 +207,9 @@ impl Simulation {
         }
         pipe.unaccepted = false;
         let at = self.arrival(near, 40);
-        let (host, life, stream) = far;
+        let (host, generation, stream) = far;
         let input = Input::Accepted { stream, from: self.hosts[near.0].address };
-        self.queue.push(at, Happening::Input { host, life, input });
+        self.queue.push(at, Happening::Input { host, generation, input });
         true
     }
 
@@ -219,8 +219,8 @@ impl Simulation {
         if let Some(back) = self.pipes.get_mut(&far) {
             back.ending = true;
         }
-        let (host, life, stream) = far;
-        self.queue.push(at, Happening::Input { host, life, input: Input::Closed { stream } });
+        let (host, generation, stream) = far;
+        self.queue.push(at, Happening::Input { host, generation, input: Input::Closed { stream } });
         self.broken(near);
     }
 
@@ -232,8 +232,8 @@ impl Simulation {
         let copy = self.network.frame(&mut self.random, self.now, link, bytes.len());
         let at = self.in_order(near, self.now + copy.after);
         let bytes = flipped(&mut self.random, bytes, copy.flips);
-        let (host, life, stream) = far;
-        self.queue.push(at, Happening::Input { host, life, input: Input::Frame { stream, bytes } });
+        let (host, generation, stream) = far;
+        self.queue.push(at, Happening::Input { host, generation, input: Input::Frame { stream, bytes } });
         if owes_flush {
             // As with a full buffer, there is room again when the frame has arrived.
             self.flushed(near, at.since(self.now));
@@ -274,8 +274,8 @@ impl Simulation {
         self.stuck.remove(&near);
         let Some(pipe) = self.pipes.remove(&near) else { return };
         if !pipe.closed {
-            let (host, life, stream) = near;
-            self.schedule(Duration::ZERO, Happening::Input { host, life, input: Input::Closed { stream } });
+            let (host, generation, stream) = near;
+            self.schedule(Duration::ZERO, Happening::Input { host, generation, input: Input::Closed { stream } });
         }
     }
 
@@ -303,15 +303,15 @@ impl Simulation {
     }
 
     /// Removes all ends of a process, with the data that was not sent yet.
-    pub(super) fn drop_ends(&mut self, host: usize, life: u64) {
-        let all = (host, life, StreamId(0))..=(host, life, StreamId(u64::MAX));
+    pub(super) fn drop_ends(&mut self, host: usize, generation: u64) {
+        let all = (host, generation, StreamId(0))..=(host, generation, StreamId(u64::MAX));
         let ends: Vec<StreamEnd> = self.pipes.range(all).map(|(end, _)| *end).collect();
         ends.into_iter().for_each(|end| self.closed(end));
     }
 
     /// All ends of a process that it has not closed.
-    pub(super) fn ends_of(&self, host: usize, life: u64) -> Vec<StreamEnd> {
-        let all = (host, life, StreamId(0))..=(host, life, StreamId(u64::MAX));
+    pub(super) fn ends_of(&self, host: usize, generation: u64) -> Vec<StreamEnd> {
+        let all = (host, generation, StreamId(0))..=(host, generation, StreamId(u64::MAX));
         self.pipes.range(all).filter(|(_, pipe)| !pipe.closed).map(|(end, _)| *end).collect()
     }
 }

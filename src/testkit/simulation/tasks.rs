@@ -105,16 +105,16 @@ impl Simulation {
     }
 
     fn turn(&mut self, host: usize, after: Duration, role: String, started: InstanceId, turn: Turn) {
-        let life = self.hosts[host].life;
-        self.schedule(after, Happening::Task { host, life, task: Box::new((role, started, turn)) });
+        let generation = self.hosts[host].generation;
+        self.schedule(after, Happening::Task { host, generation, task: Box::new((role, started, turn)) });
     }
 
     /// Runs the next step of a simulated task.
     pub(super) fn take_turn(&mut self, host: usize, task: Box<(String, InstanceId, Turn)>) {
         let there = &mut self.hosts[host];
         if there.paused {
-            let life = there.life;
-            return self.schedule(STANDS_STILL, Happening::Task { host, life, task });
+            let generation = there.generation;
+            return self.schedule(STANDS_STILL, Happening::Task { host, generation, task });
         }
         let (role, started, turn) = *task;
         let fails = there.options.habits.fails_percent > 0;

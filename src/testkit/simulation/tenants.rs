@@ -5,7 +5,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use super::Simulation;
-use crate::engine::{Event, Input, MailEvent, Reply, RequestId, RoleReport, Status};
+use crate::engine::{Event, Input, MessageEvent, Reply, RequestId, RoleReport, Status};
 use crate::roles::{InstanceId, RoleStart};
 use crate::testkit::host::{NodeIndex, SimulatedHost};
 use crate::testkit::tenant::Act;
@@ -54,9 +54,9 @@ impl SimulatedHost {
     }
 
     /// Passes news about application messages to the application, if there is a real one.
-    pub(super) fn mail(&mut self, event: MailEvent) {
+    pub(super) fn messaging(&mut self, event: MessageEvent) {
         if let Some(tenant) = &mut self.tenant {
-            tenant.mail(event);
+            tenant.messaging(event);
         }
     }
 

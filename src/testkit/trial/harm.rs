@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::plan::Action;
 use super::rules::RulesInForce;
-use super::{BrokenInvariant, Course, Habits, PATIENCE};
+use super::{BrokenInvariant, Course, Habits, TIMEOUT};
 use crate::engine::Engine;
 use crate::roles::RoleSpec;
 use crate::testkit::{Delay, NodeIndex, Rule, Simulation};
@@ -228,7 +228,7 @@ impl Course {
             store.is_open() && roster.is_some_and(|roster| roster.is_admitted(store.replica()))
         });
         self.harm.leavers.push(Leaver { node, since, replies, company });
-        self.simulation.leave(node, PATIENCE);
+        self.simulation.leave(node, TIMEOUT);
     }
 
     fn stand_still(&mut self) {
@@ -301,10 +301,10 @@ impl Course {
             // A task that keeps failing never comes to rest.
             self.simulation.set_habits(node, Habits { fails_percent: 0, ..self.palette.habits });
         }
-        let patience = self.simulation.elapsed() + PATIENCE + Duration::from_secs(2);
+        let timeout = self.simulation.elapsed() + TIMEOUT + Duration::from_secs(2);
         while !self.facts.leaving.is_empty() {
             self.pass(Duration::from_millis(100))?;
-            if self.simulation.elapsed() > patience {
+            if self.simulation.elapsed() > timeout {
                 return Err(("a node that was asked to leave leaves", format!("{:?} did not", self.facts.leaving)));
             }
         }

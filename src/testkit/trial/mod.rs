@@ -62,7 +62,7 @@ const UNDER_WAY: Duration = Duration::from_millis(500);
 const UNDER_WAY_TIMES: usize = 4;
 
 /// Timeout for the handover of a leaving node.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Interval between two looks of the invariants.
 const LOOK: Duration = Duration::from_millis(250);

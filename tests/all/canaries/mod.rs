@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 use unisono::internal::sabotage::{Rule, break_rules};
 use unisono::testkit::{Plan, Trial};
 
-use crate::at_rest::change_in_a_crowd;
+use crate::at_rest::change_in_a_large_cluster;
 use crate::copies::forged;
 use crate::joining::silent_sponsor;
 use crate::messages::links::hostile_links;
@@ -85,7 +85,7 @@ const CANARIES: &[Canary] = &[
     canary(Rule::ArrivalWins, Workload::Map(0), ""),
     canary(Rule::BothCounted, Workload::Story(whole_writes), "no set of whole writes"),
     canary(Rule::RestlessRepair, Workload::Engines(Plan::Hurt), "still repairs at rest"),
-    canary(Rule::RandomOnly, Workload::Story(change_in_a_crowd), "sessions were opened"),
+    canary(Rule::RandomOnly, Workload::Story(change_in_a_large_cluster), "sessions were opened"),
     canary(Rule::RelayedTwice, Workload::Story(hostile_links), "was begun"),
     canary(Rule::OwnStampRemoval, Workload::Map(0), "must be"),
     canary(Rule::OwnStampPut, Workload::Engines(Plan::Skewed), "and knew"),
@@ -104,7 +104,7 @@ const CANARIES: &[Canary] = &[
     canary(Rule::LateHosts, Workload::Story(stories::late), "ran twice"),
     canary(Rule::NamesOfTheDead, Workload::Engines(Plan::Hurt), "no other node has its name"),
     canary(Rule::UnprovedSuccession, Workload::Story(stories::name_in_use), "an admission proves that it is gone"),
-    canary(Rule::LeaverServesNobody, Workload::Story(stories::last_write_lost), "left a whole cluster"),
+    canary(Rule::LeaverDoesNotServe, Workload::Story(stories::last_write_lost), "left a whole cluster"),
     canary(Rule::LeaveCutsOff, Workload::Story(stories::long_job), "was cut off"),
     canary(Rule::AssignUnagreed, Workload::Story(calm::growth), "without convergence"),
     canary(Rule::SelfAgreement, Workload::Story(calm::one_is_mute), "agrees on a fingerprint that"),

@@ -21,7 +21,7 @@ fn start(seed: u64, size: usize) -> (Simulation, Vec<NodeIndex>) {
     (simulation, nodes)
 }
 
-fn nobody_down(simulation: &Simulation) -> Result<(), String> {
+fn no_member_down(simulation: &Simulation) -> Result<(), String> {
     for node in simulation.alive() {
         if let Some(Event::Down { node: down, .. }) =
             simulation.events(node).iter().find(|event| matches!(event, Event::Down { .. }))
@@ -54,7 +54,7 @@ pub(super) fn firewall(seed: u64) -> Result<(), String> {
     let (mut simulation, nodes) = start(seed, 4);
     simulation.network().reject(&nodes[..1], &nodes[1..2]).keep();
     simulation.run_for(20 * SECOND);
-    nobody_down(&simulation)
+    no_member_down(&simulation)
 }
 
 /// A tenth of all datagrams is lost. No node may be declared Down.
@@ -62,7 +62,7 @@ pub(super) fn lossy(seed: u64) -> Result<(), String> {
     let (mut simulation, _) = start(seed, 5);
     simulation.network().add(Rule::loss(0.1)).keep();
     simulation.run_for(120 * SECOND);
-    nobody_down(&simulation)
+    no_member_down(&simulation)
 }
 
 /// A quarter of the datagrams is lost, and a suspect has little time to answer. Suspicions are frequent, and still no
@@ -77,7 +77,7 @@ pub(super) fn lossy_and_hasty(seed: u64) -> Result<(), String> {
     simulation.run_until(20 * SECOND, Simulation::all_converged).unwrap();
     simulation.network().add(Rule::loss(0.25)).keep();
     simulation.run_for(60 * SECOND);
-    nobody_down(&simulation)
+    no_member_down(&simulation)
 }
 
 /// A cut between one node, or half of the cluster, and the others heals. No member may declare a member

@@ -16,7 +16,7 @@ use servers::Server;
 
 mod servers;
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 async fn look_up(lookup: impl Lookup) -> Result<Vec<SocketAddr>, String> {
     let (found, _found) = mpsc::channel(1);
@@ -30,7 +30,7 @@ async fn look_up(lookup: impl Lookup) -> Result<Vec<SocketAddr>, String> {
 /// Waits until the server answers.
 async fn awake(server: &Server) {
     let up = async { while look_up(Dns::new("ns.example").server(server.address).port(1)).await.is_err() {} };
-    tokio::time::timeout(PATIENCE, up).await.expect("the name server comes up");
+    tokio::time::timeout(TIMEOUT, up).await.expect("the name server comes up");
 }
 
 fn addresses(texts: &[&str]) -> Vec<SocketAddr> {
@@ -61,7 +61,7 @@ async fn each_record_type_is_found_and_each_failure_has_its_own_error() {
     let srv = Srv::new("_peers._udp.example").server(server.address);
     assert_eq!(look_up(srv).await, Ok(addresses(&["10.0.0.1:4871", "[fd00::2]:4872"])), "one host has no address");
     for (lookup, said) in [
-        (dns("nobody.example"), "\"nobody.example\" does not exist (NXDOMAIN)"),
+        (dns("unknown.example"), "\"unknown.example\" does not exist (NXDOMAIN)"),
         (dns("six.example").records(AddressRecords::A), "has no A or AAAA records"),
         (dns("app.broken"), "does not resolve \"app.broken\""),
     ] {
@@ -83,7 +83,7 @@ async fn nodes_meet_after_a_name_server_that_was_late() {
         let builder = Cluster::builder().name("find-dns").node(node).port(23_830).own_port(23_831).broadcast(false);
         let builder = builder.bind(format!("127.0.0.{host}")).discovery(dns);
         let cluster = builder.start().await.unwrap();
-        cluster.wait_ready(PATIENCE).await.unwrap();
+        cluster.wait_ready(TIMEOUT).await.unwrap();
         nodes.push(cluster);
     }
     let failed = |cluster: &Cluster| cluster.discovery()[0].failures > 1;
@@ -92,12 +92,12 @@ async fn nodes_meet_after_a_name_server_that_was_late() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, all_fail).await.expect("each lookup fails");
+    tokio::time::timeout(TIMEOUT, all_fail).await.expect("each lookup fails");
     server.signal("CONT");
     server.set("app A 127.0.0.1\napp A 127.0.0.2\napp A 127.0.0.3");
     for cluster in &nodes {
         let all = |status: &unisono::Status| status.members.iter().filter(|member| member.in_view).count() == 3;
-        cluster.wait_until(all, PATIENCE).await.unwrap();
+        cluster.wait_until(all, TIMEOUT).await.unwrap();
     }
     // Some nodes may be found by others before their own lookups work again.
     assert!(nodes.iter().any(|cluster| cluster.discovery()[0].error.is_none()));
@@ -108,7 +108,7 @@ async fn until_found(lookup: impl Fn() -> Dns, wanted: &[&str]) -> Duration {
     let began = Instant::now();
     let wanted = addresses(wanted);
     let found = async { while look_up(lookup()).await.unwrap_or_default() != wanted {} };
-    tokio::time::timeout(PATIENCE, found).await.unwrap_or_else(|_| panic!("{wanted:?} are not found"));
+    tokio::time::timeout(TIMEOUT, found).await.unwrap_or_else(|_| panic!("{wanted:?} are not found"));
     began.elapsed()
 }
 

@@ -143,9 +143,9 @@ fn a_silent_address_gets_only_pings_shorter_than_a_beacon() {
 /// one datagram with a forged source address caused 255 replies (memberlist 371).
 #[test]
 fn an_unverified_sender_gets_no_more_bytes_than_it_sent() {
-    let mut stranger = engine("mallory", 2);
+    let mut outsider = engine("mallory", 2);
     let now = Now { instant: Instant::ZERO + SECOND, wall_ms: 1_000 };
-    let [_, announcement] = first_words(&mut stranger, now);
+    let [_, announcement] = first_words(&mut outsider, now);
     assert_eq!(announcement.len(), SAFE_DATAGRAM, "an announcement is padded to be worth the answer");
     let (envelope, padded) = Envelope::split(&announcement).unwrap();
     let least = 2 + split_padded(padded).unwrap().len();
@@ -171,10 +171,10 @@ fn an_unverified_sender_gets_no_more_bytes_than_it_sent() {
 #[test]
 fn an_address_that_never_answers_gets_no_more_datagrams() {
     let mut larry = engine("larry", 1);
-    let mut stranger = engine("mallory", 2);
+    let mut outsider = engine("mallory", 2);
     let mut now = Now { instant: Instant::ZERO + SECOND, wall_ms: 1_000 };
     larry.handle(now, Input::Deadline);
-    let [_, announcement] = first_words(&mut stranger, now);
+    let [_, announcement] = first_words(&mut outsider, now);
     sent(&mut larry);
     larry.handle(now, Input::Datagram { from: MALLORY.into(), bytes: announcement });
     let mut lengths = Vec::new();
@@ -191,9 +191,9 @@ fn an_address_that_never_answers_gets_no_more_datagrams() {
 /// position, and changes every single byte, with a correct checksum (memberlist 369).
 #[test]
 fn datagrams_with_wrong_lengths_are_counted_and_dropped() {
-    let mut stranger = engine("mallory", 2);
+    let mut outsider = engine("mallory", 2);
     let now = Now { instant: Instant::ZERO + SECOND, wall_ms: 1_000 };
-    let datagrams = first_words(&mut stranger, now);
+    let datagrams = first_words(&mut outsider, now);
     let mut larry = engine("larry", 1);
     for datagram in datagrams {
         let (envelope, body) = Envelope::split(&datagram).unwrap();

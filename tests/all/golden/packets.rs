@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use unisono::internal::driver::{
     BindConfig, Clock, Driver, Recipient, RoleControl, RoleFuture, RoleRunner, RunConfig, bind,
 };
-use unisono::internal::engine::{AppMessage, Engine, EngineConfig, MailEvent, Timing};
+use unisono::internal::engine::{AppMessage, Engine, EngineConfig, MessageEvent, Timing};
 use unisono::internal::membership::Identity;
 use unisono::internal::roles::RoleStart;
 use unisono::internal::store::{Store, StoreConfig};
@@ -24,7 +24,7 @@ use super::values::{GARY, node};
 
 const CLUSTER: &str = "test-golden";
 const NET: &str = "127.0.0.0/8";
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The target of a packet is a handler, not a role.
 const HANDLER: u32 = 1;
@@ -67,11 +67,11 @@ fn exchanges() -> [[Sample; 2]; 3] {
 struct Inbox(mpsc::UnboundedSender<Bytes>);
 
 impl Recipient for Inbox {
-    fn mail(self: Arc<Self>, event: MailEvent) {
-        if let MailEvent::Arrived { letters, .. } = event {
-            for letter in letters {
+    fn messaging(self: Arc<Self>, event: MessageEvent) {
+        if let MessageEvent::Arrived { messages, .. } = event {
+            for message in messages {
                 // An error means that the test is over.
-                let _ = self.0.send(letter.bytes);
+                let _ = self.0.send(message.bytes);
             }
         }
     }
@@ -116,23 +116,23 @@ impl Gary {
             seed: 1,
             broadcast: false,
             runner: Box::new(NoRoles),
-            stop_grace: PATIENCE,
+            stop_grace: TIMEOUT,
             apart: None,
         });
         let (sender, packets) = mpsc::unbounded_channel();
         let inbox = Arc::new(Inbox(sender));
         let recipient: Weak<Inbox> = Arc::downgrade(&inbox);
-        driver.mail().set_recipient(recipient);
+        driver.messaging().set_recipient(recipient);
         Self { driver, address: address.to_string(), packets, _inbox: inbox }
     }
 
     fn send(&self, to: ReplicaId, packet: Vec<u8>) {
         let message = AppMessage { number: 0, to, until: None, bytes: packet.into() };
-        self.driver.mail().send(message).unwrap();
+        self.driver.messaging().send(message).unwrap();
     }
 
     async fn receive(&mut self) -> Bytes {
-        tokio::time::timeout(PATIENCE, self.packets.recv()).await.expect("a packet arrives").unwrap()
+        tokio::time::timeout(TIMEOUT, self.packets.recv()).await.expect("a packet arrives").unwrap()
     }
 }
 
@@ -144,7 +144,7 @@ async fn nodes_send_and_answer_the_pinned_packets() {
     let larry = larry.handler("panic", |why: String, _| async move { assert!(why.is_empty(), "{why}") });
     let larry = larry.start().await.unwrap();
     let both = |status: &Status| status.members.iter().filter(|member| member.in_view).count() == 2;
-    larry.wait_until(both, PATIENCE).await.unwrap();
+    larry.wait_until(both, TIMEOUT).await.unwrap();
 
     // gary does not answer, so larry gives up.
     let lamp = larry.on_node(&node("gary")).call_within::<_, ()>("lamp", &7_u64, Duration::from_secs(1)).await;

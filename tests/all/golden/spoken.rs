@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use bytes::BytesMut;
 use serde::Serialize;
 use unisono::discovery::recode_beacon;
-use unisono::internal::crdt::{CausalContext, Dot, Proof, Roster, Superseded, Tenure};
+use unisono::internal::crdt::{CausalContext, Dot, NameRight, Proof, Roster, Superseded};
 use unisono::internal::driver::cut_frames;
 use unisono::internal::engine::{Spoken, recode};
 use unisono::internal::membership::{MemberRecord, SwimState};
@@ -24,7 +24,7 @@ use super::{ADVICE, Sample};
 pub(super) const SWIM: u8 = 1;
 pub(super) const ROWS: u8 = 2;
 pub(super) const MESSAGE: u8 = 3;
-pub(super) const MAIL: u8 = 4;
+pub(super) const APP_MESSAGES: u8 = 4;
 pub(super) const REPORTS: u8 = 5;
 
 const SENT: Instant = Instant::from_nanos(1_000_000_000);
@@ -60,7 +60,7 @@ fn records() -> Vec<MemberRecord> {
 /// larry, admitted; and gary, who took over the name of an earlier run and was evicted.
 fn roster() -> Roster {
     let mut roster = Roster::new();
-    let first = Tenure::first(LARRY, Stamp(21));
+    let first = NameRight::first(LARRY, Stamp(21));
     roster.admit(LARRY, node("larry"), first);
     roster.admit(GARY, node("gary"), first.passed_on(Superseded { run: LARRY, proof: Proof::Silent }, Stamp(22)));
     roster.evict(GARY);
@@ -89,7 +89,7 @@ fn messages() -> Vec<Sample> {
         message("reach", &(6_u32, LARRY)),
         message("reaches", &(7_u32, LARRY)),
         message("leave", &8_u32),
-        message("namesake", &(9_u32, LARRY, gary())),
+        message("name_conflict", &(9_u32, LARRY, gary())),
         message("knock", &(10_u32, LARRY, GARY, SENT)),
         message("here", &(11_u32, larry(), GARY, SENT, true)),
         message("ping", &(12_u32, 77_u64)),
@@ -121,7 +121,7 @@ fn controls() -> Vec<Sample> {
     fn control(name: &str, fields: &impl Serialize) -> Sample {
         spoken(Spoken::Control, &format!("control.{name}"), fields)
     }
-    let purposes = ["watch", "join", "repair", "push", "mail", "knock"];
+    let purposes = ["watch", "join", "repair", "push", "messaging", "knock"];
     let hello = |(purpose, name): (u32, &str)| {
         let fields = (VERSIONS, "parking", larry(), purpose, 71_u64, 72_u64);
         control(&format!("hello.{name}"), &(0_u32, fields))

@@ -17,7 +17,7 @@ use unisono::internal::time::Stamp;
 use unisono::internal::wire::{self, Envelope};
 use unisono::testkit::{Trace, TraceStep, Trial};
 
-use super::spoken::{self, MAIL, MESSAGE, REPORTS, ROWS, SWIM};
+use super::spoken::{self, APP_MESSAGES, MESSAGE, REPORTS, ROWS, SWIM};
 
 /// The numbers of the messages that have a sample.
 struct Pinned {
@@ -77,7 +77,7 @@ impl Pinned {
         match kind {
             ROWS => rows(body),
             MESSAGE => message(Spoken::Control, &self.controls, body),
-            MAIL | wire::VERSIONS => {}
+            APP_MESSAGES | wire::VERSIONS => {}
             kind => panic!("frames of kind {kind} are not pinned"),
         }
         true

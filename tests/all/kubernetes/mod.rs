@@ -11,7 +11,7 @@ use server::{Mood, Server, kubectl, slice};
 
 mod server;
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The port at which all nodes listen, each on an address of its own.
 const PORT: u16 = 23_841;
@@ -43,7 +43,7 @@ async fn pod(cluster: &str, server: &Server, number: u8) -> Cluster {
     // With a long interval, only the watch can bring changes in time.
     let lookup = Kubernetes::new(config(server)).every(Duration::from_secs(600));
     let cluster = builder.discovery(lookup).start().await.unwrap();
-    cluster.wait_ready(PATIENCE).await.unwrap();
+    cluster.wait_ready(TIMEOUT).await.unwrap();
     cluster
 }
 
@@ -51,7 +51,7 @@ async fn all_in_view(nodes: &[&Cluster]) {
     for node in nodes {
         let all =
             |status: &unisono::Status| status.members.iter().filter(|member| member.in_view).count() == nodes.len();
-        node.wait_until(all, PATIENCE).await.unwrap();
+        node.wait_until(all, TIMEOUT).await.unwrap();
     }
 }
 
@@ -151,7 +151,7 @@ async fn pages_are_joined_and_expired_requests_are_repeated() {
     assert_eq!(look_up(&lookup).await.unwrap(), addresses);
     let changed = lookup.changed();
     server.put("pods", "app-0", None);
-    tokio::time::timeout(PATIENCE, changed).await.expect("the watch tells of it");
+    tokio::time::timeout(TIMEOUT, changed).await.expect("the watch tells of it");
     assert_eq!(look_up(&lookup).await.unwrap(), addresses[1..]);
 }
 

@@ -36,9 +36,9 @@ fn handlers_answer_calls_of_every_node() {
             let other = node.call::<_, String>("double", &21_u64).await.unwrap_err();
             assert!(matches!(other, MessageError::Refused { .. }), "{other}");
         }
-        let nobody = NodeId::new("nobody").unwrap();
-        let missing = MessageError::NoSuchNode { node: nobody.clone() };
-        assert_eq!(larry.on_node(&nobody).call::<_, u64>("double", &1_u64).await, Err(missing));
+        let unknown = NodeId::new("unknown").unwrap();
+        let missing = MessageError::NoSuchNode { node: unknown.clone() };
+        assert_eq!(larry.on_node(&unknown).call::<_, u64>("double", &1_u64).await, Err(missing));
         cluster.crash("gary");
         larry
             .wait_until(|status| status.members.iter().filter(|member| member.in_view).count() == 1, LONG)

@@ -258,5 +258,5 @@ fn relayed_under_hostile_links(seed: u64) -> Result<u64, String> {
 fn no_call_starts_twice_whatever_its_path() {
     let run = |seed| relayed_under_hostile_links(seed).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
     let relayed: Vec<u64> = (0..12).map(run).collect();
-    assert!(relayed.iter().filter(|relayed| **relayed > 0).count() > 6, "{relayed:?} letters went over relays");
+    assert!(relayed.iter().filter(|relayed| **relayed > 0).count() > 6, "{relayed:?} messages went over relays");
 }

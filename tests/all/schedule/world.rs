@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 
 use unisono::NodeId;
-use unisono::internal::crdt::{Roster, Tenure, Value};
+use unisono::internal::crdt::{NameRight, Roster, Value};
 use unisono::internal::id::ReplicaId;
 use unisono::internal::sabotage::{Rule, is_broken};
 use unisono::internal::store::{Outbox, TableName, Update};
@@ -53,7 +53,7 @@ impl World {
             let mut roster = Roster::default();
             let ids: Vec<_> = (0..size).map(|_| ReplicaId(rng.next())).collect();
             for (i, id) in ids.iter().enumerate() {
-                roster.admit(*id, node_id(nodes.len() + i), tenure(nodes.len() + i, 0));
+                roster.admit(*id, node_id(nodes.len() + i), name_right(nodes.len() + i, 0));
             }
             for id in ids {
                 let mut replica = Replica::new(id, roster.clone(), profile.skew(&mut rng));
@@ -372,7 +372,7 @@ impl World {
         self.boot += 1;
         let (boot, evict) = (self.boot, self.rng.percent(50));
         self.nodes[sponsor].change_roster(|roster| {
-            roster.admit(id, node_id(i), tenure(i, boot));
+            roster.admit(id, node_id(i), name_right(i, boot));
             // The new process supersedes the old one, which is enough. An operator may evict the old one anyway.
             if let Some(old) = old.filter(|old| evict && *old != id) {
                 roster.evict(old);
@@ -404,9 +404,9 @@ fn name(table: &str) -> TableName {
 
 /// The right of a process to the name of its node. Here the later process always has it, because names are
 /// a task of the engine.
-fn tenure(node: usize, boot: u64) -> Tenure {
+fn name_right(node: usize, boot: u64) -> NameRight {
     let turn = u32::try_from(boot).unwrap();
-    Tenure { began: (Stamp(1), ReplicaId(node as u64)), turn, admitted: Stamp(boot), supersedes: None }
+    NameRight { began: (Stamp(1), ReplicaId(node as u64)), turn, admitted: Stamp(boot), supersedes: None }
 }
 
 pub(crate) fn node_id(i: usize) -> NodeId {

@@ -157,7 +157,7 @@ impl DistrServer for Visits {
 
     async fn handle_call(&mut self, (page, more): (String, u64), context: &ServerContext<Self>) -> ServerResult<u64> {
         if more == 0 {
-            return Err("nobody came".into());
+            return Err("no car came".into());
         }
         let visits = context.table().update(&page, |visits| Some(visits.unwrap_or(0) + more))?;
         Ok(visits.unwrap_or(0))
@@ -193,7 +193,7 @@ fn a_server_role_answers_every_node_and_survives_a_move() {
         assert_eq!(handle.call(("index".to_owned(), 1)).await, Ok(6));
         let other = nodes.iter().find(|node| *node.node() != host).unwrap();
         let failed = call(other, 0).await.unwrap_err();
-        assert!(failed.to_string().contains("nobody came") && !failed.is_safe_to_retry(), "{failed}");
+        assert!(failed.to_string().contains("no car came") && !failed.is_safe_to_retry(), "{failed}");
         assert_eq!(call(other, 1).await, Ok(7), "its next start answers");
         here.leave().await.unwrap();
         assert_eq!(call(other, 1).await, Ok(8), "and so does its successor");

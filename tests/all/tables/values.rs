@@ -59,7 +59,7 @@ fn a_node_that_starts_again_carries_on_its_own_count() {
             // Wait until all members are known to have the new share.
             cluster.advance(Duration::from_secs(5)).await;
             let rows = mary.snapshot().table("passages").unwrap().rows;
-            assert_eq!(rows, 2, "a share of mary and one of larry, whatever he went through");
+            assert_eq!(rows, 2, "a share of mary and one of larry, whatever happened to larry");
         }
     });
 }

@@ -89,7 +89,7 @@ fn every_node_explains_alike_and_says_why() {
         assert_eq!((explained.view.len(), explained.wanted, explained.assigned), (3, 1, 1));
         let host = &explained.candidates[0];
         assert_eq!(
-            (host.chosen.as_ref(), vec![host.node.clone()]),
+            (host.placement.as_ref(), vec![host.node.clone()]),
             (Some(&PlacementReason::Incumbent), cluster.running("gate-1"))
         );
         let idle = explained.candidates.iter().find(|one| one.node.as_str() == "idle").unwrap();
@@ -97,10 +97,10 @@ fn every_node_explains_alike_and_says_why() {
         let text = explained.to_string();
         assert!(text.contains("cannot build the kind") && text.contains(&explained.fingerprint), "{text}");
 
-        let nobody = cluster.node("gary").explain("nobody").await.unwrap_err();
-        assert_eq!(nobody, ExplainError::NoSuchRole { role: "nobody".to_owned() });
-        let stranger: NodeId = "stranger".parse().unwrap();
-        let refused = cluster.node("gary").what_if(WhatIf::new().without_node(stranger.clone())).await;
-        assert_eq!(refused, Err(WhatIfError::NoSuchNode { node: stranger }));
+        let unknown = cluster.node("gary").explain("unknown").await.unwrap_err();
+        assert_eq!(unknown, ExplainError::NoSuchRole { role: "unknown".to_owned() });
+        let outsider: NodeId = "stranger".parse().unwrap();
+        let refused = cluster.node("gary").what_if(WhatIf::new().without_node(outsider.clone())).await;
+        assert_eq!(refused, Err(WhatIfError::NoSuchNode { node: outsider }));
     });
 }

@@ -238,7 +238,7 @@ fn without_balance_the_first_node_keeps_its_roles() {
         assert_eq!(larry.what_if(WhatIf::new()).await.unwrap(), []);
         let explained = larry.explain(gate_name(0)).await.unwrap();
         assert_eq!((explained.balance, explained.uneven), (Balance::Off, false));
-        assert_eq!(explained.candidates[0].chosen, Some(PlacementReason::Incumbent));
+        assert_eq!(explained.candidates[0].placement, Some(PlacementReason::Incumbent));
         larry.leave().await.unwrap();
         cluster.settle().await.unwrap();
         assert_eq!(shares(&cluster, 4), [2, 2]);

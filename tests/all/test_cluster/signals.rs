@@ -16,16 +16,16 @@ unisono::signals! {
 
 unisono::signals! {
     /// Signals of another part of the same application.
-    struct Mail {
+    struct Messaging {
         amount queue: 1.0,
-        pre_processed letters,
+        pre_processed orders,
     }
 }
 
 unisono::signals! {
     /// Signals of a part that uses the same name with another meaning.
     struct Other {
-        amount letters: 1.0,
+        amount orders: 1.0,
         percent queue: 1.0,
     }
 }
@@ -179,14 +179,16 @@ fn several_sets_of_signals_add_up_unless_they_contradict() {
     TestCluster::run(1, |cluster| async move {
         let larry = cluster.start("larry", |builder| builder).await.unwrap();
         // This also works before the node is ready.
-        let (load, mail) = (larry.signals::<Load>().unwrap(), larry.signals::<Mail>().unwrap());
+        let (load, messaging) = (larry.signals::<Load>().unwrap(), larry.signals::<Messaging>().unwrap());
         load.set_amount_queue(1.0).unwrap();
-        mail.set_amount_queue(3.0).unwrap();
-        mail.pre_processed_letters(4.0).unwrap();
+        messaging.set_amount_queue(3.0).unwrap();
+        messaging.pre_processed_orders(4.0).unwrap();
         assert!(load.percent_disk(f64::NAN).is_err() && load.percent_disk(101.0).is_err());
-        assert!(mail.pre_processed_letters(-1.0).is_err() && mail.pre_processed_letters(f64::INFINITY).is_err());
+        assert!(
+            messaging.pre_processed_orders(-1.0).is_err() && messaging.pre_processed_orders(f64::INFINITY).is_err()
+        );
         let error = larry.signals::<Other>().unwrap_err();
-        assert!(matches!(error, SignalsError::Conflict { name: "letters", .. }), "{error}");
+        assert!(matches!(error, SignalsError::Conflict { name: "orders", .. }), "{error}");
         cluster.settle().await.unwrap();
         cluster.advance(TOLD).await;
         assert_eq!(larry.allocate().unwrap().score, 7.0, "{}", larry.allocation_list());
@@ -195,7 +197,7 @@ fn several_sets_of_signals_add_up_unless_they_contradict() {
         load.percent_disk(100.0).unwrap();
         cluster.advance(TOLD).await;
         let parts: Vec<_> = larry.allocate().unwrap().parts.iter().map(ToString::to_string).collect();
-        let expected = ["disk 100.0 % = 148.41", "letters 4.00", "queue 3.00 × 1 = 3.00", "requests 1 × 0.5 = 0.50"];
+        let expected = ["disk 100.0 % = 148.41", "orders 4.00", "queue 3.00 × 1 = 3.00", "requests 1 × 0.5 = 0.50"];
         assert_eq!(parts, expected);
     });
 }

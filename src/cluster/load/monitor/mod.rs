@@ -107,11 +107,11 @@ mod tests {
 
         use crate::cluster::{Cluster, MonitorConfig};
 
-        const PATIENCE: Duration = Duration::from_secs(20);
+        const TIMEOUT: Duration = Duration::from_secs(20);
         let start = async |node: &str, monitor| {
             let builder = Cluster::builder().name("monitor-unit").port(22_100).node(node).monitor(monitor);
             let cluster = builder.start().await.unwrap();
-            cluster.wait_ready(PATIENCE).await.unwrap();
+            cluster.wait_ready(TIMEOUT).await.unwrap();
             cluster
         };
         let larry = start("larry", MonitorConfig { cpu_weight: 3.0, ..MonitorConfig::default() }).await;
@@ -121,7 +121,7 @@ mod tests {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         };
-        tokio::time::timeout(PATIENCE, known).await.unwrap();
+        tokio::time::timeout(TIMEOUT, known).await.unwrap();
         let list = moe.allocation_list();
         assert_eq!((list[0].node.as_str(), list[0].parts.len()), ("moe", 0), "{list}");
         let (cpu, memory) = (list[1].part("cpu").unwrap(), list[1].part("memory").unwrap());

@@ -14,7 +14,7 @@ use crate::wire::{self, Malformed};
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(in crate::engine) enum MessageHeader {
     /// A message for the receiver.
-    Letter,
+    Direct,
     /// A message that the receiver is to relay.
     Onward {
         /// The member that it is for.
@@ -42,20 +42,20 @@ pub(in crate::engine) enum MessageHeader {
 /// Number of messages, and of their bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(in crate::engine) struct Amount {
-    pub(in crate::engine) letters: usize,
+    pub(in crate::engine) messages: usize,
     pub(in crate::engine) bytes: usize,
 }
 
 impl AddAssign for Amount {
     fn add_assign(&mut self, other: Self) {
-        self.letters += other.letters;
+        self.messages += other.messages;
         self.bytes += other.bytes;
     }
 }
 
 impl SubAssign for Amount {
     fn sub_assign(&mut self, other: Self) {
-        self.letters -= other.letters;
+        self.messages -= other.messages;
         self.bytes -= other.bytes;
     }
 }
@@ -64,12 +64,12 @@ impl SubAssign for Amount {
 #[derive(Debug)]
 pub(in crate::engine) struct QueuedMessage {
     pub(in crate::engine) front: MessageHeader,
-    pub(in crate::engine) letter: AppMessage,
+    pub(in crate::engine) message: AppMessage,
 }
 
 impl QueuedMessage {
     pub(super) fn amount(&self) -> Amount {
-        Amount { letters: 1, bytes: self.letter.bytes.len() }
+        Amount { messages: 1, bytes: self.message.bytes.len() }
     }
 }
 
@@ -79,24 +79,24 @@ pub(in crate::engine) struct ReceivedMessage<'a> {
     pub(in crate::engine) front: MessageHeader,
     /// How long it was still valid when it was sent.
     pub(in crate::engine) left: Option<Duration>,
-    pub(in crate::engine) letter: &'a [u8],
+    pub(in crate::engine) message: &'a [u8],
     /// The rest of the body.
     pub(in crate::engine) rest: &'a [u8],
 }
 
 /// Takes the next message off the body of a frame.
-pub(in crate::engine) fn split_letter(body: &[u8]) -> Result<ReceivedMessage<'_>, Malformed> {
+pub(in crate::engine) fn split_message(body: &[u8]) -> Result<ReceivedMessage<'_>, Malformed> {
     let ((front, left, length), rest) = wire::decode_prefix::<(MessageHeader, u64, u64)>(body)?;
     let length = usize::try_from(length).map_err(|_| Malformed)?;
-    let (letter, rest) = rest.split_at_checked(length).ok_or(Malformed)?;
-    Ok(ReceivedMessage { front, left: (left > 0).then(|| Duration::from_micros(left)), letter, rest })
+    let (message, rest) = rest.split_at_checked(length).ok_or(Malformed)?;
+    Ok(ReceivedMessage { front, left: (left > 0).then(|| Duration::from_micros(left)), message, rest })
 }
 
 /// Appends a message to a frame.
-pub(super) fn encode_letter(frame: Vec<u8>, now: Instant, front: MessageHeader, letter: &AppMessage) -> Vec<u8> {
-    let left = letter.until.map_or(0, |until| micros(until.since(now)).max(1));
-    let mut bytes = wire::encode_onto(frame, &(front, left, letter.bytes.len() as u64));
-    bytes.extend_from_slice(&letter.bytes);
+pub(super) fn encode_message(frame: Vec<u8>, now: Instant, front: MessageHeader, message: &AppMessage) -> Vec<u8> {
+    let left = message.until.map_or(0, |until| micros(until.since(now)).max(1));
+    let mut bytes = wire::encode_onto(frame, &(front, left, message.bytes.len() as u64));
+    bytes.extend_from_slice(&message.bytes);
     bytes
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 
-use super::frame::{Amount, MessageHeader, QueuedMessage, encode_letter};
+use super::frame::{Amount, MessageHeader, QueuedMessage, encode_message};
 use crate::engine::StreamId;
 use crate::engine::app_message::AROUND;
 use crate::engine::message::kind;
@@ -88,14 +88,14 @@ impl PeerLink {
     /// The next frame, if a message waits that has not expired.
     pub(super) fn fill(&mut self, now: Instant) -> Option<Bytes> {
         let mut frame = None;
-        while let Some(QueuedMessage { letter, .. }) = self.queue.front() {
+        while let Some(QueuedMessage { message, .. }) = self.queue.front() {
             let length = frame.as_ref().map_or(0, Vec::len);
-            if length >= FRAME || length + letter.bytes.len() + AROUND > MAX_FRAME {
+            if length >= FRAME || length + message.bytes.len() + AROUND > MAX_FRAME {
                 break;
             }
-            let QueuedMessage { front, letter } = self.queue.pop_front().expect("it was looked at");
-            self.bytes -= letter.bytes.len();
-            if letter.is_late(now) {
+            let QueuedMessage { front, message } = self.queue.pop_front().expect("it was looked at");
+            self.bytes -= message.bytes.len();
+            if message.is_late(now) {
                 continue;
             }
             match front {
@@ -103,7 +103,12 @@ impl PeerLink {
                 MessageHeader::Of(sender) => drop(self.senders.insert(sender)),
                 _ => {}
             }
-            frame = Some(encode_letter(frame.unwrap_or_else(|| wire::open_frame(kind::MAIL)), now, front, &letter));
+            frame = Some(encode_message(
+                frame.unwrap_or_else(|| wire::open_frame(kind::APP_MESSAGES)),
+                now,
+                front,
+                &message,
+            ));
         }
         frame.map(wire::seal_frame)
     }

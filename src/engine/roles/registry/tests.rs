@@ -142,7 +142,7 @@ fn a_joining_or_leaving_node_changes_no_roles() {
         NOW,
         Input::Command(Command::Leave {
             request: RequestId(1),
-            patience_ms: 1_000,
+            timeout_ms: 1_000,
             stop_grace_ms: 1_000,
             deadline_ms: None,
         }),

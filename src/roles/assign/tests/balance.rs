@@ -140,7 +140,7 @@ fn roles_are_evened_out_only_in_a_calm_cluster() {
     // Nothing is left to move if the numbers are even. If they are equal, loads are not read.
     let holdings = lying(&[10, 11, 9]);
     let (_, notes) = assign_noted(&even(&candidates, &roles, &holdings));
-    assert_eq!(notes, AssignmentNotes { weighed: true, uneven: false });
+    assert_eq!(notes, AssignmentNotes { uses_loads: true, uneven: false });
     let holdings = lying(&[10, 10, 10]);
     let (_, notes) = assign_noted(&even(&candidates, &roles, &holdings));
     assert_eq!(notes, AssignmentNotes::default());
@@ -257,7 +257,7 @@ proptest! {
         let mut other = world;
         other.candidates.iter_mut().zip(loads).for_each(|(candidate, load)| candidate.load = load);
         let after = assign_noted(&Picture { balance, ..other.picture() });
-        prop_assert_eq!(before.1.weighed, after.1.weighed);
-        prop_assert!(before.1.weighed || before == after);
+        prop_assert_eq!(before.1.uses_loads, after.1.uses_loads);
+        prop_assert!(before.1.uses_loads || before == after);
     }
 }

@@ -144,7 +144,7 @@ fn a_side_that_is_too_small_runs_nothing() {
         let assignment =
             assign(&Picture { candidates: &candidates, roles: &roles, holdings: &holdings, roster, ..STICKY });
         assert_eq!(assignment.hosts("a"), if runs { ids(&[1]) } else { ids(&[]) }, "{policy:?} {roster}");
-        assert_eq!(assignment.held_back().count(), usize::from(!runs));
+        assert_eq!(assignment.policy_block().count(), usize::from(!runs));
         assert_eq!(assignment.missing().count(), 0);
     }
 }

@@ -25,7 +25,7 @@ fn explanations_give_the_reasons() {
     let picture = Picture { candidates: &candidates, roles: &roles, holdings: &holdings, roster: 9, ..STICKY };
     let r = super::super::explain(&picture, "r").unwrap();
     // Only node 4 can host `r`. `b` makes room, but its task must end first.
-    assert_eq!((r.wanted, r.assigned, r.held_back.as_ref()), (1, 0, None));
+    assert_eq!((r.wanted, r.assigned, r.policy_block.as_ref()), (1, 0, None));
     assert!(of(&r, 4).waits);
     assert_eq!(of(&r, 2).obstacle, Some(Obstacle::Kind));
     assert!(matches!(&of(&r, 3).obstacle, Some(Obstacle::Label { has: Some(has), .. }) if has == "c"));
@@ -33,12 +33,12 @@ fn explanations_give_the_reasons() {
     assert_eq!(of(&r, 4).load, 7);
     let b = super::super::explain(&picture, "b").unwrap();
     let host = b.candidates.first().unwrap();
-    assert_eq!(host.chosen, Some(PlacementReason::MadeWay { from: candidates[3].node.clone(), role: "r".into() }));
-    assert_eq!(of(&b, 4).given_up, Some(RemovalReason::MakesWay { to: host.node.clone(), role: "r".into() }));
+    assert_eq!(host.placement, Some(PlacementReason::MadeWay { from: candidates[3].node.clone(), role: "r".into() }));
+    assert_eq!(of(&b, 4).removal, Some(RemovalReason::MakesWay { to: host.node.clone(), role: "r".into() }));
     let q = super::super::explain(&picture, "q").unwrap();
-    let held_back = q.held_back.unwrap();
-    assert_eq!((held_back.nodes, held_back.policy, q.wanted), (6, PartitionPolicy::Quorum(9), 0));
-    assert_eq!(super::super::explain(&picture, "nobody"), None);
+    let policy_block = q.policy_block.unwrap();
+    assert_eq!((policy_block.nodes, policy_block.policy, q.wanted), (6, PartitionPolicy::Quorum(9), 0));
+    assert_eq!(super::super::explain(&picture, "unknown"), None);
 }
 
 #[test]
@@ -66,7 +66,7 @@ proptest! {
         for spec in &world.roles {
             let explanation = super::super::explain(&world.picture(), &spec.name).unwrap();
             let mut chosen: Vec<_> =
-                explanation.candidates.iter().filter(|c| c.chosen.is_some()).map(|c| c.replica).collect();
+                explanation.candidates.iter().filter(|c| c.placement.is_some()).map(|c| c.replica).collect();
             chosen.sort();
             let mut hosts = assignment.hosts(&spec.name).to_vec();
             hosts.sort();
@@ -74,9 +74,9 @@ proptest! {
             prop_assert_eq!(explanation.candidates.len(), world.candidates.len());
             for one in &explanation.candidates {
                 let holds = world.holds(&spec.name, one.replica);
-                prop_assert_eq!(one.chosen == Some(PlacementReason::Incumbent), holds && one.chosen.is_some());
-                let lost = holds && one.chosen.is_none();
-                prop_assert!(!lost || one.given_up.is_some() || one.obstacle.is_some());
+                prop_assert_eq!(one.placement == Some(PlacementReason::Incumbent), holds && one.placement.is_some());
+                let lost = holds && one.placement.is_none();
+                prop_assert!(!lost || one.removal.is_some() || one.obstacle.is_some());
             }
             let json = serde_json::to_string(&explanation).unwrap();
             prop_assert_eq!(serde_json::from_str::<Explanation>(&json).unwrap(), explanation);

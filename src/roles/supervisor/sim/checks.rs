@@ -61,7 +61,7 @@ impl World {
     fn fenced_off(&self) -> Option<String> {
         for (id, node) in &self.nodes {
             for (role, token, started) in node.given.all() {
-                let lives = |n: &Node| n.tasks.get(role).is_some_and(|(running, _)| *running == started);
+                let lives = |n: &SimNode| n.tasks.get(role).is_some_and(|(running, _)| *running == started);
                 if self.nodes.values().any(lives) {
                     continue;
                 }

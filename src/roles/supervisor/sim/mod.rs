@@ -16,7 +16,7 @@ use crate::time::HybridClock;
 mod checks;
 mod node;
 
-use node::{Letter, Node, Post};
+use node::{Delivery, Message, SimNode};
 
 const SETTLE: u64 = 8;
 pub(super) const ROLES: [&str; 4] = ["w", "x", "y", "z"];
@@ -47,9 +47,9 @@ pub(super) struct World {
     step: u64,
     version: u64,
     next_id: u64,
-    nodes: BTreeMap<ReplicaId, Node>,
+    nodes: BTreeMap<ReplicaId, SimNode>,
     specs: Vec<RoleSpec>,
-    post: Vec<Post>,
+    delivery: Vec<Delivery>,
     /// The maximum number of instances of a role that may run: its highest count since the cluster was last stable.
     limit: BTreeMap<String, usize>,
     /// Whether the cluster was partitioned. Each side may then run the full count.
@@ -87,7 +87,7 @@ impl World {
             next_id: 0,
             nodes: BTreeMap::new(),
             specs: Vec::new(),
-            post: Vec::new(),
+            delivery: Vec::new(),
             limit: BTreeMap::new(),
             parted: false,
             starts: 0,
@@ -103,10 +103,10 @@ impl World {
         Now { instant: Instant::from_nanos(self.step * 1_000_000), wall_ms: 1_000_000 + self.step + skew_ms }
     }
 
-    fn send(&mut self, delay: u64, from: Option<ReplicaId>, to: ReplicaId, letter: Letter) {
+    fn send(&mut self, delay: u64, from: Option<ReplicaId>, to: ReplicaId, message: Message) {
         self.version += 1;
         let due = self.step + 1 + self.dice.roll(delay);
-        self.post.push(Post { due, from, to, version: self.version, letter });
+        self.delivery.push(Delivery { due, from, to, version: self.version, message });
     }
 
     fn tell_views(&mut self) {
@@ -114,14 +114,14 @@ impl World {
             let side = self.nodes[&to].side;
             let there = self.nodes.iter().filter(|(_, n)| n.side == side);
             let view = there.map(|(id, n)| (*id, n.leaving.is_some())).collect();
-            self.send(8, None, to, Letter::View(view));
+            self.send(8, None, to, Message::View(view));
         }
     }
 
     fn tell_specs(&mut self) {
         self.specs.sort();
         for to in self.nodes.keys().copied().collect::<Vec<_>>() {
-            self.send(8, None, to, Letter::Specs(self.specs.clone()));
+            self.send(8, None, to, Message::Specs(self.specs.clone()));
         }
     }
 
@@ -135,7 +135,7 @@ impl World {
             claim.iter().for_each(|claim| supervisor.see(role, claim.token, claim.started));
         }
         let given = sponsor.map_or_else(Given::default, |s| s.given.clone());
-        let node = Node {
+        let node = SimNode {
             supervisor,
             clock: HybridClock::default(),
             skew_ms: [0, 0, 100, 5_000][usize::try_from(self.dice.roll(4)).unwrap()],
@@ -191,7 +191,7 @@ impl World {
                 let node = self.nodes.get_mut(&id).unwrap();
                 if let Some((role, (started, _))) = node.tasks.pop_first() {
                     node.yielding.remove(&role);
-                    self.send(2, None, id, Letter::Task(RoleReport::Failed { role, started, why: "no luck".into() }));
+                    self.send(2, None, id, Message::Task(RoleReport::Failed { role, started, why: "no luck".into() }));
                 }
             }
             Op::Spec { role, kind, arguments, count, gently } => {
@@ -222,9 +222,10 @@ impl World {
     pub(super) fn run(&mut self, steps: u64) -> Result<(), String> {
         for _ in 0..steps {
             self.step += 1;
-            let (due, later): (Vec<_>, Vec<_>) = self.post.drain(..).partition(|post| post.due <= self.step);
-            self.post = later;
-            due.into_iter().for_each(|post| self.deliver(post));
+            let (due, later): (Vec<_>, Vec<_>) =
+                self.delivery.drain(..).partition(|delivery| delivery.due <= self.step);
+            self.delivery = later;
+            due.into_iter().for_each(|delivery| self.deliver(delivery));
             for id in self.nodes.keys().copied().collect::<Vec<_>>() {
                 self.turn(id)?;
             }
@@ -252,32 +253,32 @@ impl World {
         Ok(())
     }
 
-    fn deliver(&mut self, post: Post) {
-        let from_side = post.from.map(|from| self.nodes.get(&from).map(|n| n.side));
+    fn deliver(&mut self, delivery: Delivery) {
+        let from_side = delivery.from.map(|from| self.nodes.get(&from).map(|n| n.side));
         let step = self.step;
-        let Some(node) = self.nodes.get_mut(&post.to) else { return };
+        let Some(node) = self.nodes.get_mut(&delivery.to) else { return };
         if from_side.is_some_and(|side| side != Some(node.side)) {
             return;
         }
         let now = Now { instant: Instant::from_nanos(step * 1_000_000), wall_ms: 1_000_000 + step + node.skew_ms };
-        match post.letter {
-            Letter::Row { owner, role, claim } => {
+        match delivery.message {
+            Message::Row { owner, role, claim } => {
                 if let Some(claim) = &claim {
                     let _ = node.clock.observe(now, claim.token.stamp);
                     node.supervisor.see(&role, claim.token, claim.started);
                 }
                 let row = node.rows.entry((role, owner)).or_insert((0, None));
-                if row.0 < post.version {
-                    *row = (post.version, claim);
+                if row.0 < delivery.version {
+                    *row = (delivery.version, claim);
                 }
             }
-            Letter::Report { from, print } => {
+            Message::Report { from, print } => {
                 let report = node.reports.entry(from).or_insert((0, 0));
-                *report = (*report).max((post.version, print));
+                *report = (*report).max((delivery.version, print));
             }
-            Letter::View(view) if node.view.0 < post.version => node.view = (post.version, view),
-            Letter::Specs(specs) if node.specs.0 < post.version => node.specs = (post.version, specs),
-            Letter::Task(event) => {
+            Message::View(view) if node.view.0 < delivery.version => node.view = (delivery.version, view),
+            Message::Specs(specs) if node.specs.0 < delivery.version => node.specs = (delivery.version, specs),
+            Message::Task(event) => {
                 if let RoleReport::Stopped { role, started, .. } = &event
                     && node.tasks.get(role).is_some_and(|(running, _)| running == started)
                 {
@@ -286,7 +287,7 @@ impl World {
                 }
                 node.supervisor.report(now, &event);
             }
-            Letter::Token { role, token, started } => node.hears_of(now, &role, token, started),
+            Message::Token { role, token, started } => node.hears_of(now, &role, token, started),
             _ => {}
         }
     }
@@ -339,7 +340,7 @@ impl World {
         node.supervisor.decide(now, &scene, &mut || node.clock.tick(now));
         self.carry_out(id)?;
         for to in self.nodes.keys().copied().filter(|to| *to != id).collect::<Vec<_>>() {
-            self.send(5, Some(id), to, Letter::Report { from: id, print });
+            self.send(5, Some(id), to, Message::Report { from: id, print });
         }
         // Repairs lost messages: the node sends its own rows again, with their versions, and all tokens.
         if self.dice.roll(4) == 0 {
@@ -353,7 +354,13 @@ impl World {
             let to = self.pick(self.dice.0 >> 32);
             for ((role, owner), (version, claim)) in own {
                 let due = step + 1 + self.dice.roll(5);
-                self.post.push(Post { due, from: Some(id), to, version, letter: Letter::Row { owner, role, claim } });
+                self.delivery.push(Delivery {
+                    due,
+                    from: Some(id),
+                    to,
+                    version,
+                    message: Message::Row { owner, role, claim },
+                });
             }
         }
         Ok(())
@@ -364,8 +371,8 @@ impl World {
             match output {
                 SupervisorOutput::Claim { role, claim } => {
                     for to in self.nodes.keys().copied().filter(|to| *to != id).collect::<Vec<_>>() {
-                        let letter = Letter::Row { owner: id, role: role.clone(), claim: claim.clone() };
-                        self.send(5, Some(id), to, letter);
+                        let message = Message::Row { owner: id, role: role.clone(), claim: claim.clone() };
+                        self.send(5, Some(id), to, message);
                     }
                     let version = self.version;
                     let node = self.nodes.get_mut(&id).unwrap();
@@ -380,11 +387,11 @@ impl World {
                     let now = self.now(self.nodes[&id].skew_ms);
                     self.nodes.get_mut(&id).unwrap().hears_of(now, &role, token, started);
                     for to in self.nodes.keys().copied().filter(|to| *to != id).collect::<Vec<_>>() {
-                        self.send(5, Some(id), to, Letter::Token { role: role.clone(), token, started });
+                        self.send(5, Some(id), to, Message::Token { role: role.clone(), token, started });
                     }
                 }
                 SupervisorOutput::Raise { role, started, token } => {
-                    let has_failed = self.post.iter().any(|post| post.tells_of_failure(id, started));
+                    let has_failed = self.delivery.iter().any(|delivery| delivery.tells_of_failure(id, started));
                     let node = self.nodes.get_mut(&id).unwrap();
                     match node.tasks.get_mut(&role) {
                         Some(task) if task.0 == started && task.1 < token => task.1 = token,
@@ -404,10 +411,10 @@ impl World {
                     if node.tasks.insert(spec.name.clone(), (started, token)).is_some() {
                         return Err(format!("{id} starts {} twice", spec.name));
                     }
-                    self.send(3, None, id, Letter::Task(RoleReport::Running { role: spec.name.clone(), started }));
+                    self.send(3, None, id, Message::Task(RoleReport::Running { role: spec.name.clone(), started }));
                 }
                 SupervisorOutput::Stop { role, started } => {
-                    self.send(6, None, id, Letter::Task(RoleReport::stopped(role, started)));
+                    self.send(6, None, id, Message::Task(RoleReport::stopped(role, started)));
                 }
             }
         }
@@ -419,7 +426,7 @@ impl World {
         let given = &self.nodes[&id].given;
         let all: Vec<_> = given.all().map(|(role, token, started)| (role.to_owned(), token, started)).collect();
         for (role, token, started) in all {
-            self.send(5, Some(id), to, Letter::Token { role, token, started });
+            self.send(5, Some(id), to, Message::Token { role, token, started });
         }
     }
 

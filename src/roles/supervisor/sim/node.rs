@@ -3,7 +3,7 @@
 use super::*;
 
 #[derive(Clone)]
-pub(super) enum Letter {
+pub(super) enum Message {
     Row {
         owner: ReplicaId,
         role: String,
@@ -24,23 +24,23 @@ pub(super) enum Letter {
     },
 }
 
-pub(super) struct Post {
+pub(super) struct Delivery {
     pub(super) due: u64,
     pub(super) from: Option<ReplicaId>,
     pub(super) to: ReplicaId,
     pub(super) version: u64,
-    pub(super) letter: Letter,
+    pub(super) message: Message,
 }
 
-impl Post {
+impl Delivery {
     /// Whether this is a report to the supervisor of `node` that `instance` has failed.
     pub(super) fn tells_of_failure(&self, node: ReplicaId, instance: InstanceId) -> bool {
-        let fails = |letter: &Letter| matches!(letter, Letter::Task(RoleReport::Failed { started, .. }) if *started == instance);
-        self.to == node && fails(&self.letter)
+        let fails = |message: &Message| matches!(message, Message::Task(RoleReport::Failed { started, .. }) if *started == instance);
+        self.to == node && fails(&self.message)
     }
 }
 
-pub(super) struct Node {
+pub(super) struct SimNode {
     pub(super) supervisor: Supervisor,
     pub(super) clock: HybridClock,
     pub(super) skew_ms: u64,
@@ -59,7 +59,7 @@ pub(super) struct Node {
     pub(super) leaving: Option<u64>,
 }
 
-impl Node {
+impl SimNode {
     pub(super) fn hears_of(&mut self, now: Now, role: &str, token: FencingToken, started: InstanceId) {
         let _ = self.clock.observe(now, token.stamp);
         self.supervisor.see(role, token, started);

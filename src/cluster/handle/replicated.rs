@@ -29,16 +29,16 @@ impl Cluster {
     /// let cars = cluster.table::<String, Lww<u32>>("cars")?;
     /// cars.insert("B-AB 123", &417)?;
     /// cluster.wait_replicated(ReplicateTo::All, Duration::from_secs(5)).await?;
-    /// // With nobody else there, no other node can hold it.
+    /// // This node is alone, so no other node can hold it.
     /// assert!(cluster.wait_replicated(ReplicateTo::Count(1), Duration::from_millis(50)).await.is_err());
     /// # Ok(())
     /// # }
     /// ```
     pub async fn wait_replicated(&self, who: ReplicateTo, timeout: Duration) -> Result<(), WaitError> {
         let until = self.node.local.store.base_of(self.replica());
-        let command = |request| Command::AwaitVisible { request, until, who };
-        let visible = |reply| if let Reply::ReplicateTo { gone } = reply { Some(gone) } else { None };
-        match self.ask(timeout, command, visible).await {
+        let command = |request| Command::WaitReplicated { request, until, who };
+        let replicated = |reply| if let Reply::ReplicateTo { gone } = reply { Some(gone) } else { None };
+        match self.ask(timeout, command, replicated).await {
             Ok(gone) if gone.is_empty() => Ok(()),
             Ok(nodes) => Err(WaitError::Down { nodes }),
             Err(Unanswered::Gone) => Err(WaitError::Stopped { why: self.node.local.ended() }),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::*;
 use crate::crdt::{Dot, Proof};
-use crate::engine::members::CROWD;
+use crate::engine::members::LARGE_CLUSTER;
 use crate::engine::message::{ControlMessage, Purpose, kind};
 use crate::id::NodeId;
 use crate::membership::{Identity, MemberRecord, SwimState as Swim};
@@ -78,9 +78,9 @@ fn only_a_large_cluster_processes_changes_in_batches() {
 }
 
 fn rows_of_a_newcomer(engine: &mut Engine) -> Dot {
-    let row = row("@members", STRANGER, &owner_key(STRANGER, b""));
+    let row = row("@members", OUTSIDER, &owner_key(OUTSIDER, b""));
     let dot = row.entry.dot;
-    let envelope = Envelope { kind: kind::ROWS, cluster: wire::cluster_hash("parking"), sender: STRANGER };
+    let envelope = Envelope { kind: kind::ROWS, cluster: wire::cluster_hash("parking"), sender: OUTSIDER };
     let bytes = wire::seal(replication::pack_all([&row], envelope.open()));
     engine.handle(at(910), Input::Datagram { from: ([10, 0, 0, 1], 9).into(), bytes });
     dot
@@ -91,8 +91,8 @@ fn rows_that_overtake_an_admission_wait_for_it() {
     for (others, passed_on) in [(4, 0), (40, 1)] {
         let mut engine = among(others, true);
         engine.members.eager_to_all = 16;
-        let newcomer = identity(STRANGER, 999);
-        engine.members.swim.apply(NOW.instant, vec![record(STRANGER, 999, Swim::Alive)]);
+        let newcomer = identity(OUTSIDER, 999);
+        engine.members.swim.apply(NOW.instant, vec![record(OUTSIDER, 999, Swim::Alive)]);
         let dot = rows_of_a_newcomer(&mut engine);
         assert!(!engine.cx.store.knows(dot) && engine.cx.stats.outside_roster == 0, "{others}");
         engine.admit(&newcomer, Proof::Left);
@@ -104,8 +104,8 @@ fn rows_that_overtake_an_admission_wait_for_it() {
 #[test]
 fn the_first_rows_of_a_newcomer_that_others_greet_wait_for_its_admission() {
     let mut engine = among(40, true);
-    let newcomer = identity(STRANGER, 999);
-    engine.handle(at(905), Input::Beacon { address: newcomer.address, replica: STRANGER });
+    let newcomer = identity(OUTSIDER, 999);
+    engine.handle(at(905), Input::Beacon { address: newcomer.address, replica: OUTSIDER });
     let dot = rows_of_a_newcomer(&mut engine);
     assert!(!engine.cx.store.knows(dot) && engine.cx.stats.outside_roster == 0);
     engine.admit(&newcomer, Proof::Left);
@@ -123,7 +123,7 @@ fn only_in_a_large_cluster_few_members_answer_a_beacon() {
         let outputs = std::iter::from_fn(|| engine.poll_output());
         outputs.filter(|output| matches!(output, Output::Datagram { to, .. } if to.port() >= 6_000)).count()
     };
-    assert_eq!(answers(CROWD), 40);
+    assert_eq!(answers(LARGE_CLUSTER), 40);
     let few = answers(80);
     assert!((1..=15).contains(&few), "about one in ten, and not {few} of 40");
 }
@@ -137,10 +137,10 @@ fn rows_that_arrive_during_the_first_pull_wait_for_its_end() {
         let bytes = wire::seal(replication::pack_all([&row], envelope.open()));
         engine.handle(at(910), Input::Datagram { from: gary().address, bytes });
         // A change that also concerns this node.
-        let mut change = engine.members.admission(&engine.cx, &identity(STRANGER, 999), Proof::Left);
+        let mut change = engine.members.admission(&engine.cx, &identity(OUTSIDER, 999), Proof::Left);
         change.join(&engine.members.roster.about([OWN]));
         engine.take_roster(Some(PEER), &change);
-        assert!(engine.members.roster.is_admitted(STRANGER));
+        assert!(engine.members.roster.is_admitted(OUTSIDER));
         assert!(!engine.cx.store.knows(row.entry.dot) && engine.cx.stats.outside_roster == 0, "{others}");
         engine.become_ready();
         assert!(engine.cx.store.knows(row.entry.dot), "{others}");
@@ -151,27 +151,27 @@ fn rows_that_arrive_during_the_first_pull_wait_for_its_end() {
 fn rows_of_unknown_and_evicted_nodes_are_not_kept() {
     let mut engine = among(40, true);
     let dot = rows_of_a_newcomer(&mut engine);
-    engine.members.swim.apply(NOW.instant, vec![record(STRANGER, 999, Swim::Alive)]);
-    engine.admit(&identity(STRANGER, 999), Proof::Left);
-    engine.evict(STRANGER, EvictionReason::Forgotten);
+    engine.members.swim.apply(NOW.instant, vec![record(OUTSIDER, 999, Swim::Alive)]);
+    engine.admit(&identity(OUTSIDER, 999), Proof::Left);
+    engine.evict(OUTSIDER, EvictionReason::Forgotten);
     rows_of_a_newcomer(&mut engine);
     assert_eq!(engine.cx.stats.outside_roster, 2);
-    engine.members.roster.readmit(STRANGER);
-    engine.replication.merge_early(&mut engine.cx, &engine.members, &mut engine.roles, &[STRANGER]);
+    engine.members.roster.readmit(OUTSIDER);
+    engine.replication.merge_pending(&mut engine.cx, &engine.members, &mut engine.roles, &[OUTSIDER]);
     assert!(!engine.cx.store.knows(dot));
 }
 
 #[test]
 fn rows_that_wait_for_an_admission_are_bounded_and_expire() {
     let mut engine = among(40, true);
-    engine.members.swim.apply(NOW.instant, vec![record(STRANGER, 999, Swim::Alive)]);
+    engine.members.swim.apply(NOW.instant, vec![record(OUTSIDER, 999, Swim::Alive)]);
     for _ in 0..2_000 {
         rows_of_a_newcomer(&mut engine);
     }
     assert_eq!(engine.cx.stats.outside_roster, 2_000 - 1_024);
     engine.handle(at(3_000), Input::Deadline);
-    engine.admit(&identity(STRANGER, 999), Proof::Left);
-    assert!(!engine.cx.store.knows(Dot { replica: STRANGER, seq: 1 }), "forgotten with the housekeeping");
+    engine.admit(&identity(OUTSIDER, 999), Proof::Left);
+    assert!(!engine.cx.store.knows(Dot { replica: OUTSIDER, seq: 1 }), "forgotten with the housekeeping");
 }
 
 /// The addresses that a newcomer asks between `from` and `to`, in milliseconds, if every member refuses it at once.
@@ -201,8 +201,8 @@ fn a_newcomer_to_a_large_cluster_asks_few_members_at_a_time() {
     assert!((1..=8).contains(&first), "asked {first}");
     let next = asked(&mut engine, 950, 1_000).len();
     assert!((1..=8).contains(&next), "and then {next}");
-    let few = asked(&mut among(u16::try_from(CROWD).unwrap(), false), 901, 950).len();
-    assert!(few >= CROWD - 1, "of few, all: {few}");
+    let few = asked(&mut among(u16::try_from(LARGE_CLUSTER).unwrap(), false), 901, 950).len();
+    assert!(few >= LARGE_CLUSTER - 1, "of few, all: {few}");
 }
 
 /// The kinds and receivers of the datagrams that carry the rows written now.
@@ -252,8 +252,8 @@ fn a_newcomer_does_not_pass_on_the_roster_that_it_receives() {
         // The 40 live members, and 20 that this node does not know yet.
         others(60).for_each(|(replica, number)| {
             let newcomer = identity(replica, number);
-            let tenure = roster.tenure_of(newcomer.replica, &newcomer.node, Proof::Left, Stamp::from_millis(5));
-            roster.admit(newcomer.replica, newcomer.node, tenure);
+            let name_right = roster.name_right_of(newcomer.replica, &newcomer.node, Proof::Left, Stamp::from_millis(5));
+            roster.admit(newcomer.replica, newcomer.node, name_right);
         });
         engine.take_roster(None, &roster);
         std::iter::from_fn(|| engine.poll_output()).filter(|output| matches!(output, Output::Datagram { .. })).count()
@@ -278,7 +278,7 @@ fn the_sets_of_members_are_the_same_during_a_pause_and_after_it() {
     };
     let hub = *members.hubs.iter().find(|hub| **hub != OWN).unwrap();
     let number = u16::try_from(hub.0 - 1_000).unwrap();
-    for changed in [record(hub, number, Swim::Down), record(STRANGER, 999, Swim::Alive)] {
+    for changed in [record(hub, number, Swim::Down), record(OUTSIDER, 999, Swim::Alive)] {
         let replica = changed.identity.replica;
         members.swim.apply(at(920).instant, vec![changed]);
         members.follow_one(replica);
@@ -298,7 +298,7 @@ fn the_sets_of_members_are_the_same_during_a_pause_and_after_it() {
 fn one_datagram_brings_the_admission_of_a_newcomer_and_its_address() {
     let mut sponsor = among(12, true);
     // The newcomer has answered the sponsor.
-    let newcomer = record(STRANGER, 999, Swim::Alive);
+    let newcomer = record(OUTSIDER, 999, Swim::Alive);
     sponsor.members.swim.apply(NOW.instant, vec![newcomer.clone()]);
     sponsor.sponsor(&newcomer.identity, Proof::Left);
     let sent: Vec<_> = std::iter::from_fn(|| sponsor.poll_output())
@@ -309,6 +309,6 @@ fn one_datagram_brings_the_admission_of_a_newcomer_and_its_address() {
         let (_, body) = Envelope::split(&bytes).unwrap();
         let message = wire::decode(body).unwrap();
         let ControlMessage::Admitted(roster, named) = message else { panic!("{message:?}") };
-        assert!(roster.is_admitted(STRANGER) && *named == newcomer);
+        assert!(roster.is_admitted(OUTSIDER) && *named == newcomer);
     }
 }

@@ -77,12 +77,12 @@ impl Queries {
     }
 
     /// Drops a request whose caller no longer waits.
-    pub(in crate::engine) fn forget_visible(&mut self, request: RequestId) {
+    pub(in crate::engine) fn forget_replicated(&mut self, request: RequestId) {
         self.visibility.waiters.retain(|waiter| waiter.request != request);
     }
 
     /// Asks the members that are not known to hold the awaited writes.
-    pub(in crate::engine) fn ask_visible(
+    pub(in crate::engine) fn ask_replicated(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -107,13 +107,18 @@ impl Queries {
     }
 
     /// Answers the waiting callers if they can be answered, or if the reason for the wait has changed.
-    pub(in crate::engine) fn check_visible(&mut self, cx: &mut Context, members: &Members, replication: &Replication) {
+    pub(in crate::engine) fn check_replicated(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        replication: &Replication,
+    ) {
         if self.visibility.waiters.is_empty() {
             return;
         }
         let mut waiters = std::mem::take(&mut self.visibility.waiters);
         waiters.retain_mut(|waiter| {
-            let Some(reply) = self.answer_visible(members, replication, waiter) else { return true };
+            let Some(reply) = self.answer_replicated(members, replication, waiter) else { return true };
             let is_last = !matches!(reply, Reply::Waiting(_));
             cx.reply(waiter.request, reply);
             !is_last
@@ -121,7 +126,7 @@ impl Queries {
         self.visibility.waiters = waiters;
     }
 
-    fn answer_visible(
+    fn answer_replicated(
         &self,
         members: &Members,
         replication: &Replication,
@@ -176,7 +181,7 @@ impl Replication {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::tests::{NOW, Parts, STRANGER, parts};
+    use crate::engine::tests::{NOW, OUTSIDER, Parts, parts};
     use crate::store::TableName;
 
     /// The write that a caller waits for may have any of the new numbers.
@@ -188,8 +193,8 @@ mod tests {
             cx.store.put(NOW, &TableName::new("cars").unwrap(), key, b"").unwrap();
         }
         queries.wait_replicated(&mut cx, &members, &roles, RequestId(1), 1, ReplicateTo::All);
-        cx.store.take_new_id(NOW, STRANGER, 0);
-        cx.own = STRANGER;
+        cx.store.take_new_id(NOW, OUTSIDER, 0);
+        cx.own = OUTSIDER;
         queries.take_new_id(&cx);
         queries.wait_replicated(&mut cx, &members, &roles, RequestId(2), 1, ReplicateTo::All);
         let until = queries.visibility.waiters.iter().map(|waiter| waiter.until);

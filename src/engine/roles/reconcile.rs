@@ -3,7 +3,7 @@
 use super::manager::StaleParts;
 use crate::convergence::Edge;
 use crate::engine::context::Context;
-use crate::engine::members::{CROWD, Members};
+use crate::engine::members::{LARGE_CLUSTER, Members};
 use crate::engine::message::MemberInfo;
 use crate::engine::reporting::FOR_EACH_MEMBER;
 use crate::engine::roles::RoleManager;
@@ -37,7 +37,7 @@ impl RoleManager {
             stalled: self.pulse != Pulse::Turns,
         };
         self.put_own(cx, self.system.tables.members.clone(), &[], &wire::encode(&info));
-        self.redraw();
+        self.invalidate();
     }
 
     /// Writes a row of this node's own into a system table. Returns whether the store took it.
@@ -48,7 +48,7 @@ impl RoleManager {
         taken
     }
 
-    pub(in crate::engine) fn work_deadline(&mut self, cx: &mut Context) {
+    pub(in crate::engine) fn handle_deadline(&mut self, cx: &mut Context) {
         let edge = self.agreement.handle_deadline(cx.now.instant);
         self.edge(cx, edge);
         let (store, now) = (&cx.store, cx.now);
@@ -79,12 +79,12 @@ impl RoleManager {
 
     /// If something changed: updates the assignment input, reports its fingerprint, and lets
     /// the supervisor act on it. Returns whether a row was written or an action requested.
-    pub(in crate::engine) fn drain_work(&mut self, cx: &mut Context, members: &mut Members) -> bool {
+    pub(in crate::engine) fn reconcile(&mut self, cx: &mut Context, members: &mut Members) -> bool {
         if !cx.formed() {
             return false;
         }
         let mut moved = false;
-        let mut stale = if cx.pace.may_catch_up() {
+        let mut stale = if cx.coalescer.may_catch_up() {
             std::mem::replace(&mut self.stale, StaleParts::Nothing)
         } else {
             StaleParts::Nothing
@@ -99,24 +99,24 @@ impl RoleManager {
             moved |= self.is_stale();
             self.tend_roles(cx, &affected);
             self.tell_placement(cx, &affected);
-            self.measure_service(cx, &affected);
+            self.track_availability(cx, &affected);
             self.update_statuses(&affected);
             self.pending.add(&affected);
             self.report_fingerprint(cx, members);
         }
         if stale >= StaleParts::Agreement {
-            cx.pace.looked_at_roles(cx.now.instant, self.many().is_some());
+            cx.coalescer.looked_at_roles(cx.now.instant, self.many().is_some());
             self.agree(cx);
             let tokens = std::mem::take(&mut self.system.touched().tokens);
             self.pending.add(&tokens);
             let permit = self.permit();
-            let drawn = &self.drawn;
-            let asked = drawn.roles.iter().map(|spec| &spec.name);
+            let input = &self.input;
+            let asked = input.roles.iter().map(|spec| &spec.name);
             let affected = &self.pending.take_due(permit, || asked.chain(self.supervisor.roles()).cloned().collect());
             let given = self.system.known();
-            let picture = &drawn.picture();
-            let outside = &drawn.outside;
-            let assignment = drawn.assignment();
+            let picture = &input.picture();
+            let outside = &input.outside;
+            let assignment = input.assignment();
             let scene = SupervisorInput { permit, picture, affected, outside, assignment, given };
             self.supervisor.decide(cx.now, &scene, &mut || cx.store.tick(cx.now));
             if self.pending.has_more() {
@@ -141,7 +141,7 @@ impl RoleManager {
     }
 
     fn write_claim(&mut self, cx: &mut Context, role: &str, claim: Option<&Claim>) {
-        self.redraw_roles();
+        self.invalidate_roles();
         let table = self.system.tables.claims.clone();
         match claim {
             Some(claim) => drop(self.put_own(cx, table, role.as_bytes(), &wire::encode(claim))),
@@ -166,22 +166,22 @@ impl RoleManager {
     fn report_fingerprint(&mut self, cx: &mut Context, members: &Members) {
         let now = cx.now.instant;
         let members = members.live().len();
-        if members > CROWD {
-            let rest = cx.pace.rests_at(now);
-            let shortest = cx.pace.at_least(cx.config.timing.settle / 2, FOR_EACH_MEMBER);
+        if members > LARGE_CLUSTER {
+            let rest = cx.coalescer.rests_at(now);
+            let shortest = cx.coalescer.at_least(cx.config.timing.settle / 2, FOR_EACH_MEMBER);
             let due = rest.map_or_else(|| self.reporting.next(now, shortest, members), Err);
             if let Err(after) = due {
                 return cx.timers.set(Timer::Report, after);
             }
         }
-        let value = wire::encode(&self.drawn.fingerprint);
+        let value = wire::encode(&self.input.fingerprint);
         self.put_own(cx, self.system.tables.agree.clone(), &[], &value);
     }
 
     fn agree(&mut self, cx: &mut Context) {
         self.refresh(cx);
-        let Self { agreement, drawn, system, .. } = self;
-        let edge = agreement.update(cx.now.instant, drawn.fingerprint, &drawn.in_view, system.reports());
+        let Self { agreement, input, system, .. } = self;
+        let edge = agreement.update(cx.now.instant, input.fingerprint, &input.in_view, system.reports());
         self.edge(cx, edge);
     }
 
@@ -190,7 +190,7 @@ impl RoleManager {
             cx.status.changed();
         }
         if edge == Some(Edge::Converged) {
-            let view = self.drawn.candidates.iter().map(|candidate| candidate.node.clone()).collect();
+            let view = self.input.candidates.iter().map(|candidate| candidate.node.clone()).collect();
             cx.event(Event::Converged { view });
         }
     }

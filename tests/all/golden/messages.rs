@@ -9,14 +9,14 @@ use std::time::Duration;
 
 use serde::Serialize;
 use unisono::ReplicaId;
-use unisono::internal::engine::{AppMessage, Arrived, Engine, EngineConfig, Input, MailEvent, Output, StreamId};
+use unisono::internal::engine::{AppMessage, Arrived, Engine, EngineConfig, Input, MessageEvent, Output, StreamId};
 use unisono::internal::store::{Store, StoreConfig};
 use unisono::internal::time::Now;
 use unisono::internal::wire::{self, Versions};
 use unisono::testkit::{NodeOptions, Simulation, TraceStep};
 
 use super::Sample;
-use super::spoken::{MAIL, MESSAGE};
+use super::spoken::{APP_MESSAGES, MESSAGE};
 
 /// The stream that the test opens. The simulation uses lower numbers.
 const STREAM: StreamId = StreamId(1_000_001);
@@ -27,17 +27,17 @@ const ABSENT: ReplicaId = ReplicaId(300);
 const HELLO: &[u8] = b"hello";
 
 pub(super) fn samples() -> Vec<Sample> {
-    vec![letter(), onward(), of(ABSENT), back(), broke(), ping(), pong()]
+    vec![message(), onward(), of(ABSENT), back(), broke(), ping(), pong()]
 }
 
 /// A frame with one message. The header is the number of its variant, then its fields.
 fn frame(name: &str, header: impl Serialize, left_us: u64, bytes: &[u8]) -> Sample {
-    let front = wire::encode_onto(wire::open_frame(MAIL), &(header, left_us, bytes.len() as u64));
-    Sample::new(format!("mail.{name}"), wire::seal_frame([&front[..], bytes].concat()))
+    let front = wire::encode_onto(wire::open_frame(APP_MESSAGES), &(header, left_us, bytes.len() as u64));
+    Sample::new(format!("messaging.{name}"), wire::seal_frame([&front[..], bytes].concat()))
 }
 
-fn letter() -> Sample {
-    frame("letter", 0_u32, 0, HELLO)
+fn message() -> Sample {
+    frame("message", 0_u32, 0, HELLO)
 }
 
 fn onward() -> Sample {
@@ -75,7 +75,7 @@ struct Line {
 #[derive(Default, PartialEq, Debug)]
 struct Reaction {
     frames: Vec<Vec<u8>>,
-    mail: Vec<MailEvent>,
+    messaging: Vec<MessageEvent>,
     closes: bool,
 }
 
@@ -128,7 +128,7 @@ impl Line {
             match output {
                 Output::Frame { stream: STREAM, bytes } => reaction.frames.push(bytes.to_vec()),
                 Output::Close { stream: STREAM } => reaction.closes = true,
-                Output::Mail(event) => reaction.mail.push(event),
+                Output::Messaging(event) => reaction.messaging.push(event),
                 _ => {}
             }
         }
@@ -141,15 +141,15 @@ impl Line {
 }
 
 #[test]
-fn an_engine_reads_and_writes_the_pinned_letter() {
+fn an_engine_reads_and_writes_the_pinned_message() {
     let mut line = Line::open();
     let arrived = Arrived { left: None, bytes: HELLO.into() };
-    let arrived = [MailEvent::Arrived { from: line.larry, letters: vec![arrived] }];
-    assert_eq!(line.receive(letter()).mail, arrived);
-    let message = AppMessage { number: 1, to: line.larry, until: None, bytes: HELLO.into() };
-    assert_eq!(line.hear(Input::Mail(vec![message])).frames, [letter().bytes]);
-    // A letter that another member passes on has the same effect.
-    assert_eq!(line.receive(of(line.larry)).mail, arrived);
+    let arrived = [MessageEvent::Arrived { from: line.larry, messages: vec![arrived] }];
+    assert_eq!(line.receive(message()).messaging, arrived);
+    let sent = AppMessage { number: 1, to: line.larry, until: None, bytes: HELLO.into() };
+    assert_eq!(line.hear(Input::Messaging(vec![sent])).frames, [message().bytes]);
+    // A message that another member passes on has the same effect.
+    assert_eq!(line.receive(of(line.larry)).messaging, arrived);
 }
 
 #[test]

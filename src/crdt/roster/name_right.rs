@@ -53,9 +53,9 @@ pub struct Superseded {
     pub proof: Proof,
 }
 
-/// The right of a run to the name of its node. The greater of two tenures wins.
+/// The right of a run to the name of its node. The greater of two name rights wins.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Tenure {
+pub struct NameRight {
     /// When the first run of this succession was admitted, and which run that was.
     pub began: (Stamp, ReplicaId),
     /// How often the name was passed on since.
@@ -67,18 +67,18 @@ pub struct Tenure {
 }
 
 /// The rank of a run among those of its node: the greatest has the name.
-pub(super) type TenureRank = (Reverse<(Stamp, ReplicaId)>, u32, Reverse<Stamp>, Reverse<ReplicaId>);
+pub(super) type NameRank = (Reverse<(Stamp, ReplicaId)>, u32, Reverse<Stamp>, Reverse<ReplicaId>);
 
-impl Tenure {
+impl NameRight {
     /// How often a name can be passed on in one succession: once a second for 34 years.
     pub const MAX_TURN: u32 = 1 << 30;
 
-    /// The tenure of a run whose node was unknown before.
+    /// The name right of a run whose node was unknown before.
     pub fn first(run: ReplicaId, admitted: Stamp) -> Self {
         Self { began: (admitted, run), turn: 0, admitted, supersedes: None }
     }
 
-    /// The tenure of a run that supersedes the run with this tenure.
+    /// The name right of a run that supersedes the run with this name right.
     #[must_use]
     pub fn passed_on(&self, supersedes: Superseded, admitted: Stamp) -> Self {
         let turn = (self.turn + 1).min(Self::MAX_TURN);
@@ -90,7 +90,7 @@ impl Tenure {
         self.turn <= Self::MAX_TURN && self.began.0.is_sound() && self.admitted.is_sound()
     }
 
-    pub(super) fn standing(&self, run: ReplicaId) -> TenureRank {
+    pub(super) fn standing(&self, run: ReplicaId) -> NameRank {
         (Reverse(self.began), self.turn, Reverse(self.admitted), Reverse(run))
     }
 
@@ -103,14 +103,14 @@ impl Tenure {
     }
 }
 
-impl Ord for Tenure {
+impl Ord for NameRight {
     fn cmp(&self, other: &Self) -> Ordering {
-        let order = |tenure: &Self| (tenure.standing(ReplicaId(0)), tenure.supersedes);
+        let order = |name_right: &Self| (name_right.standing(ReplicaId(0)), name_right.supersedes);
         order(self).cmp(&order(other))
     }
 }
 
-impl PartialOrd for Tenure {
+impl PartialOrd for NameRight {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
