@@ -24,6 +24,7 @@ use crate::id::ReplicaId;
 use crate::membership::Identity;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
+use crate::wire::SAFE_DATAGRAM;
 
 /// Minimum pause between two events. A process that is restarted again and again has a new replica id each time.
 const PAUSE: Duration = Duration::from_secs(60);
@@ -84,10 +85,6 @@ impl Names {
         to: ReplicaId,
         address: SocketAddr,
     ) {
-        if !transport.is_known(cx, members, address) {
-            // Only a refusal named this address. The next refusal follows soon, and finds it answered.
-            return transport.ping(cx, members, address, false);
-        }
         let from = Box::new(members.swim.identity().clone());
         transport.send_to(cx, members, address, &ControlMessage::NameConflict { to, from });
     }
@@ -132,7 +129,11 @@ impl Names {
             return;
         }
         self.conflict.keeper = Some((keeper.clone(), cx.now.instant));
+        // The application may end at the event below, so there is no time for a proof of the holder's address. None is
+        // needed: the refusal came over a stream that this node opened, and causes one short datagram.
+        transport.budget.begin(keeper.address, SAFE_DATAGRAM);
         self.notify_rival(cx, members, transport, keeper.replica, keeper.address);
+        transport.budget.end();
         self.say_name_taken(cx, keeper, false);
         cx.status.changed();
     }

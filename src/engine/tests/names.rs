@@ -63,3 +63,21 @@ fn a_newcomer_refused_for_its_name_does_not_form_a_cluster() {
         assert_eq!((kept_out, engine.status().name_taken_by), (None, None));
     }
 }
+
+/// The process of the newcomer may end as soon as it has the event, before any address has answered it.
+#[test]
+fn a_refused_newcomer_tells_the_holder_before_its_application() {
+    let mut engine = engine(false);
+    let refusal = Control::Refuse(Refusal::NameTaken(Box::new(second_larry())));
+    let stream = stream(&mut engine.streams, true, StreamPhase::Greeting);
+    engine.handle(NOW, Input::Frame { stream, bytes: first_frame(&refusal) });
+    let message = ControlMessage::NameConflict { to: OUTSIDER, from: Box::new(larry()) };
+    let expected = wire::seal(wire::encode_onto(engine.cx.envelope(kind::MESSAGE).open(), &message));
+    let outputs = std::iter::from_fn(|| engine.poll_output());
+    let before_event = outputs.take_while(|output| !matches!(output, Output::Event(Event::NameTaken { .. })));
+    let sent = before_event.filter_map(|output| match output {
+        Output::Datagram { to, bytes } => Some((to, bytes)),
+        _ => None,
+    });
+    assert_eq!(sent.collect::<Vec<_>>(), [(second_larry().address, expected)]);
+}
