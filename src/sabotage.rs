@@ -99,6 +99,8 @@ rules! {
     OneRefusal = "one-refusal", "membership/watch.rs";
     /// A suspected member is informed only once, whether or not the message arrives.
     ToldOnce = "told-once", "membership/swim/settle.rs";
+    /// The timers stay as configured, however late the members answer.
+    NoBackoff = "no-backoff", "engine/backoff.rs";
     /// Each Down record is accepted as proof, whatever this node received from the member itself.
     HearsayTaken = "hearsay-taken", "membership/swim/hearsay.rs";
     /// A node that is suspected does not refute it.

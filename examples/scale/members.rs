@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
 
-use unisono::{Cluster, Status, config::MonitorConfig};
+use unisono::{Cluster, Status, config::MonitorConfig, member::EngineStats};
 
 use crate::Failure;
 
@@ -70,6 +70,9 @@ pub(crate) async fn join(nodes: usize, at_once: bool) -> Result<(), Failure> {
         node.wait_converged(TIMEOUT).await?;
     }
     println!("{:>width$} converged {:.3?} later", "", began.elapsed(), width = nodes.to_string().len());
+    let [datagrams, sessions, backoffs] =
+        sum(&started, |stats| [stats.datagrams_sent, stats.pulls, stats.backoffs]).await?.map(|all| all / nodes as u64);
+    println!("each node: {datagrams} datagrams, {sessions} repair sessions, {backoffs} backoffs");
     Ok(())
 }
 
@@ -102,12 +105,17 @@ pub(crate) async fn idle(nodes: usize, seconds: usize) -> Result<(), Failure> {
 
 /// The number of datagrams and bytes that all nodes have sent so far.
 async fn sent(nodes: &[Cluster]) -> Result<(u64, u64), Failure> {
-    let mut sum = (0, 0);
+    Ok(sum(nodes, |stats| [stats.datagrams_sent, stats.datagram_bytes + stats.stream_bytes]).await?.into())
+}
+
+/// Adds up some counters of all nodes.
+async fn sum<const N: usize>(nodes: &[Cluster], counters: fn(EngineStats) -> [u64; N]) -> Result<[u64; N], Failure> {
+    let mut sums = [0; N];
     for node in nodes {
-        let stats = node.stats().await?;
-        sum = (sum.0 + stats.datagrams_sent, sum.1 + stats.datagram_bytes + stats.stream_bytes);
+        let counts = counters(node.stats().await?);
+        sums.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
     }
-    Ok(sum)
+    Ok(sums)
 }
 
 /// The processor time of this process. Linux counts it in hundredths of a second.

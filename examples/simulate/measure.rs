@@ -58,6 +58,8 @@ pub(crate) struct Measure {
     pub(crate) preset: Preset,
     /// Number of roles.
     pub(crate) roles: usize,
+    /// How long each datagram takes in a queue that all hosts share.
+    pub(crate) cost: Duration,
 }
 
 /// Resolution of the measured times.
@@ -112,7 +114,7 @@ impl Measure {
             }
         }
         match self.what {
-            What::Crash | What::Kill => println!("first to know  {one}\neverybody      {all}"),
+            What::Crash | What::Kill => println!("first to know  {one}\nlast to know   {all}"),
             What::FalseDown => println!("{accused} false verdicts in {seeds} times {} s", self.seconds),
             What::Heal | What::Return => println!(
                 "equal views    {one}\nconverged      {all}\n{accused} false verdicts between members of one side, in \
@@ -128,6 +130,7 @@ impl Measure {
 
     fn cluster(self, nodes: usize, seed: u64) -> Simulation {
         let mut simulation = Simulation::new(seed);
+        simulation.set_datagram_cost(self.cost);
         for number in 0..nodes {
             simulation.add(self.node(number));
         }
@@ -259,7 +262,7 @@ impl Measure {
 impl Measure {
     /// Returns when each node has all in its view, and when all have converged.
     fn series(self, nodes: usize, seed: u64) -> Result<(Duration, Duration), String> {
-        let mut simulation = Simulation::new(seed);
+        let mut simulation = self.cluster(0, seed);
         if self.loss > 0 {
             simulation.network().add(Rule::loss(f64::from(self.loss) / 100.0)).keep();
         }
@@ -309,7 +312,7 @@ fn spent(simulation: &Simulation) -> String {
     };
     format!(
         "per node: {} datagrams of {} bytes in sum (membership {}, rows {}), {} bytes over streams, {} sessions, \
-         {} rows refused, {} messages of strangers dropped",
+         {} rows refused, {} messages of non-members dropped",
         sum(|stats| stats.datagrams_sent),
         sum(|stats| stats.datagram_bytes),
         sum(|stats| stats.swim_bytes),

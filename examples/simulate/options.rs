@@ -1,5 +1,7 @@
 //! The command line.
 
+use std::time::Duration;
+
 use unisono::config::Preset;
 use unisono::testkit::Plan;
 
@@ -15,7 +17,7 @@ cargo run --release --example simulate -- --replay FILE
 cargo run --release --example simulate -- --nodes 4 --seeds 1000 --story NAME
 cargo run --release --example simulate -- --nodes 100 --idle SECONDS [--writes PER_SECOND]
 cargo run --release --example simulate -- --nodes 100 --seeds 20 --measure NAME [--loss 25] [--span 60] [--preset lan]
-                                          [--roles 1000]
+                                          [--roles 1000] [--cost 25]
 cargo run --release --example simulate -- --nodes 100 --seeds 5 --account NAME [--roles 1000]
 cargo run --release --example simulate -- --nodes 25 --broadcast PER_SECOND [--cut]
 
@@ -31,7 +33,8 @@ cargo run --release --example simulate -- --nodes 25 --broadcast PER_SECOND [--c
                 loss, leave a node crashes or leaves, and only its own roles move
   --idle      runs a cluster without faults for this number of virtual seconds, and compares that with real time;
               --writes adds writes
-  --measure   a figure in virtual time; --loss is in percent, --roles is the number of roles:
+  --measure   a figure in virtual time; --loss is in percent, --roles is the number of roles, and --cost the
+              microseconds that each datagram takes in a queue that all hosts share:
                 crash, kill until all members know of it
                 heal        until a cut of --span seconds is healed; also counts false Downs
                 return      the same for one node that was cut off from all others
@@ -79,7 +82,8 @@ impl Options {
         };
         let (mut most_threads, mut most_failures, mut record) = (threads, 1, None);
         let (mut replay, mut idle, mut writes, mut story) = (None, None, 0, None);
-        let mut measure = Measure { what: What::Crash, loss: 0, seconds: 60, preset: Preset::Lan, roles: 0 };
+        let mut measure =
+            Measure { what: What::Crash, loss: 0, seconds: 60, preset: Preset::Lan, roles: 0, cost: Duration::ZERO };
         let (mut measures, mut account) = (false, None);
         let (mut broadcast, mut cut) = (None, false);
         let mut arguments = arguments.into_iter();
@@ -101,6 +105,7 @@ impl Options {
                 "--loss" => measure.loss = number(&name, &value()?, 0)?,
                 "--span" => measure.seconds = number(&name, &value()?, 1)?,
                 "--roles" => measure.roles = number(&name, &value()?, 0)?,
+                "--cost" => measure.cost = Duration::from_micros(number(&name, &value()?, 0)?),
                 "--preset" => measure.preset = one_of(&PRESETS, &value()?)?,
                 "--measure" => (measure.what, measures) = (one_of(&What::ALL, &value()?)?, true),
                 "--account" => account = Some(one_of(&account::What::ALL, &value()?)?),

@@ -20,9 +20,11 @@ use crate::time::Instant;
 /// The settle time divided by this is the pause. It is short, so that no agreement rests on outdated assignment input.
 const PAUSES: u32 = 10;
 
-/// While members keep joining, the pause grows by this for each of them, up to [`LONGEST_PAUSE`].
+/// While members keep joining, the pause grows by this for each of them, up to [`LONGEST_PAUSE`], or up to
+/// [`LONGEST_FOR_EACH_MEMBER`] for each member if that is more.
 const FOR_EACH_JOIN: Duration = Duration::from_millis(10);
 const LONGEST_PAUSE: Duration = Duration::from_millis(100);
+const LONGEST_FOR_EACH_MEMBER: Duration = Duration::from_millis(4);
 
 /// The pause lasts at least this long for each role, if there are many: processing all of them takes longer then.
 const FOR_EACH_ROLE: Duration = Duration::from_micros(5);
@@ -151,7 +153,8 @@ impl Coalescer {
         }
         self.shortest = for_all.max(settle / PAUSES);
         let others = self.joins.map_or(0, |joins| joins.count.saturating_sub(1));
-        self.pause = self.shortest.max(FOR_EACH_JOIN.saturating_mul(others).min(LONGEST_PAUSE));
+        let longest = self.at_least(LONGEST_PAUSE, LONGEST_FOR_EACH_MEMBER);
+        self.pause = self.shortest.max(FOR_EACH_JOIN.saturating_mul(others).min(longest));
         if std::mem::take(&mut self.spent) {
             // Processing all roles took time. The pause starts only now; otherwise there would be none.
             self.last = Some(now);
@@ -166,7 +169,10 @@ impl Coalescer {
 
     /// When to process the changes that have to wait, if any have to.
     pub(in crate::engine) fn next(&self) -> Option<Instant> {
-        self.last.filter(|_| !self.may_catch_up()).map(|last| last + self.pause)
+        let last = self.last.filter(|_| !self.may_catch_up())?;
+        let end = last + self.pause;
+        // The pause gets short again when the series of joins ends.
+        Some(self.joins.map_or(end, |joins| joins.ends(self.settle).clamp(last + self.shortest, end)))
     }
 
     /// Lets changes be processed now that would have to wait.

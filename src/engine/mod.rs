@@ -23,6 +23,7 @@
 //! and the results of each part, to the parts that they concern (`route`). No part has a method on the whole engine.
 
 mod api;
+mod backoff;
 mod coalescer;
 mod context;
 mod lifecycle;
@@ -86,6 +87,7 @@ const STOOD_STILL: Duration = TICK.saturating_add(Duration::from_millis(250));
 /// One node: membership, replication, convergence and roles as one state machine.
 pub struct Engine {
     cx: Context,
+    backoff: backoff::Backoff,
     members: members::Members,
     replication: replication::Replication,
     streams: table::StreamTable,
@@ -116,6 +118,7 @@ impl Engine {
         let own = config.identity.replica;
         assert_eq!(store.replica(), own, "a store belongs to one replica");
         let mut engine = Self {
+            backoff: backoff::Backoff::new(config.timing.clone()),
             members: members::Members::new(&config),
             replication: replication::Replication::new(now.instant, &config),
             streams: table::StreamTable::default(),
@@ -189,6 +192,7 @@ impl Engine {
             Input::RandomNumber(number) => self.take_new_id(number),
             Input::Messaging(_) => unreachable!("messages were dealt with before"),
         }
+        self.back_off();
         self.turn();
     }
 

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use foca::{Notification, Timer, TimerToken};
 
 use super::health::Health;
+use super::round_trips::RoundTrips;
 use super::tap::{Kind, Tap};
 use super::{Identity, SwimTiming};
 use crate::time::Instant;
@@ -27,6 +28,7 @@ pub(super) struct Collector {
     /// Members whose probe failed here, with the incarnation that is suspected.
     pub(super) accused: Vec<(Identity, u16)>,
     pub(super) health: Health,
+    pub(super) round_trips: RoundTrips,
     /// When any member was last heard.
     pub(super) heard: Instant,
     /// When the current probe began.
@@ -49,6 +51,7 @@ impl Collector {
             queued: Vec::new(),
             accused: Vec::new(),
             health: Health::default(),
+            round_trips: RoundTrips::default(),
             heard: Instant::ZERO,
             probing: Instant::ZERO,
             timers: BTreeSet::new(),
@@ -107,12 +110,18 @@ impl Collector {
     /// Postpones all timers that judge other members by `late`: while this node did not run, it received nothing.
     pub(super) fn postpone_judgement(&mut self, late: Duration) {
         self.heard = self.heard + late;
+        self.postpone(late, |timer| matches!(timer, Timer::ProbeRandomMember(_) | Timer::SendIndirectProbe { .. }));
+        self.extend_suspicions(late);
+    }
+
+    /// Gives all suspects more time to refute.
+    pub(super) fn extend_suspicions(&mut self, by: Duration) {
+        self.postpone(by, |timer| matches!(timer, Timer::ChangeSuspectToDown { .. }));
+    }
+
+    fn postpone(&mut self, by: Duration, is_postponed: impl Fn(&Timer<Identity>) -> bool) {
         for (at, timer, number) in std::mem::take(&mut self.timers) {
-            let judges = matches!(
-                timer,
-                Timer::ProbeRandomMember(_) | Timer::SendIndirectProbe { .. } | Timer::ChangeSuspectToDown { .. }
-            );
-            self.timers.insert((if judges { at + late } else { at }, timer, number));
+            self.timers.insert((if is_postponed(&timer) { at + by } else { at }, timer, number));
         }
     }
 
@@ -128,6 +137,9 @@ impl foca::Runtime<Identity> for Collector {
 
     fn send_to(&mut self, to: Identity, data: &[u8]) {
         let kind = self.tap.seen().sending.take().unwrap_or(Kind::Other);
+        if let Kind::Ping(Some(number)) = kind {
+            self.round_trips.sent(self.now, (to.replica, number));
+        }
         self.queued.push(QueuedDatagram { to, kind, bytes: Bytes::copy_from_slice(data) });
     }
 

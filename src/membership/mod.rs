@@ -25,6 +25,7 @@ mod health;
 mod identity;
 mod list;
 mod ring;
+mod round_trips;
 mod swim;
 mod tap;
 mod timing;

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 
-use foca::{Foca, Member, NoCustomBroadcast, Timer};
+use foca::{Foca, Header, Member, Message, NoCustomBroadcast, Timer};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
@@ -107,6 +107,9 @@ impl Swim {
         let (thin, screened);
         let mut bytes = bytes;
         let header = direct::header(bytes);
+        if let Some(Header { src, message: Message::Ack(number), .. }) = &header {
+            self.collector.round_trips.answered(now, (src.replica, *number));
+        }
         let newcomer = header.as_ref().is_some_and(|header| self.is_of_newcomer(header));
         if let Some(rest) = header.and_then(|header| self.screen_datagram(header, bytes)) {
             screened = rest;

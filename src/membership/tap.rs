@@ -36,8 +36,8 @@ pub(super) struct PassedMessages {
 pub(super) enum Kind {
     /// A list of members.
     Feed,
-    /// Asks for an answer.
-    Ping,
+    /// Asks for an answer: with the number of this node's probe, or for another member.
+    Ping(Option<u8>),
     /// Tells the receiver that it is Down.
     TurnUndead,
     /// Anything else.
@@ -77,7 +77,8 @@ impl Codec<Identity> for Tap {
         seen.incarnation = header.src_incarnation;
         seen.sending = Some(match header.message {
             Message::Feed => Kind::Feed,
-            Message::Ping(_) | Message::IndirectPing { .. } => Kind::Ping,
+            Message::Ping(number) => Kind::Ping(Some(number)),
+            Message::IndirectPing { .. } => Kind::Ping(None),
             Message::TurnUndead => Kind::TurnUndead,
             _ => Kind::Other,
         });

@@ -62,11 +62,29 @@ impl Engine {
     /// Applies new timers. What already runs (a probe, a suspicion,
     /// the wait for other nodes at the start) ends by the old ones.
     fn set_timing(&mut self, timing: Timing) {
+        self.backoff.configured = timing;
+        self.apply_timing(self.backoff.timing());
+        // The current pause between digests may be a long one.
+        self.replication.touch(&mut self.cx);
+    }
+
+    /// Lets the timers of a large cluster follow the time that its members take to answer.
+    pub(in crate::engine) fn back_off(&mut self) {
+        let round_trip = if self.members.is_large_cluster() { self.members.swim.round_trip() } else { Duration::ZERO };
+        if self.backoff.follow(round_trip) {
+            let timing = self.backoff.timing();
+            if let Some(longer) = timing.membership.suspicion.checked_sub(self.cx.config.timing.membership.suspicion) {
+                self.cx.stats.backoffs += 1;
+                self.members.swim.extend_suspicions(longer);
+            }
+            self.apply_timing(timing);
+        }
+    }
+
+    fn apply_timing(&mut self, timing: Timing) {
         self.members.swim.set_timing(timing.membership.clone());
         self.replication.scheduler.set_apart(timing.digests_apart());
         self.roles.set_timing(&timing);
         self.cx.config.timing = timing;
-        // The current pause between digests may be a long one.
-        self.replication.touch(&mut self.cx);
     }
 }

@@ -1,5 +1,7 @@
 //! Suspects members, declares them Down, and announces this node to Down members.
 
+use std::time::Duration;
+
 use rand::RngExt;
 
 use super::Swim;
@@ -34,6 +36,16 @@ impl Swim {
         // If the proof is wrong, the member learns of it at once and comes back.
         self.send(&down.identity, direct::turn_undead(&self.own(), &down.identity));
         Some(down)
+    }
+
+    /// How long members take to answer a probe at present.
+    pub fn round_trip(&self) -> Duration {
+        self.collector.round_trips.estimate()
+    }
+
+    /// Gives the members that this node suspects more time to refute.
+    pub fn extend_suspicions(&mut self, by: Duration) {
+        self.collector.extend_suspicions(by);
     }
 
     /// When all members have been silent for so long that either all of them have failed, or this node is cut off.

@@ -125,7 +125,7 @@ impl Swim {
                 }
             }
             // A ping to a suspect also tells it of the suspicion, so that it can refute (Lifeguard's buddy system).
-            Kind::Ping if held.is_some_and(|held| held.identity == queued.to) => self.tell_suspect(&queued.to),
+            Kind::Ping(_) if held.is_some_and(|held| held.identity == queued.to) => self.tell_suspect(&queued.to),
             _ => {}
         }
         self.outputs.push_back(SwimOutput::Send { to: queued.to.address, bytes: queued.bytes });

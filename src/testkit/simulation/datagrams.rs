@@ -13,6 +13,12 @@ use crate::testkit::host::NodeIndex;
 use crate::testkit::network::{Carrier, Link, Way};
 
 impl Simulation {
+    /// Lets the datagrams of all hosts pass through one queue, in which each takes this long. The more the nodes send,
+    /// the later it arrives, as on an overloaded host or link. The default is zero. Streams are not held up.
+    pub fn set_datagram_cost(&mut self, cost: Duration) {
+        self.bottleneck.cost = cost;
+    }
+
     pub(super) fn datagram(&mut self, from: usize, to: SocketAddr, bytes: Bytes) {
         if let Some(account) = &mut self.account {
             let (count, length) = account.entry(name_of(&bytes)).or_default();
@@ -32,7 +38,8 @@ impl Simulation {
                 for copy in copies {
                     let bytes = flipped(&mut self.random, bytes.clone(), copy.flips);
                     let input = Input::Datagram { from, bytes };
-                    self.schedule(copy.after, Happening::Packet { host: target, input });
+                    let queued = self.bottleneck.pass(self.now);
+                    self.schedule(queued + copy.after, Happening::Packet { host: target, input });
                 }
             }
         }

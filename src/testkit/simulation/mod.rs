@@ -7,6 +7,7 @@
 //! ```
 
 mod attacker;
+mod bottleneck;
 mod copies;
 mod datagrams;
 mod drive;
@@ -110,6 +111,7 @@ pub struct Simulation {
     account: Option<Sent>,
     /// The number of bytes in datagrams to each address at which there is no host.
     astray: BTreeMap<SocketAddr, u64>,
+    bottleneck: bottleneck::Bottleneck,
 }
 
 /// Number of datagrams sent, and their total length in bytes, by kind.
@@ -136,6 +138,7 @@ impl Simulation {
             recorder: None,
             account: None,
             astray: BTreeMap::new(),
+            bottleneck: bottleneck::Bottleneck::default(),
         }
     }
 

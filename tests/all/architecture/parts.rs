@@ -9,6 +9,7 @@ const ORDER: &[&str] = &[
     "protocol",
     "api",
     "timers",
+    "backoff",
     "coalescer",
     "context",
     "members",

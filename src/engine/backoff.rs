@@ -1,0 +1,87 @@
+//! Lengthens the timers while the members of a large cluster answer late.
+//!
+//! ```text
+//!   overload ─▶ late answers ─▶ suspicions, repair sessions, new fingerprints ─▶ work for every member ─┐
+//!       ▲                     └ backoff: wait longer for answers, and ask less often                    │
+//!       └───────────────────────────────────────────────────────────────────────────────────────────────┘
+//! ```
+//!
+//! With fixed timers, this loop keeps itself going after its cause is gone (Bronson et al., "Metastable Failures in
+//! Distributed Systems", 2021). So the timers follow the measured round trip, as those of TCP do (RFC 6298). A small
+//! cluster keeps its timers: a false suspicion costs little there, and its few members are no sample.
+//!
+//! The price: during an overload, a host that fails silently is found later. A killed process is found by its closed
+//! streams, which need no timer.
+
+use std::time::Duration;
+
+use crate::engine::config::Timing;
+use crate::sabotage::{Rule, is_broken};
+
+/// The longest delay that the timers follow.
+const MAX_DELAY: Duration = Duration::from_secs(1);
+
+/// The configured timers, and by how much answers are later than these allow for.
+#[derive(Debug)]
+pub(in crate::engine) struct Backoff {
+    pub(in crate::engine) configured: Timing,
+    delay: Duration,
+}
+
+impl Backoff {
+    pub(in crate::engine) fn new(configured: Timing) -> Self {
+        Self { configured, delay: Duration::ZERO }
+    }
+
+    /// Takes the usual round trip at present. Returns whether the timers change.
+    pub(in crate::engine) fn follow(&mut self, round_trip: Duration) -> bool {
+        // The probe timeout is meant for the slowest round trips, so the usual one has half of it.
+        let delay = round_trip.saturating_sub(self.configured.membership.probe_timeout / 2).min(MAX_DELAY);
+        !is_broken(Rule::NoBackoff) && std::mem::replace(&mut self.delay, delay) != delay
+    }
+
+    /// The timers that apply now.
+    pub(in crate::engine) fn timing(&self) -> Timing {
+        let mut timing = self.configured.clone();
+        let swim = &mut timing.membership;
+        // The factors keep the relations that `Timing::validate` requires.
+        let timers = [
+            (&mut swim.probe_timeout, 2),
+            (&mut swim.probe_period, 4),
+            (&mut swim.gossip_interval, 4),
+            (&mut swim.suspicion, 16),
+            (&mut swim.forget_down, 160),
+            (&mut timing.settle, 8),
+            (&mut timing.agreement_timeout, 16),
+            (&mut timing.digest_busy, 8),
+            (&mut timing.digest_idle, 8),
+            (&mut timing.gap_timeout, 8),
+            (&mut timing.evict_after, 32),
+        ];
+        for (timer, factor) in timers {
+            *timer = timer.saturating_add(self.delay * factor);
+        }
+        timing
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timers_stay_valid_and_bounded_and_return_to_the_configured_ones() {
+        for preset in [Timing::local(), Timing::lan(), Timing::wan()] {
+            let mut backoff = Backoff::new(preset.clone());
+            let usual = preset.membership.probe_timeout / 2;
+            assert!(!backoff.follow(usual));
+            for round_trip in [usual * 2, Duration::MAX] {
+                assert!(backoff.follow(round_trip));
+                assert_eq!(backoff.timing().validate(), Ok(()));
+            }
+            assert_eq!(backoff.timing().membership.suspicion, preset.membership.suspicion + Duration::from_secs(16));
+            assert!(backoff.follow(usual));
+            assert_eq!(backoff.timing(), preset);
+        }
+    }
+}
