@@ -4,8 +4,8 @@
 //!   header (source, its incarnation, destination, message) | u16 number of updates | updates
 //! ```
 
-use bytes::{Buf, BufMut, Bytes};
-use foca::{Codec, Header, Member, Message, PostcardCodec};
+use bytes::{BufMut, Bytes};
+use foca::{Codec, Header, Message, PostcardCodec};
 
 use super::{Identity, MemberRecord};
 use crate::wire;
@@ -72,35 +72,4 @@ pub(crate) fn name_of(bytes: &[u8]) -> &'static str {
         Some(_) => "membership: indirect ping",
         None => "membership",
     }
-}
-
-/// Removes the updates that are not `wanted`. `wanted` is also called for the sender, without an update.
-///
-/// Returns the datagram and the number of removed updates. `None` if the sender is not
-/// wanted or the bytes are malformed.
-pub(super) fn thin_out(
-    mut bytes: &[u8],
-    mut wanted: impl FnMut(&Identity, Option<&Member<Identity>>) -> bool,
-) -> Option<(Bytes, u64)> {
-    let header: Header<Identity> = wire::take(&mut bytes).ok()?;
-    if !wanted(&header.src, None) {
-        return None;
-    }
-    let mut thin = Vec::with_capacity(bytes.len());
-    PostcardCodec.encode_header(&header, &mut thin).ok()?;
-    if bytes.len() < 2 {
-        thin.put_slice(bytes);
-        return Some((thin.into(), 0));
-    }
-    let (mut kept, mut dropped) = (Vec::new(), 0);
-    for _ in 0..bytes.get_u16() {
-        let member: Member<Identity> = wire::take(&mut bytes).ok()?;
-        if wanted(member.id(), Some(&member)) { kept.push(member) } else { dropped += 1 }
-    }
-    thin.put_u16(u16::try_from(kept.len()).ok()?);
-    for member in &kept {
-        PostcardCodec.encode_member(member, &mut thin).ok()?;
-    }
-    thin.put_slice(bytes);
-    Some((thin.into(), dropped))
 }

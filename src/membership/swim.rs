@@ -7,20 +7,21 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 
-use foca::{Foca, Header, Member, Message, NoCustomBroadcast, Timer};
+use foca::{Foca, Member, Message, NoCustomBroadcast, Timer};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
 use super::collector::{Collector, NoRuntime};
 use super::list::MemberList;
 use super::tap::Tap;
-use super::{Identity, MemberRecord, SwimState, SwimTiming, direct};
+use super::{Identity, MemberRecord, SwimDatagram, SwimState, SwimTiming};
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 use crate::wire;
 
 mod address_conflict;
+mod capacity;
 mod hearsay;
 mod judge;
 mod output;
@@ -29,9 +30,6 @@ mod spread;
 mod unproved;
 
 pub use output::{DropReason, SwimOutput, SwimStats};
-
-/// An upper limit for the records of unknown members in one datagram.
-const DATAGRAM_RECORDS: usize = 64;
 
 /// Finds out by SWIM which members are alive. See the head of the module.
 pub struct Swim {
@@ -100,47 +98,30 @@ impl Swim {
 
     /// Takes a datagram without its envelope.
     pub fn handle_datagram(&mut self, now: Instant, bytes: &[u8]) -> Result<(), DropReason> {
+        let datagram = SwimDatagram::decode(bytes).map_err(|error| self.malformed(&error))?;
+        self.handle_decoded(now, datagram)
+    }
+
+    /// Takes a datagram that the caller has decoded.
+    pub fn handle_decoded(&mut self, now: Instant, mut datagram: SwimDatagram<'_>) -> Result<(), DropReason> {
         if self.left {
             return Ok(());
         }
         self.collector.now = now;
-        let (thin, screened);
-        let mut bytes = bytes;
-        let header = direct::header(bytes);
-        if let Some(Header { src, message: Message::Ack(number), .. }) = &header {
-            self.collector.round_trips.answered(now, (src.replica, *number));
+        if let Message::Ack(number) = datagram.header.message {
+            self.collector.round_trips.answered(now, (datagram.source().replica, number));
         }
-        let newcomer = header.as_ref().is_some_and(|header| self.is_of_newcomer(header));
-        if let Some(rest) = header.and_then(|header| self.screen_datagram(header, bytes)) {
-            screened = rest;
-            bytes = &screened;
+        let newcomer = self.is_of_newcomer(&datagram.header);
+        self.screen_datagram(&mut datagram);
+        if !self.fit_into_list(&mut datagram) {
+            return Ok(());
         }
-        self.make_room();
-        if self.members.len() + DATAGRAM_RECORDS > wire::MAX_MEMBERS {
-            let mut room = wire::MAX_MEMBERS.saturating_sub(self.members.len());
-            let (members, own) = (&self.members, self.foca.identity().address);
-            let Some((rest, dropped)) = direct::thin_out(bytes, |identity, _| {
-                let known = identity.address == own || members.at(identity.address).is_some();
-                let fits = known || room > 0;
-                room -= usize::from(fits && !known);
-                fits
-            }) else {
-                self.stats.records_dropped += 1;
-                return Ok(());
-            };
-            self.stats.records_dropped += dropped;
-            thin = rest;
-            bytes = &thin;
-        }
-        let deaf;
         if is_broken(Rule::NoIncarnation) {
-            let own = self.foca.identity().address;
-            deaf = direct::thin_out(bytes, |identity, _| identity.address != own);
-            bytes = deaf.as_ref().map_or(bytes, |(bytes, _)| bytes);
+            datagram.retain(|update| update.id().address != self.identity().address);
         }
         let before = self.foca.identity().clone();
         self.repeats.is_quiet = newcomer;
-        let outcome = self.foca.handle_data(bytes, &mut self.collector);
+        let outcome = self.foca.handle_data(&datagram.bytes(), &mut self.collector);
         let source = self.tap.seen().source.take();
         let renewed = self.foca.identity().clone();
         // The sender that caused the change holds this node as Down. An announcement is the fastest
@@ -157,10 +138,12 @@ impl Swim {
         if let (true, Some(source)) = (renewed != *self.foca.identity(), source) {
             self.announce_to(source);
         }
-        outcome.map_err(|error| {
-            self.stats.malformed += 1;
-            DropReason { why: error.to_string() }
-        })
+        outcome.map_err(|error| self.malformed(&error))
+    }
+
+    fn malformed(&mut self, error: &dyn std::fmt::Display) -> DropReason {
+        self.stats.malformed += 1;
+        DropReason { why: error.to_string() }
     }
 
     /// Fires the due timers. This node announces itself to a Down member only if `acquainted` accepts that
@@ -203,15 +186,6 @@ impl Swim {
         if let Some(identity) = forgotten {
             self.members.forget_down(&identity);
             self.hearsay.forget(identity.replica);
-        }
-    }
-
-    /// If the list is full, forgets the members that have been Down for the longest time, because new members matter
-    /// more. A host fills the list if its processes start and stop repeatedly, each at another port.
-    fn make_room(&mut self) {
-        while self.members.len() + DATAGRAM_RECORDS > wire::MAX_MEMBERS {
-            let Some(timer) = self.collector.take_oldest_removal() else { return };
-            self.fire(timer);
         }
     }
 

@@ -74,6 +74,9 @@ impl Store {
     /// not call this while a session is open here: it may bring rows of these authors.
     pub fn forget_departed(&self) -> usize {
         let mut core = self.lock();
+        if core.fading.is_empty() {
+            return 0;
+        }
         let is_done = |id: &ReplicaId| core.fading.contains(id) && !core.authors.contains_key(id);
         let gone: Vec<_> = core.departed().filter(is_done).collect();
         for author in &gone {

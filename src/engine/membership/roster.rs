@@ -123,8 +123,11 @@ impl Members {
     pub(in crate::engine) fn over_quota(&mut self, cx: &Context) -> Option<ReplicaId> {
         let now = cx.now.instant;
         let recently = self.evicted_for_quota.is_some_and(|at| now.since(at) < QUOTA_PAUSE);
+        if recently || (self.down_since.is_empty() && self.silent_since.is_empty()) {
+            return None;
+        }
         let stats = cx.store.stats();
-        if recently || stats.holds > 0 || stats.tombstones <= cx.config.tombstone_quota {
+        if stats.holds > 0 || stats.tombstones <= cx.config.tombstone_quota {
             return None;
         }
         let longest = |since: &BTreeMap<ReplicaId, Instant>, least: Duration| {

@@ -21,7 +21,7 @@ use super::contact::{AwaitingProof, Spread};
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::transport::Transport;
-use crate::membership::{Identity, MemberRecord, Swim, SwimState};
+use crate::membership::{Identity, MemberRecord, SwimDatagram, SwimState};
 use crate::wire::Malformed;
 
 /// The subnets of the cluster. Without any, all addresses count as inside.
@@ -58,17 +58,17 @@ impl Transport {
         bytes: &[u8],
     ) -> Result<(), Malformed> {
         let own = members.swim.identity().address;
-        let source = Swim::source_of(bytes).filter(|source| source.address != own && !cx.is_gone());
-        if let Some(source) = source.filter(|source| !self.is_proved(cx, members, source.address)) {
+        let mut datagram = SwimDatagram::decode(bytes)?;
+        let source = datagram.source();
+        if source.address != own && !cx.is_gone() && !self.is_proved(cx, members, source.address) {
             if is_of_one(source.address) {
                 let hears = Some((source.replica, Bytes::copy_from_slice(bytes)));
                 self.after_answer(cx, members, source.address, AwaitingProof { hears, ..AwaitingProof::default() });
             }
             return Ok(());
         }
-        let (rest, unproved) = members.swim.take_unproved(bytes, |address| self.is_proved(cx, members, address));
-        let rest = rest.as_deref().unwrap_or(bytes);
-        let heard = members.swim.handle_datagram(cx.now.instant, rest).map_err(|_| Malformed);
+        let unproved = members.swim.take_unproved(&mut datagram, |address| self.is_proved(cx, members, address));
+        let heard = members.swim.handle_decoded(cx.now.instant, datagram).map_err(|_| Malformed);
         unproved.into_iter().for_each(|record| self.verify(cx, members, record, Spread::Gossip));
         heard
     }

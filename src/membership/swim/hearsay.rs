@@ -37,7 +37,7 @@ use foca::Header;
 
 use super::{Swim, SwimOutput};
 use crate::id::ReplicaId;
-use crate::membership::{Identity, MemberChange, MemberRecord, SwimState, SwimTiming, direct};
+use crate::membership::{Identity, MemberChange, MemberRecord, SwimDatagram, SwimState, SwimTiming, direct};
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 
@@ -148,7 +148,10 @@ impl Swim {
     pub fn forget_unknown(&mut self, known: impl Fn(ReplicaId) -> bool) {
         let members = &self.members;
         let stays = |replica: &ReplicaId| members.find(*replica).is_some() || known(*replica);
-        self.hearsay.heard.retain(|replica, _| stays(replica));
+        // This bounds the memory. In a cluster at rest it finds nothing, and would read every member each time.
+        if self.hearsay.heard.len() > members.len() {
+            self.hearsay.heard.retain(|replica, _| stays(replica));
+        }
         self.hearsay.away.retain(|replica, _| stays(replica));
     }
 
@@ -221,40 +224,38 @@ impl Swim {
         !accusing.is_empty()
     }
 
-    /// Does the same for a datagram; `None` if there is nothing to remove.
-    pub(super) fn screen_datagram(&mut self, header: Header<Identity>, bytes: &[u8]) -> Option<bytes::Bytes> {
-        let Header { src: source, dst, message, .. } = header;
+    /// Does the same for a datagram.
+    pub(super) fn screen_datagram(&mut self, datagram: &mut SwimDatagram<'_>) {
+        let Header { src: source, dst, message, .. } = &datagram.header;
         let own = self.identity();
-        if matches!(message, foca::Message::Ping(_)) && dst.replica == own.replica && dst != *own {
+        if matches!(message, foca::Message::Ping(_)) && dst.replica == own.replica && dst != own {
             // `foca` answers only datagrams to its current identity. Without this answer, the node would look dead
             // until all members know that identity.
-            self.send(&source, direct::answer(&self.own(), &source));
+            self.send(source, direct::answer(&self.own(), source));
         }
         if source.renewal > 0 && self.members.find(source.replica).is_none() {
             // Other members found it Down once, and this node does not know whether that is over.
             self.missing(self.collector.now, source.replica);
         }
-        let word = self.word_of(source.replica);
+        let (sender, word) = (source.replica, self.word_of(source.replica));
         let (mut accused, mut replacing, mut elsewhere) = (Vec::new(), Vec::new(), None);
         let own = self.identity();
-        let rest = direct::thin_out(bytes, |identity, update| {
-            let state = update.map(foca::Member::state);
+        datagram.retain(|update| {
+            let (identity, state) = (update.id(), update.state());
             if identity.replica == own.replica && identity.address != own.address {
                 // This node has left that address. `foca` would take it for another member, and probe it.
-                elsewhere = Some(identity.address).filter(|_| state == Some(foca::State::Alive)).or(elsewhere);
-                return state.is_none();
+                elsewhere = Some(identity.address).filter(|_| state == foca::State::Alive).or(elsewhere);
+                return false;
             }
             let taken_out = match state {
-                Some(foca::State::Down) => self.is_doubtful(identity, source.replica, word).then_some(&mut accused),
-                Some(_) => self.replaces(identity, source.replica).then_some(&mut replacing),
-                None => None,
+                foca::State::Down => self.is_doubtful(identity, sender, word).then_some(&mut accused),
+                _ => self.replaces(identity, sender).then_some(&mut replacing),
             };
             taken_out.map(|out| out.push(identity.clone())).is_none()
         });
         self.outputs.extend(elsewhere.map(|address| SwimOutput::Elsewhere { address }));
         accused.iter().for_each(|identity| self.accuse(identity, word));
         replacing.iter().for_each(|identity| self.ask_there(identity));
-        rest.filter(|(_, taken_out)| *taken_out > 0).map(|(bytes, _)| bytes)
     }
 
     /// Whether another member reports a later run at the address of a live member. The reported run may be a former

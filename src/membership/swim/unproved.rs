@@ -6,18 +6,12 @@
 
 use std::net::SocketAddr;
 
-use bytes::Bytes;
 use foca::Message;
 
 use super::Swim;
-use crate::membership::{Identity, MemberRecord, SwimState, direct};
+use crate::membership::{Identity, MemberRecord, SwimDatagram, SwimState, direct};
 
 impl Swim {
-    /// The process that says to have sent a datagram. `None` if the datagram is malformed.
-    pub fn source_of(bytes: &[u8]) -> Option<Identity> {
-        direct::header(bytes).map(|header| header.src)
-    }
-
     /// Whether a datagram announces its sender. Any process at the address takes that, whichever one it was meant for.
     pub fn is_announcement(bytes: &[u8]) -> bool {
         direct::header(bytes).is_some_and(|header| header.message == Message::Announce)
@@ -37,27 +31,21 @@ impl Swim {
         adds && identity.address != own.address && identity.replica != own.replica && !is_proved(identity.address)
     }
 
-    /// Takes the records of [unproved](Self::is_unproved) processes out of a datagram. Returns them, and the rest of
-    /// the datagram; `None` if nothing was taken out.
+    /// Takes the records of [unproved](Self::is_unproved) processes out of a datagram, and returns them.
     pub fn take_unproved(
         &self,
-        bytes: &[u8],
+        datagram: &mut SwimDatagram<'_>,
         is_proved: impl Fn(SocketAddr) -> bool,
-    ) -> (Option<Bytes>, Vec<MemberRecord>) {
+    ) -> Vec<MemberRecord> {
         let mut unproved = Vec::new();
-        let rest = direct::thin_out(bytes, |_, update| {
-            let Some(update) = update else { return true };
+        datagram.retain(|update| {
             let is_unproved = self.is_unproved(update.id(), update.state().into(), &is_proved);
             if is_unproved {
                 unproved.push(update.clone().into());
             }
             !is_unproved
         });
-        match rest {
-            Some((rest, 1..)) => (Some(rest), unproved),
-            // Nothing is taken out of a malformed datagram, because `foca` refuses all of it.
-            _ => (None, Vec::new()),
-        }
+        unproved
     }
 }
 
@@ -103,12 +91,12 @@ mod tests {
         ] {
             assert_eq!(swim.is_unproved(&record.identity, record.state, proved), is_unproved, "{why}");
             let gossip = direct::gossip(&self::record(2, Alive), &identity(1), record.clone()).unwrap();
-            let (rest, taken) = swim.take_unproved(&gossip, proved);
-            assert_eq!(rest.is_some(), is_unproved, "{why}");
+            let mut datagram = SwimDatagram::decode(&gossip).unwrap();
+            let taken = swim.take_unproved(&mut datagram, proved);
+            assert_eq!(datagram.bytes().len() < gossip.len(), is_unproved, "{why}");
             assert_eq!(taken, if is_unproved { vec![record] } else { vec![] }, "{why}");
-            assert_eq!(Swim::source_of(&gossip), Some(identity(2)));
-            assert_eq!(swim.take_unproved(&gossip[..gossip.len() - 1], proved), (None, vec![]), "malformed");
+            assert_eq!(*datagram.source(), identity(2));
+            assert!(SwimDatagram::decode(&gossip[..gossip.len() - 1]).is_err());
         }
-        assert_eq!(Swim::source_of(b"?"), None);
     }
 }

@@ -4,6 +4,7 @@ use proptest::prelude::*;
 
 use super::network::{Network, identity};
 use crate::id::ReplicaId;
+use crate::membership::SwimDatagram;
 use crate::membership::{Identity, MemberChange, MemberRecord, Swim, SwimOutput, SwimState, SwimTiming, direct};
 use crate::time::{Instant, MAX_TIME_MS};
 
@@ -59,15 +60,12 @@ fn a_number_with_superfluous_zeros_is_malformed() {
     let mut longer = vec![0x80];
     longer.extend_from_slice(&bytes);
     assert!(swim().handle_datagram(Instant::ZERO, &longer).is_err());
-    assert!(direct::thin_out(&longer, |_, _| true).is_none());
 }
 
 proptest! {
     #[test]
     fn arbitrary_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..1_500)) {
         exercise(&mut swim(), &bytes);
-        // The slow path of a full list reads the same bytes.
-        let _ = direct::thin_out(&bytes, |_, _| true);
     }
 
     #[test]
@@ -88,7 +86,10 @@ proptest! {
             bytes.extend(tail);
         }
         exercise(&mut swim(), &bytes);
-        let _ = direct::thin_out(&bytes, |_, _| false);
+        if let Ok(mut datagram) = SwimDatagram::decode(&bytes) {
+datagram.retain(|_| false);
+exercise(&mut swim(), &datagram.bytes());
+}
     }
 
     #[test]
@@ -109,10 +110,11 @@ proptest! {
 #[test]
 fn a_thinned_datagram_is_the_same_where_all_are_wanted() {
     let bytes = datagram(2, SwimState::Suspect);
-    let (thin, dropped) = direct::thin_out(&bytes, |_, _| true).unwrap();
-    assert_eq!((&thin[..], dropped), (&bytes[..], 0));
-    let (thin, dropped) = direct::thin_out(&bytes, |identity, _| identity.node.as_str() != "node-2").unwrap();
-    assert!(thin.len() < bytes.len() && dropped == 1);
+    let mut thin = SwimDatagram::decode(&bytes).unwrap();
+    assert_eq!((thin.retain(|_| true), &*thin.bytes()), (0, &bytes[..]));
+    assert_eq!(thin.retain(|update| update.id().node.as_str() != "node-2"), 1);
+    assert!(thin.bytes().len() < bytes.len());
+    assert!(swim().handle_datagram(Instant::ZERO, &thin.bytes()).is_ok());
 }
 
 /// One datagram says that a member is at an address where nothing answers. All members move it there, find that address
