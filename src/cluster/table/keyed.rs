@@ -1,8 +1,10 @@
 //! Watchers of single keys. A write reaches only the watchers of its key, so its cost does not depend on the
 //! number of other watchers.
 
-use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use hashbrown::HashTable;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::watch::{Raw, WatchSink};
 use crate::store::{ChangeSink, RowChange};
@@ -18,7 +20,7 @@ type Watcher = (u64, WatchSink);
 
 #[derive(Default)]
 struct Watchers {
-    by_key: BTreeMap<Box<[u8]>, Vec<Watcher>>,
+    by_key: HashTable<(Box<[u8]>, Vec<Watcher>)>,
     last: u64,
 }
 
@@ -28,18 +30,30 @@ impl Keyed {
         let mut watchers = self.lock();
         watchers.last += 1;
         let number = watchers.last;
-        watchers.by_key.entry(key.into()).or_default().push((number, sink));
+        let entry = watchers.by_key.entry(self.hash(key), |(other, _)| **other == *key, |(other, _)| self.hash(other));
+        entry.or_insert_with(|| (key.into(), Vec::new())).into_mut().1.push((number, sink));
         number
     }
 
     /// Removes a watcher.
     pub(super) fn remove(&self, key: &[u8], number: u64) {
         let mut watchers = self.lock();
-        let Some(sinks) = watchers.by_key.get_mut(key) else { return };
+        let Ok(mut entry) = watchers.by_key.find_entry(self.hash(key), |(other, _)| **other == *key) else { return };
+        let (_, sinks) = entry.get_mut();
         sinks.retain(|(other, _)| *other != number);
         if sinks.is_empty() {
-            watchers.by_key.remove(key);
+            entry.remove();
         }
+        let keys = watchers.by_key.len();
+        if keys <= watchers.by_key.capacity() / 8 {
+            watchers.by_key.shrink_to(2 * keys, |(other, _)| self.hash(other));
+        }
+    }
+
+    /// The seed is the address, which stays: this value is only used in an `Arc`. It keeps clients of the application
+    /// from choosing keys that collide.
+    fn hash(&self, key: &[u8]) -> u64 {
+        xxh3_64_with_seed(key, std::ptr::from_ref(self).addr() as u64)
     }
 
     /// Whether there are no watchers.
@@ -50,7 +64,7 @@ impl Keyed {
     /// How many watchers there are.
     #[cfg(test)]
     pub(super) fn len(&self) -> usize {
-        self.lock().by_key.values().map(Vec::len).sum()
+        self.lock().by_key.iter().map(|(_, sinks)| sinks.len()).sum()
     }
 
     /// Takes the lock even if it is poisoned: watchers are added and removed only as a whole.
@@ -65,7 +79,7 @@ where
 {
     fn changed(&self, change: &RowChange<V>) -> bool {
         let watchers = self.lock();
-        if let Some(sinks) = watchers.by_key.get(&*change.key) {
+        if let Some((_, sinks)) = watchers.by_key.find(self.hash(&change.key), |(key, _)| **key == *change.key) {
             // A watch that is no longer read removes its own sink, so the result is ignored.
             sinks.iter().for_each(|(_, sink)| _ = sink.changed(change));
         }
