@@ -223,7 +223,8 @@ impl Store {
         self.lock().clock.estimated(now)
     }
 
-    /// Sets the function to call when the outbox goes from empty to non-empty. Replaces the previous one.
+    /// Sets the function to call when the outbox goes from empty to non-empty, and now and then while more rows are
+    /// added. Replaces the previous one.
     pub fn on_outbox(&self, waker: Box<dyn Fn() + Send + Sync>) {
         *self.waker.lock().unwrap_or_else(PoisonError::into_inner) = Some(waker.into());
     }

@@ -6,9 +6,15 @@
 //! cannot push them in time anyway.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use super::row::{Row, TableName};
 use crate::crdt::Key;
+use crate::time::Instant;
+
+/// While rows wait, further writes wake the engine this often. The engine lets rows wait for less than a millisecond,
+/// and its timers cannot measure that: those of tokio fire up to two milliseconds late.
+const WAKE_AGAIN: Duration = Duration::from_micros(125);
 
 /// Local writes that were taken from the queue.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -30,6 +36,8 @@ pub(super) struct OutboxQueue {
     /// The numbers of the waiting owner rows.
     owners: BTreeMap<(TableName, Key), u64>,
     overflowed: bool,
+    /// When a write last woke the engine.
+    woke: Instant,
     pub(super) dropped: u64,
 }
 
@@ -42,6 +50,7 @@ impl OutboxQueue {
             first: 0,
             owners: BTreeMap::new(),
             overflowed: false,
+            woke: Instant::ZERO,
             dropped: 0,
         }
     }
@@ -63,6 +72,15 @@ impl OutboxQueue {
         self.bytes += size;
         self.rows.push_back(row);
         was_empty
+    }
+
+    /// Adds the row of a write; returns whether to wake the engine.
+    pub(super) fn push_at(&mut self, now: Instant, row: Row) -> bool {
+        let wakes = self.push(row) || now.since(self.woke) >= WAKE_AGAIN;
+        if wakes {
+            self.woke = now;
+        }
+        wakes
     }
 
     /// Replaces the waiting owner row of the same key. Returns the row if there is none, or if that one is full.

@@ -27,7 +27,7 @@ impl Store {
         now: Now,
         write: impl FnOnce(&mut Writer<'_>) -> Result<R, E>,
     ) -> Result<R, E> {
-        self.write(|core| {
+        self.write(now, |core| {
             let mut writer = Writer { core, now, rows: Vec::new() };
             let result = write(&mut writer);
             (result, writer.rows)

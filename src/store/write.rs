@@ -46,7 +46,7 @@ impl Store {
     ) -> Result<Dot, StoreWriteError> {
         check(table.name(), false, key.len())?;
         check_value(value)?;
-        self.write(|core| {
+        self.write(now, |core| {
             let slot = Slot::new(table, key);
             match slot.check_quota(value) {
                 Ok(()) => {
@@ -67,7 +67,7 @@ impl Store {
     /// As [`remove`](Self::remove), for a caller that already holds the table, which must be one of this store.
     pub fn remove_in(&self, now: Now, table: &StoredTable, key: &[u8]) -> Result<Option<Value>, StoreWriteError> {
         check(table.name(), false, key.len())?;
-        self.write(|core| core.remove(now, Slot::new(table, key)))
+        self.write(now, |core| core.remove(now, Slot::new(table, key)))
     }
 
     /// Reads and writes a key in one step, without another write in between. `decide` runs under the store's lock: it
@@ -100,7 +100,7 @@ impl Store {
         check(table, true, size_of::<ReplicaId>() + name.len())?;
         check_value(value)?;
         let table = self.table(table);
-        self.write(|core| {
+        self.write(now, |core| {
             let key = row::owner_key(core.replica, name);
             let slot = Slot::new(&table, &key);
             let same = slot.entry().is_some_and(|entry| entry.value.as_deref() == Some(value));
@@ -116,7 +116,7 @@ impl Store {
     pub fn remove_own(&self, now: Now, table: &TableName, name: &[u8]) -> Result<bool, StoreWriteError> {
         check(table, true, size_of::<ReplicaId>() + name.len())?;
         let table = self.table(table);
-        self.write(|core| {
+        self.write(now, |core| {
             let key = row::owner_key(core.replica, name);
             let (removed, row) = core.remove(now, Slot::new(&table, &key));
             (removed.is_some(), row)
@@ -131,6 +131,7 @@ impl Store {
     /// Runs a write under the lock, queues the rows it made, and wakes the engine after the lock is released.
     pub(super) fn write<R, I: IntoIterator<Item = Row>>(
         &self,
+        now: Now,
         write: impl FnOnce(&mut Core) -> (R, I),
     ) -> Result<R, StoreWriteError> {
         if is_within_step() {
@@ -146,7 +147,9 @@ impl Store {
                 return Err(StoreWriteError::Closed);
             }
             let (result, rows) = write(&mut core);
-            let wake = rows.into_iter().fold(false, |wake, row| wake | (core.is_heard(&row) && core.outbox.push(row)));
+            let wake = rows
+                .into_iter()
+                .fold(false, |wake, row| wake | (core.is_heard(&row) && core.outbox.push_at(now.instant, row)));
             self.note_earliest(&core);
             // Also wakes the engine if nothing is sent, but a row expires earlier than any before.
             (result, wake || self.earliest.load(Ordering::Relaxed) < before)

@@ -19,7 +19,7 @@ use crate::engine::members::Members;
 use crate::engine::message::{Purpose, kind};
 use crate::engine::replication::Replication;
 use crate::engine::roles::RoleManager;
-use crate::engine::rows::{GATHER, Packing};
+use crate::engine::rows::Packing;
 use crate::engine::table::StreamPhase;
 use crate::engine::table::StreamTable;
 use crate::engine::timers::Timer;
@@ -30,6 +30,9 @@ use crate::replication::{self, Allowance, Backlog, MOST_EXPECTED, Push};
 use crate::store::Row;
 use crate::time::Instant;
 use crate::wire::{self, Malformed};
+
+/// How long rows are collected for one frame. Longer saves system calls, and each row waits for half of it on average.
+const GATHER: Duration = Duration::from_micros(250);
 
 /// How long a peer gets no push after its stream has ended.
 const REST: Duration = Duration::from_secs(1);

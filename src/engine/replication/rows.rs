@@ -24,7 +24,7 @@ const BATCH: usize = 512;
 pub(in crate::engine) const AT_ONCE: usize = 256;
 
 /// How long new rows are collected before they are passed on.
-pub(in crate::engine) const GATHER: Duration = Duration::from_millis(1);
+const GATHER: Duration = Duration::from_millis(1);
 
 /// The maximum size of the rows in one datagram, without its envelope, and in one frame. In bytes.
 #[derive(Clone, Copy, Debug)]
