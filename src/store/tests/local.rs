@@ -221,6 +221,18 @@ fn the_outbox_wakes_once_and_keeps_the_order() {
 }
 
 #[test]
+fn later_writes_wake_the_engine_again_while_rows_wait() {
+    let (store, woken) = (store(1), Arc::new(AtomicUsize::new(0)));
+    let count = Arc::clone(&woken);
+    store.on_outbox(Box::new(move || _ = count.fetch_add(1, Ordering::Relaxed)));
+    for (micros, times) in [(0, 1), (100, 1), (130, 2), (200, 2), (260, 3)] {
+        let now = Now { instant: Instant::from_nanos(micros * 1_000), ..at(1_000) };
+        store.put(now, &cars(), b"a", b"v").unwrap();
+        assert_eq!(woken.load(Ordering::Relaxed), times, "after {micros} µs");
+    }
+}
+
+#[test]
 fn owner_rows_coalesce_and_every_dot_arrives() {
     let (a, b) = (store(1), store(2));
     let load = name("@load");
