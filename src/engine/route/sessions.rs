@@ -40,7 +40,11 @@ impl Engine {
             self.members.swim.joined(now, peer, members);
         }
         if let Some(roster) = roster {
-            self.take_roster(None, &roster);
+            // Only what another island brings is news to the other members. If each node that is behind told all of
+            // them what it catches up on, a large cluster under load would fall further behind.
+            let own = &self.members.roster;
+            let is_known_to_others = (own.is_admitted(peer) && self.members.is_large_cluster()) || own.len() == 1;
+            self.take_roster(is_known_to_others.then_some(peer), &roster);
         }
     }
 
