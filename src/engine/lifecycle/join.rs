@@ -68,7 +68,7 @@ pub(in crate::engine) struct Joining {
     first_at: Instant,
     alone_at: Instant,
     last_resort_at: Instant,
-    /// When the first beacon of another node arrived: that node may be about to answer.
+    /// When the first sign of another node arrived: that node may be about to answer.
     called_at: Option<Instant>,
     /// No member is asked before this time, because all would refuse for the same reason.
     pause_until: Instant,
@@ -142,7 +142,7 @@ impl Joining {
         }
     }
 
-    /// A beacon arrived. Its sender may be busy starting, and answer a little later.
+    /// A beacon or the answer to a ping arrived. Its sender may be busy, and answer the announcement a little later.
     pub(in crate::engine) fn called(&mut self, cx: &Context) {
         self.called_at.get_or_insert(cx.now.instant);
     }

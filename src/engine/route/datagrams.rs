@@ -175,6 +175,7 @@ impl Engine {
         if announces && !is_listed {
             transport.budget.end();
             members.swim.announce(cx.now.instant, address);
+            self.join.called(cx);
         }
     }
 
