@@ -10,8 +10,8 @@
 //! Distributed Systems", 2021). So the timers follow the measured round trip, as those of TCP do (RFC 6298). A small
 //! cluster keeps its timers: a false suspicion costs little there, and its few members are no sample.
 //!
-//! The price: during an overload, a host that fails silently is found later. A killed process is found by its closed
-//! streams, which need no timer.
+//! The price: during an overload, a host that fails silently is found up to 20 s later. A killed process is found by
+//! its closed streams, which need no timer.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use crate::engine::config::Timing;
 use crate::sabotage::{Rule, is_broken};
 
 /// The longest delay that the timers follow.
-const MAX_DELAY: Duration = Duration::from_secs(1);
+const MAX_DELAY: Duration = Duration::from_millis(500);
 
 /// The configured timers, and by how much answers are later than these allow for.
 #[derive(Debug)]
@@ -33,11 +33,16 @@ impl Backoff {
         Self { configured, delay: Duration::ZERO }
     }
 
-    /// Takes the usual round trip at present. Returns whether the timers change.
+    /// Takes a slow round trip at present. Returns whether the timers change.
     pub(in crate::engine) fn follow(&mut self, round_trip: Duration) -> bool {
-        // The probe timeout is meant for the slowest round trips, so the usual one has half of it.
+        // The backoff begins before probes fail.
         let delay = round_trip.saturating_sub(self.configured.membership.probe_timeout / 2).min(MAX_DELAY);
         !is_broken(Rule::NoBackoff) && std::mem::replace(&mut self.delay, delay) != delay
+    }
+
+    /// By how much answers are late.
+    pub(in crate::engine) fn delay(&self) -> Duration {
+        self.delay
     }
 
     /// The timers that apply now.
@@ -49,14 +54,14 @@ impl Backoff {
             (&mut swim.probe_timeout, 2),
             (&mut swim.probe_period, 4),
             (&mut swim.gossip_interval, 4),
-            (&mut swim.suspicion, 16),
-            (&mut swim.forget_down, 160),
+            (&mut swim.suspicion, 32),
+            (&mut swim.forget_down, 320),
             (&mut timing.settle, 8),
             (&mut timing.agreement_timeout, 16),
             (&mut timing.digest_busy, 8),
             (&mut timing.digest_idle, 8),
             (&mut timing.gap_timeout, 8),
-            (&mut timing.evict_after, 32),
+            (&mut timing.evict_after, 64),
         ];
         for (timer, factor) in timers {
             *timer = timer.saturating_add(self.delay * factor);

@@ -30,7 +30,7 @@ const LONGEST_FOR_EACH_MEMBER: Duration = Duration::from_millis(4);
 const FOR_EACH_ROLE: Duration = Duration::from_micros(5);
 
 /// The same for each member of a large cluster: the sets and the ring of all members are computed again.
-const FOR_EACH_MEMBER: Duration = Duration::from_micros(40);
+const FOR_EACH_MEMBER: Duration = Duration::from_micros(150);
 
 /// Reports and digests wait from this number of newcomers on. So a single newcomer costs no time.
 const SERIES: u32 = 3;
@@ -61,6 +61,8 @@ pub(in crate::engine) struct Coalescer {
     /// The pause if no member joins.
     shortest: Duration,
     settle: Duration,
+    /// By how much members answer late.
+    delay: Duration,
     size: ClusterSize,
     joins: Option<JoinSeries>,
     /// Until then, no change waits for joining members.
@@ -116,10 +118,16 @@ impl Coalescer {
             pause: Duration::ZERO,
             shortest: Duration::ZERO,
             settle: Duration::ZERO,
+            delay: Duration::ZERO,
             size: ClusterSize::default(),
             joins: None,
             urgent_until: Instant::ZERO,
         }
+    }
+
+    /// Lengthens the pause while members answer late, so that an overloaded cluster does less work.
+    pub(in crate::engine) fn set_delay(&mut self, delay: Duration) {
+        self.delay = delay;
     }
 
     /// Whether to process changes now, or to wait for more of them.
@@ -151,7 +159,7 @@ impl Coalescer {
         if over.is_some_and(|joins| joins.expires(settle) < joins.rests(settle)) {
             self.urgent_until = now + BREAK.max(settle.saturating_mul(2));
         }
-        self.shortest = for_all.max(settle / PAUSES);
+        self.shortest = for_all.max(settle / PAUSES).max(self.delay * 2);
         let others = self.joins.map_or(0, |joins| joins.count.saturating_sub(1));
         let longest = self.at_least(LONGEST_PAUSE, LONGEST_FOR_EACH_MEMBER);
         self.pause = self.shortest.max(FOR_EACH_JOIN.saturating_mul(others).min(longest));
@@ -296,5 +304,14 @@ mod tests {
             coalescer.join_series(at(9_000), before.clone());
             assert_eq!(coalescer.rests_at(at(9_001)).is_some(), rests, "{before:?}");
         }
+    }
+
+    #[test]
+    fn a_long_pause_ends_with_the_series_of_joins() {
+        let mut coalescer = Coalescer::new();
+        processed(&mut coalescer, 1_000, 1_991, 10);
+        coalescer.caught_up(at(1_990));
+        coalescer.begin(at(1_991), SETTLE, ClusterSize { members: 200, roles: 0 }, false);
+        assert_eq!((coalescer.pause, coalescer.next()), (MS * 800, Some(at(2_090))));
     }
 }

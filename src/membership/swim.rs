@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use foca::{Foca, Member, Message, NoCustomBroadcast, Timer};
 use rand::rngs::Xoshiro256PlusPlus;
@@ -151,13 +152,13 @@ impl Swim {
     /// as Down members are remembered.
     pub fn handle_deadline(&mut self, now: Instant, acquainted: impl Fn(ReplicaId) -> bool) {
         self.collector.now = now;
-        if let Some(due) = self.collector.next_deadline()
-            && now.since(due) > self.collector.timing.probe_timeout
-        {
+        let late = self.collector.next_deadline().map_or(Duration::ZERO, |due| now.since(due));
+        self.collector.round_trips.timer_fired(now, late);
+        if late > self.collector.timing.probe_timeout {
             self.stats.stalls += 1;
             self.collector.health.missed();
             // What arrived in the meantime is read after this, so there is additional time for one answer.
-            self.collector.postpone_judgement(now.since(due) + self.collector.timing.probe_timeout);
+            self.collector.postpone_judgement(late + self.collector.timing.probe_timeout);
         }
         if self.silence_ends().is_some_and(|at| at <= now) {
             self.accuse_all();

@@ -24,6 +24,7 @@ mod kubernetes;
 mod logs;
 mod messages;
 mod operate;
+mod overload;
 mod parking;
 mod processes;
 mod public_items;

@@ -80,8 +80,8 @@ pub struct EngineStats {
     pub hellos_refused: u64,
     /// Streams that were closed because data was due and nothing arrived.
     pub streams_silent: u64,
-    /// How often this node lengthened its timers, because most members of a large cluster answered late. If this keeps
-    /// rising, hosts or network are overloaded, or the preset is too fast for the network.
+    /// How often this node lengthened its timers, because members of a large cluster or its own timers were late. If
+    /// this keeps rising, hosts or network are overloaded, or the preset is too fast for the network.
     pub backoffs: u64,
 }
 

@@ -77,6 +77,7 @@ impl Engine {
                 self.cx.stats.backoffs += 1;
                 self.members.swim.extend_suspicions(longer);
             }
+            self.cx.coalescer.set_delay(self.backoff.delay());
             self.apply_timing(timing);
         }
     }

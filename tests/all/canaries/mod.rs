@@ -26,6 +26,7 @@ use crate::at_rest::change_in_a_large_cluster;
 use crate::copies::forged;
 use crate::joining::silent_sponsor;
 use crate::messages::links::hostile_links;
+use crate::overload::overload;
 use crate::roles::{count_changed, lower_revision_came_later, role_removed};
 use crate::scenarios::claim_given_up;
 use crate::schedule;
@@ -94,6 +95,7 @@ const CANARIES: &[Canary] = &[
     canary(Rule::DownReplacesRoster, Workload::Story(stories::partition), "was evicted"),
     canary(Rule::OneRefusal, Workload::Story(stories::firewall), "was found Down"),
     canary(Rule::ToldOnce, Workload::Story(stories::lossy_and_hasty), "was found Down"),
+    canary(Rule::NoBackoff, Workload::Story(overload), "was found Down"),
     canary(Rule::HearsayTaken, Workload::Story(stories::returning), "was found Down"),
     canary(Rule::NoIncarnation, Workload::Story(stories::lossy), "was found Down"),
     canary(Rule::ForgetDown, Workload::Engines(Plan::Hurt), "heals"),
