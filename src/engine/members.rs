@@ -35,6 +35,8 @@ pub(in crate::engine) struct Members {
     pub(in crate::engine) leavers: BTreeMap<ReplicaId, Instant>,
     /// When each member was found Down.
     pub(in crate::engine) down_since: BTreeMap<ReplicaId, Instant>,
+    /// Down members whose hosts refused connections: their processes have ended, and no path to them is cut.
+    pub(in crate::engine) ended: BTreeSet<ReplicaId>,
     /// Since when each member of the roster has been Down or unknown to SWIM.
     pub(in crate::engine) silent_since: BTreeMap<ReplicaId, Instant>,
     /// Members that an event reported as Down, and no event has reported as back yet.
@@ -92,6 +94,7 @@ impl Members {
             roster: Roster::default(),
             leavers: BTreeMap::new(),
             down_since: BTreeMap::new(),
+            ended: BTreeSet::new(),
             silent_since: BTreeMap::new(),
             said_down: BTreeSet::new(),
             evicted_for_quota: None,

@@ -220,11 +220,11 @@ impl Leave {
         held.flatten().max().unwrap_or(0)
     }
 
-    /// Whether all other members leave too, and none in the roster may come back. Then there is nothing to wait for. A
+    /// Whether all other members leave too or have ended, so that none comes back. Then there is nothing to wait for. A
     /// node of another island that was just met counts as staying: it takes over the rows when the islands merge.
     fn no_member_stays(&self, cx: &Context, members: &Members, replication: &Replication) -> bool {
         let Some(leaving) = &self.leaving else { return false };
-        let mut others = members.roster.members().filter(|member| *member != cx.own);
+        let mut others = members.roster.members().filter(|member| *member != cx.own && !members.ended.contains(member));
         // A process that was refused, because a live member has its name, takes over nothing.
         let is_refused =
             |run| members.swim.member(run).is_some_and(|(identity, _)| members.lives_under_name(&identity.node));

@@ -101,6 +101,11 @@ impl Members {
         let unproved = transport.take_unproved(cx, self, &mut records);
         let spread = self.spread_of_news();
         let records = self.swim.apply_news(cx.now.instant, sender, records, spread == Spread::Told);
+        // News of a death comes only from watchers that have proof of it.
+        let is_dead = |record: &&MemberRecord| {
+            record.state == SwimState::Down && self.swim.record(record.identity.replica) == Some(record)
+        };
+        self.ended.extend(records.iter().filter(is_dead).map(|record| record.identity.replica));
         if self.swim.fingerprint() != before && spread == Spread::Tell {
             transport.broadcast(cx, self, &ControlMessage::News(records), Some(sender));
         }

@@ -81,6 +81,7 @@ impl Engine {
         self.members.leavers.retain(|replica, _| self.members.swim.member(*replica).is_some());
         self.ask_leavers();
         self.members.down_since.retain(|replica, _| self.members.swim.member(*replica).is_some());
+        self.members.ended.retain(|replica| self.members.down_since.contains_key(replica));
         self.members.said_down.retain(|replica| self.members.swim.member(*replica).is_some());
         self.members.tend_hearsay(&self.cx);
         self.queries.tend_schemas(&mut self.cx, &self.members);

@@ -110,6 +110,7 @@ impl Engine {
     fn member_up(&mut self, identity: Identity) {
         let replica = identity.replica;
         self.members.silent_since.remove(&replica);
+        self.members.ended.remove(&replica);
         let returns = self.members.down_since.remove(&replica).is_some();
         if returns {
             self.roles.count_down(&mut self.cx, &self.members);
@@ -132,6 +133,9 @@ impl Engine {
         let replica = identity.replica;
         if self.members.down_since.insert(replica, self.cx.now.instant).is_some() {
             return;
+        }
+        if matches!(cause, DownCause::Refused { .. }) {
+            self.members.ended.insert(replica);
         }
         self.cx.coalescer.urgent(self.cx.now.instant);
         self.roles.count_down(&mut self.cx, &self.members);

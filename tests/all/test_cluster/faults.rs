@@ -69,28 +69,48 @@ fn a_leave_hands_over_and_the_last_node_reports_lost_rows() {
     });
 }
 
-/// The last node waits only if it has rows to save, because a dead node may return and take them. In both cases the
-/// leave succeeds.
+/// A silent member may only be cut off, and may return and take the rows. In all cases the leave succeeds.
 #[test]
-fn the_last_node_waits_for_dead_members_only_with_rows_to_save() {
+fn the_last_node_waits_only_for_silent_members_and_with_rows_to_save() {
     for rows in [0, 1] {
-        leave_after_a_crash(rows);
+        leave_after(TestCluster::crash, rows, false);
+        leave_after(TestCluster::unplug, rows, rows > 0);
     }
 }
 
-fn leave_after_a_crash(rows: u32) {
+/// In a cluster of six, two members do not watch the killed one, and only receive the news.
+#[test]
+fn the_last_node_does_not_wait_for_a_member_that_others_found_killed() {
+    for last in 1..6 {
+        TestCluster::run(1, move |cluster| async move {
+            let mut nodes = cluster.start_all(["n0", "n1", "n2", "n3", "n4", "n5"], |builder| builder).await.unwrap();
+            cluster.settle().await.unwrap();
+            cluster.crash("n0");
+            cluster.settle().await.unwrap();
+            nodes.swap(last, 5);
+            cars(&nodes[5]).insert(&car(1), &1).unwrap();
+            for node in &nodes[1..] {
+                let began = cluster.elapsed();
+                node.leave().await.unwrap();
+                assert!(cluster.elapsed() - began < Duration::from_secs(1), "{}", node.node());
+            }
+        });
+    }
+}
+
+fn leave_after(fault: fn(&TestCluster, &str), rows: u32, waits: bool) {
     TestCluster::run(1, move |cluster| async move {
         let [larry, gary] = cluster.start_all(["larry", "gary"], |builder| builder).await.unwrap();
         cluster.settle().await.unwrap();
         cars(&larry).insert_many((0..rows).map(|number| (car(number), 1))).unwrap();
         cluster.settle().await.unwrap();
-        cluster.crash("larry");
+        fault(&cluster, "larry");
         cluster.settle().await.unwrap();
         assert!(gary.members().iter().any(|member| member.node == *larry.node()), "it is Down, and not forgotten");
         assert_eq!(cars(&gary).len(), rows as usize, "what the dead one wrote is here and nowhere else");
         let began = cluster.elapsed();
         assert_eq!(gary.leave().await.unwrap().rows, u64::from(rows));
-        assert_eq!(cluster.elapsed() - began > Duration::from_secs(1), rows > 0, "{:?}", cluster.elapsed() - began);
+        assert_eq!(cluster.elapsed() - began > Duration::from_secs(1), waits, "{:?}", cluster.elapsed() - began);
     });
 }
 
