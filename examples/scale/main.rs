@@ -10,8 +10,8 @@
 //! ```
 //!
 //! Each command prints its times and counts. All nodes run in this process, except with `roles`, which starts three
-//! processes. `write` also measures plain datagrams to as many tasks: no cluster on this computer can be faster than
-//! that.
+//! processes. `write` also measures plain datagrams to as many tasks and threads: no cluster on this computer can be
+//! faster than that.
 
 #![allow(clippy::print_stdout, reason = "a program for a terminal")]
 #![allow(clippy::disallowed_methods, reason = "the ban on reading clocks is for the library's core, not its users")]

@@ -40,7 +40,8 @@ pub(crate) async fn visible(nodes: usize, writes: usize) -> Result<(), Failure> 
         tokio::time::sleep(PAUSE).await;
     }
     println!("row visible on {nodes} nodes:    {}", Figures::of(spans));
-    println!("plain datagrams, to compare: {}", Figures::of(floor(nodes, writes).await?));
+    println!("plain datagrams to tasks:   {}", Figures::of(floor(nodes, writes, receive_on_task).await?));
+    println!("plain datagrams to threads: {}", Figures::of(floor(nodes, writes, receive_on_thread).await?));
     Ok(())
 }
 
@@ -61,22 +62,40 @@ async fn last(
     Ok(u64::try_from((latest - began).as_micros())?)
 }
 
-/// Measures how long one socket takes to send a datagram to each of the others, until the last task has received its
-/// own.
-async fn floor(nodes: usize, rounds: usize) -> Result<Vec<u64>, Failure> {
+/// Takes the number of a write, and when it arrived.
+type Arrivals = mpsc::UnboundedSender<(u64, Instant)>;
+
+/// Reports each datagram from a task. All of these tasks share the workers of this runtime.
+fn receive_on_task(socket: UdpSocket, seen: Arrivals) -> std::io::Result<()> {
+    tokio::spawn(async move {
+        while socket.recv_from(&mut [0; 1_500]).await.is_ok() && seen.send((0, Instant::now())).is_ok() {}
+    });
+    Ok(())
+}
+
+/// Reports each datagram from a thread of its own. The system has to wake it, like a process or the thread of a node.
+fn receive_on_thread(socket: UdpSocket, seen: Arrivals) -> std::io::Result<()> {
+    let socket = socket.into_std()?;
+    socket.set_nonblocking(false)?;
+    std::thread::spawn(
+        move || while socket.recv_from(&mut [0; 1_500]).is_ok() && seen.send((0, Instant::now())).is_ok() {},
+    );
+    Ok(())
+}
+
+/// Measures how long one socket takes to send a datagram to each of the others, until the last one has received it.
+async fn floor(
+    nodes: usize,
+    rounds: usize,
+    receive: fn(UdpSocket, Arrivals) -> std::io::Result<()>,
+) -> Result<Vec<u64>, Failure> {
     let here = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
     let (seen, mut arrivals) = mpsc::unbounded_channel();
     let mut addresses = Vec::new();
     for _ in 1..nodes {
         let socket = UdpSocket::bind(here).await?;
         addresses.push(socket.local_addr()?);
-        let seen = seen.clone();
-        tokio::spawn(async move {
-            let mut buffer = [0; 1_500];
-            while socket.recv_from(&mut buffer).await.is_ok() {
-                let _ = seen.send((0, Instant::now()));
-            }
-        });
+        receive(socket, seen.clone())?;
     }
     let (socket, mut spans) = (UdpSocket::bind(here).await?, Vec::new());
     for _ in 0..rounds {
