@@ -349,3 +349,16 @@ fn an_address_stays_proved_for_half_a_minute_after_its_member_went_down() {
         assert_eq!(proved, is_proved, "after {millis} ms");
     }
 }
+
+/// If many nodes start with the same peer, that peer is slow to answer their announcements.
+#[test]
+fn a_newcomer_waits_for_a_peer_that_answered_its_ping() {
+    let (mut larry, mut harry) = (member(), newcomer());
+    harry.handle(NOW, Input::Discovered { address: self::larry().address });
+    hears(&mut larry, &self::harry(), sent(&mut harry, &self::larry()));
+    hears(&mut harry, &self::larry(), sent(&mut larry, &self::harry()));
+    for (millis, founds) in [(400, false), (900, false), (1_000, true)] {
+        harry.handle(after(millis), Input::Deadline);
+        assert_eq!(harry.cx.formed(), founds, "after {millis} ms");
+    }
+}

@@ -312,3 +312,15 @@ fn one_datagram_brings_the_admission_of_a_newcomer_and_its_address() {
         assert!(roster.is_admitted(OUTSIDER) && *named == newcomer);
     }
 }
+
+#[test]
+fn admissions_from_a_session_are_passed_on_only_if_an_island_brings_them() {
+    for (peer, datagrams) in [(ReplicaId(1_000), 0), (OUTSIDER, 20)] {
+        let mut engine = among(20, true);
+        let admission = engine.members.admission(&engine.cx, &identity(OUTSIDER, 99), Proof::Left);
+        engine.meet(peer, Some(admission), None);
+        assert!(engine.members.roster.is_admitted(OUTSIDER));
+        let sent = engine.cx.put_outs().into_iter().filter(|output| matches!(output, Output::Datagram { .. }));
+        assert_eq!(sent.count(), datagrams, "from {peer}");
+    }
+}
