@@ -30,7 +30,7 @@ fuzz_target!(|data: &[u8]| {
     // of streams in both directions.
     for node in [0, 1] {
         pair.writes(node, &[7; 2_000]);
-        pair.mails(node, &Bytes::copy_from_slice(data));
+        pair.sends_messages(node, &Bytes::copy_from_slice(data));
         pair.goes_on();
     }
     let frames = cut(data);

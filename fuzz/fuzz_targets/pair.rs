@@ -111,7 +111,7 @@ impl Pair {
     }
 
     /// The application sends the other node a message of these bytes, and an empty one.
-    pub(crate) fn mails(&mut self, node: usize, bytes: &Bytes) {
+    pub(crate) fn sends_messages(&mut self, node: usize, bytes: &Bytes) {
         let message = |bytes| AppMessage { number: 1, to: replica(1 - node), until: None, bytes };
         self.hears(node, Input::Messaging(vec![message(bytes.clone()), message(Bytes::new())]));
     }
