@@ -17,7 +17,8 @@ use std::time::Duration;
 
 use crate::time::Instant;
 
-/// The settle time divided by this is the pause. It is short, so that no agreement rests on outdated assignment input.
+/// The settle time divided by this is the shortest pause. Changes that wait are also processed before each deadline of
+/// the agreement, so that none rests on outdated assignment input.
 const PAUSES: u32 = 10;
 
 /// While members keep joining, the pause grows by this for each of them, up to [`LONGEST_PAUSE`], or up to

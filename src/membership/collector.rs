@@ -1,6 +1,6 @@
 //! The runtime for `foca`: keeps timers by deadline and datagrams in order.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -33,8 +33,8 @@ pub(super) struct Collector {
     pub(super) heard: Instant,
     /// When the current probe began.
     probing: Instant,
-    /// Ordered by deadline, then by `foca`'s order, then by submission.
-    timers: BTreeSet<(Instant, Timer<Identity>, u64)>,
+    /// Ordered by deadline, then by `foca`'s order, then by submission. Each has the time that it was given.
+    timers: BTreeMap<(Instant, Timer<Identity>, u64), Duration>,
     submitted: u64,
     /// The next gossip, and when it is due. Without news it stays out of `timers`, which saves needless wakeups.
     gossip: Option<(Instant, Timer<Identity>)>,
@@ -54,7 +54,7 @@ impl Collector {
             round_trips: RoundTrips::default(),
             heard: Instant::ZERO,
             probing: Instant::ZERO,
-            timers: BTreeSet::new(),
+            timers: BTreeMap::new(),
             submitted: 0,
             gossip: None,
             token: None,
@@ -63,19 +63,19 @@ impl Collector {
     }
 
     pub(super) fn next_deadline(&self) -> Option<Instant> {
-        self.timers.first().map(|(at, ..)| *at)
+        self.timers.keys().next().map(|(at, ..)| *at)
     }
 
     pub(super) fn next_due(&mut self) -> Option<Timer<Identity>> {
         if self.next_deadline()? > self.now {
             return None;
         }
-        self.timers.pop_first().map(|(_, timer, _)| timer)
+        self.timers.pop_first().map(|((_, timer, _), _)| timer)
     }
 
     /// Takes the timer that would remove the member that has been Down for the longest time.
     pub(super) fn take_oldest_removal(&mut self) -> Option<Timer<Identity>> {
-        let oldest = self.timers.iter().find(|(_, timer, _)| matches!(timer, Timer::RemoveDown(_)))?.clone();
+        let oldest = self.timers.keys().find(|(_, timer, _)| matches!(timer, Timer::RemoveDown(_)))?.clone();
         self.timers.remove(&oldest);
         Some(oldest.1)
     }
@@ -95,7 +95,7 @@ impl Collector {
             self.now + Duration::from_nanos(u64::try_from(period - late % period).unwrap_or(u64::MAX))
         };
         self.submitted += 1;
-        self.timers.insert((at, timer, self.submitted));
+        self.timers.insert((at, timer, self.submitted), at.since(self.now));
     }
 
     /// Starts a suspicion that did not come from a probe by `foca`. It carries the token of this connection, so it
@@ -110,25 +110,28 @@ impl Collector {
     /// Postpones all timers that judge other members by `late`: while this node did not run, it received nothing.
     pub(super) fn postpone_judgement(&mut self, late: Duration) {
         self.heard = self.heard + late;
-        self.postpone(late, |timer| matches!(timer, Timer::ProbeRandomMember(_) | Timer::SendIndirectProbe { .. }));
-        self.extend_suspicions(late);
+        for ((at, timer, number), given) in std::mem::take(&mut self.timers) {
+            let judges = matches!(
+                timer,
+                Timer::ProbeRandomMember(_) | Timer::SendIndirectProbe { .. } | Timer::ChangeSuspectToDown { .. }
+            );
+            self.timers.insert((if judges { at + late } else { at }, timer, number), given);
+        }
     }
 
-    /// Gives all suspects more time to refute.
-    pub(super) fn extend_suspicions(&mut self, by: Duration) {
-        self.postpone(by, |timer| matches!(timer, Timer::ChangeSuspectToDown { .. }));
-    }
-
-    fn postpone(&mut self, by: Duration, is_postponed: impl Fn(&Timer<Identity>) -> bool) {
-        for (at, timer, number) in std::mem::take(&mut self.timers) {
-            self.timers.insert((if is_postponed(&timer) { at + by } else { at }, timer, number));
+    /// Gives each suspect the present time to refute, counted from the start of the suspicion, if it had less.
+    pub(super) fn extend_suspicions(&mut self) {
+        for ((at, timer, number), given) in std::mem::take(&mut self.timers) {
+            let is_suspicion = matches!(timer, Timer::ChangeSuspectToDown { .. });
+            let more = if is_suspicion { self.timing.suspicion.saturating_sub(given) } else { Duration::ZERO };
+            self.timers.insert((at + more, timer, number), given + more);
         }
     }
 
     fn insert(&mut self, timer: Timer<Identity>, after: Duration) {
         self.submitted += 1;
         // At least 1 ms: a timer that renews itself at once would keep the loop over due timers from ending.
-        self.timers.insert((self.now + after.max(Duration::from_millis(1)), timer, self.submitted));
+        self.timers.insert((self.now + after.max(Duration::from_millis(1)), timer, self.submitted), after);
     }
 }
 
@@ -182,4 +185,22 @@ impl foca::Runtime<Identity> for NoRuntime {
     fn notify(&mut self, _: Notification<'_, Identity>) {}
     fn send_to(&mut self, _: Identity, _: &[u8]) {}
     fn submit_after(&mut self, _: Timer<Identity>, _: Duration) {}
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timers_that_rise_and_fall_extend_a_suspicion_only_once() {
+        let member = Identity::placeholder(([10, 0, 0, 1], 4_871).into());
+        let mut collector = Collector::new(Tap::new(member.clone()), SwimTiming::lan());
+        collector.token = Some(0);
+        collector.start_suspicion(member, 0, Duration::from_secs(1));
+        for (seconds, ends) in [(5, 5), (1, 5), (5, 5), (7, 7)] {
+            collector.timing.suspicion = Duration::from_secs(seconds);
+            collector.extend_suspicions();
+            assert_eq!(collector.next_deadline(), Some(Instant::ZERO + Duration::from_secs(ends)));
+        }
+    }
 }

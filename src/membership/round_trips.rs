@@ -19,6 +19,9 @@ const OPEN: usize = 32;
 const SAMPLES: usize = 32;
 const MAX_AGE: Duration = Duration::from_secs(5);
 
+/// A longer round trip counts as this long, so that the estimate is back soon after a process was suspended.
+const LONGEST: Duration = Duration::from_secs(1);
+
 /// A timer that fires later than this shows that the node waits for a processor.
 const LATE: Duration = Duration::from_millis(10);
 
@@ -29,8 +32,8 @@ pub(super) type ProbeId = (ReplicaId, u8);
 #[derive(Debug, Default)]
 pub(super) struct RoundTrips {
     open: VecDeque<(ProbeId, Instant)>,
-    /// When each sample was taken, and its round trip. The oldest is first.
-    samples: VecDeque<(Instant, Duration)>,
+    /// When each sample was taken, the member that answered, and the round trip. The oldest is first.
+    samples: VecDeque<(Instant, Option<ReplicaId>, Duration)>,
     estimate: Duration,
 }
 
@@ -49,27 +52,28 @@ impl RoundTrips {
     pub(super) fn answered(&mut self, now: Instant, probe: ProbeId) {
         let place = self.open.iter().rposition(|(other, _)| *other == probe);
         let Some((_, sent)) = place.and_then(|place| self.open.remove(place)) else { return };
-        self.add(now, now.since(sent));
+        self.samples.retain(|(_, member, _)| *member != Some(probe.0));
+        self.add(now, Some(probe.0), now.since(sent));
     }
 
     /// A timer of this node fired this much too late. If all hosts are as busy, a round trip waits for that twice.
     pub(super) fn timer_fired(&mut self, now: Instant, late: Duration) {
         if late > LATE {
-            self.add(now, late.saturating_mul(2));
-        } else if self.samples.back().is_some_and(|(at, _)| now.since(*at) >= MAX_AGE) {
+            self.add(now, None, late.saturating_mul(2));
+        } else if self.samples.back().is_some_and(|(at, ..)| now.since(*at) >= MAX_AGE) {
             // No member answers any more.
             self.samples.clear();
             self.estimate = Duration::ZERO;
         }
     }
 
-    fn add(&mut self, now: Instant, round_trip: Duration) {
-        while self.samples.len() == SAMPLES || self.samples.front().is_some_and(|(at, _)| now.since(*at) >= MAX_AGE) {
+    fn add(&mut self, now: Instant, member: Option<ReplicaId>, round_trip: Duration) {
+        while self.samples.len() == SAMPLES || self.samples.front().is_some_and(|(at, ..)| now.since(*at) >= MAX_AGE) {
             self.samples.pop_front();
         }
-        self.samples.push_back((now, round_trip));
+        self.samples.push_back((now, member, round_trip.min(LONGEST)));
         let (mut longest, mut second) = (Duration::ZERO, Duration::ZERO);
-        for (_, sample) in &self.samples {
+        for (.., sample) in &self.samples {
             second = second.max(longest.min(*sample));
             longest = longest.max(*sample);
         }
@@ -103,6 +107,12 @@ mod tests {
     #[test]
     fn one_slow_member_does_not_change_the_estimate() {
         assert_eq!(estimates(&[1, 1, 900, 1]), [0, 1, 1, 1]);
+        let mut measured = RoundTrips::default();
+        for number in 1..5 {
+            measured.sent(Instant::ZERO, (ReplicaId(1), number));
+            measured.answered(Instant::ZERO + LONGEST, (ReplicaId(1), number));
+        }
+        assert_eq!(measured.estimate(), Duration::ZERO, "however often it is probed");
     }
 
     #[test]
@@ -111,14 +121,14 @@ mod tests {
     }
 
     #[test]
-    fn only_the_first_answer_to_a_probe_counts() {
+    fn answers_to_forgotten_probes_do_not_count() {
         let mut measured = RoundTrips::default();
         (0..=255).for_each(|number| measured.sent(Instant::ZERO, (ReplicaId(1), number)));
         assert_eq!(measured.open.len(), OPEN);
-        for number in [255, 255, 255, 0, 1, 2] {
+        for number in [0, 1, 2] {
             measured.answered(Instant::ZERO + Duration::from_secs(1), (ReplicaId(1), number));
         }
-        assert_eq!(measured.estimate(), Duration::ZERO);
+        assert!(measured.samples.is_empty());
     }
 
     #[test]

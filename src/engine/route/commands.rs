@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::engine::members::LARGE_CLUSTER;
 use crate::engine::stages::LeaveTimeouts;
 use crate::engine::{Command, Denial, Engine, Reply, RequestId, Timing};
 use crate::roles::RoleChange;
@@ -70,15 +71,14 @@ impl Engine {
 
     /// Lets the timers of a large cluster follow the time that its members take to answer.
     pub(in crate::engine) fn back_off(&mut self) {
-        let round_trip = if self.members.is_large_cluster() { self.members.swim.round_trip() } else { Duration::ZERO };
-        if self.backoff.follow(round_trip) {
-            let timing = self.backoff.timing();
-            if let Some(longer) = timing.membership.suspicion.checked_sub(self.cx.config.timing.membership.suspicion) {
-                self.cx.stats.backoffs += 1;
-                self.members.swim.extend_suspicions(longer);
-            }
+        // Down members count, too: the backoff must not end because the overload has cost members.
+        let is_large = self.members.is_large_cluster() || self.members.roster.len_members() > LARGE_CLUSTER + 1;
+        let before = self.backoff.delay();
+        if self.backoff.follow(if is_large { self.members.swim.round_trip() } else { Duration::ZERO }) {
+            self.cx.stats.backoffs += u64::from(self.backoff.delay() > before);
             self.cx.coalescer.set_delay(self.backoff.delay());
-            self.apply_timing(timing);
+            self.apply_timing(self.backoff.timing());
+            self.members.swim.extend_suspicions();
         }
     }
 

@@ -72,9 +72,9 @@ fn statuses(engine: &mut Engine, count: u16) -> (Vec<u32>, usize) {
 fn only_a_large_cluster_processes_changes_in_batches() {
     let few = statuses(&mut among(12, true), 12);
     assert_eq!(few, ((0..8).collect(), 8));
-    // The settle time of the preset is 20 ms, a pause a tenth of it.
+    // A pause lasts 150 µs for each live member.
     let (moments, down) = statuses(&mut among(40, true), 40);
-    assert_eq!((moments, down), (vec![0, 2, 4, 6, 8], 8), "the first at once, the last after the pause");
+    assert_eq!((moments, down), (vec![0, 6, 11], 8), "the first at once, the last after the pause");
 }
 
 fn rows_of_a_newcomer(engine: &mut Engine) -> Dot {

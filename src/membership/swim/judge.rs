@@ -43,9 +43,9 @@ impl Swim {
         self.collector.round_trips.estimate()
     }
 
-    /// Gives the members that this node suspects more time to refute.
-    pub fn extend_suspicions(&mut self, by: Duration) {
-        self.collector.extend_suspicions(by);
+    /// Gives the members that this node suspects the present time to refute, if they had less.
+    pub fn extend_suspicions(&mut self) {
+        self.collector.extend_suspicions();
     }
 
     /// When all members have been silent for so long that either all of them have failed, or this node is cut off.
