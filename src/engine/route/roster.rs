@@ -94,7 +94,9 @@ impl Engine {
     /// Merges `other` into the roster, updates everything that depends on it, and sends the change to other members.
     pub(in crate::engine) fn change_roster(&mut self, from: Option<ReplicaId>, other: &Roster) {
         if let Some(delta) = self.join_roster(other) {
-            self.spread_roster(from, &delta, None);
+            // If the merge made this node take its place back, only this node knows that.
+            let is_own_change = delta.get(self.cx.own).is_some_and(|own| other.get(self.cx.own) != Some(own));
+            self.spread_roster(from.filter(|_| !is_own_change), &delta, None);
         }
     }
 

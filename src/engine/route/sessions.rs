@@ -1,6 +1,7 @@
 //! The effects of repair sessions on roster, membership and joining.
 
 use crate::crdt::{CausalContext, Roster};
+use crate::engine::members::LARGE_CLUSTER;
 use crate::engine::message::{Have, Purpose};
 use crate::engine::replication::sessions::PullEnd;
 use crate::engine::table::StreamPhase;
@@ -43,7 +44,8 @@ impl Engine {
             // Only what another island brings is news to the other members. If each node that is behind told all of
             // them what it catches up on, a large cluster under load would fall further behind.
             let own = &self.members.roster;
-            let is_known_to_others = (own.is_admitted(peer) && self.members.is_large_cluster()) || own.len() == 1;
+            let is_known_to_others =
+                roster.len_members() > LARGE_CLUSTER + 1 && (own.is_admitted(peer) || own.len() == 1);
             self.take_roster(is_known_to_others.then_some(peer), &roster);
         }
     }

@@ -317,10 +317,20 @@ fn one_datagram_brings_the_admission_of_a_newcomer_and_its_address() {
 fn admissions_from_a_session_are_passed_on_only_if_an_island_brings_them() {
     for (peer, datagrams) in [(ReplicaId(1_000), 0), (OUTSIDER, 20)] {
         let mut engine = among(20, true);
-        let admission = engine.members.admission(&engine.cx, &identity(OUTSIDER, 99), Proof::Left);
-        engine.meet(peer, Some(admission), None);
+        let mut theirs = engine.members.roster.clone();
+        theirs.join(&engine.members.admission(&engine.cx, &identity(OUTSIDER, 99), Proof::Left));
+        engine.meet(peer, Some(theirs), None);
         assert!(engine.members.roster.is_admitted(OUTSIDER));
         let sent = engine.cx.put_outs().into_iter().filter(|output| matches!(output, Output::Datagram { .. }));
         assert_eq!(sent.count(), datagrams, "from {peer}");
     }
+}
+
+#[test]
+fn a_node_that_learns_of_its_eviction_tells_all_that_it_is_back() {
+    let mut engine = among(20, true);
+    let mut theirs = engine.members.roster.clone();
+    theirs.join(&engine.members.eviction(OWN).unwrap());
+    engine.meet(ReplicaId(1_000), Some(theirs), None);
+    assert_eq!(engine.cx.put_outs().iter().filter(|output| matches!(output, Output::Datagram { .. })).count(), 20);
 }
