@@ -35,7 +35,7 @@ pub(in crate::engine) struct Members {
     pub(in crate::engine) leavers: BTreeMap<ReplicaId, Instant>,
     /// When each member was found Down.
     pub(in crate::engine) down_since: BTreeMap<ReplicaId, Instant>,
-    /// Down members whose hosts refused connections: their processes have ended, and no path to them is cut.
+    /// Down members whose hosts refused connections, so that their processes count as ended.
     pub(in crate::engine) ended: BTreeSet<ReplicaId>,
     /// Since when each member of the roster has been Down or unknown to SWIM.
     pub(in crate::engine) silent_since: BTreeMap<ReplicaId, Instant>,

@@ -155,8 +155,8 @@ impl Leave {
     fn save(&mut self, cx: &mut Context, members: &Members, transport: &mut Transport, replication: &mut Replication) {
         let Some(leaving) = &mut self.leaving else { return };
         leaving.stage = LeaveStage::Saving(cx.store.base_of(cx.own));
-        let timeouts = leaving.timeouts.hand_over;
-        let until = (leaving.since + timeouts).max(cx.now.instant + timeouts / 2);
+        let timeout = leaving.timeouts.hand_over;
+        let until = (leaving.since + timeout).max(cx.now.instant + timeout / 2);
         self.wait_until(cx, until);
         self.ask_all(cx, members, transport, replication);
     }
@@ -224,7 +224,11 @@ impl Leave {
     /// node of another island that was just met counts as staying: it takes over the rows when the islands merge.
     fn no_member_stays(&self, cx: &Context, members: &Members, replication: &Replication) -> bool {
         let Some(leaving) = &self.leaving else { return false };
-        let mut others = members.roster.members().filter(|member| *member != cx.own && !members.ended.contains(member));
+        // A process that ends during the leave may be restarting, and its successor can take the rows.
+        let had_ended = |member: &ReplicaId| {
+            members.ended.contains(member) && members.down_since.get(member).is_some_and(|at| *at <= leaving.since)
+        };
+        let mut others = members.roster.members().filter(|member| *member != cx.own && !had_ended(member));
         // A process that was refused, because a live member has its name, takes over nothing.
         let is_refused =
             |run| members.swim.member(run).is_some_and(|(identity, _)| members.lives_under_name(&identity.node));
