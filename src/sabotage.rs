@@ -122,7 +122,7 @@ rules! {
     /// A newcomer is admitted in place of the run that has its name, whether that run is alive or not.
     UnprovedSuccession = "unproved-succession", "engine/membership/succession.rs";
     /// A node that leaves no longer serves rows.
-    LeaverDoesNotServe = "leaver-serves-nobody", "engine/context.rs";
+    LeaverDoesNotServe = "leaver-does-not-serve", "engine/context.rs";
     /// A node that leaves cuts off running tasks when its time for handovers is over, whatever their stop grace.
     LeaveCutsOff = "leave-cuts-off", "engine/lifecycle/leave.rs";
     /// Roles start, stop and move on an assignment input that the members did not agree on.

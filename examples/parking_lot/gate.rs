@@ -69,7 +69,7 @@ pub(crate) type Here = Arc<OnceLock<Lot>>;
 pub(crate) fn car_park(builder: Builder, rules: Rules, here: Here) -> Builder {
     let gates = (1..=rules.gates).map(|gate| {
         let spec = RoleSpec::new(role_of(gate)).kind("gate").partition(rules.partition);
-        // Two instances of a gate for a moment do no harm, because gates do not admit cars. No instance would.
+        // Two instances of a gate for a moment do no harm, because gates do not admit cars. A missing gate does harm.
         spec.handover(Handover::MakeBeforeBreak).stop_grace(ATTENTION)
     });
     // The first node runs all gates and keeps them. The others take them over when it dies. Spreading them has no

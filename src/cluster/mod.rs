@@ -12,7 +12,7 @@
 //!   DistrServer ─▶ LocalServer ─▶ calls, casts, answers
 //! ```
 //!
-//! Calls of the application come in, typed answers go out. Nothing here decides anything: the rooms below decide what
+//! Calls of the application come in, typed answers go out. This module makes no decisions: lower modules decide what
 //! is agreed, which node hosts which role, and which write wins.
 //!
 //! The parts, from the ground up; each imports only those before it: `config`, `table`, `messaging`, `load`, `node`

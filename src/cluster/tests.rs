@@ -345,7 +345,7 @@ async fn messages_of_all_sizes_reach_other_nodes_until_these_end() {
     assert!(is_told || matches!(error, MessageError::NotReachable { .. }), "{error}");
 }
 
-/// Writes on such a node used to succeed although no other node could receive them, and watches never ended.
+/// Once the runtime is gone, writes must fail and watches must end, because the node no longer replicates.
 #[test]
 fn a_node_reports_that_its_runtime_is_gone() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
@@ -368,7 +368,7 @@ fn a_node_reports_that_its_runtime_is_gone() {
 }
 
 #[test]
-fn a_runtime_without_io_or_timers_is_an_error_of_the_start() {
+fn a_runtime_without_io_or_timers_is_a_start_error() {
     for io in [false, true] {
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         let runtime = if io { runtime.enable_io() } else { runtime.enable_time() }.build().unwrap();

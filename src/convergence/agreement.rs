@@ -20,8 +20,8 @@ pub enum Edge {
     Converged,
     /// No longer agreed.
     Lost,
-    /// Not agreed within the time of `timeout`.
-    Impatient,
+    /// Not agreed within the timeout.
+    TimedOut,
 }
 
 /// Why a member delays agreement.
@@ -39,7 +39,7 @@ enum AgreementState {
     Nowhere,
     Disagreed {
         since: Instant,
-        impatient: bool,
+        timed_out: bool,
     },
     Agreed {
         since: Instant,
@@ -99,7 +99,7 @@ impl Agreement {
             (_, true) => self.state = AgreementState::Agreed { since: now, converged: false },
             (_, false) if view.is_empty() => self.state = AgreementState::Nowhere,
             (AgreementState::Disagreed { .. }, false) => return before,
-            (_, false) => self.state = AgreementState::Disagreed { since: now, impatient: false },
+            (_, false) => self.state = AgreementState::Disagreed { since: now, timed_out: false },
         }
         match (was, self.state) {
             (_, AgreementState::Agreed { .. }) => Some(Edge::Agreed),
@@ -115,9 +115,9 @@ impl Agreement {
         }
         match &mut self.state {
             AgreementState::Nowhere => None,
-            AgreementState::Disagreed { impatient, .. } => {
-                *impatient = true;
-                Some(Edge::Impatient)
+            AgreementState::Disagreed { timed_out, .. } => {
+                *timed_out = true;
+                Some(Edge::TimedOut)
             }
             AgreementState::Agreed { converged, .. } => {
                 *converged = true;
@@ -130,7 +130,7 @@ impl Agreement {
     pub fn poll_timeout(&self) -> Option<Instant> {
         match self.state {
             AgreementState::Agreed { since, converged: false } => Some(since + self.settle),
-            AgreementState::Disagreed { since, impatient: false } => Some(since + self.timeout),
+            AgreementState::Disagreed { since, timed_out: false } => Some(since + self.timeout),
             _ => None,
         }
     }
@@ -146,8 +146,8 @@ impl Agreement {
     }
 
     /// Whether agreement takes so long that missing instances should be started anyway.
-    pub fn impatient(&self) -> bool {
-        matches!(self.state, AgreementState::Disagreed { impatient: true, .. })
+    pub fn timed_out(&self) -> bool {
+        matches!(self.state, AgreementState::Disagreed { timed_out: true, .. })
     }
 
     /// The member that delays agreement, and why: the first one without a report, otherwise the first one whose report

@@ -128,12 +128,12 @@ fn the_timeout_ends_once_and_restarts_after_agreement() {
     two.update(at(0), print(7), &view(&[1, 2]), &apart);
     two.update(at(9_000), print(6), &view(&[1, 2]), &apart);
     assert_eq!(two.poll_timeout(), Some(at(10_000)), "a flapping member does not put it off");
-    assert!(!two.impatient());
-    assert_eq!(two.handle_deadline(at(10_000)), Some(Edge::Impatient));
-    assert!(two.impatient() && !two.agreed() && two.poll_timeout().is_none());
+    assert!(!two.timed_out());
+    assert_eq!(two.handle_deadline(at(10_000)), Some(Edge::TimedOut));
+    assert!(two.timed_out() && !two.agreed() && two.poll_timeout().is_none());
     let both = reports(&[(1, 7), (2, 7)]);
     assert_eq!(two.update(at(11_000), print(7), &view(&[1, 2]), &both), Some(Edge::Agreed));
-    assert!(!two.impatient());
+    assert!(!two.timed_out());
     assert_eq!(two.update(at(11_001), print(7), &view(&[1, 2]), &apart), Some(Edge::Lost));
     assert_eq!(two.poll_timeout(), Some(at(21_001)));
 }

@@ -81,7 +81,7 @@ impl Air for Subnet {
                 Err(error) => failed = format!("no beacon can be sent to {target}: {error}"),
             }
         }
-        let what_to_do = "see to the network, or name other nodes in `peers`";
+        let what_to_do = "check the network, or name other nodes in `peers`";
         if sent { Ok(()) } else { Err(format!("{failed}; {what_to_do}")) }
     }
 

@@ -79,7 +79,7 @@ pub enum DnsError {
         records: &'static str,
     },
     /// No name server answered, or the answer was an error.
-    #[error("the name server does not resolve {name:?}: {why}; see to it, or name another one with `server`")]
+    #[error("the name server does not resolve {name:?}: {why}; check it, or name another one with `server`")]
     Failed {
         /// The name that was asked for.
         name: String,

@@ -91,7 +91,7 @@ pub enum KubernetesError {
     )]
     AnyPod,
     /// The process runs in no cluster, and no API server is configured.
-    #[error("KUBERNETES_SERVICE_HOST is not set: this is no pod of Kubernetes; set `api_server`, or look elsewhere")]
+    #[error("KUBERNETES_SERVICE_HOST is not set: this is not a Kubernetes pod; set `api_server`, or look elsewhere")]
     Outside,
     /// The token would be sent unencrypted.
     #[error(
@@ -123,7 +123,7 @@ pub enum KubernetesError {
         what: &'static str,
     },
     /// The API server did not answer in time.
-    #[error("the API server gave no answer within {0:?}; see to the network, or set `timeout`")]
+    #[error("the API server gave no answer within {0:?}; check the network, or set `timeout`")]
     Slow(Duration),
     /// The API server cannot be asked, or returned another error.
     #[error("the API server cannot be asked: {0}; see whether `api_server` and the service account belong together")]

@@ -148,7 +148,7 @@ impl Air for MulticastGroups {
     fn send(&mut self, bytes: &[u8]) -> Result<(), String> {
         let group: IpAddr = if self.is_v4 { self.config.group.into() } else { self.config.group_v6.into() };
         let mut failed = match &self.config.interfaces[..] {
-            [] => "no interface of this host has an address of its kind; see to the network".to_owned(),
+            [] => "no interface of this host has an address of its kind; check the network".to_owned(),
             names => format!("no interface {} is there; correct `interfaces`", names.join(", ")),
         };
         let (mut sent, links) = (false, self.links());
@@ -162,7 +162,7 @@ impl Air for MulticastGroups {
             match self.beacons.send(bytes, to, &link, self.config.ttl) {
                 Ok(()) => sent = true,
                 Err(error) => {
-                    failed = format!("no call can be sent to {to} on {}: {error}; see to its route", link.name);
+                    failed = format!("no call can be sent to {to} on {}: {error}; check its route", link.name);
                 }
             }
         }

@@ -51,7 +51,7 @@ pub(super) struct NoPort {
 
 /// The name of a host could not be resolved.
 #[derive(Debug, thiserror::Error)]
-#[error("the name {name:?} is not resolved: {why}; correct it, or see to its record")]
+#[error("the name {name:?} is not resolved: {why}; correct it, or check its record")]
 struct Unresolved {
     name: String,
     why: std::io::Error,

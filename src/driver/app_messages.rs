@@ -20,7 +20,7 @@ const BYTES: usize = 8 << 20;
 /// Takes arriving messages.
 pub trait Recipient: Send + Sync {
     /// Messages arrived, or were not sent.
-    fn messaging(self: Arc<Self>, event: MessageEvent);
+    fn on_message(self: Arc<Self>, event: MessageEvent);
     /// The node is gone: no more messages arrive or leave.
     fn closed(self: Arc<Self>);
 }
@@ -97,7 +97,7 @@ impl AppMessages {
 
     pub(super) fn deliver(&self, event: MessageEvent) {
         if let Some(recipient) = self.recipient.get().and_then(Weak::upgrade) {
-            recipient.messaging(event);
+            recipient.on_message(event);
         }
     }
 

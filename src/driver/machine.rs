@@ -23,7 +23,7 @@ pub trait Machine: Send + 'static {
 
 /// A store that signals when it has something to send.
 pub trait OutboxSource: Send + Sync {
-    /// Sets what to call whenever the outbox goes from empty to non-empty.
+    /// Sets what to call whenever the outbox goes from empty to non-empty, and now and then while rows are added.
     fn on_outbox(&self, waker: Box<dyn Fn() + Send + Sync>);
 }
 

@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_never_loses_its_place_and_has_a_few() {
+    fn streams_of_a_member_are_limited_and_never_displaced() {
         let mut node = Node::default();
         let larry = ReplicaId(7);
         let streams: Vec<_> = (0..=EACH_MEMBER).map(|_| node.accept([10, 0, 0, 7])).collect();
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_of_ipv6_counts_as_one_address() {
+    fn an_ipv6_network_counts_as_one_address() {
         let [one, other, far] = ["fd00::1", "fd00::2", "fd00:0:0:1::1"].map(|text| network(text.parse().unwrap()));
         assert!(one == other && one != far);
         let mapped: IpAddr = "::ffff:10.0.0.1".parse().unwrap();

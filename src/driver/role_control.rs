@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   owner ── stop ───▶ RoleControl::stop_requested
-//!         ◀─ up ────── the last StartingGuard is dropped, or there is none after the first poll
+//!         ◀─ up ────── the last NotReadyGuard is dropped, or there is none after the first poll
 //!         ◀─ left ──── RoleControl::leave_state
 //!         ── handed ─▶ RoleControl::handed
 //!         ── token ──▶ RoleControl::token, RoleControl::token_other_than

@@ -92,7 +92,7 @@ impl StreamTasks {
         let displaced = self.places.take(stream, from.ip());
         if displaced.is_some() && self.warned.is_none_or(|warned| warned.elapsed() >= WARN_AGAIN) {
             self.warned = Some(Instant::now());
-            tracing::warn!(%from, "too many nodes that are no members open streams, so old streams are closed");
+            tracing::warn!(%from, "too many nodes that are not members open streams, so old streams are closed");
         }
         let closed = displaced.and_then(|displaced| self.displace(displaced));
         let (frames, wiring) = self.wire(stream);

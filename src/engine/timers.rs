@@ -22,7 +22,7 @@ pub(super) enum Timer {
     CatchUp,
     /// Look for holes in the causal context that are old enough to repair.
     Holes,
-    /// Housekeeping: tombstones, evictions, hanging sessions.
+    /// Housekeeping: tombstones, evictions, idle sessions.
     Tick,
     /// Ask the members whose answer is awaited: by a caller that waits for convergence, or by this node if it leaves.
     Probe,

@@ -24,7 +24,7 @@
 //!
 //! # Rules that surprise
 //!
-//! - **Nothing is read by itself**: call [`Config::from_toml_file`] and [`Config::with_env`]. A variable of the
+//! - **Nothing is read implicitly**: call [`Config::from_toml_file`] and [`Config::with_env`]. A variable of the
 //!   environment is `UNISONO_` and the key in capitals, as in `UNISONO_OWN_PORT=4871`.
 //! - **The later source wins**: defaults, file, environment, calls on the [`Builder`]. Call [`Builder::config`] first,
 //!   because it replaces all settings made before.

@@ -38,7 +38,7 @@ pub(super) trait Tenant: fmt::Debug + Send {
     fn event(&mut self, event: Event);
 
     /// Receives application messages, or the news that some were not sent.
-    fn messaging(&mut self, event: MessageEvent);
+    fn on_message(&mut self, event: MessageEvent);
 
     /// Receives the reply to a command, except for the command to leave.
     fn reply(&mut self, request: RequestId, reply: Reply);

@@ -153,7 +153,7 @@ pub trait TableValue: sealed::Sealed + 'static {
     #[doc(hidden)]
     const SHARES: Option<Form>;
 
-    /// The suffix of the name of its store table, if its rows have another encoding than the default.
+    /// The suffix of the name of its store table, if its rows do not use the default encoding.
     #[doc(hidden)]
     const SUFFIX: Option<&'static str> = None;
 
@@ -233,7 +233,7 @@ impl<C: CvRDT + Serialize + DeserializeOwned + 'static> TableValue for Merge<C> 
     }
 }
 
-/// Each distinct payload once, decoded, in the order of the bytes.
+/// Decodes the distinct payloads, in the order of their bytes.
 fn distinct<'a, V: DeserializeOwned>(payloads: impl Iterator<Item = &'a [u8]>) -> Result<Vec<V>, RowError> {
     payloads.collect::<BTreeSet<_>>().into_iter().map(decode_value).collect()
 }

@@ -107,7 +107,7 @@ impl<I: Ord + Clone + Send + Sync> View<I> {
         Some((sorted, key.clone()))
     }
 
-    /// Replaces a row by another one in one step, so that no reader finds neither of them.
+    /// Replaces a row by another one in one step, so that a reader always finds one of them.
     fn replace(&self, old: Option<(I, Key)>, new: Option<((I, Key), Value)>) {
         let (taken, replaced) = {
             let mut rows = self.write();

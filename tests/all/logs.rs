@@ -75,7 +75,7 @@ async fn gate(context: RoleContext) -> Result<(), unisono::role::RoleError> {
 /// Three nodes start one after the other. The first one hosts the role and crashes; its successor leaves. Returns the
 /// successor and the last node.
 async fn story(cluster: TestCluster) -> (String, String) {
-    for name in ["larry", "gary", "mary"] {
+    for name in ["larry", "gary", "harry"] {
         let setup = |builder: unisono::Builder| builder.role_kind("gate", gate).role(RoleSpec::new("gate"));
         cluster.start(name, setup).await.unwrap();
         cluster.settle().await.unwrap();
@@ -87,7 +87,7 @@ async fn story(cluster: TestCluster) -> (String, String) {
     cluster.settle().await.unwrap();
     // Surplus lines may come late.
     cluster.advance(Duration::from_secs(60)).await;
-    let last = if successor == "gary" { "mary" } else { "gary" };
+    let last = if successor == "gary" { "harry" } else { "gary" };
     (successor, last.to_owned())
 }
 
@@ -102,15 +102,15 @@ fn an_orderly_run_logs_each_change_once_and_no_warning() {
         "INFO larry: this node is ready",
         "INFO larry: role gate started on this node",
         "INFO larry: gary joined",
-        "INFO larry: mary joined",
+        "INFO larry: harry joined",
         "INFO gary: this node is ready",
         "INFO gary: larry joined",
-        "INFO gary: mary joined",
-        "INFO mary: this node is ready",
-        "INFO mary: larry joined",
-        "INFO mary: gary joined",
+        "INFO gary: harry joined",
+        "INFO harry: this node is ready",
+        "INFO harry: larry joined",
+        "INFO harry: gary joined",
         "INFO gary: larry went down (refused)",
-        "INFO mary: larry went down (refused)",
+        "INFO harry: larry went down (refused)",
         "INFO SUCCESSOR: role gate started on this node",
         "INFO SUCCESSOR: this node is leaving the cluster",
         "INFO SUCCESSOR: role gate stopped on this node: it was asked to",

@@ -58,7 +58,7 @@ fn a_failed_wait_names_its_condition() {
 }
 
 #[test]
-fn a_gate_that_runs_twice_is_not_once() {
+fn a_duplicate_gate_does_not_count_as_running_once() {
     play(async {
         let mut stage = Stage::new();
         stage.start("larry", actor(LARRY))?;

@@ -159,7 +159,7 @@ fn an_application_that_hangs_loses_its_roles_and_is_told_so() {
 }
 
 #[test]
-fn a_node_whose_runtime_is_gone_is_gone() {
+fn a_node_stops_when_its_runtime_is_dropped() {
     let App { runtime, cluster } = App::start("larry", None);
     let observer = Builder::new_current_thread().enable_all().build().unwrap();
     observer.block_on(cluster.wait_ready(LONG)).unwrap();

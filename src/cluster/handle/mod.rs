@@ -1,6 +1,6 @@
 //! [`Cluster`], the handle to a running node: status, events, roles, load, waiting, leaving.
 //!
-//! Each file beside `cluster` has the methods for one purpose. Reads are answered from the store and from the last
+//! Each file except `cluster` has the methods for one purpose. Reads are answered from the store and from the last
 //! status that the engine published. Everything else goes to the engine as a command, see `ask`.
 
 mod ask;

@@ -221,7 +221,7 @@ impl TableSummary {
 /// The hosts of a role with their states, and why there are fewer than it asks for.
 fn hosts(role: &RoleStatus) -> String {
     let mut hosts: Vec<String> = role.hosts.iter().map(host).collect();
-    let meant = role.meant.as_ref().map_or_else(String::new, |meant| format!("; is {meant} meant?"));
+    let meant = role.meant.as_ref().map_or_else(String::new, |meant| format!("; did you mean {meant}?"));
     match (role.unplaced, role.missing()) {
         (Some(why), _) => hosts.push(format!("nowhere: {why}{meant}")),
         (None, 0) => {}
@@ -335,7 +335,7 @@ view of 1, fingerprint f1
   door    door   2       1         1        larry running, no place for 1 more: 1 could host it
   gate-1  gate   1       1         0        larry draining
   lamp    lamp   1       0         0        larry failed (no power), nowhere: it failed wherever it was tried
-  siren   siren  1       0         0        nowhere: no member registered this kind; is lamp meant?
+  siren   siren  1       0         0        nowhere: no member registered this kind; did you mean lamp?
   table     form  rows  bytes  digest
   vehicles  lww   1     2      00000000000000ff
   scratch   set   1     2      local

@@ -44,7 +44,9 @@ pub enum MessageError {
         handler: String,
     },
     /// The node cannot be reached, neither directly nor over another member. Not begun.
-    #[error("{node} cannot be reached, nor does another member reach it; try again, or look whether TCP gets there")]
+    #[error(
+        "{node} cannot be reached, nor does another member reach it; try again, or check that its TCP port is open"
+    )]
     NotReachable {
         /// The node, by name or by replica.
         node: String,

@@ -16,13 +16,13 @@ use super::{MessageError, RoleProtocol};
 use crate::engine::{Phase, RoleHost, Status};
 use crate::roles::ClaimState;
 
-/// A role of the cluster, to send it messages from any node; from [`Cluster::role`](crate::Cluster::role). Cloning is
+/// A handle that sends messages to a role from any node; from [`Cluster::role`](crate::Cluster::role). Cloning is
 /// cheap. It does not keep the node alive.
 ///
 /// A message goes to the instance on this node, if one runs here. Otherwise it goes to the running instances on other
 /// nodes, in turn. If no instance runs, it goes to one that is starting on this node.
 ///
-/// If the link to its node is broken although both nodes live ([`Event::LinkBroken`](crate::Event::LinkBroken)), the
+/// If the link to its node is broken although both nodes run ([`Event::LinkBroken`](crate::Event::LinkBroken)), the
 /// message goes over one member that reaches both. Such messages are limited in number and rate, and are processed at
 /// most once, as on the direct path. The relay passes the bytes on without reading them. A cast that no relay delivers
 /// is lost.
@@ -82,7 +82,7 @@ impl<P: RoleProtocol> RoleRef<P> {
         outcome.unwrap_or_else(|_| Err(self.late(&attempt, timeout)))
     }
 
-    /// Sends a message without an answer to one instance. It does not wait, neither for an instance nor for room in the
+    /// Sends a message without an answer to one instance. It does not wait for an instance or for room in the
     /// mailbox.
     ///
     /// `Ok` means that the message is in the mailbox on this node, or on its way. It is lost if the instance ends
@@ -110,8 +110,8 @@ impl<P: RoleProtocol> RoleRef<P> {
         sent.map_err(|why| self.not_begun(&why, host.node.as_str(), Duration::ZERO))
     }
 
-    /// Sends a message without an answer to all running instances, as [`RoleRef::cast`] does to one. Returns to how
-    /// many it was sent.
+    /// Sends a message without an answer to all running instances, as [`RoleRef::cast`] does to one. Returns the
+    /// number of instances that it was sent to.
     ///
     /// # Errors
     ///

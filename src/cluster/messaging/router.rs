@@ -259,7 +259,7 @@ impl Router {
 }
 
 impl Recipient for Router {
-    fn messaging(self: Arc<Self>, event: MessageEvent) {
+    fn on_message(self: Arc<Self>, event: MessageEvent) {
         match event {
             MessageEvent::Arrived { from, messages } => messages.iter().for_each(|message| self.arrived(from, message)),
             MessageEvent::Returned { to, numbers, why } => {

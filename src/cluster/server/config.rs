@@ -64,8 +64,8 @@ impl ServerConfig {
         self
     }
 
-    /// Sets how many failures within `window` are followed by another start. Default: 5 within a minute. With one more
-    /// failure, the server gives up. If the window is shorter than the pauses together, it never gives up. Not used for
+    /// Sets the maximum number of restarts within `window`. Default: 5 within a minute. With one more
+    /// failure, the server gives up. If the window is shorter than the total pause, it never gives up. Not used for
     /// a server that is a role: the role has restart limits of its own.
     #[must_use]
     pub fn restarts(mut self, restarts: usize, window: Duration) -> Self {

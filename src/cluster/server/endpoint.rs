@@ -141,7 +141,7 @@ impl<S: DistrServer> ServerShared<S> {
     }
 
     /// Puts a message into the mailbox, or returns why that is not possible.
-    pub(super) fn router(&self, message: ServerMessage<S>) -> Result<(), CastError> {
+    pub(super) fn send(&self, message: ServerMessage<S>) -> Result<(), CastError> {
         let Endpoint { state, mailbox } = self.endpoint.get();
         let Some(mailbox) = mailbox else { return Err(refusal(&state)) };
         mailbox.try_send(message).map_err(|error| match error {

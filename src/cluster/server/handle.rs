@@ -53,7 +53,7 @@ impl<S: DistrServer> LocalServer<S> {
     /// [`LocalServer::call`] with this timeout.
     pub async fn call_within(&self, call: S::Call, timeout: Duration) -> Result<S::Reply, CallError> {
         let (answer, reply) = oneshot::channel();
-        self.shared.router(ServerMessage::Call(call, ReplyTo::Handle(answer)))?;
+        self.shared.send(ServerMessage::Call(call, ReplyTo::Handle(answer)))?;
         match tokio::time::timeout(timeout, reply).await {
             Ok(Ok(outcome)) => outcome,
             Ok(Err(_)) => Err(self.shared.refusal().into()),
@@ -64,7 +64,7 @@ impl<S: DistrServer> LocalServer<S> {
     /// Sends a message without an answer to the server. `Ok` means that it is in the mailbox. It is lost if the server
     /// fails or ends before it takes the message.
     pub fn cast(&self, cast: S::Cast) -> Result<(), CastError> {
-        self.shared.router(ServerMessage::Cast(cast))
+        self.shared.send(ServerMessage::Cast(cast))
     }
 
     /// The present state of the server.

@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn failures_outside_the_window_count_no_more() {
+    fn failures_outside_the_window_no_longer_count() {
         let mut restarts = FailureHistory::new(LIMITS, 1);
         for seconds in 0..100 {
             let pause = restarts.failed(at(seconds * 61)).unwrap();

@@ -211,7 +211,7 @@ where
     /// use unisono::Lww;
     ///
     /// let sessions = cluster.table::<u32, Lww<String>>("sessions")?;
-    /// sessions.insert_for(&1, &"mary".into(), Duration::from_secs(60))?;
+    /// sessions.insert_for(&1, &"harry".into(), Duration::from_secs(60))?;
     /// let before = sessions.expires_at(&1);
     /// // One that has ended meanwhile is not brought back.
     /// assert!(sessions.update_for(&1, Duration::from_secs(600), |session| session)?.is_some());

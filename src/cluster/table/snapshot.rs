@@ -105,6 +105,6 @@ impl SnapshotRows {
 
 impl<K, T> fmt::Debug for TableSnapshot<K, T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Frozen").field("len", &self.len()).finish_non_exhaustive()
+        f.debug_struct("TableSnapshot").field("len", &self.len()).finish_non_exhaustive()
     }
 }

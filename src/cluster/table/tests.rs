@@ -94,9 +94,9 @@ async fn cleared_and_dropped_tables_make_room_for_others() {
     kept.add(&1, 1).unwrap();
     drop(kept);
     for number in 2..3_000 {
-        let capacity = open(number).unwrap();
-        capacity.add(&1, 1).unwrap();
-        capacity.clear().unwrap();
+        let table = open(number).unwrap();
+        table.add(&1, 1).unwrap();
+        table.clear().unwrap();
     }
     assert_eq!(open(1).unwrap().get(&1), Some(1), "it has a row");
     open(0).unwrap().add(&1, 1).unwrap();

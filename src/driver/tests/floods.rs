@@ -1,4 +1,4 @@
-//! Processes that open many streams, or begin long frames, and are no members.
+//! Processes that open many streams, or begin long frames, and are not members.
 
 use std::collections::BTreeSet;
 use std::io::Write;

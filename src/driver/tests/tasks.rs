@@ -270,7 +270,7 @@ async fn a_panic_of_the_engine_ends_all_waits() {
 struct Kept(Mutex<(Vec<MessageEvent>, bool)>);
 
 impl Recipient for Kept {
-    fn messaging(self: Arc<Self>, event: MessageEvent) {
+    fn on_message(self: Arc<Self>, event: MessageEvent) {
         self.0.lock().unwrap().0.push(event);
     }
 

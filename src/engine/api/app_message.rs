@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!   Input::Messaging ─▶ queue of the peer ─▶ stream ─▶ ... ─▶ Output::Messaging(Arrived)
-//!                     └ Down, unreachable, queue full ─▶ Output::Messaging(Returned): it was certainly not sent
-//!                                        └ the stream broke ─▶ Output::Messaging(Interrupted): it may have arrived
+//!                          └ Down, unreachable, queue full ─▶ Output::Messaging(Returned): it was certainly not sent
+//!                                             └ the stream broke ─▶ Output::Messaging(Interrupted): may have arrived
 //! ```
 //!
 //! The engine opens a stream when there is a message for a peer, and closes it after a minute without one. So messages

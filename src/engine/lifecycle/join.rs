@@ -45,7 +45,7 @@ const KEPT_OUT_RETRY: Duration = Duration::from_secs(1);
 /// notice that the path works again (RFC 6298 §5.5).
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 
-/// How often the time that a sponsor has for its next rows is doubled. After that, a hanging stream is closed anyway.
+/// How often the time that a sponsor has for its next rows is doubled. After that, an idle stream is closed anyway.
 const MOST_DOUBLINGS: u32 = 3;
 
 /// A node that was not admitted founds a cluster after this many times the longest wait, unless a member that it found

@@ -9,7 +9,7 @@ use crate::engine::{Reply, RequestId};
 use crate::id::ReplicaId;
 use crate::store::TableName;
 
-const TIMEOUT: LeaveTimeouts =
+const TIMEOUTS: LeaveTimeouts =
     LeaveTimeouts { hand_over: Duration::from_secs(4), stop_grace: Duration::from_secs(1), deadline: None };
 
 /// A node that was asked to leave.
@@ -22,7 +22,7 @@ impl Leaver {
     fn new(mut parts: Parts) -> Self {
         let mut leave = Leave::default();
         let Parts { cx, members, roles, replication, .. } = &mut parts;
-        leave.begin(cx, members, roles, replication, RequestId(7), TIMEOUT);
+        leave.begin(cx, members, roles, replication, RequestId(7), TIMEOUTS);
         Self { parts, leave }
     }
 
@@ -88,7 +88,7 @@ fn a_node_that_gives_way_answers_a_request_to_leave() {
     let mut leave = Leave::default();
     let Parts { cx, members, roles, replication, .. } = &mut parts;
     leave.give_way(cx, roles);
-    leave.begin(cx, members, roles, replication, RequestId(7), TIMEOUT);
+    leave.begin(cx, members, roles, replication, RequestId(7), TIMEOUTS);
     let mut leaver = Leaver { parts, leave };
     assert!(leaver.advance().is_none(), "gary may take the row yet");
     match leaver.timed_out() {

@@ -100,13 +100,13 @@ impl Members {
         let before = self.swim.fingerprint();
         let unproved = transport.take_unproved(cx, self, &mut records);
         let spread = self.spread_of_news();
-        let records = self.swim.apply_news(cx.now.instant, sender, records, spread == Spread::Told);
+        let records = self.swim.apply_news(cx.now.instant, sender, records, spread == Spread::BySender);
         // News of a death comes only from watchers that have proof of it.
         let is_dead = |record: &&MemberRecord| {
             record.state == SwimState::Down && self.swim.record(record.identity.replica) == Some(record)
         };
         self.ended.extend(records.iter().filter(is_dead).map(|record| record.identity.replica));
-        if self.swim.fingerprint() != before && spread == Spread::Tell {
+        if self.swim.fingerprint() != before && spread == Spread::ByThisNode {
             transport.broadcast(cx, self, &ControlMessage::News(records), Some(sender));
         }
         // Any sender can name a member as its source, so news in a datagram proves no address.
@@ -118,9 +118,9 @@ impl Members {
     /// How a newcomer that is named in news becomes known to the other members.
     fn spread_of_news(&self) -> Spread {
         if !self.tells_all() {
-            Spread::Tell
+            Spread::ByThisNode
         } else if self.hears_from_sponsors() {
-            Spread::Told
+            Spread::BySender
         } else {
             Spread::Gossip
         }
@@ -142,7 +142,7 @@ impl Members {
             return None;
         }
         if !transport.is_proved(cx, self, record.identity.address) {
-            transport.list_after_answer(cx, self, record, Spread::Tell);
+            transport.list_after_answer(cx, self, record, Spread::ByThisNode);
             return None;
         }
         self.swim.apply(cx.now.instant, vec![record.clone()]);
@@ -159,8 +159,8 @@ impl Members {
     ) {
         // Its answer is its own word, whichever member named it.
         let newcomer = record.identity.replica;
-        let records = self.swim.apply_news(cx.now.instant, newcomer, vec![record], spread == Spread::Told);
-        if spread == Spread::Tell {
+        let records = self.swim.apply_news(cx.now.instant, newcomer, vec![record], spread == Spread::BySender);
+        if spread == Spread::ByThisNode {
             transport.broadcast(cx, self, &ControlMessage::News(records), Some(newcomer));
         }
     }

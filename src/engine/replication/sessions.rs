@@ -281,9 +281,9 @@ impl Replication {
         tells_members: bool,
     ) {
         let knows = members.roster.fingerprint();
-        let foreign = self.needs_bucket_repair.contains(&peer) && !is_broken(Rule::TrustingIslands);
+        let needs_buckets = self.needs_bucket_repair.contains(&peer) && !is_broken(Rule::TrustingIslands);
         let Some(state) = streams.open.get_mut(&stream) else { return };
-        state.buckets |= foreign;
+        state.buckets |= needs_buckets;
         let buckets = state.buckets.then(|| cx.store.hold_tombstones());
         let have = if buckets.is_some() {
             cx.stats.bucket_pulls += 1;

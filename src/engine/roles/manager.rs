@@ -194,7 +194,7 @@ impl RoleManager {
             || is_broken(Rule::AssignUnagreed);
         if may_move {
             Permit::Move
-        } else if agreed || self.agreement.impatient() {
+        } else if agreed || self.agreement.timed_out() {
             Permit::Start
         } else {
             Permit::Wait

@@ -58,7 +58,7 @@ fn a_stream_is_one_of_a_member_once_the_admission_is_known() {
 }
 
 #[test]
-fn requesters_that_ask_for_nothing_keep_no_other_out() {
+fn idle_requesters_do_not_block_other_requesters() {
     let mut engine = engine(true);
     for number in 0..SERVE_AT_ONCE as u64 {
         let asked = stream(&mut engine.streams, false, StreamPhase::Asked(None));

@@ -61,9 +61,9 @@ pub(in crate::engine) enum Spread {
     /// By gossip.
     Gossip,
     /// The member that named the process tells all of them. This node repeats the record only once.
-    Told,
+    BySender,
     /// This node tells them.
-    Tell,
+    ByThisNode,
 }
 
 /// The steps that wait for the answer of an address.

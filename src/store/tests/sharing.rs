@@ -75,7 +75,7 @@ fn the_outbox_shares_its_rows_with_the_table() {
 }
 
 #[test]
-fn tables_count_the_bytes_that_live() {
+fn tables_count_the_bytes_of_live_rows() {
     let store = store(1);
     let table = store.table(&cars());
     put(&store, 1_000, "key", "value");

@@ -96,7 +96,7 @@ impl Tenant for Application {
         self.port.tell(event);
     }
 
-    fn messaging(&mut self, event: MessageEvent) {
+    fn on_message(&mut self, event: MessageEvent) {
         self.port.deliver(event);
     }
 

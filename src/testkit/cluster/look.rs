@@ -146,7 +146,7 @@ fn role_lag(role: &RoleStatus) -> Option<String> {
     (running != assigned).then(|| format!("the role {name:?} runs {running} times instead of {assigned}"))
 }
 
-/// `larry`, `larry and gary`, `larry, gary and mary`.
+/// `larry`, `larry and gary`, `larry, gary and harry`.
 pub(super) fn list(names: &[impl AsRef<str>]) -> String {
     match names {
         [] => String::new(),

@@ -45,16 +45,16 @@ impl TestCluster {
     /// ```
     /// # use unisono::testkit::TestCluster;
     /// # TestCluster::run(1, |cluster| async move {
-    /// let [larry, gary, mary] = cluster.start_all(["larry", "gary", "mary"], |builder| builder).await.unwrap();
+    /// let [larry, gary, harry] = cluster.start_all(["larry", "gary", "harry"], |builder| builder).await.unwrap();
     /// cluster.settle().await.unwrap();
     ///
-    /// let partition = cluster.partition(&[&["larry"], &["gary", "mary"]]);
+    /// let partition = cluster.partition(&[&["larry"], &["gary", "harry"]]);
     /// cluster.settle().await.unwrap();
     /// assert_eq!(larry.snapshot().view(), ["larry"]);
     ///
     /// partition.heal();
     /// cluster.assert_converged().await;
-    /// # let _ = (gary, mary);
+    /// # let _ = (gary, harry);
     /// # });
     /// ```
     ///

@@ -48,6 +48,6 @@ impl Drop for RuleGuard {
 
 impl fmt::Debug for RuleGuard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Guard").field(&self.rule).finish()
+        f.debug_tuple("RuleGuard").field(&self.rule).finish()
     }
 }

@@ -264,7 +264,7 @@ impl Simulation {
                 self.set_beacon(host);
             }
             Output::Event(event) => self.hosts[host].tell(event),
-            Output::Messaging(event) => self.hosts[host].messaging(event),
+            Output::Messaging(event) => self.hosts[host].on_message(event),
             Output::RequestRandomNumber => {
                 let number = self.random.random();
                 self.input(host, Duration::ZERO, Input::RandomNumber(number));

@@ -54,9 +54,9 @@ impl SimulatedHost {
     }
 
     /// Passes news about application messages to the application, if there is a real one.
-    pub(super) fn messaging(&mut self, event: MessageEvent) {
+    pub(super) fn on_message(&mut self, event: MessageEvent) {
         if let Some(tenant) = &mut self.tenant {
-            tenant.messaging(event);
+            tenant.on_message(event);
         }
     }
 

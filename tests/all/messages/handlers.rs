@@ -74,7 +74,7 @@ fn a_handler_limits_its_running_and_waiting_calls() {
 }
 
 #[test]
-fn handlers_come_and_go_while_the_node_runs_and_know_it() {
+fn handlers_change_at_run_time_and_get_the_cluster() {
     TestCluster::run(1, |cluster| async move {
         let [larry, gary] = cluster.start_all(["larry", "gary"], with_handlers).await.unwrap();
         cluster.settle().await.unwrap();
@@ -128,7 +128,7 @@ fn two_handlers_of_one_name_are_an_error() {
 
 /// gary opened the stream and closes it when it is idle. The call of larry used the same stream.
 #[test]
-fn a_call_outlives_the_stream_that_it_went_by() {
+fn a_call_outlives_the_stream_that_carried_it() {
     TestCluster::run(1, |cluster| async move {
         let [larry, gary] = cluster.start_all(["larry", "gary"], with_handlers).await.unwrap();
         cluster.settle().await.unwrap();

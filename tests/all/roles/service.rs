@@ -174,7 +174,7 @@ fn measured_while_its_host_leaves(seed: u64, handover: Handover) -> Vec<Vec<Even
 }
 
 #[test]
-fn only_a_handover_that_breaks_before_it_makes_is_a_gap() {
+fn only_a_break_before_make_handover_causes_a_gap() {
     for seed in 0..10 {
         let none: [Vec<Event>; 3] = Default::default();
         assert_eq!(measured_while_its_host_leaves(seed, Handover::MakeBeforeBreak), none, "seed {seed}");

@@ -13,7 +13,7 @@ fn bytes(stats: &EngineStats) -> u64 {
 }
 
 #[test]
-fn a_quiet_cluster_sends_the_same_little_whatever_it_holds() {
+fn idle_traffic_does_not_depend_on_the_amount_of_data() {
     TestCluster::run(1, |cluster| async move {
         let all = nodes(&cluster, ["larry", "gary", "mary", "harry", "barry"]).await;
         let larry = &all[0];

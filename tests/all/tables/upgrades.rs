@@ -86,7 +86,7 @@ fn an_unreadable_row_is_refused_and_the_error_says_what_to_do() {
 }
 
 #[test]
-fn an_update_leaves_the_end_of_a_row_as_it_is() {
+fn an_update_keeps_the_expiry_time_of_a_row() {
     TestCluster::run(1, |cluster| async move {
         let [larry, gary] = nodes(&cluster, ["larry", "gary"]).await;
         let tickets = |node: &Cluster| -> Table<u32, Lww<u32>> { node.table("tickets").unwrap() };

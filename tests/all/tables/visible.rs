@@ -28,7 +28,7 @@ fn a_visible_write_can_be_read_on_the_other_node() {
 }
 
 #[test]
-fn it_takes_little_longer_than_the_way_there_and_back() {
+fn wait_replicated_takes_about_one_round_trip() {
     TestCluster::run(1, |cluster| async move {
         let [larry, ..] = nodes(&cluster, ["larry", "gary", "mary"]).await;
         cluster.advance(Duration::from_secs(30)).await;

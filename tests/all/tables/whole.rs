@@ -179,7 +179,7 @@ fn a_write_is_reported_once() {
 
 /// A reader sees all rows of a bulk write, or none.
 #[test]
-fn a_bulk_is_there_as_a_whole_or_not_at_all() {
+fn a_bulk_write_is_visible_completely_or_not_at_all() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let cluster = runtime.block_on(async {
         let cluster = Cluster::builder().name("test-bulk").port(0).start().await.unwrap();
