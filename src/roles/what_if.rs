@@ -106,8 +106,8 @@ pub enum WhatIfError {
     /// A spec is wrong.
     #[error(transparent)]
     Role(#[from] super::RoleSpecError),
-    /// The node that was asked left the cluster or was dropped.
-    #[error("this node left the cluster; start a new one")]
+    /// The node that was asked does not run any more.
+    #[error("this node does not run any more, or is leaving; `Cluster::ended` has the reason; use another node")]
     Gone,
 }
 

@@ -16,8 +16,8 @@ pub enum OperateError {
     /// The node refused it in the present situation.
     #[error(transparent)]
     Denied(Denial),
-    /// The node left the cluster or was dropped.
-    #[error("this node left the cluster; start a new one")]
+    /// The node does not run any more.
+    #[error("this node does not run any more, or is leaving; `Cluster::ended` has the reason; use another node")]
     Gone,
 }
 
@@ -51,7 +51,7 @@ pub enum LeaveError {
         after: Duration,
     },
     /// The node had already left or stopped.
-    #[error("this node left the cluster before; nothing is to be done")]
+    #[error("this node does not run any more, or is leaving; `Cluster::ended` has the reason; use another node")]
     Gone,
 }
 

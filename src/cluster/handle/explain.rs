@@ -16,8 +16,8 @@ pub enum ExplainError {
         /// The name.
         role: String,
     },
-    /// The node left the cluster or was dropped.
-    #[error("this node left the cluster; start a new one")]
+    /// The node does not run any more.
+    #[error("this node does not run any more, or is leaving; `Cluster::ended` has the reason; use another node")]
     Gone,
 }
 

@@ -91,8 +91,8 @@ pub enum MessageError {
         /// The timeout.
         after: Duration,
     },
-    /// This node left the cluster or was dropped. Messages that were under way may have been processed.
-    #[error("this node left the cluster; start a new one")]
+    /// This node does not run any more. Messages that were under way may have been processed.
+    #[error("this node does not run any more, or is leaving; `Cluster::ended` has the reason; use another node")]
     Gone,
 }
 
@@ -132,8 +132,8 @@ pub enum HandlerError {
     /// There is no tokio runtime.
     #[error("no tokio runtime is running here; register it from within the one that the node runs on")]
     NoRuntime,
-    /// The node left the cluster or was dropped.
-    #[error("this node left the cluster; start a new one")]
+    /// The node does not run any more.
+    #[error("this node does not run any more, or is leaving; `Cluster::ended` has the reason; use another node")]
     Gone,
 }
 
