@@ -79,6 +79,10 @@ use crate::typed::TableValue;
 /// ([`Event::SchemaDiffers`](crate::Event::SchemaDiffers)), and no data is damaged. Tables whose `T` has another form
 /// are separate tables. Rows that do not decode are kept and replicated, but reads and watches skip and count them; see
 /// [`Table::skipped`]. A node that does not know a table also keeps and replicates its rows.
+///
+/// The default encoding, [`Compact`](crate::table::Compact), has no field names. So a type cannot gain a field while
+/// the cluster runs, and a write is refused if its value needs `#[serde(tag)]`, `untagged`, `flatten` or
+/// `skip_serializing_if`, or is a `serde_json::Value`. [`Named`](crate::table::Named) has none of these limits.
 pub struct Table<K, T> {
     local: Arc<TableContext>,
     opened: Arc<Opened>,
@@ -89,7 +93,7 @@ pub struct Table<K, T> {
 impl<K, T: TableValue> Table<K, T> {
     pub(super) fn new(local: Arc<TableContext>, config: TableConfig) -> Result<Self, TableError> {
         let opened = local.tables.open::<K, T>(config)?;
-        Ok(Self { skipped: Skipped::new(&opened.name), local, opened, types: PhantomData })
+        Ok(Self { skipped: opened.skipped.clone(), local, opened, types: PhantomData })
     }
 }
 

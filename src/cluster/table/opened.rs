@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use super::config::{Scope, TableConfig};
 use super::error::{MAX_TABLES, TableError};
 use super::keyed::Keyed;
+use super::skipped::Skipped;
 use crate::store::{ChangeSink, Store, StoredTable, TableName, is_within_step};
 use crate::typed::{Group, Groups, TableValue, describe};
 
@@ -30,6 +31,8 @@ pub(in crate::cluster) struct Opened {
     pub(super) groups: Option<Arc<Groups>>,
     /// The watchers of single keys; set when the first one is added.
     keyed: OnceLock<Arc<Keyed>>,
+    /// The rows that readers left out.
+    pub(super) skipped: Skipped,
     /// How many rows were encoded for a write.
     encoded: AtomicU64,
 }
@@ -94,6 +97,7 @@ impl Tables {
             store: Arc::clone(store),
             stored,
             groups,
+            skipped: Skipped::new(&config.name),
             config,
             keyed: OnceLock::new(),
             encoded: AtomicU64::new(0),
@@ -139,8 +143,8 @@ impl Opened {
             && watchers() == own
     }
 
-    /// Whether to check that the next written row can be read again: true for the first 100 rows, and for one in 16
-    /// after that. A check of every row would cost a third of each write.
+    /// Whether to check that the next written row is read back unchanged: true for the first 100 rows, and for one in
+    /// 16 after that. A check of every row would cost a third of each write.
     pub(super) fn is_checked(&self) -> bool {
         let before = self.encoded.fetch_add(1, Ordering::Relaxed);
         before < 100 || before.is_multiple_of(16)

@@ -43,7 +43,7 @@ impl<K, T: TableValue> Table<K, T> {
         self.stored().digest()
     }
 
-    /// How often this handle, its clones and their watches skipped a row that is not of the table's type.
+    /// How often the readers and watches of this table on this node skipped a row that is not of the table's type.
     ///
     /// A number above 0 means that some node writes another schema under this name. Give the new
     /// schema a table of its own.

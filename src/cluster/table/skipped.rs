@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::typed::RowError;
 
-/// Counters that a table handle shares with its clones and its watches.
+/// Counters that all handles and watches of a table share.
 #[derive(Clone, Debug)]
 pub(super) struct Skipped {
     table: Arc<str>,

@@ -45,7 +45,7 @@ fn a_key_without_an_order_is_left_out_and_ends_no_node() {
             |rows: &mut dyn Iterator<Item = (Weight, u32)>| rows.map(|(weight, _)| weight.0).collect::<Vec<_>>();
         assert_eq!(weights(&mut ordered.iter()), [7.0, 12.0, 30.0]);
         assert_eq!((index.len(), index.left_out(), loads(&gary).len()), (3, 1, 4));
-        assert_eq!(ordered.left_out(), 1);
+        assert_eq!(loads(&gary).left_out(), 3, "by the order, the index and the watch, whichever handle asks");
         let first = heavy.next().await.unwrap().unwrap();
         assert_eq!((first.key, heavy.next().await.unwrap().unwrap().key), (Weight(30.0), Weight(12.0)));
 
