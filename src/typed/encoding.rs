@@ -44,8 +44,8 @@ pub trait Encoding: sealed::Sealed + 'static {
 ///
 /// A value that could not be read again is refused with [`RowError::OneWay`] when it is written. This affects types
 /// with `#[serde(tag)]`, `untagged` or `flatten`, types such as `serde_json::Value`, and fields that
-/// `skip_serializing_if` leaves out. Every write is checked for fields that are left out. The first hundred writes of a
-/// node to a table, and one in sixteen after that, are also decoded and compared.
+/// `skip_serializing_if` leaves out. So every written value is decoded once. The first hundred writes of a node to a
+/// table, and one in sixteen after that, are also compared with the result.
 #[derive(Debug)]
 pub enum Compact {}
 
@@ -94,7 +94,8 @@ impl Encoding for Compact {
         V: Serialize + DeserializeOwned,
     {
         let bytes: Encoded = value_bytes(value)?;
-        if checked {
+        // The value decides: `None` comes back, and `Some` of a `serde_json::Value` does not.
+        if checked || decode_value::<V>(&bytes).is_err() {
             comes_back(&bytes, decode_value::<V>, value_bytes::<V>)?;
         }
         Ok(bytes)

@@ -119,3 +119,17 @@ fn an_update_keeps_the_expiry_time_of_a_row() {
         assert!(held.is_empty());
     });
 }
+
+#[test]
+fn a_value_that_cannot_be_read_is_refused_however_late_it_comes() {
+    TestCluster::run(1, |cluster| async move {
+        let larry = cluster.start("larry", |builder| builder).await.unwrap();
+        cluster.settle().await.unwrap();
+        let notes = larry.table::<u32, Lww<Option<serde_json::Value>>>("notes").unwrap();
+        notes.insert_many((0..200).map(|key| (key, None))).unwrap();
+        for key in 0..20 {
+            let refused = notes.insert(&key, &Some("red".into()));
+            assert!(matches!(refused, Err(WriteError::Row(RowError::OneWay { .. }))), "{refused:?}");
+        }
+    });
+}
