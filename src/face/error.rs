@@ -50,4 +50,5 @@ pub use crate::engine::{Blocker, Denial, MemberLag, NotReady, RoleLag};
 pub use crate::id::NodeIdError;
 pub use crate::roles::{RoleSpecError, WhatIfError};
 pub use crate::signals::{SampleError, SignalsError};
+pub use crate::store::StoreWriteError;
 pub use crate::typed::RowError;

@@ -60,7 +60,8 @@
 //! | members of a cluster | 4,096 | [`WaitError::Timeout`] with [`NotReady::Full`] |
 //! | roles of a cluster | 10,000 ([`RoleSpec::MAX_ROLES`]) | [`RoleSpecError::TooMany`] |
 //! | tables in use on a node | 1,024 | [`TableError::TooMany`] |
-//! | a key, a value | 1 KiB, 64 KiB | [`RowError`] |
+//! | a key | about 1 KiB ([`TableConfig::MAX_KEY`], [`TableConfig::MAX_SHARED_KEY`]) | [`RowError`] |
+//! | a value | 64 KiB ([`TableConfig::MAX_VALUE`]) | [`RowError`] |
 //! | rows of a table | memory, or [`TableConfig::quota`] | [`WriteError`] |
 //!
 //! Clusters are measured with 200 nodes on one host, and simulated with 100 in CI.

@@ -32,6 +32,6 @@ pub use lens::{Encoded, RowError, decode_key, decode_value, encode_key, encode_v
 pub use lineage::Shares;
 pub use pages::Pages;
 pub use schema::describe;
-pub use share::{Author, Form, Group, Share, form_key, row_key, row_value};
+pub use share::{Author, Form, Group, MAX_SHARED_KEY, Share, form_key, row_key, row_value};
 pub use value::{Bag, Counter, Lww, Merge, MultiValue, Set, TableValue};
 pub use view::{Placed, View};

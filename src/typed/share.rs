@@ -22,7 +22,7 @@ const LENGTH: usize = 2;
 const REPLICA: usize = 8;
 
 /// Maximum length of a key and a part of its value together, in bytes.
-const MOST: usize = MAX_KEY - LENGTH - REPLICA;
+pub const MAX_SHARED_KEY: usize = MAX_KEY - LENGTH - REPLICA;
 
 const NODE: usize = 8;
 
@@ -82,7 +82,7 @@ pub(super) fn prefix(key: &[u8]) -> Vec<u8> {
 /// [`RowError::KeyTooLong`], with the maximum length that the form allows, or the reason why the key cannot be encoded.
 pub fn form_key<K: Serialize + ?Sized>(key: &K, form: Option<Form>) -> Result<Encoded, RowError> {
     let Some(form) = form else { return key_bytes(key) };
-    let most = MOST - form.added;
+    let most = MAX_SHARED_KEY - form.added;
     match key_bytes(key) {
         Ok(key) if key.len() > most => Err(RowError::KeyTooLong { bytes: key.len(), most }),
         Err(RowError::KeyTooLong { bytes, .. }) => Err(RowError::KeyTooLong { bytes, most }),
@@ -99,7 +99,7 @@ pub fn row_key(key: &[u8], part: &[u8], replica: ReplicaId) -> Result<Vec<u8>, R
     row.extend_from_slice(part);
     row.extend_from_slice(&replica.0.to_be_bytes());
     let bytes = key.len() + part.len();
-    if bytes > MOST { Err(RowError::KeyTooLong { bytes, most: MOST }) } else { Ok(row) }
+    if bytes > MAX_SHARED_KEY { Err(RowError::KeyTooLong { bytes, most: MAX_SHARED_KEY }) } else { Ok(row) }
 }
 
 /// The row value of a share.
@@ -156,11 +156,11 @@ mod tests {
             assert!(matches!(read(&key[..length], &value), Err(RowError::Decode { what: "key", .. })), "{length}");
         }
         assert!(matches!(read(&key, &value[1..]), Err(RowError::Decode { what: "value", .. })));
-        let room = MOST - 2;
+        let room = MAX_SHARED_KEY - 2;
         assert_eq!(row_key(b"ab", &vec![0; room], author.replica).unwrap().len(), MAX_KEY);
         assert_eq!(
             row_key(b"ab", &vec![0; room + 1], author.replica),
-            Err(RowError::KeyTooLong { bytes: MOST + 1, most: MOST })
+            Err(RowError::KeyTooLong { bytes: MAX_SHARED_KEY + 1, most: MAX_SHARED_KEY })
         );
     }
 }

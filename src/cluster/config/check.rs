@@ -19,12 +19,16 @@ pub(super) fn span(field: &'static str, value: Duration) -> Result<Duration, Con
 }
 
 pub(super) fn span_up_to(max: Duration, field: &'static str, value: Duration) -> Result<Duration, ConfigError> {
-    if (SHORTEST..=max).contains(&value) { Ok(value) } else { Err(ConfigError::Span { field, value, max }) }
+    span_between(SHORTEST, max, field, value)
+}
+
+fn span_between(min: Duration, max: Duration, field: &'static str, value: Duration) -> Result<Duration, ConfigError> {
+    if (min..=max).contains(&value) { Ok(value) } else { Err(ConfigError::Span { field, value, min, max }) }
 }
 
 /// A stop grace. Unlike the other durations it may be zero: then the task is aborted at once.
 pub(super) fn grace(field: &'static str, value: Duration) -> Result<Duration, ConfigError> {
-    if value < SHORTEST { Ok(value) } else { span(field, value) }
+    span_between(Duration::ZERO, DAY, field, value)
 }
 
 pub(super) fn check_labels(labels: &BTreeMap<String, String>) -> Result<(), ConfigError> {

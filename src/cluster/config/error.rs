@@ -140,12 +140,14 @@ pub enum ConfigError {
         feature: &'static str,
     },
     /// A duration is zero or too long.
-    #[error("{field}: {} is out of bounds; give it 1ms to {}", format_duration(*value), format_duration(*max))]
+    #[error("{field}: {} is out of bounds; give it {} to {}", format_duration(*value), format_duration(*min), format_duration(*max))]
     Span {
         /// The field.
         field: &'static str,
         /// Its value.
         value: Duration,
+        /// The minimum.
+        min: Duration,
         /// The maximum.
         max: Duration,
     },

@@ -375,6 +375,6 @@ mod tests {
     #[test]
     fn a_duration_out_of_bounds_is_shown_with_its_bounds() {
         let error = error(|config| config.stop_grace = Duration::from_secs(90_000));
-        assert_eq!(error.to_string(), "stop_grace: 1day 1h is out of bounds; give it 1ms to 1day");
+        assert_eq!(error.to_string(), "stop_grace: 1day 1h is out of bounds; give it 0s to 1day");
     }
 }

@@ -61,6 +61,15 @@ impl TableConfig {
     /// Maximum length of a name in bytes. The cluster appends up to 8 bytes to it.
     pub const MAX_NAME: usize = TableName::MAX_BYTES - 8;
 
+    /// Maximum length of an encoded key of an [`Lww`](crate::Lww) table, in bytes.
+    pub const MAX_KEY: usize = crate::store::MAX_KEY;
+
+    /// The same for all other tables. In a [`Set`](crate::Set), the key and one element count together.
+    pub const MAX_SHARED_KEY: usize = crate::typed::MAX_SHARED_KEY;
+
+    /// Maximum length of an encoded value, in bytes.
+    pub const MAX_VALUE: usize = crate::store::MAX_VALUE;
+
     /// A replicated table without a quota, whose rows stay until they are removed.
     ///
     /// The name has 1 to [`MAX_NAME`](Self::MAX_NAME) bytes, does not begin with `_` or `@`, and does not contain `|`.
@@ -87,7 +96,7 @@ impl TableConfig {
     /// Sets the maximum size of the table, in bytes of encoded keys and values. Default: no limit.
     ///
     /// The quota limits only the writes of this node: a write beyond it fails with
-    /// [`StoreWriteError::Quota`](crate::store::StoreWriteError::Quota). Rows from other nodes are always accepted. So
+    /// [`StoreWriteError::Quota`](crate::error::StoreWriteError::Quota). Rows from other nodes are always accepted. So
     /// if several nodes write at the same time, the table can exceed the quota by the writes that are in flight.
     pub fn quota(mut self, bytes: u64) -> Self {
         self.quota = Some(bytes);

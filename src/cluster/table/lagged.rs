@@ -3,7 +3,8 @@
 /// A reader was too slow, and the oldest items were dropped so that no writer had to wait.
 ///
 /// The reader continues with the next item. Any state that it built up from the stream is now
-/// incomplete: read the state again.
+/// incomplete: read the state again. For a table, [`Table::watch_with_rows`](crate::Table::watch_with_rows) returns the
+/// rows and a watch that continues from them without a gap.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{missed} items were dropped because the reader was too slow; read the state afresh and go on")]
 #[non_exhaustive]

@@ -267,6 +267,9 @@ where
     }
 
     /// The time until a row expires if it is not written again; `None` if it does not expire or does not exist.
+    ///
+    /// # Panics
+    /// In a closure of `update` or of an index. Use [`expires_at`](Self::expires_at) there.
     pub fn expires_in<Q>(&self, key: &Q) -> Option<Duration>
     where
         K: BorrowKey<Q>,

@@ -20,10 +20,13 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     /// All changes from now on, by this node and by the others.
     ///
     /// A watcher never blocks a writer. If it falls more than 16,384 changes behind, or more than its
-    /// [capacity](Watch::with_capacity), it misses the oldest changes and receives their number as [`Lagged`](super::Lagged).
+    /// [capacity](Watch::with_capacity), it misses the oldest changes and receives their number as
+    /// [`Lagged`](super::Lagged).
     ///
     /// Each step reports a changed key once. A step is one call that writes, however many rows it writes, or the rows
     /// that arrived together from another node. A write that leaves the value unchanged is reported as well.
+    ///
+    /// No watch can start within a write: all `watch` methods panic in a closure of `update` or of an index.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -65,7 +68,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     /// # }
     /// ```
     pub fn watch_keys(&self) -> Watch<K, ()> {
-        let (watch, mut sink) = Watch::new::<T>(self.local.gone(), self.skipped.clone(), None, decode_keys::<K>);
+        let (watch, mut sink) = Watch::new(self.local.gone(), self.skipped.clone(), None, decode_keys::<K>);
         sink.keys_only = true;
         self.attach(watch, sink).1
     }
@@ -102,7 +105,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
             // A key that is too long never changes.
             return (None, self.watch_those(Some(Box::new(|_| false)), decode::<K, T>).1);
         };
-        let (watch, sink) = Watch::new::<T>(self.local.gone(), self.skipped.clone(), None, decode::<K, T>);
+        let (watch, sink) = Watch::new(self.local.gone(), self.skipped.clone(), None, decode::<K, T>);
         // `keyed` runs under the store's lock even for the first watcher. So an index function that calls this panics
         // at the lock, and does not hang.
         let (snapshot, keyed, number) = self.opened.store.look(self.stored(), |rows| {
@@ -115,6 +118,9 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     }
 
     /// The present rows of a range of keys, in no particular order, and their changes from now on.
+    ///
+    /// Each write to the table decodes its key once for each such watch. For thousands of watches, prefer
+    /// [`watch_key`](Self::watch_key).
     pub fn watch_range(
         &self,
         range: impl RangeBounds<K> + Clone + Send + Sync + 'static,
@@ -132,7 +138,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     }
 
     fn watch_those<V>(&self, wanted: Option<Wanted>, decode: Decode<K, V>) -> (TableSnapshot<K, T>, Watch<K, V>) {
-        let (watch, sink) = Watch::new::<T>(self.local.gone(), self.skipped.clone(), wanted, decode);
+        let (watch, sink) = Watch::new(self.local.gone(), self.skipped.clone(), wanted, decode);
         self.attach(watch, sink)
     }
 

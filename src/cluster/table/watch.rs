@@ -23,8 +23,6 @@ use crate::typed::{Group, RowError, TableValue, decode_key, fold};
 
 /// Default maximum number of unread changes. Beyond it, the watcher misses the oldest.
 const CAPACITY: usize = 16_384;
-/// The same for values that consist of shares, where each change holds all shares of a key.
-const CAPACITY_OF_SHARES: usize = 1_024;
 
 /// A change of the value of one key.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -68,7 +66,8 @@ pub(super) type Wanted = Box<dyn Fn(&[u8]) -> bool + Send + Sync>;
 /// The changes come in the order in which this node applied them.
 ///
 /// An idle watch takes less than a kilobyte. Unread changes stay in memory together with their rows: up to 16,384
-/// changes (1,024 if values consist of shares), or the number set with [`Self::with_capacity`].
+/// changes, or the number set with [`Self::with_capacity`]. A change of a [`Set`](crate::Set) holds the whole set, so
+/// choose a lower number for large sets.
 ///
 /// Implements [`futures_core::Stream`].
 pub struct Watch<K, V> {
@@ -85,14 +84,14 @@ pub(super) type Unhook = Box<dyn Fn() + Send + Sync>;
 pub(super) type Decode<K, V> = fn(&Raw) -> Result<Change<K, V>, RowError>;
 
 impl<K: DeserializeOwned, V> Watch<K, V> {
-    /// A watch of a table of `T`, and its sink.
-    pub(super) fn new<T: TableValue>(
+    /// A watch, and its sink.
+    pub(super) fn new(
         gone: WatchReceiver<bool>,
         skipped: Skipped,
         wanted: Option<Wanted>,
         decode: Decode<K, V>,
     ) -> (Self, WatchSink) {
-        let (inlet, changes) = queue(if T::SHARES.is_some() { CAPACITY_OF_SHARES } else { CAPACITY }, gone);
+        let (inlet, changes) = queue(CAPACITY, gone);
         (Self { changes, decode, skipped, unhook: None }, WatchSink { inlet, wanted, keys_only: false })
     }
 
@@ -232,7 +231,7 @@ mod tests {
     fn watch() -> (Watch<String, u32>, WatchSink, WatchSender<bool>, Skipped) {
         let gone = WatchSender::new(false);
         let skipped = Skipped::new("vehicles");
-        let (watch, sink) = Watch::new::<Lww<u32>>(gone.reader(), skipped.clone(), None, decode::<_, Lww<u32>>);
+        let (watch, sink) = Watch::new(gone.reader(), skipped.clone(), None, decode::<_, Lww<u32>>);
         (watch, sink, gone, skipped)
     }
 
@@ -310,12 +309,8 @@ mod tests {
     fn a_change_outside_the_watched_range_also_drops_the_sink() {
         let wanted: Wanted = Box::new(|_| false);
         let gone = WatchSender::new(false);
-        let (watch, sink) = Watch::<String, ()>::new::<Lww<u32>>(
-            gone.reader(),
-            Skipped::new("vehicles"),
-            Some(wanted),
-            decode_keys::<String>,
-        );
+        let (watch, sink) =
+            Watch::<String, ()>::new(gone.reader(), Skipped::new("vehicles"), Some(wanted), decode_keys::<String>);
         assert!(sink.changed(&change("a", None, Some(1))));
         drop(watch);
         assert!(!sink.changed(&change("a", None, Some(1))));
