@@ -35,7 +35,7 @@ mod tests;
 pub use config::{Config, ConfigError, DiscoveryConfig, DiscoveryKind, MonitorConfig, Preset, TimingConfig};
 pub use handle::{
     AddRoleError, Cluster, ClusterSnapshot, Digests, Events, ExplainError, LeaveError, OperateError, RemoveRoleError,
-    StoreCounters, TableSummary,
+    StatusWatch, StoreCounters, TableSummary,
 };
 pub use load::Usage;
 pub use messaging::{

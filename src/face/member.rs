@@ -23,7 +23,8 @@
 //! [`Cluster::members`] lists all known members, also those that are Down. [`Cluster::events`] reports what happens to
 //! them: [`Joined`](Event::Joined), [`Suspected`](Event::Suspected), [`Down`](Event::Down),
 //! [`Rejoined`](Event::Rejoined) and [`Left`](Event::Left). Most suspicions are refuted, so act on `Down`. It also says
-//! why the member is considered dead, and by whose word ([`DownCause`]).
+//! why the member is considered dead, and by whose word ([`DownCause`]). [`Cluster::watch_status`] is a stream of the
+//! present members and roles.
 //!
 //! # Rules that surprise
 //!
@@ -53,7 +54,7 @@
 #[cfg(doc)]
 use crate::{cluster::*, discovery, engine::*, id::*, roles::*, signals::*, typed::*};
 
-pub use crate::cluster::{ClusterSnapshot, Digests, Events, StoreCounters, TableSummary};
+pub use crate::cluster::{ClusterSnapshot, Digests, Events, StatusWatch, StoreCounters, TableSummary};
 pub use crate::driver::Ended;
 pub use crate::engine::{EngineStats, Event, EvictionReason, Liveness, Member, Phase, ReplicateTo, Status, Unsaved};
 pub use crate::id::{NodeId, ReplicaId};

@@ -15,6 +15,7 @@ mod replicated;
 mod roles;
 mod signals;
 mod snapshot;
+mod status_watch;
 #[cfg(feature = "clouds")]
 mod taken;
 mod waiting;
@@ -25,3 +26,4 @@ pub use events::Events;
 pub use explain::ExplainError;
 pub use roles::{AddRoleError, RemoveRoleError};
 pub use snapshot::{ClusterSnapshot, Digests, StoreCounters, TableSummary};
+pub use status_watch::StatusWatch;

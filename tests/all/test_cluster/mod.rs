@@ -9,6 +9,7 @@ mod names;
 mod placement;
 mod roles;
 mod signals;
+mod status_watch;
 mod story;
 mod words;
 

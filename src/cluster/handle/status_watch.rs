@@ -1,0 +1,105 @@
+//! [`StatusWatch`]: the status of a node, or of one role, as a stream.
+
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use futures_core::Stream;
+
+use super::Cluster;
+use crate::driver::WatchReceiver;
+use crate::engine::{RoleStatus, Status};
+
+impl Cluster {
+    /// The present [status](Self::status) of this node, and each later one, as a stream.
+    pub fn watch_status(&self) -> StatusWatch<Arc<Status>> {
+        StatusWatch::new(self, Arc::clone)
+    }
+
+    /// The present status of one role, and each later one, as a stream. An item is `None` while there is no such role.
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let cluster = unisono::Cluster::builder().name("doc-watch-role").port(0).start().await?;
+    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// let mut gate = cluster.watch_role("gate");
+    /// assert_eq!(gate.next().await, Some(None));
+    ///
+    /// cluster.add_role(unisono::RoleSpec::new("gate").count(2)).await?;
+    /// assert_eq!(gate.next().await.flatten().map(|role| role.wanted), Some(2));
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn watch_role(&self, role: &str) -> StatusWatch<Option<Arc<RoleStatus>>> {
+        let name = role.to_owned();
+        StatusWatch::new(self, move |status| {
+            let place = status.roles.binary_search_by(|role| role.spec.name.cmp(&name)).ok()?;
+            Some(Arc::clone(&status.roles[place]))
+        })
+    }
+}
+
+/// The stream of [`Cluster::watch_status`] or [`Cluster::watch_role`].
+///
+/// Each item is the newest value, and differs from the item before it. A slow reader skips values, and never lags. The
+/// stream ends with the node, and does not keep it running.
+///
+/// Implements [`futures_core::Stream`].
+pub struct StatusWatch<T> {
+    /// `None` after the end.
+    next: Option<NextStatus<T>>,
+}
+
+type NextStatus<T> = Pin<Box<dyn Future<Output = Option<(T, StatusSource<T>)>> + Send + Sync>>;
+type Select<T> = Box<dyn Fn(&Arc<Status>) -> T + Send + Sync>;
+
+/// The statuses of a node, and which part of them is watched.
+struct StatusSource<T> {
+    statuses: WatchReceiver<Arc<Status>>,
+    gone: WatchReceiver<bool>,
+    select: Select<T>,
+}
+
+impl<T: PartialEq> StatusSource<T> {
+    /// Waits for a value other than `last`.
+    async fn after(self, last: Option<T>) -> Option<(T, Self)> {
+        let differs = |status: &Arc<Status>| last.as_ref() != Some(&(self.select)(status));
+        let status = tokio::select! {
+            biased;
+            _ = self.gone.wait_for(|gone| *gone) => None,
+            status = self.statuses.wait_for(differs) => status,
+        }?;
+        Some(((self.select)(&status), self))
+    }
+}
+
+impl<T: Clone + PartialEq + Send + Sync + 'static> StatusWatch<T> {
+    fn new(cluster: &Cluster, select: impl Fn(&Arc<Status>) -> T + Send + Sync + 'static) -> Self {
+        let (statuses, gone) = (cluster.node.statuses(), cluster.node.local.gone());
+        Self { next: Some(Box::pin(StatusSource { statuses, gone, select: Box::new(select) }.after(None))) }
+    }
+
+    /// The next value; `None` once the node is gone. Cancel safe.
+    pub async fn next(&mut self) -> Option<T> {
+        poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
+    }
+}
+
+impl<T: Clone + PartialEq + Send + Sync + 'static> Stream for StatusWatch<T> {
+    type Item = T;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<T>> {
+        let Some(next) = &mut self.next else { return Poll::Ready(None) };
+        let (value, source) = ready!(next.as_mut().poll(context)).unzip();
+        self.next = source.map(|source| -> NextStatus<T> { Box::pin(source.after(value.clone())) });
+        Poll::Ready(value)
+    }
+}
+
+impl<T> std::fmt::Debug for StatusWatch<T> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("StatusWatch").field("ended", &self.next.is_none()).finish()
+    }
+}

@@ -1,0 +1,36 @@
+//! The streams of the status and of one role.
+
+use std::time::Duration;
+
+use tokio::time::timeout;
+use unisono::testkit::TestCluster;
+use unisono::{Builder, RoleContext, RoleSpec};
+
+#[test]
+fn status_watches_give_only_changes_and_end_with_the_node() {
+    TestCluster::run(1, |cluster| async move {
+        let gate = |context: RoleContext| async move {
+            context.stopped().await;
+            Ok(())
+        };
+        let set_up = move |builder: Builder| builder.role_kind("gate", gate).role(RoleSpec::new("gate"));
+        cluster.start("larry", set_up).await.unwrap();
+        cluster.settle().await.unwrap();
+        let gary = cluster.start("gary", set_up).await.unwrap();
+        cluster.settle().await.unwrap();
+        let (mut status, mut role) = (gary.watch_status(), gary.watch_role("gate"));
+        assert_eq!(status.next().await.unwrap().members.len(), 2);
+        assert_eq!(role.next().await.flatten().unwrap().hosts[0].node.as_str(), "larry");
+
+        cluster.start("harry", |builder| builder).await.unwrap();
+        cluster.settle().await.unwrap();
+        assert_eq!(status.next().await.unwrap().members.len(), 3);
+        assert!(timeout(Duration::from_secs(1), role.next()).await.is_err(), "harry cannot run the gate");
+
+        cluster.crash("larry");
+        cluster.settle().await.unwrap();
+        assert_eq!(role.next().await.flatten().unwrap().hosts[0].node.as_str(), "gary");
+        gary.leave().await.unwrap();
+        assert_eq!((status.next().await, status.next().await, role.next().await), (None, None, None));
+    });
+}
