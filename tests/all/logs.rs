@@ -72,8 +72,8 @@ async fn gate(context: RoleContext) -> Result<(), unisono::role::RoleError> {
     Ok(())
 }
 
-/// Three nodes start one after the other. The first one hosts the role and crashes; its successor leaves. Returns the
-/// successor and the last node.
+/// Three nodes start one after the other. The first one hosts the role and crashes; its successor leaves; the first
+/// one restarts. Returns the successor and the last node.
 async fn story(cluster: TestCluster) -> (String, String) {
     for name in ["larry", "gary", "harry"] {
         let setup = |builder: unisono::Builder| builder.role_kind("gate", gate).role(RoleSpec::new("gate"));
@@ -84,6 +84,8 @@ async fn story(cluster: TestCluster) -> (String, String) {
     cluster.settle().await.unwrap();
     let successor = cluster.running("gate")[0].to_string();
     cluster.node(&successor).leave().await.unwrap();
+    cluster.settle().await.unwrap();
+    cluster.restart("larry").await.unwrap();
     cluster.settle().await.unwrap();
     // Surplus lines may come late.
     cluster.advance(Duration::from_secs(60)).await;
@@ -113,9 +115,13 @@ fn an_orderly_run_logs_each_change_once_and_no_warning() {
         "INFO harry: larry went down (refused)",
         "INFO SUCCESSOR: role gate started on this node",
         "INFO SUCCESSOR: this node is leaving the cluster",
+        "INFO SUCCESSOR: role gate moves from this node to LAST",
         "INFO SUCCESSOR: role gate stopped on this node: it was asked to",
         "INFO LAST: role gate started on this node",
         "INFO LAST: SUCCESSOR left",
+        "INFO larry: this node is ready",
+        "INFO larry: LAST joined",
+        "INFO LAST: larry joined",
     ]
     .map(|line| line.replace("SUCCESSOR", &successor).replace("LAST", &last));
     let mut lines = std::mem::take(&mut *log.0.lock().unwrap());

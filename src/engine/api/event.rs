@@ -396,4 +396,20 @@ pub enum Event {
         /// The replica id from now on.
         new: ReplicaId,
     },
+    /// This node stops a role, because the role is to run on other nodes instead.
+    RoleMoves {
+        /// The role.
+        role: String,
+        /// The nodes that are to run it from now on.
+        to: Vec<NodeId>,
+    },
+    /// This node compared its tables with those of a member bucket by bucket, and took over rows that it lacked.
+    ///
+    /// This is usual after [`Event::IslandsMerged`].
+    BucketsRepaired {
+        /// The member.
+        replica: ReplicaId,
+        /// The number of rows.
+        rows: u64,
+    },
 }

@@ -37,9 +37,9 @@ impl fmt::Display for Event {
             Self::Unready { wait } => {
                 write!(f, "this node takes no roles for {wait:?}, because other members repeatedly found it Down")
             }
-            Self::Converged { view } => {
-                let names: Vec<&str> = view.iter().map(NodeId::as_str).collect();
-                write!(f, "all members agree: {}", names.join(", "))
+            Self::Converged { view } => write!(f, "all members agree: {}", names(view)),
+            Self::BucketsRepaired { replica, rows } => {
+                write!(f, "buckets were repaired with {rows} rows of replica {replica}")
             }
             Self::IslandsMerged { resurrected } => {
                 write!(f, "two parts of the cluster merged, and {resurrected} removed rows came back")
@@ -56,11 +56,16 @@ impl fmt::Display for Event {
     }
 }
 
+fn names(nodes: &[NodeId]) -> String {
+    nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(", ")
+}
+
 /// The events about roles.
 fn role_text(f: &mut fmt::Formatter<'_>, event: &Event) -> fmt::Result {
     match event {
         Event::RoleStarted { role, .. } => write!(f, "role {role} started on this node"),
         Event::RoleTokenRaised { role, token } => write!(f, "role {role} has a higher fencing token: {token}"),
+        Event::RoleMoves { role, to } => write!(f, "role {role} moves from this node to {}", names(to)),
         Event::RoleStopped { role, why } => write!(f, "role {role} stopped on this node: {why}"),
         Event::RoleAborted { role, after } => {
             write!(f, "role {role} was aborted on this node, because it did not end within {after:.1?}")
@@ -204,6 +209,8 @@ impl Event {
             | Self::Resumed { .. }
             | Self::Ready
             | Self::RoleStarted { .. }
+            | Self::RoleMoves { .. }
+            | Self::BucketsRepaired { .. }
             | Self::RoleStopped { .. }
             | Self::RoleSpecDiffers { .. }
             | Self::RoleRemoved { .. }
@@ -258,6 +265,7 @@ impl Event {
         match self {
             Self::RoleStarted { role, .. }
             | Self::RoleTokenRaised { role, .. }
+            | Self::RoleMoves { role, .. }
             | Self::RoleStopped { role, .. }
             | Self::RoleAborted { role, .. }
             | Self::RoleSpecDiffers { role, .. }

@@ -330,6 +330,8 @@ impl Replication {
                 cx.store.join_context(context);
             } else if pull.news + pull.resurrected == 0 {
                 self.needs_bucket_repair.remove(&peer);
+            } else {
+                cx.event(Event::BucketsRepaired { replica: peer, rows: pull.news + pull.resurrected });
             }
         }
         if state.island || pull.resurrected > 0 {

@@ -9,7 +9,7 @@ use crate::engine::reporting::FOR_EACH_MEMBER;
 use crate::engine::roles::RoleManager;
 use crate::engine::timers::Timer;
 use crate::engine::{Event, Output, Pulse, StopReason};
-use crate::roles::{Claim, RoleReport, SupervisorInput, SupervisorOutput};
+use crate::roles::{Claim, InstanceId, RoleReport, SupervisorInput, SupervisorOutput};
 use crate::store::{Key, TableName, owner_key};
 use crate::wire;
 
@@ -134,10 +134,20 @@ impl RoleManager {
                     cx.event(Event::RoleTokenRaised { role: role.clone(), token });
                     cx.outputs.push_back(Output::RaiseToken { role, started, token });
                 }
-                SupervisorOutput::Stop { role, started } => cx.outputs.push_back(Output::StopRole { role, started }),
+                SupervisorOutput::Stop { role, started } => self.stop_role(cx, role, started),
             }
         }
         moved
+    }
+
+    /// Asks the task of a role to end, and reports where the role goes.
+    fn stop_role(&self, cx: &mut Context, role: String, started: InstanceId) {
+        let hosts = self.input.assignment().hosts(&role);
+        if !hosts.is_empty() && !hosts.contains(&cx.own) {
+            let to = hosts.iter().filter_map(|host| self.input.node(*host).cloned()).collect();
+            cx.event(Event::RoleMoves { role: role.clone(), to });
+        }
+        cx.outputs.push_back(Output::StopRole { role, started });
     }
 
     fn write_claim(&mut self, cx: &mut Context, role: &str, claim: Option<&Claim>) {
