@@ -65,7 +65,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
 
     let error = at_gary.call(String::new()).await.err().ok_or("a gate without a name was accepted")?;
     println!("called on gary without a name: {error}");
-    at_gary.wait_until(|state| *state == unisono::server::ServerState::Running).await;
+    at_gary.wait_until(|state| *state == unisono::server::ServerState::Running, TIMEOUT).await?;
     let passed = at_gary.call("gate-1".into()).await?;
     println!("called on gary, after the restart of the server: {passed} cars");
     expect(passed, 103)?;

@@ -57,7 +57,7 @@ impl Gateway {
     async fn connect(&self, new: &[Connection]) -> Result<(), Box<dyn Error>> {
         let mut served = self.served.lock().await;
         served.extend(new);
-        self.online.insert_many(new.iter().map(|connection| (*connection, self.node.node().clone())))?;
+        self.online.table().insert_many(new.iter().map(|connection| (*connection, self.node.node().clone())))?;
         Ok(())
     }
 
@@ -65,7 +65,7 @@ impl Gateway {
         // Locked until the rows are removed. Otherwise a renewal could bring them back.
         let mut served = self.served.lock().await;
         old.iter().for_each(|connection| _ = served.remove(connection));
-        self.online.remove_many(old)?;
+        self.online.table().remove_many(old)?;
         Ok(())
     }
 
@@ -74,7 +74,7 @@ impl Gateway {
     }
 
     async fn until_online(&self, connections: usize) -> Result<(), Box<dyn Error>> {
-        self.online.wait_until(|rows| rows.len() == connections, TIMEOUT).await?;
+        self.online.table().wait_until(|rows| rows.len() == connections, TIMEOUT).await?;
         Ok(())
     }
 }
@@ -125,7 +125,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     println!("harry finds {} of them in room 1, within {:.0?}", in_room.len(), began.elapsed());
     expect(in_room == (20..40).collect(), "room 1 has the users 20 to 39")?;
 
-    let (_, mut room) = harry.online.watch_range((1, 0, 0)..(2, 0, 0));
+    let (_, mut room) = harry.online.table().watch_range((1, 0, 0)..(2, 0, 0));
     let [phone, laptop] = [(1, users, 0), (1, users, 1)];
     larry.connect(&[phone]).await?;
     expect(next_move(&mut room).await? == (phone, true), "the phone joins")?;

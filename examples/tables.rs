@@ -23,14 +23,14 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let [larry, gary, harry] = start(["larry", "gary", "harry"]).await?;
 
     println!("\n-- rows: the later write wins; they can be read in order, or by an index");
-    let cars = larry.table::<String, Lww<Stay>>("cars")?.ordered();
-    let by_level = cars.index(|_, (space, _)| space / 100);
+    let cars = larry.table::<String, Lww<Stay>>("cars")?;
+    let (by_plate, by_level) = (cars.ordered(), cars.index(|_, (space, _)| space / 100));
     let (_, mut changes) = gary.table::<String, Lww<Stay>>("cars")?.watch_key("XYZ 789");
     cars.insert("XYZ 789", &(417, "09:30".into()))?;
     let at_harry: Table<String, Lww<Stay>> = harry.table("cars")?;
     at_harry.insert("ABC 123", &(23, "09:31".into()))?;
     harry.wait_replicated(ReplicateTo::All, TIMEOUT).await?;
-    println!("first plate: {:?}; on level 4: {:?}", cars.first(), by_level.get(&4).collect::<Vec<_>>());
+    println!("first plate: {:?}; on level 4: {:?}", by_plate.first(), by_level.get(&4).collect::<Vec<_>>());
     if let Some(change) = changes.next().await {
         let change = change?;
         println!("gary sees {}: {:?} -> {:?}, written by {:?}", change.key, change.old, change.new, change.origin);
@@ -39,7 +39,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     println!("\n-- counters and sets: concurrent changes all count");
     for (node, amount) in [(&larry, 3), (&gary, 4), (&harry, -1)] {
         node.table::<String, Counter>("passages")?.add("gate-1", amount)?;
-        node.table::<String, Set<String>>("gates")?.add("open", &format!("gate at {}", node.node()))?;
+        node.table::<String, Set<String>>("gates")?.insert("open", &format!("gate at {}", node.node()))?;
     }
     larry.converged().await?;
     println!("passages: {:?}", gary.table::<String, Counter>("passages")?.get("gate-1"));

@@ -136,7 +136,7 @@ pub(crate) async fn exit(lot: &Lot, gate: u32, plate: &str) -> Result<(), Refusa
 }
 
 async fn ask(lot: &Lot, gate: u32, call: impl Fn(bool) -> Call) -> Result<(), Refusal> {
-    let gate = lot.cluster().role::<Gate>(role_of(gate));
+    let gate = lot.cluster().role::<Gate>(&role_of(gate));
     let until = Instant::now() + TIMEOUT;
     let mut again = false;
     loop {
@@ -172,7 +172,7 @@ pub(crate) struct Roll {
 pub(crate) async fn roll(cluster: &Cluster, gates: u32) -> Roll {
     let mut calls = JoinSet::new();
     for gate in 1..=gates {
-        let role = cluster.role::<Gate>(role_of(gate));
+        let role = cluster.role::<Gate>(&role_of(gate));
         calls.spawn(async move {
             let began = Instant::now();
             (gate, role.call_within(Call::Roll, ROLL).await, began.elapsed())

@@ -193,7 +193,7 @@ async fn answer(command: Command, lot: &Lot) -> Line {
             let slowest = waits.last().copied().unwrap_or_default();
             Line::Rush { admitted, refused, unsure, median_us: us(median), slowest_us: us(slowest) }
         }
-        Command::Explain { role } => match cluster.explain(role).await {
+        Command::Explain { role } => match cluster.explain(&role).await {
             Ok(explanation) => Line::Explained { explanation: Box::new(explanation) },
             Err(why) => Line::Refused { why: why.to_string() },
         },

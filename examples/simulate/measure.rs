@@ -140,8 +140,8 @@ impl Measure {
     pub(crate) fn node(self, number: usize) -> NodeOptions {
         let timing = match self.preset {
             Preset::Local => Timing::local(),
-            Preset::Lan => Timing::lan(),
             Preset::Wan => Timing::wan(),
+            _ => Timing::lan(),
         };
         let options = NodeOptions::named(&format!("n{number:04}")).timing(timing);
         options.roles((0..self.roles).map(|number| RoleSpec::new(format!("role-{number:05}")).kind("gate")))

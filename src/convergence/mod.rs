@@ -2,7 +2,7 @@
 //! Agreement and convergence: fingerprints of the assignment input, and a state machine that compares them.
 //!
 //! Input: this node's own fingerprint, the view, and the fingerprint that each member reports. Output: whether this
-//! node may start missing instances (agreed, or timed_out), whether it may stop or move instances (converged), and
+//! node may start missing instances (agreed, or timed out), whether it may stop or move instances (converged), and
 //! which member delays agreement. This module does not know what a fingerprint covers: the engine passes in the bytes.
 //!
 //! ```text
@@ -11,7 +11,7 @@
 //!       │  ▲                                           │                                  │
 //!       │  └───── view or fingerprint changed, or a report differs: at once ──────────────┘
 //!       ▼ after `timeout`
-//!   timed_out: start missing instances, stop none
+//!   timed out: start missing instances, stop none
 //! ```
 //!
 //! Each side of a partition agrees on its own: its view contains only its own members, and only their reports count.

@@ -64,6 +64,7 @@ impl fmt::Display for Nets {
 
 /// An address of this host, or an interface that has one.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
 pub enum LocalAddress {
     /// This address.
     Address(IpAddr),
@@ -105,6 +106,7 @@ pub struct NoPlace;
 
 /// No address of this host, or of the named interface, lies in the subnets.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
 pub struct NoInterface {
     /// The subnets.
     pub nets: Nets,

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 /// Which addresses of a name count.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum AddressRecords {
     /// IPv4 and IPv6.
     #[default]
@@ -82,6 +83,7 @@ impl Default for KubernetesConfig {
 /// The objects in which the strategy `Kubernetes` finds pods.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum KubernetesSource {
     /// The endpoint slices of a service, which replace endpoints since Kubernetes 1.33.
     #[default]
@@ -95,6 +97,7 @@ pub enum KubernetesSource {
 /// Which address of a pod the strategy `Kubernetes` uses.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum KubernetesAddress {
     /// Its IP.
     #[default]

@@ -37,6 +37,7 @@ enum TargetHost {
     "{text:?} is neither an address to send to nor the name of a host; write it as in 10.20.0.5:4871, [fd00::5]:4871 or \
      app.example:4871"
 )]
+#[non_exhaustive]
 pub struct TargetError {
     /// The text that was given.
     pub text: String,

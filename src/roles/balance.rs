@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 /// this ([`Event::BalanceDiffers`](crate::Event::BalanceDiffers)).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
+#[non_exhaustive]
 pub enum Balance {
     /// A running role never moves for balance: not between nodes, not between zones, and not to make room for a role
     /// that can run nowhere else. When other nodes join, the first node keeps the roles that it started.

@@ -10,6 +10,7 @@ use super::RoleSpec;
 /// run time wins.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum RoleOrigin {
     /// The configuration of a node.
     #[default]

@@ -133,6 +133,7 @@ impl fmt::Display for InstanceId {
 /// The state of a role at the owner of the claim.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum ClaimState {
     /// The task is being started.
     Starting,

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 /// The kind of a signal, which determines how its value adds to the load.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum SignalKind {
     /// A number that goes up and down by one and never below 0, such as requests in progress. It counts value × weight.
     Count,

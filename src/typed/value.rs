@@ -43,8 +43,8 @@ pub struct Lww<V, E = Compact>(PhantomData<fn() -> (V, E)>);
 /// use unisono::{Set, Table};
 ///
 /// let tags: Table<String, Set<String>> = cluster.table("tags")?;
-/// tags.add("B-AB 123", &"electric".into())?;
-/// tags.add("B-AB 123", &"blue".into())?;
+/// tags.insert("B-AB 123", &"electric".into())?;
+/// tags.insert("B-AB 123", &"blue".into())?;
 /// tags.remove("B-AB 123", &"blue".into())?;
 /// assert!(tags.get("B-AB 123").unwrap().contains("electric"));
 /// assert!(!tags.contains("B-AB 123", &"blue".into()));
@@ -111,8 +111,8 @@ pub enum Counter {}
 /// use unisono::{Table, table::MultiValue};
 ///
 /// let prices: Table<String, MultiValue<u32>> = cluster.table("prices")?;
-/// prices.put("hour", &150)?;
-/// prices.put("hour", &180)?;
+/// prices.insert("hour", &150)?;
+/// prices.insert("hour", &180)?;
 /// assert_eq!(prices.get("hour"), Some(vec![180])); // several only after concurrent writes
 /// # Ok(())
 /// # }

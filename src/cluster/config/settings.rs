@@ -136,6 +136,7 @@ pub struct Config {
 /// The timers for a kind of network: how long a node may be silent before it is suspected.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
+#[non_exhaustive]
 pub enum Preset {
     /// One host, with round trips of microseconds. Detects a failed node soonest, but is also the first to suspect a
     /// node that is only busy.

@@ -62,8 +62,8 @@ impl Cluster {
     /// # Ok(())
     /// # }
     /// ```
-    pub async fn explain(&self, role: impl Into<String>) -> Result<Explanation, ExplainError> {
-        let role = role.into();
+    pub async fn explain(&self, role: &str) -> Result<Explanation, ExplainError> {
+        let role = role.to_owned();
         let name = role.clone();
         let explained = |reply| if let Reply::Explained(explained) = reply { Some(explained) } else { None };
         let asked = self.ask(Duration::MAX, |request| Command::Explain { request, role }, explained).await;

@@ -27,8 +27,8 @@ impl Cluster {
     /// # Ok(())
     /// # }
     /// ```
-    pub fn role<P: RoleProtocol>(&self, role: impl Into<String>) -> RoleRef<P> {
-        RoleRef::new(Arc::clone(&self.node.router), role.into())
+    pub fn role<P: RoleProtocol>(&self, role: &str) -> RoleRef<P> {
+        RoleRef::new(Arc::clone(&self.node.router), role.to_owned())
     }
 
     /// A node of the cluster, to call the handlers that it registered with

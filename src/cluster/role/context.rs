@@ -37,6 +37,7 @@ pub struct ReadinessGuard {
 /// The arguments of a role have another type than its task expects.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the arguments of the role {role:?} are not understood: {why}; correct them where the role is declared")]
+#[non_exhaustive]
 pub struct ArgumentsError {
     /// The role.
     pub role: String,
@@ -50,6 +51,7 @@ pub struct ArgumentsError {
     "{bytes} bytes are too many to hand over; at most {} fit, put the rest into a table",
     RoleContext::MAX_HANDED_OVER
 )]
+#[non_exhaustive]
 pub struct HandOverError {
     /// Its size in bytes.
     pub bytes: usize,

@@ -8,7 +8,8 @@ use tokio::sync::oneshot;
 
 use super::endpoint::{ReplyTo, ServerMessage, ServerShared};
 use super::{CallError, CastError, DistrServer, ServerState, StopError};
-use crate::cluster::Table;
+use crate::cluster::table::{Table, WaitError};
+use crate::engine::Blocker;
 
 /// A handle to a [`DistrServer`] that runs on this node; from [`Cluster::serve`](crate::Cluster::serve), or from
 /// [`Cluster::server`](crate::Cluster::server) for a server that is a role.
@@ -72,12 +73,26 @@ impl<S: DistrServer> LocalServer<S> {
         self.shared.state()
     }
 
-    /// Waits until `condition` is true for the state of the server, and returns that state. `None` if that cannot
-    /// happen any more, because the server has ended or given up, or its node is gone.
+    /// Waits until `condition` is true for the state of the server, and returns that state.
     ///
-    /// A server that is a role may come back to this node after it has ended, so this continues to wait. States that
-    /// last only for a moment may be missed. Cancel safe.
-    pub async fn wait_until(&self, mut condition: impl FnMut(&ServerState) -> bool) -> Option<ServerState> {
+    /// States that last only for a moment may be missed. Cancel safe.
+    ///
+    /// # Errors
+    ///
+    /// [`WaitError::Timeout`], [`WaitError::Stopped`], or [`WaitError::ServerEnded`]. A server that is a role may come
+    /// back to this node after it has ended, so the wait for it continues.
+    pub async fn wait_until(
+        &self,
+        condition: impl FnMut(&ServerState) -> bool,
+        timeout: Duration,
+    ) -> Result<ServerState, WaitError> {
+        let reached = tokio::time::timeout(timeout, self.reach(condition)).await;
+        let reached = reached.map_err(|_| WaitError::Timeout { after: timeout, blocker: Blocker::Condition })?;
+        reached.ok_or_else(|| self.table().node_end().map_or(WaitError::ServerEnded, |why| WaitError::Stopped { why }))
+    }
+
+    /// The first state for which `condition` is true; `None` if there can be none any more.
+    async fn reach(&self, mut condition: impl FnMut(&ServerState) -> bool) -> Option<ServerState> {
         let mut wanted = false;
         let endpoints = self.shared.endpoints();
         let settled = endpoints.wait_for(|endpoint| {
@@ -117,7 +132,7 @@ impl<S: DistrServer> LocalServer<S> {
         }
         self.shared.ask_to_stop();
         let is_last = |state: &ServerState| matches!(state, ServerState::Stopped | ServerState::GaveUp { .. });
-        match self.wait_until(is_last).await {
+        match self.reach(is_last).await {
             Some(ServerState::GaveUp { failures, why }) => Err(StopError::GaveUp { failures, why }),
             _ => match self.shared.overran() {
                 Some(after) => Err(StopError::Overran { after }),

@@ -95,7 +95,7 @@ pub enum WriteError {
     Store(store::StoreWriteError),
 }
 
-/// Why a wait failed: the error of all `wait_*` methods of nodes and tables.
+/// Why a wait failed: the error of all `wait_*` methods of nodes, tables and servers.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum WaitError {
@@ -131,6 +131,9 @@ pub enum WaitError {
         /// The members.
         nodes: Vec<NodeId>,
     },
+    /// The server that was waited for has stopped or given up, so its state does not change any more.
+    #[error("the server has stopped or given up; `LocalServer::state` has the reason; serve a new one")]
+    ServerEnded,
     /// The node has ended.
     #[error("this node does not run any more: {why}; start a new one")]
     Stopped {

@@ -146,9 +146,10 @@ where
     ///
     /// # Errors
     /// [`WriteError`]; nothing was changed.
-    pub fn remove_many<'a>(&self, keys: impl IntoIterator<Item = &'a K>) -> Result<usize, WriteError>
+    pub fn remove_many<'a, Q>(&self, keys: impl IntoIterator<Item = &'a Q>) -> Result<usize, WriteError>
     where
-        K: 'a,
+        K: BorrowKey<Q>,
+        Q: Serialize + ?Sized + 'a,
     {
         let keys: Vec<_> = keys.into_iter().map(key_bytes).collect::<Result<_, RowError>>()?;
         let now = self.local.writable()?;

@@ -95,6 +95,11 @@ impl<K, T: TableValue> Table<K, T> {
         let opened = local.tables.open::<K, T>(config)?;
         Ok(Self { skipped: opened.skipped.clone(), local, opened, types: PhantomData })
     }
+
+    /// Why the node of this table has ended; `None` while it runs.
+    pub(super) fn node_end(&self) -> Option<crate::driver::Ended> {
+        self.local.end()
+    }
 }
 
 impl<K, T> Clone for Table<K, T> {

@@ -135,7 +135,7 @@ where
     ///
     /// # Errors
     /// [`WriteError`]. Key and element together must fit into the key of a row.
-    pub fn add<Q>(&self, key: &Q, element: &T) -> Result<(), WriteError>
+    pub fn insert<Q>(&self, key: &Q, element: &T) -> Result<(), WriteError>
     where
         K: BorrowKey<Q>,
         Q: Serialize + ?Sized,
@@ -287,7 +287,7 @@ where
     ///
     /// # Errors
     /// [`WriteError`]; nothing was changed.
-    pub fn put<Q>(&self, key: &Q, value: &V) -> Result<(), WriteError>
+    pub fn insert<Q>(&self, key: &Q, value: &V) -> Result<(), WriteError>
     where
         K: BorrowKey<Q>,
         Q: Serialize + ?Sized,

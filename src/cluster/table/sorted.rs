@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::marker::PhantomData;
-use std::ops::{Bound, Deref, RangeBounds};
+use std::ops::{Bound, RangeBounds};
 use std::sync::{Arc, Weak};
 
 use serde::Serialize;
@@ -37,7 +37,7 @@ where
     /// use unisono::Lww;
     ///
     /// let queue = cluster.table::<i32, Lww<String>>("queue")?.ordered();
-    /// queue.insert_many([(30, "c".to_owned()), (-1, "a".to_owned()), (7, "b".to_owned())])?;
+    /// queue.table().insert_many([(30, "c".to_owned()), (-1, "a".to_owned()), (7, "b".to_owned())])?;
     /// assert_eq!(queue.first(), Some((-1, "a".to_owned())));
     /// assert_eq!(queue.range(0..30).count(), 1);
     /// # Ok(())
@@ -111,8 +111,6 @@ impl<I: Ord + Clone + Send + Sync> ChangeSink for WhileRead<I> {
 }
 
 /// A table whose rows can be read in the order of their keys; see [`Table::ordered`].
-///
-/// It dereferences to the table for everything else.
 pub struct Ordered<K, V, E = Compact> {
     table: Table<K, Lww<V, E>>,
     view: Arc<View<K>>,
@@ -140,7 +138,7 @@ where
     /// use unisono::Lww;
     ///
     /// let bills = cluster.table::<u32, Lww<u32>>("bills")?.ordered();
-    /// bills.insert_many((1..=250).map(|number| (number, number * 10)))?;
+    /// bills.table().insert_many((1..=250).map(|number| (number, number * 10)))?;
     /// let (mut pages, mut last) = (Vec::new(), Bound::Unbounded);
     /// loop {
     ///     let page: Vec<(u32, u32)> = bills.range((last, Bound::Unbounded)).take(100).collect();
@@ -172,10 +170,9 @@ where
     }
 }
 
-impl<K, V, E> Deref for Ordered<K, V, E> {
-    type Target = Table<K, Lww<V, E>>;
-
-    fn deref(&self) -> &Self::Target {
+impl<K, V, E> Ordered<K, V, E> {
+    /// The table, for writes and for all other reads.
+    pub fn table(&self) -> &Table<K, Lww<V, E>> {
         &self.table
     }
 }

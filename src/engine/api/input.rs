@@ -216,6 +216,7 @@ pub enum Command {
 
 /// Which members must hold the writes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize, serde::Deserialize)]
+#[non_exhaustive]
 pub enum ReplicateTo {
     /// Every other member of the view at the start of the wait. Members that go Down or leave meanwhile
     /// are no longer waited for; the reply names them.

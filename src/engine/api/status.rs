@@ -12,6 +12,7 @@ use crate::roles::{ClaimState, FencingToken, InstanceId, RoleOrigin, RoleSpec};
 /// The phase of a node in its cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum Phase {
     /// It looks for a cluster, and cannot write yet.
     Joining,

@@ -117,7 +117,7 @@ fn names_in(block: &str) -> Vec<&'static str> {
     let items = lines.lines().filter_map(|line| line.strip_prefix("    "));
     let items = items.map(|item| item.strip_prefix("pub(crate) const ").unwrap_or(item));
     let names = items.filter(|item| item.starts_with(|first: char| first.is_ascii_uppercase()));
-    names.map(|name| name.split(|c: char| !c.is_alphanumeric()).next().unwrap()).collect()
+    names.map(|name| name.split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap()).collect()
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn no_control_message_is_amplified() {
     let mut covered = Vec::new();
     for message in messages() {
         let name = format!("{message:?}");
-        covered.push(name.split(|c: char| !c.is_alphanumeric()).next().unwrap().to_owned());
+        covered.push(name.split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap().to_owned());
         let count = amplifies_nothing(&name, kind::MESSAGE, &wire::encode(&message));
         let is_answered =
             matches!(message, ControlMessage::Ping(_) | ControlMessage::News(_) | ControlMessage::Admitted(..));

@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 /// [`FencingToken`](super::super::FencingToken) describes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum PartitionPolicy {
     /// Every side runs the full count, so there are always at least as many instances as wanted.
     #[default]
@@ -35,6 +36,7 @@ pub enum PartitionPolicy {
 /// How a role moves from one node to another while both live.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum Handover {
     /// The old instance ends before the new one starts: never two instances, and none for a moment.
     #[default]

@@ -9,6 +9,7 @@ use super::stage::Stage;
 /// The nodes of a [`TestCluster`] did not settle in time.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("seed {seed}: not settled after {within:?} of virtual time: {}", lags.join("; "))]
+#[non_exhaustive]
 pub struct Unsettled {
     /// The seed that repeats the run.
     pub seed: u64,

@@ -42,6 +42,7 @@ use crate::time::{Instant, Now};
 /// A condition did not come true in time.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("seed {seed}: the condition did not hold within {within:?} of virtual time; views: {views:?}")]
+#[non_exhaustive]
 pub struct Timeout {
     /// The seed that repeats the run.
     pub seed: u64,

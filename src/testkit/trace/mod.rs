@@ -49,6 +49,7 @@ pub enum TraceStep {
 
 /// One step of a trace.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct TraceEntry {
     /// Time since the start of the simulation.
     pub at: Instant,
@@ -64,6 +65,7 @@ pub struct TraceEntry {
 
 /// All recorded steps of a cluster.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct Trace {
     /// The seed of the recorded simulation.
     pub seed: u64,

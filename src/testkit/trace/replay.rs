@@ -14,6 +14,7 @@ use crate::testkit::noise::gauge;
 /// since, or it depends on more than its inputs.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("step {step} ({record}) brought about something else than when it was recorded: {outputs:?}")]
+#[non_exhaustive]
 pub struct Diverged {
     /// The number of the step, from 0.
     pub step: usize,

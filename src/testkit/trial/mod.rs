@@ -88,6 +88,7 @@ pub struct Trial {
 
 /// The result of a trial in which all invariants held.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
 pub struct TrialReport {
     /// The kind of faults.
     pub plan: Plan,

@@ -7,6 +7,7 @@ use crate::engine::Timing;
 
 /// The kind of faults in a trial.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[non_exhaustive]
 pub enum Plan {
     /// All faults except those of the next two plans: partitions, loss, delays, flipped
     /// bits, pauses, crashes, restarts, leaving.

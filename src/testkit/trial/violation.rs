@@ -10,6 +10,7 @@ use crate::id::ReplicaId;
 /// An invariant did not hold.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("seed {seed}, {nodes} nodes, plan {}: at {at:?} \"{invariant}\" did not hold: {why}", plan.name())]
+#[non_exhaustive]
 pub struct Violation {
     /// The seed.
     pub seed: u64,

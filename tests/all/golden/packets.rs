@@ -67,7 +67,7 @@ fn exchanges() -> [[Sample; 2]; 3] {
 struct Inbox(mpsc::UnboundedSender<Bytes>);
 
 impl Recipient for Inbox {
-    fn messaging(self: Arc<Self>, event: MessageEvent) {
+    fn on_message(self: Arc<Self>, event: MessageEvent) {
         if let MessageEvent::Arrived { messages, .. } = event {
             for message in messages {
                 // An error means that the test is over.

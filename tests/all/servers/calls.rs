@@ -126,7 +126,7 @@ fn a_stop_finishes_the_current_call_and_runs_terminate() {
         assert_eq!(rows(&larry).get("waiting"), None);
         assert_eq!(server.state(), ServerState::Stopped);
         assert_eq!(server.call(Ask::Log).await, Err(CallError::Stopped));
-        assert_eq!(server.wait_until(|state| *state == ServerState::Running).await, None);
+        assert_eq!(server.wait_until(|state| *state == ServerState::Running, LONG).await, Err(WaitError::ServerEnded));
         assert_eq!(server.stop().await, Ok(()), "twice is once");
     });
 }

@@ -160,7 +160,7 @@ fn a_call_to_a_server_that_cannot_create_its_table_is_an_error() {
         let server = probe.with(|config| config.restarts(1, LONG)).serve(&larry);
         let error = server.call(Ask::Log).await;
         assert_eq!(error, Err(CallError::Restarting { why: "no paper".into() }));
-        server.wait_until(|state| matches!(state, ServerState::GaveUp { .. })).await.unwrap();
+        server.wait_until(|state| matches!(state, ServerState::GaveUp { .. }), LONG).await.unwrap();
         assert_eq!(server.call(Ask::Log).await, Err(CallError::GaveUp { failures: 2, why: "no paper".into() }));
         assert_eq!((log.count("created"), log.count("init")), (0, 0));
     });

@@ -42,7 +42,8 @@ fn errors_of_every_method_restart_it() {
         let probe = Probe::new(&log).with(|config| config.changes().restarts(9, LONG));
         let (larry, server) = served(&cluster, &probe).await;
         let restarted = async |begin: u64, why: &str| {
-            let failed = server.wait_until(|state| matches!(state, ServerState::Restarting { .. })).await.unwrap();
+            let failed =
+                server.wait_until(|state| matches!(state, ServerState::Restarting { .. }), LONG).await.unwrap();
             assert_eq!(failed, ServerState::Restarting { why: why.to_owned() });
             running(&server).await;
             assert_eq!(server.starts(), begin + 1);
@@ -85,7 +86,7 @@ fn pauses_between_restarts_grow_until_the_server_gives_up() {
         assert_eq!(server.call(Ask::Log).await, Err(given_up));
         cluster.advance(10 * LONG).await;
         assert_eq!(server.cast(Tell::Note(1)), Err(CastError::GaveUp { failures: 5, why: "out of order".into() }));
-        assert_eq!(server.wait_until(|state| *state == ServerState::Running).await, None);
+        assert_eq!(server.wait_until(|state| *state == ServerState::Running, LONG).await, Err(WaitError::ServerEnded));
         assert_eq!(server.stop().await, Err(StopError::GaveUp { failures: 5, why: "out of order".into() }));
         assert_eq!((server.starts(), log.count("init")), (5, 4));
     });
@@ -117,9 +118,10 @@ fn a_factory_that_panics_at_a_restart_is_a_failure_of_the_server() {
         };
         let server = larry.serve(factory).unwrap();
         server.call(Ask::Fail("first")).await.unwrap_err();
-        let why =
-            server.wait_until(|state| *state == ServerState::Restarting { why: "panicked: no parts".into() }).await;
-        assert!(why.is_some());
+        let why = server
+            .wait_until(|state| *state == ServerState::Restarting { why: "panicked: no parts".into() }, LONG)
+            .await;
+        assert!(why.is_ok());
         running(&server).await;
         assert_eq!(server.starts(), 3);
     });

@@ -80,7 +80,7 @@ impl Filled for Counter {
 
 impl Filled for Set<i64> {
     fn fill(table: &Table<String, Self>) -> ServerResult {
-        Ok(table.add("apples", &100)?)
+        Ok(table.insert("apples", &100)?)
     }
 
     fn read(table: &Table<String, Self>) -> i64 {

@@ -12,6 +12,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use unisono::error::WaitError;
+use unisono::member::Ended;
 use unisono::testkit::{Rule, TestCluster};
 use unisono::{
     Cluster, DistrServer, Lww, Table,
@@ -203,8 +205,7 @@ async fn served(cluster: &TestCluster, probe: &Probe) -> (Cluster, LocalServer<P
 }
 
 async fn running(server: &LocalServer<Probe>) {
-    let running = server.wait_until(|state| *state == ServerState::Running);
-    tokio::time::timeout(LONG, running).await.expect("it does not run").expect("it has ended");
+    server.wait_until(|state| *state == ServerState::Running, LONG).await.unwrap();
 }
 
 /// Lets all tasks that are awake run.

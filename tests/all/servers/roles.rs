@@ -91,7 +91,10 @@ fn a_role_that_moves_away_terminates_and_its_handle_says_so() {
         host.leave().await.unwrap();
         assert_eq!(log.count("terminated"), 1);
         assert_eq!(server.call(Ask::Log).await, Err(CallError::Stopped));
-        assert_eq!(server.wait_until(|state| *state == ServerState::Running).await, None, "the node is gone");
+        assert_eq!(
+            server.wait_until(|state| *state == ServerState::Running, LONG).await,
+            Err(WaitError::Stopped { why: Ended::Left })
+        );
         assert_eq!(rows(&other).get("last words"), Some(1));
         let (_, successor, _) = hosted(&cluster, &[other]).await;
         successor.call(Ask::Log).await.unwrap();

@@ -101,14 +101,14 @@ fn an_addition_to_a_set_wins_over_a_removal_that_did_not_see_it() {
         let [larry, gary] = nodes(&cluster, ["larry", "gary"]).await;
         let tags = |cluster: &Cluster| cluster.table::<String, Set<String>>("tags").unwrap();
         let (car, red, blue) = ("B-AB 1".to_owned(), "red".to_owned(), "blue".to_owned());
-        tags(&larry).add(&car, &red).unwrap();
-        tags(&gary).add(&car, &blue).unwrap();
+        tags(&larry).insert(&car, &red).unwrap();
+        tags(&gary).insert(&car, &blue).unwrap();
         cluster.assert_converged().await;
         let split = cluster.partition(&[&["larry"], &["gary"]]);
         assert_eq!(tags(&larry).remove(&car, &red), Ok(true));
         assert_eq!(tags(&larry).remove(&car, &red), Ok(false), "it is out already");
         assert_eq!(tags(&larry).remove(&car, &blue), Ok(true));
-        tags(&gary).add(&car, &red).unwrap();
+        tags(&gary).insert(&car, &red).unwrap();
         cluster.settle().await.unwrap();
         assert!(!tags(&larry).contains_key(&car), "an empty set is none");
         split.heal();
@@ -129,11 +129,11 @@ fn concurrent_values_stay_until_a_write_replaces_them() {
         let [larry, gary, mary] = nodes(&cluster, ["larry", "gary", "mary"]).await;
         let prices = |cluster: &Cluster| cluster.table::<String, MultiValue<u32>>("prices").unwrap();
         let hour = "hour".to_owned();
-        prices(&larry).put(&hour, &100).unwrap();
+        prices(&larry).insert(&hour, &100).unwrap();
         cluster.assert_converged().await;
         let split = cluster.partition(&[&["larry"], &["gary", "mary"]]);
-        prices(&larry).put(&hour, &150).unwrap();
-        prices(&gary).put(&hour, &180).unwrap();
+        prices(&larry).insert(&hour, &150).unwrap();
+        prices(&gary).insert(&hour, &180).unwrap();
         split.heal();
         cluster.assert_converged().await;
         for node in [&larry, &gary, &mary] {
@@ -141,7 +141,7 @@ fn concurrent_values_stay_until_a_write_replaces_them() {
             both.sort_unstable();
             assert_eq!(both, [150, 180]);
         }
-        prices(&mary).put(&hour, &170).unwrap();
+        prices(&mary).insert(&hour, &170).unwrap();
         cluster.assert_converged().await;
         assert_eq!(prices(&larry).get(&hour), Some(vec![170]));
         assert_eq!(prices(&larry).remove(&hour), Ok(Some(vec![170])));
@@ -211,12 +211,12 @@ fn clearing_a_table_keeps_concurrent_writes() {
         let cars = |cluster: &Cluster| cluster.table::<u32, Lww<u32>>("cars").unwrap();
         let tags = |cluster: &Cluster| cluster.table::<u32, Set<u32>>("tags").unwrap();
         cars(&larry).insert_many((0..100).map(|car| (car, 0))).unwrap();
-        (0..10).for_each(|tag| tags(&larry).add(&7, &tag).unwrap());
+        (0..10).for_each(|tag| tags(&larry).insert(&7, &tag).unwrap());
         cluster.assert_converged().await;
         let split = cluster.partition(&[&["larry"], &["gary"]]);
         assert_eq!((cars(&larry).clear(), tags(&larry).clear()), (Ok(100), Ok(1)));
         cars(&gary).insert(&1_000, &1).unwrap();
-        tags(&gary).add(&7, &1_000).unwrap();
+        tags(&gary).insert(&7, &1_000).unwrap();
         split.heal();
         cluster.assert_converged().await;
         for node in [&larry, &gary] {

@@ -63,7 +63,7 @@ impl Reader {
         let known = self.prices.0.get(&KEY).unwrap_or_default();
         let before = known.iter().flat_map(|price| replaced[price].clone()).chain(known.iter().copied()).collect();
         replaced.insert(write, before);
-        self.prices.0.put(&KEY, &write).unwrap();
+        self.prices.0.insert(&KEY, &write).unwrap();
     }
 
     /// Added values must stay, and a price must not appear together with a price that it replaced.
@@ -151,12 +151,12 @@ fn a_write_is_reported_once() {
         let sums = |node: &Cluster| -> Sums { node.table("sums").unwrap() };
         let prices = |node: &Cluster| -> Prices { node.table("prices").unwrap() };
         sums(&cluster.node("larry")).add(&KEY, 100).unwrap();
-        prices(&gary).put(&KEY, &1).unwrap();
+        prices(&gary).insert(&KEY, &1).unwrap();
         cluster.assert_converged().await;
         let larry = restarted(&cluster, "larry").await;
         let mut watches = [&larry, &gary].map(|node| (sums(node).watch(), prices(node).watch()));
         sums(&larry).add(&KEY, 1).unwrap();
-        prices(&larry).put(&KEY, &2).unwrap();
+        prices(&larry).insert(&KEY, &2).unwrap();
         cluster.assert_converged().await;
         cluster.advance(Duration::from_secs(10)).await;
         for (sums, prices) in &mut watches {

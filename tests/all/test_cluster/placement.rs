@@ -115,7 +115,7 @@ fn a_node_that_is_busy_for_two_seconds_gets_no_roles() {
             cluster.settle().await.unwrap();
             assert_eq!(shares(&cluster, 24), [12, 12], "seed {seed}: {:?}", hosts(&cluster, 24));
             assert!(!hosts(&cluster, 24).contains(&"gary".to_owned()));
-            let explained = cluster.node("larry").explain(gate_name(0)).await.unwrap();
+            let explained = cluster.node("larry").explain(&gate_name(0)).await.unwrap();
             let gary = explained.candidates.iter().find(|one| one.node.as_str() == "gary").unwrap();
             assert_eq!((gary.hosted, gary.load, gary.busy), (0, 28, 515));
 
@@ -214,7 +214,7 @@ fn nothing_moves_while_members_come_and_go() {
             assert_eq!(hosts(&cluster, 12), before);
         }
         start(&cluster, &["mary"], 12, Balance::Even).await;
-        let explained = cluster.node("gary").explain(gate_name(3)).await.unwrap();
+        let explained = cluster.node("gary").explain(&gate_name(3)).await.unwrap();
         assert!(!explained.calm && explained.uneven && explained.balance == Balance::Even);
         assert!(explained.to_string().contains("balance even, roles move once"), "{explained}");
         let foretold = cluster.node("gary").what_if(WhatIf::new()).await.unwrap();
@@ -236,7 +236,7 @@ fn without_balance_the_first_node_keeps_its_roles() {
         assert_eq!(hosts(&cluster, 4), ["larry"; 4]);
         let larry = cluster.node("larry");
         assert_eq!(larry.what_if(WhatIf::new()).await.unwrap(), []);
-        let explained = larry.explain(gate_name(0)).await.unwrap();
+        let explained = larry.explain(&gate_name(0)).await.unwrap();
         assert_eq!((explained.balance, explained.uneven), (Balance::Off, false));
         assert_eq!(explained.candidates[0].placement, Some(PlacementReason::Incumbent));
         larry.leave().await.unwrap();
