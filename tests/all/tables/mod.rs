@@ -1,5 +1,6 @@
 //! Tables as applications use them: whole nodes on virtual time, through the public interface.
 
+mod panicking_types;
 mod panics;
 mod rows;
 mod schemas;
