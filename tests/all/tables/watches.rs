@@ -151,3 +151,46 @@ fn a_conflict_reports_the_value_that_lost() {
         assert!(of_larry.next().await.is_none() && of_gary.next().await.is_none(), "that was all");
     });
 }
+
+#[test]
+fn a_bulk_of_3000_rows_is_no_lag_by_default() {
+    TestCluster::run(1, |cluster| async move {
+        let [larry, gary] = nodes(&cluster, ["larry", "gary"]).await;
+        let watches = [levels(&larry).watch(), levels(&gary).watch()];
+        levels(&larry).insert_many((0..3_000).map(|number| (number, 0))).unwrap();
+        cluster.assert_converged().await;
+        for changes in watches {
+            assert_eq!(unread_keys(changes).await, Vec::from_iter(0..3_000));
+        }
+    });
+}
+
+#[test]
+fn a_watcher_that_lagged_resumes_without_a_hole() {
+    TestCluster::run(1, |cluster| async move {
+        let [larry, gary] = nodes(&cluster, ["larry", "gary"]).await;
+        let write = |keys: std::ops::Range<u32>| levels(&larry).insert_many(keys.map(|key| (key, 0))).unwrap();
+        let mut slow = levels(&gary).watch().with_capacity(10);
+        write(0..100);
+        cluster.assert_converged().await;
+        assert_eq!(slow.next().await.unwrap().unwrap_err().missed, 90);
+        // These rows are on their way when the watcher resumes.
+        write(100..150);
+        let (rows, changes) = levels(&gary).watch_with_rows();
+        write(150..200);
+        cluster.assert_converged().await;
+        let mut keys: Vec<_> = rows.map(|(key, _)| key).chain(unread_keys(changes).await).collect();
+        keys.sort_unstable();
+        assert_eq!(keys, Vec::from_iter(0..200), "each write is in the rows or in the changes, once");
+    });
+}
+
+/// The sorted keys of all unread changes. Panics if the watch lagged.
+async fn unread_keys(mut changes: unisono::table::Watch<u32, u32>) -> Vec<u32> {
+    let mut keys = Vec::new();
+    while let Ok(change) = tokio::time::timeout(Duration::from_millis(1), changes.next()).await {
+        keys.push(change.unwrap().unwrap().key);
+    }
+    keys.sort_unstable();
+    keys
+}
