@@ -2,8 +2,8 @@
 
 use unisono::{
     Event,
-    error::{Blocker, WaitError},
-    member::Phase,
+    error::{Blocker, WaitError, WriteError},
+    member::{Ended, Phase},
 };
 
 use super::*;
@@ -134,5 +134,32 @@ fn of_two_started_on_two_sides_of_a_cut_the_earlier_stays() {
         assert_eq!(west.status().name_taken_by, None);
         assert_eq!(west.snapshot().view(), ["carl", "gary", "harry", "larry", "mary"]);
         assert!(gates(&cluster).iter().all(|hosts| hosts.len() == 1));
+    });
+}
+
+/// Returns a node that lost its name to another process while it was paused.
+async fn replaced(cluster: &TestCluster) -> Cluster {
+    let [larry, ..] = cluster.start_all(["larry", "gary", "mary"], |builder| builder).await.unwrap();
+    cluster.settle().await.unwrap();
+    cluster.pause("larry");
+    cluster.start_on("annex", "larry", |builder| builder).await.unwrap().wait_ready(LONG).await.unwrap();
+    cluster.advance(Duration::from_secs(5)).await;
+    cluster.resume("larry");
+    larry.wait_until(|status| status.phase == Phase::Left, LONG).await.unwrap();
+    larry
+}
+
+#[test]
+fn a_node_that_lost_its_name_gives_that_as_the_reason() {
+    TestCluster::run_seeds(0..3, |cluster| async move {
+        let (larry, why) = (replaced(&cluster).await, Ended::NameTaken);
+        let table = cars(&larry);
+        assert_eq!(larry.ended(), Some(why));
+        assert_eq!(table.insert(&car(1), &1), Err(WriteError::Gone(why)));
+        assert_eq!(table.update(&car(1), |_| Some(1)), Err(WriteError::Gone(why)));
+        // The first reason stays when the node is stopped.
+        cluster.crash("larry");
+        assert_eq!(table.wait_exists(&car(1), LONG).await, Err(WaitError::Stopped { why }));
+        assert_eq!(larry.wait_until(|_| false, LONG).await, Err(WaitError::Stopped { why }));
     });
 }
