@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use unisono::{
     NodeId,
     error::{ExplainError, WhatIfError},
-    role::{Move, NewNode, Obstacle, PlacementReason, WhatIf},
+    role::{Move, NewNode, Obstacle, PlacementReason, Restarts, WhatIf},
 };
 
 use super::*;
@@ -102,5 +102,37 @@ fn every_node_explains_alike_and_says_why() {
         let outsider: NodeId = "stranger".parse().unwrap();
         let refused = cluster.node("gary").what_if(WhatIf::new().without_node(outsider.clone())).await;
         assert_eq!(refused, Err(WhatIfError::NoSuchNode { node: outsider }));
+    });
+}
+
+#[test]
+fn a_role_that_was_given_up_is_explained_with_a_readable_time() {
+    TestCluster::run(1, |cluster| async move {
+        let failing = |builder: Builder| {
+            let spec = RoleSpec::new("gate").restarts(Restarts { max_failures: 0, ..Restarts::default() });
+            builder.role_kind("gate", |_| async { Err("no power".into()) }).role(spec)
+        };
+        let larry = cluster.start("larry", failing).await.unwrap();
+        larry.wait_converged(LONG).await.unwrap();
+        let explained = larry.explain("gate").await.unwrap();
+        let text = explained.to_string();
+        let Some(Obstacle::Failed { until_ms, .. }) = explained.candidates[0].obstacle else { panic!("{text}") };
+        let shape = text.replace(|letter: char| letter.is_ascii_digit(), "0");
+        assert!(shape.contains("failed (no power), is not asked until 0000-00-00T00:00:00Z"), "{text}");
+        let seconds = until_ms / 1_000;
+        let time = format!("T{:02}:{:02}:{:02}Z", seconds / 3_600 % 24, seconds / 60 % 60, seconds % 60);
+        assert!(text.contains(&time), "{time}: {text}");
+    });
+}
+
+#[test]
+fn a_mistyped_kind_is_shown_with_the_nearest_kind_of_any_member() {
+    TestCluster::run(1, |cluster| async move {
+        let mistyped = |builder: Builder| builder.role(RoleSpec::new("gatte")).role(RoleSpec::new("siren"));
+        let larry = cluster.start("larry", mistyped).await.unwrap();
+        cluster.start("gary", with_gate).await.unwrap();
+        cluster.settle().await.unwrap();
+        let meant = |kind| larry.roles().into_iter().find(|role| role.spec.kind == kind).unwrap().meant.clone();
+        assert_eq!(["gatte", "siren", "gate"].map(meant), [Some("gate".to_owned()), None, None]);
     });
 }

@@ -3,7 +3,7 @@
 use unisono::{
     Event,
     error::{Blocker, RoleLag, WaitError},
-    role::{ClaimState, StopReason},
+    role::{Aborted, ClaimState, StopReason},
 };
 
 use super::*;
@@ -84,4 +84,26 @@ fn a_role_that_overruns_its_stop_grace_is_dropped() {
         assert_eq!(cluster.running("gate").len(), 1);
         cluster.assert_converged().await;
     });
+}
+
+#[test]
+fn a_stop_grace_of_zero_drops_the_task_at_once() {
+    let of_node = |builder: Builder| builder.stop_grace(Duration::ZERO).role(RoleSpec::new("gate"));
+    let of_role = |builder: Builder| builder.role(RoleSpec::new("gate").stop_grace(Duration::ZERO));
+    for no_grace in [of_node, of_role] {
+        TestCluster::run(1, |cluster| async move {
+            let setup = move |builder| no_grace(builder).role_kind("gate", |_| std::future::pending());
+            let mut nodes = cluster.start_all(["larry", "gary"], setup).await.unwrap();
+            cluster.settle().await.unwrap();
+            nodes.sort_by_key(|node| cluster.running("gate").contains(node.node()));
+            let [other, host] = nodes;
+            let began = cluster.elapsed();
+            let error = host.leave().await.unwrap_err();
+            let took = cluster.elapsed() - began;
+            assert!(took < Duration::from_secs(1), "{took:?}");
+            assert!(matches!(error.aborted(), [Aborted::Role { after: Duration::ZERO, .. }]), "{error}");
+            cluster.settle().await.unwrap();
+            assert_eq!(cluster.running("gate"), [other.node().clone()]);
+        });
+    }
 }
