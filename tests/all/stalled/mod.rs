@@ -1,6 +1,9 @@
 //! Applications that block, with real sockets. Each node has a runtime of its own, so a blocking task stops the whole
 //! application.
 
+mod processes;
+
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use tokio::runtime::{Builder, Runtime};
@@ -41,7 +44,7 @@ struct App {
 }
 
 impl App {
-    fn start(node: &str, peer: Option<&App>) -> Self {
+    fn start(node: &str, peer: Option<SocketAddr>) -> Self {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let mut builder = Cluster::builder()
             .name("test-stalled")
@@ -52,11 +55,20 @@ impl App {
             .role_kind("gate", gate)
             .role(RoleSpec::new("gate"));
         if let Some(peer) = peer {
-            builder = builder.peer(peer.cluster.address());
+            builder = builder.peer(peer);
         }
         let start = runtime.spawn(builder.start());
         let cluster = runtime.block_on(start).unwrap().unwrap();
         Self { runtime, cluster }
+    }
+
+    /// Waits until the view has this many members, and they have converged.
+    fn wait_for_view(&self, members: usize) {
+        let seen = self
+            .cluster
+            .wait_until(|status| status.members.iter().filter(|member| member.in_view).count() == members, LONG);
+        self.runtime.block_on(seen).unwrap();
+        self.runtime.block_on(self.cluster.converged()).unwrap();
     }
 
     /// Blocks the whole application for this long.
@@ -71,13 +83,10 @@ impl App {
 
 fn three() -> [App; 3] {
     let larry = App::start("larry", None);
-    let [gary, mary] = ["gary", "mary"].map(|name| App::start(name, Some(&larry)));
+    let [gary, mary] = ["gary", "mary"].map(|name| App::start(name, Some(larry.cluster.address())));
     let apps = [larry, gary, mary];
     for app in &apps {
-        let seen =
-            app.cluster.wait_until(|status| status.members.iter().filter(|member| member.in_view).count() == 3, LONG);
-        app.runtime.block_on(seen).unwrap();
-        app.runtime.block_on(app.cluster.converged()).unwrap();
+        app.wait_for_view(3);
     }
     apps
 }

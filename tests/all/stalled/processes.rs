@@ -1,0 +1,88 @@
+//! An application that blocks in a process of its own. That process is this test program, started again.
+
+use std::io::{BufRead, BufReader, Lines, Write};
+use std::process::{Child, ChildStdout, Command, Stdio};
+
+use super::*;
+
+/// Set in the environment of the child process.
+const CHILD: &str = "UNISONO_STALLED_CHILD";
+/// Marks the reports of the child within the output of the test harness.
+const REPORT: &str = "report: ";
+
+/// The child: runs the gate, and blocks its only worker for the seconds in each line. Ends with its input.
+fn run_child() -> ! {
+    let app = App::start("child", None);
+    app.runtime.block_on(app.cluster.wait_converged(LONG)).unwrap();
+    println!("{REPORT}{}", app.cluster.address());
+    for line in std::io::stdin().lines() {
+        let span = Duration::from_secs(line.unwrap().parse().unwrap());
+        app.runtime.spawn(async move {
+            println!("{REPORT}blocked");
+            std::thread::sleep(span);
+            println!("{REPORT}resumed");
+        });
+    }
+    std::process::exit(0)
+}
+
+/// The child process, which is killed when this is dropped.
+struct Host {
+    child: Child,
+    output: Lines<BufReader<ChildStdout>>,
+}
+
+impl Host {
+    /// Starts the current test again, as the child. In the child, this does not return.
+    fn start() -> Self {
+        if std::env::var_os(CHILD).is_some() {
+            run_child();
+        }
+        let mut command = Command::new(std::env::current_exe().unwrap());
+        command.args(["--exact", std::thread::current().name().unwrap(), "--nocapture"]).env(CHILD, "1");
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let output = BufReader::new(child.stdout.take().unwrap()).lines();
+        Self { child, output }
+    }
+
+    fn report(&mut self) -> String {
+        self.output.find_map(|line| Some(line.unwrap().split_once(REPORT)?.1.to_owned())).expect("the child reports")
+    }
+
+    /// Returns when the application has begun to block.
+    fn block(&mut self, span: Duration) {
+        writeln!(self.child.stdin.as_ref().unwrap(), "{}", span.as_secs()).unwrap();
+        assert_eq!(self.report(), "blocked");
+    }
+}
+
+impl Drop for Host {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+#[test]
+fn a_blocked_process_is_never_down_and_loses_its_role_only_if_it_hangs() {
+    let mut host = Host::start();
+    let app = App::start("parent", Some(host.report().parse().unwrap()));
+    app.wait_for_view(2);
+    let mut events = app.cluster.events();
+    let ask = || app.runtime.block_on(app.cluster.role::<Gate>("gate").call_within((), LONG)).unwrap();
+    let (name, token) = ask();
+    assert_eq!(name, "child");
+
+    host.block(3 * SECOND);
+    assert_eq!(host.report(), "resumed");
+    assert_eq!(ask(), (name, token), "the same instance answers");
+
+    host.block(Duration::MAX);
+    let moved = |status: &unisono::Status| status.roles[0].running().any(|one| one.replica == app.cluster.replica());
+    app.runtime.block_on(app.cluster.wait_until(moved, LONG)).unwrap();
+    let (successor, next) = ask();
+    assert_eq!(successor, "parent");
+    assert!(next > token, "{next} after {token}");
+    let told = told(&app, &mut events, |event| matches!(event, Event::Down { .. } | Event::Stalled { .. }));
+    assert!(matches!(told[..], [Event::Stalled { .. }]), "{told:?}");
+}
