@@ -16,7 +16,9 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 
 type Vehicles = Table<String, Lww<u32>>;
 
+/// The cluster name includes the process id, so that two runs at the same time ignore each other.
 fn builder(name: &str, port: u16, node: &str) -> Builder {
+    let name = format!("{name}-{}", std::process::id());
     Cluster::builder().name(name).port(port).node(node).converge_timeout(TIMEOUT)
 }
 
@@ -254,12 +256,14 @@ async fn clusters_on_one_port_ignore_each_other_and_report_it() {
     let moe = start(builder("test-other", 21_360, "moe")).await;
     let met = async {
         loop {
-            if let Some(Ok(Event::OtherCluster { address, .. })) = events.next().await {
-                return address;
+            if let Some(Ok(Event::OtherCluster { address, .. })) = events.next().await
+                && address == moe.address()
+            {
+                return;
             }
         }
     };
-    assert_eq!(tokio::time::timeout(TIMEOUT, met).await.unwrap(), moe.address());
+    tokio::time::timeout(TIMEOUT, met).await.expect("the other cluster is reported");
     assert_eq!((larry.members().len(), moe.members().len()), (1, 1));
 }
 

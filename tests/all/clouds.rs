@@ -122,7 +122,7 @@ async fn a_node_leaves_before_its_machine_ends_and_names_aborted_tasks() {
         }
     })
     .await;
-    let builder = Cluster::builder().name("taken").port(23_850).node("larry").stop_grace(Duration::from_secs(60));
+    let builder = Cluster::builder().name("taken").port(0).node("larry").stop_grace(Duration::from_secs(60));
     let long = |context: RoleContext| async move {
         context.stopped().await;
         tokio::time::sleep(Duration::from_secs(60)).await;

@@ -13,11 +13,13 @@ use unisono::{
     member::Events,
 };
 
+use crate::ports::reserved;
+
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A node without broadcast.
 fn quiet(cluster: &str, node: &str, own_port: u16) -> Builder {
-    Cluster::builder().name(cluster).port(23_800).own_port(own_port).node(node).broadcast(false)
+    Cluster::builder().name(cluster).port(reserved(0)).own_port(own_port).node(node).broadcast(false)
 }
 
 async fn start(builder: Builder) -> Cluster {
@@ -65,20 +67,25 @@ fn own(port: u16) -> SocketAddr {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_name_of_a_host_is_enough() {
-    let larry = start(quiet("find-names", "larry", 23_801)).await;
-    let moe = start(quiet("find-names", "moe", 23_802).peer("localhost:23801").peer("nowhere.invalid:1")).await;
+    let larry = start(quiet("find-names", "larry", reserved(1))).await;
+    let moe = start(
+        quiet("find-names", "moe", reserved(2)).peer(format!("localhost:{}", reserved(1))).peer("nowhere.invalid:1"),
+    )
+    .await;
     see_each_other(&[&larry, &moe]).await;
     let [status] = &moe.discovery()[..] else { panic!("one strategy") };
     assert_eq!((status.name.as_str(), &status.error), ("static", &None));
-    assert!(status.found.contains(&own(23_801)), "{status:?}");
+    assert!(status.found.contains(&own(reserved(1))), "{status:?}");
 }
 
 /// As in a container: the node listens on all addresses, and the orchestrator says which one others reach.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_may_listen_everywhere_and_advertise_a_bare_address() {
-    let larry = start(quiet("find-bare", "larry", 23_807).bind("0.0.0.0").advertise("127.0.0.1")).await;
-    assert_eq!(larry.address(), own(23_807));
-    let moe = start(quiet("find-bare", "moe", 23_808).bind("0.0.0.0").advertise("127.0.0.1").peer(own(23_807))).await;
+    let larry = start(quiet("find-bare", "larry", reserved(7)).bind("0.0.0.0").advertise("127.0.0.1")).await;
+    assert_eq!(larry.address(), own(reserved(7)));
+    let moe =
+        start(quiet("find-bare", "moe", reserved(8)).bind("0.0.0.0").advertise("127.0.0.1").peer(own(reserved(7))))
+            .await;
     see_each_other(&[&larry, &moe]).await;
     larry.converged().await.unwrap();
 }
@@ -90,12 +97,12 @@ async fn nodes_form_one_cluster_once_a_file_lists_them() {
     let path = std::env::temp_dir().join(format!("unisono-finding-{}", std::process::id()));
     std::fs::write(&path, "# nothing yet\n").unwrap();
     let node = |name, port| quiet("find-file", name, port).discovery(File::new(&path).every(Duration::from_millis(50)));
-    let (larry, moe) = (start(node("larry", 23_803)).await, start(node("moe", 23_804)).await);
+    let (larry, moe) = (start(node("larry", reserved(3))).await, start(node("moe", reserved(4))).await);
     for cluster in [&larry, &moe] {
         cluster.table::<String, Lww<u32>>("cars").unwrap().insert(&cluster.node().to_string(), &1).unwrap();
     }
     let mut events = moe.events();
-    std::fs::write(&path, "127.0.0.1:23803\n127.0.0.1:23804\n").unwrap();
+    std::fs::write(&path, format!("{}\n{}\n", own(reserved(3)), own(reserved(4)))).unwrap();
     see_each_other(&[&larry, &moe]).await;
     until(&mut events, |event| matches!(event, Event::IslandsMerged { .. })).await;
     larry.converged().await.unwrap();
@@ -108,27 +115,27 @@ async fn nodes_form_one_cluster_once_a_file_lists_them() {
     let failed = |event: &Event| matches!(event, Event::LookedUp { error: Some(_), .. });
     let Event::LookedUp { strategy, error: Some(why), .. } = until(&mut events, failed).await else { unreachable!() };
     assert!(strategy == "file" && why.contains("give the path"), "{strategy}: {why}");
-    assert_eq!(moe.discovery()[0].found, [own(23_803)], "the last good list stays");
+    assert_eq!(moe.discovery()[0].found, [own(reserved(3))], "the last good list stays");
 }
 
 /// A member that is not listed, or no longer listed, stays. A failed lookup is no empty list (libcluster 190 and pull
 /// request 82).
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_member_leaves_because_a_lookup_fails_or_lists_others() {
-    let larry = start(quiet("find-own", "larry", 23_805)).await;
+    let larry = start(quiet("find-own", "larry", reserved(5))).await;
     let turn = Arc::new(AtomicU32::new(0));
     let asked = Arc::clone(&turn);
     let inventory = ask("inventory", move || {
         let turn = asked.fetch_add(1, Ordering::SeqCst);
         async move {
             match turn % 3 {
-                0 => Ok(vec![own(23_805)]),
+                0 => Ok(vec![own(reserved(5))]),
                 1 => Ok(vec![]),
                 _ => Err::<_, LookupError>("403: the service account may not list pods; bind a role to it".into()),
             }
         }
     });
-    let moe = start(quiet("find-own", "moe", 23_806).discovery(inventory.every(Duration::from_millis(20)))).await;
+    let moe = start(quiet("find-own", "moe", reserved(6)).discovery(inventory.every(Duration::from_millis(20)))).await;
     see_each_other(&[&larry, &moe]).await;
     let (mut events, before) = (moe.events(), turn.load(Ordering::SeqCst));
     until(&mut events, |event| {
@@ -148,9 +155,9 @@ async fn no_member_leaves_because_a_lookup_fails_or_lists_others() {
 /// only when the list changed (libcluster 148).
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_node_joins_again_at_its_old_address() {
-    let larry = start(quiet("find-again", "larry", 23_810).peer(own(23_811))).await;
+    let larry = start(quiet("find-again", "larry", reserved(10)).peer(own(reserved(11)))).await;
     for _ in 0..3 {
-        let moe = start(quiet("find-again", "moe", 23_811).peer(own(23_810))).await;
+        let moe = start(quiet("find-again", "moe", reserved(11)).peer(own(reserved(10)))).await;
         see_each_other(&[&larry, &moe]).await;
         // Like a crash: the node sends nothing.
         drop(moe);
@@ -165,7 +172,7 @@ async fn a_killed_node_joins_again_at_its_old_address() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_missing_interface_is_reported_and_does_no_harm() {
     let calls = Multicast::new(MulticastConfig { interfaces: vec!["wire9".to_owned()], ..MulticastConfig::default() });
-    let larry = start(quiet("find-wire", "larry", 23_812).discovery(calls)).await;
+    let larry = start(quiet("find-wire", "larry", reserved(12)).discovery(calls)).await;
     let failed = |event: &Event| matches!(event, Event::LookedUp { error: Some(_), .. });
     let Event::LookedUp { strategy, error: Some(why), .. } = until(&mut larry.events(), failed).await else {
         unreachable!()
@@ -177,12 +184,12 @@ async fn a_missing_interface_is_reported_and_does_no_harm() {
 /// A listed address may by now belong to a node of another cluster (akka-management 520).
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_of_another_cluster_at_a_listed_address_is_not_joined() {
-    let other = start(quiet("find-theirs", "other", 23_813)).await;
-    let larry = start(quiet("find-ours", "larry", 23_814)).await;
+    let other = start(quiet("find-theirs", "other", reserved(13))).await;
+    let larry = start(quiet("find-ours", "larry", reserved(14))).await;
     let (mut theirs, mut ours) = (other.events(), larry.events());
-    let found = ask("stale", || async { Ok::<_, LookupError>(vec![own(23_813)]) });
+    let found = ask("stale", || async { Ok::<_, LookupError>(vec![own(reserved(13))]) });
     larry.set_discovery([Box::new(found) as _]);
-    for (events, port) in [(&mut theirs, 23_814), (&mut ours, 23_813)] {
+    for (events, port) in [(&mut theirs, reserved(14)), (&mut ours, reserved(13))] {
         until(events, |event| matches!(event, Event::OtherCluster { address, .. } if *address == own(port))).await;
     }
     assert_eq!((larry.members().len(), other.members().len()), (1, 1));
@@ -205,8 +212,8 @@ async fn a_rolling_replacement_of_all_nodes_loses_no_row_and_no_role() {
     };
     let mut nodes = Vec::new();
     for number in 0..5_u16 {
-        listed.lock().unwrap().push(own(23_860 + number));
-        nodes.push(start(node(number.into(), 23_860 + number)).await);
+        listed.lock().unwrap().push(own(reserved(60) + number));
+        nodes.push(start(node(number.into(), reserved(60) + number)).await);
     }
     see_each_other(&nodes.iter().collect::<Vec<_>>()).await;
     nodes[0].table::<u32, Lww<u32>>("rows").unwrap().insert_many((0..100).map(|row| (row, row))).unwrap();
@@ -214,12 +221,12 @@ async fn a_rolling_replacement_of_all_nodes_loses_no_row_and_no_role() {
     for number in 0..5_u16 {
         nodes[usize::from(number)].leave().await.unwrap();
         let began = Instant::now();
-        let replaced = start(node(number.into(), 23_870 + number)).await;
+        let replaced = start(node(number.into(), reserved(70) + number)).await;
         nodes[usize::from(number)] = replaced;
         see_each_other(&nodes.iter().collect::<Vec<_>>()).await;
         longest = longest.max(began.elapsed());
         // The list shows the new address a while later.
-        listed.lock().unwrap()[usize::from(number)] = own(23_870 + number);
+        listed.lock().unwrap()[usize::from(number)] = own(reserved(70) + number);
         let runs = |status: &Status| status.roles.iter().all(|role| role.running().count() == 3);
         nodes[usize::from(number)].wait_until(runs, TIMEOUT).await.unwrap();
     }
@@ -277,13 +284,16 @@ async fn each_strategy_connects_five_nodes() {
         let name = format!("find-five-{way}");
         Cluster::builder().name(name).port(port).own_port(port + 1 + number).node(format!("n{number}"))
     };
-    grow("broadcast", |number| builder("broadcast", 23_900, number)).await;
-    grow("local", |number| builder("local", 23_910, number).broadcast(false).discovery(Local::new(23_910))).await;
-    grow("static", |number| builder("static", 23_920, number).broadcast(false).peer(own(23_921))).await;
+    grow("broadcast", |number| builder("broadcast", reserved(100), number)).await;
+    grow("local", |number| {
+        builder("local", reserved(110), number).broadcast(false).discovery(Local::new(reserved(110)))
+    })
+    .await;
+    grow("static", |number| builder("static", reserved(120), number).broadcast(false).peer(own(reserved(121)))).await;
     let path = std::env::temp_dir().join(format!("unisono-five-{}", std::process::id()));
-    std::fs::write(&path, "127.0.0.1:23931").unwrap();
-    grow("file", |number| builder("file", 23_930, number).broadcast(false).discovery(File::new(&path))).await;
+    std::fs::write(&path, own(reserved(131)).to_string()).unwrap();
+    grow("file", |number| builder("file", reserved(130), number).broadcast(false).discovery(File::new(&path))).await;
     std::fs::remove_file(&path).unwrap();
-    let calls = || Multicast::new(MulticastConfig { port: 23_949, ..MulticastConfig::default() });
-    grow("multicast", |number| builder("multicast", 23_940, number).broadcast(false).discovery(calls())).await;
+    let calls = || Multicast::new(MulticastConfig { port: reserved(149), ..MulticastConfig::default() });
+    grow("multicast", |number| builder("multicast", reserved(140), number).broadcast(false).discovery(calls())).await;
 }

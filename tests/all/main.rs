@@ -26,6 +26,7 @@ mod messages;
 mod operate;
 mod overload;
 mod parking;
+mod ports;
 mod processes;
 mod public_items;
 mod pushes;

@@ -12,6 +12,7 @@ use unisono::Cluster;
 use unisono::discovery::{AddressRecords, Dns, Lookup, Srv, StrategyContext};
 
 use crate::finding::grow;
+use crate::ports::reserved;
 use servers::Server;
 
 mod servers;
@@ -80,7 +81,8 @@ async fn nodes_meet_after_a_name_server_that_was_late() {
     let mut nodes = Vec::new();
     for (node, host) in [("larry", 1_u8), ("moe", 2), ("gary", 3)] {
         let dns = Dns::new("app.example").server(server.address).timeout(Duration::from_millis(500));
-        let builder = Cluster::builder().name("find-dns").node(node).port(23_830).own_port(23_831).broadcast(false);
+        let builder =
+            Cluster::builder().name("find-dns").node(node).port(reserved(30)).own_port(reserved(31)).broadcast(false);
         let builder = builder.bind(format!("127.0.0.{host}")).discovery(dns);
         let cluster = builder.start().await.unwrap();
         cluster.wait_ready(TIMEOUT).await.unwrap();
@@ -142,15 +144,16 @@ async fn a_dns_cache_delays_changes_by_at_most_its_time_to_live() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_host_name_connects_five_nodes() {
-    let Some(server) = Server::named("five", "app A 127.0.0.1\n_app._udp SRV 0 0 23951 app") else { return };
+    let records = format!("app A 127.0.0.1\n_app._udp SRV 0 0 {} app", reserved(151));
+    let Some(server) = Server::named("five", &records) else { return };
     awake(&server).await;
     let builder = |way: &str, port: u16, number: u16| {
         let name = format!("dns-five-{way}");
         let builder = Cluster::builder().name(name).port(port).own_port(port + 1 + number).node(format!("n{number}"));
         builder.broadcast(false)
     };
-    let dns = || Dns::new("app.example").server(server.address).port(23_961);
-    grow("dns", |number| builder("a", 23_960, number).discovery(dns())).await;
+    let dns = || Dns::new("app.example").server(server.address).port(reserved(161));
+    grow("dns", |number| builder("a", reserved(160), number).discovery(dns())).await;
     let srv = || Srv::new("_app._udp.example").server(server.address);
-    grow("srv", |number| builder("srv", 23_950, number).discovery(srv())).await;
+    grow("srv", |number| builder("srv", reserved(150), number).discovery(srv())).await;
 }

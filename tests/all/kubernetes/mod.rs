@@ -7,6 +7,7 @@ use unisono::discovery::{Kubernetes, KubernetesConfig, KubernetesSource, Lookup,
 use unisono::{Cluster, Event};
 
 use crate::finding::grow;
+use crate::ports::reserved;
 use server::{Mood, Server, kubectl, slice};
 
 mod server;
@@ -14,14 +15,16 @@ mod server;
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The port at which all nodes listen, each on an address of its own.
-const PORT: u16 = 23_841;
+fn pod_port() -> u16 {
+    reserved(41)
+}
 
 fn config(server: &Server) -> KubernetesConfig {
     KubernetesConfig {
         service: Some("app".to_owned()),
         api_server: Some(format!("https://{}", server.address)),
         service_account: server.account.clone(),
-        port: Some(PORT),
+        port: Some(pod_port()),
         ..KubernetesConfig::default()
     }
 }
@@ -38,7 +41,8 @@ async fn look_up(lookup: &impl Lookup) -> Result<Vec<String>, String> {
 
 /// A pod at 127.0.0.`number`.
 async fn pod(cluster: &str, server: &Server, number: u8) -> Cluster {
-    let builder = Cluster::builder().name(cluster).node(format!("app-{number}")).port(PORT - 1).own_port(PORT);
+    let builder =
+        Cluster::builder().name(cluster).node(format!("app-{number}")).port(pod_port() - 1).own_port(pod_port());
     let builder = builder.bind(format!("127.0.0.{number}")).broadcast(false);
     // With a long interval, only the watch can bring changes in time.
     let lookup = Kubernetes::new(config(server)).every(Duration::from_secs(600));
@@ -65,7 +69,7 @@ async fn pods_find_each_other_as_soon_as_the_watch_reports_them() {
     // A pod replaces another one, with the same name and another address, while the list lags behind.
     second.leave().await.unwrap();
     let began = Instant::now();
-    let builder = Cluster::builder().name("k8s-pods").node("app-2").port(PORT - 1).own_port(PORT);
+    let builder = Cluster::builder().name("k8s-pods").node("app-2").port(pod_port() - 1).own_port(pod_port());
     let builder = builder.bind("127.0.0.3").broadcast(false);
     let second = builder.discovery(Kubernetes::new(config(&server))).start().await.unwrap();
     all_in_view(&[&first, &second]).await;
@@ -214,10 +218,13 @@ fn the_manifests_configure_a_node() {
 async fn a_service_connects_five_nodes() {
     let server = Server::start("five").await;
     server.put("endpointslices", "app-a", slice(&["127.0.0.1"]));
-    let pods = || Kubernetes::new(KubernetesConfig { port: Some(23_971), ..config(&server) });
+    let pods = || Kubernetes::new(KubernetesConfig { port: Some(reserved(171)), ..config(&server) });
     grow("kubernetes", |number| {
-        let builder =
-            Cluster::builder().name("k8s-five").port(23_970).own_port(23_971 + number).node(format!("n{number}"));
+        let builder = Cluster::builder()
+            .name("k8s-five")
+            .port(reserved(170))
+            .own_port(reserved(171) + number)
+            .node(format!("n{number}"));
         builder.broadcast(false).discovery(pods())
     })
     .await;
