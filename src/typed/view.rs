@@ -112,11 +112,11 @@ impl<I: Ord + Clone + Send + Sync> View<I> {
         let (taken, replaced) = {
             let mut rows = self.write();
             let stays = |old: &(I, Key)| new.as_ref().is_some_and(|(new, _)| old.cmp(new).is_eq());
-            let old = old.filter(|old| !catch_unwind(AssertUnwindSafe(|| stays(old))).unwrap_or(false));
+            let old = old.as_ref().filter(|old| !catch_unwind(AssertUnwindSafe(|| stays(old))).unwrap_or(false));
             // If the comparison panics, the old row was never in the view. All comparisons come
             // before the first change.
             let taken = old.and_then(|old| {
-                let take = || rows.find(|other| other.cmp(&old)).ok().and_then(|at| rows.remove(at));
+                let take = || rows.find(|other| other.cmp(old)).ok().and_then(|at| rows.remove(at));
                 catch_unwind(AssertUnwindSafe(take)).ok().flatten()
             });
             let replaced = new.and_then(|new| match rows.find(|other| other.cmp(&new.0)) {
@@ -129,7 +129,11 @@ impl<I: Ord + Clone + Send + Sync> View<I> {
             (taken, replaced)
         };
         // Dropped after the lock is released, because sort keys belong to the application.
-        drop((taken, replaced));
+        // One after the other: a second panic while the first one unwinds would abort the process.
+        for place in [old, taken.map(|(place, _)| place), replaced.map(|(place, _)| place)] {
+            // The view is complete by now, whatever a `Drop` does.
+            let _ = catch_unwind(AssertUnwindSafe(|| drop(place)));
+        }
     }
 
     fn write(&self) -> RwLockWriteGuard<'_, Sorted<I>> {

@@ -139,7 +139,7 @@ where
         let key = key_bytes(key)?;
         let now = self.local.writable()?;
         let old = self.opened.store.remove_in(now, &self.opened.stored, &key)?;
-        Ok(old.and_then(|bytes| self.skipped.count(E::value(&bytes))))
+        Ok(old.and_then(|bytes| self.skipped.removed(|| E::value(&bytes))))
     }
 
     /// Removes many rows in one step, and returns how many of them existed.

@@ -50,7 +50,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     fn remove_shares(&self, key: &(impl Serialize + ?Sized)) -> Result<Option<T::Value>, WriteError> {
         self.write_shares(key, |key, writer, shares| {
             self.discard(writer, key, shares)?;
-            Ok(self.skipped.count(fold::<T>(&shares.counting)).flatten())
+            Ok(self.skipped.removed(|| fold::<T>(&shares.counting)).flatten())
         })
     }
 

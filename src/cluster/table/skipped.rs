@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use crate::driver::guard::called;
 use crate::typed::RowError;
 
 /// Counters that all handles and watches of a table share.
@@ -29,6 +30,12 @@ impl Skipped {
                 None
             }
         }
+    }
+
+    /// Decodes a value that was just removed. A panic is only counted: the removal has happened, and it is the way to
+    /// get rid of such a row.
+    pub(super) fn removed<T>(&self, decode: impl FnOnce() -> Result<T, RowError>) -> Option<T> {
+        self.count(called(decode).map_err(|why| self.panicked(&why)).ok()?)
     }
 
     /// Counts a panic of application code at a row. The order, index or watch that runs this code leaves the row out.

@@ -205,3 +205,37 @@ fn an_index_function_whose_drop_panics_affects_no_other_index() {
         assert_eq!((captured.strong_count(), other.keys()), (0, vec![1]));
     });
 }
+
+#[test]
+fn a_removal_whose_deserialize_panics_is_not_half_done() {
+    both_survive(async |_, larry, _| {
+        let table = levels(larry);
+        numbers(larry).insert(&2, &NO_DESERIALIZE).unwrap();
+        let failed = fails(|| table.remove(&2));
+        assert_eq!(table.contains_key(&2), failed, "the row stays exactly if the call fails");
+    });
+}
+
+#[test]
+fn a_removal_whose_merge_panics_is_not_half_done() {
+    both_survive(async |cluster, larry, gary| {
+        for node in [larry, gary] {
+            peaks(node).update(&1, |level| level.0 = NO_MERGE).unwrap();
+        }
+        cluster.assert_converged().await;
+        let failed = fails(|| peaks(gary).remove(&1));
+        assert_eq!(peaks(gary).contains_key(&1), failed, "the shares stay exactly if the call fails");
+    });
+}
+
+#[test]
+fn an_index_key_whose_drop_panics_is_replaced_by_the_next_one() {
+    both_survive(async |cluster, larry, gary| {
+        let index = numbers(gary).index(|_, number| Level(*number));
+        for number in [NO_DROP, 1] {
+            numbers(larry).insert(&1, &number).unwrap();
+            cluster.assert_converged().await;
+            assert_eq!(index.range(..).collect::<Vec<_>>(), [(1, number)]);
+        }
+    });
+}
