@@ -5,7 +5,7 @@
 //!   event loop panics ▶ Panicked ─┤
 //!   left in order ────▶ Left ─────┼─▶ End ─▶ writes and waits fail, streams end
 //!   runtime dropped ──▶ Runtime ──┘    ▲
-//!   name given up ────▶ NameTaken ─────┘   writes fail; the node answers until it is stopped
+//!   name given up ────▶ NameTaken ─────┘   the same, but events go on until the node is stopped
 //! ```
 
 use std::sync::{Arc, OnceLock};
@@ -49,24 +49,29 @@ pub(crate) struct End(Arc<Ending>);
 #[derive(Debug)]
 struct Ending {
     why: OnceLock<Ended>,
+    out: WatchSender<bool>,
     gone: WatchSender<bool>,
 }
 
 impl End {
     pub(crate) fn new() -> Self {
-        Self(Arc::new(Ending { why: OnceLock::new(), gone: WatchSender::new(false) }))
+        Self(Arc::new(Ending { why: OnceLock::new(), out: WatchSender::new(false), gone: WatchSender::new(false) }))
     }
 
     /// Records that the node ended. Only the first reason counts.
     pub(crate) fn set(&self, why: Ended) {
-        self.note(why);
+        // An error means that there is a reason already.
+        let _ = self.0.why.set(why);
+        // A caller whose wait ends must find the node gone.
         self.0.gone.set(true);
+        self.0.out.set(true);
     }
 
-    /// Records why the node is no longer a member, while it still answers: writes fail, and waits continue.
+    /// Records why the node is no longer a member, while it still ends its roles and hands over its rows.
     pub(crate) fn note(&self, why: Ended) {
         // An error means that there is a reason already.
         let _ = self.0.why.set(why);
+        self.0.out.set(true);
     }
 
     /// Why the node is no longer a member; `None` while it is one.
@@ -77,6 +82,11 @@ impl End {
     /// Whether the node is gone.
     pub(crate) fn is_gone(&self) -> bool {
         self.0.gone.get()
+    }
+
+    /// Turns true when the node is no longer a member, which may be before it is gone. Waits and watches end then.
+    pub(crate) fn out(&self) -> WatchReceiver<bool> {
+        self.0.out.reader()
     }
 
     /// Turns true when the node ends.

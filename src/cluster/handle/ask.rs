@@ -25,7 +25,7 @@ impl Cluster {
     ) -> Result<R, Unanswered> {
         let mut is_taken = false;
         let mut blocker = None;
-        let gone = self.node.local.gone();
+        let gone = self.node.local.out();
         let wait = async {
             let mut replies = self.node.commander.request(command).await.map_err(|Gone| Unanswered::Gone)?;
             is_taken = true;

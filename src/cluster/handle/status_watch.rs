@@ -77,7 +77,7 @@ impl<T: PartialEq> StatusSource<T> {
 
 impl<T: Clone + PartialEq + Send + Sync + 'static> StatusWatch<T> {
     fn new(cluster: &Cluster, select: impl Fn(&Arc<Status>) -> T + Send + Sync + 'static) -> Self {
-        let (statuses, gone) = (cluster.node.statuses(), cluster.node.local.gone());
+        let (statuses, gone) = (cluster.node.statuses(), cluster.node.local.out());
         Self { next: Some(Box::pin(StatusSource { statuses, gone, select: Box::new(select) }.after(None))) }
     }
 

@@ -71,13 +71,17 @@ impl Cluster {
         timeout: Duration,
     ) -> Result<Arc<Status>, WaitError> {
         let statuses = self.node.statuses();
-        let gone = self.node.local.gone();
+        let (gone, out) = (self.node.local.gone(), self.node.local.out());
         let is_gone = || WaitError::Stopped { why: self.node.local.ended() };
         let wait = async {
             tokio::select! {
                 biased;
                 _ = gone.wait_for(|gone| *gone) => Err(is_gone()),
                 status = statuses.wait_for(|status| condition(status)) => status.ok_or_else(is_gone),
+                // The condition may be that the name is taken.
+                _ = out.wait_for(|out| *out) => {
+                    Some(statuses.get()).filter(|status| !gone.get() && condition(status)).ok_or_else(is_gone)
+                }
             }
         };
         tokio::time::timeout(timeout, wait)

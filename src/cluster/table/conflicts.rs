@@ -57,7 +57,7 @@ where
     /// Every reported conflict is a real one: neither node had seen the write of the other. Some conflicts are not
     /// reported, because one of the two writes was replaced before they met on this node.
     pub fn conflicts(&self) -> Conflicts<K, V> {
-        let (inlet, conflicts) = queue(CAPACITY, self.local.gone());
+        let (inlet, conflicts) = queue(CAPACITY, self.local.out());
         self.stored().watch_conflicts(Arc::new(ConflictSinkQueue(inlet)));
         let skipped = self.skipped.clone();
         Conflicts { conflicts, skipped, decode: E::value, types: std::marker::PhantomData }

@@ -56,6 +56,11 @@ impl TableContext {
         self.end.get().unwrap_or(Ended::Left)
     }
 
+    /// Becomes true when the node ends or loses its name.
+    pub(in crate::cluster) fn out(&self) -> WatchReceiver<bool> {
+        self.end.out()
+    }
+
     /// Becomes true when the node ends.
     pub(in crate::cluster) fn gone(&self) -> WatchReceiver<bool> {
         self.end.gone()

@@ -68,7 +68,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     /// # }
     /// ```
     pub fn watch_keys(&self) -> Watch<K, ()> {
-        let (watch, mut sink) = Watch::new(self.local.gone(), self.skipped.clone(), None, decode_keys::<K>);
+        let (watch, mut sink) = Watch::new(self.local.out(), self.skipped.clone(), None, decode_keys::<K>);
         sink.keys_only = true;
         self.attach(watch, sink).1
     }
@@ -105,7 +105,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
             // A key that is too long never changes.
             return (None, self.watch_those(Some(Box::new(|_| false)), decode::<K, T>).1);
         };
-        let (watch, sink) = Watch::new(self.local.gone(), self.skipped.clone(), None, decode::<K, T>);
+        let (watch, sink) = Watch::new(self.local.out(), self.skipped.clone(), None, decode::<K, T>);
         // `keyed` runs under the store's lock even for the first watcher. So an index function that calls this panics
         // at the lock, and does not hang.
         let (snapshot, keyed, number) = self.opened.store.look(self.stored(), |rows| {
@@ -138,7 +138,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     }
 
     fn watch_those<V>(&self, wanted: Option<Wanted>, decode: Decode<K, V>) -> (TableSnapshot<K, T>, Watch<K, V>) {
-        let (watch, sink) = Watch::new(self.local.gone(), self.skipped.clone(), wanted, decode);
+        let (watch, sink) = Watch::new(self.local.out(), self.skipped.clone(), wanted, decode);
         self.attach(watch, sink)
     }
 
@@ -212,7 +212,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
 
     async fn wait_for_some<R>(&self, timeout: Duration, mut look: impl FnMut() -> Option<R>) -> Result<R, WaitError> {
         let changed = Arc::new(Notify::new());
-        let gone = self.local.gone();
+        let gone = self.local.out();
         self.opened.watch(Arc::new(Nudge(Arc::downgrade(&changed))));
         let wait = async {
             loop {

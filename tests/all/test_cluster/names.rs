@@ -90,7 +90,7 @@ fn a_paused_node_that_was_replaced_stops_its_roles() {
         let address = moved.address();
         larry.wait_until(|status| status.name_taken_by == Some(address), Duration::from_secs(2)).await.unwrap();
         let node = larry.node().clone();
-        assert_eq!(larry.wait_ready(LONG).await, Err(WaitError::NameTaken { node: node.clone(), address }));
+        assert_eq!(larry.wait_ready(LONG).await, Err(WaitError::NameTaken { node, address }));
         let told = async {
             loop {
                 if let Some(Ok(Event::NameTaken { keeps, .. })) = events.next().await {
@@ -99,9 +99,7 @@ fn a_paused_node_that_was_replaced_stops_its_roles() {
             }
         };
         assert!(!told.await);
-        let after = Duration::from_millis(200);
-        let blocker = Blocker::NameTaken { node, address };
-        assert_eq!(larry.wait_converged(after).await, Err(WaitError::Timeout { after, blocker }));
+        assert_eq!(larry.wait_converged(LONG).await, Err(WaitError::Stopped { why: Ended::NameTaken }));
         cluster.advance(Duration::from_secs(5)).await;
         assert!(gates(&cluster).iter().all(|hosts| hosts.len() == 1), "{:?}", gates(&cluster));
         cluster.crash("larry");
@@ -157,9 +155,10 @@ fn a_node_that_lost_its_name_gives_that_as_the_reason() {
         assert_eq!(larry.ended(), Some(why));
         assert_eq!(table.insert(&car(1), &1), Err(WriteError::Gone(why)));
         assert_eq!(table.update(&car(1), |_| Some(1)), Err(WriteError::Gone(why)));
-        // The first reason stays when the node is stopped.
-        cluster.crash("larry");
         assert_eq!(table.wait_exists(&car(1), LONG).await, Err(WaitError::Stopped { why }));
         assert_eq!(larry.wait_until(|_| false, LONG).await, Err(WaitError::Stopped { why }));
+        assert_eq!(table.watch().next().await, None);
+        cluster.crash("larry");
+        assert_eq!(larry.ended(), Some(why), "the first reason stays");
     });
 }
