@@ -2,7 +2,7 @@
 
 use unisono::{
     Event,
-    error::{Blocker, WaitError, WriteError},
+    error::{WaitError, WriteError},
     member::{Ended, Phase},
 };
 
