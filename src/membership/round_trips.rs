@@ -19,6 +19,10 @@ const OPEN: usize = 32;
 const SAMPLES: usize = 32;
 const MAX_AGE: Duration = Duration::from_secs(5);
 
+/// A node that backs off probes rarely. So this many samples count for longer, until there was none for this long.
+const FEWEST: usize = 4;
+const SILENCE: Duration = Duration::from_secs(20);
+
 /// A longer round trip counts as this long, so that the estimate is back soon after a process was suspended.
 const LONGEST: Duration = Duration::from_secs(1);
 
@@ -60,7 +64,7 @@ impl RoundTrips {
     pub(super) fn timer_fired(&mut self, now: Instant, late: Duration) {
         if late > LATE {
             self.add(now, None, late.saturating_mul(2));
-        } else if self.samples.back().is_some_and(|(at, ..)| now.since(*at) >= MAX_AGE) {
+        } else if self.samples.back().is_some_and(|(at, ..)| now.since(*at) >= SILENCE) {
             // No member answers any more.
             self.samples.clear();
             self.estimate = Duration::ZERO;
@@ -68,7 +72,8 @@ impl RoundTrips {
     }
 
     fn add(&mut self, now: Instant, member: Option<ReplicaId>, round_trip: Duration) {
-        while self.samples.len() == SAMPLES || self.samples.front().is_some_and(|(at, ..)| now.since(*at) >= MAX_AGE) {
+        while self.samples.len() == SAMPLES || (self.samples.len() >= FEWEST && now.since(self.samples[0].0) >= MAX_AGE)
+        {
             self.samples.pop_front();
         }
         self.samples.push_back((now, member, round_trip.min(LONGEST)));
@@ -134,7 +139,7 @@ mod tests {
     #[test]
     fn late_timers_count_for_a_while() {
         let mut measured = RoundTrips::default();
-        for (second, late, estimate) in [(0, 5, 0), (0, 5, 0), (1, 3_000, 0), (2, 40, 80), (6, 0, 80), (7, 0, 0)] {
+        for (second, late, estimate) in [(0, 5, 0), (0, 5, 0), (1, 3_000, 0), (2, 40, 80), (21, 0, 80), (22, 0, 0)] {
             measured.timer_fired(Instant::ZERO + Duration::from_secs(second), Duration::from_millis(late));
             assert_eq!(measured.estimate().as_millis(), estimate, "after {second} s");
         }

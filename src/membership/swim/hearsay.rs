@@ -55,10 +55,17 @@ pub(super) struct Hearsay {
 /// A suspected member, no matter which member suspects it.
 #[derive(Debug)]
 struct Suspicion {
+    since: Instant,
     /// When it is asked next.
     due: Option<Instant>,
     /// When it was asked first.
     asked: Option<Instant>,
+}
+
+impl Suspicion {
+    fn new(since: Instant, timing: &SwimTiming) -> Self {
+        Self { since, due: Some(since + timing.suspicion.saturating_sub(timing.probe_timeout * 2)), asked: None }
+    }
 }
 
 /// An accused member that has to answer.
@@ -98,8 +105,7 @@ impl Hearsay {
                     self.suspected.remove(&identity.replica);
                 }
                 MemberChange::Suspected(identity) => {
-                    let due = now + timing.suspicion.saturating_sub(timing.probe_timeout * 2);
-                    self.suspected.insert(identity.replica, Suspicion { due: Some(due), asked: None });
+                    self.suspected.insert(identity.replica, Suspicion::new(now, timing));
                 }
                 MemberChange::Refuted(identity) => drop(self.suspected.remove(&identity.replica)),
                 // The member learned of the verdict, and came back before this node asked it. Or the verdict was about
@@ -111,6 +117,13 @@ impl Hearsay {
                 MemberChange::Replaced { old, .. } => self.forget(old.replica),
                 _ => {}
             }
+        }
+    }
+
+    /// Asks suspects later, if they have more time to refute by these timers.
+    pub(super) fn extend_suspicions(&mut self, timing: &SwimTiming) {
+        for suspicion in self.suspected.values_mut().filter(|suspicion| suspicion.asked.is_none()) {
+            suspicion.due = suspicion.due.max(Suspicion::new(suspicion.since, timing).due);
         }
     }
 

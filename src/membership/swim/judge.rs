@@ -46,6 +46,7 @@ impl Swim {
     /// Gives the members that this node suspects the present time to refute, if they had less.
     pub fn extend_suspicions(&mut self) {
         self.collector.extend_suspicions();
+        self.hearsay.extend_suspicions(&self.collector.timing);
     }
 
     /// When all members have been silent for so long that either all of them have failed, or this node is cut off.

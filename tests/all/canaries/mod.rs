@@ -95,7 +95,7 @@ const CANARIES: &[Canary] = &[
     canary(Rule::DownReplacesRoster, Workload::Story(stories::partition), "was evicted"),
     canary(Rule::OneRefusal, Workload::Story(stories::firewall), "was found Down"),
     canary(Rule::ToldOnce, Workload::Story(stories::lossy_and_hasty), "was found Down"),
-    canary(Rule::NoBackoff, Workload::Story(overload), "was found Down"),
+    canary(Rule::NoBackoff, Workload::Story(overload), "did not recover"),
     canary(Rule::HearsayTaken, Workload::Story(stories::returning), "was found Down"),
     canary(Rule::NoIncarnation, Workload::Story(stories::lossy), "was found Down"),
     canary(Rule::ForgetDown, Workload::Engines(Plan::Hurt), "heals"),
