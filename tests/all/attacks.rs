@@ -240,7 +240,7 @@ fn a_flood_of_digests_is_cut() {
         (0..30_000).for_each(|_| attacker.says(simulation, larry, &(DIGEST, &fields)));
         simulation.run_for(5 * SECOND);
         let stats = simulation.engine(larry).unwrap().stats();
-        assert!((10_000..10_100).contains(&stats.over_rate), "{stats:?}");
+        assert!((29_500..29_600).contains(&stats.over_rate), "{stats:?}");
         for (node, seen) in seen {
             let is_accusation = |event: &Event| matches!(event, Event::Suspected { .. } | Event::Down { .. });
             assert!(!simulation.events(node)[seen..].iter().any(is_accusation), "seed {}", simulation.seed());

@@ -153,7 +153,12 @@ async fn measure(name: &str, forge: Forge, rest: Duration) -> Result<(), Box<dyn
         accusations.load(Ordering::Relaxed)
     );
     let each = at_end as f64 / sent as f64;
-    println!("  heap: {} kB, {each:.2} B per datagram; {} kB after {after:.0?}", at_end / 1_000, left / 1_000);
+    println!(
+        "  heap: {} kB, {each:.2} B per datagram; {} kB after {} s",
+        at_end / 1_000,
+        left / 1_000,
+        after.as_secs()
+    );
 
     let began = Instant::now();
     let joins = async {

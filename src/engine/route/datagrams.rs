@@ -90,7 +90,7 @@ impl Engine {
             return true;
         }
         if is_member {
-            return transport.rate_limiter.admits_member(now, sender, at_home, Traffic::of(kind));
+            return transport.rate_limiter.admits_member(now, sender, at_home, Traffic::of(kind, body));
         }
         let has_answered = transport.has_answered(cx, from);
         transport.rate_limiter.admits_non_member(now, has_answered)

@@ -16,14 +16,18 @@ const ROWS: Rate = Rate { per_second: 200_000, at_once: 50_000 };
 /// most 25 rounds of gossip, 25 notices of a suspicion, 7 probes and 7 answers per second: 64, a sixtieth of this.
 const MEMBERSHIP: Rate = Rate { per_second: 4_000, at_once: 4_000 };
 
-/// The same for all other messages, of which digests are the most expensive: each is answered, which takes about 10 µs.
-/// So a flood takes up to a fifth of one processor. Without this limit, 92,000 digests per second took all of it, and
-/// the node was suspected.
+/// The same for digests. Each is answered, which takes about 10 µs. So a flood takes up to a fifth of one processor, and
+/// a burst holds up probes for 5 ms. Without this limit, 92,000 digests per second took the whole processor, and the node
+/// was suspected.
 ///
-/// In the largest cluster (4,096 members), one member gets from another at most, per second:
+/// One member gets from another at most 40 per second: a question and an answer every 50 ms. While a caller waits or a
+/// member leaves: 100. An application that awaits the replication of each write asks once per round trip: on one host,
+/// up to 10,000 times.
+const DIGESTS: Rate = Rate { per_second: 20_000, at_once: 500 };
+
+/// The same for all other messages. In the largest cluster (4,096 members), one member gets from another at most, per
+/// second:
 ///
-/// - 40 digests: a question and an answer every 50 ms. While a caller waits or a member leaves: 100, every 20 ms. An
-///   application that awaits the replication of each write asks once per round trip: on one host, up to 10,000 times.
 /// - 1,750 messages for half a second from a member that leaves a cluster of 256: the roster in 33 parts, every 20 ms.
 /// - 8,192 messages once, if all members start within a second: the successor on the ring gets the admission of each,
 ///   and its record.
@@ -45,16 +49,22 @@ pub(in crate::engine) enum Traffic {
     Membership,
     /// Rows.
     Rows,
-    /// Digests and all other messages.
+    /// Digests.
+    Digests,
+    /// All other messages.
     Messages,
 }
 
 impl Traffic {
-    /// What datagrams of this kind carry.
-    pub(in crate::engine) fn of(kind: u8) -> Self {
+    const ALL: [Self; 4] = [Self::Membership, Self::Rows, Self::Digests, Self::Messages];
+
+    /// What a datagram carries. This decodes nothing, so that a flood costs little.
+    pub(in crate::engine) fn of(kind: u8, body: &[u8]) -> Self {
         match kind {
             kind::SWIM => Self::Membership,
             kind::ROWS | kind::REPORTS => Self::Rows,
+            // `Digest` is the first variant of `ControlMessage`.
+            kind::MESSAGE if body.first() == Some(&0) => Self::Digests,
             _ => Self::Messages,
         }
     }
@@ -63,6 +73,7 @@ impl Traffic {
         match self {
             Self::Membership => MEMBERSHIP,
             Self::Rows => ROWS,
+            Self::Digests => DIGESTS,
             Self::Messages => MESSAGES,
         }
     }
@@ -104,7 +115,7 @@ impl Bucket {
 pub(in crate::engine) struct RateLimiter {
     /// By sender, and whether the datagrams come from its known address. Otherwise a flood that only names a member would
     /// keep out what the member itself sends.
-    members: BTreeMap<(ReplicaId, bool), [Bucket; 3]>,
+    members: BTreeMap<(ReplicaId, bool), [Bucket; Traffic::ALL.len()]>,
     /// Of non-members: those that have not answered this node lately, and those that have.
     non_members: [Bucket; 2],
     greetings: Bucket,
@@ -136,8 +147,7 @@ impl RateLimiter {
             let is_in_use = |bucket: &Bucket| now.since(bucket.filled) < Duration::from_secs(1);
             self.members.retain(|_, buckets| buckets.iter().any(is_in_use));
         }
-        let full =
-            || [Traffic::Membership, Traffic::Rows, Traffic::Messages].map(|each| Bucket::full(now, each.rate()));
+        let full = || Traffic::ALL.map(|each| Bucket::full(now, each.rate()));
         self.members.entry(key).or_insert_with(full)[traffic as usize].take(now, traffic.rate())
     }
 
@@ -162,7 +172,7 @@ mod tests {
     #[test]
     fn a_member_may_send_exactly_as_many_at_once_as_is_stated() {
         let mut rate_limiter = RateLimiter::new(Instant::ZERO);
-        for traffic in [Traffic::Membership, Traffic::Rows, Traffic::Messages] {
+        for traffic in Traffic::ALL {
             let mut send = || rate_limiter.admits_member(Instant::ZERO, ReplicaId(3), true, traffic);
             let most = traffic.rate().at_once;
             let taken = (0..most - 1).filter(|_| send()).count() as u64;
@@ -170,7 +180,6 @@ mod tests {
         }
     }
 
-    /// 92,000 digests per second of one member took a whole processor.
     #[test]
     fn a_flood_of_messages_is_cut_and_keeps_nothing_else_out() {
         let (gary, start) = (ReplicaId(3), Instant::ZERO);
