@@ -285,7 +285,7 @@ async fn two_live_nodes_with_one_name_both_report_it() {
     let _moe = start(builder("test-name", 21_380, "moe")).await;
     let mut events = first.events();
     // With shorter timers, it founds a cluster of its own if a busy host holds up the others for 150 ms.
-    let second = builder("test-name", 21_380, "larry").preset(crate::config::Preset::Wan).start().await.unwrap();
+    let second = builder("test-name", 21_380, "larry").preset(crate::cluster::Preset::Wan).start().await.unwrap();
     let mut of_second = second.events();
     let began = tokio::time::Instant::now();
     let (node, address) = (first.node().clone(), first.address());

@@ -59,6 +59,10 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Log {
             extensions.get::<Fields>().unwrap().node.clone_into(&mut fields.node);
         }
         let Fields { node, mut message, cause } = fields;
+        // Replica ids are random.
+        if let Some((_, rest)) = message.strip_prefix("replica ").and_then(|rest| rest.split_once(' ')) {
+            message = format!("replica ID {rest}");
+        }
         if let Some(cause) = cause {
             let (what, _) = message.split_once(": ").unwrap();
             message = format!("{what} ({cause})");
@@ -122,6 +126,7 @@ fn an_orderly_run_logs_each_change_once_and_no_warning() {
         "INFO larry: this node is ready",
         "INFO larry: LAST joined",
         "INFO LAST: larry joined",
+        "INFO LAST: replica ID was evicted: another process runs at its address",
     ]
     .map(|line| line.replace("SUCCESSOR", &successor).replace("LAST", &last));
     let mut lines = std::mem::take(&mut *log.0.lock().unwrap());
