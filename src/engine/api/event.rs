@@ -400,7 +400,7 @@ pub enum Event {
     RoleMoves {
         /// The role.
         role: String,
-        /// The nodes that are to run it from now on.
+        /// The nodes that take it over. There are several if several instances move at once.
         to: Vec<NodeId>,
     },
     /// This node compared its tables with those of a member bucket by bucket, and took over rows that it lacked.

@@ -9,7 +9,8 @@ use crate::engine::reporting::FOR_EACH_MEMBER;
 use crate::engine::roles::RoleManager;
 use crate::engine::timers::Timer;
 use crate::engine::{Event, Output, Pulse, StopReason};
-use crate::roles::{Claim, InstanceId, RoleReport, SupervisorInput, SupervisorOutput};
+use crate::id::ReplicaId;
+use crate::roles::{Claim, ClaimState, InstanceId, RoleReport, SupervisorInput, SupervisorOutput};
 use crate::store::{Key, TableName, owner_key};
 use crate::wire;
 
@@ -143,8 +144,15 @@ impl RoleManager {
     /// Asks the task of a role to end, and reports where the role goes.
     fn stop_role(&self, cx: &mut Context, role: String, started: InstanceId) {
         let hosts = self.input.assignment().hosts(&role);
-        if !hosts.is_empty() && !hosts.contains(&cx.own) {
-            let to = hosts.iter().filter_map(|host| self.input.node(*host).cloned()).collect();
+        // A host that already ran the role is no successor: then this instance is only one too many.
+        let claims = self.input.claims_of(&role);
+        let own = claims.iter().find(|holding| holding.holder == cx.own).map(|holding| &holding.claim.state);
+        let is_successor = |host: &&ReplicaId| match own {
+            Some(ClaimState::Yielding { to }) => to == *host,
+            _ => !claims.iter().any(|holding| holding.holder == **host && holding.claim.state == ClaimState::Running),
+        };
+        let to: Vec<_> = hosts.iter().filter(is_successor).filter_map(|host| self.input.node(*host).cloned()).collect();
+        if !to.is_empty() && !hosts.contains(&cx.own) {
             cx.event(Event::RoleMoves { role: role.clone(), to });
         }
         cx.outputs.push_back(Output::StopRole { role, started });
