@@ -26,6 +26,9 @@ impl Cluster {
         let mut is_taken = false;
         let mut blocker = None;
         let gone = self.node.local.out();
+        if gone.get() {
+            return Err(Unanswered::Gone);
+        }
         let wait = async {
             let mut replies = self.node.commander.request(command).await.map_err(|Gone| Unanswered::Gone)?;
             is_taken = true;

@@ -17,7 +17,7 @@ pub enum OperateError {
     #[error(transparent)]
     Denied(Denial),
     /// The node does not run any more.
-    #[error("this node does not run any more, or is leaving; `Cluster::ended` has the reason; use another node")]
+    #[error("this node does not run any more (`Cluster::ended` says why), or is leaving; use another node")]
     Gone,
 }
 
@@ -51,7 +51,7 @@ pub enum LeaveError {
         after: Duration,
     },
     /// The node had already left or stopped.
-    #[error("this node does not run any more, or is leaving; `Cluster::ended` has the reason; use another node")]
+    #[error("this node does not run any more (`Cluster::ended` says why), or is leaving; nothing is to be done")]
     Gone,
 }
 

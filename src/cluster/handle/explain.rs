@@ -17,7 +17,7 @@ pub enum ExplainError {
         role: String,
     },
     /// The node does not run any more.
-    #[error("this node does not run any more, or is leaving; `Cluster::ended` has the reason; use another node")]
+    #[error("this node does not run any more (`Cluster::ended` says why), or is leaving; use another node")]
     Gone,
 }
 

@@ -30,7 +30,7 @@ pub enum AddRoleError {
     #[error("this node is not ready yet; wait for `Cluster::wait_ready` first")]
     NotReady,
     /// The node leaves or left the cluster, or was dropped.
-    #[error("this node does not run any more, or is leaving; `Cluster::ended` has the reason; use another node")]
+    #[error("this node does not run any more (`Cluster::ended` says why), or is leaving; use another node")]
     Gone,
 }
 
@@ -42,7 +42,7 @@ pub enum RemoveRoleError {
     #[error("this node is not ready yet; wait for `Cluster::wait_ready` first")]
     NotReady,
     /// The node leaves or left the cluster, or was dropped.
-    #[error("this node does not run any more, or is leaving; `Cluster::ended` has the reason; use another node")]
+    #[error("this node does not run any more (`Cluster::ended` says why), or is leaving; use another node")]
     Gone,
 }
 

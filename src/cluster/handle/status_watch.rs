@@ -68,7 +68,8 @@ impl<T: PartialEq> StatusSource<T> {
         let differs = |status: &Arc<Status>| last.as_ref() != Some(&(self.select)(status));
         let status = tokio::select! {
             biased;
-            _ = self.gone.wait_for(|gone| *gone) => None,
+            // The last status may say why the node has ended.
+            _ = self.gone.wait_for(|gone| *gone) => Some(self.statuses.get()).filter(differs),
             status = self.statuses.wait_for(differs) => status,
         }?;
         Some(((self.select)(&status), self))

@@ -92,7 +92,7 @@ pub enum MessageError {
         after: Duration,
     },
     /// This node does not run any more. Messages that were under way may have been processed.
-    #[error("this node does not run any more, or is leaving; `Cluster::ended` has the reason; use another node")]
+    #[error("this node does not run any more (`Cluster::ended` says why), or is leaving; use another node")]
     Gone,
 }
 
@@ -133,7 +133,7 @@ pub enum HandlerError {
     #[error("no tokio runtime is running here; register it from within the one that the node runs on")]
     NoRuntime,
     /// The node does not run any more.
-    #[error("this node does not run any more, or is leaving; `Cluster::ended` has the reason; use another node")]
+    #[error("this node does not run any more (`Cluster::ended` says why), or is leaving; use another node")]
     Gone,
 }
 

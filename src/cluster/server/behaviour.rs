@@ -70,7 +70,7 @@ pub trait DistrServer: Sized + Send + 'static {
     }
 
     /// Processes a change of the table, made by any node. Called only if [`ServerConfig::changes`] is set. [`Lagged`]
-    /// says how many changes were dropped, because this server was more than 1,024 behind: read the whole table again.
+    /// says how many changes were dropped, because this server was more than 16,384 behind: read the whole table again.
     fn handle_change(
         &mut self,
         change: Result<Change<Self::Key, <Self::Value as TableValue>::Value>, Lagged>,

@@ -107,7 +107,7 @@ pub enum ServeError {
     #[error("no tokio runtime is running here; serve from within the one that the node runs on")]
     NoRuntime,
     /// The node left the cluster, is leaving, or was dropped.
-    #[error("this node does not run any more, or is leaving; `Cluster::ended` has the reason; use another node")]
+    #[error("this node does not run any more (`Cluster::ended` says why), or is leaving; use another node")]
     Gone,
 }
 

@@ -9,6 +9,7 @@ use tokio::sync::oneshot;
 use super::endpoint::{ReplyTo, ServerMessage, ServerShared};
 use super::{CallError, CastError, DistrServer, ServerState, StopError};
 use crate::cluster::table::{Table, WaitError};
+use crate::driver::WatchReceiver;
 use crate::engine::Blocker;
 
 /// A handle to a [`DistrServer`] that runs on this node; from [`Cluster::serve`](crate::Cluster::serve), or from
@@ -86,13 +87,18 @@ impl<S: DistrServer> LocalServer<S> {
         condition: impl FnMut(&ServerState) -> bool,
         timeout: Duration,
     ) -> Result<ServerState, WaitError> {
-        let reached = tokio::time::timeout(timeout, self.reach(condition)).await;
+        let node = self.table().context();
+        let reached = tokio::time::timeout(timeout, self.reach(condition, &node.out())).await;
         let reached = reached.map_err(|_| WaitError::Timeout { after: timeout, blocker: Blocker::Condition })?;
-        reached.ok_or_else(|| self.table().node_end().map_or(WaitError::ServerEnded, |why| WaitError::Stopped { why }))
+        reached.ok_or_else(|| node.end().map_or(WaitError::ServerEnded, |why| WaitError::Stopped { why }))
     }
 
-    /// The first state for which `condition` is true; `None` if there can be none any more.
-    async fn reach(&self, mut condition: impl FnMut(&ServerState) -> bool) -> Option<ServerState> {
+    /// The first state for which `condition` is true; `None` if there can be none any more, or once it is `over`.
+    async fn reach(
+        &self,
+        mut condition: impl FnMut(&ServerState) -> bool,
+        over: &WatchReceiver<bool>,
+    ) -> Option<ServerState> {
         let mut wanted = false;
         let endpoints = self.shared.endpoints();
         let settled = endpoints.wait_for(|endpoint| {
@@ -103,7 +109,7 @@ impl<S: DistrServer> LocalServer<S> {
         let endpoint = tokio::select! {
             biased;
             endpoint = settled => endpoint,
-            _ = self.shared.gone().wait_for(|gone| *gone) => None,
+            _ = over.wait_for(|over| *over) => None,
         };
         endpoint.map(|endpoint| endpoint.state).filter(|_| wanted)
     }
@@ -132,7 +138,7 @@ impl<S: DistrServer> LocalServer<S> {
         }
         self.shared.ask_to_stop();
         let is_last = |state: &ServerState| matches!(state, ServerState::Stopped | ServerState::GaveUp { .. });
-        match self.reach(is_last).await {
+        match self.reach(is_last, self.shared.gone()).await {
             Some(ServerState::GaveUp { failures, why }) => Err(StopError::GaveUp { failures, why }),
             _ => match self.shared.overran() {
                 Some(after) => Err(StopError::Overran { after }),

@@ -96,9 +96,9 @@ impl<K, T: TableValue> Table<K, T> {
         Ok(Self { skipped: opened.skipped.clone(), local, opened, types: PhantomData })
     }
 
-    /// Why the node of this table has ended; `None` while it runs.
-    pub(super) fn node_end(&self) -> Option<crate::driver::Ended> {
-        self.local.end()
+    /// The node of this table.
+    pub(super) fn context(&self) -> &TableContext {
+        &self.local
     }
 }
 

@@ -31,6 +31,7 @@ fn status_watches_give_only_changes_and_end_with_the_node() {
         cluster.settle().await.unwrap();
         assert_eq!(role.next().await.flatten().unwrap().hosts[0].node.as_str(), "gary");
         gary.leave().await.unwrap();
-        assert_eq!((status.next().await, status.next().await, role.next().await), (None, None, None));
+        assert_eq!(status.next().await.unwrap().phase, unisono::member::Phase::Left);
+        assert_eq!((status.next().await, status.next().await), (None, None));
     });
 }
