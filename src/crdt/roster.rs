@@ -16,9 +16,9 @@
 //! Joining is commutative, associative and idempotent. So all members join the same admissions to the same roster, in
 //! whatever order deltas arrive and islands merge:
 //!
-//! - The state is a map from replica to (length, node, name right), and nothing else. Each of the three is totally ordered,
-//!   and joining takes the maximum of each. A maximum over a total order has the three properties. So does a product of
-//!   several, and so does a map of them in which a missing entry is the least.
+//! - The state is a map from replica to (length, node, name right), and nothing else. Each of the three is totally
+//!   ordered, and joining takes the maximum of each. A maximum over a total order has the three properties. So does a
+//!   product of several, and so does a map of them in which a missing entry is the least.
 //! - Every change other than [`Roster::forget`] raises an entry, so a later state includes the earlier ones.
 //! - The holder of a name, the members and the fingerprint are functions of that map. None of them is joined.
 //!
@@ -99,8 +99,8 @@ impl Roster {
         Self::default()
     }
 
-    /// Admits a replica that is unknown here. A known replica keeps its standing, though its name right may improve: after
-    /// an eviction, only [`readmit`](Self::readmit) brings it back. Returns whether the roster changed.
+    /// Admits a replica that is unknown here. A known replica keeps its standing, though its name right may improve:
+    /// after an eviction, only [`readmit`](Self::readmit) brings it back. Returns whether the roster changed.
     pub fn admit(&mut self, replica: ReplicaId, node: NodeId, name_right: NameRight) -> bool {
         let length = self.entries.get(&replica).map_or(1, |known| known.length);
         self.join_one(replica, &Admission { length, node, name_right })

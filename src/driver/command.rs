@@ -9,9 +9,10 @@
 //! Everything here is bounded. When something is full, callers wait, but the event loop never does:
 //!
 //! - The queue holds [`QUEUE`] requests. The event loop always empties it, so each caller gets its turn.
-//! - The engine answers most commands at once. A command that stays open takes one of [`RequestSlots::OPEN`] permits until it
-//!   is answered or its caller has dropped it. Each kind of command has its own permits, so no call blocks another call
-//!   that it depends on: `converged` waits for roles, and the task of a role may wait for tables before the role is up.
+//! - The engine answers most commands at once. A command that stays open takes one of [`RequestSlots::OPEN`] permits
+//!   until it is answered or its caller has dropped it. Each kind of command has its own permits, so no call blocks
+//!   another call that it depends on: `converged` waits for roles, and the task of a role may wait for tables before
+//!   the role is up.
 //! - An open request keeps its newest `Waiting` and its answer. A slow caller misses older `Waiting` replies.
 
 use std::collections::BTreeMap;

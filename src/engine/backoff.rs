@@ -10,7 +10,7 @@
 //! Distributed Systems", 2021). So the timers follow the measured round trip, as those of TCP do (RFC 6298). A small
 //! cluster keeps its timers: a false suspicion costs little there, and its few members are no sample.
 //!
-//! The price: during an overload, a host that fails silently is found up to 20 s later. A killed process is found by
+//! The price: during an overload, a host that fails silently is found up to 40 s later. A killed process is found by
 //! its closed streams, which need no timer.
 
 use std::time::Duration;

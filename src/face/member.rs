@@ -35,9 +35,9 @@
 //! - **A killed process is noticed within milliseconds, a silent host later**: after about two seconds in one data
 //!   centre. [`Preset`] chooses the timers for a kind of network, [`TimingConfig`] sets single ones.
 //! - **A cluster of 18 or more nodes slows down under overload.** While several members answer late, a node lengthens
-//!   its timers instead of declaring them Down ([`EngineStats::backoffs`]). A silent host or a broken link is then
-//!   noticed up to 20 seconds later, and roles take longer to move. The timers are back some seconds after the
-//!   overload. If the delay jumps above the time of a suspicion at once, members still go Down, and return later.
+//!   its timers ([`EngineStats::backoffs`]). A silent host or a broken link is then noticed up to 40 seconds later,
+//!   and roles take longer to move. The timers are back within 30 seconds after the overload. If the delay jumps
+//!   above the time of a suspicion at once, members still go Down, and return later.
 //! - **A name belongs to one process at a time.** A node keeps its name, its [`NodeId`]. Each run of it has a new
 //!   [`ReplicaId`]. A process that restarts gets its name back. Of two live processes, the one that was admitted first
 //!   keeps the name. The second one gets [`WaitError::NameTaken`] within two seconds.

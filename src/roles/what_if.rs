@@ -107,7 +107,7 @@ pub enum WhatIfError {
     #[error(transparent)]
     Role(#[from] super::RoleSpecError),
     /// The node that was asked does not run any more.
-    #[error("this node does not run any more, or is leaving; `Cluster::ended` has the reason; use another node")]
+    #[error("this node does not run any more (`Cluster::ended` says why), or is leaving; use another node")]
     Gone,
 }
 

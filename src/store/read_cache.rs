@@ -9,9 +9,9 @@
 //! ```
 //!
 //! A lock that two cores take in turns moves between their CPU caches, even if they only read. That takes longer than
-//! the lookup. So each thread reads through a stripe, and fills the stripe with shards that are not being written. A writer
-//! empties the stripes that hold the shard it is about to change. Without readers there are no stripes to empty, so writes
-//! alone pay nothing. Only tables with many rows have stripes.
+//! the lookup. So each thread reads through a stripe, and fills the stripe with shards that are not being written. A
+//! writer empties the stripes that hold the shard it is about to change. Without readers there are no stripes to empty,
+//! so writes alone pay nothing. Only tables with many rows have stripes.
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};

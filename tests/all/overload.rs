@@ -2,19 +2,35 @@
 
 use std::time::Duration;
 
+use unisono::Event;
 use unisono::internal::engine::Timing;
-use unisono::testkit::{NodeOptions, Simulation};
+use unisono::testkit::{Delay, NodeOptions, Simulation};
 
 const SECOND: Duration = Duration::from_secs(1);
+
+fn at_rest(seed: u64) -> Simulation {
+    let mut simulation = Simulation::new(seed);
+    (0..30).for_each(|number| _ = simulation.add(options(number)));
+    simulation.run_until(60 * SECOND, Simulation::all_converged).unwrap();
+    simulation.run_for(5 * SECOND);
+    simulation
+}
+
+fn options(number: usize) -> NodeOptions {
+    NodeOptions::named(&format!("n{number}")).timing(Timing::lan())
+}
+
+/// Unplugs a host, and requires that all other nodes notice it in time.
+fn crash_is_found(simulation: &mut Simulation, within: Duration) {
+    simulation.unplug(simulation.nodes()[7]);
+    let rest = simulation.alive();
+    simulation.run_until(within, |now| rest.iter().all(|node| now.view(*node).len() == rest.len())).unwrap();
+}
 
 /// A node joins 30 others, and 1,500 datagrams a second get through: four times as many as they send at rest. The
 /// agreement on the newcomer fills the queue, so that probes fail. Returns the cluster 15 s later.
 fn overloaded(seed: u64) -> Simulation {
-    let mut simulation = Simulation::new(seed);
-    let options = |number: usize| NodeOptions::named(&format!("n{number}")).timing(Timing::lan());
-    (0..30).for_each(|number| _ = simulation.add(options(number)));
-    simulation.run_until(60 * SECOND, Simulation::all_converged).unwrap();
-    simulation.run_for(5 * SECOND);
+    let mut simulation = at_rest(seed);
     simulation.set_datagram_cost(SECOND / 1_500);
     simulation.add(options(30));
     simulation.run_for(15 * SECOND);
@@ -39,8 +55,21 @@ fn a_crash_is_found_as_fast_as_ever_after_an_overload() {
         simulation.set_datagram_cost(Duration::ZERO);
         simulation.run_for(30 * SECOND);
         assert!(simulation.all_converged(), "seed {seed}");
-        simulation.unplug(simulation.nodes()[7]);
-        let is_known = |now: &Simulation| now.alive().iter().all(|node| now.view(*node).len() == 30);
-        simulation.run_until(3 * SECOND, is_known).unwrap();
+        crash_is_found(&mut simulation, 3 * SECOND);
+    }
+}
+
+/// In the end, a round trip takes 1.6 s, and the configured time to refute a suspicion is 1.4 s.
+#[test]
+fn while_the_delay_rises_only_a_crashed_member_goes_down() {
+    for seed in 0..3 {
+        let mut simulation = at_rest(seed);
+        for second in 1..30 {
+            simulation.network().set_base_delay(Delay::Fixed(Duration::from_millis(80) * second.min(10)));
+            simulation.run_for(SECOND);
+        }
+        let mut events = simulation.nodes().into_iter().flat_map(|node| simulation.events(node));
+        assert_eq!(events.find(|event| matches!(event, Event::Down { .. })), None, "seed {seed}");
+        crash_is_found(&mut simulation, 40 * SECOND);
     }
 }

@@ -7,9 +7,9 @@
 //! ```
 //!
 //! The admission and the rows come from different members, so either can arrive first. A member that refused the rows
-//! would fetch them only after the next digests differ, 50 to 200 ms later. In a large cluster, members also pass on both.
-//! If the first receivers refused the rows, nearly all members would have to fetch them from the newcomer. And if many
-//! nodes join one after the other, members write during the pull of each, and each would have to fetch those rows.
+//! would fetch them only after the next digests differ, 50 to 200 ms later. In a large cluster, members also pass on
+//! both. If the first receivers refused the rows, nearly all members would have to fetch them from the newcomer. And if
+//! many nodes join one after the other, members write during the pull of each, and each would have to fetch those rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -71,16 +71,16 @@ impl PendingRows {
         Some(rows)
     }
 
-    /// Drops all kept rows, and forgets all beacons; returns how many rows that were. A newcomer that is not admitted by
-    /// now will not be soon.
+    /// Drops all kept rows, and forgets all beacons; returns how many rows that were. A newcomer that is not admitted
+    /// by now will not be soon.
     pub(in crate::engine) fn clear(&mut self) -> u64 {
         std::mem::take(self).count as u64
     }
 }
 
 impl Replication {
-    /// Keeps the rows of a sender outside the roster if it may soon be admitted, and the rows of members until this node
-    /// itself is ready. Returns whether it kept them.
+    /// Keeps the rows of a sender outside the roster if it may soon be admitted, and the rows of members until this
+    /// node itself is ready. Returns whether it kept them.
     pub(in crate::engine) fn keep_pending(
         &mut self,
         cx: &Context,

@@ -16,9 +16,9 @@ const ROWS: Rate = Rate { per_second: 200_000, at_once: 50_000 };
 /// most 25 rounds of gossip, 25 notices of a suspicion, 7 probes and 7 answers per second: 64, a sixtieth of this.
 const MEMBERSHIP: Rate = Rate { per_second: 4_000, at_once: 4_000 };
 
-/// The same for digests. Each is answered, which takes about 10 µs. So a flood takes up to a fifth of one processor, and
-/// a burst holds up probes for 5 ms. Without this limit, 92,000 digests per second took the whole processor, and the node
-/// was suspected.
+/// The same for digests. Each is answered, which takes about 10 µs. So a flood takes up to a fifth of one processor,
+/// and a burst holds up probes for 5 ms. Without this limit, 92,000 digests per second took the whole processor, and
+/// the node was suspected.
 ///
 /// One member gets from another at most 40 per second: a question and an answer every 50 ms. While a caller waits or a
 /// member leaves: 100. An application that awaits the replication of each write asks once per round trip: on one host,
@@ -41,8 +41,8 @@ const NON_MEMBERS: Rate = Rate { per_second: 2_000, at_once: 4_000 };
 /// report the others. The limit is low because beacons can be forged.
 const GREETINGS: Rate = Rate { per_second: 64, at_once: 64 };
 
-/// What a datagram of a member carries. Each has a limit of its own: if a flood of digests kept out the answers to probes,
-/// its sender would be found Down.
+/// What a datagram of a member carries. Each has a limit of its own: if a flood of digests kept out the answers to
+/// probes, its sender would be found Down.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(in crate::engine) enum Traffic {
     /// Probes and gossip of SWIM.
@@ -113,8 +113,8 @@ impl Bucket {
 /// Protects this node from floods, and other nodes from floods that an attacker could trigger here.
 #[derive(Debug)]
 pub(in crate::engine) struct RateLimiter {
-    /// By sender, and whether the datagrams come from its known address. Otherwise a flood that only names a member would
-    /// keep out what the member itself sends.
+    /// By sender, and whether the datagrams come from its known address. Otherwise a flood that only names a member
+    /// would keep out what the member itself sends.
     members: BTreeMap<(ReplicaId, bool), [Bucket; Traffic::ALL.len()]>,
     /// Of non-members: those that have not answered this node lately, and those that have.
     non_members: [Bucket; 2],

@@ -68,6 +68,7 @@ fn a_blocked_process_is_never_down_and_loses_its_role_only_if_it_hangs() {
     let mut host = Host::start();
     let app = App::start("parent", Some(host.report().parse().unwrap()));
     app.wait_for_view(2);
+    app.runtime.block_on(app.cluster.wait_converged(LONG)).unwrap();
     let mut events = app.cluster.events();
     let ask = || app.runtime.block_on(app.cluster.role::<Gate>("gate").call_within((), LONG)).unwrap();
     let (name, token) = ask();
