@@ -7,6 +7,8 @@
 //!
 //! The heap is that of all three nodes, beyond what they had before the flood. The sender is one thread of this process.
 
+#![allow(clippy::disallowed_methods, reason = "the ban on reading clocks is for the core of the library")]
+
 #[path = "../heap.rs"]
 mod heap;
 
