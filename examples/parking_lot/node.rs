@@ -100,12 +100,9 @@ pub(crate) async fn run(name: &str, options: &Options) -> Result<(), Box<dyn Err
                 Some(Err(lagged)) => say(Line::Missed { lines: lagged.missed }),
                 None => break,
             },
-            change = changes.next() => {
-                match change {
-                    Some(Ok(change)) => say(seen(change)),
-                    Some(Err(lagged)) => say(Line::Missed { lines: lagged.missed }),
-                    None => break,
-                }
+            // The watch ends if this node loses its name. The events go on, and say why.
+            Some(change) = changes.next() => {
+                say(change.map_or_else(|lagged| Line::Missed { lines: lagged.missed }, seen));
                 let now = lot.overfull();
                 if let Some((cars, spaces)) = now.filter(|_| now != overfull) {
                     say(Line::Overfull { cars, spaces });
