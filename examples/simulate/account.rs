@@ -57,6 +57,10 @@ impl What {
         let mut real = Duration::ZERO;
         for seed in first..first + seeds {
             let mut simulation = measure.at_rest(nodes, seed)?;
+            if measure.roles > 0 {
+                // Moves for balance begin some seconds after the start, and are not caused by the event.
+                simulation.run_for(Duration::from_secs(60));
+            }
             simulation.account();
             if self != Self::Idle {
                 simulation.run_for(SPAN);
