@@ -21,6 +21,10 @@ use crate::sabotage::{Rule, is_broken};
 /// The longest delay that the timers follow.
 const MAX_DELAY: Duration = Duration::from_millis(500);
 
+/// The same for each member. The work that a false suspicion causes grows with the cluster. And a long backoff takes
+/// long to end: with 500 ms, one of a hundred simulated clusters of 25 nodes took more than 10 s to heal.
+const MAX_DELAY_PER_MEMBER: Duration = Duration::from_millis(3);
+
 /// The configured timers, and by how much answers are later than these allow for.
 #[derive(Debug)]
 pub(in crate::engine) struct Backoff {
@@ -33,10 +37,11 @@ impl Backoff {
         Self { configured, delay: Duration::ZERO }
     }
 
-    /// Takes a slow round trip at present. Returns whether the timers change.
-    pub(in crate::engine) fn follow(&mut self, round_trip: Duration) -> bool {
+    /// Takes a slow round trip at present, and the size of the cluster. Returns whether the timers change.
+    pub(in crate::engine) fn follow(&mut self, round_trip: Duration, members: usize) -> bool {
+        let longest = MAX_DELAY.min(MAX_DELAY_PER_MEMBER * u32::try_from(members).unwrap_or(u32::MAX));
         // The backoff begins before probes fail.
-        let delay = round_trip.saturating_sub(self.configured.membership.probe_timeout / 2).min(MAX_DELAY);
+        let delay = round_trip.saturating_sub(self.configured.membership.probe_timeout / 2).min(longest);
         !is_broken(Rule::NoBackoff) && std::mem::replace(&mut self.delay, delay) != delay
     }
 
@@ -79,13 +84,15 @@ mod tests {
         for preset in [Timing::local(), Timing::lan(), Timing::wan()] {
             let mut backoff = Backoff::new(preset.clone());
             let usual = preset.membership.probe_timeout / 2;
-            assert!(!backoff.follow(usual));
+            assert!(!backoff.follow(usual, 200));
             for round_trip in [usual * 2, Duration::MAX] {
-                assert!(backoff.follow(round_trip));
+                assert!(backoff.follow(round_trip, 200));
                 assert_eq!(backoff.timing().validate(), Ok(()));
             }
             assert_eq!(backoff.timing().membership.suspicion, preset.membership.suspicion + Duration::from_secs(16));
-            assert!(backoff.follow(usual));
+            assert!(backoff.follow(Duration::MAX, 25));
+            assert_eq!(backoff.delay(), Duration::from_millis(75));
+            assert!(backoff.follow(usual, 25));
             assert_eq!(backoff.timing(), preset);
         }
     }

@@ -27,11 +27,11 @@ fn crash_is_found(simulation: &mut Simulation, within: Duration) {
     simulation.run_until(within, |now| rest.iter().all(|node| now.view(*node).len() == rest.len())).unwrap();
 }
 
-/// A node joins 30 others, and 1,500 datagrams a second get through: four times as many as they send at rest. The
+/// A node joins 30 others, and 2,500 datagrams a second get through: seven times as many as they send at rest. The
 /// agreement on the newcomer fills the queue, so that probes fail. Returns the cluster 15 s later.
 fn overloaded(seed: u64) -> Simulation {
     let mut simulation = at_rest(seed);
-    simulation.set_datagram_cost(SECOND / 1_500);
+    simulation.set_datagram_cost(SECOND / 2_500);
     simulation.add(options(30));
     simulation.run_for(15 * SECOND);
     simulation
