@@ -153,14 +153,14 @@ fn lie(stage: &mut Stage, at: usize, what: u8, script: &mut Script<'_>) {
             let is_first = kind >= 128;
             let mut frame = if is_first { wire::open(kind % 5) } else { wire::open_frame(kind % 5) };
             frame.extend_from_slice(&script.bytes());
-            let bytes = if is_first { wire::seal(frame) } else { wire::seal_frame(frame) };
+            let bytes = if is_first { wire::finish(frame) } else { wire::finish_frame(frame) };
             stage.hears(at, Input::Frame { stream, bytes });
         }
         1 => {
             let (kind, sender) = (script.byte() % 5, ReplicaId((script.byte() % 5).into()));
             let mut datagram = Envelope { kind, cluster: wire::cluster_hash(CLUSTER), sender }.open();
             datagram.extend_from_slice(&script.bytes());
-            stage.hears(at, Input::Datagram { from, bytes: wire::seal(datagram) });
+            stage.hears(at, Input::Datagram { from, bytes: wire::finish(datagram) });
         }
         2 => stage.hears(at, Input::Flushed { stream: script.stream() }),
         3 => stage.hears(at, Input::Closed { stream: script.stream() }),
@@ -193,12 +193,12 @@ fn tell(stage: &mut Stage, at: usize, script: &mut Script<'_>, rows: &[Row]) {
         let cluster = wire::cluster_hash(CLUSTER);
         let open = || Envelope { kind: ROWS, cluster, sender }.open();
         for body in replication::pack(rows, wire::MAX_BODY, open).bodies {
-            stage.hears(at, Input::Datagram { from: address(1 - at), bytes: wire::seal(body) });
+            stage.hears(at, Input::Datagram { from: address(1 - at), bytes: wire::finish(body) });
         }
     } else {
         let (stream, open) = (script.stream(), || wire::open_frame(ROWS));
         for body in replication::pack(rows, wire::MAX_FRAME - open().len(), open).bodies {
-            stage.hears(at, Input::Frame { stream, bytes: wire::seal_frame(body) });
+            stage.hears(at, Input::Frame { stream, bytes: wire::finish_frame(body) });
         }
     }
 }

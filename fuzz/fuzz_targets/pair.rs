@@ -52,13 +52,13 @@ pub(crate) fn framed(bytes: &[u8]) -> Bytes {
     let Some((kind, body)) = bytes.split_first() else { return Bytes::new() };
     let mut frame = wire::open_frame(*kind);
     frame.extend_from_slice(body);
-    wire::seal_frame(frame)
+    wire::finish_frame(frame)
 }
 
 /// The same as the first frame of a stream, which has the header of a datagram.
 pub(crate) fn first(bytes: &[u8]) -> Bytes {
     let Some((kind, body)) = bytes.split_first() else { return Bytes::new() };
-    wire::seal([&wire::open(*kind)[..], body].concat())
+    wire::finish([&wire::open(*kind)[..], body].concat())
 }
 
 /// The replica id of a node.

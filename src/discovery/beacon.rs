@@ -23,7 +23,7 @@ pub(super) struct Beacon {
 
 /// Whether the datagram is a beacon of an unsupported version.
 pub(super) fn is_of_other_version(datagram: &[u8]) -> bool {
-    let front = wire::unseal(datagram).ok().map(|(front, _)| front);
+    let front = wire::verify(datagram).ok().map(|(front, _)| front);
     front.is_some_and(|front| front.kind == wire::BEACON && !Versions::OURS.has(front.version))
 }
 
@@ -35,13 +35,13 @@ pub(crate) fn is_beacon(datagram: &[u8]) -> bool {
 impl Beacon {
     pub(super) fn encode(&self) -> Bytes {
         // The versions of the receivers are not known yet.
-        wire::seal_in(Versions::OURS.low, Versions::OURS, wire::encode_onto(wire::open(wire::BEACON), self))
+        wire::finish_in(Versions::OURS.low, Versions::OURS, wire::encode_onto(wire::open(wire::BEACON), self))
     }
 
     /// `None` if the datagram is not a valid beacon: another kind or version, damaged, a body that is too short or too
     /// long, or an address at which no node can listen.
     pub(super) fn decode(datagram: &[u8]) -> Option<Self> {
-        let (front, body) = wire::unseal(datagram).ok()?;
+        let (front, body) = wire::verify(datagram).ok()?;
         let beacon: Self = wire::decode(body).ok()?;
         let ip = beacon.address.ip();
         let broadcast = matches!(ip, std::net::IpAddr::V4(v4) if v4.is_broadcast());
@@ -102,16 +102,16 @@ mod tests {
             assert_eq!(Beacon::decode(&other), None, "bit {bit}");
         }
         let body = &bytes[10..];
-        let other = wire::seal([&wire::open(wire::BEACON + 1), body].concat());
+        let other = wire::finish([&wire::open(wire::BEACON + 1), body].concat());
         assert_eq!(Beacon::decode(&other), None);
-        let longer = wire::seal([&wire::open(wire::BEACON), body, &[0]].concat());
+        let longer = wire::finish([&wire::open(wire::BEACON), body, &[0]].concat());
         assert_eq!(Beacon::decode(&longer), None);
     }
 
     proptest! {
         #[test]
         fn no_bytes_panic(bytes in proptest::collection::vec(any::<u8>(), 0..64), headed in any::<bool>()) {
-            let sealed = || wire::seal([&wire::open(wire::BEACON)[..], &bytes].concat());
+            let sealed = || wire::finish([&wire::open(wire::BEACON)[..], &bytes].concat());
             let bytes = if headed { sealed() } else { bytes.into() };
             let _ = is_beacon(&bytes);
             if let Some(beacon) = Beacon::decode(&bytes) {

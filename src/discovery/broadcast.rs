@@ -161,7 +161,7 @@ mod tests {
         let outside: SocketAddr = "10.0.0.1:2".parse().unwrap();
         let malformed = Bytes::from_static(b"un\x01\x01\x01\0bogus");
         let later = wire::Versions { low: 9, high: 9 };
-        let of_later_version = wire::seal_in(9, later, [&wire::open(wire::BEACON)[..], b"later fields"].concat());
+        let of_later_version = wire::finish_in(9, later, [&wire::open(wire::BEACON)[..], b"later fields"].concat());
         for (from, bytes) in [
             (inside, beacon("elsewhere", 2, 12)),
             (outside, beacon("parking", 3, 13)),

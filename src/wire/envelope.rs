@@ -50,7 +50,7 @@ pub fn kind_of(datagram: &[u8]) -> Result<u8, Malformed> {
     }
 }
 
-/// Begins a datagram of a kind, with room for the versions and the sum. [`seal_in`] fills them in
+/// Begins a datagram of a kind, with room for the versions and the sum. [`finish_in`] fills them in
 /// when the datagram is complete.
 pub fn open(kind: u8) -> Vec<u8> {
     // Most datagrams are much smaller than the maximum, and memory for a few hundred bytes is the cheapest.
@@ -62,7 +62,7 @@ pub fn open(kind: u8) -> Vec<u8> {
 }
 
 /// Completes a datagram that [`open`] began, in one of the versions that its sender speaks.
-pub fn seal_in(version: u8, versions: Versions, mut datagram: Vec<u8>) -> Bytes {
+pub fn finish_in(version: u8, versions: Versions, mut datagram: Vec<u8>) -> Bytes {
     datagram[2..5].copy_from_slice(&[versions.low, versions.high, version]);
     let sum = sum(front_of(&datagram), &datagram[SUMMED..]);
     datagram[FRONT..SUMMED].copy_from_slice(&sum);
@@ -70,17 +70,17 @@ pub fn seal_in(version: u8, versions: Versions, mut datagram: Vec<u8>) -> Bytes 
 }
 
 /// Completes a datagram in the highest version of this build.
-pub fn seal(datagram: Vec<u8>) -> Bytes {
-    seal_in(Versions::OURS.high, Versions::OURS, datagram)
+pub fn finish(datagram: Vec<u8>) -> Bytes {
+    finish_in(Versions::OURS.high, Versions::OURS, datagram)
 }
 
 /// The front of a datagram, and the bytes after its sum. Fails if the sum is wrong.
-pub fn unseal(datagram: &[u8]) -> Result<(Front, &[u8]), Malformed> {
-    if datagram.len() > MAX_DATAGRAM { Err(Malformed) } else { unseal_first(datagram) }
+pub fn verify(datagram: &[u8]) -> Result<(Front, &[u8]), Malformed> {
+    if datagram.len() > MAX_DATAGRAM { Err(Malformed) } else { verify_first(datagram) }
 }
 
-/// As [`unseal`], for the first frame of a stream, which may be longer.
-pub fn unseal_first(bytes: &[u8]) -> Result<(Front, &[u8]), Malformed> {
+/// As [`verify`], for the first frame of a stream, which may be longer.
+pub fn verify_first(bytes: &[u8]) -> Result<(Front, &[u8]), Malformed> {
     let kind = kind_of(bytes)?;
     let (front, rest) = bytes.split_at_checked(SUMMED).ok_or(Malformed)?;
     let (versions, version) = (Versions { low: front[2], high: front[3] }, front[4]);
@@ -128,7 +128,7 @@ impl Envelope {
     /// The length of an envelope, in bytes.
     pub const BYTES: usize = SUMMED + 8 + 8;
 
-    /// The bytes of the envelope. Append the body, then call [`seal_in`].
+    /// The bytes of the envelope. Append the body, then call [`finish_in`].
     pub fn open(&self) -> Vec<u8> {
         let mut bytes = open(self.kind);
         bytes.extend_from_slice(&self.cluster.to_be_bytes());
@@ -147,7 +147,7 @@ impl Envelope {
 
     /// Splits a datagram into envelope and body, if this build speaks its version.
     pub fn split(datagram: &[u8]) -> Result<(Self, &[u8]), Malformed> {
-        let (front, rest) = unseal(datagram)?;
+        let (front, rest) = verify(datagram)?;
         if Versions::OURS.has(front.version) { Self::read(front.kind, rest) } else { Err(Malformed) }
     }
 }
@@ -162,7 +162,7 @@ mod tests {
         let mut bytes = envelope.open();
         assert_eq!(bytes.len(), Envelope::BYTES);
         bytes.extend_from_slice(b"body");
-        let mut bytes = seal(bytes).to_vec();
+        let mut bytes = finish(bytes).to_vec();
         assert_eq!(Envelope::split(&bytes), Ok((envelope, &b"body"[..])));
         for short in 0..bytes.len() {
             assert_eq!(Envelope::split(&bytes[..short]), Err(Malformed));
@@ -182,12 +182,12 @@ mod tests {
         let versions = Versions { low: 2, high: 7 };
         let mut datagram = open(9);
         datagram.extend_from_slice(b"body");
-        let datagram = seal_in(5, versions, datagram);
+        let datagram = finish_in(5, versions, datagram);
         let sum = xxhash_rust::xxh3::xxh3_64_with_seed(b"body", 0x0207_0509).to_be_bytes();
         assert_eq!(datagram, [&b"un\x02\x07\x05\x09"[..], &sum[4..], b"body"].concat());
-        assert_eq!(unseal(&datagram), Ok((Front { versions, version: 5, kind: 9 }, &b"body"[..])));
+        assert_eq!(verify(&datagram), Ok((Front { versions, version: 5, kind: 9 }, &b"body"[..])));
         assert_eq!(Envelope::split(&datagram), Err(Malformed), "it is of another version");
-        assert_eq!(unseal(&seal_in(8, versions, open(9))), Err(Malformed), "none of those that its sender speaks");
+        assert_eq!(verify(&finish_in(8, versions, open(9))), Err(Malformed), "none of those that its sender speaks");
     }
 
     #[test]

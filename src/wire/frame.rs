@@ -8,7 +8,7 @@ use super::sum::{SUM_BYTES, is_sum, sum};
 /// The length of the front, in bytes.
 const FRONT: usize = 1 + SUM_BYTES;
 
-/// Begins a frame with its front. Append the body, then call [`seal_frame`].
+/// Begins a frame with its front. Append the body, then call [`finish_frame`].
 pub fn open_frame(kind: u8) -> Vec<u8> {
     let mut frame = vec![0; FRONT];
     frame[0] = kind;
@@ -16,7 +16,7 @@ pub fn open_frame(kind: u8) -> Vec<u8> {
 }
 
 /// Completes a frame that [`open_frame`] began.
-pub fn seal_frame(mut frame: Vec<u8>) -> Bytes {
+pub fn finish_frame(mut frame: Vec<u8>) -> Bytes {
     let sum = sum(frame[0].into(), &frame[FRONT..]);
     frame[1..FRONT].copy_from_slice(&sum);
     frame.into()
@@ -37,7 +37,7 @@ mod tests {
     fn a_frame_is_split_and_one_flipped_bit_is_noticed() {
         let mut frame = open_frame(3);
         frame.extend_from_slice(b"body");
-        let frame = seal_frame(frame);
+        let frame = finish_frame(frame);
         assert_eq!(split_frame(&frame), Ok((3, &b"body"[..])));
         for bit in 0..frame.len() * 8 {
             let mut damaged = frame.to_vec();

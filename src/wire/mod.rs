@@ -26,9 +26,9 @@ mod versions;
 
 pub use codec::{Malformed, decode, decode_prefix, encode, encode_onto, take};
 pub use envelope::{
-    BEACON, Envelope, Front, VERSIONS, cluster_hash, kind_of, open, push_padded, seal, seal_in, split_padded, unseal,
-    unseal_first,
+    BEACON, Envelope, Front, VERSIONS, cluster_hash, finish, finish_in, kind_of, open, push_padded, split_padded,
+    verify, verify_first,
 };
-pub use frame::{open_frame, seal_frame, split_frame};
+pub use frame::{finish_frame, open_frame, split_frame};
 pub use limits::{MAX_BODY, MAX_DATAGRAM, MAX_FRAME, MAX_MEMBERS, MAX_PADDED, SAFE_DATAGRAM, SHORT_FRAME};
 pub use versions::{PROTOCOL_MAX, PROTOCOL_MIN, Versions};

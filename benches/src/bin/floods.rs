@@ -50,7 +50,7 @@ fn open(kind: u8, sender: ReplicaId) -> Vec<u8> {
 }
 
 fn message(sender: ReplicaId, message: &impl serde::Serialize) -> Vec<u8> {
-    wire::seal(wire::encode_onto(open(MESSAGE, sender), message)).into()
+    wire::finish(wire::encode_onto(open(MESSAGE, sender), message)).into()
 }
 
 fn noise(number: u64, _: ReplicaId) -> Vec<u8> {
@@ -81,7 +81,7 @@ fn table(number: u64, member: ReplicaId) -> Vec<u8> {
     let entry = Entry { dot, stamp, rank_time: stamp, rank_author: member, expires: None, value: Some(b"v".into()) };
     let table = TableName::new(format!("t{number}")).expect("a short name");
     let row = Row { table, key: b"k".into(), entry, swallowed: Vec::new() };
-    wire::seal(replication::pack_all(&[row], open(ROWS, member))).into()
+    wire::finish(replication::pack_all(&[row], open(ROWS, member))).into()
 }
 
 #[tokio::main]

@@ -11,7 +11,7 @@ pub fn name_of(datagram: &[u8]) -> String {
 }
 
 fn read(datagram: &[u8]) -> Result<String, Malformed> {
-    let (front, rest) = wire::unseal(datagram)?;
+    let (front, rest) = wire::verify(datagram)?;
     let (envelope, body) = Envelope::read(front.kind, rest)?;
     Ok(match envelope.kind {
         kind::SWIM => membership::name_of(wire::split_padded(body)?).to_owned(),

@@ -266,7 +266,7 @@ pub(in crate::engine) const TOKENS: &str = "_tokens";
 
 /// Puts a control message into a frame.
 pub(in crate::engine) fn control_frame(control: &Control) -> Bytes {
-    wire::seal_frame(wire::encode_onto(wire::open_frame(kind::MESSAGE), control))
+    wire::finish_frame(wire::encode_onto(wire::open_frame(kind::MESSAGE), control))
 }
 
 /// What a frame holds.

@@ -115,7 +115,7 @@ impl Pushing {
                 count += 1;
             }
             let (frame, rest) = rows.split_at(count);
-            self.backlog.push(wire::seal_frame(replication::pack_all(frame, wire::open_frame(kind::ROWS))));
+            self.backlog.push(wire::finish_frame(replication::pack_all(frame, wire::open_frame(kind::ROWS))));
             rows = rest;
         }
     }

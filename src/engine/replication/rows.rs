@@ -213,8 +213,10 @@ impl Replication {
             let mut sealed = BTreeMap::new();
             for to in &addresses {
                 let version = transport.versions.version_for(*to);
-                let bytes =
-                    sealed.entry(version).or_insert_with(|| transport.versions.seal_in(version, body.clone())).clone();
+                let bytes = sealed
+                    .entry(version)
+                    .or_insert_with(|| transport.versions.finish_in(version, body.clone()))
+                    .clone();
                 transport.put_out(cx, members, *to, bytes, false);
             }
         }

@@ -128,7 +128,7 @@ impl Replication {
             #[cfg(feature = "sabotage")]
             let claim = (claims && matches!(next, ServeNext::Rows(_))).then(|| Control::Claim(serve.context().clone()));
             let bytes: Bytes = match next {
-                ServeNext::Rows(rows) => wire::seal_frame(replication::pack_all(&rows, wire::open_frame(kind::ROWS))),
+                ServeNext::Rows(rows) => wire::finish_frame(replication::pack_all(&rows, wire::open_frame(kind::ROWS))),
                 ServeNext::End(context) => control_frame(&Control::End { context, floor: cx.store.floor() }),
             };
             cx.stats.stream_bytes += bytes.len() as u64;

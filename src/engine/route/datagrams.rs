@@ -15,7 +15,7 @@ impl Engine {
     /// Handles a datagram. Returns false if it was dropped because its sender sent too many. Then nothing else is to be
     /// done, so that a flood costs as little as possible.
     pub(in crate::engine) fn datagram(&mut self, from: SocketAddr, bytes: &[u8]) -> bool {
-        let Ok((front, rest)) = wire::unseal(bytes) else {
+        let Ok((front, rest)) = wire::verify(bytes) else {
             self.cx.stats.malformed += 1;
             return true;
         };

@@ -19,7 +19,7 @@ const NEWS: u32 = 3;
 fn is_malformed(engine: &mut Engine, message: &impl Serialize) -> bool {
     let before = engine.stats().malformed;
     let envelope = Envelope { kind: kind::MESSAGE, cluster: wire::cluster_hash("parking"), sender: PEER };
-    let bytes = wire::seal(wire::encode_onto(envelope.open(), message));
+    let bytes = wire::finish(wire::encode_onto(envelope.open(), message));
     engine.handle(NOW, Input::Datagram { from: gary().address, bytes });
     engine.stats().malformed > before
 }

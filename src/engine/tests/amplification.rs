@@ -37,7 +37,7 @@ fn named() -> Identity {
 
 fn datagram(kind: u8, sender: ReplicaId, body: &[u8]) -> Bytes {
     let envelope = Envelope { kind, cluster: wire::cluster_hash("parking"), sender };
-    wire::seal([&envelope.open()[..], body].concat())
+    wire::finish([&envelope.open()[..], body].concat())
 }
 
 /// The lengths of the datagrams that this one causes within ten seconds, to all addresses but gary's.
@@ -214,13 +214,13 @@ fn no_other_datagram_is_amplified() {
     }
     // Of another cluster, and of a version that this node does not speak.
     let envelope = Envelope { kind: kind::MESSAGE, cluster: 1, sender: OUTSIDER };
-    let foreign = wire::seal(wire::encode_onto(envelope.open(), &ControlMessage::Ping(u64::MAX)));
+    let foreign = wire::finish(wire::encode_onto(envelope.open(), &ControlMessage::Ping(u64::MAX)));
     assert_eq!(caused(&foreign), [foreign.len()]);
     let later = Versions { low: 1, high: 9 };
     for (kind, length, most) in
         [(kind::MESSAGE, 0, 1), (wire::VERSIONS, 0, 0), (wire::BEACON, 0, 3), (wire::BEACON, 28, 1)]
     {
-        let bytes = wire::seal_in(9, later, [wire::open(kind), vec![0; length]].concat());
+        let bytes = wire::finish_in(9, later, [wire::open(kind), vec![0; length]].concat());
         let caused = caused(&bytes).iter().sum::<usize>();
         assert!(caused <= most * bytes.len(), "{kind}: {caused} bytes for {}", bytes.len());
     }

@@ -58,7 +58,7 @@ fn hears_at(engine: &mut Engine, now: Now, from: &Identity, datagrams: impl Into
 
 fn datagram(from: &Identity, message: &ControlMessage) -> Bytes {
     let envelope = Envelope { kind: kind::MESSAGE, cluster: wire::cluster_hash("parking"), sender: from.replica };
-    wire::seal(wire::encode_onto(envelope.open(), message))
+    wire::finish(wire::encode_onto(envelope.open(), message))
 }
 
 fn says(engine: &mut Engine, from: &Identity, message: &ControlMessage) {
@@ -125,7 +125,7 @@ fn first_of_swim(engine: &mut Engine) -> Bytes {
     let sent: Vec<Bytes> = sent.collect();
     let mut datagram = engine.cx.envelope(kind::SWIM).open();
     wire::push_padded(&mut datagram, &sent[0], false);
-    wire::seal(datagram)
+    wire::finish(datagram)
 }
 
 /// What harry sends to announce himself, without padding.

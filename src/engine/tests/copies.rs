@@ -14,7 +14,7 @@ fn only_a_process_that_says_so_on_a_stream_is_a_copy() {
     for (address, is_copy) in [(gary().address, true), (larry().address, false)] {
         let mut engine = engine(true);
         let envelope = Envelope { kind: kind::MESSAGE, cluster: wire::cluster_hash("parking"), sender: OWN };
-        let bytes = wire::seal(wire::encode_onto(envelope.open(), &ControlMessage::Ping(1)));
+        let bytes = wire::finish(wire::encode_onto(envelope.open(), &ControlMessage::Ping(1)));
         engine.handle(NOW, Input::Datagram { from: gary().address, bytes });
         let stream = engine.streams.find(true, Purpose::Knock, OWN).unwrap();
         engine.handle(NOW, Input::Connected { stream });

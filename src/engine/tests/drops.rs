@@ -8,7 +8,7 @@ use crate::wire::{Envelope, Versions};
 /// A datagram that says to come from this replica, at gary's address.
 fn datagram(engine: &mut Engine, kind: u8, sender: ReplicaId, body: impl FnOnce(Vec<u8>) -> Vec<u8>) {
     let envelope = Envelope { kind, cluster: wire::cluster_hash("parking"), sender };
-    engine.handle(NOW, Input::Datagram { from: gary().address, bytes: wire::seal(body(envelope.open())) });
+    engine.handle(NOW, Input::Datagram { from: gary().address, bytes: wire::finish(body(envelope.open())) });
 }
 
 fn says(engine: &mut Engine, sender: ReplicaId, message: &ControlMessage) {

@@ -81,7 +81,7 @@ fn rows_of_a_newcomer(engine: &mut Engine) -> Dot {
     let row = row("@members", OUTSIDER, &owner_key(OUTSIDER, b""));
     let dot = row.entry.dot;
     let envelope = Envelope { kind: kind::ROWS, cluster: wire::cluster_hash("parking"), sender: OUTSIDER };
-    let bytes = wire::seal(replication::pack_all([&row], envelope.open()));
+    let bytes = wire::finish(replication::pack_all([&row], envelope.open()));
     engine.handle(at(910), Input::Datagram { from: ([10, 0, 0, 1], 9).into(), bytes });
     dot
 }
@@ -134,7 +134,7 @@ fn rows_that_arrive_during_the_first_pull_wait_for_its_end() {
         let mut engine = among(others, false);
         let row = row("cars", PEER, b"key");
         let envelope = Envelope { kind: kind::ROWS, cluster: wire::cluster_hash("parking"), sender: PEER };
-        let bytes = wire::seal(replication::pack_all([&row], envelope.open()));
+        let bytes = wire::finish(replication::pack_all([&row], envelope.open()));
         engine.handle(at(910), Input::Datagram { from: gary().address, bytes });
         // A change that also concerns this node.
         let mut change = engine.members.admission(&engine.cx, &identity(OUTSIDER, 999), Proof::Left);
@@ -237,7 +237,7 @@ fn a_hub_passes_on_only_reports_that_their_author_sent() {
         let mut row = row(table, owner, &owner_key(owner, b""));
         row.entry.dot.seq = 1;
         let envelope = Envelope { kind: kind::REPORTS, cluster: wire::cluster_hash("parking"), sender: author };
-        let bytes = wire::seal(replication::pack_all([&row], envelope.open()));
+        let bytes = wire::finish(replication::pack_all([&row], envelope.open()));
         engine.handle(at(920), Input::Datagram { from: ([10, 0, 0, 1], 5_000).into(), bytes });
         engine.replication.gossip.reports.len()
     };

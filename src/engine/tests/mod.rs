@@ -176,5 +176,5 @@ pub(super) fn stream(streams: &mut StreamTable, outgoing: bool, phase: StreamPha
 }
 
 pub(super) fn first_frame(control: &Control) -> Bytes {
-    wire::seal(wire::encode_onto(wire::open(kind::MESSAGE), control))
+    wire::finish(wire::encode_onto(wire::open(kind::MESSAGE), control))
 }

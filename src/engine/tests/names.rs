@@ -27,7 +27,7 @@ fn only_a_message_to_this_replica_proves_a_name_conflict() {
     for (to, second, said) in [(ReplicaId(9), 0, 0), (OWN, 1, 1), (OWN, 100, 0)] {
         let envelope = Envelope { kind: kind::MESSAGE, cluster: wire::cluster_hash("parking"), sender: OUTSIDER };
         let message = ControlMessage::NameConflict { to, from: from.clone() };
-        let bytes = wire::seal(wire::encode_onto(envelope.open(), &message));
+        let bytes = wire::finish(wire::encode_onto(envelope.open(), &message));
         let now = Now { instant: Instant::ZERO + second * TICK, wall_ms: NOW.wall_ms };
         engine.handle(now, Input::Datagram { from: from.address, bytes });
         let taken = names_taken(&mut engine);
@@ -72,7 +72,7 @@ fn a_refused_newcomer_tells_the_holder_before_its_application() {
     let stream = stream(&mut engine.streams, true, StreamPhase::Greeting);
     engine.handle(NOW, Input::Frame { stream, bytes: first_frame(&refusal) });
     let message = ControlMessage::NameConflict { to: OUTSIDER, from: Box::new(larry()) };
-    let expected = wire::seal(wire::encode_onto(engine.cx.envelope(kind::MESSAGE).open(), &message));
+    let expected = wire::finish(wire::encode_onto(engine.cx.envelope(kind::MESSAGE).open(), &message));
     let outputs = std::iter::from_fn(|| engine.poll_output());
     let before_event = outputs.take_while(|output| !matches!(output, Output::Event(Event::NameTaken { .. })));
     let sent = before_event.filter_map(|output| match output {

@@ -21,7 +21,7 @@ fn hello(replica: ReplicaId) -> Control {
 }
 
 fn frame(rows: &[Row]) -> bytes::Bytes {
-    wire::seal_frame(replication::pack_all(rows, wire::open_frame(kind::ROWS)))
+    wire::finish_frame(replication::pack_all(rows, wire::open_frame(kind::ROWS)))
 }
 
 /// Write number `seq` of a replica.

@@ -10,7 +10,7 @@ use crate::wire::{self, Envelope, Versions};
 fn pull(rows: &[Row]) -> Engine {
     let mut engine = engine(true);
     let stream = stream(&mut engine.streams, true, StreamPhase::Pulling(Pull::default()));
-    let bytes = wire::seal_frame(replication::pack_all(rows, wire::open_frame(kind::ROWS)));
+    let bytes = wire::finish_frame(replication::pack_all(rows, wire::open_frame(kind::ROWS)));
     engine.handle(NOW, Input::Frame { stream, bytes });
     let context: CausalContext = [Dot { replica: PEER, seq: 7 }].into_iter().collect();
     let floor = Stamp::from_millis(NOW.wall_ms + 60_000);
@@ -121,7 +121,7 @@ fn before_its_first_pull_a_node_takes_no_eager_rows() {
     for formed in [false, true] {
         let mut engine = engine(formed);
         let envelope = Envelope { kind: kind::ROWS, cluster: wire::cluster_hash("parking"), sender: PEER };
-        let bytes = wire::seal(replication::pack_all([&row("cars", PEER, b"key")], envelope.open()));
+        let bytes = wire::finish(replication::pack_all([&row("cars", PEER, b"key")], envelope.open()));
         engine.handle(NOW, Input::Datagram { from: ([127, 0, 0, 1], 4_872).into(), bytes });
         assert_eq!(engine.cx.store.knows(Dot { replica: PEER, seq: 1 }), formed);
     }

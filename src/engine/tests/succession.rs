@@ -44,7 +44,7 @@ fn come(engine: &mut Engine) -> (StreamId, Vec<Output>) {
 fn answer(outputs: &[Output], newcomer: StreamId) -> Option<Control> {
     outputs.iter().find_map(|output| match output {
         Output::Frame { stream, bytes } if *stream == newcomer => {
-            let (front, rest) = wire::unseal(bytes).ok()?;
+            let (front, rest) = wire::verify(bytes).ok()?;
             (front.kind == kind::MESSAGE).then(|| wire::decode(rest).unwrap())
         }
         _ => None,
@@ -53,7 +53,7 @@ fn answer(outputs: &[Output], newcomer: StreamId) -> Option<Control> {
 
 fn say(engine: &mut Engine, now: Now, from: &Identity, message: &ControlMessage) {
     let envelope = Envelope { kind: kind::MESSAGE, cluster: wire::cluster_hash("parking"), sender: from.replica };
-    let bytes = wire::seal(wire::encode_onto(envelope.open(), message));
+    let bytes = wire::finish(wire::encode_onto(envelope.open(), message));
     engine.handle(now, Input::Datagram { from: from.address, bytes });
 }
 
@@ -81,7 +81,7 @@ fn run(engine: &mut Engine, until: Now) -> Vec<Output> {
 fn messages(outputs: &[Output]) -> impl Iterator<Item = (std::net::SocketAddr, ControlMessage)> {
     outputs.iter().filter_map(|output| match output {
         Output::Datagram { to, bytes } => {
-            let (front, rest) = wire::unseal(bytes).ok()?;
+            let (front, rest) = wire::verify(bytes).ok()?;
             let (envelope, body) = Envelope::read(front.kind, rest).ok()?;
             (envelope.kind == kind::MESSAGE).then(|| (*to, wire::decode(body).unwrap()))
         }

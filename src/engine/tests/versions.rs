@@ -9,13 +9,13 @@ fn sent(engine: &mut Engine) -> Vec<Output> {
 
 /// Whether this is the answer to a node that cannot be read: only the versions of this node.
 fn is_answer(bytes: &[u8]) -> bool {
-    wire::unseal(bytes).is_ok_and(|(front, rest)| front.kind == wire::VERSIONS && rest.is_empty())
+    wire::verify(bytes).is_ok_and(|(front, rest)| front.kind == wire::VERSIONS && rest.is_empty())
 }
 
 #[test]
 fn a_stream_in_an_unreadable_version_is_answered_and_closed() {
     let theirs = Versions { low: 2, high: 2 };
-    let hello = wire::seal_in(2, theirs, [&wire::open(kind::MESSAGE)[..], b"a hello of version 2"].concat());
+    let hello = wire::finish_in(2, theirs, [&wire::open(kind::MESSAGE)[..], b"a hello of version 2"].concat());
     let mut engine = engine(true);
     let accepted = stream(&mut engine.streams, false, StreamPhase::Greeted);
     engine.handle(NOW, Input::Frame { stream: accepted, bytes: hello });
@@ -25,7 +25,7 @@ fn a_stream_in_an_unreadable_version_is_answered_and_closed() {
     assert!(answer.is_some() && answer < close, "{said:?}");
     // The other side can read this answer.
     let opened = stream(&mut engine.streams, true, StreamPhase::Greeting);
-    let answer = wire::seal_in(2, theirs, wire::open(wire::VERSIONS));
+    let answer = wire::finish_in(2, theirs, wire::open(wire::VERSIONS));
     engine.handle(NOW, Input::Frame { stream: opened, bytes: answer });
     let told = |output: &Output| matches!(output, Output::Event(Event::NoCommonProtocol { .. }));
     assert!(sent(&mut engine).iter().any(told) && engine.streams.open.is_empty());

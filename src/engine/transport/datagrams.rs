@@ -62,7 +62,7 @@ impl Transport {
             cx.stats.oversized += 1;
             return;
         }
-        let bytes = self.versions.seal_for(address, bytes);
+        let bytes = self.versions.finish_for(address, bytes);
         self.put_out(cx, members, address, bytes, matches!(message, ControlMessage::Ping(_)));
     }
 
@@ -72,7 +72,7 @@ impl Transport {
         let mut datagram = cx.envelope(kind::SWIM).open();
         let announces = self.budget.is_idle() && !members.is_live_address(to);
         wire::push_padded(&mut datagram, bytes, announces);
-        let datagram = self.versions.seal_for(to, datagram);
+        let datagram = self.versions.finish_for(to, datagram);
         self.put_out(cx, members, to, datagram, false);
     }
 

@@ -72,18 +72,18 @@ impl ProtocolVersions {
     }
 
     /// Completes a datagram for the node at an address.
-    pub(in crate::engine) fn seal_for(&self, to: SocketAddr, datagram: Vec<u8>) -> bytes::Bytes {
-        wire::seal_in(self.version_for(to), self.own, datagram)
+    pub(in crate::engine) fn finish_for(&self, to: SocketAddr, datagram: Vec<u8>) -> bytes::Bytes {
+        wire::finish_in(self.version_for(to), self.own, datagram)
     }
 
     /// A datagram with only the versions of this node. Nodes of every version can read it.
     fn say_versions(&self) -> bytes::Bytes {
-        self.seal_in(self.own.low, wire::open(wire::VERSIONS))
+        self.finish_in(self.own.low, wire::open(wire::VERSIONS))
     }
 
     /// Completes a datagram in a version.
-    pub(in crate::engine) fn seal_in(&self, version: u8, datagram: Vec<u8>) -> bytes::Bytes {
-        wire::seal_in(version, self.own, datagram)
+    pub(in crate::engine) fn finish_in(&self, version: u8, datagram: Vec<u8>) -> bytes::Bytes {
+        wire::finish_in(version, self.own, datagram)
     }
 }
 
@@ -197,7 +197,7 @@ impl Transport {
 
     /// Sends this side's first frame on a stream. Nodes of every version can read its front.
     pub(in crate::engine) fn first_frame(&self, cx: &mut Context, stream: StreamId, version: u8, control: &Control) {
-        let bytes = self.versions.seal_in(version, wire::encode_onto(wire::open(kind::MESSAGE), control));
+        let bytes = self.versions.finish_in(version, wire::encode_onto(wire::open(kind::MESSAGE), control));
         cx.stats.stream_bytes += bytes.len() as u64;
         cx.outputs.push_back(Output::Frame { stream, bytes });
     }
@@ -210,7 +210,7 @@ impl Transport {
         outgoing: bool,
         bytes: &'a [u8],
     ) -> Result<(Front, Option<FrameBody<'a>>), Malformed> {
-        let (front, body) = wire::unseal_first(bytes)?;
+        let (front, body) = wire::verify_first(bytes)?;
         if !self.reads(front) {
             cx.stats.other_protocol += 1;
             // The port of an accepted stream does not identify the node.
@@ -278,15 +278,15 @@ mod tests {
 
     /// Whether this is the answer to a node that cannot be read: only the versions of this node.
     fn is_answer(bytes: &[u8]) -> bool {
-        wire::unseal(bytes).is_ok_and(|(front, rest)| front.kind == wire::VERSIONS && rest.is_empty())
+        wire::verify(bytes).is_ok_and(|(front, rest)| front.kind == wire::VERSIONS && rest.is_empty())
     }
 
     #[test]
     fn unreadable_datagrams_get_one_short_answer_per_minute() {
         let Parts { mut cx, members, mut transport, .. } = parts();
         let (from, theirs) = (SocketAddr::from(([127, 0, 0, 1], 4_880)), Versions { low: 7, high: 9 });
-        let asked = wire::seal_in(8, theirs, wire::open(kind::MESSAGE));
-        let (front, _) = wire::unseal(&asked).unwrap();
+        let asked = wire::finish_in(8, theirs, wire::open(kind::MESSAGE));
+        let (front, _) = wire::verify(&asked).unwrap();
         for (second, answers, events) in [(0, 1, 1), (1, 0, 0), (59, 0, 0), (60, 1, 0)] {
             cx.now = after(1_000 * second);
             transport.budget.begin(from, asked.len());
@@ -303,10 +303,10 @@ mod tests {
             assert_eq!((answered, told, throttle.len()), (answers, events, answers + events), "after {second} s");
         }
         // An answer is not answered. Otherwise two nodes would answer each other endlessly.
-        let answer = wire::seal_in(7, theirs, wire::open(wire::VERSIONS));
+        let answer = wire::finish_in(7, theirs, wire::open(wire::VERSIONS));
         let other = ([127, 0, 0, 1], 4_881).into();
         transport.budget.begin(other, answer.len());
-        transport.unread(&mut cx, &members, other, wire::unseal(&answer).unwrap().0);
+        transport.unread(&mut cx, &members, other, wire::verify(&answer).unwrap().0);
         assert!(!cx.put_outs().iter().any(|output| matches!(output, Output::Datagram { .. })));
         assert_eq!(cx.stats.other_protocol, 5);
     }

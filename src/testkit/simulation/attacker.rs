@@ -55,20 +55,20 @@ impl Attacker {
 
     /// Sends a message between engines: a tuple of the number of its variant in `ControlMessage` and of its fields.
     pub fn says(&self, simulation: &mut Simulation, to: NodeIndex, message: &impl Serialize) {
-        self.sends(simulation, to, wire::seal(wire::encode_onto(self.envelope(MESSAGE).open(), message)));
+        self.sends(simulation, to, wire::finish(wire::encode_onto(self.envelope(MESSAGE).open(), message)));
     }
 
     /// Sends rows, in as many datagrams as they need. Rows that fit none are left out.
     pub fn pushes(&self, simulation: &mut Simulation, to: NodeIndex, rows: &[Row]) {
         let packed = replication::pack(rows, wire::MAX_BODY, || self.envelope(ROWS).open());
-        packed.bodies.into_iter().for_each(|body| self.sends(simulation, to, wire::seal(body)));
+        packed.bodies.into_iter().for_each(|body| self.sends(simulation, to, wire::finish(body)));
     }
 
     /// Sends a datagram of SWIM, given without its envelope.
     pub fn gossips(&self, simulation: &mut Simulation, to: NodeIndex, swim: &[u8]) {
         let mut datagram = self.envelope(MEMBERSHIP).open();
         wire::push_padded(&mut datagram, swim, false);
-        self.sends(simulation, to, wire::seal(datagram));
+        self.sends(simulation, to, wire::finish(datagram));
     }
 
     /// Sends any bytes.

@@ -63,7 +63,7 @@ impl Simulation {
         let row = Row { table: table.clone(), key: key.into(), entry, swallowed: Vec::new() };
         let cluster = wire::cluster_hash(&self.hosts[by.0].options.cluster);
         let envelope = Envelope { kind: ROWS, cluster, sender: self.store(by).replica() };
-        let bytes = wire::seal(replication::pack_all(&[row], envelope.open()));
+        let bytes = wire::finish(replication::pack_all(&[row], envelope.open()));
         let input = Input::Datagram { from: self.hosts[by.0].address, bytes };
         self.schedule(Duration::ZERO, Happening::Packet { host: to.0, input });
     }

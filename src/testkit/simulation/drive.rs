@@ -207,7 +207,7 @@ impl Simulation {
         if !hearer.protocol.has(caller.protocol.low) {
             // As long as a beacon usually is. The receiver sends no more bytes than that because of it.
             let beacon = [&wire::open(wire::BEACON)[..], &[0; 28]].concat();
-            let bytes = wire::seal_in(caller.protocol.low, caller.protocol, beacon);
+            let bytes = wire::finish_in(caller.protocol.low, caller.protocol, beacon);
             Input::Datagram { from: address, bytes }
         } else if hearer.cluster == caller.cluster {
             Input::Beacon { address, replica: self.hosts[host].store.replica() }

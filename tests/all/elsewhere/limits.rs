@@ -157,7 +157,7 @@ fn an_unverified_sender_gets_no_more_bytes_than_it_sent() {
         sent(&mut larry);
         let mut forged = envelope.open();
         forged.extend_from_slice(&padded[..length]);
-        let forged = wire::seal(forged);
+        let forged = wire::finish(forged);
         let asked = forged.len();
         larry.handle(now, Input::Datagram { from: MALLORY.into(), bytes: forged });
         let answers: Vec<usize> = sent(&mut larry).iter().map(bytes::Bytes::len).collect();
@@ -203,9 +203,9 @@ fn datagrams_with_wrong_lengths_are_counted_and_dropped() {
                 let mut forged = envelope.open();
                 forged.extend_from_slice(&body[..length]);
                 forged.push(byte);
-                let cut_off = wire::seal(forged.clone());
+                let cut_off = wire::finish(forged.clone());
                 forged.extend_from_slice(&body[length + 1..]);
-                for bytes in [cut_off, wire::seal(forged)] {
+                for bytes in [cut_off, wire::finish(forged)] {
                     larry.handle(now, Input::Datagram { from: MALLORY.into(), bytes });
                     sent(&mut larry);
                 }

@@ -33,7 +33,7 @@ pub(super) fn samples() -> Vec<Sample> {
 /// A frame with one message. The header is the number of its variant, then its fields.
 fn frame(name: &str, header: impl Serialize, left_us: u64, bytes: &[u8]) -> Sample {
     let front = wire::encode_onto(wire::open_frame(APP_MESSAGES), &(header, left_us, bytes.len() as u64));
-    Sample::new(format!("messaging.{name}"), wire::seal_frame([&front[..], bytes].concat()))
+    Sample::new(format!("messaging.{name}"), wire::finish_frame([&front[..], bytes].concat()))
 }
 
 fn message() -> Sample {
@@ -112,7 +112,7 @@ impl Line {
         let mut line = Self { gary, now, larry: identity.replica };
         // A hello for application messages, which are the fifth purpose of a stream.
         let hello = (0_u32, (Versions::OURS, &larry.cluster, identity, 4_u32, 0_u64, 0_u64));
-        let hello = wire::seal(wire::encode_onto(wire::open(MESSAGE), &hello));
+        let hello = wire::finish(wire::encode_onto(wire::open(MESSAGE), &hello));
         line.hear(Input::Accepted { stream: STREAM, from: identity.address });
         let welcome = line.hear(Input::Frame { stream: STREAM, bytes: hello });
         assert!(welcome.frames.len() == 1 && !welcome.closes, "{welcome:?}");

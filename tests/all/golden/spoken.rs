@@ -165,19 +165,19 @@ fn member_info() -> Sample {
 fn datagrams() -> Vec<Sample> {
     let cluster = wire::cluster_hash("parking");
     let envelope = Envelope { kind: MESSAGE, cluster, sender: LARRY };
-    let datagram = wire::seal([&envelope.open()[..], b"body"].concat());
+    let datagram = wire::finish([&envelope.open()[..], b"body"].concat());
     assert_eq!(Envelope::split(&datagram), Ok((envelope, &b"body"[..])));
 
     let mut padded = Vec::new();
     wire::push_padded(&mut padded, b"body", false);
     assert_eq!(wire::split_padded(&padded), Ok(&b"body"[..]));
 
-    let versions = wire::seal(wire::open(wire::VERSIONS));
+    let versions = wire::finish(wire::open(wire::VERSIONS));
     let front = Front { versions: Versions::OURS, version: Versions::OURS.high, kind: wire::VERSIONS };
-    assert_eq!(wire::unseal(&versions), Ok((front, &[][..])));
+    assert_eq!(wire::verify(&versions), Ok((front, &[][..])));
 
     let beacon = wire::encode_onto(wire::open(wire::BEACON), &(cluster, larry().address, LARRY, true));
-    let beacon = wire::seal_in(Versions::OURS.low, Versions::OURS, beacon);
+    let beacon = wire::finish_in(Versions::OURS.low, Versions::OURS, beacon);
     assert_eq!(recode_beacon(&beacon), Some(beacon.clone()));
     vec![
         Sample::new("datagram", datagram),
@@ -189,7 +189,7 @@ fn datagrams() -> Vec<Sample> {
 
 /// The front of a frame, and the bytes of a stream that carries it.
 fn frames() -> [Sample; 2] {
-    let frame = wire::seal_frame([&wire::open_frame(ROWS)[..], b"body"].concat());
+    let frame = wire::finish_frame([&wire::open_frame(ROWS)[..], b"body"].concat());
     assert_eq!(wire::split_frame(&frame), Ok((ROWS, &b"body"[..])));
     let length = u32::try_from(frame.len()).unwrap();
     let stream = [&length.to_be_bytes()[..], &frame[..]].concat();

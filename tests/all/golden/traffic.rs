@@ -56,7 +56,7 @@ impl Pinned {
 
     /// Returns whether the datagram is whole: some trials flip bits.
     fn datagram(&self, bytes: &[u8]) -> bool {
-        let Ok((front, rest)) = wire::unseal(bytes) else { return false };
+        let Ok((front, rest)) = wire::verify(bytes) else { return false };
         if [wire::BEACON, wire::VERSIONS].contains(&front.kind) {
             return true;
         }
@@ -72,7 +72,7 @@ impl Pinned {
 
     fn frame(&self, bytes: &[u8]) -> bool {
         // Only the first frame of each side begins as a datagram does.
-        let first = wire::unseal_first(bytes).map(|(front, body)| (front.kind, body));
+        let first = wire::verify_first(bytes).map(|(front, body)| (front.kind, body));
         let Ok((kind, body)) = first.or_else(|_| wire::split_frame(bytes)) else { return false };
         match kind {
             ROWS => rows(body),

@@ -110,6 +110,6 @@ impl PeerLink {
                 &message,
             ));
         }
-        frame.map(wire::seal_frame)
+        frame.map(wire::finish_frame)
     }
 }
