@@ -13,8 +13,8 @@ use super::core::Core;
 use super::row::Row;
 use super::{Store, StoreStats};
 
-/// How many tables eager rows may create: four times as many as one node may use.
-const TABLES: usize = 4_096;
+/// How many tables eager rows may create: half as many again as one node may use. Each takes 1 kB.
+const TABLES: usize = 1_536;
 
 /// How many rows each table of the system may have so that eager rows add more: 10,000 roles with six claims each.
 const SYSTEM_ROWS: usize = 65_536;
@@ -102,11 +102,11 @@ mod tests {
             store.merge_eager(Now::default(), some.to_vec());
         }
         let stats = store.stats();
-        assert_eq!((stats.tables, stats.tables_refused, stats.refused), (4_096, 40_000 - 4_096, 0));
+        assert_eq!((stats.tables, stats.tables_refused, stats.refused), (1_536, 40_000 - 1_536, 0));
         assert!(!store.knows(rows[5_000].entry.dot), "a session may still bring it");
         assert_eq!(store.merge_eager(Now::default(), vec![row("t1", 1, 4_097)]).news.len(), 1, "the table exists");
         assert_eq!(store.merge(Now::default(), rows[4_097..5_097].to_vec()).news.len(), 1_000);
-        assert_eq!(store.stats().tables, 5_096);
+        assert_eq!(store.stats().tables, 2_536);
     }
 
     #[test]

@@ -221,7 +221,7 @@ fn invented_tables_are_bounded() {
     simulation.run_until(60 * SECOND, Simulation::all_converged).unwrap();
     for node in simulation.alive() {
         let tables = simulation.store(node).stats().tables;
-        assert!((4_000..4_400).contains(&tables), "{tables} tables at {node:?}");
+        assert!((1_500..1_800).contains(&tables), "{tables} tables at {node:?}");
     }
 }
 

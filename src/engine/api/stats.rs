@@ -68,7 +68,7 @@ pub struct EngineStats {
     /// Rows that were dropped because their author is no member: it was forgotten, or was not admitted in time.
     pub rows_of_unknown: u64,
     /// Rows from datagrams and push streams that were left to repair because they would have created one more table,
-    /// and there are 4,096 or more. If a member holds such a row, a repair session brings it.
+    /// and there are 1,536 or more. If a member holds such a row, a repair session brings it.
     pub tables_refused: u64,
     /// The same for one more row in a table of the system, such as that of the roles, which has 65,536 rows.
     pub system_rows_refused: u64,

@@ -14,6 +14,7 @@ mod canary;
 mod carriers;
 mod components;
 pub(super) mod facts;
+mod forgeries;
 mod harm;
 mod notes;
 mod palette;
@@ -258,7 +259,7 @@ impl Course {
             self.hurt_carriers();
         }
         self.mend()?;
-        let healed_after = self.await_health()?;
+        let healed_after = self.await_health(HEALED_WITHIN)?;
         let alone = self.palette.left_alone.then_some(LEFT_ALONE);
         for span in [STAYS_WELL, STAYS_WELL].into_iter().chain(alone) {
             self.pass(span)?;
@@ -278,6 +279,7 @@ impl Course {
         let (collected, resurrected) = stores.fold((0, 0), |(collected, resurrected), stats| {
             (collected + stats.collected, resurrected + stats.resurrected)
         });
+        self.attack_at_rest()?;
         Ok(TrialReport {
             plan: self.profile.plan,
             trace_hash: self.simulation.trace_hash(),
@@ -341,16 +343,13 @@ impl Course {
         Ok(())
     }
 
-    fn await_health(&mut self) -> Result<Duration, BrokenInvariant> {
+    fn await_health(&mut self, within: Duration) -> Result<Duration, BrokenInvariant> {
         let start = self.simulation.elapsed();
         let whole = start.max(self.simulation.network().backlog().since(Instant::ZERO));
         while let Some(why) = self.ill() {
             self.pass(Duration::from_millis(50))?;
-            if self.simulation.elapsed().saturating_sub(whole) > HEALED_WITHIN {
-                return Err((
-                    "a cluster that is not hurt any more heals",
-                    format!("not within {HEALED_WITHIN:?}: {why}"),
-                ));
+            if self.simulation.elapsed().saturating_sub(whole) > within {
+                return Err(("a cluster that is not hurt any more heals", format!("not within {within:?}: {why}")));
             }
         }
         Ok(self.simulation.elapsed() - start)

@@ -1,0 +1,90 @@
+//! An attacker without a key, which forges datagrams in the names of members.
+//!
+//! A cluster without a key believes them for a moment: it loses members and moves roles without a true cause. So the
+//! attack is the last phase of a trial, and the cluster has to come back to where it was.
+
+use std::time::Duration;
+
+use super::super::rng::Rng;
+use super::{BrokenInvariant, Course};
+use crate::crdt::{Admission, NameRight};
+use crate::id::{NodeId, ReplicaId};
+use crate::membership::{Identity, MemberRecord, SwimState};
+use crate::testkit::{Attacker, Simulation};
+use crate::time::{MAX_TIME_MS, Stamp};
+
+/// The numbers of messages between engines, as in `src/engine/protocol/message.rs`.
+const ROSTER: u32 = 2;
+const NEWS: u32 = 3;
+const LEAVE: u32 = 8;
+
+/// The share of trials that end with an attack, in percent.
+const ATTACKED: usize = 15;
+
+/// How long a forgery may take to show its effect.
+const EFFECT: Duration = Duration::from_secs(3);
+
+/// How long the cluster may take to recover. A forged process keeps an address for ten times the time of a suspicion.
+const RECOVERED_WITHIN: Duration = Duration::from_secs(45);
+
+/// Sends one forged datagram to a random node, about a random node. Returns what it says.
+pub(super) fn forge(simulation: &mut Simulation, rng: &mut Rng) -> String {
+    let nodes = simulation.nodes();
+    let [from, to, about] = [(); 3].map(|()| *rng.pick(&nodes));
+    let attacker = Attacker::in_name_of(simulation, from);
+    let invented = ReplicaId(rng.next());
+    let (address, node) = (simulation.hosts[about.0].address, simulation.name(about));
+    let replica = simulation.store(about).replica();
+    let own = Identity { address, node: node.clone(), replica, boot: MAX_TIME_MS, renewal: 0 };
+    let alive = |identity| (NEWS, vec![MemberRecord { identity, incarnation: 0, state: SwimState::Alive }]);
+    let name_right = NameRight::first(invented, Stamp(0));
+    let admitted = |node: NodeId| (ROSTER, vec![(invented, Admission { length: 1, node, name_right })]);
+    let what = match rng.below(4) {
+        0 => {
+            Attacker::in_name_of(simulation, about).says(simulation, to, &LEAVE);
+            "the goodbye"
+        }
+        1 => {
+            attacker.says(simulation, to, &alive(Identity { address: ([192, 0, 2, 1], 9).into(), ..own }));
+            "a second address"
+        }
+        2 => {
+            attacker.says(simulation, to, &alive(Identity { replica: invented, ..own }));
+            "a later process at the address"
+        }
+        _ => {
+            attacker.says(simulation, to, &admitted(node));
+            "an earlier holder of the name"
+        }
+    };
+    format!("{to:?} gets a forgery: {what} of {about:?}")
+}
+
+impl Course {
+    /// Attacks some of the clusters that are at rest, and requires that they recover.
+    pub(super) fn attack_at_rest(&mut self) -> Result<(), BrokenInvariant> {
+        let mut rng = Rng::new(self.simulation.seed() ^ 0x666f_7267_6564);
+        if !rng.percent(ATTACKED) {
+            return Ok(());
+        }
+        // They assume that all senders are honest.
+        self.invariants.clear();
+        let rows = self.rows();
+        for _ in 0..rng.between(1, 4) {
+            let what = forge(&mut self.simulation, &mut rng);
+            self.log.note(self.simulation.elapsed(), format_args!("{what}"));
+            self.pass(Duration::from_millis(rng.next() % 500))?;
+        }
+        self.pass(EFFECT)?;
+        let name = "forged datagrams do no lasting harm";
+        self.await_health(RECOVERED_WITHIN).map_err(|(_, why)| (name, why))?;
+        if self.rows() == rows { Ok(()) } else { Err((name, "the rows have changed".to_owned())) }
+    }
+
+    /// The value of each key on each node.
+    fn rows(&self) -> Vec<Option<Vec<u8>>> {
+        let value = |node, key: &str| self.simulation.store(node).get(self.story.table(), key.as_bytes());
+        let of = |node| self.story.keys().map(move |key| value(node, key).map(|value| value.to_vec()));
+        self.simulation.nodes().into_iter().flat_map(of).collect()
+    }
+}
