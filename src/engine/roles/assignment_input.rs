@@ -150,6 +150,7 @@ impl RoleManager {
         let first = candidates.first().map(|candidate| candidate.replica);
         let told = first.and_then(|first| system.members().get(&first)).is_some_and(|info| info.calm);
         let calm = self.note_members(cx, members, &candidates) && told;
+        self.calm.is_doubted = told && !calm;
         let outside = members.living_outside(&in_view);
         let (input, roster) = (&mut self.input, members.roster.members().count());
         let is_same = (input.roster, input.balance, input.calm) == (roster, balance, calm)

@@ -18,6 +18,9 @@ use crate::time::Instant;
 pub(in crate::engine) struct Calm {
     /// Whether this node declares calm in its own row.
     pub(in crate::engine) told: bool,
+    /// Whether this node ignores the declaration of the first member, because the view has just changed. If that member
+    /// saw no change, it never withdraws it. So this lasts only until the next second: the two would never agree.
+    pub(in crate::engine) is_doubted: bool,
     /// Since when the members have been the same.
     since: Option<Instant>,
     /// The members of the view, and the kinds that each can build.
@@ -51,6 +54,9 @@ impl RoleManager {
 
     /// Declares calm if this node is the first of the view and there are roles to move. Called once a second.
     pub(in crate::engine) fn tell_calm(&mut self, cx: &mut Context, members: &Members) {
+        if self.calm.is_doubted {
+            self.invalidate();
+        }
         if !cx.formed() || cx.is_leaving() {
             return;
         }
