@@ -62,6 +62,7 @@
 //! | [`server`] | servers that keep their state in a table |
 //! | [`load`] | how busy the nodes are, and which one gets the next piece of work |
 //! | [`discovery`] | how nodes find each other where broadcast does not reach |
+//! | [`security`] | keys that keep other processes out, and their rotation |
 //! | [`config`] | all settings: in code, from TOML, from the environment |
 //! | [`error`] | what can fail, and what to do then |
 //! | [`guide`] | convergence, what is not promised, limits |
@@ -86,13 +87,14 @@ mod membership;
 mod replication;
 mod roles;
 mod sabotage;
+mod seal;
 mod signals;
 mod store;
 mod time;
 mod typed;
 mod wire;
 
-pub use face::{config, error, guide, load, member, role, server, table};
+pub use face::{config, error, guide, load, member, role, security, server, table};
 
 pub use cluster::{Builder, Cluster, Config, DistrServer, RoleContext, Table, TableConfig};
 pub use engine::{Event, Member, Status};

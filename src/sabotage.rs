@@ -163,6 +163,16 @@ rules! {
     NoConstraints = "no-constraints", "roles/broken.rs";
     /// An instance whose successor runs is not stopped.
     YieldsForEver = "yields-for-ever", "roles/supervisor/mod.rs";
+    /// The replay window moves before the tag of a datagram is checked.
+    WindowBeforeTag = "window-before-tag", "seal/pairs.rs";
+    /// Counters begin again when the keys change.
+    CounterRepeats = "counter-repeats", "seal/pairs.rs";
+    /// A key that was removed still seals and opens datagrams.
+    RemovedKeyStays = "removed-key-stays", "seal/pairs.rs";
+    /// A datagram to an address without a member is not sealed.
+    UnsealedReply = "unsealed-reply", "seal/endpoint/mod.rs";
+    /// An introduction that echoes no greeting sets the process at its source address.
+    IntroductionUnasked = "introduction-unasked", "seal/endpoint/receive.rs";
 }
 
 /// Whether this rule is broken: never, without the feature `sabotage`.
@@ -179,10 +189,10 @@ mod switches {
     use super::Rule;
 
     // One bit for each rule.
-    const _: () = assert!(Rule::ALL.len() <= 64);
+    const _: () = assert!(Rule::ALL.len() <= 128);
 
     thread_local! {
-        static BROKEN: Cell<u64> = const { Cell::new(0) };
+        static BROKEN: Cell<u128> = const { Cell::new(0) };
     }
 
     /// Whether this rule is broken on this thread.
@@ -201,7 +211,7 @@ mod switches {
     #[must_use = "the rules hold again once this is dropped"]
     #[derive(Debug)]
     pub struct Broken {
-        before: u64,
+        before: u128,
         of_this_thread: PhantomData<*const ()>,
     }
 

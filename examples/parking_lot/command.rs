@@ -1,5 +1,7 @@
 //! The commands that can be typed at a node.
 
+use unisono::security::{Key, Mode};
+
 /// Printed by `help`.
 pub(crate) const HELP: &str = "\
 enter GATE PLATE   a car comes in:   enter 1 \"ABC 123\"
@@ -12,6 +14,7 @@ explain ROLE       why a role is where it is:   explain gate-1
 what-if without NODE   where each role would move if that node died
 rush CARS [MS]     sends many cars to all gates: one every MS milliseconds, or all at once
 members            the nodes of the cluster
+keys [MODE KEY..]  which node holds which key; or sets those of this node:   keys require KEY
 converged          waits until all nodes see the same, or says what is missing
 snapshot           everything that this node knows
 help               this text
@@ -30,6 +33,8 @@ pub(crate) enum Command {
     Explain { role: String },
     WhatIf { without: String },
     Members,
+    Keys,
+    SetKeys { mode: Mode, keys: Vec<Key> },
     Converged,
     Snapshot,
     Leave,
@@ -68,6 +73,7 @@ impl Command {
                 _ => return Err("what-if: say without whom, as in `what-if without larry`".to_owned()),
             },
             "members" => alone(line, Self::Members)?,
+            "keys" => keys(rest)?,
             "converged" => alone(line, Self::Converged)?,
             "snapshot" => alone(line, Self::Snapshot)?,
             "leave" => alone(line, Self::Leave)?,
@@ -84,6 +90,15 @@ fn alone(line: &str, command: Command) -> Result<Command, String> {
         None => Ok(command),
         Some((word, rest)) => Err(format!("{word}: nothing may follow it, so what is `{}` for?", rest.trim())),
     }
+}
+
+/// Nothing, or a mode and keys.
+fn keys(rest: &str) -> Result<Command, String> {
+    let mut words = rest.split_whitespace();
+    let Some(mode) = words.next() else { return Ok(Command::Keys) };
+    let mode = mode.parse().map_err(|why| format!("keys: {why}"))?;
+    let keys = words.map(str::parse).collect::<Result<_, _>>().map_err(|why| format!("keys: {why}"))?;
+    Ok(Command::SetKeys { mode, keys })
 }
 
 /// The number of cars, and the pause between them.

@@ -7,6 +7,7 @@ use unisono::{
     Event, Member,
     member::{ClusterSnapshot, Liveness},
     role::{Explanation, Move},
+    security::{KeyId, MemberKeys},
 };
 
 /// One line.
@@ -49,6 +50,8 @@ pub(crate) enum Line {
     Moves { moves: Vec<Move> },
     /// The answer to `members`.
     Members { members: Vec<Member> },
+    /// The answer to `keys`.
+    Keys { own: Vec<KeyId>, members: Vec<MemberKeys> },
     /// The answer to `snapshot`.
     Snapshot { snapshot: Box<ClusterSnapshot> },
     /// The answer to `help`.
@@ -136,6 +139,10 @@ impl fmt::Display for Line {
                     write!(f, "\n  {:12} {}  {liveness}{view}", member.node, member.address)
                 })
             }
+            Self::Keys { own, members } => {
+                write!(f, "keys\n  {:12} {own:?}", "this node")?;
+                members.iter().try_for_each(|it| write!(f, "\n  {:12} {:?}  {:?}", it.node, it.keys, it.protection))
+            }
             Self::Snapshot { snapshot } => f.write_str(snapshot.to_string().trim_end()),
             Self::Help { text } => f.write_str(text),
             Self::Gone { how } => write!(f, "this node has left: {how}"),
@@ -174,7 +181,7 @@ fn event_text(f: &mut fmt::Formatter<'_>, event: &Event) -> fmt::Result {
         Event::RoleOverlap { role, lasted, .. } => {
             write!(f, "{role} ran on too many nodes for {}", ms(*lasted))
         }
-        other => write!(f, "{other:?}"),
+        other => write!(f, "{other}"),
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::sync::mpsc;
+use unisono::security::{Key, Mode};
 use unisono::{Cluster, Config, Event, NodeId, error::LeaveError, role::WhatIf, table::Change};
 
 use crate::command::{Command, HELP};
@@ -202,9 +203,30 @@ async fn answer(command: Command, lot: &Lot) -> Line {
             Err(why) => Line::Refused { why: why.to_string() },
         },
         Command::Members => Line::Members { members: cluster.members() },
+        Command::Keys => keys(cluster, None).await,
+        Command::SetKeys { mode, keys: new } => keys(cluster, Some((mode, new))).await,
         Command::Snapshot => Line::Snapshot { snapshot: Box::new(cluster.snapshot()) },
         Command::Converged => converged(cluster).await,
         Command::Help | Command::Leave => Line::Help { text: HELP.to_owned() },
+    }
+}
+
+/// Says which node holds which key, after a change of those of this node.
+async fn keys(cluster: &Cluster, change: Option<(Mode, Vec<Key>)>) -> Line {
+    let ring = cluster.keyring();
+    let members = async {
+        if let Some((mode, keys)) = change {
+            if mode == Mode::Prefer {
+                ring.set_mode(mode).await?;
+            }
+            ring.set(keys).await?;
+            ring.set_mode(mode).await?;
+        }
+        ring.members().await
+    };
+    match members.await {
+        Ok(members) => Line::Keys { own: ring.ids(), members },
+        Err(why) => Line::Refused { why: why.to_string() },
     }
 }
 

@@ -10,7 +10,7 @@
 //!
 //! It prints the minimum, the median, the 99th percentile and the maximum of each measurement. Keys have 16 bytes,
 //! values have 64. At the end of each run, every node must hold the last write to each key; otherwise the program
-//! fails.
+//! fails. With `UNISONO_KEYS` set, the nodes use that key.
 
 #![allow(clippy::print_stdout, reason = "a program for a terminal")]
 #![allow(clippy::disallowed_methods, reason = "the ban on reading clocks is for the library's core, not its users")]

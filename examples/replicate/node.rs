@@ -15,7 +15,9 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 #[tokio::main]
 pub(crate) async fn run(cluster: &str, name: &str) -> Result<(), Box<dyn Error>> {
     let started = now();
-    let node = Cluster::builder().name(cluster).node(name).net("127.0.0.0/8").port(31_870).start().await?;
+    let config = unisono::Config::default().with_env(std::env::vars_os())?;
+    let node =
+        Cluster::builder().config(config).name(cluster).node(name).net("127.0.0.0/8").port(31_870).start().await?;
     let table: Rows = node.table("rows")?;
     let contact = first_contact(&node, &table).await;
     // A new node is ready when its first pull is complete. From now on every key must be readable.

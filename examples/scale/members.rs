@@ -21,7 +21,13 @@ unisono::signals! {
 
 /// Starts a node that knows the address of the first one.
 async fn node(cluster: &str, number: usize, first: Option<&Cluster>) -> Result<Cluster, Failure> {
-    let builder = Cluster::builder().name(cluster).node(format!("node-{number:03}")).net("127.0.0.0/8").port(33_870);
+    let config = unisono::Config::default().with_env(std::env::vars_os())?;
+    let builder = Cluster::builder()
+        .config(config)
+        .name(cluster)
+        .node(format!("node-{number:03}"))
+        .net("127.0.0.0/8")
+        .port(33_870);
     let builder = builder.bind("127.0.0.1").broadcast(false).monitor(MonitorConfig::OFF);
     let builder = match first {
         Some(first) => builder.peer(first.address()),

@@ -1,4 +1,4 @@
-//! Any bytes as a configuration: as a TOML file, as environment variables, and as both. Nothing panics, and each error
+//! Any bytes as a configuration: as a TOML file, as variables, as both, and as a key file. Nothing panics, and each error
 //! has a message. A configuration that is accepted can be written to a file and read again, and is then the same.
 //!
 //! ```text
@@ -13,6 +13,7 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 
 use libfuzzer_sys::fuzz_target;
+use unisono::internal::seal::KeySet;
 use unisono::internal::store::TableName;
 use unisono::{Config, NodeId, error::ConfigError};
 
@@ -29,6 +30,9 @@ fuzz_target!(|data: &[u8]| {
             // Applying the same variables a second time changes nothing.
             assert_eq!(config.clone().with_env(variables.iter().copied()).as_ref(), Ok(&config));
         }
+    }
+    if let Ok(keys) = KeySet::parse(&text) {
+        assert!((1..=4).contains(&keys.len()) && keys.iter().all(|key| text.contains(&key.expose_base64())));
     }
     let _ = NodeId::new(&text).map(|node| assert_eq!(node.as_str().parse(), Ok(node)));
     let _ = TableName::new(&text).map(|table| assert_eq!(TableName::new(table.as_str()), Ok(table)));
@@ -49,7 +53,13 @@ fn look_at(config: &Result<Config, ConfigError>) {
     // TOML integers are signed, so a configuration that was not checked may hold numbers that cannot be written.
     let written = toml::to_string(config);
     if let Ok(text) = &written {
-        assert_eq!(Config::from_toml_str(text).as_ref(), Ok(config), "{text}");
+        // Keys are not written, and their ids are not read.
+        let expected = config.security.keys.is_empty().then_some(config);
+        assert_eq!(Config::from_toml_str(text).ok().as_ref(), expected, "{text}");
+    }
+    // The check would read any file of this machine.
+    if config.security.key_file.is_some() {
+        return;
     }
     match config.check() {
         Ok(()) => assert!(written.is_ok(), "{config:?} passes and cannot be written: {written:?}"),

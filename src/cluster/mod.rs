@@ -32,10 +32,12 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub use config::{Config, ConfigError, DiscoveryConfig, DiscoveryKind, MonitorConfig, Preset, TimingConfig};
+pub use config::{
+    Config, ConfigError, DiscoveryConfig, DiscoveryKind, MonitorConfig, Preset, SecurityConfig, TimingConfig,
+};
 pub use handle::{
-    AddRoleError, Cluster, ClusterSnapshot, Digests, Events, ExplainError, LeaveError, OperateError, RemoveRoleError,
-    StatusWatch, StoreCounters, TableSummary,
+    AddRoleError, Cluster, ClusterSnapshot, Digests, Events, ExplainError, Keyring, KeyringError, LeaveError,
+    OperateError, RemoveRoleError, StatusWatch, StoreCounters, TableSummary,
 };
 pub use load::Usage;
 pub use messaging::{

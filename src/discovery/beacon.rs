@@ -6,6 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::id::ReplicaId;
+use crate::seal;
 use crate::wire::{self, Versions};
 
 /// The beacon of a node, which announces its address.
@@ -29,7 +30,7 @@ pub(super) fn is_of_other_version(datagram: &[u8]) -> bool {
 
 /// Whether a datagram is meant for discovery. Does not check its body.
 pub(crate) fn is_beacon(datagram: &[u8]) -> bool {
-    wire::kind_of(datagram) == Ok(wire::BEACON)
+    matches!(wire::kind_of(datagram), Ok(wire::BEACON | seal::kind::BEACON))
 }
 
 impl Beacon {

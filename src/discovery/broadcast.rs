@@ -150,7 +150,9 @@ mod tests {
         let counts = Arc::<BeaconCounts>::default();
         let (callers, mut met) = mpsc::channel(16);
         let cluster = wire::cluster_hash("parking");
-        let own = Own { cluster, replica: ReplicaId(1), seed: 1, counts: Arc::clone(&counts), callers: Some(callers) };
+        let keys = tokio::sync::watch::channel(Default::default()).1;
+        let own =
+            Own { cluster, keys, replica: ReplicaId(1), seed: 1, counts: Arc::clone(&counts), callers: Some(callers) };
         let (sender, _found) = mpsc::channel(16);
         let (_alone, is_alone) = watch::channel(true);
         let context = StrategyContext::new(SocketAddr::from(([127, 0, 0, 1], 9)), sender, is_alone).calling_as(own);
@@ -178,7 +180,7 @@ mod tests {
         let other = SocketAddr::from(([127, 0, 0, 1], 12));
         let cluster = wire::cluster_hash("elsewhere");
         assert_eq!(next().await, Some(Caller::OfCluster { address: other, cluster }));
-        assert_eq!(next().await, Some(Caller::OfVersion { from: inside, bytes: of_later_version }));
+        assert_eq!(next().await, Some(Caller::Unread { from: inside, bytes: of_later_version }));
         for (port, replica) in [(14, 1), (16, 6)] {
             let address = SocketAddr::from(([127, 0, 0, 1], port));
             assert_eq!(next().await, Some(Caller::Member { address, replica: ReplicaId(replica) }));

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use bytes::Bytes;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 use crate::id::ReplicaId;
+use crate::seal::KeySet;
 
 /// The sender of a beacon.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -24,15 +25,16 @@ pub(crate) enum Caller {
         /// The hash of the name of its cluster.
         cluster: u64,
     },
-    /// A node whose beacon has an unsupported version, with the whole datagram.
-    OfVersion { from: SocketAddr, bytes: Bytes },
+    /// A node whose beacon has an unsupported version or is refused for its key, with the whole datagram.
+    Unread { from: SocketAddr, bytes: Bytes },
 }
 
 /// Counters of beacons since the start.
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct BeaconCounts {
-    /// Beacons sent; a beacon that goes to several addresses counts once.
+    /// Beacons sent; a beacon that goes to several addresses counts once. This is also the counter with which
+    /// all strategies of a node seal their beacons, so it must never go back.
     pub sent: AtomicU64,
     /// Beacons of other nodes of this cluster.
     pub heard: AtomicU64,
@@ -53,6 +55,7 @@ pub(crate) struct Own {
     pub(crate) replica: ReplicaId,
     /// The seed of the jitter between beacons. Two nodes with the same seed only send at the same times.
     pub(crate) seed: u64,
+    pub(crate) keys: watch::Receiver<KeySet>,
     pub(crate) counts: Arc<BeaconCounts>,
     /// Receives the senders of beacons. Without it, their addresses are reported like all others.
     pub(crate) callers: Option<mpsc::Sender<Caller>>,

@@ -18,10 +18,11 @@ use rand::{RngExt, SeedableRng};
 use tokio::time::Instant;
 
 use super::StrategyContext;
-use super::beacon::{Beacon, is_of_other_version};
+use super::beacon::{Beacon, is_beacon, is_of_other_version};
 use super::beacon_timer::BeaconTimer;
 use super::caller::{Caller, Own};
 use crate::id::ReplicaId;
+use crate::seal::{Beacons, HeardBeacon};
 use crate::time;
 
 /// The transport of beacons.
@@ -44,6 +45,7 @@ pub(super) struct BeaconLoop<A> {
     company: Duration,
     logs_results: bool,
     rng: SmallRng,
+    sealed: Beacons,
     /// The runs that were heard a moment ago, so that several copies of one beacon count once.
     lately: BTreeMap<ReplicaId, Instant>,
     /// The nodes that were found, each with the time at which it is reported.
@@ -62,7 +64,15 @@ impl<A: Air> BeaconLoop<A> {
 
     pub(super) fn new(air: A, company: Duration, logs_results: bool) -> Self {
         let rng = SmallRng::seed_from_u64(0);
-        Self { air, company, logs_results, rng, lately: BTreeMap::new(), finds: BTreeSet::new() }
+        Self {
+            air,
+            company,
+            logs_results,
+            rng,
+            sealed: Beacons::default(),
+            lately: BTreeMap::new(),
+            finds: BTreeSet::new(),
+        }
     }
 
     /// Whether this run was heard a moment ago. Also notes that it was heard now. The address does not identify a copy:
@@ -89,8 +99,7 @@ impl<A: Air> BeaconLoop<A> {
             tokio::select! {
                 () = tokio::time::sleep_until(began + pace.due().since(time::Instant::ZERO)) => {
                     if pace.fire(elapsed(), &mut self.rng) {
-                        own.counts.sent.fetch_add(1, Ordering::Relaxed);
-                        context.called(self.air.send(&Beacon { alone: pace.is_alone(), ..beacon() }.encode()));
+                        context.called(self.send(&Beacon { alone: pace.is_alone(), ..beacon() }, &own));
                     }
                 }
                 (from, bytes) = self.air.receive() => {
@@ -114,8 +123,14 @@ impl<A: Air> BeaconLoop<A> {
         }
     }
 
+    fn send(&mut self, beacon: &Beacon, own: &Own) -> Result<(), String> {
+        let counter = own.counts.sent.fetch_add(1, Ordering::Relaxed) + 1;
+        let datagrams = Beacons::seal(&own.keys.borrow(), own.replica, beacon.address, counter, beacon.encode());
+        datagrams.iter().try_for_each(|datagram| self.air.send(datagram))
+    }
+
     /// The beacon, if it is from another node of this cluster. Anything else is counted or reported.
-    fn hear(&self, from: SocketAddr, bytes: &Bytes, beacon: &Beacon, own: &Own) -> Option<Beacon> {
+    fn hear(&mut self, from: SocketAddr, bytes: &Bytes, beacon: &Beacon, own: &Own) -> Option<Beacon> {
         let count = |counter: &AtomicU64| counter.fetch_add(1, Ordering::Relaxed);
         // If the queue is full, the next beacon is reported instead.
         let tell = |caller| own.callers.as_ref().map(|callers| callers.try_send(caller));
@@ -123,11 +138,22 @@ impl<A: Air> BeaconLoop<A> {
             count(&own.counts.outside);
             return None;
         }
-        if is_of_other_version(bytes) {
-            tell(Caller::OfVersion { from, bytes: bytes.clone() });
-            return None;
-        }
-        let Some(other) = Beacon::decode(bytes) else {
+        let heard = self.sealed.open(&own.keys.borrow(), bytes);
+        let plain = match heard {
+            HeardBeacon::Accepted(plain) if !is_of_other_version(&plain) => plain,
+            HeardBeacon::Repeated => return None,
+            // Its layout is unknown, but its sender holds a key: the two nodes tell each other their versions.
+            HeardBeacon::Accepted(plain) if plain != *bytes => {
+                tell(Caller::Member { address: from, replica: ReplicaId(0) });
+                return None;
+            }
+            _ if is_beacon(bytes) => {
+                tell(Caller::Unread { from, bytes: bytes.clone() });
+                return None;
+            }
+            _ => Bytes::new(),
+        };
+        let Some(other) = Beacon::decode(&plain) else {
             count(&own.counts.malformed);
             return None;
         };

@@ -61,6 +61,8 @@ impl Default for MulticastConfig {
 /// A node sends a beacon every second while it is alone, faster at first, and every 4.5 to 6 s in a group. Unlike
 /// broadcast, this needs no common subnet, and can pass routers that are configured for it.
 ///
+/// If the node has a [key](crate::security), its beacons are sealed with it. That is the `secret` of libcluster.
+///
 /// ```
 /// use unisono::Cluster;
 /// use unisono::discovery::{Multicast, MulticastConfig};

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use super::{Caller, DiscoveryNotes, Own};
 use crate::id::ReplicaId;
+use crate::seal::KeySet;
 use crate::wire;
 
 /// The future of a running strategy. It should never end.
@@ -132,7 +133,15 @@ impl StrategyContext {
 
     fn caller_in(&self, cluster: &str) -> Own {
         let replica = ReplicaId(wire::cluster_hash(&self.own().to_string()));
-        Own { cluster: wire::cluster_hash(cluster), replica, seed: replica.0, counts: Arc::default(), callers: None }
+        let keys = watch::channel(KeySet::empty(cluster)).1;
+        Own {
+            keys,
+            cluster: wire::cluster_hash(cluster),
+            replica,
+            seed: replica.0,
+            counts: Arc::default(),
+            callers: None,
+        }
     }
 
     /// A context for a process that is not a node, and receives the beacons of a cluster.

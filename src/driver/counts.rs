@@ -29,6 +29,8 @@ pub struct Counts {
     pub streams_stalled: AtomicU64,
     /// Incoming streams closed to make room for others, or because no frame came in time.
     pub streams_refused: AtomicU64,
+    /// Streams closed because the peer shares no key with this node, or sent bytes that are not authentic.
+    pub streams_not_authentic: AtomicU64,
 }
 
 impl Counts {

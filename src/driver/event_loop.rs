@@ -33,12 +33,13 @@ use super::discover::Finders;
 use super::end::Ended;
 use super::engine_port::{EnginePort, Orders};
 use super::guard::{AbortOnDrop, caught};
+use super::machine::Gated;
 use super::role_task::Roles;
 use super::search::{Search, SearchTask};
 use super::streams::{Accepted, StreamTasks, acceptor};
 use super::{Bound, Clock, Driver, Machine, OutboxSource, RunConfig, Thread};
 use crate::discovery::{BeaconCounts, Caller, DiscoveryNotes, LookupRecord, OwnSocket, StrategyContext, is_beacon};
-use crate::engine::{Command, Event, Input, Output, Reply, RequestId, Status};
+use crate::engine::{Command, Event, Gate, Input, Output, Reply, RequestId, Status};
 
 /// Maximum number of inputs from one source before the others get their turn.
 const BATCH: usize = 64;
@@ -66,7 +67,7 @@ impl Bound {
             Search::start(&self, &mut run, notes(&port), alone.subscribe(), &beacons, (&mut tasks, runtime.as_ref()));
         let finders = search.finders.clone();
 
-        let (streams, inbox) = StreamTasks::new(self.bound.ip(), Arc::clone(&counts));
+        let (streams, inbox) = StreamTasks::new(self.bound.ip(), Arc::clone(&counts), run.keys.clone());
         let (accepted_sender, accepted) = mpsc::channel(BATCH);
         let (moves_sender, moves) = mpsc::channel(1);
         tasks.spawn(AddressKeeper::new(&self).keep(moves_sender).in_current_span());
@@ -79,8 +80,9 @@ impl Bound {
             accepted_sender,
         };
 
+        let gate = Gate::new(run.clock.now(), run.replica, self.advertised, run.keys.borrow_and_update().clone());
         let event_loop = EventLoop {
-            machine: run.engine,
+            machine: Gated { machine: run.engine, gate, keys: run.keys },
             clock: run.clock,
             datagrams: Datagrams::new(self.udp, Arc::clone(&counts)),
             streams,
@@ -149,7 +151,7 @@ struct Sources {
 }
 
 struct EventLoop<M> {
-    machine: M,
+    machine: Gated<M>,
     clock: Clock,
     datagrams: Datagrams,
     streams: StreamTasks,
@@ -246,7 +248,7 @@ impl<M: Machine> EventLoop<M> {
             Some(caller) = sources.callers.recv() => self.handle(match caller {
                 Caller::Member { address, replica } => Input::Beacon { address, replica },
                 Caller::OfCluster { address, cluster } => Input::ForeignBeacon { address, cluster },
-                Caller::OfVersion { from, bytes } => Input::Datagram { from, bytes },
+                Caller::Unread { from, bytes } => Input::Datagram { from, bytes },
             }),
             () = sources.written.notified() => self.handle(Input::StoreChanged),
             report = self.roles.next() => self.handle(Input::Role(report)),
@@ -335,7 +337,12 @@ impl<M: Machine> EventLoop<M> {
                     None
                 }
                 Output::Peer { stream, member, long_frames } => {
-                    self.streams.met(stream, member, long_frames);
+                    self.streams.met(
+                        stream,
+                        member,
+                        long_frames,
+                        member.is_some_and(|member| self.machine.is_sealed(member)),
+                    );
                     None
                 }
                 Output::StartRole(start) => self.roles.start(&start).map(Input::Role),

@@ -17,12 +17,13 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt};
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 use tokio_util::codec::{Decoder, LengthDelimitedCodec};
 
 use super::counts::Counts;
+use crate::seal::{BadStream, KeySet, MAX_RECORD, RecordOpener};
 use crate::wire::{MAX_FRAME, SHORT_FRAME};
 
 /// How long the next part of a frame may take, once the frame has begun.
@@ -35,6 +36,9 @@ const PART: usize = 64 << 10;
 /// Maximum number of bytes of long frames that arrive at once, or wait for a place in the inbox of the event loop. All
 /// streams of a node share them.
 const LONG_FRAMES: usize = 32 << 20;
+
+/// The memory of a sealed stream between two frames, in bytes. A short frame takes one read.
+const IDLE_RECORDS: usize = 512;
 
 const _: () = assert!(MAX_FRAME <= LONG_FRAMES, "a frame would wait for room without end");
 
@@ -105,19 +109,57 @@ pub(super) enum FrameError {
     TooLong { length: usize, longest: usize },
     #[error("the peer began a frame and did not go on with it in time")]
     Late(#[from] Elapsed),
+    #[error(transparent)]
+    Refused(#[from] BadStream),
 }
 
 /// Reads the frames of one stream.
-#[derive(Debug)]
 pub(super) struct FrameReader<R> {
     read: R,
     codec: LengthDelimitedCodec,
     buffer: BytesMut,
+    records: Option<Records>,
+}
+
+/// The records of a sealed stream, in which its frames arrive.
+struct Records {
+    opener: RecordOpener,
+    keys: watch::Receiver<KeySet>,
+    /// The bytes that are not opened yet.
+    sealed: BytesMut,
+}
+
+impl Records {
+    /// Reads until there is more data. Returns false if the peer closes the stream before.
+    async fn read(&mut self, read: &mut (impl AsyncRead + Unpin), data: &mut BytesMut) -> Result<bool, FrameError> {
+        let before = data.len();
+        loop {
+            self.opener.open(&mut self.sealed, data, || self.keys.borrow().clone())?;
+            if data.len() > before {
+                return Ok(true);
+            }
+            let bytes = if self.sealed.is_empty() && data.is_empty() {
+                self.sealed = BytesMut::with_capacity(IDLE_RECORDS);
+                read.read_buf(&mut self.sealed).await?
+            } else {
+                self.sealed.reserve(2 * MAX_RECORD);
+                timeout(PART_WITHIN, read.read_buf(&mut self.sealed)).await??
+            };
+            if bytes == 0 {
+                return Ok(false);
+            }
+        }
+    }
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
     pub(super) fn new(read: R) -> Self {
-        Self { read, codec: framing(), buffer: BytesMut::new() }
+        Self { read, codec: framing(), buffer: BytesMut::new(), records: None }
+    }
+
+    /// All bytes after the last frame are records.
+    pub(super) fn open_with(&mut self, opener: RecordOpener, keys: watch::Receiver<KeySet>) {
+        self.records = Some(Records { opener, keys, sealed: std::mem::take(&mut self.buffer) });
     }
 
     /// The next frame; `None` when the peer has closed the stream. Keep the memory reserved until the event loop has the
@@ -142,7 +184,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         Ok(frame.map(|frame| (frame, reserved)))
     }
 
-    async fn length(&mut self) -> io::Result<Option<usize>> {
+    async fn length(&mut self) -> Result<Option<usize>, FrameError> {
         loop {
             if let Some(length) = self.buffer.first_chunk() {
                 return Ok(Some(usize::try_from(u32::from_be_bytes(*length)).unwrap_or(usize::MAX)));
@@ -167,7 +209,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     }
 
     /// Reads until the buffer has this many bytes. Returns false if the peer closes the stream before.
-    async fn fill(&mut self, bytes: usize) -> io::Result<bool> {
+    async fn fill(&mut self, bytes: usize) -> Result<bool, FrameError> {
         while self.buffer.len() < bytes {
             if !self.read_more().await? {
                 return Ok(false);
@@ -177,8 +219,11 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     }
 
     /// Returns whether the peer sent more, and did not close the stream.
-    async fn read_more(&mut self) -> io::Result<bool> {
-        Ok(self.read.read_buf(&mut self.buffer).await? > 0)
+    async fn read_more(&mut self) -> Result<bool, FrameError> {
+        match &mut self.records {
+            Some(records) => records.read(&mut self.read, &mut self.buffer).await,
+            None => Ok(self.read.read_buf(&mut self.buffer).await? > 0),
+        }
     }
 }
 

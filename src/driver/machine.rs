@@ -2,7 +2,11 @@
 
 use std::sync::Arc;
 
-use crate::engine::{Engine, Input, Output, Status};
+use tokio::sync::watch;
+
+use crate::engine::{Engine, Gate, Input, Output, Status};
+use crate::id::ReplicaId;
+use crate::seal::KeySet;
 use crate::store::Store;
 use crate::time::{Instant, Now};
 
@@ -42,6 +46,44 @@ impl Machine for Engine {
 
     fn status(&self) -> Arc<Status> {
         Arc::new(Engine::status(self))
+    }
+}
+
+/// A machine behind its gate: its datagrams are sealed and opened with the present keys.
+pub(super) struct Gated<M> {
+    pub(super) machine: M,
+    pub(super) gate: Gate,
+    pub(super) keys: watch::Receiver<KeySet>,
+}
+
+impl<M> Gated<M> {
+    /// Whether a member has sent sealed datagrams.
+    pub(super) fn is_sealed(&self, member: ReplicaId) -> bool {
+        self.gate.endpoint().is_sealed(member)
+    }
+}
+
+impl<M: Machine> Machine for Gated<M> {
+    fn handle(&mut self, now: Now, input: Input) {
+        if self.keys.has_changed().unwrap_or(false) {
+            let keys = self.keys.borrow_and_update().clone();
+            self.gate.set_keys(now, keys);
+        }
+        if let Some(input) = self.gate.inward(now, input) {
+            self.machine.handle(now, input);
+        }
+    }
+
+    fn poll_output(&mut self) -> Option<Output> {
+        self.gate.outward(|| self.machine.poll_output())
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        self.machine.poll_timeout()
+    }
+
+    fn status(&self) -> Arc<Status> {
+        self.machine.status()
     }
 }
 

@@ -23,6 +23,7 @@ pub(crate) mod engine_port;
 mod event_loop;
 mod frames;
 pub(crate) mod guard;
+mod handshake;
 pub(crate) mod machine;
 mod ordered_watch;
 mod places;
@@ -37,7 +38,7 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::broadcast;
+use tokio::sync::{broadcast, watch};
 
 pub use app_messages::{AppMessages, NotTaken, Recipient};
 pub use app_runtime::{AppRuntime, Thread};
@@ -59,6 +60,7 @@ pub use role_task::{RoleFuture, RoleRunner};
 use crate::discovery::{BeaconCounts, Strategy};
 use crate::engine::{Event, Status};
 use crate::id::ReplicaId;
+use crate::seal::KeySet;
 
 /// The engine, its surroundings and the settings with which a node runs.
 pub struct RunConfig<M> {
@@ -70,6 +72,8 @@ pub struct RunConfig<M> {
     pub clock: Clock,
     /// The name of the cluster.
     pub cluster: String,
+    /// The keys of the node, which may change while it runs.
+    pub keys: watch::Receiver<KeySet>,
     /// The strategies that find other nodes, besides broadcast.
     pub strategies: Vec<Box<dyn Strategy>>,
     /// The replica id at the start. It lets the node recognise its own beacons, also if the engine takes another id
@@ -127,7 +131,6 @@ impl Driver {
     }
 
     /// Sends an event that does not come from the engine.
-    #[cfg(feature = "clouds")]
     pub(crate) fn tell(&self, event: Event) {
         if let Some(events) = self.events.upgrade() {
             engine_port::log(&self.span, &self.status.get(), &event);

@@ -106,7 +106,7 @@ impl Places {
 }
 
 /// The part of an address that one host cannot choose freely: of IPv6, it may have a whole /64 (RFC 8273).
-fn network(address: IpAddr) -> IpAddr {
+pub(super) fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
         address @ IpAddr::V4(_) => address,

@@ -56,6 +56,7 @@ impl Search {
             cluster: wire::cluster_hash(&run.cluster),
             replica: run.replica,
             seed: run.seed,
+            keys: run.keys.clone(),
             counts: Arc::clone(counts),
             callers: Some(caller_sender),
         };

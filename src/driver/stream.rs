@@ -5,6 +5,8 @@
 //!   event loop ◀─ inbox (bounded) ── reader ◀─ TCP        a full inbox stops the reader, and so the peer
 //! ```
 //!
+//! With keys, a handshake comes first (`handshake.rs`), and the frames travel in sealed records.
+//!
 //! A stream ends when the peer closes or breaks it, when a frame is too long or too slow, or when the peer does not read
 //! for [`STALLED`]. Each of these is reported as `Closed`. It also ends when the event loop drops its side of `frames`.
 //! Then the queued frames are written, the sending side is shut down, and incoming bytes are discarded for a moment:
@@ -23,7 +25,9 @@ use tokio::time::timeout;
 
 use super::counts::Counts;
 use super::frames::{FrameError, FrameLimits, FrameReader};
+use super::handshake::{Agreed, Handshake, StreamKeys, changed, with_length};
 use crate::engine::{Input, StreamId};
+use crate::seal::{BadStream, RecordSealer};
 
 /// How long a connect may take.
 const CONNECT: Duration = Duration::from_secs(2);
@@ -31,6 +35,8 @@ const CONNECT: Duration = Duration::from_secs(2);
 pub(super) const STALLED: Duration = Duration::from_secs(30);
 /// How long the peer that opened a stream may take to send its first frame.
 pub(super) const FIRST_FRAME: Duration = Duration::from_secs(5);
+/// How long it may take for the whole handshake, if this node has a key.
+const HANDSHAKE: Duration = Duration::from_secs(2);
 /// How long a closed stream waits for the peer to close it too.
 const LINGER: Duration = Duration::from_secs(2);
 
@@ -40,12 +46,25 @@ pub(super) struct Wiring {
     pub(super) inbox: mpsc::Sender<Input>,
     pub(super) counts: Arc<Counts>,
     pub(super) limits: FrameLimits,
+    pub(super) keys: StreamKeys,
 }
 
 impl Wiring {
     /// An error means that the event loop is gone. This task ends soon, too.
     async fn tell(&self, input: Input) {
         let _ = self.inbox.send(input).await;
+    }
+
+    /// Counts the reason for which the stream is closed.
+    fn count(&self, error: &FrameError) {
+        tracing::debug!(stream = self.stream.0, %error, "a stream was closed");
+        Counts::add(match error {
+            FrameError::TooLong { .. } => &self.counts.frames_oversized,
+            FrameError::Late(_) => &self.counts.frames_late,
+            FrameError::Refused(BadStream::TooMany) => &self.counts.streams_refused,
+            FrameError::Refused(_) => &self.counts.streams_not_authentic,
+            FrameError::Broken(_) => return,
+        });
     }
 }
 
@@ -59,7 +78,7 @@ pub(super) async fn connect(own: IpAddr, to: SocketAddr, frames: mpsc::Receiver<
     match opened {
         Ok(tcp) => {
             wiring.tell(Input::Connected { stream }).await;
-            serve(tcp, None, frames, wiring).await;
+            serve(tcp, Side::Connected, frames, wiring).await;
         }
         Err(error) => {
             tracing::debug!(%to, %error, "a stream was not opened");
@@ -77,89 +96,137 @@ async fn open(own: IpAddr, to: SocketAddr) -> io::Result<TcpStream> {
     socket.connect(to).await
 }
 
-/// Serves an open stream to its end. `first_frame` limits the wait for the first frame.
-pub(super) async fn serve(
-    tcp: TcpStream,
-    first_frame: Option<Duration>,
-    frames: mpsc::Receiver<Bytes>,
-    wiring: Wiring,
-) {
+/// Which end of a stream this node is.
+#[derive(Clone, Copy)]
+pub(super) enum Side {
+    Connected,
+    /// `is_known`: whether the engine has heard of the stream. If not, it does after the handshake.
+    Accepted {
+        from: SocketAddr,
+        is_known: bool,
+    },
+}
+
+/// Serves an open stream to its end.
+pub(super) async fn serve(tcp: TcpStream, side: Side, frames: mpsc::Receiver<Bytes>, wiring: Wiring) {
     // Frames are whole messages, so waiting for more bytes would only delay them.
     if let Err(error) = tcp.set_nodelay(true) {
         tracing::debug!(%error, "TCP_NODELAY was refused");
     }
     let (mut read, mut write) = tcp.into_split();
-    let stream = wiring.stream;
-    let asked = tokio::select! {
-        () = read_frames(&mut read, first_frame, &wiring) => false,
-        asked = write_frames(&mut write, frames, &wiring) => asked,
-    };
-    if asked {
+    if exchange(&mut read, &mut write, side, frames, &wiring).await {
         let _ = timeout(LINGER, throw_away(read, write)).await;
     } else {
         drop((read, write));
-        wiring.tell(Input::Closed { stream }).await;
+        wiring.tell(Input::Closed { stream: wiring.stream }).await;
+    }
+}
+
+/// Runs the handshake, and then reads and writes. Returns whether the event loop has ended the stream.
+async fn exchange(
+    read: impl AsyncRead + Unpin,
+    write: &mut (impl AsyncWrite + Unpin),
+    side: Side,
+    frames: mpsc::Receiver<Bytes>,
+    wiring: &Wiring,
+) -> bool {
+    let (stream, keys, mut reader) = (wiring.stream, wiring.keys.now(), FrameReader::new(read));
+    let handshake = Handshake { reader: &mut reader, write, limits: &wiring.limits, keys: &keys };
+    let agreed = match side {
+        Side::Connected => timeout(FIRST_FRAME, handshake.connect()).await,
+        Side::Accepted { from, .. } => {
+            let limit = if keys.is_empty() { FIRST_FRAME } else { HANDSHAKE };
+            timeout(limit, handshake.accept(from.ip(), &wiring.keys)).await
+        }
+    };
+    let agreed = agreed.map_err(|_| Counts::add(&wiring.counts.streams_refused));
+    let Ok(agreed) = agreed.and_then(|agreed| agreed.map_err(|error| wiring.count(&error))) else { return false };
+    if let Side::Accepted { from, is_known: false } = side {
+        wiring.tell(Input::Accepted { stream, from }).await;
+    }
+    let (sealer, sealed) = match agreed {
+        Agreed::Plain(first) => {
+            if let Some(bytes) = first {
+                wiring.tell(Input::Frame { stream, bytes }).await;
+            }
+            (None, None)
+        }
+        Agreed::Sealed(sealed) => {
+            let (sealer, opener, sealed) = sealed.split();
+            reader.open_with(opener, wiring.keys.watch());
+            (Some(sealer), Some(sealed))
+        }
+    };
+    tokio::select! {
+        () = read_frames(reader, wiring) => false,
+        asked = write_frames(write, sealer, frames, wiring) => asked,
+        () = wiring.keys.revoked(&keys, sealed.as_deref()) => {
+            wiring.count(&BadStream::NoCommonKey.into());
+            false
+        }
     }
 }
 
 /// Reads frames until the stream ends, or must be closed.
-async fn read_frames(read: &mut (impl AsyncRead + Unpin), first_frame: Option<Duration>, wiring: &Wiring) {
-    let mut frames = FrameReader::new(read);
-    let first = frames.next(&wiring.limits);
-    let mut next = match first_frame {
-        Some(limit) => timeout(limit, first).await.unwrap_or_else(|_| {
-            Counts::add(&wiring.counts.streams_refused);
-            Ok(None)
-        }),
-        None => first.await,
-    };
-    loop {
-        match next {
-            Ok(Some((bytes, reserved))) => {
-                wiring.tell(Input::Frame { stream: wiring.stream, bytes }).await;
-                drop(reserved);
-            }
-            Ok(None) => return,
-            Err(error) => {
-                tracing::debug!(stream = wiring.stream.0, %error, "a stream was closed");
-                match error {
-                    FrameError::TooLong { .. } => Counts::add(&wiring.counts.frames_oversized),
-                    FrameError::Late(_) => Counts::add(&wiring.counts.frames_late),
-                    FrameError::Broken(_) => {}
-                }
-                return;
-            }
-        }
-        next = frames.next(&wiring.limits).await;
+async fn read_frames(mut reader: FrameReader<impl AsyncRead + Unpin>, wiring: &Wiring) {
+    while let Ok(Some((bytes, reserved))) = reader.next(&wiring.limits).await.inspect_err(|error| wiring.count(error)) {
+        wiring.tell(Input::Frame { stream: wiring.stream, bytes }).await;
+        drop(reserved);
     }
 }
 
 /// Writes frames until there are no more to come (true) or the stream is broken (false).
 async fn write_frames(
     write: &mut (impl AsyncWrite + Unpin),
+    mut sealer: Option<RecordSealer>,
     mut frames: mpsc::Receiver<Bytes>,
     wiring: &Wiring,
 ) -> bool {
-    while let Some(frame) = frames.recv().await {
-        let length = u32::try_from(frame.len()).expect("the event loop refuses frames above MAX_FRAME");
-        // The prefix and the frame leave in one vectored write, without a copy of the frame.
-        let prefix = length.to_be_bytes();
-        let mut left = Buf::chain(&prefix[..], frame);
-        while left.has_remaining() {
-            match timeout(STALLED, write.write_buf(&mut left)).await {
-                Ok(Ok(1..)) => {}
-                Ok(ended) => {
-                    tracing::debug!(stream = wiring.stream.0, ?ended, "a stream broke");
-                    return false;
-                }
-                Err(_) => {
-                    tracing::debug!(stream = wiring.stream.0, "a stream was closed, because its peer does not read");
-                    Counts::add(&wiring.counts.streams_stalled);
-                    return false;
-                }
+    let mut keys = wiring.keys.watch();
+    loop {
+        let mut records = Vec::new();
+        let frame = tokio::select! {
+            biased;
+            keys = changed(&mut keys), if sealer.is_some() => {
+                sealer.iter_mut().for_each(|sealer| sealer.prove(&keys, &mut records));
+                if write_all(write, &records[..], wiring).await { continue } else { return false }
             }
+            frame = frames.recv() => frame,
+        };
+        let Some(frame) = frame.map(with_length) else { return true };
+        let is_written = match &mut sealer {
+            Some(sealer) => {
+                sealer.seal(frame, &mut records);
+                write_all(write, &records[..], wiring).await
+            }
+            None if wiring.keys.refuses_plain() => {
+                wiring.count(&BadStream::NoCommonKey.into());
+                false
+            }
+            None => write_all(write, frame, wiring).await,
+        };
+        if !is_written {
+            return false;
         }
         wiring.tell(Input::Flushed { stream: wiring.stream }).await;
+    }
+}
+
+/// Returns whether all bytes were written.
+async fn write_all(write: &mut (impl AsyncWrite + Unpin), mut left: impl Buf, wiring: &Wiring) -> bool {
+    while left.has_remaining() {
+        match timeout(STALLED, write.write_buf(&mut left)).await {
+            Ok(Ok(1..)) => {}
+            Ok(ended) => {
+                tracing::debug!(stream = wiring.stream.0, ?ended, "a stream broke");
+                return false;
+            }
+            Err(_) => {
+                tracing::debug!(stream = wiring.stream.0, "a stream was closed, because its peer does not read");
+                Counts::add(&wiring.counts.streams_stalled);
+                return false;
+            }
+        }
     }
     true
 }
@@ -182,7 +249,17 @@ mod tests {
     fn wiring() -> (Wiring, mpsc::Receiver<Input>) {
         let (inbox, inputs) = mpsc::channel(1);
         let counts = Arc::<Counts>::default();
-        (Wiring { stream: StreamId(1), inbox, counts: Arc::clone(&counts), limits: FrameLimits::new(counts) }, inputs)
+        let keys = StreamKeys::new(tokio::sync::watch::channel(Default::default()).1);
+        (
+            Wiring { stream: StreamId(1), inbox, keys, counts: Arc::clone(&counts), limits: FrameLimits::new(counts) },
+            inputs,
+        )
+    }
+
+    async fn accept(read: impl AsyncRead + Unpin, wiring: &Wiring) {
+        let side = Side::Accepted { from: ([127, 0, 0, 1], 1).into(), is_known: true };
+        let (_sender, frames) = mpsc::channel(1);
+        exchange(read, &mut tokio::io::sink(), side, frames, wiring).await;
     }
 
     #[tokio::test(start_paused = true)]
@@ -192,7 +269,7 @@ mod tests {
         // Half a frame does not count.
         far.write_all(&[0, 0, 0, 9, 1]).await.unwrap();
         let started = Instant::now();
-        read_frames(&mut near, Some(FIRST_FRAME), &wiring).await;
+        accept(&mut near, &wiring).await;
         assert_eq!(started.elapsed(), FIRST_FRAME);
         assert_eq!(wiring.counts.streams_refused.load(Ordering::Relaxed), 1);
     }
@@ -203,7 +280,7 @@ mod tests {
         let (mut near, mut far) = tokio::io::duplex(64);
         far.write_all(&[0, 0, 0, 1, 7]).await.unwrap();
         let hour = Duration::from_secs(3_600);
-        assert!(timeout(hour, read_frames(&mut near, Some(FIRST_FRAME), &wiring)).await.is_err());
+        assert!(timeout(hour, accept(&mut near, &wiring)).await.is_err());
         assert!(matches!(inputs.recv().await, Some(Input::Frame { bytes, .. }) if bytes == [7][..]));
     }
 
@@ -220,7 +297,7 @@ mod tests {
                 far.read_exact(&mut [0; 64]).await.unwrap();
             }
         };
-        let (asked, ()) = tokio::join!(write_frames(&mut near, receiver, &wiring), slow);
+        let (asked, ()) = tokio::join!(write_frames(&mut near, None, receiver, &wiring), slow);
         assert!(!asked);
         assert_eq!(started.elapsed(), (STALLED - Duration::from_secs(1)) * 5 + STALLED);
         assert_eq!(wiring.counts.streams_stalled.load(Ordering::Relaxed), 1);

@@ -7,17 +7,19 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 use tracing::Instrument as _;
 
 use super::counts::Counts;
 use super::frames::FrameLimits;
+use super::handshake::StreamKeys;
 use super::places::Places;
-use super::stream::{FIRST_FRAME, Wiring, connect, serve};
+use super::stream::{Side, Wiring, connect, serve};
 use crate::engine::{Input, StreamId};
 use crate::id::ReplicaId;
+use crate::seal::KeySet;
 use crate::wire::MAX_FRAME;
 
 /// Maximum number of frames that wait to be written. The engine sends the next one after `Flushed`, so few ever wait.
@@ -42,17 +44,25 @@ pub(super) struct StreamTasks {
     inbox: mpsc::Sender<Input>,
     counts: Arc<Counts>,
     limits: FrameLimits,
+    keys: StreamKeys,
 }
 
 /// What the event loop keeps of a stream.
 struct OpenStream {
     frames: mpsc::Sender<Bytes>,
     limits: FrameLimits,
+    keys: StreamKeys,
+    /// Whether the engine has heard of it. With keys, an accepted stream has to finish its handshake first.
+    is_known: bool,
 }
 
 impl StreamTasks {
     /// Starts without streams. Also returns the receiver of their inputs.
-    pub(super) fn new(own: IpAddr, counts: Arc<Counts>) -> (Self, mpsc::Receiver<Input>) {
+    pub(super) fn new(
+        own: IpAddr,
+        counts: Arc<Counts>,
+        keys: watch::Receiver<KeySet>,
+    ) -> (Self, mpsc::Receiver<Input>) {
         let (inbox, receiver) = mpsc::channel(INBOX);
         let streams = Self {
             own,
@@ -64,6 +74,7 @@ impl StreamTasks {
             next_accepted: 1,
             inbox,
             limits: FrameLimits::new(Arc::clone(&counts)),
+            keys: StreamKeys::new(keys),
             counts,
         };
         (streams, receiver)
@@ -80,7 +91,7 @@ impl StreamTasks {
     }
 
     pub(super) fn connect(&mut self, stream: StreamId, to: SocketAddr) {
-        let (frames, wiring) = self.wire(stream);
+        let (frames, wiring) = self.wire(stream, true);
         self.tasks.spawn(connect(self.own, to, frames, wiring).in_current_span());
     }
 
@@ -95,10 +106,11 @@ impl StreamTasks {
             tracing::warn!(%from, "too many nodes that are not members open streams, so old streams are closed");
         }
         let closed = displaced.and_then(|displaced| self.displace(displaced));
-        let (frames, wiring) = self.wire(stream);
-        let task = self.tasks.spawn(serve(tcp, Some(FIRST_FRAME), frames, wiring).in_current_span());
+        let is_known = self.keys.now().is_empty();
+        let (frames, wiring) = self.wire(stream, is_known);
+        let task = self.tasks.spawn(serve(tcp, Side::Accepted { from, is_known }, frames, wiring).in_current_span());
         self.incoming.insert(stream, task);
-        [closed, Some(Input::Accepted { stream, from })]
+        [closed, is_known.then_some(Input::Accepted { stream, from })]
     }
 
     /// Closes a stream that lost its place. Its last frames are not waited for: the peer may never read them.
@@ -107,11 +119,15 @@ impl StreamTasks {
         if let Some(task) = self.incoming.remove(&stream) {
             task.abort();
         }
-        self.open.remove(&stream).map(|_| Input::Closed { stream })
+        self.open.remove(&stream).filter(|open| open.is_known).map(|_| Input::Closed { stream })
     }
 
-    /// The engine knows what a stream is for: see [`Output::Peer`](crate::engine::Output::Peer).
-    pub(super) fn met(&mut self, stream: StreamId, member: Option<ReplicaId>, long_frames: bool) {
+    /// The engine knows what a stream is for: see [`Output::Peer`](crate::engine::Output::Peer). `is_sealed`: that
+    /// member has sent sealed datagrams, so a plain stream is not its own.
+    pub(super) fn met(&mut self, stream: StreamId, member: Option<ReplicaId>, long_frames: bool, is_sealed: bool) {
+        if let Some(open) = self.open.get(&stream).filter(|_| is_sealed) {
+            open.keys.refuse_plain();
+        }
         if let Some(open) = self.open.get(&stream).filter(|_| long_frames) {
             open.limits.allow_long();
         }
@@ -147,7 +163,10 @@ impl StreamTasks {
     /// Drops an input if the engine has closed its stream.
     pub(super) fn admit(&mut self, input: Input) -> Option<Input> {
         let known = match &input {
-            Input::Closed { stream } | Input::ConnectFailed { stream, .. } => self.open.remove(stream).is_some(),
+            Input::Closed { stream } | Input::ConnectFailed { stream, .. } => {
+                self.open.remove(stream).is_some_and(|open| open.is_known)
+            }
+            Input::Accepted { stream, .. } => self.open.get_mut(stream).map(|open| open.is_known = true).is_some(),
             Input::Connected { stream } | Input::Frame { stream, .. } | Input::Flushed { stream } => {
                 self.open.contains_key(stream)
             }
@@ -183,11 +202,11 @@ impl StreamTasks {
         self.tasks.shutdown().await;
     }
 
-    fn wire(&mut self, stream: StreamId) -> (mpsc::Receiver<Bytes>, Wiring) {
+    fn wire(&mut self, stream: StreamId, is_known: bool) -> (mpsc::Receiver<Bytes>, Wiring) {
         let (sender, frames) = mpsc::channel(MOST_FRAMES);
-        let limits = self.limits.another();
-        self.open.insert(stream, OpenStream { frames: sender, limits: limits.clone() });
-        (frames, Wiring { stream, inbox: self.inbox.clone(), counts: Arc::clone(&self.counts), limits })
+        let (limits, keys) = (self.limits.another(), self.keys.another());
+        self.open.insert(stream, OpenStream { frames: sender, limits: limits.clone(), keys: keys.clone(), is_known });
+        (frames, Wiring { stream, inbox: self.inbox.clone(), counts: Arc::clone(&self.counts), limits, keys })
     }
 }
 
@@ -226,9 +245,10 @@ mod tests {
 
     #[tokio::test]
     async fn inputs_of_closed_streams_are_dropped() {
-        let (mut streams, _inbox) = StreamTasks::new(IpAddr::from([127, 0, 0, 1]), Arc::default());
+        let (mut streams, _inbox) =
+            StreamTasks::new(IpAddr::from([127, 0, 0, 1]), Arc::default(), watch::channel(KeySet::default()).1);
         let stream = StreamId(2);
-        let (_frames, _wiring) = streams.wire(stream);
+        let (_frames, _wiring) = streams.wire(stream, true);
         let late = || {
             let bytes = Bytes::new();
             [
@@ -242,14 +262,15 @@ mod tests {
         let heard: Vec<_> = late().into_iter().filter_map(|input| streams.admit(input)).collect();
         assert!(matches!(heard.last(), Some(Input::Closed { .. })), "{heard:?}");
         assert_eq!(heard.len(), 4);
-        let (_frames, _wiring) = streams.wire(stream);
+        let (_frames, _wiring) = streams.wire(stream, true);
         streams.close(stream);
         assert!(late().into_iter().all(|input| streams.admit(input).is_none()));
     }
 
     #[tokio::test]
     async fn every_stream_that_ends_gives_its_place_back() {
-        let (mut streams, _inbox) = StreamTasks::new(IpAddr::from([127, 0, 0, 1]), Arc::default());
+        let (mut streams, _inbox) =
+            StreamTasks::new(IpAddr::from([127, 0, 0, 1]), Arc::default(), watch::channel(KeySet::default()).1);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut peers = Vec::new();
         for _ in 0..3 {

@@ -26,6 +26,7 @@ mod api;
 mod backoff;
 mod coalescer;
 mod context;
+mod gate;
 mod lifecycle;
 mod members;
 mod membership;
@@ -59,6 +60,7 @@ pub use app_message::{AppMessage, Arrived, MAX_APP_MESSAGE, MessageEvent, Unsent
 pub use blocker::{Blocker, MemberLag, NotReady, RoleLag};
 pub use config::{EngineConfig, Timing};
 pub use event::Event;
+pub use gate::Gate;
 pub use input::{Command, Input, Pulse, ReplicateTo, RequestId, StreamId};
 #[cfg(feature = "testkit")]
 #[doc(hidden)]
@@ -70,7 +72,7 @@ pub use protocol::account::name_of;
 pub use reasons::{EvictionReason, StopReason};
 pub(crate) use registry::differences;
 pub use stats::EngineStats;
-pub use status::{Liveness, Member, Phase, RoleHost, RoleStatus, Status, Unplaced};
+pub use status::{Liveness, Member, MemberKeys, Phase, RoleHost, RoleStatus, Status, Unplaced};
 
 pub use crate::roles::{RoleReport, RoleStart};
 
@@ -190,6 +192,7 @@ impl Engine {
             Input::Command(command) => self.command(command),
             Input::Application(pulse) => self.roles.application(&mut self.cx, &self.members, pulse),
             Input::RandomNumber(number) => self.take_new_id(number),
+            Input::KeyRefused { address, keys } => self.transport.key_refused(&mut self.cx, address, keys),
             Input::Messaging(_) => unreachable!("messages were dealt with before"),
         }
         self.back_off();

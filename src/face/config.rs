@@ -39,5 +39,6 @@
 use crate::{cluster::*, discovery, engine::*, id::*, roles::*, signals::*, typed::*};
 
 pub use crate::cluster::{
-    Config, DiscoveryConfig, DiscoveryKind, MonitorConfig, Plumbing, Preset, TimingConfig, keep_connected,
+    Config, DiscoveryConfig, DiscoveryKind, MonitorConfig, Plumbing, Preset, SecurityConfig, TimingConfig,
+    keep_connected,
 };

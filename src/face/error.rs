@@ -43,12 +43,13 @@ use crate::{cluster::*, discovery, engine::*, id::*, roles::*, signals::*, typed
 
 pub use crate::cluster::{
     AddRoleError, ArgumentsError, CallError, CastError, ConfigError, EntropyError, ExplainError, HandOverError,
-    HandlerError, LeaveError, MessageError, OperateError, RemoveRoleError, ServeError, ServerLookupError, StartError,
-    StopError, TableError, WaitError, WriteError,
+    HandlerError, KeyringError, LeaveError, MessageError, OperateError, RemoveRoleError, ServeError, ServerLookupError,
+    StartError, StopError, TableError, WaitError, WriteError,
 };
 pub use crate::engine::{Blocker, Denial, MemberLag, NotReady, RoleLag};
 pub use crate::id::NodeIdError;
 pub use crate::roles::{RoleSpecError, WhatIfError};
+pub use crate::seal::KeyError;
 pub use crate::signals::{SampleError, SignalsError};
 pub use crate::store::StoreWriteError;
 pub use crate::typed::RowError;

@@ -51,7 +51,8 @@
 //! - **Clocks matter a little.** Of two writes the later one wins. Each node reads its host's clock once, at its start,
 //!   and corrects it towards the median of all. A wrong clock is reported ([`Event::ClockAhead`]), and its writes do
 //!   not win permanently. Setting a clock while the node runs changes nothing.
-//! - **Nothing is encrypted or authenticated yet.** Use a network that you trust.
+//! - **Without a key, nothing is encrypted or authenticated.** With one, all of its holders are trusted: see
+//!   [`security`](crate::security).
 //!
 //! # Limits
 //!

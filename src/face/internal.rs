@@ -42,6 +42,10 @@ pub mod roles {
     pub use crate::roles::*;
 }
 
+pub mod seal {
+    pub use crate::seal::*;
+}
+
 pub mod signals {
     pub use crate::signals::*;
 }

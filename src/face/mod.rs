@@ -7,5 +7,6 @@ pub mod internal;
 pub mod load;
 pub mod member;
 pub mod role;
+pub mod security;
 pub mod server;
 pub mod table;

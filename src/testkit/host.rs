@@ -12,11 +12,12 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::pretended::{Habits, Pretended};
 use super::tenant::Tenant;
 use crate::discovery::BeaconTimer;
-use crate::engine::{Engine, EngineConfig, Event, Input, Status, Timing};
+use crate::engine::{Engine, EngineConfig, Event, Gate, Input, Status, Timing};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::Identity;
 use crate::roles::{Balance, RoleSpec};
 use crate::sabotage::{Rule, is_broken};
+use crate::seal::{Beacons, Key, KeySet, Mode};
 use crate::signals::Gauge;
 use crate::store::{Store, StoreConfig};
 use crate::time::{Instant, Now};
@@ -47,6 +48,7 @@ pub struct NodeOptions {
     /// Maximum size of a datagram of rows, and approximate maximum size of a frame, in bytes.
     pub(super) packing: (usize, usize),
     pub(super) habits: Habits,
+    pub(super) keys: KeySet,
 }
 
 impl NodeOptions {
@@ -72,6 +74,7 @@ impl NodeOptions {
             protocol: Versions::OURS,
             packing: (usize::MAX, usize::MAX),
             habits: Habits::default(),
+            keys: KeySet::empty("simulated"),
         }
     }
 
@@ -80,6 +83,22 @@ impl NodeOptions {
     #[must_use]
     pub fn cluster(mut self, name: &str) -> Self {
         name.clone_into(&mut self.cluster);
+        self.keys = self.keys.with_cluster(name);
+        self
+    }
+
+    /// Sets the keys of this node, the most preferred one first. Datagrams and beacons are sealed as in production. Of
+    /// streams, the simulation only checks that both ends share a key.
+    ///
+    /// # Panics
+    ///
+    /// If there are more than four keys, or two with one id.
+    #[must_use]
+    pub fn keys(mut self, keys: &[Key], mode: Mode) -> Self {
+        self.keys = KeySet::empty(&self.cluster).with_mode(mode);
+        if !keys.is_empty() {
+            self.keys = self.keys.with_keys(keys.to_vec()).expect("the keys of a simulated node are valid");
+        }
         self
     }
 
@@ -186,6 +205,11 @@ pub(super) struct SimulatedHost {
     /// When the process started. Its monotonic clock counts from then.
     pub(super) booted: Instant,
     pub(super) engine: Option<Engine>,
+    pub(super) gate: Gate,
+    /// The keys that the process was given last.
+    pub(super) keys: KeySet,
+    /// The beacons that it has received, and the number of those that it has sent.
+    pub(super) beacons: (Beacons, u64),
     pub(super) store: Arc<Store>,
     pub(super) status: Option<Arc<Status>>,
     pub(super) events: Vec<Event>,
@@ -228,9 +252,13 @@ impl SimulatedHost {
         let number = u32::try_from(index).expect("fewer than 2^24 simulated hosts") + 1;
         let ip = Ipv4Addr::from(u32::from(Ipv4Addr::new(10, 0, 0, 0)) + number);
         let store = Arc::new(Store::new(StoreConfig::new(ReplicaId(0), 0)));
+        let address = SocketAddr::from((ip, 4_871));
         Self {
+            gate: Gate::new(Now::default(), ReplicaId(0), address, KeySet::default()),
+            keys: options.keys.clone(),
+            beacons: Default::default(),
             options,
-            address: SocketAddr::from((ip, 4_871)),
+            address,
             generation: 0,
             booted: Instant::ZERO,
             engine: None,
@@ -321,6 +349,8 @@ impl SimulatedHost {
         let mut engine = Engine::new(now, config.clone(), self.store.clone());
         engine.set_packing(self.options.packing.0, self.options.packing.1);
         self.engine = Some(engine);
+        (self.keys, self.beacons) = (self.options.keys.clone(), Default::default());
+        self.gate = Gate::new(now, replica, self.address, self.keys.clone());
         config
     }
 }

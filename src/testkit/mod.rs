@@ -51,7 +51,7 @@ pub use network::{Delay, Network, Rule, RuleGuard};
 pub use pretended::Habits;
 pub use rng::Rng;
 #[doc(hidden)]
-pub use simulation::Attacker;
+pub use simulation::{Attacker, Captured};
 pub use simulation::{Sent, Simulation, Timeout};
 pub use trace::{Diverged, Trace, TraceEntry, TraceError, TraceStep, in_words};
 pub use trial::{Plan, Trial, TrialReport, Violation};

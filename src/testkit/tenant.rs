@@ -15,6 +15,7 @@ use std::task::{Context, Poll};
 
 use crate::engine::{Event, Input, MessageEvent, Reply, RequestId, RoleReport, Status};
 use crate::roles::{FencingToken, InstanceId, RoleStart};
+use crate::seal::KeySet;
 
 /// Carries out the requests of an engine to its application, and returns the actions of the
 /// application. Dropped when its process ends.
@@ -55,6 +56,8 @@ pub(super) trait Tenant: fmt::Debug + Send {
 pub(super) enum Act {
     /// An input for the engine.
     Input(Input),
+    /// The node has other keys.
+    Keys(KeySet),
     /// The application dropped its last handle. The node ends as in a crash.
     End,
 }

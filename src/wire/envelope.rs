@@ -4,7 +4,7 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::sum::{SUM_BYTES, is_sum, sum};
-use super::{MAX_DATAGRAM, MAX_FRAME, Malformed, SAFE_DATAGRAM, Versions};
+use super::{MAX_DATAGRAM, MAX_FRAME, MAX_PLAIN, Malformed, Versions};
 use crate::id::ReplicaId;
 
 /// The kind of a beacon. Discovery reads its body, and its envelope ends after the sum.
@@ -55,10 +55,13 @@ pub fn kind_of(datagram: &[u8]) -> Result<u8, Malformed> {
 pub fn open(kind: u8) -> Vec<u8> {
     // Most datagrams are much smaller than the maximum, and memory for a few hundred bytes is the cheapest.
     let mut datagram = Vec::with_capacity(USUAL);
-    datagram.extend_from_slice(&MAGIC);
-    datagram.extend_from_slice(&[0, 0, 0, kind]);
-    datagram.extend_from_slice(&[0; SUM_BYTES]);
+    datagram.extend_from_slice(&front(0, Versions { low: 0, high: 0 }, kind));
     datagram
+}
+
+/// The bytes of a front, with room for the sum.
+pub fn front(version: u8, versions: Versions, kind: u8) -> [u8; SUMMED] {
+    [MAGIC[0], MAGIC[1], versions.low, versions.high, version, kind, 0, 0, 0, 0]
 }
 
 /// Completes a datagram that [`open`] began, in one of the versions that its sender speaks.
@@ -97,13 +100,13 @@ fn front_of(bytes: &[u8]) -> u64 {
 }
 
 /// Appends a body of at most [`MAX_PADDED`](super::MAX_PADDED) bytes, after its length. With `fill`, pads the datagram
-/// to [`SAFE_DATAGRAM`]: a sender that is not known yet gets no longer answer than it sent.
+/// to [`MAX_PLAIN`]: a sender that is not known yet gets no longer answer than it sent.
 pub fn push_padded(datagram: &mut Vec<u8>, body: &[u8], fill: bool) {
     let length = u16::try_from(body.len()).expect("a body fits a datagram");
     datagram.extend_from_slice(&length.to_be_bytes());
     datagram.extend_from_slice(body);
     if fill {
-        datagram.resize(SAFE_DATAGRAM, 0);
+        datagram.resize(MAX_PLAIN, 0);
     }
 }
 
@@ -194,7 +197,7 @@ mod tests {
     fn padding_is_removed() {
         let mut datagram = Vec::new();
         push_padded(&mut datagram, b"announce", true);
-        assert_eq!(datagram.len(), SAFE_DATAGRAM);
+        assert_eq!(datagram.len(), MAX_PLAIN);
         assert_eq!(split_padded(&datagram), Ok(&b"announce"[..]));
         assert_eq!(split_padded(&datagram[..9]), Err(Malformed));
         assert_eq!(split_padded(&datagram[..1]), Err(Malformed));

@@ -5,6 +5,7 @@
 //! front      'u' 'n' low high version kind | sum (4)              never changes, in any version
 //! datagram   front | cluster (8) | sender (8) | body              at most MAX_DATAGRAM bytes
 //! beacon     front, of kind 0 | body of its own, see discovery
+//! sealed     front, of kinds 240 to 246 | see `seal`
 //! versions   front, of kind 255                                   the only answer to an unreadable version
 //! frame      the first of either side: front | body               at most MAX_FRAME bytes
 //!            every other one: kind | sum (4) | body               at most MAX_FRAME bytes
@@ -26,9 +27,11 @@ mod versions;
 
 pub use codec::{Malformed, decode, decode_prefix, encode, encode_onto, take};
 pub use envelope::{
-    BEACON, Envelope, Front, VERSIONS, cluster_hash, finish, finish_in, kind_of, open, push_padded, split_padded,
-    verify, verify_first,
+    BEACON, Envelope, Front, VERSIONS, cluster_hash, finish, finish_in, front, kind_of, open, push_padded,
+    split_padded, verify, verify_first,
 };
 pub use frame::{finish_frame, open_frame, split_frame};
-pub use limits::{MAX_BODY, MAX_DATAGRAM, MAX_FRAME, MAX_MEMBERS, MAX_PADDED, SAFE_DATAGRAM, SHORT_FRAME};
+pub use limits::{
+    MAX_BODY, MAX_DATAGRAM, MAX_FRAME, MAX_MEMBERS, MAX_PADDED, MAX_PLAIN, SAFE_DATAGRAM, SEAL_BYTES, SHORT_FRAME,
+};
 pub use versions::{PROTOCOL_MAX, PROTOCOL_MIN, Versions};

@@ -20,6 +20,7 @@ mod fenced;
 mod finding;
 mod golden;
 mod joining;
+mod keys;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;
 mod logs;

@@ -14,6 +14,7 @@
 
 mod addresses;
 mod joining;
+mod keys;
 mod names;
 mod roles;
 #[path = "../support/mod.rs"]

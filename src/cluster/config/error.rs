@@ -10,6 +10,7 @@ use crate::discovery::TargetError;
 use crate::id::NodeIdError;
 use crate::membership::TimingError;
 use crate::roles::{RoleSpec, RoleSpecError};
+use crate::seal::KeyError;
 
 /// Maximum length of a cluster name, in bytes.
 pub(super) const MAX_CLUSTER_NAME: usize = 64;
@@ -161,6 +162,25 @@ pub enum ConfigError {
         /// The allowed values.
         wanted: &'static str,
     },
+    /// A key or the list of keys is wrong.
+    #[error("{field}: {why}")]
+    Key {
+        /// The field or the variable.
+        field: &'static str,
+        /// What is wrong.
+        why: KeyError,
+    },
+    /// The key file cannot be read, or holds no valid list of keys.
+    #[error("security.key_file: {}: {why}", path.display())]
+    KeyFile {
+        /// Its path.
+        path: PathBuf,
+        /// What is wrong, and what to do.
+        why: String,
+    },
+    /// Both keys and a key file are set.
+    #[error("security.key_file: keys are set as well; put them into the file, or leave the file out")]
+    KeysAndFile,
     /// Timers do not work together.
     #[error("timing: {0}")]
     Timing(#[from] TimingError),
@@ -225,7 +245,9 @@ impl ConfigError {
             Self::DiscoveryFeature { .. } => "discovery",
             Self::LastPort | Self::PortZero => "port",
             Self::Wildcard { .. } => "bind",
+            Self::KeyFile { .. } | Self::KeysAndFile => "security.key_file",
             Self::Host { field, .. }
+            | Self::Key { field, .. }
             | Self::Target { field, .. }
             | Self::HostPort { field, .. }
             | Self::Address { field, .. }

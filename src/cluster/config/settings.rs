@@ -13,11 +13,13 @@ use super::check::{advertised, check_labels, grace, place, span, targets};
 use super::discovery::DiscoveryConfig;
 use super::error::{self, ConfigError};
 use super::monitor::MonitorConfig;
+use super::security::SecurityConfig;
 use super::timing::TimingConfig;
 use crate::discovery::{LocalAddress, Lookup, Nets, StaticList, Strategy};
 use crate::engine::Timing;
 use crate::id::NodeId;
 use crate::roles::{Balance, RoleSpec};
+use crate::seal::KeySet;
 
 /// The settings of a node.
 ///
@@ -131,6 +133,8 @@ pub struct Config {
     /// allocated. Default: every 30 s.
     #[serde(deserialize_with = "super::monitor::switch")]
     pub monitor: MonitorConfig,
+    /// The keys of this node. Default: none, so any process that reaches the node can join, read and write.
+    pub security: SecurityConfig,
 }
 
 /// The timers for a kind of network: how long a node may be silent before it is suspected.
@@ -163,7 +167,7 @@ impl Config {
     /// The default of [`Config::port`].
     pub const DEFAULT_PORT: u16 = 4_870;
 
-    /// Checks every field, without touching the network. Starting a node does this too.
+    /// Checks every field and the key file, without touching the network. Starting a node does this too.
     pub fn check(&self) -> Result<(), ConfigError> {
         self.settings().map(drop)
     }
@@ -203,6 +207,7 @@ impl Config {
             leave_timeout: span("leave_timeout", self.leave_timeout)?,
             stall_timeout: span("stall_timeout", self.stall_timeout)?,
             monitor: self.monitor,
+            keys: self.security.key_set(&self.cluster)?,
         })
     }
 }
@@ -268,6 +273,7 @@ impl Default for Config {
             own_thread: true,
             stall_timeout: Duration::from_secs(30),
             monitor: MonitorConfig::default(),
+            security: SecurityConfig::default(),
         }
     }
 }
@@ -286,6 +292,7 @@ pub(in crate::cluster) struct Settings {
     pub(in crate::cluster) leave_timeout: Duration,
     pub(in crate::cluster) stall_timeout: Duration,
     pub(in crate::cluster) monitor: MonitorConfig,
+    pub(in crate::cluster) keys: KeySet,
 }
 
 fn roles<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<RoleSpec>, D::Error> {

@@ -15,7 +15,9 @@ use serde::de::DeserializeOwned;
 
 use super::error::ConfigError;
 use super::hint::hint;
+use super::security::without_keys;
 use super::settings::{Config, Preset, with_kinds};
+use crate::seal::{KeySet, Mode};
 use crate::time::span;
 
 /// The prefix of all environment variables.
@@ -56,7 +58,7 @@ impl Config {
             let key = error.span().map_or_else(String::new, |span| key_at(text, span.start));
             let said = error.to_string();
             let message = format!("{}{}", said.trim_end(), hint(&key, &said));
-            ConfigError::Toml { key, message }
+            ConfigError::Toml { key: without_keys(&key), message: without_keys(&message) }
         })
     }
 
@@ -91,6 +93,8 @@ impl Config {
     ///   or a number of milliseconds
     /// - for the [monitor](Config::monitor): `_MONITOR` (`true` or `false`), `_MONITOR_INTERVAL` (a duration),
     ///   `_MONITOR_HISTORY`, `_MONITOR_CPU_WEIGHT`, `_MONITOR_MEMORY_WEIGHT`
+    /// - for [security](Config::security): `_KEYS` or `_KEY` (separated by commas), `_KEY_FILE`, `_KEY_MODE` (`require`
+    ///   or `prefer`); an empty key or file name is an error
     /// - `_ROLES`, `_DISCOVERY`, `_TIMING`: written as in TOML, on one line, such as
     ///   `UNISONO_ROLES='[{ name = "gate-1", kind = "gate" }]'`; they replace all values that were set before
     ///
@@ -112,7 +116,8 @@ impl Config {
             let Some(key) = name.as_ref().to_str().and_then(|name| name.strip_prefix(PREFIX)) else { continue };
             let value = value.as_ref().to_string_lossy();
             let value = value.trim();
-            if !value.is_empty() {
+            // An empty key is probably a secret that was not filled in. The node must not run unprotected then.
+            if !value.is_empty() || ["KEYS", "KEY", "KEY_FILE"].contains(&key) {
                 self.set(key, value)?;
             }
         }
@@ -146,6 +151,12 @@ impl Config {
             "MONITOR_HISTORY" => self.monitor.history = parse(key, value, "a number of samples")?,
             "MONITOR_CPU_WEIGHT" => self.monitor.cpu_weight = parse::<Number>(key, value, "a number")?.0,
             "MONITOR_MEMORY_WEIGHT" => self.monitor.memory_weight = parse::<Number>(key, value, "a number")?.0,
+            "KEYS" | "KEY" => {
+                let field = if key == "KEY" { "UNISONO_KEY" } else { "UNISONO_KEYS" };
+                self.security.keys = KeySet::parse(value).map_err(|why| ConfigError::Key { field, why })?;
+            }
+            "KEY_FILE" => self.security.key_file = Some(value.into()),
+            "KEY_MODE" => self.security.mode = Some(parse(key, value, "`require` or `prefer`")?),
             // Kubernetes sets these for a service named `unisono`.
             _ if key.starts_with("SERVICE_") || key.starts_with("PORT_") => {}
             _ => tracing::warn!("{PREFIX}{key} is not a setting and is ignored; check its spelling"),
@@ -170,7 +181,7 @@ fn list(value: &str) -> Vec<String> {
 fn parse<T: FromStr<Err: Display>>(key: &str, value: &str, wanted: &'static str) -> Result<T, ConfigError> {
     value.parse().map_err(|_| ConfigError::Variable {
         variable: format!("{PREFIX}{key}"),
-        value: value.to_owned(),
+        value: without_keys(value),
         wanted,
         hint: if value.contains("://") { SERVICE_LINK } else { "" },
     })
@@ -257,6 +268,18 @@ impl FromStr for Labels {
             }
         }
         Ok(Self(labels))
+    }
+}
+
+impl FromStr for Mode {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match text {
+            "require" => Ok(Self::Require),
+            "prefer" => Ok(Self::Prefer),
+            _ => Err("no such mode; there are `require` and `prefer`"),
+        }
     }
 }
 

@@ -68,7 +68,7 @@ impl LeaveError {
 }
 
 /// The first few of a list that may be long.
-fn list(items: &[impl ToString]) -> String {
+pub(super) fn list(items: &[impl ToString]) -> String {
     const SHOWN: usize = 5;
     let shown = items.iter().take(SHOWN).map(ToString::to_string).collect::<Vec<_>>().join(", ");
     match items.len().checked_sub(SHOWN) {

@@ -93,7 +93,7 @@ pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
 }
 
 /// Puts a header and an encoded value together.
-pub(super) fn seal(head: &PacketHeader<'_>, body: &[u8]) -> Bytes {
+pub(super) fn assemble(head: &PacketHeader<'_>, body: &[u8]) -> Bytes {
     let mut bytes = wire::encode_onto(Vec::with_capacity(body.len() + 64), head);
     bytes.extend_from_slice(body);
     bytes.into()
@@ -120,7 +120,7 @@ mod tests {
             PacketHeader::NotBegun { call: 1, why: NotBegun::NotUnderstood("no".to_owned()) },
         ];
         for head in heads {
-            let message = seal(&head, b"body");
+            let message = assemble(&head, b"body");
             assert_eq!(open(&message), Ok((head, Bytes::from_static(b"body"))));
         }
         assert_eq!(open(&Bytes::from_static(&[9, 9])), Err(Malformed));

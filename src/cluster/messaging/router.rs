@@ -163,7 +163,7 @@ impl Router {
             number
         };
         let pending = PendingCall { router: self, number, peer, target, outcome };
-        let bytes = packet::seal(&PacketHeader::Call { call: number, to: target }, body);
+        let bytes = packet::assemble(&PacketHeader::Call { call: number, to: target }, body);
         let left = until.saturating_duration_since(Instant::now());
         match self.send(number, peer, left, bytes) {
             Ok(()) => Ok(pending),
@@ -177,11 +177,11 @@ impl Router {
     /// Sends a cast to another node.
     pub(super) fn cast(&self, peer: ReplicaId, target: MessageTarget<'_>, body: &Bytes) -> Result<(), NotBegun> {
         check(body)?;
-        self.send(0, peer, ANSWER, packet::seal(&PacketHeader::Cast { to: target }, body)).map_err(not_taken)
+        self.send(0, peer, ANSWER, packet::assemble(&PacketHeader::Cast { to: target }, body)).map_err(not_taken)
     }
 
     fn answer(&self, to: ReplicaId, head: &PacketHeader<'_>, body: &[u8]) {
-        if let Err(why) = self.send(0, to, ANSWER, packet::seal(head, body)) {
+        if let Err(why) = self.send(0, to, ANSWER, packet::assemble(head, body)) {
             tracing::trace!(%to, ?why, "an answer was not sent, so its call will time out");
         }
     }
@@ -301,7 +301,7 @@ impl Drop for PendingCall<'_> {
             let head = PacketHeader::Forget { call: self.number, to: self.target };
             // An error means that the queue is full or that this node is gone. The receiver then skips the call after
             // its timeout.
-            let _ = self.router.send(0, self.peer, ANSWER, packet::seal(&head, &[]));
+            let _ = self.router.send(0, self.peer, ANSWER, packet::assemble(&head, &[]));
         }
     }
 }

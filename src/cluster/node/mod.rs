@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use tokio::sync::broadcast;
+use tokio::sync::{broadcast, watch};
 
 pub use aborted::Aborted;
 pub(super) use servers::{Servers, locked};
@@ -26,6 +26,7 @@ use super::table::TableContext;
 use crate::driver::{Commander, Driver, Ended, Finders, WatchReceiver};
 use crate::engine::{Event, Phase, Status};
 use crate::id::{NodeId, ReplicaId};
+use crate::seal::KeySet;
 use crate::time::span::millis;
 
 /// How long the calls of a handle wait.
@@ -47,6 +48,7 @@ pub(in crate::cluster) struct Node {
     pub(in crate::cluster) finders: Finders,
     pub(in crate::cluster) servers: Servers,
     pub(in crate::cluster) router: Arc<Router>,
+    pub(in crate::cluster) keys: watch::Sender<KeySet>,
     status: WatchReceiver<Arc<Status>>,
     /// The longest stop grace of a role that was started here, in milliseconds.
     longest_grace_ms: AtomicU64,
@@ -63,11 +65,12 @@ pub(in crate::cluster) struct NodeParts {
     pub(in crate::cluster) local: TableContext,
     pub(in crate::cluster) load: LoadEntry,
     pub(in crate::cluster) router: Arc<Router>,
+    pub(in crate::cluster) keys: watch::Sender<KeySet>,
 }
 
 impl Node {
     pub(in crate::cluster) fn new(parts: NodeParts, driver: Driver) -> Self {
-        let NodeParts { node, address, timeouts, local, load, router } = parts;
+        let NodeParts { node, address, timeouts, local, load, router, keys } = parts;
         Self {
             node,
             address,
@@ -78,6 +81,7 @@ impl Node {
             finders: driver.finders(),
             servers: Servers::new(),
             router,
+            keys,
             status: driver.status(),
             longest_grace_ms: AtomicU64::new(0),
             events: driver.events(),
@@ -95,7 +99,6 @@ impl Node {
     }
 
     /// Emits an event that does not come from the engine.
-    #[cfg(feature = "clouds")]
     pub(in crate::cluster) fn tell(&self, event: Event) {
         if let Some(driver) = self.driver.lock().unwrap_or_else(PoisonError::into_inner).as_ref() {
             driver.tell(event);

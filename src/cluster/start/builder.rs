@@ -10,6 +10,7 @@
 //! its [`StartPlan`] to that host instead of binding ports.
 
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -30,6 +31,7 @@ use crate::discovery::Strategy;
 use crate::driver::BindConfig;
 use crate::driver::guard::called;
 use crate::roles::{Balance, RoleSpec};
+use crate::seal::{Key, Mode};
 
 /// Sets up a node; begin with [`Cluster::builder`]. Every setting has a default, see [`Config`].
 ///
@@ -73,9 +75,29 @@ impl Cluster {
 }
 
 impl Builder {
-    /// Replaces all settings made so far, but not the role factories and strategies.
+    /// Replaces all settings made so far, but not the role factories and strategies. Keys and their mode stay unless
+    /// `config` has its own, so that the order of calls cannot leave a node unprotected.
     pub fn config(mut self, config: Config) -> Self {
-        self.config = config;
+        let before = std::mem::replace(&mut self.config, config).security;
+        self.config.security.fill_from(before);
+        self
+    }
+
+    /// One more key, less preferred than those before it. See [`security`](crate::security).
+    pub fn key(mut self, key: Key) -> Self {
+        self.config.security.keys.push(key);
+        self
+    }
+
+    /// A file with the keys, see [`SecurityConfig::key_file`](crate::config::SecurityConfig::key_file).
+    pub fn key_file(mut self, path: impl Into<PathBuf>) -> Self {
+        self.config.security.key_file = Some(path.into());
+        self
+    }
+
+    /// Whether the node also speaks with nodes without a key.
+    pub fn key_mode(mut self, mode: Mode) -> Self {
+        self.config.security.mode = Some(mode);
         self
     }
 

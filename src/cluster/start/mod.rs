@@ -5,6 +5,7 @@ mod builder;
 mod entropy;
 mod error;
 mod host_name;
+mod key_file;
 mod plan;
 mod run;
 

@@ -9,9 +9,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::sync::watch;
+
+use super::key_file;
 use crate::cluster::Cluster;
 use crate::cluster::config::{Config, MonitorConfig, Settings};
 use crate::cluster::load::LoadEntry;
@@ -25,6 +29,7 @@ use crate::engine::{EngineConfig, Timing};
 use crate::id::NodeId;
 use crate::membership::Identity;
 use crate::roles::{Balance, RoleSpec};
+use crate::seal::KeySet;
 use crate::signals::GaugeBoard;
 use crate::store::Store;
 
@@ -57,6 +62,8 @@ pub(crate) struct Handle {
     timeouts: HandleTimeouts,
     pub(super) monitor: MonitorConfig,
     handlers: Handlers,
+    pub(crate) keys: watch::Sender<KeySet>,
+    key_file: Option<PathBuf>,
     made: WatchSender<Option<Cluster>>,
 }
 
@@ -88,6 +95,7 @@ impl StartPlan {
             leave: settings.leave_timeout,
             stop_grace: settings.stop_grace,
         };
+        let (keys, key_file) = (watch::Sender::new(settings.keys.clone()), config.security.key_file.clone());
         Self {
             cluster: config.cluster.clone(),
             node: settings.node.clone(),
@@ -98,7 +106,7 @@ impl StartPlan {
             roles: config.roles.clone(),
             runner: Box::new(factories.into_runner(made.reader())),
             stop_grace: settings.stop_grace,
-            handle: Handle { timeouts, monitor: settings.monitor, handlers, made },
+            handle: Handle { timeouts, monitor: settings.monitor, handlers, keys, key_file, made },
         }
     }
 
@@ -128,10 +136,13 @@ impl Handle {
         let local = TableContext::new(store, clock.clone(), &node, driver.end());
         let here = Here { node: node.clone(), statuses: driver.status(), gone: local.gone() };
         let router = Router::new(here, driver.messaging(), clock);
-        let parts = NodeParts { node, address, timeouts: self.timeouts, local, load, router };
+        let parts = NodeParts { node, address, timeouts: self.timeouts, local, load, router, keys: self.keys };
         let cluster = Cluster::counted(Arc::new(Node::new(parts, driver)));
         // An error does no harm: the names were checked before, and a node that is gone answers no calls.
         let _ = self.handlers.serve(&cluster);
+        if let Some(path) = self.key_file {
+            key_file::follow(&cluster, path);
+        }
         self.made.set(Some(cluster.uncounted()));
         cluster
     }

@@ -82,6 +82,7 @@ pub(super) fn run(
         store: store.clone(),
         clock: clock.clone(),
         cluster,
+        keys: handle.keys.subscribe(),
         strategies: discovery.strategies,
         replica,
         draw: entropy::number,

@@ -61,6 +61,8 @@ async fn a_newcomer_gets_in(addresses: &[Ipv4Addr]) {
         }
     }
     assert!(count(&node.driver.counts().streams_refused) >= 1_024 - OTHERS as u64);
+    // The newcomer may get the port of a stream that has ended.
+    while node.inputs.try_recv().is_ok() {}
     let mut newcomer = open(Ipv4Addr::LOCALHOST, &node).await;
     newcomer.write_all(&HELLO).await.unwrap();
     let stream = number(&mut node, &newcomer).await;

@@ -3,6 +3,8 @@
 mod beacons;
 mod bounds;
 mod floods;
+#[cfg(feature = "encryption")]
+mod keys;
 mod tasks;
 mod traffic;
 
@@ -91,6 +93,7 @@ struct Node {
 /// The settings of a node. Each test changes what it is about.
 struct Setup {
     cluster: String,
+    keys: tokio::sync::watch::Receiver<crate::seal::KeySet>,
     beacon: bool,
     strategies: Vec<Box<dyn Strategy>>,
     build: Build,
@@ -102,6 +105,7 @@ impl Default for Setup {
         Self {
             cluster: "test".to_owned(),
             beacon: false,
+            keys: tokio::sync::watch::channel(Default::default()).1,
             strategies: Vec::new(),
             build: Box::new(|_, _| Box::pin(std::future::pending())),
             stop_grace: Duration::from_secs(5),
@@ -148,6 +152,7 @@ impl Node {
             engine: Scripted { shared: Arc::clone(&shared), inputs: sender, status: status(replica) },
             store,
             clock: clock.clone(),
+            keys: setup.keys,
             cluster: setup.cluster,
             strategies: setup.strategies,
             replica,

@@ -122,6 +122,14 @@ pub enum NotReady {
     },
     /// The cluster has its maximum number of members.
     Full,
+    /// It knows no other node, and one that its discovery named shares no key with it. It waits for the first 30 s after
+    /// its start, and then founds a cluster of its own.
+    NoCommonKey {
+        /// The address of that node.
+        address: SocketAddr,
+        /// The keys of this node. Empty if it has none.
+        keys: Vec<crate::seal::KeyId>,
+    },
 }
 
 /// How a member of the view differs from the others.

@@ -48,6 +48,7 @@ impl fmt::Display for NotReady {
             Self::NoCommonProtocol { address, theirs, ours } => {
                 write!(f, "the member at {address} speaks protocol {theirs}, this node {ours}; update the older one")
             }
+            Self::NoCommonKey { address, keys } => super::key_text::refused(f, *address, keys),
             Self::Full => write!(f, "the cluster has {MAX_MEMBERS} members, and takes no more; let others leave"),
         }
     }

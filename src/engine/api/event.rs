@@ -10,6 +10,7 @@ use crate::engine::status::Unplaced;
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::DownCause;
 use crate::roles::{Balance, FencingToken, RoleOrigin, RoleSpec};
+use crate::seal::{KeyId, NotAuthentic, RekeyReason};
 use crate::wire::Versions;
 
 /// Something that happened in the cluster.
@@ -411,5 +412,37 @@ pub enum Event {
         replica: ReplicaId,
         /// The number of rows.
         rows: u64,
+    },
+    /// This node refuses the datagrams of another process, see [`security`](crate::security). Reported once an hour for
+    /// each address.
+    NotAuthentic {
+        /// Their source, which can be forged.
+        address: SocketAddr,
+        /// The reason.
+        why: NotAuthentic,
+    },
+    /// Another process says that it shares no key with this node. Reported once an hour for each address.
+    KeyRefused {
+        /// Its address.
+        address: SocketAddr,
+        /// The keys of this node. Empty if it has none.
+        keys: Vec<KeyId>,
+    },
+    /// The keys of this node, their order or its mode have changed.
+    KeysChanged {
+        /// The keys from now on, the most preferred one first.
+        keys: Vec<KeyId>,
+        /// The mode from now on.
+        mode: crate::seal::Mode,
+    },
+    /// The key file cannot be used, so this node keeps its keys. Reported once for each reason.
+    KeyFileIgnored {
+        /// The file, what is wrong with it, and what to do.
+        why: String,
+    },
+    /// This node has derived new secrets from its keys. Datagrams that were under way to it are lost.
+    Rekeyed {
+        /// The reason.
+        why: RekeyReason,
     },
 }

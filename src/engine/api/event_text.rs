@@ -12,10 +12,12 @@ use std::time::Duration;
 use tracing::Level;
 
 use super::event::Event;
+use super::key_text;
 use super::reasons::EvictionReason;
 use super::status::Unplaced;
 use crate::id::{NodeId, ReplicaId};
 use crate::roles::RoleOrigin;
+use crate::seal::RekeyReason;
 
 /// Planned moves and restarts cause shorter gaps. Only longer ones are logged as information.
 const LONG_GAP: Duration = Duration::from_secs(10);
@@ -160,6 +162,11 @@ fn conflict_text(f: &mut fmt::Formatter<'_>, event: &Event) -> fmt::Result {
                 "the node at {address} speaks protocol {theirs} and this node speaks {ours}; update the older one"
             )
         }
+        Event::NotAuthentic { address, why } => key_text::not_authentic(f, *address, *why),
+        Event::KeyRefused { address, keys } => key_text::refused(f, *address, keys),
+        Event::KeysChanged { keys, mode } => key_text::changed(f, keys, *mode),
+        Event::KeyFileIgnored { why } => write!(f, "this node keeps its keys: {why}"),
+        Event::Rekeyed { why } => key_text::rekeyed(f, *why),
         Event::ReplicaChanged { old, new } => {
             write!(
                 f,
@@ -201,6 +208,10 @@ impl Event {
             | Self::NameTaken { .. }
             | Self::SchemaDiffers { .. }
             | Self::NoCommonProtocol { .. }
+            | Self::NotAuthentic { .. }
+            | Self::KeyRefused { .. }
+            | Self::KeyFileIgnored { .. }
+            | Self::Rekeyed { why: RekeyReason::Restored }
             | Self::ReplicaChanged { .. } => Level::WARN,
             Self::Joined { .. }
             | Self::Down { .. }
@@ -224,6 +235,8 @@ impl Event {
             | Self::Evicted { .. }
             | Self::MachineTaken { .. }
             | Self::OtherCluster { .. }
+            | Self::KeysChanged { .. }
+            | Self::Rekeyed { .. }
             | Self::AddressChanged { .. } => Level::INFO,
             Self::Suspected { .. }
             | Self::Converged { .. }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::engine::AppMessage;
 use crate::id::{NodeId, ReplicaId};
 use crate::roles::{RoleReport, RoleSpec};
+use crate::seal::KeyId;
 
 /// The number that a node gives to one of its streams.
 ///
@@ -107,6 +108,13 @@ pub enum Input {
     Application(Pulse),
     /// The random number that [`Output::RequestRandomNumber`](crate::engine::Output::RequestRandomNumber) asked for.
     RandomNumber(u64),
+    /// The process at an address says that it shares no key with this node. The [`Gate`](crate::engine::Gate) reports this.
+    KeyRefused {
+        /// The address.
+        address: SocketAddr,
+        /// The keys of this node.
+        keys: Vec<KeyId>,
+    },
 }
 
 /// Whether the runtime of the application responds, if the node does not run on that runtime itself.
@@ -211,6 +219,11 @@ pub enum Command {
         request: RequestId,
         /// The change.
         change: crate::roles::WhatIf,
+    },
+    /// Return which keys the members hold.
+    Keys {
+        /// The number that the reply carries.
+        request: RequestId,
     },
 }
 

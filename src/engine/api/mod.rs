@@ -7,6 +7,7 @@ pub(super) mod config;
 pub(super) mod event;
 mod event_text;
 pub(super) mod input;
+mod key_text;
 pub(super) mod output;
 pub(super) mod reasons;
 pub(super) mod stats;

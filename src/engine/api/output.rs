@@ -172,6 +172,8 @@ pub enum Reply {
     Explained(Option<Box<crate::roles::Explanation>>),
     /// The roles that would move.
     Moves(Result<Vec<crate::roles::Move>, crate::roles::WhatIfError>),
+    /// The other members that are not Down. The [`Gate`](crate::engine::Gate) adds their keys.
+    Keys(Vec<crate::engine::MemberKeys>),
 }
 
 impl Reply {

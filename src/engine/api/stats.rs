@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::engine::message::kind;
+use crate::seal::SealStats;
 use crate::wire;
 
 /// Counters of an engine since its start.
@@ -83,6 +84,8 @@ pub struct EngineStats {
     /// How often this node lengthened its timers, because members of a large cluster or its own timers were late. If
     /// this keeps rising, hosts or network are overloaded, or the preset is too fast for the network.
     pub backoffs: u64,
+    /// What was sealed and refused. The other counters are of plain bytes: a key adds about 60 to each datagram.
+    pub seal: SealStats,
 }
 
 impl EngineStats {

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::{NodeId, ReplicaId};
 use crate::roles::{ClaimState, FencingToken, InstanceId, RoleOrigin, RoleSpec};
+use crate::seal::{KeyId, Protection};
 
 /// The phase of a node in its cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -60,6 +61,26 @@ pub struct Member {
     /// of this node, which continues from the time of its host at the start.
     #[serde(default)]
     pub since_ms: u64,
+}
+
+/// Which keys another member holds, as far as this node knows.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct MemberKeys {
+    /// Its name.
+    pub node: NodeId,
+    /// The address at which it listens.
+    pub address: SocketAddr,
+    /// Its keys, the most preferred one first. Empty if it has sent nothing that this node could open.
+    pub keys: Vec<KeyId>,
+    /// How the traffic with it is protected.
+    pub protection: Protection,
+}
+
+impl MemberKeys {
+    pub(in crate::engine) fn plain(member: &Member) -> Self {
+        Self { node: member.node.clone(), address: member.address, keys: Vec::new(), protection: Protection::Plain }
+    }
 }
 
 impl Member {
@@ -199,6 +220,11 @@ pub struct Status {
 }
 
 impl Status {
+    /// The other members that are not Down.
+    pub(crate) fn others(&self) -> impl Iterator<Item = &Member> {
+        self.members.iter().filter(|member| member.replica != self.replica && member.liveness != Liveness::Down)
+    }
+
     /// Finds a role by its name.
     pub fn role(&self, role: &str) -> Option<&RoleStatus> {
         let place = self.roles.binary_search_by(|entry| entry.spec.name.as_str().cmp(role)).ok()?;

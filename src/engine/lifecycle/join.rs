@@ -196,7 +196,7 @@ impl Joining {
             cx.timers.set_earlier(Timer::Join, self.pause_until);
             return false;
         }
-        if !is_kept_out && self.may_found(cx, members, &there) {
+        if !is_kept_out && transport.refused_for_key(cx, members).is_none() && self.may_found(cx, members, &there) {
             // A member that is being asked now may have got a cluster since its last answer.
             if !self.is_awaited(now, cx.answer_within()) {
                 return true;

@@ -146,7 +146,7 @@ impl Queries {
             return Some(Blocker::NameTaken { node: node.clone(), address: *address });
         }
         if !cx.formed() {
-            let why = names.kept_out(cx, transport);
+            let why = names.kept_out(cx, transport).or_else(|| transport.refused_for_key(cx, members));
             let why = why.unwrap_or(NotReady::NotAdmitted { known: members.alive.len() });
             return Some(Blocker::NotReady { why });
         }

@@ -210,10 +210,10 @@ impl Replication {
         let addresses: Vec<_> = targets.iter().filter_map(|target| members.address_of(*target)).collect();
         for body in bodies {
             // All protocol versions share the body; only the front differs.
-            let mut sealed = BTreeMap::new();
+            let mut finished = BTreeMap::new();
             for to in &addresses {
                 let version = transport.versions.version_for(*to);
-                let bytes = sealed
+                let bytes = finished
                     .entry(version)
                     .or_insert_with(|| transport.versions.finish_in(version, body.clone()))
                     .clone();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::engine::members::LARGE_CLUSTER;
 use crate::engine::stages::LeaveTimeouts;
-use crate::engine::{Command, Denial, Engine, Reply, RequestId, Timing};
+use crate::engine::{Command, Denial, Engine, MemberKeys, Reply, RequestId, Timing};
 use crate::roles::RoleChange;
 
 impl Engine {
@@ -18,6 +18,10 @@ impl Engine {
             Command::Stats { request } => {
                 let reply = Reply::Stats(Box::new(self.stats()));
                 self.cx.reply(request, reply);
+            }
+            Command::Keys { request } => {
+                let members = self.status().others().map(MemberKeys::plain).collect();
+                self.cx.reply(request, Reply::Keys(members));
             }
             Command::Explain { request, role } => self.roles.explain(&mut self.cx, request, &role),
             Command::WhatIf { request, change } => self.roles.what_if(&mut self.cx, request, &change),

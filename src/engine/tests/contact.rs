@@ -149,7 +149,7 @@ fn a_restarted_node_announces_itself_although_it_hears_what_was_for_its_predeces
     let answer = sent(&mut larry, &self::harry());
     hears(&mut harry, &self::larry(), answer);
     let announced = sent(&mut harry, &self::larry());
-    assert_eq!(announced.iter().map(Bytes::len).collect::<Vec<_>>(), [wire::SAFE_DATAGRAM]);
+    assert_eq!(announced.iter().map(Bytes::len).collect::<Vec<_>>(), [wire::MAX_PLAIN]);
     hears(&mut larry, &self::harry(), announced);
     assert!(lists(&larry, &self::harry()));
 }
@@ -335,7 +335,7 @@ fn a_flood_of_forged_datagrams_does_not_keep_a_newcomer_out() {
     assert!(larry.stats().over_rate > 5_000);
     sent(&mut larry, &harry());
     says(&mut larry, &harry(), &ControlMessage::Pong(number));
-    assert_eq!(sent(&mut larry, &harry()).iter().map(Bytes::len).collect::<Vec<_>>(), [wire::SAFE_DATAGRAM]);
+    assert_eq!(sent(&mut larry, &harry()).iter().map(Bytes::len).collect::<Vec<_>>(), [wire::MAX_PLAIN]);
 }
 
 #[test]

@@ -9,7 +9,7 @@
 //!
 //! | What names the address | The step that waits for the answer |
 //! |---|---|
-//! | a strategy or a beacon | this node announces itself there, in a datagram of 1,200 bytes |
+//! | a strategy or a beacon | this node announces itself there, in a datagram of full length |
 //! | a datagram of SWIM that says to come from there | it is handled |
 //! | gossip, news or the admission by a member | the process comes into the member list |
 //! | a ping from there, which the answer asks back | none: the other side has the next step |
@@ -92,6 +92,8 @@ struct Contact {
     found: bool,
     /// Whether a beacon named it.
     calls: bool,
+    /// Whether a strategy named it.
+    named: bool,
     told: bool,
 }
 
@@ -145,6 +147,7 @@ impl Contacts {
             steps: AwaitingProof::default(),
             found: false,
             calls: false,
+            named: false,
             told: false,
         })
     }
@@ -194,11 +197,17 @@ impl Transport {
         self.contacts.0.get(&address).is_some_and(|contact| contact.found)
     }
 
+    /// Whether a strategy named this address, and not a beacon.
+    pub(in crate::engine) fn is_named(&self, address: SocketAddr) -> bool {
+        self.contacts.0.get(&address).is_some_and(|contact| contact.named)
+    }
+
     /// Pings an address, and announces this node there once it has answered. `calls` if a beacon named it.
     pub(in crate::engine) fn ping(&mut self, cx: &mut Context, members: &Members, address: SocketAddr, calls: bool) {
         let contact = self.contacts.of(cx.now.instant, address);
         contact.steps.announces = true;
         (contact.found, contact.calls) = (true, contact.calls | calls);
+        contact.named |= !calls;
         self.ask(cx, members, address);
     }
 

@@ -58,7 +58,7 @@ impl Transport {
         message: &ControlMessage,
     ) {
         let bytes = wire::encode_onto(cx.envelope(kind::MESSAGE).open(), message);
-        if bytes.len() > wire::SAFE_DATAGRAM {
+        if bytes.len() > wire::MAX_PLAIN {
             cx.stats.oversized += 1;
             return;
         }

@@ -12,7 +12,7 @@ use crate::time::Instant;
 use crate::wire;
 
 /// Minimum time before the event is repeated.
-const AGAIN: Duration = Duration::from_secs(3_600);
+pub(in crate::engine) const AGAIN: Duration = Duration::from_secs(3_600);
 
 /// Minimum pause between two reports while there are more keys than a throttle remembers.
 const CROWDED: Duration = Duration::from_secs(60);
@@ -21,7 +21,7 @@ const CROWDED: Duration = Duration::from_secs(60);
 const LONGEST_NAME: usize = 64;
 
 /// A throttle for reports. It remembers at most [`Throttle::MOST`] keys that were reported lately.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(in crate::engine) struct Throttle<K> {
     at: BTreeMap<K, Instant>,
     last: Option<Instant>,

@@ -4,6 +4,7 @@ pub(super) mod budget;
 pub(super) mod contact;
 pub(super) mod datagrams;
 pub(super) mod foreign_clusters;
+mod key_refusals;
 pub(super) mod newcomers;
 pub(super) mod protocol_versions;
 pub(super) mod rate_limiter;
@@ -11,6 +12,7 @@ pub(super) mod rate_limiter;
 use budget::Budget;
 use contact::Contacts;
 use foreign_clusters::ForeignClusters;
+use key_refusals::KeyRefusals;
 use newcomers::Subnets;
 use protocol_versions::ProtocolVersions;
 use rate_limiter::RateLimiter;
@@ -28,6 +30,7 @@ pub(in crate::engine) struct Transport {
     pub(in crate::engine) contacts: Contacts,
     pub(in crate::engine) subnets: Subnets,
     pub(in crate::engine) foreign_clusters: ForeignClusters,
+    key_refusals: KeyRefusals,
 }
 
 impl Transport {
@@ -39,6 +42,7 @@ impl Transport {
             contacts: Contacts::default(),
             subnets: Subnets::default(),
             foreign_clusters: ForeignClusters::default(),
+            key_refusals: KeyRefusals::new(now),
         }
     }
 }

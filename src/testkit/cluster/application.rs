@@ -14,7 +14,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::cluster::Cluster;
 use crate::cluster::start::{Handle, StartedNode};
@@ -23,6 +23,7 @@ use crate::driver::role_task::Roles;
 use crate::driver::{Clock, RoleRunner};
 use crate::engine::{Event, Input, MessageEvent, Reply, RequestId, RoleReport, Status};
 use crate::roles::{FencingToken, InstanceId, RoleStart};
+use crate::seal::KeySet;
 use crate::signals::GaugeBoard;
 use crate::testkit::host::SimulatedHost;
 use crate::testkit::tenant::{Act, Tenant};
@@ -33,6 +34,7 @@ pub(super) struct Application {
     orders: Orders,
     roles: Roles,
     written: mpsc::Receiver<()>,
+    keys: watch::Receiver<KeySet>,
     /// Ends when the application drops its last handle.
     keep_alive: oneshot::Receiver<Infallible>,
 }
@@ -60,7 +62,7 @@ impl Application {
             board,
             clock,
         };
-        host.tenant = Some(Box::new(Self { port, orders, roles, written, keep_alive }));
+        host.tenant = Some(Box::new(Self { port, orders, roles, written, keys: handle.keys.subscribe(), keep_alive }));
         handle.make(run, driver)
     }
 
@@ -115,6 +117,10 @@ impl Tenant for Application {
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<Act> {
         if Pin::new(&mut self.keep_alive).poll(context).is_ready() {
             return Poll::Ready(Act::End);
+        }
+        // As in the event loop, the keys are checked before each input.
+        if self.keys.has_changed().unwrap_or(false) {
+            return Poll::Ready(Act::Keys(self.keys.borrow_and_update().clone()));
         }
         if let Poll::Ready(Some(())) = self.written.poll_recv(context) {
             return Poll::Ready(Act::Input(Input::StoreChanged));

@@ -131,7 +131,8 @@ impl Stage {
         let skew_ms = there.as_ref().map_or(0, |(index, _)| self.simulation.hosts[index.0].options.skew_ms);
         // The plan was checked with this name.
         let named = NodeOptions::named(node);
-        let options = NodeOptions { cluster, timing, kinds, labels, balance, roles, skew_ms, ..named };
+        let keys = handle.keys.borrow().clone();
+        let options = NodeOptions { cluster, keys, timing, kinds, labels, balance, roles, skew_ms, ..named };
         let (index, wall) = match there {
             Some((index, wall)) => {
                 self.simulation.hosts[index.0].options = options;

@@ -33,6 +33,7 @@ mod policies;
 mod quiescence;
 mod role_count;
 mod same_assignment;
+mod sealing;
 mod survivor;
 
 use std::time::Duration;
@@ -88,6 +89,7 @@ pub(crate) trait Invariant {
 pub(crate) fn all() -> Vec<Box<dyn Invariant>> {
     vec![
         Box::<caps::Caps>::default(),
+        Box::new(sealing::Sealing),
         Box::<dots::Dots>::default(),
         Box::new(outranks::Outranks),
         Box::<known_is_held::KnownIsHeld>::default(),

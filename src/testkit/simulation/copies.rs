@@ -31,11 +31,15 @@ impl Simulation {
         let mut copy = SimulatedHost::new(index, original.options.clone());
         (copy.engine, copy.store) = (Some(engine), store);
         (copy.generation, copy.booted, copy.accepted) = (generation, original.booted, original.accepted);
+        (copy.gate, copy.keys, copy.beacons) = (original.gate.clone(), original.keys.clone(), original.beacons.clone());
         copy.status.clone_from(&original.status);
         (copy.tasks, copy.pretended) = (original.tasks.clone(), original.pretended.clone());
         copy.start_calling(self.now, self.seed);
         let address = copy.address;
         self.hosts.push(copy);
+        // The copy sends nothing before it has its address.
+        let now = self.now_at(NodeIndex(index));
+        self.hosts[index].gate.inward(now, Input::Moved { address });
         for (_, _, stream) in streams {
             self.handle(index, Input::Closed { stream });
         }

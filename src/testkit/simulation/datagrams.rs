@@ -20,6 +20,9 @@ impl Simulation {
     }
 
     pub(super) fn datagram(&mut self, from: usize, to: SocketAddr, bytes: Bytes) {
+        if let Some(wiretap) = &mut self.wiretap {
+            wiretap.sent(&self.hosts[from], to, &bytes);
+        }
         if let Some(account) = &mut self.account {
             let (count, length) = account.entry(name_of(&bytes)).or_default();
             (*count, *length) = (*count + 1, *length + bytes.len() as u64);

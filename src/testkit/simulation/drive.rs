@@ -6,9 +6,9 @@ use rand::RngExt;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{Happening, Simulation};
-use crate::engine::{Engine, Input, Output};
+use crate::engine::{Input, Output};
 use crate::id::ReplicaId;
-use crate::testkit::host::{NodeIndex, OWN_BUFFER};
+use crate::testkit::host::{NodeIndex, OWN_BUFFER, SimulatedHost};
 use crate::testkit::network::Link;
 use crate::testkit::trace::{TraceStep, hash_output};
 use crate::time::Instant;
@@ -128,16 +128,22 @@ impl Simulation {
 
     pub(super) fn handle(&mut self, host: usize, input: Input) {
         let now = self.now_at(NodeIndex(host));
-        let Some(engine) = &mut self.hosts[host].engine else { return };
+        if self.hosts[host].engine.is_none() {
+            return;
+        }
         if let Input::Datagram { bytes, .. } | Input::Frame { bytes, .. } = &input {
             self.trace_hash = xxh3_64_with_seed(bytes, self.trace_hash);
         }
         let when = self.trace_hash ^ self.now.as_nanos() ^ now.wall_ms.rotate_left(32);
         self.trace_hash = xxh3_64_with_seed(&(host as u64).to_be_bytes(), when);
-        if let Some(recorder) = &mut self.recorder {
-            recorder.step(self.now, now, host, || TraceStep::Input(input.clone()));
+        if let Some(input) = self.pass_gate(host, now, input) {
+            if let Some(recorder) = &mut self.recorder {
+                recorder.step(self.now, now, host, || TraceStep::Input(input.clone()));
+            }
+            if let Some(engine) = &mut self.hosts[host].engine {
+                engine.handle(now, input);
+            }
         }
-        engine.handle(now, input);
         self.drain(host);
     }
 
@@ -183,6 +189,7 @@ impl Simulation {
 
     fn call(&mut self, host: usize) {
         let is_alone = self.hosts[host].pace.is_alone();
+        let datagrams = self.seal_beacon(host);
         for other in 0..self.hosts.len() {
             let link = Link { from: NodeIndex(host), to: NodeIndex(other) };
             if other == host || !self.hosts[other].plugged || !self.network.hears_beacons(link.from, link.to) {
@@ -190,8 +197,8 @@ impl Simulation {
             }
             for copy in self.network.copies(&mut self.random, self.now, link, 64) {
                 // A beacon with flipped bits has a wrong checksum, so no node accepts it.
-                if copy.flips == 0 {
-                    let input = self.beacon_heard(host, other);
+                for datagram in datagrams.iter().filter(|_| copy.flips == 0) {
+                    let Some(input) = self.open_beacon(host, other, datagram) else { continue };
                     // Beacons of other clusters and versions must not delay the receiver's own beacons.
                     let is_alone = is_alone || !matches!(input, Input::Beacon { .. });
                     self.schedule(copy.after, Happening::Call { host: other, is_alone, input });
@@ -201,7 +208,7 @@ impl Simulation {
     }
 
     /// The input that discovery derives from a beacon.
-    fn beacon_heard(&self, host: usize, other: usize) -> Input {
+    pub(super) fn beacon_heard(&self, host: usize, other: usize) -> Input {
         let (address, caller) = (self.hosts[host].address, &self.hosts[host].options);
         let hearer = &self.hosts[other].options;
         if !hearer.protocol.has(caller.protocol.low) {
@@ -216,11 +223,15 @@ impl Simulation {
         }
     }
 
-    fn drain(&mut self, host: usize) {
-        while let Some(output) = self.hosts[host].engine.as_mut().and_then(Engine::poll_output) {
-            if let Some(recorder) = &mut self.recorder {
-                recorder.output(&output);
-            }
+    /// The next output of a process. A trace has it as the engine gave it, before it is sealed.
+    fn next_output(&mut self, host: usize) -> Option<Output> {
+        let SimulatedHost { engine: Some(engine), gate, .. } = &mut self.hosts[host] else { return None };
+        let mut record = |output: &Output| self.recorder.iter_mut().for_each(|recorder| recorder.output(output));
+        gate.outward(|| engine.poll_output().inspect(&mut record))
+    }
+
+    pub(super) fn drain(&mut self, host: usize) {
+        while let Some(output) = self.next_output(host) {
             // Datagrams and frames are hashed on arrival, and a status follows from the other outputs. What a stream is
             // for changes nothing that a node sends.
             let is_hashed = !matches!(

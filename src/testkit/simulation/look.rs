@@ -100,9 +100,12 @@ impl Simulation {
         self.hosts[node.0].paused
     }
 
-    /// Whether both hosts are up and no rule applies between them, except for separate broadcast domains.
+    /// Whether both hosts are up, their keys match, and no rule applies between them, except for separate broadcast domains.
     pub(crate) fn is_clear(&self, one: NodeIndex, other: NodeIndex) -> bool {
-        self.hosts[one.0].plugged && self.hosts[other.0].plugged && self.network.is_clear(one, other)
+        self.hosts[one.0].plugged
+            && self.hosts[other.0].plugged
+            && self.network.is_clear(one, other)
+            && self.may_connect(one.0, other.0)
     }
 
     /// Whether all nodes that run see each other as alive, agree, and hold equal tables.

@@ -12,11 +12,13 @@ mod copies;
 mod datagrams;
 mod drive;
 mod faults;
+mod keys;
 mod look;
 mod queue;
 mod streams;
 mod tasks;
 mod tenants;
+mod wiretap;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -30,6 +32,7 @@ pub use self::attacker::Attacker;
 use self::queue::EventQueue;
 use self::streams::{Pipe, StreamEnd};
 use self::tasks::Turn;
+pub use self::wiretap::Captured;
 use super::host::{NodeIndex, NodeOptions, SimulatedHost};
 use super::network::{Carrier, Network, Way};
 use super::trace::{Recorder, Trace, TraceStep};
@@ -113,6 +116,7 @@ pub struct Simulation {
     /// The number of bytes in datagrams to each address at which there is no host.
     astray: BTreeMap<SocketAddr, u64>,
     bottleneck: bottleneck::Bottleneck,
+    wiretap: Option<wiretap::Wiretap>,
 }
 
 /// Number of datagrams sent, and their total length in bytes, by kind.
@@ -140,6 +144,7 @@ impl Simulation {
             account: None,
             astray: BTreeMap::new(),
             bottleneck: bottleneck::Bottleneck::default(),
+            wiretap: None,
         }
     }
 

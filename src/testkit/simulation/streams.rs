@@ -53,6 +53,7 @@ pub(super) struct Pipe {
     unaccepted: bool,
     /// The driver of this end takes frames of full length.
     takes_long: bool,
+    is_sealed: bool,
 }
 
 #[derive(Debug)]
@@ -66,7 +67,7 @@ enum PendingStream {
 }
 
 impl Pipe {
-    fn new(far: StreamEnd, now: Instant) -> Self {
+    fn new(far: StreamEnd, now: Instant, is_sealed: bool) -> Self {
         Self {
             far,
             last: now,
@@ -77,6 +78,7 @@ impl Pipe {
             ending: false,
             unaccepted: false,
             takes_long: false,
+            is_sealed,
         }
     }
 }
@@ -109,18 +111,36 @@ impl Simulation {
             _ if self.hosts[target].engine.is_none() || opening == Opening::Refused => {
                 self.input(from, after * 2, fail(true));
             }
+            _ if !self.may_connect(from, target) => {
+                self.input(from, after * 2, Input::Connected { stream });
+                self.input(from, after * 4, Input::Closed { stream });
+            }
             _ => {
+                let is_sealed = self.hosts[from].keys.seals_with(&self.hosts[target].keys);
+                // The first frame waits for the round trip of the handshake.
+                let first = if is_sealed { after * 5 } else { after };
                 self.hosts[target].accepted += 1;
                 let far = (target, self.hosts[target].generation, StreamId(self.hosts[target].accepted * 2 + 1));
                 let near = (from, self.hosts[from].generation, stream);
-                self.pipes.insert(near, Pipe::new(far, self.now + after));
-                self.pipes.insert(far, Pipe::new(near, self.now + after * 2));
+                self.pipes.insert(near, Pipe::new(far, self.now + first, is_sealed));
+                self.pipes.insert(far, Pipe::new(near, self.now + after * 2, is_sealed));
                 if opening == Opening::Accepted {
                     self.input(target, after, Input::Accepted { stream: far.2, from: self.hosts[from].address });
                 } else if let Some(pipe) = self.pipes.get_mut(&far) {
                     pipe.unaccepted = true;
                 }
                 self.input(from, after * 2, Input::Connected { stream });
+            }
+        }
+    }
+
+    /// Closes the streams that the driver closes when the keys of a process change.
+    pub(super) fn close_revoked(&mut self, host: usize) {
+        for near in self.ends_of(host, self.hosts[host].generation) {
+            let Some(&Pipe { far, is_sealed, .. }) = self.pipes.get(&near) else { continue };
+            let keys = &self.hosts[host].keys;
+            if !(keys.is_empty() || (is_sealed && keys.seals_with(&self.hosts[far.0].keys))) {
+                self.reset(near, far);
             }
         }
     }

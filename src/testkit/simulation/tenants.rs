@@ -94,6 +94,7 @@ impl Simulation {
                         }
                         self.input(index, Duration::ZERO, input);
                     }
+                    Act::Keys(keys) => self.give_keys(index, keys),
                     Act::End => self.kill(NodeIndex(index)),
                 }
             }

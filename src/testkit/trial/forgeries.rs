@@ -64,7 +64,7 @@ impl Course {
     /// Attacks some of the clusters that are at rest, and requires that they recover.
     pub(super) fn attack_at_rest(&mut self) -> Result<(), BrokenInvariant> {
         let mut rng = Rng::new(self.simulation.seed() ^ 0x666f_7267_6564);
-        if !rng.percent(ATTACKED) {
+        if self.keys.is_some() || !rng.percent(ATTACKED) {
             return Ok(());
         }
         // They assume that all senders are honest.

@@ -294,6 +294,7 @@ impl Course {
     /// Ends all faults and starts all hosts.
     pub(super) fn mend(&mut self) -> Result<(), BrokenInvariant> {
         self.say(format_args!("nothing hurts any more"));
+        self.mend_keys();
         self.harm.rules.end_all();
         self.carriers.rules.end_all();
         for node in self.simulation.nodes() {

@@ -16,6 +16,7 @@ mod components;
 pub(super) mod facts;
 mod forgeries;
 mod harm;
+mod keys;
 mod notes;
 mod palette;
 mod plan;
@@ -179,6 +180,7 @@ struct Course {
     facts: Facts,
     harm: Harm,
     carriers: Carriers,
+    keys: Option<keys::Keys>,
     memory: Memory,
     invariants: Vec<Box<dyn Invariant>>,
     /// The replica id and the digest of each node at its last change.
@@ -200,6 +202,7 @@ impl Course {
         if trial.records {
             simulation.record();
         }
+        let keys = keys::Keys::draw(trial.seed, profile.plan).inspect(|_| simulation.tap());
         let table = TableName::new("lot").expect("a table may have this name");
         let palette = Palette::draw(trial.seed);
         let mut facts = Facts::new(profile.plan, trial.nodes, profile.skew_ms as u64);
@@ -211,6 +214,7 @@ impl Course {
             facts,
             harm: Harm::default(),
             carriers: Carriers::new(trial.seed, profile.plan != Plan::Lossy),
+            keys,
             memory: Memory::default(),
             palette,
             invariants: invariants::all(),
@@ -244,6 +248,7 @@ impl Course {
         let options = self.palette.roles.iter().fold(options, |options, role| options.role(role.clone()));
         let now = self.simulation.elapsed();
         self.palette.roles.iter().for_each(|role| self.facts.asked(role, now));
+        let options = self.with_keys(options);
         self.simulation.add(options)
     }
 
@@ -257,6 +262,7 @@ impl Course {
             let action = self.profile.draw(&mut self.rng);
             self.act(action)?;
             self.hurt_carriers();
+            self.hurt_keys();
         }
         self.mend()?;
         let healed_after = self.await_health(HEALED_WITHIN)?;

@@ -57,7 +57,7 @@ impl Course {
 
     /// All rules of the network that are in force.
     fn rules(&self) -> impl Iterator<Item = &RulesInForce> {
-        [&self.harm.rules, &self.carriers.rules].into_iter()
+        [&self.harm.rules, &self.carriers.rules].into_iter().chain(self.keys.iter().map(|keys| &keys.rules))
     }
 
     /// Updates the undisturbed pairs of nodes, see [`Facts::whole_pairs`](super::Facts::whole_pairs).

@@ -22,6 +22,7 @@ const ORDER: &[&str] = &[
     "lifecycle",
     "queries",
     "route",
+    "gate",
 ];
 
 #[test]

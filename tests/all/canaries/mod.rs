@@ -25,6 +25,7 @@ use unisono::testkit::{Plan, Trial};
 use crate::at_rest::change_in_a_large_cluster;
 use crate::copies::forged;
 use crate::joining::silent_sponsor;
+use crate::keys;
 use crate::messages::links::hostile_links;
 use crate::overload::overload;
 use crate::roles::{count_changed, lower_revision_came_later, role_removed};
@@ -69,6 +70,11 @@ const CANARIES: &[Canary] = &[
     // A node that notices it takes a new id.
     Canary { with: &[Rule::SharedIdKept], ..canary(Rule::ReuseId, Workload::Engines(Plan::Hurt), "heals") },
     canary(Rule::SharedIdKept, Workload::Story(forged), "for good"),
+    canary(Rule::WindowBeforeTag, Workload::Story(keys::forged_counter), "refused genuine datagrams"),
+    canary(Rule::IntroductionUnasked, Workload::Story(keys::moved_introduction), "for another process"),
+    canary(Rule::CounterRepeats, Workload::Engines(Plan::Lossy), "with a counter that it had used"),
+    canary(Rule::RemovedKeyStays, Workload::Engines(Plan::Lossy), "under a key that it does not hold"),
+    canary(Rule::UnsealedReply, Workload::Engines(Plan::Lossy), "that was not sealed"),
     canary(Rule::EarlyEager, Workload::Story(stories::newcomer), "before its first pull"),
     canary(Rule::AgeGc, Workload::Map(0), "came back"),
     canary(Rule::DotGc, Workload::Map(100), "bucket repair was needed"),
@@ -214,6 +220,7 @@ fn every_rule_has_its_canary() {
 const JUDGES: &[(&str, &[Rule], Plan)] = &[
     ("memory, queues and packets stay within their bounds", &[Rule::RestlessRepair], Plan::Hurt),
     ("dots are unique, stamps rise and stay near true time", &[Rule::WallClockOnly], Plan::Skewed),
+    ("keys keep forged, replayed and plain datagrams out", &[Rule::CounterRepeats], Plan::Lossy),
     ("a write outranks what its author knew", &[Rule::OwnStampPut], Plan::Skewed),
     ("a write that is known is held, outranked or removed", &[Rule::ReuseId, Rule::SharedIdKept], Plan::Hurt),
     ("equal contexts mean equal rows", &[Rule::AgeGc], Plan::Skewed),

@@ -9,7 +9,7 @@ use unisono::internal::membership::Identity;
 use unisono::internal::roles::{RoleSpec, RoleSpecError};
 use unisono::internal::store::{MAX_KEY, MAX_VALUE, Store, StoreConfig, StoreWriteError, TableName, TableNameError};
 use unisono::internal::time::{Instant, MAX_DRIFT, Now, Stamp};
-use unisono::internal::wire::{self, Envelope, SAFE_DATAGRAM, split_padded};
+use unisono::internal::wire::{self, Envelope, MAX_PLAIN, split_padded};
 use unisono::testkit::Simulation;
 
 use super::{SECOND, cluster, live};
@@ -146,7 +146,7 @@ fn an_unverified_sender_gets_no_more_bytes_than_it_sent() {
     let mut outsider = engine("mallory", 2);
     let now = Now { instant: Instant::ZERO + SECOND, wall_ms: 1_000 };
     let [_, announcement] = first_words(&mut outsider, now);
-    assert_eq!(announcement.len(), SAFE_DATAGRAM, "an announcement is padded to be worth the answer");
+    assert_eq!(announcement.len(), MAX_PLAIN, "an announcement is padded to be worth the answer");
     let (envelope, padded) = Envelope::split(&announcement).unwrap();
     let least = 2 + split_padded(padded).unwrap().len();
     let mut answered = 0;

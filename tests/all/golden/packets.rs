@@ -110,6 +110,7 @@ impl Gary {
             store,
             clock,
             cluster: CLUSTER.to_owned(),
+            keys: tokio::sync::watch::channel(Default::default()).1,
             strategies: Vec::new(),
             replica: GARY,
             draw: || None,

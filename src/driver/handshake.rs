@@ -1,0 +1,193 @@
+//! Runs the handshake of a stream on its socket, and ends the stream when the keys no longer allow it.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use bytes::{Buf, Bytes};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::frames::{FrameError, FrameLimits, FrameReader};
+use super::places::network;
+use crate::seal::{self, Acceptance, BadStream, KeySet, Offered, SealedStream};
+
+/// Maximum number of handshakes that a node answers in a second. Each takes about 0.15 ms. An offer needs no key, so the
+/// second half is kept for hosts that have had fewer than [`FEW`]: an attacker needs over 60 addresses to use it up.
+const PER_SECOND: u32 = 1_000;
+const FEW: u32 = 8;
+
+/// How long the peer of a stream has to prove another key, after the last one that it has proved was removed. Its proof
+/// may wait behind a long frame or a retransmission.
+const PROOF_WITHIN: Duration = Duration::from_secs(3);
+
+/// What the task of one stream knows of the keys of its node.
+#[derive(Clone)]
+pub(super) struct StreamKeys {
+    keys: watch::Receiver<KeySet>,
+    /// Shared by all streams of the node.
+    rate: Arc<Mutex<HandshakeRate>>,
+    refuses_plain: Arc<AtomicBool>,
+}
+
+/// The handshakes of the present second.
+#[derive(Default)]
+struct HandshakeRate {
+    since: Option<Instant>,
+    all: u32,
+    by_host: BTreeMap<IpAddr, u32>,
+}
+
+impl HandshakeRate {
+    fn admits(&mut self, from: IpAddr) -> bool {
+        if self.since.is_none_or(|since| since.elapsed() >= Duration::from_secs(1)) {
+            *self = Self { since: Some(Instant::now()), ..Self::default() };
+        }
+        if self.all == PER_SECOND {
+            return false;
+        }
+        let of_host = self.by_host.entry(network(from)).or_default();
+        let admits = self.all < PER_SECOND / 2 || *of_host < FEW;
+        (*of_host, self.all) = (*of_host + u32::from(admits), self.all + u32::from(admits));
+        admits
+    }
+}
+
+impl StreamKeys {
+    pub(super) fn new(keys: watch::Receiver<KeySet>) -> Self {
+        Self { keys, rate: Arc::default(), refuses_plain: Arc::default() }
+    }
+
+    /// For one more stream of the same node.
+    pub(super) fn another(&self) -> Self {
+        Self { refuses_plain: Arc::default(), ..self.clone() }
+    }
+
+    pub(super) fn now(&self) -> KeySet {
+        self.keys.borrow().clone()
+    }
+
+    /// A receiver for which the present keys count as a change.
+    pub(super) fn watch(&self) -> watch::Receiver<KeySet> {
+        let mut keys = self.keys.clone();
+        keys.mark_changed();
+        keys
+    }
+
+    /// If this stream is plain, it ends before it writes another frame.
+    pub(super) fn refuse_plain(&self) {
+        self.refuses_plain.store(true, Ordering::Release);
+    }
+
+    pub(super) fn refuses_plain(&self) -> bool {
+        self.refuses_plain.load(Ordering::Acquire)
+    }
+
+    /// Waits until a stream that began with the keys `first` has to end. A plain one ends at any change that leaves the
+    /// node with a key, since the next stream may be sealed.
+    pub(super) async fn revoked(&self, first: &KeySet, sealed: Option<&SealedStream>) {
+        let mut keys = self.watch();
+        loop {
+            let now = changed(&mut keys).await;
+            match sealed {
+                Some(stream) if stream.check(&now).is_err() => {
+                    tokio::time::sleep(PROOF_WITHIN).await;
+                    if stream.check(&self.now()).is_err() {
+                        return;
+                    }
+                }
+                None if !now.is_empty() && now != *first => return,
+                _ => {}
+            }
+        }
+    }
+}
+
+/// Waits for the next keys. Cancel safe.
+pub(super) async fn changed(keys: &mut watch::Receiver<KeySet>) -> KeySet {
+    match keys.changed().await {
+        Ok(()) => keys.borrow_and_update().clone(),
+        Err(_) => std::future::pending().await,
+    }
+}
+
+/// The result of a handshake.
+pub(super) enum Agreed {
+    /// With the first frame for the engine, if that has been read.
+    Plain(Option<Bytes>),
+    Sealed(SealedStream),
+}
+
+/// A stream during its handshake.
+pub(super) struct Handshake<'a, R, W> {
+    pub(super) reader: &'a mut FrameReader<R>,
+    pub(super) write: &'a mut W,
+    pub(super) limits: &'a FrameLimits,
+    pub(super) keys: &'a KeySet,
+}
+
+impl<R: AsyncRead + Unpin, W: AsyncWrite + Unpin> Handshake<'_, R, W> {
+    pub(super) async fn connect(mut self) -> Result<Agreed, FrameError> {
+        let Some((offered, offer)) = Offered::new(self.keys) else { return Ok(Agreed::Plain(None)) };
+        self.send(offer).await?;
+        let Some((stream, answer)) = offered.finish(&self.receive().await?)? else { return Ok(Agreed::Plain(None)) };
+        self.send(answer).await?;
+        Ok(Agreed::Sealed(stream))
+    }
+
+    pub(super) async fn accept(mut self, from: IpAddr, node: &StreamKeys) -> Result<Agreed, FrameError> {
+        let first = self.receive().await?;
+        let may_compute = || node.rate.lock().unwrap_or_else(PoisonError::into_inner).admits(from);
+        let agreed = match seal::accept(self.keys, &first, may_compute)? {
+            Acceptance::Plain => Agreed::Plain(Some(first)),
+            Acceptance::Declined(choice) => {
+                self.send(choice).await?;
+                Agreed::Plain(Some(self.receive().await?))
+            }
+            Acceptance::Chosen(answered, choice) => {
+                self.send(choice).await?;
+                Agreed::Sealed(answered.finish(&self.receive().await?)?)
+            }
+        };
+        // The keys may have changed meanwhile.
+        match &agreed {
+            Agreed::Sealed(stream) => stream.check(&node.now())?,
+            Agreed::Plain(_) if node.now().allows_plain() => {}
+            Agreed::Plain(_) => return Err(BadStream::NoCommonKey.into()),
+        }
+        Ok(agreed)
+    }
+
+    async fn send(&mut self, frame: Bytes) -> io::Result<()> {
+        self.write.write_all_buf(&mut with_length(frame)).await
+    }
+
+    async fn receive(&mut self) -> Result<Bytes, FrameError> {
+        let frame = self.reader.next(self.limits).await?;
+        frame.map(|(frame, _)| frame).ok_or_else(|| FrameError::Broken(io::ErrorKind::UnexpectedEof.into()))
+    }
+}
+
+/// A frame behind its length. Both leave in one vectored write, without a copy of the frame.
+pub(super) fn with_length(frame: Bytes) -> impl Buf {
+    let length = u32::try_from(frame.len()).expect("the event loop refuses frames above MAX_FRAME");
+    Buf::chain(io::Cursor::new(length.to_be_bytes()), frame)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_few_hosts_cannot_take_all_handshakes() {
+        let mut rate = HandshakeRate::default();
+        let mut admitted = |host| (0..2_000).filter(|_| rate.admits([10, 0, 0, host].into())).count();
+        assert_eq!([1, 2, 3].map(&mut admitted), [500, 8, 8]);
+        tokio::time::advance(Duration::from_secs(1)).await;
+        assert_eq!(admitted(3), 500);
+    }
+}

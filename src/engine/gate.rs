@@ -1,0 +1,141 @@
+//! Stands between an engine and the network: opens datagrams first, and seals them last.
+//!
+//! ```text
+//!   Input ──▶ Gate::inward ──▶ Engine::handle
+//!   Output ◀─ Gate::outward ◀─ Engine::poll_output
+//! ```
+//!
+//! The engine never sees a key or a sealed byte. So a trace of its inputs holds no key, and replays without one. The
+//! driver and the simulator use the same gate.
+
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use crate::engine::foreign_clusters::{AGAIN, Throttle};
+use crate::engine::{Event, Input, Liveness, Output, Reply, Status};
+use crate::id::ReplicaId;
+use crate::seal::{Endpoint, KeySet, SealOutput};
+use crate::time::{Instant, Now};
+
+/// See the module. It needs no timer, since an engine has an input at least once a second.
+#[derive(Clone, Debug)]
+pub struct Gate {
+    endpoint: Endpoint,
+    now: Instant,
+    status: Option<Arc<Status>>,
+    told: Throttle<SocketAddr>,
+    outputs: VecDeque<Output>,
+}
+
+impl Gate {
+    /// The gate of a new process, with its advertised address.
+    pub fn new(now: Now, replica: ReplicaId, address: SocketAddr, keys: KeySet) -> Self {
+        let endpoint = Endpoint::new(now, replica, address, keys);
+        Self { endpoint, now: now.instant, status: None, told: Throttle::default(), outputs: VecDeque::new() }
+    }
+
+    /// What seals and opens the datagrams.
+    pub fn endpoint(&self) -> &Endpoint {
+        &self.endpoint
+    }
+
+    /// Changes the keys. Drain [`Self::outward`] afterwards.
+    pub fn set_keys(&mut self, now: Now, keys: KeySet) {
+        if keys != *self.endpoint.keys() {
+            self.outputs.push_back(Output::Event(Event::KeysChanged { keys: keys.ids(), mode: keys.mode() }));
+            self.follow_members();
+            self.endpoint.set_keys(keys);
+            // Housekeeping may send, so it comes after the change.
+            self.endpoint.set_time(now);
+        }
+    }
+
+    /// Takes an input, and returns what the engine has to handle. Drain [`Self::outward`] afterwards in either case.
+    pub fn inward(&mut self, now: Now, input: Input) -> Option<Input> {
+        self.now = now.instant;
+        self.endpoint.set_time(now);
+        match input {
+            Input::Datagram { from, bytes } => {
+                let opened = self.endpoint.receive(from, bytes).map(|(from, bytes)| Input::Datagram { from, bytes });
+                self.collect().or(opened)
+            }
+            Input::Moved { address } => {
+                self.endpoint.move_to(address);
+                Some(input)
+            }
+            Input::Beacon { address, replica } => {
+                self.endpoint.named_at(address, replica);
+                Some(input)
+            }
+            other => Some(other),
+        }
+    }
+
+    /// The next output for the driver. `engine` gives the next output of the engine.
+    pub fn outward(&mut self, mut engine: impl FnMut() -> Option<Output>) -> Option<Output> {
+        loop {
+            self.collect();
+            if let Some(output) = self.outputs.pop_front() {
+                return Some(output);
+            }
+            let Some(output) = engine() else {
+                self.endpoint.all_sent();
+                return None;
+            };
+            match output {
+                Output::Datagram { to, bytes } if !self.endpoint.keys().is_empty() => self.endpoint.send(to, bytes),
+                mut other => {
+                    self.follow(&mut other);
+                    return Some(other);
+                }
+            }
+        }
+    }
+
+    /// Takes the outputs of the endpoint. A datagram that arrives causes at most one that is for the engine.
+    fn collect(&mut self) -> Option<Input> {
+        let mut refused = None;
+        while let Some(output) = self.endpoint.poll() {
+            self.outputs.extend(match output {
+                SealOutput::Send(to, bytes) => Some(Output::Datagram { to, bytes }),
+                SealOutput::Rekeyed(why) => Some(Output::Event(Event::Rekeyed { why })),
+                SealOutput::NotAuthentic(address, why) => {
+                    let is_due = self.told.is_due(self.now, address, AGAIN);
+                    is_due.then_some(Output::Event(Event::NotAuthentic { address, why }))
+                }
+                SealOutput::Refused(address) => {
+                    refused = Some(Input::KeyRefused { address, keys: self.endpoint.keys().ids() });
+                    None
+                }
+            });
+        }
+        refused
+    }
+
+    /// Learns from an output of the engine, and adds what only the gate knows.
+    fn follow(&mut self, output: &mut Output) {
+        match output {
+            Output::Status(status) => {
+                let before = self.status.replace(Arc::clone(status));
+                if !self.endpoint.keys().is_empty() && before.is_none_or(|before| before.members != status.members) {
+                    self.follow_members();
+                }
+            }
+            Output::Event(Event::ReplicaChanged { new, .. }) => self.endpoint.rekey(new.0),
+            Output::Reply { reply: Reply::Stats(stats), .. } => stats.seal = self.endpoint.stats(),
+            Output::Reply { reply: Reply::Keys(members), .. } => {
+                for member in members {
+                    member.keys = self.endpoint.keys_at(member.address).to_vec();
+                    member.protection = self.endpoint.keys().protection(&member.keys);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn follow_members(&mut self) {
+        let others = self.status.iter().flat_map(|status| status.others());
+        self.endpoint.set_members(others.map(|member| (member.address, member.liveness == Liveness::Alive)));
+    }
+}

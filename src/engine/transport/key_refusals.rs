@@ -1,0 +1,48 @@
+//! Processes that say that they share no key with this node.
+//!
+//! A node with a wrong key would find no member, found a cluster, and run every role beside the true cluster. So it waits
+//! if an address that its discovery named refuses it, and `wait_ready` fails with that reason. A refusal is not
+//! authenticated, so the wait is limited, and does not keep the node from any member that it finds.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use crate::engine::context::Context;
+use crate::engine::foreign_clusters::{AGAIN, Throttle};
+use crate::engine::members::Members;
+use crate::engine::transport::Transport;
+use crate::engine::{Event, NotReady};
+use crate::seal::KeyId;
+use crate::time::Instant;
+
+/// How long after its start a refusal keeps a node from founding a cluster.
+const WAIT: Duration = Duration::from_secs(30);
+
+#[derive(Debug)]
+pub(in crate::engine) struct KeyRefusals {
+    until: Instant,
+    last: Option<NotReady>,
+    told: Throttle<SocketAddr>,
+}
+
+impl KeyRefusals {
+    pub(super) fn new(now: Instant) -> Self {
+        Self { until: now + WAIT, last: None, told: Throttle::default() }
+    }
+}
+
+impl Transport {
+    pub(in crate::engine) fn key_refused(&mut self, cx: &mut Context, address: SocketAddr, keys: Vec<KeyId>) {
+        if self.is_named(address) {
+            self.key_refusals.last = Some(NotReady::NoCommonKey { address, keys: keys.clone() });
+        }
+        if self.key_refusals.told.is_due(cx.now.instant, address, AGAIN) {
+            cx.event(Event::KeyRefused { address, keys });
+        }
+    }
+
+    /// Why this node does not found a cluster, if its keys are the reason.
+    pub(in crate::engine) fn refused_for_key(&self, cx: &Context, members: &Members) -> Option<NotReady> {
+        self.key_refusals.last.clone().filter(|_| members.alive.is_empty() && cx.now.instant < self.key_refusals.until)
+    }
+}

@@ -1,0 +1,220 @@
+//! A key of the cluster, and its id.
+
+use std::fmt;
+use std::str::FromStr;
+use std::sync::Arc;
+
+use base64ct::{Base64, Encoding};
+use rand::TryRng;
+use rand::rngs::SysRng;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use zeroize::Zeroizing;
+
+use super::crypto::{Root, Secret};
+
+/// Maximum number of keys of a node.
+pub(super) const MAX_KEYS: usize = 4;
+
+/// A secret of 32 random bytes that the nodes of a cluster share. Its text is base64, as
+/// `openssl rand -base64 32` prints it.
+///
+/// `Debug`, `Display` and `Serialize` give only its [id](Self::id). So a serialized configuration holds no key, and is
+/// refused if it is read again. Its bytes are overwritten when the last clone is dropped, but not the state that the
+/// cryptographic libraries derive from them.
+///
+/// ```
+/// use unisono::security::Key;
+///
+/// let key = Key::generate()?;
+/// assert_eq!(key.expose_base64().parse(), Ok(key.clone()));
+/// assert_eq!(format!("{key:?}"), format!("key {}", key.id()));
+/// assert!("correct horse battery staple".parse::<Key>().is_err());
+/// # Ok::<(), unisono::error::KeyError>(())
+/// ```
+#[derive(Clone)]
+pub struct Key(Arc<Material>);
+
+struct Material {
+    id: KeyId,
+    bytes: Zeroizing<[u8; 32]>,
+    root: Root,
+}
+
+/// The public name of a [`Key`]: eight hexadecimal digits that are derived from it. It is the same on all nodes.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct KeyId(pub(super) [u8; 4]);
+
+/// Why a key or a list of keys is refused. The message never contains a key.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum KeyError {
+    /// The text is not 32 bytes in base64.
+    #[error("a key is 32 random bytes in base64, not a passphrase; make one with `openssl rand -base64 32`")]
+    Format,
+    /// The bytes are printable text, or have few different values.
+    #[error("the bytes of this key are not random; make one with `openssl rand -base64 32`")]
+    NotRandom,
+    /// The text is not the id of a key.
+    #[error("the id of a key is eight hexadecimal digits, as in 0a1b2c3d")]
+    IdFormat,
+    /// The list is empty.
+    #[error("there is no key; give at least one")]
+    Empty,
+    /// The list has more than four keys.
+    #[error("{0} keys are too many; keep at most {MAX_KEYS}")]
+    TooMany(usize),
+    /// Two keys of the list have the same id.
+    #[error("two keys have the id {0}; list each key once, and replace one of them if they differ")]
+    SameId(KeyId),
+    /// The operating system gave no random bytes.
+    #[error("the operating system gave no random bytes: {0}; check that this process may ask for them")]
+    Entropy(String),
+    /// This build cannot encrypt.
+    #[error("keys are not built in; build unisono with the feature `encryption`")]
+    NotBuiltIn,
+}
+
+impl Key {
+    /// Draws a new key from the operating system.
+    ///
+    /// # Errors
+    ///
+    /// [`KeyError::Entropy`], [`KeyError::NotBuiltIn`].
+    pub fn generate() -> Result<Self, KeyError> {
+        let mut bytes = Zeroizing::new([0; 32]);
+        SysRng.try_fill_bytes(&mut *bytes).map_err(|error| KeyError::Entropy(error.to_string()))?;
+        Self::from_bytes(&bytes)
+    }
+
+    /// Makes a key of 32 random bytes.
+    ///
+    /// # Errors
+    ///
+    /// [`KeyError::NotRandom`], for fewer than one in 10¹³ random keys. [`KeyError::NotBuiltIn`].
+    pub fn from_bytes(bytes: &[u8; 32]) -> Result<Self, KeyError> {
+        let is_text = bytes.iter().all(|byte| byte.is_ascii_graphic() || byte.is_ascii_whitespace());
+        let different = (0..bytes.len()).filter(|at| !bytes[..*at].contains(&bytes[*at])).count();
+        if is_text || different < 12 {
+            return Err(KeyError::NotRandom);
+        }
+        let root = Root::new(bytes).ok_or(KeyError::NotBuiltIn)?;
+        let [a, b, c, d, ..] = *root.expand(&[b"key id\0"]).bytes();
+        Ok(Self(Arc::new(Material { id: KeyId([a, b, c, d]), bytes: Zeroizing::new(*bytes), root })))
+    }
+
+    /// Its id, by which events and errors name it.
+    pub fn id(&self) -> KeyId {
+        self.0.id
+    }
+
+    /// The secret text of the key, to put it where the nodes get it from. Do not log it.
+    pub fn expose_base64(&self) -> String {
+        Base64::encode_string(&*self.0.bytes)
+    }
+
+    /// Derives the secret for one purpose in one cluster. The fields of each label have fixed lengths.
+    pub(super) fn derive(&self, label: &str, cluster: &str, [first, second]: [&[u8]; 2]) -> Secret {
+        let length = u8::try_from(cluster.len()).unwrap_or(u8::MAX);
+        self.0.root.expand(&[label.as_bytes(), &[0, length], cluster.as_bytes(), first, second])
+    }
+}
+
+/// Compares without stopping at the first difference, so that the time does not show where that is.
+pub(super) fn are_equal(one: &[u8; 32], other: &[u8; 32]) -> bool {
+    one.iter().zip(other).fold(0, |differs, (one, other)| std::hint::black_box(differs | (one ^ other))) == 0
+}
+
+impl PartialEq for Key {
+    fn eq(&self, other: &Self) -> bool {
+        are_equal(&self.0.bytes, &other.0.bytes)
+    }
+}
+
+impl Eq for Key {}
+
+impl FromStr for Key {
+    type Err = KeyError;
+
+    fn from_str(text: &str) -> Result<Self, KeyError> {
+        let mut bytes = Zeroizing::new([0; 32]);
+        match Base64::decode(text.trim(), &mut *bytes).map(<[u8]>::len) {
+            Ok(32) => Self::from_bytes(&bytes),
+            _ => Err(KeyError::Format),
+        }
+    }
+}
+
+impl fmt::Display for Key {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "key {}", self.id())
+    }
+}
+
+impl fmt::Debug for Key {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl Serialize for Key {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+impl<'de> Deserialize<'de> for Key {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Zeroizing::new(String::deserialize(deserializer)?).parse().map_err(serde::de::Error::custom)
+    }
+}
+
+impl KeyId {
+    /// The ids in these bytes.
+    pub(super) fn all_in(bytes: &[u8]) -> impl Iterator<Item = Self> + Clone {
+        bytes.as_chunks().0.iter().copied().map(Self)
+    }
+
+    /// Names some keys in a sentence.
+    pub(crate) fn in_words(ids: &[Self]) -> String {
+        let list = ids.iter().map(Self::to_string).collect::<Vec<_>>().join(", ");
+        match ids {
+            [] => "no key".to_owned(),
+            [_] => format!("key {list}"),
+            _ => format!("keys {list}"),
+        }
+    }
+}
+
+impl FromStr for KeyId {
+    type Err = KeyError;
+
+    fn from_str(text: &str) -> Result<Self, KeyError> {
+        let is_hexadecimal = text.len() == 8 && text.bytes().all(|digit| digit.is_ascii_hexdigit());
+        let number = u32::from_str_radix(text, 16).ok().filter(|_| is_hexadecimal);
+        number.map(|number| Self(number.to_be_bytes())).ok_or(KeyError::IdFormat)
+    }
+}
+
+impl fmt::Display for KeyId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:08x}", u32::from_be_bytes(self.0))
+    }
+}
+
+impl fmt::Debug for KeyId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl Serialize for KeyId {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+impl<'de> Deserialize<'de> for KeyId {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
+    }
+}

@@ -1,0 +1,129 @@
+//! The keys that a node holds at one time, and whether it also speaks without a key.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::key::{Key, KeyError, KeyId, MAX_KEYS};
+
+/// Whether a node that has a key also speaks with nodes that have none.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum Mode {
+    /// All traffic is sealed. Plain traffic is refused.
+    #[default]
+    Require,
+    /// Traffic with nodes that share a key is sealed, and all other traffic is plain. **This keeps no process out.** It
+    /// is the step between no key and `Require` for a cluster that must keep running.
+    Prefer,
+}
+
+/// How the traffic with a member is protected.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Protection {
+    /// It is encrypted and authenticated. This node seals with this key.
+    Sealed(KeyId),
+    /// It is neither encrypted nor authenticated.
+    Plain,
+    /// There is none: a key is required, and the member is not known to share one.
+    NoCommonKey,
+}
+
+/// Up to four keys in order of preference, for one cluster. Cheap to clone.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct KeySet {
+    cluster: Arc<str>,
+    keys: Arc<[Key]>,
+    mode: Mode,
+}
+
+impl KeySet {
+    /// A set without keys: all traffic is plain.
+    pub fn empty(cluster: &str) -> Self {
+        Self { cluster: cluster.into(), ..Self::default() }
+    }
+
+    /// The same set with other keys, at least one.
+    pub fn with_keys(&self, keys: Vec<Key>) -> Result<Self, KeyError> {
+        match keys.len() {
+            0 => return Err(KeyError::Empty),
+            1..=MAX_KEYS => {}
+            count => return Err(KeyError::TooMany(count)),
+        }
+        match (1..keys.len()).find(|at| keys[..*at].iter().any(|key| key.id() == keys[*at].id())) {
+            Some(at) => Err(KeyError::SameId(keys[at].id())),
+            None => Ok(Self { keys: keys.into(), ..self.clone() }),
+        }
+    }
+
+    /// The same set in another mode.
+    #[must_use]
+    pub fn with_mode(&self, mode: Mode) -> Self {
+        Self { mode, ..self.clone() }
+    }
+
+    /// The same keys for another cluster.
+    #[must_use]
+    pub fn with_cluster(&self, cluster: &str) -> Self {
+        Self { cluster: cluster.into(), ..self.clone() }
+    }
+
+    /// Parses keys that are separated by commas or white space, at least one. `#` begins a comment.
+    pub fn parse(text: &str) -> Result<Vec<Key>, KeyError> {
+        let lines = text.trim_start_matches('\u{feff}').lines().filter_map(|line| line.split('#').next());
+        let words = lines.flat_map(|line| line.split(',')).flat_map(str::split_whitespace);
+        let keys = words.map(str::parse).collect::<Result<_, _>>()?;
+        Self::default().with_keys(keys).map(|checked| checked.keys.to_vec())
+    }
+
+    /// The keys, the most preferred one first.
+    pub fn keys(&self) -> &[Key] {
+        &self.keys
+    }
+
+    /// Their ids.
+    pub fn ids(&self) -> Vec<KeyId> {
+        self.keys.iter().map(Key::id).collect()
+    }
+
+    /// The mode. It has no effect without keys.
+    pub fn mode(&self) -> Mode {
+        self.mode
+    }
+
+    /// Whether there is no key.
+    pub fn is_empty(&self) -> bool {
+        self.keys.is_empty()
+    }
+
+    /// Whether plain traffic is sent and accepted.
+    pub fn allows_plain(&self) -> bool {
+        self.is_empty() || self.mode == Mode::Prefer
+    }
+
+    /// How datagrams to a node with these keys are protected. A node that has shown a key never gets plain ones.
+    pub fn protection(&self, theirs: &[KeyId]) -> Protection {
+        match self.shared(theirs.iter().copied()) {
+            Some(key) => Protection::Sealed(key.id()),
+            None if self.allows_plain() && theirs.is_empty() => Protection::Plain,
+            None => Protection::NoCommonKey,
+        }
+    }
+
+    /// Whether a stream with a node that has this set can be sealed.
+    pub fn seals_with(&self, other: &Self) -> bool {
+        self.cluster == other.cluster && self.keys.iter().any(|key| other.keys.contains(key))
+    }
+
+    /// The most preferred key among these.
+    pub(super) fn shared(&self, theirs: impl Iterator<Item = KeyId> + Clone) -> Option<&Key> {
+        self.keys.iter().find(|key| theirs.clone().any(|id| id == key.id()))
+    }
+
+    pub(super) fn cluster(&self) -> &str {
+        &self.cluster
+    }
+}

@@ -1,0 +1,175 @@
+//! The records of a sealed stream.
+//!
+//! ```text
+//! record      length (2) | ciphertext of (body | type (1)) | tag (16)        at most 16 KiB after the length
+//! data        the next bytes of the frames, each with its length prefix
+//! proofs      n × (key id (4) | proof (32))                                  all keys that the sender holds now
+//! ```
+//!
+//! The keys of a stream come from its handshake, and stay secret if a key of the cluster leaks later. So a rotation does
+//! not have to replace the stream. It only has to end the streams of processes that lack the new key. Each side proves
+//! its keys when they change, and a stream lasts as long as the other side has proved a key that this side holds. A proof
+//! is derived from the hash of the handshake, so it is of no use on another stream (Noise specification, 11.2).
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::{Buf, BufMut, BytesMut};
+
+use super::crypto::{Noise, RecordCipher};
+use super::key::{Key, KeyId, MAX_KEYS, are_equal};
+use super::key_set::KeySet;
+use super::packet::TAG;
+
+/// The longest record, in bytes without its length.
+pub const MAX_RECORD: usize = 16 << 10;
+
+const DATA: u8 = 0;
+const PROOFS: u8 = 1;
+
+/// A key id and its proof.
+const PROOF_BYTES: usize = 4 + 32;
+
+/// Why a stream is closed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum BadStream {
+    /// The other side holds none of the keys.
+    #[error("the peer has no key in common with this node")]
+    NoCommonKey,
+    /// A handshake message or a record was changed, lost, repeated or forged.
+    #[error("the peer sent bytes that are not authentic")]
+    NotAuthentic,
+    /// This node makes no more handshakes for now.
+    #[error("there are too many handshakes")]
+    TooMany,
+}
+
+/// A stream after its handshake.
+pub struct SealedStream {
+    cipher: RecordCipher,
+    hash: Vec<u8>,
+    has_connected: bool,
+    first_key: KeyId,
+    /// The last proofs of the other side.
+    proofs: Mutex<Vec<u8>>,
+}
+
+impl SealedStream {
+    pub(super) fn new(noise: Noise, keys: &KeySet, key: &Key, has_connected: bool) -> Option<Self> {
+        let (cipher, hash) = noise.finish()?;
+        let stream = Self { cipher, hash, has_connected, first_key: key.id(), proofs: Mutex::default() };
+        // The handshake has proved this key.
+        *stream.proofs() = [&key.id().0[..], &stream.proof(keys, key, !has_connected)].concat();
+        Some(stream)
+    }
+
+    /// Splits the stream into its directions.
+    pub fn split(self) -> (RecordSealer, RecordOpener, Arc<Self>) {
+        let stream = Arc::new(self);
+        let sealer = RecordSealer { stream: Arc::clone(&stream), counter: 0, proved: vec![stream.first_key] };
+        (sealer, RecordOpener { stream: Arc::clone(&stream), counter: 0 }, stream)
+    }
+
+    /// Checks that the other side has proved one of these keys. Call this when they change.
+    pub fn check(&self, keys: &KeySet) -> Result<(), BadStream> {
+        let is_valid = |[a, b, c, d, proof @ ..]: &[u8; PROOF_BYTES]| {
+            let key = keys.shared([KeyId([*a, *b, *c, *d])].into_iter());
+            key.is_some_and(|key| are_equal(proof, &self.proof(keys, key, !self.has_connected)))
+        };
+        if self.proofs().as_chunks().0.iter().any(is_valid) { Ok(()) } else { Err(BadStream::NoCommonKey) }
+    }
+
+    /// The proofs of the two sides differ, so that neither can send back what it received.
+    fn proof(&self, keys: &KeySet, key: &Key, has_connected: bool) -> [u8; 32] {
+        *key.derive("stream proof", keys.cluster(), [&self.hash, &[u8::from(has_connected)]]).bytes()
+    }
+
+    fn proofs(&self) -> MutexGuard<'_, Vec<u8>> {
+        self.proofs.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Makes the records of one direction.
+pub struct RecordSealer {
+    stream: Arc<SealedStream>,
+    counter: u64,
+    proved: Vec<KeyId>,
+}
+
+impl RecordSealer {
+    /// Appends the records that carry `data`.
+    pub fn seal(&mut self, mut data: impl Buf, records: &mut Vec<u8>) {
+        const BODY: usize = MAX_RECORD - TAG - 1;
+        records.reserve(data.remaining() + data.remaining().div_ceil(BODY) * (2 + 1 + TAG));
+        let mut text = Vec::with_capacity(data.remaining().min(BODY) + 1);
+        while data.has_remaining() {
+            text.clear();
+            text.put((&mut data).take(BODY));
+            text.push(DATA);
+            self.record(&text, records);
+        }
+    }
+
+    /// Appends the proofs of these keys, unless the other side has them. Call this first, and when the keys change.
+    pub fn prove(&mut self, keys: &KeySet, records: &mut Vec<u8>) {
+        if std::mem::replace(&mut self.proved, keys.ids()) != self.proved {
+            let proof =
+                |key: &Key| key.id().0.into_iter().chain(self.stream.proof(keys, key, self.stream.has_connected));
+            let text: Vec<u8> = keys.keys().iter().flat_map(proof).chain([PROOFS]).collect();
+            self.record(&text, records);
+        }
+    }
+
+    /// Appends a record with any plaintext that fits.
+    pub fn record(&mut self, text: &[u8], records: &mut Vec<u8>) {
+        records.put_u16(u16::try_from(text.len() + TAG).expect("a record is short"));
+        let start = records.len();
+        records.resize(start + text.len() + TAG, 0);
+        self.stream.cipher.encrypt(self.counter, text, &mut records[start..]).expect("2⁶⁴ records take centuries");
+        self.counter += 1;
+    }
+}
+
+/// Opens the records of the other direction. After an error it is of no more use.
+pub struct RecordOpener {
+    stream: Arc<SealedStream>,
+    counter: u64,
+}
+
+impl RecordOpener {
+    /// Takes all whole records out of `records`, and appends their data to `data`. `keys` gives the present keys.
+    pub fn open(
+        &mut self,
+        records: &mut BytesMut,
+        data: &mut BytesMut,
+        keys: impl Fn() -> KeySet,
+    ) -> Result<(), BadStream> {
+        while let Some((length, rest)) = records.split_first_chunk() {
+            let length = usize::from(u16::from_be_bytes(*length));
+            if !(TAG + 1..=MAX_RECORD).contains(&length) {
+                return Err(BadStream::NotAuthentic);
+            }
+            let Some(record) = rest.get(..length) else { break };
+            let start = data.len();
+            data.resize(start + length, 0);
+            let kept = self.open_one(record, &mut data[start..], &keys);
+            data.truncate(start + kept.unwrap_or(0));
+            kept?;
+            records.advance(2 + length);
+        }
+        Ok(())
+    }
+
+    /// Returns how many bytes of `text` are data.
+    fn open_one(&mut self, record: &[u8], text: &mut [u8], keys: impl Fn() -> KeySet) -> Result<usize, BadStream> {
+        let length = self.stream.cipher.decrypt(self.counter, record, text).ok_or(BadStream::NotAuthentic)?;
+        self.counter += 1;
+        match &text[..length] {
+            [data @ .., DATA] => Ok(data.len()),
+            [proofs @ .., PROOFS] if proofs.len() <= MAX_KEYS * PROOF_BYTES => {
+                *self.stream.proofs() = proofs.to_vec();
+                self.stream.check(&keys()).map(|()| 0)
+            }
+            _ => Err(BadStream::NotAuthentic),
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! Restarts, rotations, and the ends of counters and of memory.
+
+use super::super::endpoint::PAIRS;
+use super::super::pairs::{LAST_COUNTER, RETIRED};
+use super::*;
+
+fn key_of(datagram: &Bytes) -> KeyId {
+    Packet::read(datagram).unwrap().keys().next().unwrap()
+}
+
+#[test]
+fn the_longest_datagram_fits_every_path() {
+    let mut net = Net::new([(); 3].map(|()| keys(&[1, 2, 3, 4])));
+    assert!(net.reaches(LARRY, GARY));
+    for length in wire::MAX_PLAIN - 20..=wire::MAX_PLAIN {
+        net.nodes[LARRY].send(address(GARY), vec![7; length].into());
+        let sealed = net.take(LARRY).remove(0).1;
+        assert!(sealed.len() <= wire::SAFE_DATAGRAM && net.inject(LARRY, GARY, &sealed));
+    }
+}
+
+#[test]
+fn a_process_replaced_at_the_same_address_is_reached() {
+    let mut net = Net::met();
+    net.restart(GARY, keys(&[1]));
+    assert!(!net.reaches(LARRY, GARY), "that was for the former process");
+    assert!(net.reaches(LARRY, GARY));
+    // If the new process speaks first, not even the first answer is lost.
+    let greeting = net.capture(GARY, HARRY);
+    net.inject(GARY, HARRY, &greeting);
+    for (from, to) in [(HARRY, GARY), (GARY, HARRY)] {
+        let next = net.take(from).remove(0).1;
+        net.inject(from, to, &next);
+    }
+    assert!(net.reaches(HARRY, GARY));
+}
+
+#[test]
+fn each_receiver_gets_the_most_preferred_key_that_it_holds() {
+    let mut net = Net::met();
+    net.nodes[LARRY].set_keys(keys(&[2, 1]));
+    net.nodes[GARY].set_keys(keys(&[1, 2]));
+    net.flow();
+    let used = [(LARRY, GARY), (LARRY, HARRY), (GARY, LARRY)].map(|(from, to)| key_of(&net.capture(from, to)));
+    assert_eq!(used, [2, 1, 1].map(|number| key(number).id()));
+}
+
+#[test]
+fn two_nodes_that_missed_all_news_of_keys_find_their_common_one() {
+    let mut net = Net::met();
+    for (node, numbers) in [(LARRY, [1, 3]), (GARY, [2, 3])] {
+        net.nodes[node].set_keys(keys(&numbers));
+        net.take(node);
+    }
+    assert!(!net.reaches(LARRY, GARY));
+    assert!(net.reaches(LARRY, GARY) && net.reaches(GARY, LARRY));
+    assert_eq!(net.said, []);
+}
+
+#[test]
+fn a_late_datagram_does_not_bring_an_old_list_of_keys_back() {
+    let mut net = Net::met();
+    let late = net.capture(LARRY, GARY);
+    net.nodes[LARRY].set_keys(keys(&[2, 1]));
+    net.flow();
+    assert!(net.inject(LARRY, GARY, &late));
+    assert_eq!(net.nodes[GARY].keys_at(address(LARRY)), keys(&[2, 1]).ids());
+}
+
+#[test]
+fn cilium_22747_a_counter_that_is_used_up_causes_an_event_and_never_wraps() {
+    let mut net = Net::met();
+    let (former, gary) = (net.nodes[LARRY].id(), net.nodes[GARY].id());
+    net.nodes[LARRY].pairs.known.get_mut(&gary).unwrap().sent = LAST_COUNTER - 3;
+    (0..6).for_each(|_| assert!(net.reaches(LARRY, GARY)));
+    assert_eq!(net.said, [SealOutput::Rekeyed(RekeyReason::CounterExhausted)]);
+    assert!(net.nodes[LARRY].id() != former && net.reaches(GARY, LARRY));
+}
+
+#[test]
+fn nodedb_36_a_restored_or_cloned_process_takes_a_new_id() {
+    let mut net = Net::met();
+    let saved = net.nodes[LARRY].clone();
+    let mut clone = saved.clone();
+    clone.move_to(address(NOWHERE));
+    assert_ne!(clone.id(), saved.id());
+    (0..100).for_each(|_| assert!(net.reaches(LARRY, GARY)));
+    net.nodes[LARRY] = saved;
+    assert!(!net.reaches(LARRY, GARY));
+    assert_eq!(net.said, [SealOutput::Rekeyed(RekeyReason::Restored)]);
+    assert!(net.reaches(LARRY, GARY) && net.reaches(GARY, LARRY));
+}
+
+#[test]
+fn more_senders_than_can_be_remembered_let_no_replay_in() {
+    let mut net = Net::met();
+    let (receiver, set) = (net.nodes[GARY].id(), keys(&[1]));
+    let from = |sender| Header { kind: kind::DATA, sender: SealId(sender), receiver, counter: 1 };
+    let datagram = |sender| from(sender).seal(set.keys(), CLUSTER, &[&[0], b"x"]);
+    for sender in 1..(RETIRED + 2 * PAIRS) as u64 {
+        net.inject(NOWHERE, GARY, &datagram(sender));
+        let pairs = &net.nodes[GARY].pairs;
+        assert!(pairs.known.len() <= PAIRS && pairs.retired.len() < RETIRED);
+    }
+    net.flow();
+    assert_eq!(net.said, [SealOutput::Rekeyed(RekeyReason::TooManySenders)]);
+    assert!(!net.inject(NOWHERE, GARY, &datagram(2)) && net.reaches(LARRY, GARY));
+}
+
+/// Another implementation computed these bytes from the description in `ARCHITECTURE.md`.
+#[test]
+fn sealed_bytes_are_pinned() {
+    let hex = |kind, receiver, numbers: &[u8]| {
+        let header = Header { kind, sender: SealId(1), receiver: SealId(receiver), counter: 3 };
+        let sealed = header.seal(keys(numbers).keys(), CLUSTER, &[b"\0hi"]);
+        sealed[34..].iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat()
+    };
+    assert_eq!(hex(kind::DATA, 2, &[1]), "0132c6ba7afcffe4f9bfc2075877ad09a98b40d093e64477");
+    let beacon = "0232c6ba7aa91d4cfb8feeef0b2f49313434585671c9bd5a5d77a84b7bf5b7aa816608662a4f5cc13bccb30f2aa956";
+    assert_eq!(hex(kind::BEACON, 0, &[1, 2]), beacon);
+}
+
+#[test]
+fn a_datagram_waits_until_a_common_key_is_known() {
+    let mut net = Net::met();
+    net.pass(SECOND);
+    for (node, numbers) in [(GARY, &[1, 2][..]), (LARRY, &[2])] {
+        net.nodes[node].set_keys(keys(numbers));
+        net.take(node);
+    }
+    assert!(net.reaches(LARRY, GARY));
+}
+
+#[test]
+fn a_node_in_prefer_is_told_only_of_those_that_require_another_key() {
+    let mut net = Net::new([keys(&[1]).with_mode(Mode::Prefer), keys(&[2]), keys(&[2]).with_mode(Mode::Prefer)]);
+    assert!(net.reaches(LARRY, HARRY) && !net.reaches(LARRY, GARY));
+    net.said.retain(|said| matches!(said, SealOutput::Refused(_)));
+    assert_eq!(net.said, [SealOutput::Refused(address(GARY))]);
+}

@@ -1,0 +1,19 @@
+//! A node that requires a key sends and handles only sealed datagrams, under keys that it holds now. It uses no counter
+//! twice, and handles a datagram only once and only as it was sent.
+//!
+//! A counter that repeats exposes both datagrams and allows forgeries (RFC 8439, 4).
+
+use super::{Invariant, ObservedCluster, Verdict};
+
+/// See the module.
+pub(crate) struct Sealing;
+
+impl Invariant for Sealing {
+    fn name(&self) -> &'static str {
+        "keys keep forged, replayed and plain datagrams out"
+    }
+
+    fn look(&mut self, scene: ObservedCluster<'_>) -> Verdict {
+        scene.simulation.breach().map_or(Ok(()), |breach| Err(breach.to_owned()))
+    }
+}

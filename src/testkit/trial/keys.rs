@@ -1,0 +1,163 @@
+//! The keys of a trial: rotations, nodes with a wrong key, and an attacker that records and changes datagrams.
+//!
+//! No invariant allows for the attacker or for a rotation. A node with a wrong key counts as cut off. These faults have
+//! their own random number generator, so that the other faults of a seed stay the same.
+
+use std::collections::BTreeSet;
+
+use super::super::rng::Rng;
+use super::forgeries::forge;
+use super::rules::RulesInForce;
+use super::{Course, Plan};
+use crate::seal::{Key, Mode};
+use crate::testkit::{NodeIndex, NodeOptions, Rule};
+use crate::wire;
+
+/// The share of trials with keys, in percent.
+const KEYED: usize = 35;
+
+/// Where the counter of a sealed datagram is.
+const COUNTER: std::ops::Range<usize> = 26..34;
+
+/// The keys of a trial that has some.
+#[derive(Debug)]
+pub(super) struct Keys {
+    rng: Rng,
+    /// The percentage of steps with a step of the rotation, an attack, and a wrong key.
+    percent: [usize; 3],
+    /// The key that was removed, the one that all nodes had at the start of this rotation, and the next one.
+    keys: [Key; 3],
+    /// Whether nodes add the next key, or remove the present one.
+    adds: bool,
+    /// The nodes that have done so.
+    done: BTreeSet<NodeIndex>,
+    /// The node with a wrong key, and the cut that this amounts to.
+    wrong: Option<NodeIndex>,
+    pub(super) rules: RulesInForce,
+}
+
+/// `None` without the feature `encryption`.
+fn draw_key(rng: &mut Rng) -> Option<Key> {
+    Key::from_bytes(&std::array::from_fn(|_| rng.next().to_be_bytes()[0])).ok()
+}
+
+impl Keys {
+    pub(super) fn draw(seed: u64, plan: Plan) -> Option<Self> {
+        let mut rng = Rng::new(seed ^ 0x6b65_7973);
+        let keys = [draw_key(&mut rng)?, draw_key(&mut rng)?, draw_key(&mut rng)?];
+        let wrong = if plan == Plan::Lossy { 0 } else { *rng.pick(&[0, 2, 6]) };
+        let percent = [*rng.pick(&[0, 20, 80]), *rng.pick(&[0, 30, 100]), wrong];
+        let (done, rules) = Default::default();
+        rng.percent(KEYED).then_some(Self { rng, percent, keys, adds: true, done, wrong: None, rules })
+    }
+
+    /// The keys that a node should hold now.
+    fn of(&self, node: NodeIndex) -> Vec<Key> {
+        let [_, present, next] = self.keys.clone();
+        match (self.adds, self.done.contains(&node)) {
+            (true, false) => vec![present],
+            (false, true) => vec![next],
+            _ if node.0.is_multiple_of(2) => vec![present, next],
+            _ => vec![next, present],
+        }
+    }
+}
+
+impl Course {
+    /// Adds the keys to the options of the next node.
+    pub(super) fn with_keys(&mut self, options: NodeOptions) -> NodeOptions {
+        let Some(keys) = &self.keys else { return options };
+        let new = NodeIndex(self.simulation.nodes().len());
+        let options = options.keys(&keys.of(new), Mode::Require);
+        if let Some(wrong) = keys.wrong {
+            self.note_cut(wrong, &[new]);
+        }
+        options
+    }
+
+    pub(super) fn hurt_keys(&mut self) {
+        let Some(keys) = &mut self.keys else { return };
+        let [rotates, attacks, is_wrong] = keys.percent.map(|percent| keys.rng.percent(percent));
+        let done = [rotates.then(|| self.rotate()), attacks.then(|| self.attack()), is_wrong.then(|| self.confuse())];
+        for what in done.into_iter().flatten().flatten() {
+            self.log.note(self.simulation.elapsed(), format_args!("{what}"));
+        }
+    }
+
+    /// One node takes its next step.
+    fn rotate(&mut self) -> Option<String> {
+        let keys = self.keys.as_mut()?;
+        let left: Vec<_> = self.simulation.nodes().into_iter().filter(|node| !keys.done.contains(node)).collect();
+        if left.is_empty() {
+            if !keys.adds {
+                keys.keys.rotate_left(1);
+                keys.keys[2] = draw_key(&mut keys.rng)?;
+            }
+            keys.adds = !keys.adds;
+            keys.done.clear();
+            return None;
+        }
+        let node = Some(*keys.rng.pick(&left)).filter(|node| !self.simulation.is_paused(*node))?;
+        keys.done.insert(node);
+        let held = (keys.wrong != Some(node)).then(|| keys.of(node))?;
+        self.simulation.set_keys(node, &held, Mode::Require);
+        Some(format!("{node:?} holds {held:?}"))
+    }
+
+    /// Gives one node a key that was removed or never used, or gives it the right ones again.
+    fn confuse(&mut self) -> Option<String> {
+        if let Some(node) = self.mend_keys() {
+            return Some(format!("{node:?} has the right keys again"));
+        }
+        let (keys, mut others) = (self.keys.as_mut()?, self.simulation.nodes());
+        let node = others.remove(keys.rng.below(others.len()));
+        keys.wrong = Some(node);
+        self.simulation.set_keys(node, &keys.keys[..1], Mode::Require);
+        self.note_cut(node, &others);
+        self.note_calm();
+        Some(format!("{node:?} has a wrong key"))
+    }
+
+    /// Tells the invariants of a cut that the network does not make.
+    fn note_cut(&mut self, node: NodeIndex, others: &[NodeIndex]) {
+        if let Some(keys) = &mut self.keys {
+            let cut = Rule::cut().between(&[node], others);
+            keys.rules.add(crate::testkit::Network::default().add(cut.clone()), cut, true);
+        }
+    }
+
+    /// Returns the node that had a wrong key.
+    pub(super) fn mend_keys(&mut self) -> Option<NodeIndex> {
+        let keys = self.keys.as_mut()?;
+        let node = keys.wrong.take()?;
+        keys.rules.end_all();
+        self.simulation.set_keys(node, &keys.of(node), Mode::Require);
+        Some(node)
+    }
+
+    /// Sends a recorded datagram again, perhaps changed or between other addresses, or a plain forgery.
+    fn attack(&mut self) -> Option<String> {
+        let (rng, simulation) = (&mut self.keys.as_mut()?.rng, &mut self.simulation);
+        let captured = Some(simulation.captured()).filter(|captured| !captured.is_empty())?;
+        let age = *rng.pick(&[4, 100, usize::MAX]);
+        let mut datagram = rng.pick(&captured[captured.len().saturating_sub(age)..]).clone();
+        let other = simulation.address(*rng.pick(&simulation.nodes()));
+        let mut bytes = datagram.bytes.to_vec();
+        let (at, attack) = (rng.between(10, bytes.len() - 1), rng.below(8));
+        match attack {
+            0 => return Some(forge(simulation, rng)),
+            1 => datagram.to = other,
+            2 => datagram.from = other,
+            3 => std::mem::swap(&mut datagram.from, &mut datagram.to),
+            4 => bytes[at] ^= 1 << rng.below(8),
+            5 => bytes.truncate(at),
+            6 => bytes.get_mut(COUNTER)?.fill(0xff),
+            _ => {}
+        }
+        datagram.bytes = wire::finish(bytes);
+        let how = ["elsewhere", "with another source", "back", "changed", "cut", "with the last counter", "again"];
+        let what = format!("a datagram is sent {}: {} to {}", how[attack - 1], datagram.from, datagram.to);
+        simulation.inject(datagram);
+        Some(what)
+    }
+}
