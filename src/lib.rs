@@ -67,6 +67,7 @@
 //! | [`error`] | what can fail, and what to do then |
 //! | [`guide`] | convergence, what is not promised, limits |
 //! | `testkit` | whole clusters on virtual time, for your tests (feature `testkit`; its page needs `cargo doc --features testkit`) |
+//! | `metrics`, `inspector` | metrics for Prometheus; a web page with probes (features of these names) |
 //! | `clouds` | notices that the provider takes a machine away (feature `clouds`) |
 
 #[cfg(feature = "clouds")]
@@ -95,6 +96,11 @@ mod typed;
 mod wire;
 
 pub use face::{config, error, guide, load, member, role, security, server, table};
+
+#[cfg(feature = "inspector")]
+pub use face::inspector;
+#[cfg(feature = "metrics-data")]
+pub use face::metrics;
 
 pub use cluster::{Builder, Cluster, Config, DistrServer, RoleContext, Table, TableConfig};
 pub use engine::{Event, Member, Status};

@@ -5,7 +5,10 @@
 //! "Logical Physical Clocks", 2014): wall-clock milliseconds with a counter below them. It follows real time, and still
 //! rises above every stamp that was seen.
 
+mod histogram;
 pub mod span;
+
+pub use histogram::Histogram;
 
 use std::fmt;
 use std::ops::{Add, Sub};

@@ -16,13 +16,17 @@
 //! is agreed, which node hosts which role, and which write wins.
 //!
 //! The parts, from the ground up; each imports only those before it: `config`, `table`, `messaging`, `load`, `node`
-//! (what all handles to one node share), `handle` (`Cluster`), `role`, `server`, `start` (`Builder`). `plumbing` stands
-//! alone.
+//! (what all handles to one node share), `handle` (`Cluster`), `role`, `server`, `start` (`Builder`), `metrics`,
+//! `inspector`. `plumbing` stands alone.
 
 mod config;
 mod handle;
+#[cfg(feature = "inspector")]
+pub(crate) mod inspector;
 mod load;
 mod messaging;
+#[cfg(feature = "metrics-data")]
+pub(crate) mod metrics;
 mod node;
 mod plumbing;
 mod role;

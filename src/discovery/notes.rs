@@ -24,6 +24,10 @@ pub struct StrategyStatus {
     pub failures: u32,
     /// The time until the next lookup. `None` during a lookup, and for a strategy without a schedule.
     pub next_in: Option<Duration>,
+    /// How many lookups have succeeded since the strategy began.
+    pub succeeded: u64,
+    /// How many have failed since then.
+    pub failed: u64,
 }
 
 impl StrategyStatus {
@@ -71,6 +75,8 @@ struct StrategyNotes {
     error: Option<String>,
     failures: u32,
     next: Option<Instant>,
+    succeeded: u64,
+    failed: u64,
 }
 
 impl DiscoveryNotes {
@@ -122,6 +128,7 @@ impl DiscoveryNotes {
             }
             Err(why) => (page.failures, page.error) = (before.saturating_add(1), Some(why.clone())),
         }
+        *(if outcome.is_ok() { &mut page.succeeded } else { &mut page.failed }) += 1;
         page.next = None;
         let looked = LookupRecord { strategy: page.name.clone(), took, outcome: outcome.map(<[_]>::len) };
         drop(pages);
@@ -151,6 +158,8 @@ impl DiscoveryNotes {
             found_ago: page.found_at.map(|at| now.saturating_duration_since(at)),
             error: page.error.clone(),
             failures: page.failures,
+            succeeded: page.succeeded,
+            failed: page.failed,
             next_in: page.next.and_then(|next| next.checked_duration_since(now)),
         };
         self.pages().of.values().map(status).collect()

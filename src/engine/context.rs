@@ -8,6 +8,7 @@ use bytes::Bytes;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 
+use crate::engine::Tally;
 use crate::engine::coalescer::Coalescer;
 use crate::engine::config::EngineConfig;
 use crate::engine::event::Event;
@@ -37,6 +38,7 @@ pub(in crate::engine) struct Context {
     /// What the driver has to do, in this order.
     pub(in crate::engine) outputs: VecDeque<Output>,
     pub(in crate::engine) stats: EngineStats,
+    pub(in crate::engine) tally: Tally,
     pub(in crate::engine) status: Published,
     pub(in crate::engine) coalescer: Coalescer,
     pub(in crate::engine) departure: Departure,
@@ -65,6 +67,7 @@ impl Context {
             timers: Timers::default(),
             outputs: VecDeque::new(),
             stats: EngineStats::default(),
+            tally: Tally::default(),
             status: Published::default(),
             coalescer: Coalescer::new(),
             departure: Departure::None,
@@ -96,12 +99,14 @@ impl Context {
 
     /// Reports an event to the application.
     pub(in crate::engine) fn event(&mut self, event: Event) {
+        self.tally.note(self.now.instant, &event);
         self.outputs.push_back(Output::Event(event));
     }
 
     /// Sends a datagram, and counts it.
     pub(in crate::engine) fn put_out(&mut self, to: SocketAddr, bytes: Bytes) {
         self.stats.sent(&bytes);
+        self.tally.sent.add(&bytes);
         self.outputs.push_back(Output::Datagram { to, bytes });
     }
 

@@ -124,6 +124,7 @@ impl Gate {
             }
             Output::Event(Event::ReplicaChanged { new, .. }) => self.endpoint.rekey(new.0),
             Output::Reply { reply: Reply::Stats(stats), .. } => stats.seal = self.endpoint.stats(),
+            Output::Reply { reply: Reply::Vitals(vitals), .. } => vitals.stats.seal = self.endpoint.stats(),
             Output::Reply { reply: Reply::Keys(members), .. } => {
                 for member in members {
                     member.keys = self.endpoint.keys_at(member.address).to_vec();

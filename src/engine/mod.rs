@@ -56,6 +56,7 @@ use transport::foreign_clusters;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use api::vitals::{DatagramCounts, MemberVitals, Tally, Vitals};
 pub use app_message::{AppMessage, Arrived, MAX_APP_MESSAGE, MessageEvent, Unsent};
 pub use blocker::{Blocker, MemberLag, NotReady, RoleLag};
 pub use config::{EngineConfig, Timing};
@@ -171,7 +172,7 @@ impl Engine {
                 self.members.beacon(&mut self.cx, &mut self.transport, address, replica);
             }
             Input::ForeignBeacon { address, cluster } => self.transport.other_cluster(&mut self.cx, address, cluster),
-            Input::Accepted { stream, from } => self.streams.stream_accepted(&self.cx, stream, from),
+            Input::Accepted { stream, from } => self.streams.stream_accepted(&mut self.cx, stream, from),
             Input::Connected { stream } => {
                 self.streams.stream_connected(&mut self.cx, &self.members, &self.transport, stream);
             }

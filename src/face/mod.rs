@@ -3,9 +3,13 @@
 pub mod config;
 pub mod error;
 pub mod guide;
+#[cfg(feature = "inspector")]
+pub mod inspector;
 pub mod internal;
 pub mod load;
 pub mod member;
+#[cfg(feature = "metrics-data")]
+pub mod metrics;
 pub mod role;
 pub mod security;
 pub mod server;

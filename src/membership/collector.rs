@@ -36,6 +36,7 @@ pub(super) struct Collector {
     /// Ordered by deadline, then by `foca`'s order, then by submission. Each has the time that it was given.
     timers: BTreeMap<(Instant, Timer<Identity>, u64), Duration>,
     submitted: u64,
+    pub(super) probes_failed: u64,
     /// The next gossip, and when it is due. Without news it stays out of `timers`, which saves needless wakeups.
     gossip: Option<(Instant, Timer<Identity>)>,
     /// `foca`'s token of the current connection. Each connection begins with a probe timer that carries it.
@@ -56,6 +57,7 @@ impl Collector {
             probing: Instant::ZERO,
             timers: BTreeMap::new(),
             submitted: 0,
+            probes_failed: 0,
             gossip: None,
             token: None,
             tap,
@@ -154,6 +156,7 @@ impl foca::Runtime<Identity> for Collector {
             }
             Timer::ChangeSuspectToDown { member_id, incarnation, .. } => {
                 self.accused.push((member_id.clone(), *incarnation));
+                self.probes_failed += 1;
                 if self.heard < self.probing {
                     self.health.missed();
                 }

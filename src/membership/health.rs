@@ -11,7 +11,7 @@ const WORST: u32 = 4;
 
 /// The health score: 0 is healthy.
 #[derive(Clone, Copy, Default, Debug, PartialEq, Eq)]
-pub(super) struct Health(u32);
+pub(super) struct Health(pub(super) u32);
 
 impl Health {
     /// A deadline was missed, or an ack was missed while no other member was heard.

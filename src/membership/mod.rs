@@ -41,7 +41,7 @@ pub use down_cause::DownCause;
 pub use identity::Identity;
 pub use list::{MemberChange, MemberRecord, SwimState};
 pub use received::SwimDatagram;
-pub use swim::{DropReason, Swim, SwimOutput, SwimStats};
+pub use swim::{DropReason, Probes, Swim, SwimOutput, SwimStats};
 pub use timing::{SwimTiming, TimingError};
 pub(crate) use timing::{at_least_a_millisecond, leave_room};
 pub use watch::{StreamWatchers, WatchOutput};

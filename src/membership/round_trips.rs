@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::id::ReplicaId;
-use crate::time::Instant;
+use crate::time::{Histogram, Instant};
 
 /// Maximum number of remembered probes without an answer.
 const OPEN: usize = 32;
@@ -39,6 +39,7 @@ pub(super) struct RoundTrips {
     /// When each sample was taken, the member that answered, and the round trip. The oldest is first.
     samples: VecDeque<(Instant, Option<ReplicaId>, Duration)>,
     estimate: Duration,
+    pub(super) all: Histogram,
 }
 
 impl RoundTrips {
@@ -57,6 +58,7 @@ impl RoundTrips {
         let place = self.open.iter().rposition(|(other, _)| *other == probe);
         let Some((_, sent)) = place.and_then(|place| self.open.remove(place)) else { return };
         self.samples.retain(|(_, member, _)| *member != Some(probe.0));
+        self.all.add(now.since(sent));
         self.add(now, Some(probe.0), now.since(sent));
     }
 

@@ -30,7 +30,7 @@ mod settle;
 mod spread;
 mod unproved;
 
-pub use output::{DropReason, SwimOutput, SwimStats};
+pub use output::{DropReason, Probes, SwimOutput, SwimStats};
 
 /// Finds out by SWIM which members are alive. See the head of the module.
 pub struct Swim {

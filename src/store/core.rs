@@ -270,6 +270,8 @@ impl Core {
         by(&mut self.stats.bytes, bytes);
         if record.is_removal() {
             by(&mut self.stats.tombstones, 1);
+            // Adding the highest number subtracts one.
+            slot.table.tombstones.fetch_add(if present { 1 } else { u64::MAX }, std::sync::atomic::Ordering::Relaxed);
             let tombstone = tombstone(slot, record);
             if present {
                 self.tombstones.insert(tombstone)

@@ -175,14 +175,15 @@ impl Core {
     /// Neither author had seen the other's write. An author that knew this replica's write would have ranked its own
     /// above it, and its write was unknown here until now. A row whose dot and rank have different authors is skipped:
     /// it is an old write that got a new dot.
-    fn tell_conflict(&self, slot: Slot<'_>, row: &Row) {
-        if !slot.table.has_conflict_sinks() {
-            return;
-        }
+    fn tell_conflict(&mut self, slot: Slot<'_>, row: &Row) {
         let (Some(ours), theirs) = (slot.entry(), &row.entry) else { return };
         let is_new = |entry: &Entry| entry.is_tombstone() || entry.rank_author == entry.dot.replica;
         let both_removed = ours.is_tombstone() && theirs.is_tombstone();
         if ours.dot.replica == self.replica && is_new(&ours) && is_new(theirs) && !both_removed {
+            self.stats.conflicts += u64::from(!slot.table.name().is_reserved());
+            if !slot.table.has_conflict_sinks() {
+                return;
+            }
             let winner = ours.value;
             let loser = theirs.value.clone();
             let loser_by = theirs.dot.replica;

@@ -134,6 +134,8 @@ pub struct StoreStats {
     pub departed: u64,
     /// Open sessions that keep tombstones from being collected.
     pub holds: u64,
+    /// Writes of other replicas to tables of the application that lost against a concurrent write of this one.
+    pub conflicts: u64,
 }
 
 type Waker = Arc<dyn Fn() + Send + Sync>;
@@ -339,7 +341,8 @@ impl Store {
         self.all_tables().iter().any(of_applications) || self.stats().tombstones > 0
     }
 
-    fn all_tables(&self) -> Vec<Arc<StoredTable>> {
+    /// All tables, in order.
+    pub fn all_tables(&self) -> Vec<Arc<StoredTable>> {
         self.tables.read().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
     }
 

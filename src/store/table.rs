@@ -63,6 +63,7 @@ pub struct StoredTable {
     conflict_sinks: Mutex<Vec<Arc<dyn ConflictSink>>>,
     /// Limit for `bytes` when this replica writes.
     quota: AtomicU64,
+    pub(super) tombstones: AtomicU64,
 }
 
 impl StoredTable {
@@ -80,6 +81,7 @@ impl StoredTable {
             sinks: Sinks::default(),
             steps: Steps::default(),
             conflict_sinks: Mutex::default(),
+            tombstones: AtomicU64::new(0),
             quota: AtomicU64::new(u64::MAX),
         })
     }
@@ -130,6 +132,11 @@ impl StoredTable {
     /// How many bytes the live keys and their values take.
     pub fn bytes(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)
+    }
+
+    /// The number of removed keys whose tombstone is still held.
+    pub fn tombstones(&self) -> u64 {
+        self.tombstones.load(Ordering::Relaxed)
     }
 
     /// Whether no key has a value.

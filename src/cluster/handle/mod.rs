@@ -12,6 +12,7 @@ mod keyring;
 mod leave;
 mod messages;
 mod operate;
+mod probes;
 mod replicated;
 mod roles;
 mod signals;

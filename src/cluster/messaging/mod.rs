@@ -25,6 +25,7 @@ mod error;
 mod handler;
 mod inbox;
 mod mailbox;
+mod measure;
 mod node_ref;
 mod packet;
 mod protocol;

@@ -67,6 +67,13 @@ impl NodeRef {
     where
         R: DeserializeOwned + Send + 'static,
     {
+        super::measure::measure(&self.router.measured, self.exchange(handler, bytes, timeout)).await
+    }
+
+    async fn exchange<R>(&self, handler: &str, bytes: Bytes, timeout: Duration) -> Result<R, MessageError>
+    where
+        R: DeserializeOwned + Send + 'static,
+    {
         let peer = self.member()?;
         if handler.len() > MAX_HANDLER {
             return Err(self.not_begun(&NotBegun::NotHere, handler));

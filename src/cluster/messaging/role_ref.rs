@@ -78,8 +78,11 @@ impl<P: RoleProtocol> RoleRef<P> {
     pub async fn call_within(&self, call: P::Call, timeout: Duration) -> Result<P::Reply, MessageError> {
         let mut attempt = Attempt { body: Some(Body::Value(Box::new(call))), sent: false, last: None };
         let until = Instant::now() + timeout.min(FOR_EVER);
-        let outcome = tokio::time::timeout_at(until, self.attempts(&mut attempt, until)).await;
-        outcome.unwrap_or_else(|_| Err(self.late(&attempt, timeout)))
+        let call = async {
+            let outcome = tokio::time::timeout_at(until, self.attempts(&mut attempt, until)).await;
+            outcome.unwrap_or_else(|_| Err(self.late(&attempt, timeout)))
+        };
+        super::measure::measure(&self.router.measured, call).await
     }
 
     /// Sends a message without an answer to one instance. It does not wait for an instance or for room in the

@@ -51,6 +51,7 @@ pub(in crate::cluster) struct Router {
     messaging: Arc<AppMessages>,
     clock: Clock,
     calls: Mutex<Calls>,
+    pub(in crate::cluster) measured: Mutex<super::measure::CallCounts>,
     roles: Mutex<BTreeMap<String, Arc<Inbox>>>,
     /// `None` once the node is gone.
     handlers: Mutex<Option<BTreeMap<String, Arc<Inbox>>>>,
@@ -100,7 +101,7 @@ impl ReplySender for Router {
 impl Router {
     pub(in crate::cluster) fn new(here: Here, messaging: Arc<AppMessages>, clock: Clock) -> Arc<Self> {
         let (calls, roles, handlers) = (Mutex::default(), Mutex::default(), Mutex::new(Some(BTreeMap::new())));
-        let router = Arc::new(Self { here, messaging, clock, calls, roles, handlers });
+        let router = Arc::new(Self { here, messaging, clock, calls, measured: Mutex::default(), roles, handlers });
         let recipient: Weak<Self> = Arc::downgrade(&router);
         router.messaging.set_recipient(recipient);
         router

@@ -105,6 +105,12 @@ impl Node {
         }
     }
 
+    /// Reads counters of the driver, while the node runs.
+    #[cfg(feature = "metrics-data")]
+    pub(in crate::cluster) fn counts<R>(&self, read: impl FnOnce(&crate::driver::Counts) -> R) -> Option<R> {
+        locked(&self.driver).as_ref().map(|driver| read(driver.counts()))
+    }
+
     /// Notes the stop grace of a role that starts here.
     pub(in crate::cluster) fn note_grace(&self, stop_grace: Option<Duration>) {
         self.longest_grace_ms.fetch_max(stop_grace.map_or(0, millis), Ordering::Relaxed);

@@ -22,6 +22,12 @@ pub(in crate::cluster) struct TableContext {
 }
 
 impl TableContext {
+    /// The clock of this host, in milliseconds since 1970.
+    #[cfg(feature = "metrics-data")]
+    pub(in crate::cluster) fn wall_ms(&self) -> u64 {
+        self.clock.now().wall_ms
+    }
+
     pub(in crate::cluster) fn new(store: Arc<Store>, clock: Clock, node: &NodeId, end: End) -> Self {
         let author = Author::new(store.replica(), node);
         let tables = Tables::new(Arc::clone(&store));

@@ -225,6 +225,11 @@ pub enum Command {
         /// The number that the reply carries.
         request: RequestId,
     },
+    /// Return the measurements of this node.
+    Vitals {
+        /// The number that the reply carries.
+        request: RequestId,
+    },
 }
 
 /// Which members must hold the writes.

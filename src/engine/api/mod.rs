@@ -12,3 +12,4 @@ pub(super) mod output;
 pub(super) mod reasons;
 pub(super) mod stats;
 pub(super) mod status;
+pub(super) mod vitals;

@@ -174,6 +174,8 @@ pub enum Reply {
     Moves(Result<Vec<crate::roles::Move>, crate::roles::WhatIfError>),
     /// The other members that are not Down. The [`Gate`](crate::engine::Gate) adds their keys.
     Keys(Vec<crate::engine::MemberKeys>),
+    /// The measurements.
+    Vitals(Box<crate::engine::Vitals>),
 }
 
 impl Reply {

@@ -1,6 +1,7 @@
 //! How many writes of this node all members have had for a while. If another process uses the replica id of this node,
 //! it began later, so these writes still have dots of their own.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::engine::context::Context;
@@ -13,12 +14,17 @@ use crate::time::Instant;
 /// are lost that both made. Too long: more rows are sent again after a change of the id.
 const A_WHILE: Duration = Duration::from_secs(60);
 
+/// How many seconds with writes are remembered. No longer lag is measured.
+const SECONDS: usize = 600;
+
 /// The number of writes that all members held at the last two checks.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct HeldWrites {
     checked: Option<Instant>,
     last: u64,
     before: u64,
+    /// The number of writes of this node, for each second in which it grew.
+    written: VecDeque<(Instant, u64)>,
 }
 
 impl HeldWrites {
@@ -31,13 +37,24 @@ impl HeldWrites {
 }
 
 impl Replication {
+    /// The age of the oldest write of this node that a member lacked at its last answer.
+    pub(in crate::engine) fn lag_of(&self, peer: &super::peers::Peer) -> Option<Duration> {
+        let (asked, answer) = peer.last.as_ref()?;
+        let (held, written) = (answer.base_of_receiver?, &self.held.written);
+        written.get(written.partition_point(|(_, writes)| *writes <= held)).map(|(at, _)| asked.since(*at))
+    }
+
     /// Notes how many writes of this node all other members hold, as far as they said. Call this periodically.
     ///
     /// Members that are Down count, too: another process with this id may live beyond a cut, and write there.
     pub(in crate::engine) fn note_held(&mut self, cx: &Context, members: &Members) {
         let Self { held, peers, .. } = self;
+        let written = cx.store.base_of(cx.own);
+        if held.written.back().is_none_or(|(_, before)| *before < written) {
+            held.written.drain(..held.written.len().saturating_sub(SECONDS));
+            held.written.push_back((cx.now.instant, written));
+        }
         held.note(cx.now.instant, || {
-            let written = cx.store.base_of(cx.own);
             // A member that holds more writes than this node made holds those of another process.
             let is_sure = |held: &u64| *held <= written;
             let held_by = |peer: ReplicaId| peers.held_by(peer, Instant::ZERO).flatten().filter(is_sure).unwrap_or(0);

@@ -207,6 +207,9 @@ impl RoleManager {
         if edge.is_some() {
             cx.status.changed();
         }
+        if edge.is_some_and(|edge| edge != Edge::Converged) {
+            cx.tally.diverged.get_or_insert(cx.now.instant);
+        }
         if edge == Some(Edge::Converged) {
             let view = self.input.candidates.iter().map(|candidate| candidate.node.clone()).collect();
             cx.event(Event::Converged { view });

@@ -24,6 +24,7 @@ impl Engine {
                 self.cx.reply(request, Reply::Keys(members));
             }
             Command::Explain { request, role } => self.roles.explain(&mut self.cx, request, &role),
+            Command::Vitals { request } => self.cx.reply(request, Reply::Vitals(Box::new(self.vitals()))),
             Command::WhatIf { request, change } => self.roles.what_if(&mut self.cx, request, &change),
             Command::Forget { request } => self.queries.forget(request),
             Command::SetTiming { request, timing } => {

@@ -19,6 +19,7 @@ impl Engine {
             self.cx.stats.malformed += 1;
             return true;
         };
+        self.cx.tally.received.add(bytes);
         self.transport.budget.begin(from, bytes.len());
         if !self.transport.reads(front) {
             if self.transport.unread(&mut self.cx, &self.members, from, front) {

@@ -76,7 +76,10 @@ impl Engine {
             MemberChange::Suspected(identity) => {
                 self.cx.event(Event::Suspected { node: identity.node, replica: identity.replica });
             }
-            MemberChange::Refuted(identity) => self.members.watchers.refuted(self.cx.now.instant, identity.replica),
+            MemberChange::Refuted(identity) => {
+                self.cx.tally.refuted += 1;
+                self.members.watchers.refuted(self.cx.now.instant, identity.replica);
+            }
             MemberChange::Down { identity, told_by } => {
                 let cause = self.members.down_cause(&self.cx, identity.replica, told_by);
                 self.member_down(&identity, cause);

@@ -14,3 +14,4 @@ mod roster;
 mod sessions;
 mod status;
 mod streams;
+mod vitals;

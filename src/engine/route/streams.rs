@@ -39,6 +39,7 @@ impl Engine {
     }
 
     pub(in crate::engine) fn stream_failed(&mut self, stream: StreamId, refused: bool) {
+        self.cx.tally.streams_failed += 1;
         if let Some(state) = self.streams.open.remove(&stream) {
             self.lost(stream, &state, refused, None);
         }

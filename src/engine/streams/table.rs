@@ -116,7 +116,8 @@ impl StreamTable {
         stream
     }
 
-    pub(in crate::engine) fn stream_accepted(&mut self, cx: &Context, stream: StreamId, from: SocketAddr) {
+    pub(in crate::engine) fn stream_accepted(&mut self, cx: &mut Context, stream: StreamId, from: SocketAddr) {
+        cx.tally.streams_accepted += 1;
         let state = Stream {
             purpose: Purpose::Watch,
             outgoing: false,
@@ -138,6 +139,7 @@ impl StreamTable {
         transport: &Transport,
         stream: StreamId,
     ) {
+        cx.tally.streams_connected += 1;
         let hello = Hello {
             spoken: transport.spoken_by_all(members),
             cluster: cx.config.cluster.clone(),

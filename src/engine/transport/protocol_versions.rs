@@ -63,6 +63,11 @@ impl ProtocolVersions {
         shared.map_or(self.own.low, |shared| shared.high)
     }
 
+    /// The versions that the node at an address speaks, if it has sent anything.
+    pub(in crate::engine) fn of(&self, address: SocketAddr) -> Option<Versions> {
+        self.heard.get(&address).copied()
+    }
+
     /// Records the versions of a node.
     pub(in crate::engine) fn hear(&mut self, from: SocketAddr, versions: Versions) {
         if self.heard.len() < MAX_MEMBERS + NON_MEMBERS || self.heard.contains_key(&from) {

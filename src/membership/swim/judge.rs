@@ -43,6 +43,16 @@ impl Swim {
         self.collector.round_trips.estimate()
     }
 
+    /// The probes since the start.
+    pub fn probes(&self) -> super::Probes {
+        let collector = &self.collector;
+        super::Probes {
+            round_trips: collector.round_trips.all,
+            failed: collector.probes_failed,
+            health: collector.health.0,
+        }
+    }
+
     /// Gives the members that this node suspects the present time to refute, if they had less.
     pub fn extend_suspicions(&mut self) {
         self.collector.extend_suspicions();

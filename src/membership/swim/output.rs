@@ -62,3 +62,14 @@ pub struct SwimStats {
     /// How often this node ran so late that it postponed its judgement of other members.
     pub stalls: u64,
 }
+
+/// The probes of this node since its start.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize)]
+pub struct Probes {
+    /// The round trips of those that were answered directly.
+    pub round_trips: crate::time::Histogram,
+    /// The number of those that got no answer, also not over other members.
+    pub failed: u64,
+    /// The local health of Lifeguard now: 0 is healthy, 4 the worst.
+    pub health: u32,
+}

@@ -7,8 +7,20 @@ use super::parts::upward;
 use super::sources;
 
 /// The parts from first to last.
-const ORDER: &[&str] =
-    &["plumbing", "config", "table", "messaging", "load", "node", "handle", "role", "server", "start"];
+const ORDER: &[&str] = &[
+    "plumbing",
+    "config",
+    "table",
+    "messaging",
+    "load",
+    "node",
+    "handle",
+    "role",
+    "server",
+    "start",
+    "metrics",
+    "inspector",
+];
 
 #[test]
 fn wings_import_only_what_comes_before_them() {

@@ -1,0 +1,63 @@
+//! Which requests are answered.
+//!
+//! A browser on the same host runs scripts of any site. Such a script can send a form to loopback, and can read answers
+//! if its own name resolves to loopback (DNS rebinding). So without a token the `Host` must be local, and a change always
+//! needs a content type that no form can send.
+
+use std::net::IpAddr;
+
+use axum::extract::Request;
+use axum::http::uri::Authority;
+use axum::http::{Method, StatusCode, header};
+use axum::middleware::Next;
+use axum::response::Response;
+
+use super::shared::{Failure, Shared};
+
+/// Minimum length of a token, in bytes.
+pub(super) const SHORTEST_TOKEN: usize = 16;
+
+pub(super) async fn check(shared: Shared, request: Request, next: Next) -> Result<Response, Failure> {
+    admit(&shared, &request)?;
+    let mut response = next.run(request).await;
+    response.headers_mut().insert(header::CACHE_CONTROL, header::HeaderValue::from_static("no-store"));
+    Ok(response)
+}
+
+fn admit(shared: &Shared, request: &Request) -> Result<(), Failure> {
+    let header = |name| request.headers().get(name).and_then(|value| value.to_str().ok());
+    let given = header(header::AUTHORIZATION).and_then(|value| value.strip_prefix("Bearer "));
+    match &shared.options.token {
+        Some(token) if given.is_some_and(|given| are_equal(given, token)) => {}
+        Some(_) => {
+            let why = "the token is missing or wrong; send `Authorization: Bearer TOKEN`, or set UNISONO_TOKEN";
+            return Err(Failure(StatusCode::UNAUTHORIZED, why.to_owned()));
+        }
+        None if header(header::HOST).or_else(|| request.uri().host()).is_some_and(is_local) => {}
+        None => {
+            return Err(Failure::forbidden("only localhost is answered; give the inspector a token for other names"));
+        }
+    }
+    if request.method() == Method::POST {
+        if !shared.options.allows_changes {
+            return Err(Failure::forbidden("this inspector is read-only; start it with `Inspector::allow_changes`"));
+        }
+        if header(header::CONTENT_TYPE) != Some("application/json") {
+            return Err(Failure::forbidden("a change needs the header `Content-Type: application/json`"));
+        }
+    }
+    Ok(())
+}
+
+fn is_local(host: &str) -> bool {
+    let Ok(authority) = host.parse::<Authority>() else { return false };
+    let host = authority.host().trim_matches(['[', ']']);
+    host.eq_ignore_ascii_case("localhost") || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+}
+
+/// The time does not show where the first difference is.
+fn are_equal(given: &str, token: &str) -> bool {
+    let differs =
+        given.bytes().zip(token.bytes()).fold(0, |all, (one, other)| std::hint::black_box(all | (one ^ other)));
+    given.len() == token.len() && differs == 0
+}

@@ -1,0 +1,109 @@
+//! What happened since the inspector began: events, moves of roles, and loads. All of it is bounded.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tokio::sync::watch;
+
+use super::moves::Moves;
+use crate::cluster::handle::Cluster;
+use crate::cluster::node::locked;
+use crate::cluster::table::Lagged;
+use crate::engine::{Event, Status};
+use crate::id::ReplicaId;
+use crate::signals::AllocationList;
+
+/// Maximum number of events, and of changes of the loads.
+const EVENTS: usize = 1_000;
+const LOADS: usize = 300;
+
+/// The pause between two looks at the loads.
+const SAMPLE: Duration = Duration::from_secs(2);
+
+#[derive(Default)]
+pub(super) struct History {
+    events: VecDeque<Value>,
+    /// The number of events so far, which is the id of the last one.
+    count: u64,
+    /// The last event of each member that is down, gone or stalled.
+    pub(super) fates: BTreeMap<ReplicaId, (u64, Event)>,
+    pub(super) moves: Moves,
+    pub(super) loads: VecDeque<(u64, AllocationList)>,
+    /// Signals each event and each new status.
+    pub(super) changed: watch::Sender<()>,
+}
+
+impl History {
+    /// An empty history, and the future that fills it until the node ends or the history is dropped.
+    pub(super) fn of(cluster: Cluster) -> (Arc<Mutex<Self>>, impl Future<Output = ()> + Send) {
+        let history = Arc::<Mutex<Self>>::default();
+        let (weak, mut events, mut statuses) = (Arc::downgrade(&history), cluster.events(), cluster.watch_status());
+        let fill = async move {
+            let mut samples = tokio::time::interval(SAMPLE);
+            let now = || cluster.node.local.wall_ms();
+            while let Some(history) = weak.upgrade() {
+                tokio::select! {
+                    // The event that explains a status comes before it.
+                    biased;
+                    event = events.next() => match event {
+                        Some(event) => locked(&history).event(now(), event),
+                        None => return locked(&history).status(now(), &cluster.status()),
+                    },
+                    Some(status) = statuses.next() => locked(&history).status(now(), &status),
+                    _ = samples.tick() => locked(&history).load(now(), cluster.allocation_list()),
+                }
+            }
+        };
+        (history, fill)
+    }
+
+    /// The events after the one with this id, which becomes that of the last one.
+    pub(super) fn events_after(&self, id: &mut u64) -> Vec<Value> {
+        let new = usize::try_from(self.count.saturating_sub(std::mem::replace(id, self.count))).unwrap_or(EVENTS);
+        self.events.range(self.events.len().saturating_sub(new)..).cloned().collect()
+    }
+
+    fn event(&mut self, at_ms: u64, event: Result<Event, Lagged>) {
+        let (level, text) = match &event {
+            // They would push all others out. The view of discovery has the last result.
+            Ok(Event::LookedUp { .. }) => return,
+            Ok(event) => (event.level().as_str().to_lowercase(), event.to_string()),
+            Err(Lagged { missed }) => ("warn".to_owned(), format!("the inspector missed {missed} events")),
+        };
+        self.count += 1;
+        let (id, event) = (self.count, event.ok());
+        self.events.drain(..self.events.len().saturating_sub(EVENTS - 1));
+        self.events.push_back(json!({ "id": id, "at_ms": at_ms, "level": level, "text": text, "data": event }));
+        if let Some(Event::Left { node, .. }) = &event {
+            self.moves.left(at_ms, node);
+        }
+        match event {
+            Some(
+                fate @ (Event::Down { replica, .. } | Event::Left { replica, .. } | Event::Stalled { replica, .. }),
+            ) => {
+                self.fates.insert(replica, (id, fate));
+            }
+            Some(Event::Joined { replica, .. } | Event::Rejoined { replica, .. } | Event::Resumed { replica, .. }) => {
+                self.fates.remove(&replica);
+            }
+            _ => {}
+        }
+        self.changed.send_replace(());
+    }
+
+    fn status(&mut self, at_ms: u64, status: &Arc<Status>) {
+        self.moves.follow(at_ms, status, |member| self.fates.get(&member).map(|(_, fate)| fate.to_string()));
+        let is_listed = |replica: &ReplicaId| status.members.iter().any(|member| member.replica == *replica);
+        self.fates.retain(|replica, (id, _)| self.count - *id < EVENTS as u64 || is_listed(replica));
+        self.changed.send_replace(());
+    }
+
+    fn load(&mut self, at_ms: u64, loads: AllocationList) {
+        if self.loads.back().is_none_or(|(_, last)| *last != loads) {
+            self.loads.drain(..self.loads.len().saturating_sub(LOADS - 1));
+            self.loads.push_back((at_ms, loads));
+        }
+    }
+}

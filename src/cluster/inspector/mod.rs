@@ -1,0 +1,19 @@
+//! A web page and a JSON interface that show one node. Nothing here decides anything.
+//!
+//! ```text
+//!   Cluster ─▶ history: events, moves, loads ─┐
+//!      └───────▶ views: JSON of the present ──┴─▶ api, live ─▶ access ─▶ the page, the command `unisono`, Prometheus
+//! ```
+
+mod access;
+mod api;
+mod history;
+mod live;
+mod moves;
+mod page;
+mod serve;
+mod shared;
+mod views;
+
+pub use api::probes;
+pub use serve::{Inspector, InspectorError, InspectorServer};

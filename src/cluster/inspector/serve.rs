@@ -1,0 +1,206 @@
+//! [`Inspector`]: its settings, and the server that runs it.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fmt, io};
+
+use axum::Router;
+use axum::serve::Listener;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::service::TowerToHyperService;
+use tokio::sync::Semaphore;
+
+use super::access::SHORTEST_TOKEN;
+use super::history::History;
+use super::shared::{Inspected, InspectorOptions};
+use super::{api, live};
+use crate::cluster::handle::Cluster;
+use crate::cluster::metrics::Metrics;
+use crate::driver::Thread;
+
+/// Maximum number of connections, so that they cannot use up the file descriptors of the node.
+const CONNECTIONS: usize = 128;
+
+/// How long a connection may be without a whole request.
+const REQUEST_WITHIN: Duration = Duration::from_secs(5);
+
+/// The settings of an [inspector](crate::inspector). By default it is read-only, and shows no rows.
+#[must_use = "it does nothing before `serve` or `router`"]
+pub struct Inspector {
+    cluster: Cluster,
+    options: InspectorOptions,
+}
+
+/// Why an inspector did not start.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum InspectorError {
+    /// Other hosts could reach the address, and there is no token.
+    #[error("other hosts can reach {0}; give the inspector a token, or let it listen on 127.0.0.1")]
+    NeedsToken(SocketAddr),
+    /// The token could be guessed, or does not fit a header.
+    #[error("a token needs {SHORTEST_TOKEN} or more visible ASCII characters; make one with `openssl rand -hex 16`")]
+    Token,
+    /// The socket or the thread could not be made.
+    #[error("the inspector cannot listen at {at}: {why}; choose another address")]
+    Listen {
+        /// The address or the path.
+        at: String,
+        /// What the operating system said.
+        why: io::Error,
+    },
+    /// There is no tokio runtime.
+    #[error("no tokio runtime is running here; make the router from within one")]
+    NoRuntime,
+}
+
+/// A running inspector. It stops when this is dropped, and does not keep its node alive.
+#[derive(Debug)]
+#[must_use = "the inspector stops when this is dropped"]
+pub struct InspectorServer {
+    at: String,
+    _thread: Thread,
+}
+
+impl InspectorServer {
+    /// Where it listens: `http://127.0.0.1:4869`, or the path of its socket. The command `unisono` takes this as `--at`.
+    pub fn at(&self) -> &str {
+        &self.at
+    }
+}
+
+impl Inspector {
+    /// Where the command `unisono` looks by default: port 4869 on loopback.
+    pub const ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 4_869);
+
+    /// An inspector of this node.
+    pub fn new(cluster: &Cluster) -> Self {
+        Self { cluster: cluster.uncounted(), options: InspectorOptions::default() }
+    }
+
+    /// Requires this token for everything except the probes and the empty page. It travels in clear, so use a proxy
+    /// with TLS on a network that others can read. Never use a key of the cluster for it.
+    pub fn token(mut self, token: impl Into<String>) -> Self {
+        self.options.token = Some(token.into());
+        self
+    }
+
+    /// Also shows the keys and values of rows.
+    pub fn show_rows(mut self) -> Self {
+        self.options.shows_rows = true;
+        self
+    }
+
+    /// Allows `drain`, which lets the node [leave](Cluster::leave), and [`forget`](Cluster::forget).
+    pub fn allow_changes(mut self) -> Self {
+        self.options.allows_changes = true;
+        self
+    }
+
+    /// Adds the metrics of the application at each scrape.
+    pub fn metrics(mut self, add: impl Fn(&mut Metrics) + Send + Sync + 'static) -> Self {
+        self.options.metrics = Some(Box::new(add));
+        self
+    }
+
+    /// Adds a link to the page, for example to a page of the application.
+    pub fn link(mut self, name: impl Into<String>, url: impl Into<String>) -> Self {
+        self.options.links.push((name.into(), url.into()));
+        self
+    }
+
+    /// All routes, to nest in a router of your own under a path that ends with `/`.
+    ///
+    /// **Set a token if other hosts can reach that server.** Without one, only the header `Host` is checked, which keeps
+    /// browsers out and no other client.
+    ///
+    /// # Errors
+    ///
+    /// [`InspectorError::Token`], [`InspectorError::NoRuntime`].
+    pub fn router(self) -> Result<Router, InspectorError> {
+        let Self { cluster, options } = self;
+        let is_good = |token: &String| token.len() >= SHORTEST_TOKEN && token.bytes().all(|it| it.is_ascii_graphic());
+        if !options.token.iter().all(is_good) {
+            return Err(InspectorError::Token);
+        }
+        let (history, fill) = History::of(cluster.clone());
+        tokio::runtime::Handle::try_current().map_err(|_| InspectorError::NoRuntime)?.spawn(fill);
+        let streams = Arc::new(Semaphore::new(live::STREAMS));
+        Ok(api::router(Arc::new(Inspected { cluster, options, history, streams })))
+    }
+
+    /// Listens at an address; port 0 is any free one. The server has a thread of its own, so it also answers while the
+    /// application is blocked.
+    ///
+    /// # Errors
+    ///
+    /// [`InspectorError`].
+    pub fn serve(self, address: SocketAddr) -> Result<InspectorServer, InspectorError> {
+        if !address.ip().is_loopback() && self.options.token.is_none() {
+            return Err(InspectorError::NeedsToken(address));
+        }
+        self.run(&address.to_string(), || {
+            let listener = std::net::TcpListener::bind(address)?;
+            listener.set_nonblocking(true)?;
+            Ok((format!("http://{}", listener.local_addr()?), tokio::net::TcpListener::from_std(listener)?))
+        })
+    }
+
+    /// The same on a Unix socket that only the user of this process may use. A socket that a former process left at
+    /// the path is replaced.
+    ///
+    /// # Errors
+    ///
+    /// [`InspectorError`].
+    #[cfg(unix)]
+    pub fn serve_unix(self, path: impl AsRef<std::path::Path>) -> Result<InspectorServer, InspectorError> {
+        use std::os::unix::fs::{FileTypeExt, PermissionsExt};
+
+        let (path, at) = (path.as_ref(), path.as_ref().display().to_string());
+        self.run(&at, || {
+            let is_socket = path.symlink_metadata().is_ok_and(|file| file.file_type().is_socket());
+            let is_dead = |why: io::Error| why.kind() == io::ErrorKind::ConnectionRefused;
+            if is_socket && std::os::unix::net::UnixStream::connect(path).is_err_and(is_dead) {
+                std::fs::remove_file(path)?;
+            }
+            let socket = tokio::net::UnixSocket::new_stream()?;
+            socket.bind(path)?;
+            std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600))?;
+            Ok((at.clone(), socket.listen(128)?))
+        })
+    }
+
+    fn run<L: Listener>(
+        self,
+        asked: &str,
+        bind: impl FnOnce() -> io::Result<(String, L)>,
+    ) -> Result<InspectorServer, InspectorError> {
+        let error = |why| InspectorError::Listen { at: asked.to_owned(), why };
+        let thread = Thread::start().map_err(error)?;
+        let runtime = thread.runtime().clone();
+        let _entered = runtime.enter();
+        let router = self.router()?;
+        let (at, listener) = bind().map_err(error)?;
+        runtime.spawn(accept(listener, router));
+        Ok(InspectorServer { at, _thread: thread })
+    }
+}
+
+/// `axum::serve` would limit neither the number of connections nor the time for a request.
+async fn accept(mut listener: impl Listener, router: Router) {
+    let places = Arc::new(Semaphore::new(CONNECTIONS));
+    let mut http = hyper::server::conn::http1::Builder::new();
+    http.timer(TokioTimer::new()).header_read_timeout(REQUEST_WITHIN).max_buf_size(64 << 10);
+    while let Ok(place) = Arc::clone(&places).acquire_owned().await {
+        let (socket, _) = listener.accept().await;
+        let connection = http.serve_connection(TokioIo::new(socket), TowerToHyperService::new(router.clone()));
+        tokio::spawn(async move { drop((connection.await, place)) });
+    }
+}
+
+impl fmt::Debug for Inspector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Inspector").field("cluster", &self.cluster).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,214 @@
+//! Reads all metrics. `OPERATIONS.md` says what to do about each, and a test compares the two lists.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use super::data::{Metrics, Sample};
+use crate::cluster::handle::{Cluster, OperateError};
+use crate::cluster::node::locked;
+use crate::cluster::table::split_form;
+use crate::driver::Counts;
+use crate::engine::{DatagramCounts, EngineStats, Liveness, Phase, Status, Tally, Vitals};
+use crate::wire::PROTOCOL_MAX;
+
+/// Maximum number of values of a label that the application chooses. The rest is summed up under [`OTHER`].
+const VALUES: usize = 1_000;
+const OTHER: &str = "(other)";
+
+/// The name of a metric, and its help.
+type Named = (&'static str, &'static str);
+
+impl Cluster {
+    /// The [metrics](crate::metrics) of this node now. Cancel safe.
+    ///
+    /// # Errors
+    ///
+    /// [`OperateError::Gone`], also if the event loop does not answer within 5 s.
+    pub async fn metrics(&self) -> Result<Metrics, OperateError> {
+        let vitals = self.vitals().await.ok_or(OperateError::Gone)?;
+        let (mut all, status) = (Metrics::default(), self.status());
+        all.members(&status, &vitals);
+        all.roles(&status, &vitals.tally);
+        self.node.counts(|counts| all.traffic(&vitals, counts)).ok_or(OperateError::Gone)?;
+        all.tables(self, &vitals);
+        all.discovery(self);
+        all.work(self);
+        Ok(all)
+    }
+}
+
+fn read(counter: &AtomicU64) -> u64 {
+    counter.load(Ordering::Relaxed)
+}
+
+impl Metrics {
+    fn add_counts(
+        &mut self,
+        (name, help): Named,
+        label: &'static str,
+        counts: impl IntoIterator<Item = (&'static str, u64)>,
+    ) {
+        self.add_by(name, help, label, counts.into_iter().map(|(of, count)| (of, count as f64)));
+    }
+
+    /// Adds several metrics with one label of the application's choice. Equal values of the label are summed up.
+    fn add_bounded<'a, const N: usize>(
+        &mut self,
+        metrics: [Named; N],
+        label: &'static str,
+        rows: impl Iterator<Item = (&'a str, [f64; N])>,
+    ) {
+        let mut sums = BTreeMap::new();
+        for (of, values) in rows {
+            let of = if sums.len() < VALUES || sums.contains_key(of) { of } else { OTHER };
+            sums.entry(of).or_insert([0.0; N]).iter_mut().zip(values).for_each(|(sum, value)| *sum += value);
+        }
+        for (at, (name, help)) in metrics.into_iter().enumerate() {
+            self.add_by(name, help, label, sums.iter().map(|(of, sums)| ((*of).to_owned(), sums[at])));
+        }
+    }
+
+    fn members(&mut self, status: &Status, vitals: &Vitals) {
+        let Vitals { tally, probes, .. } = vitals;
+        let labels = vec![("version", env!("CARGO_PKG_VERSION").into()), ("protocol", PROTOCOL_MAX.to_string().into())];
+        self.push("unisono_build_info", "The version of the library.", vec![Sample { labels, value: 1.0 }]);
+        let phases = [Phase::Joining, Phase::Standalone, Phase::Clustered, Phase::Left];
+        let is_now = phases.map(|phase| u64::from(phase == status.phase));
+        let phases = ["joining", "standalone", "clustered", "left"].into_iter().zip(is_now);
+        self.add_counts(("unisono_phase", "1 for the phase of this node."), "phase", phases);
+        let count = |liveness| status.members.iter().filter(|member| member.liveness == liveness).count() as u64;
+        let states = ["alive", "suspect", "down"]
+            .into_iter()
+            .zip([Liveness::Alive, Liveness::Suspect, Liveness::Down].map(count));
+        self.add_counts(("unisono_members", "Members, with this node."), "state", states);
+        let events = Tally::MEMBER_EVENTS.into_iter().zip(tally.member_events);
+        self.add_counts(("unisono_member_events_total", "Events about members."), "event", events);
+        self.add("unisono_health_score", "Local health, from 0 (well) to 4.", probes.health.into());
+        self.add("unisono_agreed", "1 if all members see the same members and roles.", status.agreed.into());
+        self.add_histogram("unisono_convergence_seconds", "Time until the members agreed again.", tally.convergence);
+        self.add_histogram("unisono_probe_rtt_seconds", "Round trips of probes.", probes.round_trips);
+        self.add("unisono_probes_failed_total", "Probes without any answer.", probes.failed as f64);
+        self.add("unisono_suspicions_refuted_total", "Suspects that proved to be alive.", tally.refuted as f64);
+        let offset = vitals.clock_offset_ms as f64 / 1e3;
+        self.add("unisono_clock_offset_seconds", "This clock minus the median of the members.", offset);
+    }
+
+    fn roles(&mut self, status: &Status, tally: &Tally) {
+        let metrics = [
+            ("unisono_role_wanted", "Instances that are asked for."),
+            ("unisono_role_assigned", "Instances that have a node."),
+            ("unisono_role_running", "Instances that run, on all members."),
+        ];
+        let rows = status.roles.iter().map(|role| {
+            (role.spec.name.as_str(), [role.wanted.into(), role.assigned.len() as f64, role.running().count() as f64])
+        });
+        self.add_bounded(metrics, "role", rows);
+        self.add("unisono_role_moves_total", "Instances that this node handed over.", tally.role_moves as f64);
+        self.add("unisono_role_failures_total", "Tasks that failed on this node.", tally.role_failures as f64);
+        self.add_histogram("unisono_role_takeover_seconds", "Time until a lost instance ran again.", tally.gaps);
+        self.add("unisono_role_overlap_seconds_total", "Time with too many instances.", tally.overlap.as_secs_f64());
+        self.add("unisono_role_gap_seconds_total", "Time with too few instances.", tally.gaps.sum().as_secs_f64());
+    }
+
+    fn traffic(&mut self, vitals: &Vitals, counts: &Counts) {
+        let Vitals { tally, stats, .. } = vitals;
+        let samples = |at: usize| {
+            let of = |(direction, counts): (&'static str, DatagramCounts)| {
+                DatagramCounts::KINDS.into_iter().zip(counts.0).map(move |(kind, numbers)| Sample {
+                    labels: vec![("direction", direction.into()), ("kind", kind.into())],
+                    value: numbers[at] as f64,
+                })
+            };
+            [("sent", tally.sent), ("received", tally.received)].into_iter().flat_map(of).collect()
+        };
+        self.push("unisono_datagrams_total", "Datagrams, without beacons.", samples(0));
+        self.push("unisono_datagram_bytes_total", "Their bytes, without headers and sealing.", samples(1));
+        let dropped = ("unisono_datagrams_dropped_total", "Datagrams and frames that were dropped.");
+        self.add_counts(dropped, "reason", drops(stats, counts));
+        self.add("unisono_streams_open", "Open streams.", vitals.streams_open as f64);
+        let results = [
+            ("connected", tally.streams_connected),
+            ("accepted", tally.streams_accepted),
+            ("failed", tally.streams_failed),
+            ("refused", stats.hellos_refused + read(&counts.streams_refused) + read(&counts.frames_oversized)),
+            ("stalled", stats.streams_silent + read(&counts.streams_stalled) + read(&counts.frames_late)),
+            ("not_authentic", read(&counts.streams_not_authentic)),
+        ];
+        self.add_counts(("unisono_streams_total", "Streams that began, or ended badly."), "result", results);
+    }
+
+    fn tables(&mut self, cluster: &Cluster, vitals: &Vitals) {
+        let store = &cluster.node.local.store;
+        let tables = store.all_tables();
+        let rows = tables.iter().filter(|table| !table.name().is_reserved()).map(|table| {
+            (split_form(table.name().as_str()).0, [table.len() as f64, table.bytes() as f64, table.tombstones() as f64])
+        });
+        let metrics = [
+            ("unisono_table_rows", "Rows of a replicated table."),
+            ("unisono_table_bytes", "Bytes of its keys and values."),
+            ("unisono_table_tombstones", "Its removed rows that are still kept."),
+        ];
+        self.add_bounded(metrics, "table", rows);
+        let conflicts = store.stats().conflicts as f64;
+        self.add("unisono_table_conflicts_total", "Concurrent writes that lost against one of this node.", conflicts);
+        let lag = vitals.members.values().map(|member| member.lag).max().unwrap_or_default().as_secs_f64();
+        self.add("unisono_replication_lag_seconds", "Age of the oldest own write that a live member lacks.", lag);
+        self.add("unisono_repair_sessions_total", "Sessions that pulled missing rows.", vitals.stats.pulls as f64);
+    }
+
+    fn discovery(&mut self, cluster: &Cluster) {
+        let now = cluster.node.local.wall_ms() as f64 / 1e3;
+        // Two strategies may have one name.
+        let mut by_name = BTreeMap::<String, [f64; 4]>::new();
+        for strategy in cluster.discovery().into_iter().take(VALUES) {
+            let [succeeded, failed, found, last] = by_name.entry(strategy.name).or_default();
+            *succeeded += strategy.succeeded as f64;
+            *failed += strategy.failed as f64;
+            *found += strategy.found.len() as f64;
+            *last = strategy.found_ago.map_or(*last, |ago| last.max(now - ago.as_secs_f64()));
+        }
+        let column = |at: usize| by_name.iter().map(move |(name, values)| (name.clone(), values[at]));
+        let lookups = ["ok", "error"].into_iter().enumerate().flat_map(|(at, result)| {
+            column(at).map(move |(name, value)| Sample {
+                labels: vec![("strategy", name.into()), ("result", result.into())],
+                value,
+            })
+        });
+        self.push("unisono_discovery_lookups_total", "Lookups of other nodes.", lookups.collect());
+        self.add_by("unisono_discovery_addresses", "Addresses that were found last.", "strategy", column(2));
+        let name = "unisono_discovery_last_success_timestamp_seconds";
+        self.add_by(name, "When that was; 0 if never.", "strategy", column(3));
+    }
+
+    fn work(&mut self, cluster: &Cluster) {
+        let calls = *locked(&cluster.node.router.measured);
+        let results = ["ok", "timeout", "interrupted", "error"].into_iter().zip(calls.results);
+        self.add_counts(("unisono_calls_total", "Calls of this node to roles and handlers."), "result", results);
+        self.add_histogram("unisono_call_seconds", "How long these calls took.", calls.times);
+        let own =
+            cluster.allocation_list().iter().find(|load| load.replica == cluster.replica()).map(|load| load.score);
+        self.add("unisono_score", "How busy this node is; new work goes to the lowest.", own.unwrap_or_default());
+        let signals = cluster.node.load.board.parts().into_iter().map(|part| (part.name.to_string(), part.value));
+        self.add_by("unisono_signal", "The signals of this node.", "signal", signals);
+    }
+}
+
+fn drops(stats: &EngineStats, counts: &Counts) -> [(&'static str, u64); 15] {
+    [
+        ("malformed", stats.malformed + stats.seal.malformed),
+        ("other_cluster", stats.foreign_cluster),
+        ("other_protocol", stats.other_protocol),
+        ("not_a_member", stats.outside_roster),
+        ("over_rate", stats.over_rate),
+        ("withheld", stats.answers_withheld),
+        ("oversized", stats.oversized + read(&counts.datagrams_oversized)),
+        ("misdirected", stats.misdirected + stats.seal.misdirected),
+        ("late", stats.late),
+        ("unknown_key", stats.seal.unknown_key),
+        ("bad_tag", stats.seal.bad_tag),
+        ("replayed", stats.seal.replayed),
+        ("plain", stats.seal.plain_refused),
+        ("buffer_full", read(&counts.datagrams_blocked)),
+        ("socket_error", read(&counts.datagram_errors)),
+    ]
+}

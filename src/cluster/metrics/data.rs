@@ -1,0 +1,86 @@
+//! Metrics as plain data.
+
+use std::borrow::Cow;
+
+use crate::time::Histogram;
+
+/// The metrics of one node at one moment, from [`Cluster::metrics`](crate::Cluster::metrics).
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct Metrics(pub(super) Vec<Metric>);
+
+/// All series of one name.
+#[derive(Clone, PartialEq, Debug)]
+#[non_exhaustive]
+pub struct Metric {
+    /// The whole name, as in `unisono_calls_total`.
+    pub name: &'static str,
+    /// What it means, in one sentence.
+    pub help: &'static str,
+    /// Its kind.
+    pub kind: MetricKind,
+    /// One for each combination of labels. A histogram has one, with its count.
+    pub samples: Vec<Sample>,
+}
+
+/// How a metric changes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum MetricKind {
+    /// It only rises while the process runs.
+    Counter,
+    /// It rises and falls.
+    Gauge,
+    /// It counts durations.
+    Histogram(Histogram),
+}
+
+/// The value of one series.
+#[derive(Clone, PartialEq, Debug)]
+#[non_exhaustive]
+pub struct Sample {
+    /// Names and values of its labels.
+    pub labels: Vec<(&'static str, Cow<'static, str>)>,
+    /// In seconds, bytes or pieces, as the name of the metric says.
+    pub value: f64,
+}
+
+impl Metrics {
+    /// All metrics.
+    pub fn iter(&self) -> impl Iterator<Item = &Metric> {
+        self.0.iter()
+    }
+
+    /// The value of the series with this name and these values of its labels.
+    pub fn get(&self, name: &str, labels: &[&str]) -> Option<f64> {
+        let has_labels = |sample: &&Sample| sample.labels.iter().map(|(_, value)| value).eq(labels);
+        self.iter().find(|metric| metric.name == name)?.samples.iter().find(has_labels).map(|sample| sample.value)
+    }
+
+    /// Adds a metric without labels, for example one of the application. It is a counter if its name ends with `_total`,
+    /// and otherwise a gauge. The name must be new, and consist of letters, digits and `_`.
+    pub fn add(&mut self, name: &'static str, help: &'static str, value: f64) {
+        self.push(name, help, vec![Sample { labels: Vec::new(), value }]);
+    }
+
+    /// The same with one label: a series for each of its values.
+    pub fn add_by<L: Into<Cow<'static, str>>>(
+        &mut self,
+        name: &'static str,
+        help: &'static str,
+        label: &'static str,
+        values: impl IntoIterator<Item = (L, f64)>,
+    ) {
+        let sample = |(of, value): (L, f64)| Sample { labels: vec![(label, of.into())], value };
+        self.push(name, help, values.into_iter().map(sample).collect());
+    }
+
+    pub(super) fn push(&mut self, name: &'static str, help: &'static str, samples: Vec<Sample>) {
+        let kind = if name.ends_with("_total") { MetricKind::Counter } else { MetricKind::Gauge };
+        self.0.push(Metric { name, help, kind, samples });
+    }
+
+    pub(super) fn add_histogram(&mut self, name: &'static str, help: &'static str, histogram: Histogram) {
+        let samples = vec![Sample { labels: Vec::new(), value: histogram.count() as f64 }];
+        self.0.push(Metric { name, help, kind: MetricKind::Histogram(histogram), samples });
+    }
+}

@@ -1,0 +1,81 @@
+//! Gives the metrics to the recorder of the crate `metrics`.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use ::metrics::{Label, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
+
+use super::data::{Metric, MetricKind, Metrics, Sample};
+use crate::cluster::handle::Cluster;
+
+/// What a duration beyond the last bound counts as, in seconds.
+const LONGEST: f64 = 60.0;
+
+impl Cluster {
+    /// Gives the [metrics](crate::metrics) of this node to the recorder of the crate `metrics`, at this interval, until
+    /// the node ends. Spawn the future. It does not keep the node alive, and can be dropped at any time.
+    ///
+    /// The facade has only whole counters and single durations. So counters of seconds are rounded down, and a duration
+    /// counts as the upper bound of its bucket. Gauges become 0 when their role or table is gone, or the node has ended.
+    ///
+    /// ```no_run
+    /// # fn f(cluster: unisono::Cluster) {
+    /// tokio::spawn(cluster.export_metrics(std::time::Duration::from_secs(5)));
+    /// # }
+    /// ```
+    pub fn export_metrics(&self, interval: Duration) -> impl Future<Output = ()> + Send + use<> {
+        let (cluster, mut before) = (self.uncounted(), Metrics::default());
+        async move {
+            let gone = cluster.node.local.gone();
+            while !gone.get() {
+                if let Ok(now) = cluster.metrics().await {
+                    export(&now, &before);
+                    before = now;
+                }
+                let _ = tokio::time::timeout(interval, gone.wait_for(|gone| *gone)).await;
+            }
+            export(&Metrics::default(), &before);
+        }
+    }
+}
+
+fn labels(sample: &Sample) -> Vec<Label> {
+    sample.labels.iter().map(|(name, value)| Label::new(*name, value.clone())).collect()
+}
+
+fn export(now: &Metrics, before: &Metrics) {
+    for metric in now.iter() {
+        export_one(metric, before.iter().find(|former| former.name == metric.name));
+    }
+    for former in before.iter().filter(|former| former.kind == MetricKind::Gauge) {
+        let present = now.iter().filter(|metric| metric.name == former.name).flat_map(|metric| &metric.samples);
+        let present: BTreeSet<_> = present.map(|sample| &sample.labels).collect();
+        for gone in former.samples.iter().filter(|sample| !present.contains(&sample.labels)) {
+            gauge!(former.name, labels(gone)).set(0.0);
+        }
+    }
+}
+
+#[expect(clippy::cast_possible_truncation, reason = "counters of the facade are whole numbers")]
+fn export_one(&Metric { name, help, kind, ref samples }: &Metric, before: Option<&Metric>) {
+    match kind {
+        MetricKind::Counter => {
+            describe_counter!(name, help);
+            samples.iter().for_each(|sample| counter!(name, labels(sample)).absolute(sample.value as u64));
+        }
+        MetricKind::Gauge => {
+            describe_gauge!(name, help);
+            samples.iter().for_each(|sample| gauge!(name, labels(sample)).set(sample.value));
+        }
+        MetricKind::Histogram(now) => {
+            describe_histogram!(name, help);
+            let before = match before {
+                Some(Metric { kind: MetricKind::Histogram(before), .. }) => *before,
+                _ => Default::default(),
+            };
+            for ((bound, count), (_, former)) in now.buckets().zip(before.buckets()) {
+                histogram!(name).record_many(bound.min(LONGEST), (count - former) as usize);
+            }
+        }
+    }
+}

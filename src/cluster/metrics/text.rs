@@ -1,0 +1,72 @@
+//! The text pages that Prometheus scrapes.
+
+use std::fmt;
+
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet, text};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::registry::Registry;
+
+use super::data::{Metric, MetricKind, Metrics};
+
+impl Metrics {
+    /// The page in the format of OpenMetrics: `application/openmetrics-text; version=1.0.0; charset=utf-8`.
+    pub fn into_openmetrics(self) -> String {
+        let (mut registry, mut page) = (Registry::default(), String::new());
+        registry.register_collector(Box::new(Page(self)));
+        text::encode(&mut page, &registry).expect("a string can always grow");
+        page
+    }
+
+    /// The page in the older format of Prometheus, which every scraper reads: `text/plain; version=0.0.4`.
+    pub fn into_text(self) -> String {
+        let counters: Vec<&str> = self.iter().filter_map(|metric| metric.name.strip_suffix("_total")).collect();
+        let open = self.into_openmetrics();
+        let mut page = String::with_capacity(open.len() + 12 * counters.len());
+        // The only difference: there, the description of a counter has its whole name.
+        for line in open.split_inclusive('\n').filter(|line| *line != "# EOF\n") {
+            match line.strip_prefix("# ").and_then(|rest| rest.split(' ').nth(1)) {
+                Some(name) if counters.contains(&name) => page += &line.replacen(name, &format!("{name}_total"), 1),
+                _ => page += line,
+            }
+        }
+        page
+    }
+}
+
+#[derive(Debug)]
+struct Page(Metrics);
+
+impl Collector for Page {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        for Metric { name, help, kind, samples } in self.0.iter().filter(|metric| !metric.samples.is_empty()) {
+            let metric_type = match kind {
+                MetricKind::Counter => MetricType::Counter,
+                MetricKind::Gauge => MetricType::Gauge,
+                MetricKind::Histogram(_) => MetricType::Histogram,
+            };
+            let name = name.strip_suffix("_total").unwrap_or(name);
+            let mut family = encoder.encode_descriptor(name, help, None, metric_type)?;
+            for sample in samples {
+                if sample.labels.is_empty() {
+                    value(&mut family, kind, sample.value)?;
+                } else {
+                    value(&mut family.encode_family(&sample.labels)?, kind, sample.value)?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+fn value(encoder: &mut MetricEncoder<'_>, kind: &MetricKind, value: f64) -> fmt::Result {
+    match kind {
+        MetricKind::Counter => encoder.encode_counter::<NoLabelSet, _, f64>(&value, None),
+        MetricKind::Gauge => encoder.encode_gauge(&value),
+        MetricKind::Histogram(histogram) => {
+            // The encoder writes the greatest number as `+Inf`.
+            let buckets: Vec<_> = histogram.buckets().map(|(bound, count)| (bound.min(f64::MAX), count)).collect();
+            encoder.encode_histogram::<NoLabelSet>(histogram.sum().as_secs_f64(), histogram.count(), &buckets, None)
+        }
+    }
+}

@@ -1,0 +1,26 @@
+//! The metrics of a node, by the conventions of Prometheus.
+//!
+//! | Feature | Gives |
+//! |---|---|
+//! | `metrics` | the text page, for a web server of your own |
+//! | `inspector` | a web server with that page at `/metrics` |
+//! | `metrics-facade` | `Cluster::export_metrics`, for any exporter of the crate `metrics` |
+//!
+//! ```
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let cluster = unisono::Cluster::builder().port(0).start().await?;
+//! let mut metrics = cluster.metrics().await?;
+//! assert_eq!(metrics.get("unisono_members", &["alive"]), Some(1.0));
+//! metrics.add("parking_entries_total", "Cars that came in.", 417.0);
+//! # #[cfg(feature = "metrics")]
+//! assert!(metrics.into_text().contains("parking_entries_total 417"));
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! No label names a member. Of more than 1,000 roles or tables, the rest is summed up as `(other)`. `OPERATIONS.md` in
+//! the repository lists all metrics, and `examples/kubernetes/monitoring` has alert rules and a dashboard.
+
+pub use crate::cluster::metrics::{Metric, MetricKind, Metrics, Sample};
+pub use crate::time::Histogram;
