@@ -64,6 +64,7 @@
 //! | [`discovery`] | how nodes find each other where broadcast does not reach |
 //! | [`security`] | keys that keep other processes out, and their rotation |
 //! | [`config`] | all settings: in code, from TOML, from the environment |
+//! | [`doctor`] | why nodes do not meet: firewalls, clocks, names, keys |
 //! | [`error`] | what can fail, and what to do then |
 //! | [`guide`] | convergence, what is not promised, limits |
 //! | `testkit` | whole clusters on virtual time, for your tests (feature `testkit`; its page needs `cargo doc --features testkit`) |
@@ -95,7 +96,7 @@ mod time;
 mod typed;
 mod wire;
 
-pub use face::{config, error, guide, load, member, role, security, server, table};
+pub use face::{config, doctor, error, guide, load, member, role, security, server, table};
 
 #[cfg(feature = "inspector")]
 pub use face::inspector;

@@ -1,5 +1,7 @@
 //! Notices of EC2: <https://docs.aws.amazon.com/AWSEC2/latest/UserGuide/spot-instance-termination-notices.html>.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use hyper::Method;
 use serde::Deserialize;
@@ -9,6 +11,7 @@ use super::notice::Notice;
 
 pub(super) const BASE: &str = "http://169.254.169.254";
 const TOKEN: &str = "/latest/api/token";
+const LIFETIME: (&str, &str) = ("X-aws-ec2-metadata-token-ttl-seconds", "60");
 const ACTION: &str = "/latest/meta-data/spot/instance-action";
 const ADVICE: &str = "/latest/meta-data/events/recommendations/rebalance";
 
@@ -25,8 +28,7 @@ struct AwsAction {
 
 /// The notice that this machine will be taken away, or the recommendation to give it up.
 pub(super) async fn scheduled(http: &Http, on_advice: bool) -> Result<Option<Notice>, MetadataError> {
-    let lifetime = ("X-aws-ec2-metadata-token-ttl-seconds", "60");
-    let token = http.ask(Method::PUT, TOKEN, &[lifetime], Bytes::new()).await?.ok()?;
+    let token = http.ask(Method::PUT, TOKEN, &[LIFETIME], Bytes::new()).await?.ok()?;
     let token = String::from_utf8_lossy(&token.body).into_owned();
     let ask = async |path| {
         let answer = http.get(path, &[("X-aws-ec2-metadata-token", &token)]).await?;
@@ -39,4 +41,10 @@ pub(super) async fn scheduled(http: &Http, on_advice: bool) -> Result<Option<Not
     }
     let advised: Option<HttpResponse> = if on_advice { ask(ADVICE).await? } else { None };
     Ok(advised.map(|_| Notice { why: "AWS: rebalance recommended".to_owned(), at: None, release: None }))
+}
+
+/// Whether the request for a token gets no answer, and another request does. The hop limit applies only to tokens.
+pub(super) async fn loses_tokens(http: &Http) -> bool {
+    let token = http.within(Duration::from_secs(3)).ask(Method::PUT, TOKEN, &[LIFETIME], Bytes::new()).await;
+    token.is_err() && http.within(Duration::from_secs(1)).get(ACTION, &[]).await.is_ok()
 }

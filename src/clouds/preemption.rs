@@ -98,6 +98,14 @@ impl Preemption {
         }
     }
 
+    /// Whether the hop limit keeps the tokens of AWS from this process. Takes at most 4 s.
+    pub(crate) async fn loses_tokens(&self) -> bool {
+        match &self.provider {
+            Provider::Aws(http) => aws::loses_tokens(http).await,
+            Provider::Azure(_) | Provider::Gcp(_) => false,
+        }
+    }
+
     async fn ask(&self, known: &mut BTreeSet<String>, seen: &mut String) -> Result<Option<Notice>, MetadataError> {
         match &self.provider {
             Provider::Azure(azure) => azure.scheduled(known).await,

@@ -17,9 +17,10 @@
 //!
 //! The parts, from the ground up; each imports only those before it: `config`, `table`, `messaging`, `load`, `node`
 //! (what all handles to one node share), `handle` (`Cluster`), `role`, `server`, `start` (`Builder`), `metrics`,
-//! `inspector`. `plumbing` stands alone.
+//! `inspector`. `plumbing` and `doctor` stand alone.
 
 mod config;
+mod doctor;
 mod handle;
 #[cfg(feature = "inspector")]
 pub(crate) mod inspector;
@@ -39,9 +40,10 @@ mod tests;
 pub use config::{
     Config, ConfigError, DiscoveryConfig, DiscoveryKind, MonitorConfig, Preset, SecurityConfig, TimingConfig,
 };
+pub use doctor::{Check, Finding, Severity};
 pub use handle::{
     AddRoleError, Cluster, ClusterSnapshot, Digests, Events, ExplainError, Keyring, KeyringError, LeaveError,
-    OperateError, RemoveRoleError, StatusWatch, StoreCounters, TableSummary,
+    OperateError, RemoveRoleError, RoundTripError, StatusWatch, StoreCounters, TableSummary,
 };
 pub use load::Usage;
 pub use messaging::{

@@ -23,7 +23,7 @@ use super::beacon_timer::BeaconTimer;
 use super::caller::{Caller, Own};
 use crate::id::ReplicaId;
 use crate::seal::{Beacons, HeardBeacon};
-use crate::time;
+use crate::{time, wire};
 
 /// The transport of beacons.
 pub(super) trait Air: Send {
@@ -91,6 +91,7 @@ impl<A: Air> BeaconLoop<A> {
         self.rng = SmallRng::seed_from_u64(own.seed);
         let beacon = || Beacon { cluster: own.cluster, address: context.own(), replica: own.replica, alone: false };
         let mut alone = context.watch_alone();
+        let doctor = context.notes.doctor();
         let began = Instant::now();
         let elapsed = || time::Instant::ZERO + began.elapsed();
         let mut pace = BeaconTimer::start(elapsed(), *alone.borrow_and_update(), self.company);
@@ -98,9 +99,12 @@ impl<A: Air> BeaconLoop<A> {
             let find = self.finds.first().copied();
             tokio::select! {
                 () = tokio::time::sleep_until(began + pace.due().since(time::Instant::ZERO)) => {
-                    if pace.fire(elapsed(), &mut self.rng) {
+                    if pace.fire(elapsed(), &mut self.rng) && !doctor.only.load(Ordering::Relaxed) {
                         context.called(self.send(&Beacon { alone: pace.is_alone(), ..beacon() }, &own));
                     }
+                }
+                () = doctor.due.notified() => {
+                    context.called(self.send(&Beacon { cluster: wire::DOCTOR_CLUSTER, ..beacon() }, &own));
                 }
                 (from, bytes) = self.air.receive() => {
                     let (others, is_alone) = (self.hear(from, &bytes, &beacon(), &own), context.alone());
@@ -162,7 +166,9 @@ impl<A: Air> BeaconLoop<A> {
             return None;
         }
         if other.cluster != beacon.cluster {
-            count(&own.counts.foreign);
+            if other.cluster != wire::DOCTOR_CLUSTER {
+                count(&own.counts.foreign);
+            }
             tell(Caller::OfCluster { address: other.address, cluster: other.cluster });
             return None;
         }

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 /// A strategy by which a node looks for others, and its last result.
@@ -57,12 +59,22 @@ pub(crate) struct DiscoveryNotes(Arc<Inner>);
 struct Inner {
     pages: Mutex<StrategyNotesMap>,
     tell: Option<Tell>,
+    doctor: DoctorBeacons,
 }
 
 #[derive(Default)]
 struct StrategyNotesMap {
     next: u64,
     of: BTreeMap<u64, StrategyNotes>,
+}
+
+/// What the doctor asks of the strategies that send beacons.
+#[derive(Default)]
+pub(crate) struct DoctorBeacons {
+    /// Makes each of them send one beacon of a doctor.
+    pub(crate) due: Notify,
+    /// Whether they send no other beacons, because this process is no node.
+    pub(crate) only: AtomicBool,
 }
 
 /// The notes about one strategy.
@@ -81,7 +93,11 @@ struct StrategyNotes {
 
 impl DiscoveryNotes {
     pub(crate) fn new(tell: Tell) -> Self {
-        Self(Arc::new(Inner { pages: Mutex::default(), tell: Some(tell) }))
+        Self(Arc::new(Inner { tell: Some(tell), ..Inner::default() }))
+    }
+
+    pub(crate) fn doctor(&self) -> &DoctorBeacons {
+        &self.0.doctor
     }
 
     /// Begins the notes about a strategy, and returns their number. `lasts`: the strategy runs as long as the node.

@@ -80,7 +80,7 @@ pub struct StrategyContext {
     alone: watch::Receiver<bool>,
     recent: Arc<Mutex<Recent>>,
     port: Option<u16>,
-    notes: DiscoveryNotes,
+    pub(super) notes: DiscoveryNotes,
     /// The number of this strategy in the notes.
     page: u64,
     caller: Option<Own>,

@@ -58,15 +58,19 @@ pub(super) struct RequestSlots {
     tables: Arc<Semaphore>,
     replicated: Arc<Semaphore>,
     leave: Arc<Semaphore>,
+    probes: Arc<Semaphore>,
 }
 
 impl RequestSlots {
     /// Maximum number of open requests of one kind. The engine checks each of them after every change.
     pub(super) const OPEN: usize = 1_024;
+    /// The same for requests that send probes.
+    const PROBES: usize = 64;
 
     fn new() -> Self {
         let places = || Arc::new(Semaphore::new(Self::OPEN));
-        Self { converged: places(), tables: places(), replicated: places(), leave: places() }
+        let probes = Arc::new(Semaphore::new(Self::PROBES));
+        Self { converged: places(), tables: places(), replicated: places(), leave: places(), probes }
     }
 
     /// The permits for this command; `None` if the engine answers it at once.
@@ -76,6 +80,7 @@ impl RequestSlots {
             Command::AwaitTables { .. } => Some(&self.tables),
             Command::WaitReplicated { .. } => Some(&self.replicated),
             Command::Leave { .. } => Some(&self.leave),
+            Command::Examine { .. } | Command::RoundTrip { .. } => Some(&self.probes),
             _ => None,
         }
     }

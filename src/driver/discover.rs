@@ -79,6 +79,11 @@ impl Finders {
         self.closed.store(true, Ordering::SeqCst);
     }
 
+    /// Sends one beacon of a doctor with each strategy that sends beacons.
+    pub(crate) fn send_doctor_beacon(&self) {
+        self.notes.doctor().due.notify_waiters();
+    }
+
     /// The status of each strategy.
     pub fn statuses(&self) -> Vec<StrategyStatus> {
         self.notes.read()

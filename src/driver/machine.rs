@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use crate::engine::{Engine, Gate, Input, Output, Status};
+use crate::engine::{Engine, Gate, Input, Output, Status, Visitor};
 use crate::id::ReplicaId;
 use crate::seal::KeySet;
 use crate::store::Store;
@@ -15,6 +15,9 @@ use crate::time::{Instant, Now};
 /// After every [`handle`](Machine::handle), the caller calls [`poll_output`](Machine::poll_output) until it returns
 /// `None`, and then [`poll_timeout`](Machine::poll_timeout) once.
 pub trait Machine: Send + 'static {
+    /// Whether beacons announce it to other nodes.
+    const IS_NODE: bool = true;
+
     /// Handles an input.
     fn handle(&mut self, now: Now, input: Input);
     /// The next output; `None` when there are no more.
@@ -46,6 +49,26 @@ impl Machine for Engine {
 
     fn status(&self) -> Arc<Status> {
         Arc::new(Engine::status(self))
+    }
+}
+
+impl Machine for Visitor {
+    const IS_NODE: bool = false;
+
+    fn handle(&mut self, now: Now, input: Input) {
+        self.visit(now, &input);
+    }
+
+    fn poll_output(&mut self) -> Option<Output> {
+        self.0.poll_output()
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        self.next_round()
+    }
+
+    fn status(&self) -> Arc<Status> {
+        Arc::new(self.0.status())
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use tokio::runtime::Handle;
@@ -10,6 +11,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tracing::Instrument as _;
 
 use super::discover::{Finders, find, supervise};
+use super::machine::Machine;
 use super::{Bound, RunConfig};
 use crate::discovery::{
     BeaconCounts, BeaconSocket, Broadcast, Caller, DiscoveryNotes, Own, OwnSocket, Strategy as _, StrategyContext,
@@ -41,7 +43,7 @@ pub(super) struct SearchTask {
 impl Search {
     /// Starts the search, with its tasks in `tasks`. Takes the strategies out of `run`. They run on the application's
     /// runtime, if that is a separate one.
-    pub(super) fn start<M>(
+    pub(super) fn start<M: Machine>(
         bound: &Bound,
         run: &mut RunConfig<M>,
         notes: DiscoveryNotes,
@@ -49,6 +51,7 @@ impl Search {
         counts: &Arc<BeaconCounts>,
         (tasks, runtime): (&mut JoinSet<()>, Option<&Handle>),
     ) -> Self {
+        notes.doctor().only.store(!M::IS_NODE, Ordering::Relaxed);
         let (found_sender, found) = mpsc::channel(FOUND);
         let (caller_sender, callers) = mpsc::channel(FOUND);
         let own_socket = OwnSocket::new(Arc::clone(&bound.udp), bound.bound);

@@ -12,6 +12,7 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use crate::engine::doctor::Witness;
 use crate::engine::foreign_clusters::{AGAIN, Throttle};
 use crate::engine::{Event, Input, Liveness, Output, Reply, Status};
 use crate::id::ReplicaId;
@@ -25,6 +26,7 @@ pub struct Gate {
     now: Instant,
     status: Option<Arc<Status>>,
     told: Throttle<SocketAddr>,
+    witness: Witness,
     outputs: VecDeque<Output>,
 }
 
@@ -32,7 +34,8 @@ impl Gate {
     /// The gate of a new process, with its advertised address.
     pub fn new(now: Now, replica: ReplicaId, address: SocketAddr, keys: KeySet) -> Self {
         let endpoint = Endpoint::new(now, replica, address, keys);
-        Self { endpoint, now: now.instant, status: None, told: Throttle::default(), outputs: VecDeque::new() }
+        let (told, witness) = Default::default();
+        Self { endpoint, now: now.instant, status: None, told, witness, outputs: VecDeque::new() }
     }
 
     /// What seals and opens the datagrams.
@@ -55,6 +58,7 @@ impl Gate {
     pub fn inward(&mut self, now: Now, input: Input) -> Option<Input> {
         self.now = now.instant;
         self.endpoint.set_time(now);
+        self.witness.see_input(self.now, &input);
         match input {
             Input::Datagram { from, bytes } => {
                 let opened = self.endpoint.receive(from, bytes).map(|(from, bytes)| Input::Datagram { from, bytes });
@@ -101,10 +105,12 @@ impl Gate {
                 SealOutput::Send(to, bytes) => Some(Output::Datagram { to, bytes }),
                 SealOutput::Rekeyed(why) => Some(Output::Event(Event::Rekeyed { why })),
                 SealOutput::NotAuthentic(address, why) => {
+                    self.witness.see_event(self.now, &Event::NotAuthentic { address, why });
                     let is_due = self.told.is_due(self.now, address, AGAIN);
                     is_due.then_some(Output::Event(Event::NotAuthentic { address, why }))
                 }
                 SealOutput::Refused(address) => {
+                    self.witness.see_event(self.now, &Event::KeyRefused { address, keys: self.endpoint.keys().ids() });
                     refused = Some(Input::KeyRefused { address, keys: self.endpoint.keys().ids() });
                     None
                 }
@@ -123,6 +129,8 @@ impl Gate {
                 }
             }
             Output::Event(Event::ReplicaChanged { new, .. }) => self.endpoint.rekey(new.0),
+            Output::Event(event) => self.witness.see_event(self.now, event),
+            Output::Reply { reply: Reply::Examined(seen), .. } => self.witness.testify(self.now, &self.endpoint, seen),
             Output::Reply { reply: Reply::Stats(stats), .. } => stats.seal = self.endpoint.stats(),
             Output::Reply { reply: Reply::Vitals(vitals), .. } => vitals.stats.seal = self.endpoint.stats(),
             Output::Reply { reply: Reply::Keys(members), .. } => {

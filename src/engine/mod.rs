@@ -26,6 +26,7 @@ mod api;
 mod backoff;
 mod coalescer;
 mod context;
+mod doctor;
 mod gate;
 mod lifecycle;
 mod members;
@@ -56,6 +57,8 @@ use transport::foreign_clusters;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use api::examination::Examination;
+pub(crate) use api::examination::{Lead, Observed};
 pub use api::vitals::{DatagramCounts, MemberVitals, Tally, Vitals};
 pub use app_message::{AppMessage, Arrived, MAX_APP_MESSAGE, MessageEvent, Unsent};
 pub use blocker::{Blocker, MemberLag, NotReady, RoleLag};
@@ -70,8 +73,10 @@ pub use output::{Denial, Output, Reply, Unsaved};
 #[cfg(feature = "testkit")]
 #[doc(hidden)]
 pub use protocol::account::name_of;
+pub(crate) use protocol::probe::Connection;
 pub use reasons::{EvictionReason, StopReason};
 pub(crate) use registry::differences;
+pub(crate) use route::doctor::Visitor;
 pub use stats::EngineStats;
 pub use status::{Liveness, Member, MemberKeys, Phase, RoleHost, RoleStatus, Status, Unplaced};
 
@@ -101,6 +106,7 @@ pub struct Engine {
     names: membership::Names,
     transport: transport::Transport,
     messaging: messaging::Messaging,
+    doctor: doctor::Doctor,
 }
 
 impl std::fmt::Debug for Engine {
@@ -132,6 +138,7 @@ impl Engine {
             names: membership::Names::default(),
             transport: transport::Transport::new(now.instant, config.protocol),
             messaging: messaging::Messaging::default(),
+            doctor: doctor::Doctor::default(),
             cx: Context::new(now, config, store),
         };
         engine.join.begin_joining(&mut engine.cx);
@@ -152,6 +159,9 @@ impl Engine {
         if let Some(stepped) = stepped {
             self.replication.peers.stepped(stepped);
             self.replication.update_clock_offset(&self.cx);
+        }
+        if self.is_for_doctor(&input) {
+            return;
         }
         let Some(input) =
             self.messaging.handle_input(&mut self.cx, &self.members, &mut self.transport, &mut self.streams, input)
@@ -212,6 +222,7 @@ impl Engine {
             self.members.swim.poll_timeout(),
             self.members.watchers.poll_timeout(),
             self.roles.poll_timeout(),
+            self.doctor.next_round,
         ]
         .into_iter()
         .flatten()

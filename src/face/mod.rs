@@ -1,6 +1,7 @@
 //! The public modules: what an application names, by subject. They hold documentation and re-exports, and no code.
 
 pub mod config;
+pub mod doctor;
 pub mod error;
 pub mod guide;
 #[cfg(feature = "inspector")]

@@ -123,7 +123,7 @@ impl KeySet {
         self.keys.iter().find(|key| theirs.clone().any(|id| id == key.id()))
     }
 
-    pub(super) fn cluster(&self) -> &str {
+    pub(crate) fn cluster(&self) -> &str {
         &self.cluster
     }
 }

@@ -10,6 +10,9 @@ use crate::id::ReplicaId;
 /// The kind of a beacon. Discovery reads its body, and its envelope ends after the sum.
 pub const BEACON: u8 = 0;
 
+/// Stands for the cluster in the beacon of a doctor, so that no node takes its sender for a newcomer.
+pub const DOCTOR_CLUSTER: u64 = u64::from_be_bytes(*b"\xffdoctor\xff");
+
 /// The kind of a message that only names the versions that its sender speaks. It answers a datagram that the sender
 /// could not read. It is read in any version, and never answered.
 pub const VERSIONS: u8 = 255;

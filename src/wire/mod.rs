@@ -27,8 +27,8 @@ mod versions;
 
 pub use codec::{Malformed, decode, decode_prefix, encode, encode_onto, take};
 pub use envelope::{
-    BEACON, Envelope, Front, VERSIONS, cluster_hash, finish, finish_in, front, kind_of, open, push_padded,
-    split_padded, verify, verify_first,
+    BEACON, DOCTOR_CLUSTER, Envelope, Front, VERSIONS, cluster_hash, finish, finish_in, front, kind_of, open,
+    push_padded, split_padded, verify, verify_first,
 };
 pub use frame::{finish_frame, open_frame, split_frame};
 pub use limits::{

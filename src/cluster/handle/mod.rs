@@ -5,6 +5,7 @@
 
 mod ask;
 mod cluster;
+mod doctor;
 mod error;
 mod events;
 mod explain;
@@ -23,6 +24,8 @@ mod taken;
 mod waiting;
 
 pub use cluster::Cluster;
+pub use doctor::RoundTripError;
+pub(super) use doctor::with_beacons;
 pub use error::{LeaveError, OperateError};
 pub use events::Events;
 pub use explain::ExplainError;

@@ -40,6 +40,7 @@ impl Cluster {
     /// # }
     /// ```
     pub async fn leave_when_taken(&self, preemption: &Preemption) -> (Notice, Result<Unsaved, LeaveError>) {
+        self.node.preemption.get_or_init(|| preemption.clone());
         let notice = preemption.notice().await;
         let left = notice.left();
         self.node.tell(Event::MachineTaken { why: notice.why.clone(), left });

@@ -12,7 +12,7 @@ mod servers;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::{broadcast, watch};
@@ -49,6 +49,11 @@ pub(in crate::cluster) struct Node {
     pub(in crate::cluster) servers: Servers,
     pub(in crate::cluster) router: Arc<Router>,
     pub(in crate::cluster) keys: watch::Sender<KeySet>,
+    /// For the doctor: the subnets, if this host had an address in them at the start.
+    pub(in crate::cluster) nets: OnceLock<crate::discovery::Nets>,
+    /// For the doctor: the provider whose notice the application awaits.
+    #[cfg(feature = "clouds")]
+    pub(in crate::cluster) preemption: OnceLock<crate::clouds::Preemption>,
     status: WatchReceiver<Arc<Status>>,
     /// The longest stop grace of a role that was started here, in milliseconds.
     longest_grace_ms: AtomicU64,
@@ -82,6 +87,9 @@ impl Node {
             servers: Servers::new(),
             router,
             keys,
+            nets: OnceLock::new(),
+            #[cfg(feature = "clouds")]
+            preemption: OnceLock::new(),
             status: driver.status(),
             longest_grace_ms: AtomicU64::new(0),
             events: driver.events(),

@@ -28,7 +28,6 @@ use crate::cluster::config::{Config, ConfigError, MonitorConfig, Preset, TimingC
 use crate::cluster::role::{Factories, HandlerContext, RoleContext, RoleResult};
 use crate::cluster::server::{DistrServer, as_role, reached};
 use crate::discovery::Strategy;
-use crate::driver::BindConfig;
 use crate::driver::guard::called;
 use crate::roles::{Balance, RoleSpec};
 use crate::seal::{Key, Mode};
@@ -340,13 +339,7 @@ impl Builder {
         self.check_kinds()?;
         self.config.check_ports(&self.strategies)?;
         let draw = RandomSource::new()?;
-        let config = BindConfig {
-            nets: settings.nets.clone(),
-            cluster_port: self.config.port,
-            bind: settings.bind.clone(),
-            port: self.config.own_port.or((self.config.port == 0).then_some(0)),
-            advertise: settings.advertise.clone(),
-        };
+        let config = settings.bind_config(&self.config);
         let home = NodeRuntime::choose(self.config.own_thread, settings.stall_timeout).await?;
         let bound = home.bind(config).await?;
         let Self { config, factories, mut strategies, .. } = self;

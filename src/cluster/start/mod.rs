@@ -2,6 +2,7 @@
 //! a node.
 
 mod builder;
+mod doctor;
 mod entropy;
 mod error;
 mod host_name;

@@ -24,7 +24,7 @@ use crate::cluster::messaging::{Here, Router};
 use crate::cluster::node::{HandleTimeouts, Node, NodeParts};
 use crate::cluster::role::{Factories, Handlers};
 use crate::cluster::table::TableContext;
-use crate::driver::{Clock, Driver, RoleRunner, WatchSender};
+use crate::driver::{BindConfig, Clock, Driver, RoleRunner, WatchSender};
 use crate::engine::{EngineConfig, Timing};
 use crate::id::NodeId;
 use crate::membership::Identity;
@@ -124,6 +124,19 @@ impl StartPlan {
             eager_to_all: EngineConfig::EAGER_TO_ALL,
             protocol: Default::default(),
             seed,
+        }
+    }
+}
+
+impl Settings {
+    /// Where the node is to listen.
+    pub(super) fn bind_config(&self, config: &Config) -> BindConfig {
+        BindConfig {
+            nets: self.nets.clone(),
+            cluster_port: config.port,
+            bind: self.bind.clone(),
+            port: config.own_port.or((config.port == 0).then_some(0)),
+            advertise: self.advertise.clone(),
         }
     }
 }

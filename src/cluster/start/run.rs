@@ -14,7 +14,7 @@ use super::host_name::default_node;
 use super::plan::{StartPlan, StartedNode};
 use crate::cluster::Cluster;
 use crate::cluster::load::task;
-use crate::discovery::Strategy;
+use crate::discovery::{Strategy, own_address};
 use crate::driver::guard::caught;
 use crate::driver::{self, AppRuntime, BindConfig, Bound, Clock, RunConfig, Thread, clock};
 use crate::engine::Engine;
@@ -72,6 +72,8 @@ pub(super) fn run(
     let identity = Identity { address, node: node.clone(), replica, boot: now.wall_ms, renewal: 0 };
     let mut engine = Engine::new(now, plan.engine_config(identity, seed), Arc::clone(&store));
     engine.set_subnets(bound.nets().to_vec());
+    // A node behind address translation may never have an address in its subnets.
+    let nets = own_address(bound.nets(), None).is_ok().then(|| bound.nets().clone());
     let board = Arc::<GaugeBoard>::default();
     engine.set_board(Arc::clone(&board));
     let StartPlan { cluster, runner, stop_grace, handle, .. } = plan;
@@ -97,6 +99,9 @@ pub(super) fn run(
     let config = handle.monitor;
     let run = StartedNode { node, address, store, board: Arc::clone(&board), clock: clock.clone() };
     let cluster = handle.make(run, driver);
+    if let Some(nets) = nets {
+        cluster.node.nets.get_or_init(|| nets);
+    }
     let monitor = Arc::clone(&cluster.node.load.monitor);
     // The monitor runs on the node's runtime, so that it also measures when the application blocks its own.
     let _entered = runtime.as_ref().map(Handle::enter);

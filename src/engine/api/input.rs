@@ -230,6 +230,22 @@ pub enum Command {
         /// The number that the reply carries.
         request: RequestId,
     },
+    /// Probe the paths to the members, and to the addresses that discovery finds.
+    Examine {
+        /// The number that the reply carries.
+        request: RequestId,
+        /// Whether the caller broadcasts beacons of a doctor meanwhile.
+        beacons: bool,
+    },
+    /// Measure the round trip between two members.
+    RoundTrip {
+        /// The number that the reply carries.
+        request: RequestId,
+        /// The member that measures.
+        from: ReplicaId,
+        /// The member that answers.
+        to: ReplicaId,
+    },
 }
 
 /// Which members must hold the writes.

@@ -6,6 +6,7 @@ mod blocker_text;
 pub(super) mod config;
 pub(super) mod event;
 mod event_text;
+pub(super) mod examination;
 pub(super) mod input;
 mod key_text;
 pub(super) mod output;

@@ -176,6 +176,10 @@ pub enum Reply {
     Keys(Vec<crate::engine::MemberKeys>),
     /// The measurements.
     Vitals(Box<crate::engine::Vitals>),
+    /// What the probes have shown. The [`Gate`](crate::engine::Gate) adds what it has seen.
+    Examined(Box<crate::engine::Examination>),
+    /// The shortest round trip; `None` if none was reported in time.
+    RoundTrip(Option<Duration>),
 }
 
 impl Reply {

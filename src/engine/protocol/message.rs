@@ -28,6 +28,8 @@ pub(in crate::engine) mod kind {
     pub(crate) const APP_MESSAGES: u8 = 4;
     /// Fingerprint reports, as rows, that the receiver passes on to all members; in datagrams only.
     pub(crate) const REPORTS: u8 = 5;
+    /// A message of the doctor, in a datagram or in a frame.
+    pub(crate) const DOCTOR: u8 = 6;
 }
 
 /// Small messages in datagrams. Each may be lost, duplicated or late.
@@ -298,6 +300,8 @@ pub enum Spoken {
     Control,
     /// The row in which a member declares itself.
     MemberInfo,
+    /// A message of the doctor.
+    Probe,
 }
 
 /// Decodes a message between engines and encodes it again, to test that the encoding loses nothing. The message
@@ -317,5 +321,6 @@ pub fn recode(what: Spoken, bytes: &[u8]) -> Result<(Vec<u8>, bool), Malformed> 
         Spoken::Message => through::<ControlMessage>(bytes),
         Spoken::Control => through::<Control>(bytes),
         Spoken::MemberInfo => through::<MemberInfo>(bytes),
+        Spoken::Probe => through::<super::probe::Probe>(bytes),
     }
 }

@@ -3,3 +3,4 @@
 #[cfg(feature = "testkit")]
 pub(super) mod account;
 pub(super) mod message;
+pub(super) mod probe;

@@ -27,6 +27,8 @@ impl Engine {
             Command::Vitals { request } => self.cx.reply(request, Reply::Vitals(Box::new(self.vitals()))),
             Command::WhatIf { request, change } => self.roles.what_if(&mut self.cx, request, &change),
             Command::Forget { request } => self.queries.forget(request),
+            // The doctor has taken them.
+            Command::Examine { .. } | Command::RoundTrip { .. } => {}
             Command::SetTiming { request, timing } => {
                 let done = timing.validate().map_err(Denial::from).map(|()| self.set_timing(*timing));
                 self.reply(request, done);

@@ -6,6 +6,7 @@
 mod commands;
 mod datagrams;
 mod deadlines;
+pub(super) mod doctor;
 mod greeting;
 mod lifecycle;
 mod members;

@@ -78,7 +78,7 @@ pub(in crate::engine) struct StreamTable {
 }
 
 impl StreamTable {
-    fn next_id(&mut self) -> StreamId {
+    pub(in crate::engine) fn next_id(&mut self) -> StreamId {
         self.opened += 1;
         StreamId(self.opened * 2)
     }

@@ -119,12 +119,19 @@ pub(in crate::engine) struct RateLimiter {
     /// Of non-members: those that have not answered this node lately, and those that have.
     non_members: [Bucket; 2],
     greetings: Bucket,
+    /// Probes of doctors: from other addresses, and from those of members.
+    probes: [Bucket; 2],
 }
 
 impl RateLimiter {
     pub(in crate::engine) fn new(now: Instant) -> Self {
         let (non_members, greetings) = ([Bucket::full(now, NON_MEMBERS); 2], Bucket::full(now, GREETINGS));
-        Self { members: BTreeMap::new(), non_members, greetings }
+        Self { members: BTreeMap::new(), non_members, greetings, probes: non_members }
+    }
+
+    /// Whether one more probe of a doctor is answered. Probes take no share of other traffic.
+    pub(in crate::engine) fn admits_probe(&mut self, now: Instant, of_member: bool) -> bool {
+        self.probes[usize::from(of_member)].take(now, NON_MEMBERS)
     }
 
     /// Whether a datagram of a non-member is to be handled. `has_answered`: a process at its address has answered this

@@ -21,6 +21,7 @@ const ORDER: &[&str] = &[
     "membership",
     "lifecycle",
     "queries",
+    "doctor",
     "route",
     "gate",
 ];

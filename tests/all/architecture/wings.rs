@@ -9,6 +9,7 @@ use super::sources;
 /// The parts from first to last.
 const ORDER: &[&str] = &[
     "plumbing",
+    "doctor",
     "config",
     "table",
     "messaging",

@@ -1,0 +1,112 @@
+//! [`Finding`]: a problem and its remedy.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// A problem that the [doctor](crate::doctor) has found. The texts are for people, and may change in any version.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Finding {
+    /// The check that found it.
+    pub check: Check,
+    /// How much it matters.
+    pub severity: Severity,
+    /// What is wrong, with names and addresses. Without a period at its end.
+    pub problem: String,
+    /// What to do. Without a period at its end.
+    pub remedy: String,
+}
+
+/// How much a [`Finding`] matters. The order is from least to most.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Severity {
+    /// It may be intended, or a check was not completed.
+    Note,
+    /// The cluster can work, but not as well or as safely as it should.
+    Warning,
+    /// Nodes cannot start, meet or exchange data.
+    Error,
+}
+
+/// A check of the [doctor](crate::doctor).
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Check {
+    /// Beacons of this node do not reach nodes that answer otherwise, or no other node was found.
+    Broadcast,
+    /// Streams pass, and datagrams in one direction do not.
+    UdpBlocked,
+    /// A node answers, and streams cannot be opened in one direction.
+    TcpBlocked,
+    /// Short packets pass, and long ones are lost without an error.
+    PathMtu,
+    /// Two processes have one node name.
+    DuplicateName,
+    /// A process shares no key with this node.
+    OtherKey,
+    /// A process belongs to a cluster with another name.
+    OtherCluster,
+    /// Two wall clocks differ by more than 500 ms plus half of the round trip.
+    Clock,
+    /// This host has no address in [`net`](crate::Config::net).
+    Subnet,
+    /// A node cannot be reached at the address that it advertises.
+    Advertise,
+    /// Discovery finds hosts, and their port is not known.
+    PortUnknown,
+    /// A strategy has failed three times in a row. Before the start, once is enough.
+    DiscoveryStale,
+    /// The API server of Kubernetes refuses the service account, or its token is missing.
+    Rbac,
+    /// The metadata service of AWS answers, but not with a token. Checked once `Cluster::leave_when_taken` was awaited.
+    HopLimit,
+    /// This node has a key, and accepts or exchanges plain traffic.
+    PlainTraffic,
+    /// No node answers at the address of a member, or at one that discovery has found.
+    Unreachable,
+    /// A setting keeps the node from starting.
+    Config,
+    /// Some checks have no result: a node answered too slowly, or there are too many members.
+    Incomplete,
+}
+
+impl Check {
+    pub(in crate::cluster) fn finds(
+        self,
+        severity: Severity,
+        problem: impl Into<String>,
+        remedy: impl Into<String>,
+    ) -> Finding {
+        Finding { check: self, severity, problem: problem.into(), remedy: remedy.into() }
+    }
+
+    /// A finding from the text of an error or an event, which says what to do after its last semicolon.
+    pub(in crate::cluster) fn quotes(self, severity: Severity, text: &str) -> Finding {
+        let (problem, remedy) = text.rsplit_once("; ").unwrap_or((text, "correct this setting"));
+        self.finds(severity, problem, remedy)
+    }
+}
+
+/// One line: `severity (check): problem; remedy`.
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} ({}): {}; {}", self.severity, self.check, self.problem, self.remedy)
+    }
+}
+
+/// The same word as in JSON.
+impl fmt::Display for Severity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
+
+/// The same word as in JSON.
+impl fmt::Display for Check {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}

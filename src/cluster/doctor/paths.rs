@@ -1,0 +1,134 @@
+//! Findings about the path between this node and one that has answered.
+
+use std::fmt;
+use std::net::SocketAddr;
+
+use super::finding::{Check, Finding, Severity};
+use crate::engine::{Connection, Observed};
+use crate::id::{NodeId, ReplicaId};
+use crate::seal::KeyId;
+use crate::wire::{MAX_PLAIN, SEAL_BYTES};
+
+/// A probe counts as blocked only if this many rounds of other probes were answered. A slow node answers few of any.
+pub(super) const EVIDENCE: u32 = 10;
+
+/// The process that has examined the others.
+pub(in crate::cluster) struct Viewpoint {
+    pub(in crate::cluster) cluster: String,
+    pub(in crate::cluster) node: NodeId,
+    pub(in crate::cluster) replica: ReplicaId,
+    pub(in crate::cluster) address: SocketAddr,
+    pub(in crate::cluster) keys: Vec<KeyId>,
+    /// Whether it broadcasts, and whether it has other strategies.
+    pub(in crate::cluster) broadcasts: bool,
+    pub(in crate::cluster) looks_up: bool,
+}
+
+/// One end of a path.
+#[derive(Clone, Copy)]
+pub(super) struct End<'a>(pub(super) Option<&'a NodeId>, pub(super) SocketAddr);
+
+impl fmt::Display for End<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self(Some(node), address) => write!(f, "{node} ({address})"),
+            Self(None, address) => write!(f, "{address}"),
+        }
+    }
+}
+
+pub(super) fn of_path(own: &Viewpoint, there: End<'_>, seen: &Observed) -> Vec<Finding> {
+    let here = End(Some(&own.node), own.address);
+    if let Some(finding) = advertised(here, seen) {
+        return vec![finding];
+    }
+    let mut findings = datagrams(here, there, seen, !own.keys.is_empty());
+    findings.extend(mtu(here, there, seen));
+    if seen.datagram_rounds.max(seen.stream_rounds) >= EVIDENCE {
+        findings.extend(stream(here, there, seen.stream_out));
+        findings.extend(stream(there, here, seen.stream_back));
+    }
+    if findings.is_empty() && !seen.is_sound(own.broadcasts && !misses_beacons(seen)) {
+        let problem = format!("{there} has answered too few probes to check the path");
+        let remedy = "run the doctor again, and look at the load of both hosts";
+        findings.push(Check::Incomplete.finds(Severity::Note, problem, remedy));
+    }
+    findings
+}
+
+/// Whether datagrams arrive there, and beacons do not.
+pub(super) fn misses_beacons(seen: &Observed) -> bool {
+    !seen.heard_beacon && seen.datagram_rounds >= EVIDENCE
+}
+
+/// Another source address alone is no problem: `advertise` is there for that case.
+fn advertised(here: End<'_>, seen: &Observed) -> Option<Finding> {
+    let source = seen.seen_as.map(|source| SocketAddr::new(source.ip().to_canonical(), source.port()))?;
+    let is_reached = seen.called_back || seen.stream_back == Connection::Opened;
+    (source != here.1 && !is_reached && seen.stream_rounds >= EVIDENCE).then(|| {
+        let problem =
+            format!("other nodes see this node as {source}, and do not reach it at the advertised {}", here.1);
+        let remedy = format!("set `advertise` to an address that leads to this node, probably {}", source.ip());
+        Check::Advertise.finds(Severity::Error, problem, remedy)
+    })
+}
+
+fn open_port(protocol: &str, from: End<'_>, to: End<'_>) -> String {
+    format!("open {protocol} port {} from {} to {}", to.1.port(), from.1.ip(), to.1.ip())
+}
+
+fn datagrams(here: End<'_>, there: End<'_>, seen: &Observed, has_keys: bool) -> Vec<Finding> {
+    if seen.stream_rounds < EVIDENCE {
+        return Vec::new();
+    }
+    let blocked = |from, to, more| {
+        let problem = format!("datagrams from {from} do not reach {to}, although streams pass{more}");
+        Check::UdpBlocked.finds(Severity::Error, problem, open_port("UDP", from, to))
+    };
+    let out = seen.longest_out > 0;
+    let back = seen.called_back || (seen.greeted && !out);
+    match (out, back) {
+        (true, true) => Vec::new(),
+        (false, true) => vec![blocked(here, there, "")],
+        (true, false) => vec![blocked(there, here, "")],
+        // No probe has left, because no greeting was answered.
+        (false, false) if has_keys && !seen.sealed => {
+            vec![blocked(there, here, " (with a key, the other direction can only be checked after this one)")]
+        }
+        (false, false) => vec![blocked(here, there, ""), blocked(there, here, "")],
+    }
+}
+
+fn stream(from: End<'_>, to: End<'_>, result: Connection) -> Option<Finding> {
+    let what = match result {
+        Connection::Refused => "are refused",
+        Connection::Silent => "time out",
+        Connection::Untried | Connection::Pending | Connection::Opened => return None,
+    };
+    let problem = format!("connections from {from} to {to} {what}, although both nodes run");
+    Some(Check::TcpBlocked.finds(Severity::Error, problem, open_port("TCP", from, to)))
+}
+
+fn mtu(here: End<'_>, there: End<'_>, seen: &Observed) -> Option<Finding> {
+    let hangs = seen.long_frame_since.is_some_and(|since| seen.stream_rounds >= since + 2 * EVIDENCE);
+    let mend = "or let the path pass ICMP \"packet too big\"";
+    if seen.datagram_rounds < EVIDENCE || seen.longest_back >= Observed::LONGEST {
+        let problem = format!("streams between {here} and {there} hang as soon as they carry full packets");
+        let remedy = format!("lower the MTU of both hosts to that of the path (try 1400), {mend}");
+        return hangs.then(|| Check::PathMtu.finds(Severity::Error, problem, remedy));
+    }
+    let (from, to, longest) = if seen.longest_out < Observed::LONGEST {
+        (here, there, seen.longest_out)
+    } else {
+        (there, here, seen.longest_back)
+    };
+    let headers = if to.1.is_ipv4() { 28 } else { 48 };
+    let mtu = longest + headers + if seen.sealed { SEAL_BYTES } else { 0 };
+    let (severity, effect) = match (longest < MAX_PLAIN, seen.long_frame_passed) {
+        (true, _) => (Severity::Error, "nodes need longer datagrams"),
+        (false, false) => (Severity::Error, "streams hang"),
+        (false, true) => (Severity::Note, "the datagrams and streams of nodes still pass"),
+    };
+    let problem = format!("packets of more than {mtu} bytes from {from} to {to} are lost, and {effect}");
+    Some(Check::PathMtu.finds(severity, problem, format!("lower the MTU of both hosts to {mtu}, {mend}")))
+}

@@ -1,0 +1,145 @@
+//! Findings about other processes: their names, keys, clusters and clocks, and those that do not answer.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use super::finding::{Check, Finding, Severity};
+use super::paths::{End, Viewpoint, misses_beacons, of_path};
+use crate::engine::{Connection, Event, Examination, Lead, Observed};
+use crate::id::NodeId;
+use crate::seal::KeyId;
+use crate::time::MAX_DRIFT;
+
+const OWN_NAME: &str = "set `node` to a name of its own for each process";
+
+type Path<'a> = (End<'a>, &'a Observed);
+
+pub(in crate::cluster) fn of_examination(own: &Viewpoint, examination: &Examination) -> Vec<Finding> {
+    let paths = examination.paths.iter().map(|(address, seen)| (End(seen.node.as_ref(), *address), seen));
+    let (mut answered, others): (Vec<Path<'_>>, Vec<_>) = paths.partition(|(_, seen)| seen.replica.is_some());
+    let mut findings = names(own, &answered, examination);
+    answered.retain(|(_, seen)| !seen.is_alias);
+    let refused = keys(own, examination, &mut findings);
+    for (there, seen) in others.into_iter().filter(|(there, _)| !refused.contains(&there.1)) {
+        let is_alone = answered.is_empty();
+        findings.extend(if seen.is_foreign { Some(foreign(own, there, seen)) } else { silent(there, seen, is_alone) });
+    }
+    findings.extend(answered.iter().flat_map(|(there, seen)| of_path(own, *there, seen)));
+    findings.extend(clocks(&answered));
+    findings.extend(broadcast(own, &answered));
+    // One node on loopback is the usual first step, and needs no remark.
+    if findings.is_empty() && answered.is_empty() && own.broadcasts && !own.address.ip().is_loopback() {
+        let remedy = "if other nodes run, compare `net`, `port` and the keys, or name them in `peers` or by DNS";
+        findings.push(Check::Broadcast.finds(Severity::Note, "no other node answers the beacons of this node", remedy));
+    }
+    if examination.skipped > 0 {
+        let problem = format!("{} members were not examined", examination.skipped);
+        findings.push(Check::Incomplete.finds(Severity::Note, problem, "run the doctor again for another sample"));
+    }
+    findings
+}
+
+pub(in crate::cluster) fn name_taken(node: &NodeId, one: SocketAddr, other: SocketAddr) -> Finding {
+    let problem = format!("the processes at {one} and {other} both have the name {node}");
+    Check::DuplicateName.finds(Severity::Error, problem, OWN_NAME)
+}
+
+fn names(own: &Viewpoint, answered: &[Path<'_>], examination: &Examination) -> Vec<Finding> {
+    let mut holders = BTreeMap::from([(&own.node, (Some(own.replica), own.address))]);
+    let (mut findings, mut told) = (Vec::new(), BTreeSet::new());
+    for (End(node, address), seen) in answered {
+        let Some(node) = node else { continue };
+        let (replica, first) = *holders.entry(node).or_insert((seen.replica, *address));
+        if replica != seen.replica {
+            findings.push(name_taken(node, first, *address));
+        }
+        told.insert(address);
+    }
+    for event in &examination.refusals {
+        if let Event::NameTaken { node, address, .. } = event
+            && !told.contains(address)
+        {
+            let problem = format!("a second process at {address} has claimed the name {node} in the last ten minutes");
+            findings.push(Check::DuplicateName.finds(Severity::Warning, problem, OWN_NAME));
+        }
+    }
+    findings
+}
+
+/// Adds a finding for each address without a common key, unless it has answered since. Returns these addresses.
+fn keys(own: &Viewpoint, examination: &Examination, findings: &mut Vec<Finding>) -> BTreeSet<SocketAddr> {
+    let mut refused = BTreeSet::new();
+    for event in &examination.refusals {
+        let (Event::NotAuthentic { address, .. } | Event::KeyRefused { address, .. }) = event else { continue };
+        let seen = examination.paths.get(address);
+        if seen.is_none_or(|seen| seen.replica.is_none()) && refused.insert(*address) {
+            let is_wanted = seen.is_some_and(|seen| seen.lead > Lead::Hearsay);
+            let severity = if is_wanted { Severity::Error } else { Severity::Warning };
+            let mut finding = Check::OtherKey.quotes(severity, &event.to_string());
+            if matches!(event, Event::NotAuthentic { .. }) && !own.keys.is_empty() {
+                finding.problem += &format!(" (this node holds {})", KeyId::in_words(&own.keys));
+            }
+            findings.push(finding);
+        }
+    }
+    refused
+}
+
+fn foreign(own: &Viewpoint, there: End<'_>, seen: &Observed) -> Finding {
+    let theirs = seen.cluster.as_ref().map_or("another cluster".to_owned(), |name| format!("the cluster {name:?}"));
+    let problem = format!("the node at {} belongs to {theirs}, and this node to {:?}", there.1, own.cluster);
+    let severity = if seen.lead == Lead::Hearsay { Severity::Note } else { Severity::Warning };
+    Check::OtherCluster.finds(severity, problem, "give both the same `cluster`, or each cluster a `port` of its own")
+}
+
+fn silent(there: End<'_>, seen: &Observed, is_alone: bool) -> Option<Finding> {
+    let open = format!("open UDP and TCP port {} to {}", there.1.port(), there.1.ip());
+    let (what, remedy) = match (seen.lead, seen.stream_out) {
+        (Lead::Hearsay, _) => return None,
+        // The strategy `local` tries many ports.
+        (Lead::Discovered, Connection::Refused) if there.1.ip().is_loopback() && !is_alone => return None,
+        (_, Connection::Opened | Connection::Pending | Connection::Untried) => {
+            let remedy = "check that a node of this version runs there with the same `cluster`, and is not overloaded";
+            return Some(Check::Incomplete.finds(Severity::Note, format!("{there} has not answered in time"), remedy));
+        }
+        (Lead::Advertised, _) => {
+            let problem = format!("a running node advertises {there}, and nothing answers there");
+            let remedy = format!("set `advertise` on that node to an address that leads to it, or {open}");
+            return Some(Check::Advertise.finds(Severity::Error, problem, remedy));
+        }
+        (Lead::Member, Connection::Refused) => ("refuses connections", "start the node, or forget it".to_owned()),
+        (_, Connection::Refused) => ("refuses connections", "start a node there, or correct the address".to_owned()),
+        (_, Connection::Silent) => {
+            ("answers neither by UDP nor by TCP", format!("check that the host runs, and {open}"))
+        }
+    };
+    Some(Check::Unreachable.finds(Severity::Warning, format!("{there} {what}"), remedy))
+}
+
+/// The other clock was read at some time during the round trip. So a slow answer can hide an offset, but not cause one.
+fn clocks(answered: &[Path<'_>]) -> Vec<Finding> {
+    let differs = |(there, seen): &Path<'_>| {
+        let (round_trip, ahead_ms) = seen.clock?;
+        let offset = Duration::from_millis(ahead_ms.unsigned_abs());
+        let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
+        let problem = format!("the clock of {there} is {:.1} s {side} that of this node", offset.as_secs_f64());
+        (offset > MAX_DRIFT + round_trip / 2).then_some(problem)
+    };
+    let problems: Vec<String> = answered.iter().filter_map(differs).collect();
+    let hosts = if problems.len() > 1 && problems.len() == answered.len() { "this host first" } else { "both hosts" };
+    let remedy = format!("synchronize the clock by NTP on {hosts}");
+    problems.into_iter().map(|problem| Check::Clock.finds(Severity::Warning, problem, &remedy)).collect()
+}
+
+fn broadcast(own: &Viewpoint, answered: &[Path<'_>]) -> Option<Finding> {
+    let missed = answered.iter().filter(|(_, seen)| own.broadcasts && misses_beacons(seen));
+    let missed: Vec<String> = missed.map(|(there, _)| there.to_string()).collect();
+    let (severity, remedy) = if own.looks_up {
+        (Severity::Note, "keep using `peers` or DNS on all nodes, and set `broadcast` to false")
+    } else {
+        (Severity::Warning, "name other nodes in `peers` or by DNS, or let UDP broadcasts to `port` pass")
+    };
+    let problem = format!("the beacons of this node do not reach {}", missed.join(", "));
+    (!missed.is_empty()).then(|| Check::Broadcast.finds(severity, problem, remedy))
+}

@@ -1,0 +1,151 @@
+//! The doctor of a running node, and round trips between members.
+
+use std::time::Duration;
+
+use super::Cluster;
+use super::ask::Unanswered;
+use super::error::OperateError;
+use crate::cluster::doctor::{self, Check, Finding, Severity, Viewpoint};
+use crate::driver::Finders;
+use crate::engine::{Command, Liveness, Reply};
+use crate::id::NodeId;
+
+/// How long to wait for the engine, which probes for 4 s.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Why [`Cluster::round_trip`] has no result.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum RoundTripError {
+    /// No member has this name.
+    #[error("no node {0} belongs to the cluster; take a name from the list of members")]
+    Unknown(NodeId),
+    /// This member is Down.
+    #[error("node {0} is Down; start it, or run the doctor to see why it does not answer")]
+    Down(NodeId),
+    /// Datagrams are lost between the two nodes, or between this node and `from`.
+    #[error("no round trip from {from} to {to} was reported within 4 s; run the doctor on {from}")]
+    NoAnswer {
+        /// The node that was to measure.
+        from: NodeId,
+        /// The node that was to answer.
+        to: NodeId,
+    },
+    /// The node does not run any more.
+    #[error("this node does not run any more (`Cluster::ended` says why); use another node")]
+    Gone,
+}
+
+impl Cluster {
+    /// Checks this node and its paths to other nodes, and returns the problems, the most severe one first. See
+    /// [`doctor`](crate::doctor) for an example.
+    ///
+    /// It takes half a second if all probes pass, and at most 5 s. The node does not have to be ready. Calls at the
+    /// same time share their probes.
+    ///
+    /// # Errors
+    ///
+    /// [`OperateError::Gone`], unless the node has ended because its name is taken: that is a finding. Cancel safe.
+    pub async fn doctor(&self) -> Result<Vec<Finding>, OperateError> {
+        let examined = tokio::time::timeout(TIMEOUT, self.examine());
+        #[cfg(feature = "clouds")]
+        let (examined, provider) = tokio::join!(examined, self.examine_provider());
+        #[cfg(not(feature = "clouds"))]
+        let (examined, provider) = (examined.await, None);
+        let taken = self.status().name_taken_by.map(|other| doctor::name_taken(self.node(), self.address(), other));
+        let mut findings = match examined {
+            Ok(Some(findings)) => findings,
+            Ok(None) => return taken.map(|taken| vec![taken]).ok_or(OperateError::Gone),
+            Err(_) => {
+                let problem = "this node has not completed its probes within 5 s";
+                vec![Check::Incomplete.finds(Severity::Warning, problem, "look at the load of this host")]
+            }
+        };
+        findings.extend([taken, provider].into_iter().flatten());
+        findings.extend(doctor::of_discovery(&self.discovery(), 3));
+        if let Some(Err(why)) = self.node.nets.get().map(|nets| crate::discovery::own_address(nets, None)) {
+            findings.push(doctor::no_interface(&why));
+        }
+        Ok(doctor::ordered(findings))
+    }
+
+    /// `None` if the node is gone.
+    async fn examine(&self) -> Option<Vec<Finding>> {
+        let strategies = self.discovery();
+        let beacons = strategies.iter().any(doctor::is_broadcast);
+        let answer = |reply| if let Reply::Examined(examination) = reply { Some(examination) } else { None };
+        let asked = self.ask(Duration::MAX, |request| Command::Examine { request, beacons }, answer);
+        let examination = with_beacons(&self.node.finders, asked).await.ok()?;
+        let members = self.keyring().members().await.ok()?;
+        let keys = self.node.keys.borrow().clone();
+        let own = Viewpoint {
+            cluster: keys.cluster().to_owned(),
+            node: self.node().clone(),
+            replica: self.replica(),
+            address: self.address(),
+            keys: keys.ids(),
+            broadcasts: beacons,
+            looks_up: !strategies.iter().all(doctor::is_broadcast),
+        };
+        Some([doctor::of_examination(&own, &examination), doctor::of_keys(&keys, &members)].concat())
+    }
+
+    #[cfg(feature = "clouds")]
+    async fn examine_provider(&self) -> Option<Finding> {
+        let problem = "the metadata service of AWS answers, but its tokens do not arrive, so notices are missed";
+        let remedy = "set the hop limit to 2: aws ec2 modify-instance-metadata-options --instance-id ID \
+                      --http-put-response-hop-limit 2";
+        let is_lost = self.node.preemption.get()?.loses_tokens().await;
+        is_lost.then(|| Check::HopLimit.finds(Severity::Warning, problem, remedy))
+    }
+
+    /// Measures how long a datagram takes from one member to another and back. Neither has to be this node.
+    ///
+    /// `from` measures with its own clock. The result is the shortest of up to three trips, and includes the time that
+    /// both nodes need to handle a datagram. It is zero from a node to itself. The call takes 0.3 s, and at most 5 s.
+    ///
+    /// # Errors
+    ///
+    /// See [`RoundTripError`]. Cancel safe.
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let cluster = unisono::Cluster::builder().name("doc-round-trip").port(0).start().await?;
+    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// for node in cluster.active_nodes() {
+    ///     println!("{node}: {:?}", cluster.round_trip(cluster.node(), &node).await?);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn round_trip(&self, from: &NodeId, to: &NodeId) -> Result<Duration, RoundTripError> {
+        let status = self.status();
+        let replica = |node: &NodeId| {
+            let named = status.members.iter().filter(|member| member.node == *node);
+            match named.min_by_key(|member| member.liveness) {
+                Some(member) if member.liveness != Liveness::Down => Ok(member.replica),
+                Some(_) => Err(RoundTripError::Down(node.clone())),
+                None => Err(RoundTripError::Unknown(node.clone())),
+            }
+        };
+        let (one, other) = (replica(from)?, replica(to)?);
+        let answer = |reply| if let Reply::RoundTrip(took) = reply { Some(took) } else { None };
+        match self.ask(TIMEOUT, |request| Command::RoundTrip { request, from: one, to: other }, answer).await {
+            Ok(Some(took)) => Ok(took),
+            Err(Unanswered::Gone) => Err(RoundTripError::Gone),
+            _ => Err(RoundTripError::NoAnswer { from: from.clone(), to: to.clone() }),
+        }
+    }
+}
+
+/// Sends beacons of the doctor while an examination is awaited.
+pub(in crate::cluster) async fn with_beacons<T>(finders: &Finders, examination: impl Future<Output = T>) -> T {
+    let mut examination = std::pin::pin!(examination);
+    loop {
+        finders.send_doctor_beacon();
+        if let Ok(result) = tokio::time::timeout(Duration::from_millis(200), &mut examination).await {
+            return result;
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! The doctor before the start: it uses the sockets, keys and strategies of the node, and does not join.
+
+use std::sync::Arc;
+
+use super::entropy::{self, RandomSource};
+use super::error::StartError;
+use super::host_name::default_node;
+use super::plan::StartPlan;
+use crate::cluster::config::{Config, ConfigError};
+use crate::cluster::doctor::{self, Check, Finding, Severity, Viewpoint};
+use crate::cluster::handle::with_beacons;
+use crate::cluster::role::Factories;
+use crate::driver::{self, BindError, Clock, Driver, RunConfig};
+use crate::engine::{Command, Engine, Reply, Visitor};
+use crate::membership::Identity;
+use crate::seal::KeySet;
+use crate::store::{Store, StoreConfig};
+
+impl Config {
+    /// Checks whether a node with these settings could start here and reach the others. Returns the problems, the most
+    /// severe one first. See [`doctor`](crate::doctor).
+    ///
+    /// For 4 s, it listens at the port that the node would take, and probes the nodes that discovery finds. It does not
+    /// join them, and they do not list it. They report a wrong key as they do for any process. If the node could not
+    /// start, that is the only finding. Cancel safe.
+    ///
+    /// # Panics
+    ///
+    /// Outside of a tokio runtime with IO and timers.
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() {
+    /// use unisono::{Config, doctor::Check};
+    ///
+    /// let config = Config { net: "203.0.113.0/24".to_owned(), ..Config::default() };
+    /// assert_eq!(config.doctor().await[0].check, Check::Subnet);
+    /// # }
+    /// ```
+    pub async fn doctor(&self) -> Vec<Finding> {
+        let (driver, own, keys) = match self.start_visitor().await {
+            Ok(started) => started,
+            Err(error) => return vec![cannot_start(&error)],
+        };
+        let (commander, finders, beacons) = (driver.commander(), driver.finders(), own.broadcasts);
+        let asked =
+            async { commander.request(|request| Command::Examine { request, beacons }).await.ok()?.next().await };
+        let mut findings = match with_beacons(&finders, asked).await {
+            Some(Reply::Examined(examination)) => doctor::of_examination(&own, &examination),
+            _ => vec![Check::Incomplete.finds(Severity::Warning, "the probes have ended early", "read the log")],
+        };
+        findings.extend(doctor::of_discovery(&finders.statuses(), 1));
+        findings.extend(doctor::of_keys(&keys, &[]));
+        // The channel closes when the event loop is dropped. Then a node can take the port.
+        let mut events = driver.events();
+        drop(driver);
+        while events.recv().await != Err(tokio::sync::broadcast::error::RecvError::Closed) {}
+        tokio::task::yield_now().await;
+        doctor::ordered(findings)
+    }
+
+    async fn start_visitor(&self) -> Result<(Driver, Viewpoint, KeySet), StartError> {
+        let settings = self.settings()?;
+        let RandomSource { replica, seed, hash_seed } = RandomSource::new()?;
+        let bound = driver::bind(&settings.bind_config(self)).await?;
+        let (strategies, address, clock) = (self.strategies()?, bound.address(), Clock::start());
+        let own = Viewpoint {
+            cluster: self.cluster.clone(),
+            node: settings.node.clone().unwrap_or_else(|| default_node(address)),
+            replica,
+            address,
+            keys: settings.keys.ids(),
+            broadcasts: self.broadcast && self.port > 0,
+            looks_up: !strategies.is_empty(),
+        };
+        let plan = StartPlan::new(self, &settings, Factories::default());
+        let store = Arc::new(Store::new(StoreConfig::new(replica, hash_seed)));
+        let identity = Identity { address, node: own.node.clone(), replica, boot: clock.now().wall_ms, renewal: 0 };
+        let driver = bound.run(RunConfig {
+            engine: Visitor::new(Engine::new(clock.now(), plan.engine_config(identity, seed), Arc::clone(&store))),
+            store,
+            clock,
+            cluster: plan.cluster,
+            keys: plan.handle.keys.subscribe(),
+            strategies,
+            replica,
+            draw: entropy::number,
+            seed,
+            broadcast: own.broadcasts,
+            runner: plan.runner,
+            stop_grace: plan.stop_grace,
+            apart: None,
+        });
+        Ok((driver, own, settings.keys))
+    }
+}
+
+fn cannot_start(error: &StartError) -> Finding {
+    let check = match error {
+        StartError::Bind(BindError::NoInterface(why)) => return doctor::no_interface(why),
+        StartError::Bind(BindError::BindOutside { .. }) => Check::Subnet,
+        StartError::Bind(BindError::AdvertiseOutside { .. }) => Check::Advertise,
+        StartError::Config(ConfigError::HostPort { .. }) => Check::PortUnknown,
+        _ => Check::Config,
+    };
+    check.quotes(Severity::Error, &error.to_string())
+}

@@ -1,0 +1,237 @@
+//! One examination: rounds of probes to each address, until all have passed or the time is over.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use rand::RngExt;
+use rand::seq::SliceRandom;
+
+use super::post::{Letter, PATIENCE, Post, SHORT};
+use crate::engine::StreamId;
+use crate::engine::api::examination::{Examination, Lead, Observed};
+use crate::engine::protocol::probe::{Connection, Probe, Question, Report};
+use crate::membership::SwimState;
+use crate::time::Instant;
+
+/// Maximum number of examined members, and of all examined addresses.
+const MEMBERS: usize = 32;
+const PATHS: usize = 64;
+
+/// Minimum duration, in which other processes can answer beacons.
+const SHORTEST: Duration = Duration::from_millis(500);
+
+/// No address is added later, because a stream needs 2 s to time out.
+const LAST_LEAD: Duration = Duration::from_millis(1_800);
+
+/// The length of a frame that fills segments of TCP on Ethernet.
+const LONG_FRAME: usize = 4_000;
+
+#[derive(Debug)]
+pub(super) struct Examiner {
+    began: Instant,
+    round: u32,
+    beacons: bool,
+    skipped: usize,
+    paths: BTreeMap<SocketAddr, Path>,
+    lines: BTreeMap<StreamId, Line>,
+}
+
+#[derive(Debug)]
+struct Path {
+    number: u64,
+    is_proved: bool,
+    /// When the latest answered datagram was sent.
+    answered: Option<Instant>,
+    seen: Observed,
+}
+
+/// A stream to an examined address.
+#[derive(Debug)]
+struct Line {
+    to: SocketAddr,
+    /// Whether it is for the long frame, which may block it.
+    is_long: bool,
+    /// Whether its last question was answered.
+    is_idle: bool,
+}
+
+impl Examiner {
+    /// Begins with the members. Of too many, those in doubt get up to half of the places first.
+    pub(super) fn new(post: &mut Post<'_>, beacons: bool) -> Self {
+        let listed = post.members.swim.members().filter(|(member, _)| post.members.roster.is_admitted(member.replica));
+        let mut members: Vec<_> = listed.map(|(member, state)| (member.clone(), state == SwimState::Alive)).collect();
+        members.shuffle(&mut post.cx.random);
+        members.sort_by_key(|(_, is_alive)| *is_alive);
+        let skipped = members.len().saturating_sub(MEMBERS);
+        if skipped > 0 {
+            members.drain(MEMBERS / 2..MEMBERS / 2 + skipped);
+        }
+        let (paths, lines) = Default::default();
+        let mut examiner = Self { began: post.cx.now.instant, round: 0, beacons, skipped, paths, lines };
+        for (member, _) in members {
+            examiner.follow_lead(post, member.address, Lead::Member);
+            examiner.paths.entry(member.address).and_modify(|path| path.seen.node = Some(member.node));
+        }
+        examiner
+    }
+
+    /// Examines an address too, if there is time and room.
+    pub(super) fn follow_lead(&mut self, post: &mut Post<'_>, to: SocketAddr, lead: Lead) {
+        let has_room = self.paths.len() < PATHS && post.cx.now.instant.since(self.began) <= LAST_LEAD;
+        if let Some(path) = self.paths.get_mut(&to) {
+            path.seen.lead = path.seen.lead.max(lead);
+        } else if has_room && to != post.members.swim.identity().address {
+            let seen = Observed { lead, stream_out: Connection::Pending, ..Observed::default() };
+            let (number, is_proved) = (post.cx.random.random::<u64>() | 1, post.members.is_live_address(to));
+            self.paths.insert(to, Path { number, is_proved, answered: None, seen });
+            self.lines.insert(post.dial(to), Line { to, is_long: false, is_idle: false });
+        }
+    }
+
+    /// Whether the examination is over. With `listens`, it takes the whole time.
+    pub(super) fn is_complete(&self, now: Instant, listens: bool) -> bool {
+        let all_done = !listens && self.paths.values().all(|path| path.needs_no_probe(self.beacons));
+        now.since(self.began) >= if all_done { SHORTEST } else { PATIENCE }
+    }
+
+    pub(super) fn conclude(self, post: &mut Post<'_>) -> Examination {
+        self.lines.into_keys().for_each(|stream| post.hang_up(stream));
+        let paths = self.paths.into_iter().map(|(address, path)| (address, path.seen)).collect();
+        Examination { paths, skipped: self.skipped, refusals: Vec::new() }
+    }
+
+    pub(super) fn probe_all(&mut self, post: &mut Post<'_>) {
+        for (to, path) in self.paths.iter().filter(|(_, path)| !path.needs_no_probe(self.beacons)) {
+            if path.is_proved {
+                let question = path.next_question(post, false);
+                path.lengths(self.round).into_iter().for_each(|length| post.probe_datagram(*to, &question, length));
+            } else if self.round.is_multiple_of(4) {
+                post.probe_datagram(*to, &Probe::Knock(path.number), 0);
+            }
+            for (stream, line) in self.lines.iter_mut().filter(|(_, line)| line.to == *to && line.is_idle) {
+                line.is_idle = false;
+                post.probe_frame(*stream, *to, &path.next_question(post, true), SHORT);
+            }
+        }
+        self.round += 1;
+    }
+
+    pub(super) fn has_line(&self, stream: StreamId) -> bool {
+        self.lines.contains_key(&stream)
+    }
+
+    pub(super) fn line_ended(&mut self, stream: StreamId) {
+        let long = self.lines.remove(&stream).filter(|line| line.is_long);
+        if let Some(path) = long.and_then(|line| self.paths.get_mut(&line.to)) {
+            path.seen.long_frame_since = None;
+        }
+    }
+
+    pub(super) fn line_dialled(&mut self, post: &mut Post<'_>, stream: StreamId, result: Connection) {
+        let Some(line) = self.lines.get(&stream) else { return };
+        let Some(path) = self.paths.get_mut(&line.to) else { return };
+        if !line.is_long {
+            path.seen.stream_out = result;
+        }
+        if result == Connection::Opened {
+            post.pick_up(stream);
+            post.probe_frame(stream, line.to, &path.next_question(post, !line.is_long), SHORT);
+        } else {
+            self.line_ended(stream);
+        }
+    }
+
+    pub(super) fn note_frame(&mut self, post: &mut Post<'_>, stream: StreamId, letter: &Letter) {
+        let Some(line) = self.lines.get_mut(&stream) else { return };
+        let to = line.to;
+        let Some(path) = self.paths.get_mut(&to) else { return };
+        match &letter.probe {
+            Probe::Cluster(name) => {
+                (path.seen.is_foreign, path.seen.cluster) = (true, Some(name.chars().take(64).collect()));
+            }
+            Probe::Report(_) if line.is_long => {
+                if letter.length >= LONG_FRAME {
+                    (path.seen.long_frame_passed, path.seen.long_frame_since) = (true, None);
+                } else if path.seen.long_frame_since.is_none() && !path.seen.long_frame_passed {
+                    path.seen.long_frame_since = Some(path.seen.stream_rounds);
+                    post.probe_frame(stream, to, &path.next_question(post, false), LONG_FRAME);
+                }
+            }
+            Probe::Report(report) if report.number == path.number && !line.is_idle => {
+                line.is_idle = true;
+                path.seen.stream_rounds += 1;
+                path.seen.stream_back = report.stream;
+                // The source port of a stream says nothing.
+                path.seen
+                    .seen_as
+                    .get_or_insert((report.source.ip(), post.members.swim.identity().address.port()).into());
+                if path.seen.stream_rounds == 1 {
+                    self.lines.insert(post.dial(to), Line { to, is_long: true, is_idle: false });
+                }
+                self.note_report(post, to, letter, report);
+            }
+            _ => {}
+        }
+    }
+
+    /// Notes an answer. Its number identifies the path, because a host may answer from another address.
+    pub(super) fn note_datagram(&mut self, post: &mut Post<'_>, number: u64, letter: &Letter) {
+        let Some((&to, path)) = self.paths.iter_mut().find(|(_, path)| path.number == number) else { return };
+        path.is_proved = true;
+        path.seen.is_foreign |= letter.is_foreign;
+        path.seen.called_back |= matches!(letter.probe, Probe::Callback(_));
+        if let Probe::Report(report) = &letter.probe {
+            if path.answered < Some(report.sent) {
+                path.answered = Some(report.sent);
+                path.seen.datagram_rounds += 1;
+            }
+            path.seen.longest_back = path.seen.longest_back.max(letter.length);
+            path.seen.seen_as = Some(report.source);
+            self.note_report(post, to, letter, report);
+        }
+    }
+
+    fn note_report(&mut self, post: &mut Post<'_>, to: SocketAddr, letter: &Letter, report: &Report) {
+        let Some(Path { seen, is_proved, .. }) = self.paths.get_mut(&to) else { return };
+        let is_first = seen.replica.replace(letter.sender).is_none();
+        (*is_proved, seen.node) = (true, Some(report.node.clone()));
+        seen.is_alias = report.address != to;
+        seen.longest_out = seen.longest_out.max(report.longest.into());
+        seen.heard_beacon |= report.heard_beacon;
+        let round_trip = post.cx.now.instant.since(report.sent);
+        if seen.clock.is_none_or(|(shortest, _)| round_trip < shortest) {
+            let middle = post.cx.now.wall_ms.saturating_sub(crate::time::span::millis(round_trip / 2));
+            seen.clock = Some((round_trip, report.wall_ms.wrapping_sub(middle).cast_signed()));
+        }
+        if is_first {
+            if seen.is_alias {
+                self.follow_lead(post, report.address, Lead::Advertised);
+            }
+            report.namesake.into_iter().for_each(|namesake| self.follow_lead(post, namesake, Lead::Hearsay));
+        }
+    }
+}
+
+impl Path {
+    fn needs_no_probe(&self, beacons: bool) -> bool {
+        self.seen.is_foreign || self.seen.is_alias || self.seen.is_sound(beacons)
+    }
+
+    fn next_question(&self, post: &Post<'_>, call_back: bool) -> Probe {
+        let (own, sent) = (post.members.swim.identity(), post.cx.now.instant);
+        Probe::Question(Question { number: self.number, sent, node: own.node.clone(), address: own.address, call_back })
+    }
+
+    /// The lengths of the datagrams of a round: the shortest, the longest, and a step of a binary search for each
+    /// direction. The search starts again above the longest that has passed, so a lost probe does not mislead it.
+    fn lengths(&self, round: u32) -> BTreeSet<usize> {
+        let mut lengths = BTreeSet::from([SHORT]);
+        if self.seen.longest_back < Observed::LONGEST {
+            let passed = [self.seen.longest_out, self.seen.longest_back].into_iter().filter(|length| *length > 0);
+            lengths.extend(passed.map(|length| Observed::LONGEST.min(length + (1_024 >> (round % 11)))));
+            lengths.insert(Observed::LONGEST);
+        }
+        lengths
+    }
+}

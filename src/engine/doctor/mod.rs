@@ -1,0 +1,24 @@
+//! The probes of the doctor. This part sends nothing unless this node or another process was asked for a doctor.
+//!
+//! ```text
+//!   doctor                                                       examined node
+//!     datagram: knock, then questions of several lengths ───────▶ reports of the same lengths
+//!     stream 1: short questions, one at a time ─────────────────▶ reports: which datagrams and beacons arrived
+//!                                     advertised address ◀─────── callbacks: datagrams, and one stream
+//!     stream 2: a short question, then a long one ──────────────▶ reports of the same lengths
+//! ```
+//!
+//! Each way is the control for the others: a probe counts as blocked only if many others were answered meanwhile.
+//! Probes bypass membership. They prove no liveness, and make no process a member.
+
+mod answers;
+mod dispatch;
+mod examine;
+mod post;
+mod recent;
+mod trips;
+mod witness;
+
+pub(in crate::engine) use dispatch::Doctor;
+pub(in crate::engine) use post::Post;
+pub(in crate::engine) use witness::Witness;

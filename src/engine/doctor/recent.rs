@@ -1,0 +1,52 @@
+//! A small map of what happened lately.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::time::Instant;
+
+/// Maximum number of entries. Beyond it, the oldest is forgotten.
+const MOST: usize = 64;
+
+/// How long a process counts as present after a sign of it: more than two pauses between the beacons of a group.
+pub(super) const LATELY: Duration = Duration::from_secs(15);
+
+#[derive(Clone, Debug)]
+pub(super) struct Recent<K, V>(BTreeMap<K, (Instant, V)>);
+
+impl<K, V> Default for Recent<K, V> {
+    fn default() -> Self {
+        Self(BTreeMap::new())
+    }
+}
+
+impl<K: Ord + Copy, V> Recent<K, V> {
+    pub(super) fn note(&mut self, now: Instant, key: K, value: V) {
+        if self.0.len() >= MOST && !self.0.contains_key(&key) {
+            let oldest = self.0.iter().min_by_key(|(_, (at, _))| *at).map(|(key, _)| *key);
+            oldest.map(|oldest| self.0.remove(&oldest));
+        }
+        self.0.insert(key, (now, value));
+    }
+
+    pub(super) fn get(&self, now: Instant, span: Duration, key: K) -> Option<&V> {
+        self.0.get(&key).filter(|(at, _)| now.since(*at) <= span).map(|(_, value)| value)
+    }
+
+    pub(super) fn within(&self, now: Instant, span: Duration) -> impl Iterator<Item = (K, &V)> {
+        self.0.iter().filter(move |(_, (at, _))| now.since(*at) <= span).map(|(key, (_, value))| (*key, value))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_newest_entries_are_kept() {
+        let mut recent = Recent::default();
+        (0..1_000).for_each(|key| recent.note(Instant::from_nanos(key), key, ()));
+        assert!(recent.within(Instant::from_nanos(1_000), LATELY).map(|(key, ())| key).eq(936..1_000));
+        assert_eq!(recent.get(Instant::ZERO + 2 * LATELY, LATELY, 999), None);
+    }
+}

@@ -1,0 +1,31 @@
+//! Finds out why nodes do not meet or work badly together, and says what to do.
+//!
+//! [`Cluster::doctor`](crate::Cluster::doctor) examines a running node, and [`Config::doctor`](crate::Config::doctor)
+//! one that has not started. [`Check`] lists what they look for. A healthy cluster has no findings.
+//!
+//! ```
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! # let cluster = unisono::Cluster::builder().name("doc-doctor").port(0).start().await?;
+//! use unisono::doctor::Severity;
+//!
+//! let findings = cluster.doctor().await?;
+//! for finding in &findings {
+//!     println!("{}: {}\n  {}", finding.severity, finding.problem, finding.remedy);
+//! }
+//! assert!(findings.iter().all(|finding| finding.severity < Severity::Error));
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! # Limits
+//!
+//! - Only the paths between this node and others are probed. For a path between two other nodes, ask one of them.
+//! - One call examines at most 32 members, and 64 addresses in all.
+//! - A probe counts as blocked only if ten rounds of other probes were answered within 4 s. With a slow node, or a
+//!   round trip above 300 ms, the result may be [`Check::Incomplete`].
+//! - If no stream can be opened to a node, streams from that node are not checked.
+//! - The MTU of a path is measured up to 1,372 bytes. A hole above that is found without its size and direction.
+//! - A process with another key is reported until 15 s after its last datagram.
+
+pub use crate::cluster::{Check, Finding, RoundTripError, Severity};
