@@ -63,6 +63,7 @@
 //! | [`load`] | how busy the nodes are, and which one gets the next piece of work |
 //! | [`discovery`] | how nodes find each other where broadcast does not reach |
 //! | [`security`] | keys that keep other processes out, and their rotation |
+//! | [`recorder`] | what happened on a node: its story, and runs that replay |
 //! | [`config`] | all settings: in code, from TOML, from the environment |
 //! | [`doctor`] | why nodes do not meet: firewalls, clocks, names, keys |
 //! | [`error`] | what can fail, and what to do then |
@@ -86,6 +87,7 @@ mod driver;
 mod engine;
 mod id;
 mod membership;
+mod recording;
 mod replication;
 mod roles;
 mod sabotage;
@@ -96,7 +98,7 @@ mod time;
 mod typed;
 mod wire;
 
-pub use face::{config, doctor, error, guide, load, member, role, security, server, table};
+pub use face::{config, doctor, error, guide, load, member, recorder, role, security, server, table};
 
 #[cfg(feature = "inspector")]
 pub use face::inspector;

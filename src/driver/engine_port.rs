@@ -22,13 +22,15 @@ use tracing::{Level, Span};
 
 use super::Driver;
 use super::app_messages::AppMessages;
+use super::clock::Clock;
 use super::command::{Commander, Order, PendingRequests};
 use super::counts::Counts;
 use super::discover::Finders;
 use super::end::{End, Ended};
 use super::ordered_watch::WatchSender;
-use crate::discovery::{BeaconCounts, DiscoveryNotes};
+use crate::discovery::{BeaconCounts, DiscoveryNotes, LookupRecord};
 use crate::engine::{Command, Event, Input, MessageEvent, Phase, Reply, RequestId, Status, differences};
+use crate::recording::Ring;
 
 /// How many events a receiver may be behind before it misses some.
 const EVENTS: usize = 1_024;
@@ -39,6 +41,7 @@ pub(crate) struct EnginePort {
     status: WatchSender<Arc<Status>>,
     events: broadcast::Sender<Event>,
     waiting: PendingRequests,
+    pub(super) ring: Arc<Ring>,
     messaging: Arc<AppMessages>,
     end: End,
     span: Span,
@@ -58,6 +61,7 @@ pub(crate) struct HandleParts {
     status: super::WatchReceiver<Arc<Status>>,
     events: broadcast::WeakSender<Event>,
     commander: Commander,
+    ring: Arc<Ring>,
     messaging: Arc<AppMessages>,
     end: End,
     span: Span,
@@ -65,10 +69,11 @@ pub(crate) struct HandleParts {
 
 impl EnginePort {
     /// Creates a port with its first status, the queue of the application's requests, and the parts of the handle.
-    pub(crate) fn new(cluster: &str, status: Arc<Status>) -> (Self, Orders, HandleParts) {
+    pub(crate) fn new(cluster: &str, status: Arc<Status>, clock: Clock) -> (Self, Orders, HandleParts) {
         // A filter for warnings would drop a span of a lower level, and warnings would not name their node.
         let span = tracing::error_span!("unisono", node = %status.node, %cluster);
         let (commander, orders, waiting) = Commander::channel();
+        let ring = Arc::new(Ring::new(status.node.clone(), Box::new(move || clock.now().wall_ms)));
         let status = WatchSender::new(status);
         let events = broadcast::Sender::new(EVENTS);
         let messaging = Arc::new(AppMessages::new());
@@ -78,10 +83,11 @@ impl EnginePort {
             events: events.downgrade(),
             commander,
             messaging: Arc::clone(&messaging),
+            ring: Arc::clone(&ring),
             end: end.clone(),
             span: span.clone(),
         };
-        (Self { status, events, waiting, messaging, end, span }, orders, ends)
+        (Self { status, events, waiting, ring, messaging, end, span }, orders, ends)
     }
 
     pub(crate) fn publish(&self, status: Arc<Status>) {
@@ -107,13 +113,23 @@ impl EnginePort {
         &self.span
     }
 
-    /// For events that do not come from the engine. Does not keep the channel open.
-    pub(super) fn events(&self) -> broadcast::WeakSender<Event> {
-        self.events.downgrade()
+    /// The notes about strategies. Each lookup is also sent as an event, which discovery has logged already.
+    pub(super) fn notes(&self) -> DiscoveryNotes {
+        let (events, ring) = (self.events.downgrade(), Arc::clone(&self.ring));
+        DiscoveryNotes::new(Box::new(move |LookupRecord { strategy, took, outcome }| {
+            let (found, error) = outcome.map_or_else(|why| (0, Some(why)), |found| (found, None));
+            if let Some(events) = events.upgrade() {
+                let event = Event::LookedUp { strategy, found, took, error };
+                ring.event(&event);
+                // An error means that there is no receiver.
+                let _ = events.send(event);
+            }
+        }))
     }
 
     pub(crate) fn tell(&self, event: Event) {
         log(&self.span, &self.status.get(), &event);
+        self.ring.event(&event);
         // An error means that there is no receiver.
         let _ = self.events.send(event);
     }
@@ -137,7 +153,9 @@ impl EnginePort {
 
     /// Registers an order and returns its command.
     pub(crate) fn command(&mut self, order: Order) -> Command {
-        self.waiting.take(order)
+        let command = self.waiting.take(order);
+        self.ring.command(&command);
+        command
     }
 }
 
@@ -197,7 +215,7 @@ impl HandleParts {
         beacons: Arc<BeaconCounts>,
         keep_alive: impl KeepAlive + 'static,
     ) -> Driver {
-        let Self { status, events, commander, messaging, end, span } = self;
+        let Self { status, events, commander, ring, messaging, end, span } = self;
         let (finders, _) = Finders::new(DiscoveryNotes::default());
         Driver {
             status,
@@ -205,6 +223,7 @@ impl HandleParts {
             commander,
             messaging,
             finders,
+            ring,
             counts,
             beacons,
             end,

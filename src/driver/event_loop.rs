@@ -38,7 +38,7 @@ use super::role_task::Roles;
 use super::search::{Search, SearchTask};
 use super::streams::{Accepted, StreamTasks, acceptor};
 use super::{Bound, Clock, Driver, Machine, OutboxSource, RunConfig, Thread};
-use crate::discovery::{BeaconCounts, Caller, DiscoveryNotes, LookupRecord, OwnSocket, StrategyContext, is_beacon};
+use crate::discovery::{BeaconCounts, Caller, OwnSocket, StrategyContext, is_beacon};
 use crate::engine::{Command, Event, Gate, Input, Output, Reply, RequestId, Status};
 
 /// Maximum number of inputs from one source before the others get their turn.
@@ -55,7 +55,7 @@ impl Bound {
     pub fn run<M: Machine>(self, mut run: RunConfig<M>) -> Driver {
         let counts = Arc::<Counts>::default();
         let beacons = Arc::<BeaconCounts>::default();
-        let (port, orders, ends) = EnginePort::new(&run.cluster, run.engine.status());
+        let (port, orders, ends) = EnginePort::new(&run.cluster, run.engine.status(), run.clock.clone());
         // All tasks of the node log in its span.
         let _span = port.span().clone().entered();
         let alone = watch::Sender::new(run.engine.status().is_alone());
@@ -64,7 +64,7 @@ impl Bound {
         let beats = Beats::listen(application.as_ref(), &port.end(), &mut tasks);
         let runtime = application.map(|application| application.runtime);
         let search =
-            Search::start(&self, &mut run, notes(&port), alone.subscribe(), &beacons, (&mut tasks, runtime.as_ref()));
+            Search::start(&self, &mut run, port.notes(), alone.subscribe(), &beacons, (&mut tasks, runtime.as_ref()));
         let finders = search.finders.clone();
 
         let (streams, inbox) = StreamTasks::new(self.bound.ip(), Arc::clone(&counts), run.keys.clone());
@@ -124,18 +124,6 @@ fn written(store: &dyn OutboxSource) -> Arc<Notify> {
     written
 }
 
-/// The notes about strategies. Each lookup is also sent as an event, which discovery has logged already.
-fn notes(port: &EnginePort) -> DiscoveryNotes {
-    let events = port.events();
-    DiscoveryNotes::new(Box::new(move |LookupRecord { strategy, took, outcome }| {
-        let (found, error) = outcome.map_or_else(|why| (0, Some(why)), |found| (found, None));
-        if let Some(events) = events.upgrade() {
-            // An error means that there is no receiver.
-            let _ = events.send(Event::LookedUp { strategy, found, took, error });
-        }
-    }))
-}
-
 /// The sources of inputs that are not part of [`EventLoop`].
 struct Sources {
     inbox: mpsc::Receiver<Input>,
@@ -187,14 +175,16 @@ impl<M: Machine> EventLoop<M> {
     fn spawn(mut self, mut sources: Sources, thread: Option<Thread>) -> AbortOnDrop {
         let run = async move {
             let _thread = thread;
-            let end = self.port.end();
+            let (end, ring) = (self.port.end(), Arc::clone(&self.port.ring));
             let mut ended = caught(self.run(&mut sources)).await;
             if ended.is_ok() {
                 ended = caught(self.shut_down(sources)).await;
             }
             if let Err(why) = ended {
+                // The dump comes first: the application may end its process when it sees the end.
+                let story = ring.panicked("the event loop failed", &why);
                 end.set(Ended::Panicked);
-                tracing::error!(why, "the event loop failed, so this node has stopped");
+                tracing::error!(why, ?story, "the event loop failed, so this node has stopped");
             }
         };
         AbortOnDrop(tokio::spawn(run.in_current_span()))
@@ -393,7 +383,7 @@ impl<M: Machine> EventLoop<M> {
         // An aborted task that never reaches an await, for example in a blocked application, is left to its runtime.
         let ended = async { tokio::join!(self.roles.shutdown(), self.tasks.shutdown()) };
         let _ = tokio::join!(tokio::time::timeout(LAST_WORDS, ended), self.streams.shutdown(LAST_WORDS));
-        drop(self.datagrams);
+        drop((self.datagrams, self.machine));
         for (request, reply) in self.left {
             self.port.reply(request, reply);
         }

@@ -6,6 +6,7 @@ use tokio::sync::watch;
 
 use crate::engine::{Engine, Gate, Input, Output, Status, Visitor};
 use crate::id::ReplicaId;
+use crate::recording::Recorded;
 use crate::seal::KeySet;
 use crate::store::Store;
 use crate::time::{Instant, Now};
@@ -69,6 +70,24 @@ impl Machine for Visitor {
 
     fn status(&self) -> Arc<Status> {
         Arc::new(self.0.status())
+    }
+}
+
+impl Machine for Recorded {
+    fn handle(&mut self, now: Now, input: Input) {
+        self.recorder.handle(&mut self.engine, now, input);
+    }
+
+    fn poll_output(&mut self) -> Option<Output> {
+        self.engine.poll_output()
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        self.engine.poll_timeout()
+    }
+
+    fn status(&self) -> Arc<Status> {
+        Machine::status(&self.engine)
     }
 }
 

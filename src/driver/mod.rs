@@ -60,6 +60,7 @@ pub use role_task::{RoleFuture, RoleRunner};
 use crate::discovery::{BeaconCounts, Strategy};
 use crate::engine::{Event, Status};
 use crate::id::ReplicaId;
+use crate::recording::Ring;
 use crate::seal::KeySet;
 
 /// The engine, its surroundings and the settings with which a node runs.
@@ -107,6 +108,7 @@ pub struct Driver {
     commander: Commander,
     messaging: Arc<AppMessages>,
     finders: Finders,
+    pub(crate) ring: Arc<Ring>,
     counts: Arc<Counts>,
     beacons: Arc<BeaconCounts>,
     end: end::End,
@@ -134,6 +136,7 @@ impl Driver {
     pub(crate) fn tell(&self, event: Event) {
         if let Some(events) = self.events.upgrade() {
             engine_port::log(&self.span, &self.status.get(), &event);
+            self.ring.event(&event);
             // An error means that there is no receiver.
             let _ = events.send(event);
         }

@@ -253,6 +253,20 @@ impl Engine {
         self.cx.own
     }
 
+    /// The time, the configuration and the subnets. Before the first input, they are enough to make an equal engine.
+    pub(crate) fn origin(&self) -> (Now, EngineConfig, Vec<ipnet::IpNet>) {
+        (self.cx.now, self.cx.config.clone(), self.transport.subnets.0.clone())
+    }
+
+    /// The outputs that were not polled yet.
+    pub(crate) fn outputs(&self) -> &std::collections::VecDeque<Output> {
+        &self.cx.outputs
+    }
+
+    pub(crate) fn store(&self) -> &Arc<Store> {
+        &self.cx.store
+    }
+
     /// Runs the subsystems until none of them has a change left to process.
     fn turn(&mut self) {
         loop {

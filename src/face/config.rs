@@ -42,3 +42,4 @@ pub use crate::cluster::{
     Config, DiscoveryConfig, DiscoveryKind, MonitorConfig, Plumbing, Preset, SecurityConfig, TimingConfig,
     keep_connected,
 };
+pub use crate::recording::RecorderConfig;

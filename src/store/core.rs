@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::buckets::{Digest, Sums};
 use super::changes::{Origin, RowChange};
+use super::edit::Edit;
 use super::hash;
 use super::outbox::OutboxQueue;
 use super::row::{TableName, author_of};
@@ -87,6 +88,8 @@ pub(super) struct Core {
     pub(super) has_too_many_authors: bool,
     /// Changes that were not reported to the watchers yet.
     pub(super) untold: Untold,
+    /// The edits of the present step, while it is recorded.
+    pub(super) edits: Option<Vec<Edit>>,
     /// The departed authors that are being forgotten.
     pub(super) fading: BTreeSet<ReplicaId>,
     /// Hashes of the context, updated dot by dot: one for the roster, one for departed
@@ -119,10 +122,18 @@ impl Core {
             holds_promises: false,
             has_too_many_authors: false,
             untold: Untold::default(),
+            edits: None,
             members_hash: 0,
             departed_hash: 0,
             #[cfg(feature = "sabotage")]
             fed_contexts: std::collections::BTreeMap::new(),
+        }
+    }
+
+    /// Notes an edit, if the present step is recorded.
+    pub(super) fn note(&mut self, edit: impl FnOnce() -> Edit) {
+        if let Some(edits) = &mut self.edits {
+            edits.push(edit());
         }
     }
 

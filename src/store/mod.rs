@@ -27,8 +27,10 @@ mod changes;
 mod collect;
 mod core;
 mod departed;
+mod edit;
 mod expiry;
 mod hash;
+mod journal;
 mod locked;
 mod merge;
 mod new_id;
@@ -56,6 +58,8 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 
 pub use buckets::{BucketHashes, Digest};
 pub use changes::{ChangeSink, Origin, RowChange, Sinks};
+pub(crate) use edit::Edit;
+pub(crate) use journal::{Journal, Written};
 pub use merge::Merged;
 pub use outbox::Outbox;
 pub use row::{MAX_KEY, MAX_VALUE, Row, TableName, TableNameError, owner_key, split_owner_key};
@@ -157,6 +161,8 @@ pub struct Store {
     unsent: OnceLock<Arc<Store>>,
     waker: Arc<Mutex<Option<Waker>>>,
     keepers: Mutex<Vec<tidy::KeptTable>>,
+    /// Set if the node records, and in a replay.
+    journaled: OnceLock<Arc<journal::Journaled>>,
 }
 
 impl Store {
@@ -176,6 +182,7 @@ impl Store {
             unsent: OnceLock::new(),
             waker: Arc::default(),
             keepers: Mutex::default(),
+            journaled: OnceLock::new(),
         }
     }
 

@@ -36,7 +36,7 @@ impl Store {
     /// All declarations, if any changed since the last call.
     pub fn newly_declared(&self) -> Option<BTreeMap<String, String>> {
         let mut schemas = self.schemas.0.lock().unwrap_or_else(PoisonError::into_inner);
-        std::mem::take(&mut schemas.1).then(|| schemas.0.clone())
+        self.observe(|| std::mem::take(&mut schemas.1).then(|| schemas.0.clone()))
     }
 
     /// Makes the next [`newly_declared`](Self::newly_declared) return all declarations again.

@@ -37,7 +37,7 @@ pub(super) enum Surplus {
 impl Store {
     /// Whether eager rows may not create tables any more.
     pub(super) fn has_all_tables(&self) -> bool {
-        self.tables.read().unwrap_or_else(PoisonError::into_inner).len() >= TABLES
+        self.observe(|| self.tables.read().unwrap_or_else(PoisonError::into_inner).len() >= TABLES)
     }
 
     /// The bound that an eager row would exceed, if there is one. The common case is cheap: as long as no bound is
@@ -47,7 +47,7 @@ impl Store {
         if has_all_tables || is_system() {
             let tables = self.tables.read().unwrap_or_else(PoisonError::into_inner);
             match tables.get(&row.table) {
-                None if has_all_tables => return Some(Surplus::Table),
+                table if has_all_tables && self.observe(|| table.is_none()) => return Some(Surplus::Table),
                 Some(table) if is_system() && table.len() >= SYSTEM_ROWS && !table.contains(&row.key) => {
                     return Some(Surplus::SystemRow);
                 }

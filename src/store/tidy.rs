@@ -30,9 +30,14 @@ impl Store {
 
     /// Removes rows that are no longer needed, and tables that are not in use.
     pub fn tidy(&self, now: Now) {
-        for (table, keeper) in self.untidy() {
-            // What fails now is done later, by another node if this one is about to leave.
-            let _ = self.transact(now, |writer| keeper.tidy(&table, writer));
+        let untidy = self.untidy();
+        if self.observe(|| !untidy.is_empty()) {
+            self.observe_writes(now, || {
+                for (table, keeper) in untidy {
+                    // What fails now is done later, by another node if this one is about to leave.
+                    let _ = self.transact(now, |writer| keeper.tidy(&table, writer));
+                }
+            });
         }
         self.forget_unused();
         self.unsent.get().into_iter().for_each(|unsent| unsent.forget_unused());
@@ -56,7 +61,9 @@ impl Store {
 
     /// Whether useless rows wait for stable time to be removed.
     pub(super) fn is_untidy(&self) -> bool {
-        self.keepers.lock().unwrap_or_else(PoisonError::into_inner).iter().any(|(_, keeper)| keeper.has_work())
+        self.observe(|| {
+            self.keepers.lock().unwrap_or_else(PoisonError::into_inner).iter().any(|(_, keeper)| keeper.has_work())
+        })
     }
 
     fn untidy(&self) -> Vec<KeptTable> {

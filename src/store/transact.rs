@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::core::{Core, Slot};
+use super::edit::Edit;
 use super::row::Row;
 use super::table::StoredTable;
 use super::write::{Update, check, check_value};
@@ -126,6 +127,7 @@ impl Writer<'_> {
 
     /// Draws a stamp above every stamp seen.
     pub fn stamp(&mut self) -> Stamp {
+        self.core.note(|| Edit::Stamp);
         self.core.stamp(self.now)
     }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::Store;
 use super::changes::Origin;
 use super::core::{Core, Slot};
+use super::edit::Edit;
 use super::row::{self, MAX_KEY, MAX_VALUE, Row, TableName};
 use super::steps::is_within_step;
 use super::table::StoredTable;
@@ -125,7 +126,10 @@ impl Store {
 
     /// Draws a stamp above everything seen so far.
     pub fn tick(&self, now: Now) -> Stamp {
-        self.lock().stamp(now)
+        let _noting = self.noting(now);
+        let mut core = self.lock();
+        core.note(|| Edit::Stamp);
+        core.stamp(now)
     }
 
     /// Runs a write under the lock, queues the rows it made, and wakes the engine after the lock is released.
@@ -138,6 +142,7 @@ impl Store {
             return Err(StoreWriteError::Nested);
         }
         let (result, wake) = {
+            let mut noting = self.noting(now);
             let mut core = self.lock();
             let before = self.earliest.load(Ordering::Relaxed);
             if !self.is_open() {
@@ -151,6 +156,9 @@ impl Store {
                 .into_iter()
                 .fold(false, |wake, row| wake | (core.is_heard(&row) && core.outbox.push_at(now.instant, row)));
             self.note_earliest(&core);
+            if let Some(noting) = &mut noting {
+                noting.is_queued = true;
+            }
             // Also wakes the engine if nothing is sent, but a row expires earlier than any before.
             (result, wake || self.earliest.load(Ordering::Relaxed) < before)
         };
@@ -207,6 +215,12 @@ impl Core {
         value: &[u8],
         expires: Option<Stamp>,
     ) -> (Dot, Option<Row>) {
+        self.note(|| Edit::Put {
+            table: slot.table.name().clone(),
+            key: slot.key.to_vec().into(),
+            value: value.to_vec().into(),
+            expires,
+        });
         let stamp = self.stamp(now);
         let former = slot.mark();
         // Above the present entry, even if that came from a far future that did not advance the clock.
@@ -232,6 +246,7 @@ impl Core {
 
     pub(super) fn remove(&mut self, now: Now, slot: Slot<'_>) -> (Option<Value>, Option<Row>) {
         let Some(observed) = slot.entry().filter(|entry| !entry.is_tombstone()) else { return (None, None) };
+        self.note(|| Edit::Remove { table: slot.table.name().clone(), key: slot.key.to_vec().into() });
         if !self.sends {
             self.set(slot, None, Origin::Local);
             return (observed.value, None);

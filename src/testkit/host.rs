@@ -15,6 +15,7 @@ use crate::discovery::BeaconTimer;
 use crate::engine::{Engine, EngineConfig, Event, Gate, Input, Status, Timing};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::Identity;
+use crate::recording::Recorder;
 use crate::roles::{Balance, RoleSpec};
 use crate::sabotage::{Rule, is_broken};
 use crate::seal::{Beacons, Key, KeySet, Mode};
@@ -205,6 +206,8 @@ pub(super) struct SimulatedHost {
     /// When the process started. Its monotonic clock counts from then.
     pub(super) booted: Instant,
     pub(super) engine: Option<Engine>,
+    /// Records into a file, if the application asks for that.
+    pub(super) recorder: Recorder,
     pub(super) gate: Gate,
     /// The keys that the process was given last.
     pub(super) keys: KeySet,
@@ -262,6 +265,7 @@ impl SimulatedHost {
             generation: 0,
             booted: Instant::ZERO,
             engine: None,
+            recorder: Recorder::default(),
             store,
             status: None,
             events: Vec::new(),
@@ -308,6 +312,7 @@ impl SimulatedHost {
     /// Ends the process, its tasks and its application. The store stays until the next start.
     pub(super) fn end(&mut self) {
         self.engine = None;
+        self.recorder = Recorder::default();
         self.status = None;
         self.tasks.clear();
         self.pretended.clear();

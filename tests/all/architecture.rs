@@ -32,6 +32,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("signals", MIDDLE),
     ("typed", MIDDLE),
     ("engine", ENGINE),
+    // It must not see `seal`: a recording holds no key.
+    ("recording", &["engine", "id", "membership", "store", "time", "wire"]),
     // What cloud providers report about the machine.
     ("clouds", &[]),
     ("discovery", &["clouds", "id", "seal", "time", "wire"]),
@@ -65,6 +67,7 @@ const DRIVER: &[&str] = &[
     "engine",
     "id",
     "membership",
+    "recording",
     "replication",
     "roles",
     "seal",
@@ -84,6 +87,7 @@ const CLUSTER: &[&str] = &[
     "engine",
     "id",
     "membership",
+    "recording",
     "replication",
     "roles",
     "seal",
@@ -102,6 +106,7 @@ const TESTKIT: &[&str] = &[
     "engine",
     "id",
     "membership",
+    "recording",
     "replication",
     "roles",
     "sabotage",

@@ -18,6 +18,7 @@ use super::timing::TimingConfig;
 use crate::discovery::{LocalAddress, Lookup, Nets, StaticList, Strategy};
 use crate::engine::Timing;
 use crate::id::NodeId;
+use crate::recording::RecorderConfig;
 use crate::roles::{Balance, RoleSpec};
 use crate::seal::KeySet;
 
@@ -135,6 +136,8 @@ pub struct Config {
     pub monitor: MonitorConfig,
     /// The keys of this node. Default: none, so any process that reaches the node can join, read and write.
     pub security: SecurityConfig,
+    /// The flight recorder. Default: the node keeps its story in memory, and records no file.
+    pub recorder: RecorderConfig,
 }
 
 /// The timers for a kind of network: how long a node may be silent before it is suspected.
@@ -274,6 +277,7 @@ impl Default for Config {
             stall_timeout: Duration::from_secs(30),
             monitor: MonitorConfig::default(),
             security: SecurityConfig::default(),
+            recorder: RecorderConfig::default(),
         }
     }
 }

@@ -95,6 +95,8 @@ impl Config {
     ///   `_MONITOR_HISTORY`, `_MONITOR_CPU_WEIGHT`, `_MONITOR_MEMORY_WEIGHT`
     /// - for [security](Config::security): `_KEYS` or `_KEY` (separated by commas), `_KEY_FILE`, `_KEY_MODE` (`require`
     ///   or `prefer`); an empty key or file name is an error
+    /// - for the [recorder](Config::recorder): `_RECORD` (a file), `_RECORD_MAX_BYTES`, `_RECORD_HASH_VALUES`,
+    ///   `_STORY_DIR`
     /// - `_ROLES`, `_DISCOVERY`, `_TIMING`: written as in TOML, on one line, such as
     ///   `UNISONO_ROLES='[{ name = "gate-1", kind = "gate" }]'`; they replace all values that were set before
     ///
@@ -155,6 +157,10 @@ impl Config {
                 let field = if key == "KEY" { "UNISONO_KEY" } else { "UNISONO_KEYS" };
                 self.security.keys = KeySet::parse(value).map_err(|why| ConfigError::Key { field, why })?;
             }
+            "RECORD" => self.recorder.file = Some(value.into()),
+            "RECORD_MAX_BYTES" => self.recorder.max_bytes = parse(key, value, "a number of bytes")?,
+            "RECORD_HASH_VALUES" => self.recorder.hash_values = parse(key, value, "`true` or `false`")?,
+            "STORY_DIR" => self.recorder.story_dir = Some(value.into()),
             "KEY_FILE" => self.security.key_file = Some(value.into()),
             "KEY_MODE" => self.security.mode = Some(parse(key, value, "`require` or `prefer`")?),
             // Kubernetes sets these for a service named `unisono`.

@@ -14,6 +14,7 @@ mod leave;
 mod messages;
 mod operate;
 mod probes;
+mod recorder;
 mod replicated;
 mod roles;
 mod signals;

@@ -26,6 +26,7 @@ use super::table::TableContext;
 use crate::driver::{Commander, Driver, Ended, Finders, WatchReceiver};
 use crate::engine::{Event, Phase, Status};
 use crate::id::{NodeId, ReplicaId};
+use crate::recording::{Ring, Tape};
 use crate::seal::KeySet;
 use crate::time::span::millis;
 
@@ -54,6 +55,8 @@ pub(in crate::cluster) struct Node {
     /// For the doctor: the provider whose notice the application awaits.
     #[cfg(feature = "clouds")]
     pub(in crate::cluster) preemption: OnceLock<crate::clouds::Preemption>,
+    pub(in crate::cluster) ring: Arc<Ring>,
+    pub(in crate::cluster) tape: Option<Arc<Tape>>,
     status: WatchReceiver<Arc<Status>>,
     /// The longest stop grace of a role that was started here, in milliseconds.
     longest_grace_ms: AtomicU64,
@@ -71,11 +74,12 @@ pub(in crate::cluster) struct NodeParts {
     pub(in crate::cluster) load: LoadEntry,
     pub(in crate::cluster) router: Arc<Router>,
     pub(in crate::cluster) keys: watch::Sender<KeySet>,
+    pub(in crate::cluster) tape: Option<Arc<Tape>>,
 }
 
 impl Node {
     pub(in crate::cluster) fn new(parts: NodeParts, driver: Driver) -> Self {
-        let NodeParts { node, address, timeouts, local, load, router, keys } = parts;
+        let NodeParts { node, address, timeouts, local, load, router, keys, tape } = parts;
         Self {
             node,
             address,
@@ -90,6 +94,8 @@ impl Node {
             nets: OnceLock::new(),
             #[cfg(feature = "clouds")]
             preemption: OnceLock::new(),
+            ring: Arc::clone(&driver.ring),
+            tape,
             status: driver.status(),
             longest_grace_ms: AtomicU64::new(0),
             events: driver.events(),

@@ -9,6 +9,8 @@
 //! With the feature `testkit` a builder may come from a simulated host. It checks its settings as usual, and then gives
 //! its [`StartPlan`] to that host instead of binding ports.
 
+mod recorder;
+
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -345,7 +347,7 @@ impl Builder {
         let Self { config, factories, mut strategies, .. } = self;
         strategies.extend(config.strategies()?);
         let plan = StartPlan::new(&config, &settings, factories);
-        Ok(run(plan, Discovery { strategies, broadcast: config.broadcast && config.port > 0 }, draw, bound, home))
+        run(plan, Discovery { strategies, broadcast: config.broadcast && config.port > 0 }, draw, bound, home)
     }
 
     fn check_kinds(&self) -> Result<(), ConfigError> {
@@ -378,7 +380,8 @@ impl Builder {
         self.config.node = Some(host.node().to_owned());
         let settings = self.config.settings()?;
         self.check_kinds()?;
-        let plan = StartPlan::new(&self.config, &settings, self.factories);
+        let mut plan = StartPlan::new(&self.config, &settings, self.factories);
+        settings.node.iter().try_for_each(|node| plan.create_tape(node))?;
         Ok(host.start(plan))
     }
 }

@@ -26,6 +26,14 @@ pub enum StartError {
     /// There is no tokio runtime, or it has no IO or no timers.
     #[error("no tokio runtime is running here; start the node from within one, with its IO and time enabled")]
     NoRuntime,
+    /// The file of the recording cannot be created.
+    #[error("recorder.file: {} cannot be created: {why}; name a file in a writable directory", path.display())]
+    Recorder {
+        /// The file.
+        path: std::path::PathBuf,
+        /// What the operating system said.
+        why: std::io::Error,
+    },
 }
 
 impl StartError {
@@ -35,6 +43,7 @@ impl StartError {
             Self::Config(error) => error.field(),
             Self::Bind(error) => field_of(error),
             Self::Thread(_) => "own_thread",
+            Self::Recorder { .. } => "recorder.file",
             Self::Entropy(_) | Self::NoRuntime => "",
         }
     }

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
+use super::error::StartError;
 use super::key_file;
 use crate::cluster::Cluster;
 use crate::cluster::config::{Config, MonitorConfig, Settings};
@@ -28,6 +29,7 @@ use crate::driver::{BindConfig, Clock, Driver, RoleRunner, WatchSender};
 use crate::engine::{EngineConfig, Timing};
 use crate::id::NodeId;
 use crate::membership::Identity;
+use crate::recording::{RecorderConfig, Tape, file};
 use crate::roles::{Balance, RoleSpec};
 use crate::seal::KeySet;
 use crate::signals::GaugeBoard;
@@ -64,6 +66,8 @@ pub(crate) struct Handle {
     handlers: Handlers,
     pub(crate) keys: watch::Sender<KeySet>,
     key_file: Option<PathBuf>,
+    recorder: RecorderConfig,
+    pub(crate) tape: Option<Arc<Tape>>,
     made: WatchSender<Option<Cluster>>,
 }
 
@@ -106,8 +110,26 @@ impl StartPlan {
             roles: config.roles.clone(),
             runner: Box::new(factories.into_runner(made.reader())),
             stop_grace: settings.stop_grace,
-            handle: Handle { timeouts, monitor: settings.monitor, handlers, keys, key_file, made },
+            handle: Handle {
+                timeouts,
+                monitor: settings.monitor,
+                handlers,
+                keys,
+                key_file,
+                recorder: config.recorder.clone(),
+                tape: None,
+                made,
+            },
         }
+    }
+
+    /// Creates the file of the recording, if the node records. Nothing may fail after this.
+    pub(super) fn create_tape(&mut self, node: &NodeId) -> Result<(), StartError> {
+        let Handle { recorder, tape, .. } = &mut self.handle;
+        if let Some(path) = recorder.file.as_ref().map(|path| file::named(path, node)) {
+            *tape = Some(Tape::create(path.clone(), recorder).map_err(|why| StartError::Recorder { path, why })?);
+        }
+        Ok(())
     }
 
     pub(super) fn engine_config(&self, identity: Identity, seed: u64) -> EngineConfig {
@@ -145,11 +167,13 @@ impl Handle {
     /// Makes the application's handle to the running node.
     pub(crate) fn make(self, run: StartedNode, driver: Driver) -> Cluster {
         let StartedNode { node, address, store, board, clock } = run;
+        driver.ring.dump_into(&self.recorder.story_dir.unwrap_or_else(std::env::temp_dir), store.replica());
         let load = LoadEntry::new(&store, board, Arc::new(Monitor::new(self.monitor.history)));
         let local = TableContext::new(store, clock.clone(), &node, driver.end());
         let here = Here { node: node.clone(), statuses: driver.status(), gone: local.gone() };
         let router = Router::new(here, driver.messaging(), clock);
-        let parts = NodeParts { node, address, timeouts: self.timeouts, local, load, router, keys: self.keys };
+        let parts =
+            NodeParts { node, address, timeouts: self.timeouts, local, load, router, keys: self.keys, tape: self.tape };
         let cluster = Cluster::counted(Arc::new(Node::new(parts, driver)));
         // An error does no harm: the names were checked before, and a node that is gone answers no calls.
         let _ = self.handlers.serve(&cluster);

@@ -19,6 +19,7 @@ use crate::driver::guard::caught;
 use crate::driver::{self, AppRuntime, BindConfig, Bound, Clock, RunConfig, Thread, clock};
 use crate::engine::Engine;
 use crate::membership::Identity;
+use crate::recording::{Recorded, Recorder};
 use crate::signals::GaugeBoard;
 use crate::store::{Store, StoreConfig};
 
@@ -56,17 +57,18 @@ impl NodeRuntime {
 }
 
 pub(super) fn run(
-    plan: StartPlan,
+    mut plan: StartPlan,
     discovery: Discovery,
     draw: RandomSource,
     bound: Bound,
     home: NodeRuntime,
-) -> Cluster {
+) -> Result<Cluster, StartError> {
     let RandomSource { replica, seed, hash_seed } = draw;
     let clock = Clock::start();
     let now = clock.now();
     let address = bound.address();
     let node = plan.node.clone().unwrap_or_else(|| default_node(address));
+    plan.create_tape(&node)?;
     let stripes = std::thread::available_parallelism().map_or(1, NonZero::get);
     let store = Arc::new(Store::new(StoreConfig { stripes, ..StoreConfig::new(replica, hash_seed) }));
     let identity = Identity { address, node: node.clone(), replica, boot: now.wall_ms, renewal: 0 };
@@ -80,7 +82,7 @@ pub(super) fn run(
     let runtime = home.0.as_ref().map(|(_, thread)| thread.runtime().clone());
     let entered = runtime.as_ref().map(Handle::enter);
     let driver = bound.run(RunConfig {
-        engine,
+        engine: Recorded { recorder: Recorder::start(handle.tape.clone(), &engine), engine },
         store: store.clone(),
         clock: clock.clone(),
         cluster,
@@ -107,5 +109,5 @@ pub(super) fn run(
     let _entered = runtime.as_ref().map(Handle::enter);
     let setup = task::MonitorSetup { config, monitor, board, clock, gone: cluster.node.local.gone() };
     span.in_scope(|| task::start(setup));
-    cluster
+    Ok(cluster)
 }

@@ -38,7 +38,7 @@ impl RoleManager {
         }
         let at_rest = self.converged();
         let SignalPublisher { table, board, publisher, held } = &mut self.signals;
-        let (now, parts) = (cx.now.instant, board.parts());
+        let (now, parts) = (cx.now.instant, cx.store.observe(|| board.parts()));
         if at_rest {
             *held = None;
         }

@@ -22,6 +22,7 @@ use crate::driver::engine_port::{EnginePort, Orders};
 use crate::driver::role_task::Roles;
 use crate::driver::{Clock, RoleRunner};
 use crate::engine::{Event, Input, MessageEvent, Reply, RequestId, RoleReport, Status};
+use crate::recording::Recorder;
 use crate::roles::{FencingToken, InstanceId, RoleStart};
 use crate::seal::KeySet;
 use crate::signals::GaugeBoard;
@@ -45,7 +46,8 @@ impl Application {
         let engine = host.engine.as_mut().expect("the process was just started");
         let board = Arc::<GaugeBoard>::default();
         engine.set_board(Arc::clone(&board));
-        let (port, orders, ends) = EnginePort::new(&host.options.cluster, Arc::new(engine.status()));
+        host.recorder = Recorder::start(handle.tape.clone(), engine);
+        let (port, orders, ends) = EnginePort::new(&host.options.cluster, Arc::new(engine.status()), clock.clone());
         let (wake, written) = mpsc::channel(1);
         // Earlier writes woke no receiver, so report them now.
         let _ = wake.try_send(());

@@ -8,9 +8,10 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::{Happening, Simulation};
 use crate::engine::{Input, Output};
 use crate::id::ReplicaId;
+use crate::recording::hash_output;
 use crate::testkit::host::{NodeIndex, OWN_BUFFER, SimulatedHost};
 use crate::testkit::network::Link;
-use crate::testkit::trace::{TraceStep, hash_output};
+use crate::testkit::trace::TraceStep;
 use crate::time::Instant;
 use crate::wire::{self, MAX_DATAGRAM, MAX_FRAME};
 
@@ -140,8 +141,8 @@ impl Simulation {
             if let Some(recorder) = &mut self.recorder {
                 recorder.step(self.now, now, host, || TraceStep::Input(input.clone()));
             }
-            if let Some(engine) = &mut self.hosts[host].engine {
-                engine.handle(now, input);
+            if let SimulatedHost { engine: Some(engine), recorder, .. } = &mut self.hosts[host] {
+                recorder.handle(engine, now, input);
             }
         }
         self.drain(host);

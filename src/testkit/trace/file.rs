@@ -2,13 +2,10 @@
 
 use std::io::{self, Read, Write};
 
-use super::{Trace, TraceEntry};
-use crate::wire;
+use super::Trace;
+use crate::recording::file::{Unread, put_record, read_record};
 
 const FIRST_LINE: &[u8] = b"unisono trace 4\n";
-
-/// Maximum length of a record, in bytes: a frame of a stream and its metadata.
-const LONGEST: usize = 4 << 20;
 
 /// A trace cannot be read or written.
 #[derive(Debug, thiserror::Error)]
@@ -38,9 +35,8 @@ impl Trace {
         to.write_all(FIRST_LINE)?;
         to.write_all(&self.seed.to_be_bytes())?;
         for record in &self.records {
-            let bytes = wire::encode(record);
-            let length = u32::try_from(bytes.len()).map_err(io::Error::other)?;
-            to.write_all(&length.to_be_bytes())?;
+            let mut bytes = Vec::new();
+            put_record(&mut bytes, record);
             to.write_all(&bytes)?;
         }
         Ok(to.flush()?)
@@ -60,26 +56,13 @@ impl Trace {
         }
         from.read_exact(&mut seed).map_err(|_| TraceError::NotATrace)?;
         let mut records = Vec::new();
-        while let Some(record) = read_record(&mut from, records.len())? {
+        let error = |unread, records| match unread {
+            Unread::Io(error) => TraceError::Io(error),
+            Unread::Cut | Unread::Damaged => TraceError::Damaged { records },
+        };
+        while let Some(record) = read_record(&mut from).map_err(|unread| error(unread, records.len()))? {
             records.push(record);
         }
         Ok(Self { seed: u64::from_be_bytes(seed), records })
     }
-}
-
-fn read_record(from: &mut impl Read, records: usize) -> Result<Option<TraceEntry>, TraceError> {
-    let damaged = || TraceError::Damaged { records };
-    let mut length = Vec::with_capacity(4);
-    from.by_ref().take(4).read_to_end(&mut length)?;
-    if length.is_empty() {
-        return Ok(None);
-    }
-    let length: [u8; 4] = length.try_into().map_err(|_| damaged())?;
-    let length = usize::try_from(u32::from_be_bytes(length)).map_err(|_| damaged())?;
-    if length > LONGEST {
-        return Err(damaged());
-    }
-    let mut bytes = vec![0; length];
-    from.read_exact(&mut bytes).map_err(|_| damaged())?;
-    wire::decode(&bytes).map(Some).map_err(|_| damaged())
 }

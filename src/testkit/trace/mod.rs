@@ -15,16 +15,17 @@ use std::fmt;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+pub use crate::recording::Diverged;
+pub use crate::recording::words::in_words;
 pub use file::TraceError;
-pub use replay::{Diverged, in_words};
 
 use super::host::NodeIndex;
 use crate::engine::{Engine, EngineConfig, Input, Output};
+use crate::recording::hash_output;
+use crate::recording::words::input_in_words;
 use crate::store::{Store, TableName};
 use crate::time::{Instant, Now};
-use crate::wire;
 
 /// An action on one engine or store.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -98,7 +99,7 @@ impl fmt::Display for TraceEntry {
         write!(f, "{:>14.6?} host {:<3} ", self.at, self.host.0)?;
         match &self.step {
             TraceStep::Boot { config, .. } => write!(f, "boots {} {}", config.identity.node, config.identity.replica),
-            TraceStep::Input(input) => f.write_str(&replay::input_in_words(input)),
+            TraceStep::Input(input) => f.write_str(&input_in_words(input)),
             TraceStep::Write((table, key, value)) => {
                 let key = String::from_utf8_lossy(key);
                 match value {
@@ -148,12 +149,6 @@ impl Recorder {
     pub(super) fn finish(self) -> Trace {
         self.0
     }
-}
-
-/// Hashes the encoding of an output, not its `Debug` text, so that a rename does not change the hash. Variants are
-/// numbered in order: add new ones at the end of their enum.
-pub(super) fn hash_output(before: u64, output: &Output) -> u64 {
-    xxh3_64_with_seed(&wire::encode(output), before)
 }
 
 #[cfg(test)]

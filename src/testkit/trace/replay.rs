@@ -4,25 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{TraceEntry, TraceStep};
-use crate::engine::{Engine, Input, Output};
+use crate::engine::{Engine, Output};
 use crate::signals::Gauge;
 use crate::store::{Store, StoreConfig};
 use crate::testkit::host::NodeIndex;
 use crate::testkit::noise::gauge;
-
-/// The outputs of a step differ from the recorded ones. Either the engine has changed
-/// since, or it depends on more than its inputs.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("step {step} ({record}) brought about something else than when it was recorded: {outputs:?}")]
-#[non_exhaustive]
-pub struct Diverged {
-    /// The number of the step, from 0.
-    pub step: usize,
-    /// The recorded step.
-    pub record: String,
-    /// The outputs in this replay.
-    pub outputs: Vec<String>,
-}
 
 /// The processes of the cluster, at one step of the trace.
 #[derive(Default)]
@@ -72,30 +58,4 @@ impl Replay {
         let engine = self.processes.get_mut(&record.host).map(|(engine, _)| engine);
         engine.map_or_else(Vec::new, |engine| std::iter::from_fn(|| engine.poll_output()).collect())
     }
-}
-
-/// Describes an input on one line.
-pub(super) fn input_in_words(input: &Input) -> String {
-    match input {
-        Input::Datagram { from, bytes } => format!("hears a datagram of {} bytes from {from}", bytes.len()),
-        Input::Frame { stream, bytes } => format!("hears a frame of {} bytes on stream {}", bytes.len(), stream.0),
-        Input::Messaging(messages) => format!("sends {} messages", messages.len()),
-        other => format!("{other:?}"),
-    }
-}
-
-/// Describes each output on one line.
-pub fn in_words(outputs: &[Output]) -> Vec<String> {
-    let word = |output: &Output| match output {
-        Output::Datagram { to, bytes } => format!("sends a datagram of {} bytes to {to}", bytes.len()),
-        Output::Frame { stream, bytes } => format!("sends a frame of {} bytes on stream {}", bytes.len(), stream.0),
-        Output::Status(status) => format!(
-            "sees {} members, {} in its view, agreed: {}",
-            status.members.len(),
-            status.members.iter().filter(|member| member.in_view).count(),
-            status.agreed
-        ),
-        other => format!("{other:?}"),
-    };
-    outputs.iter().map(word).collect()
 }

@@ -126,6 +126,7 @@ fn every_variable_is_read() {
         .unwrap();
     let expected = Config {
         security: Default::default(),
+        recorder: Default::default(),
         cluster: "parking".into(),
         node: Some("larry".into()),
         labels: [("zone".into(), "a".into()), ("disk".into(), "ssd".into())].into(),

@@ -1,0 +1,33 @@
+//! [`RecorderConfig`]: whether a node records its run, and where its story goes.
+
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+/// The flight recorder: the table `[recorder]` of a file. See [`recorder`](crate::recorder).
+///
+/// ```toml
+/// [recorder]
+/// file = "/var/lib/parking/{node}.run"
+/// max_bytes = 100_000_000
+/// ```
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct RecorderConfig {
+    /// The file into which the node records its run. `{node}` stands for the name of the node. A file that is there
+    /// already gets `.1` appended to its name, so a restart keeps the run before it. Default: none, no recording.
+    pub file: Option<PathBuf>,
+    /// The size in bytes at which the recording ends; 1,024 if less is given. The node goes on. Default: 1 GiB.
+    pub max_bytes: u64,
+    /// Whether to record hashes instead of the keys and values of rows, and only the sizes of datagrams and frames.
+    /// **Such a file can be listed, but not replayed.** Default: false.
+    pub hash_values: bool,
+    /// The directory for dumps of the story. Default: the temporary directory of the system.
+    pub story_dir: Option<PathBuf>,
+}
+
+impl Default for RecorderConfig {
+    fn default() -> Self {
+        Self { file: None, max_bytes: 1 << 30, hash_values: false, story_dir: None }
+    }
+}

@@ -1,0 +1,78 @@
+//! Files of the recorder: how they are created, and records with their length in front.
+
+use std::fs::{File, OpenOptions};
+use std::io::{self, ErrorKind, Read};
+use std::path::{Path, PathBuf};
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::id::NodeId;
+use crate::wire;
+
+/// A recording begins with this. An engine of another version would give other outputs.
+pub(super) const FIRST_LINE: &str = concat!("unisono recording 1 of version ", env!("CARGO_PKG_VERSION"), "\n");
+
+/// Maximum number of bytes that wait for the disk, and so the maximum length of a record.
+pub(super) const BACKLOG: usize = 16 << 20;
+
+/// Why a record cannot be read.
+pub(crate) enum Unread {
+    Io(io::Error),
+    /// The file ends within the record.
+    Cut,
+    Damaged,
+}
+
+/// Appends a record.
+pub(crate) fn put_record(bytes: &mut Vec<u8>, record: &impl Serialize) {
+    let start = bytes.len();
+    bytes.extend([0; 4]);
+    *bytes = wire::encode_onto(std::mem::take(bytes), record);
+    let length = u32::try_from(bytes.len() - start - 4).unwrap_or(u32::MAX);
+    bytes[start..start + 4].copy_from_slice(&length.to_be_bytes());
+}
+
+/// Reads the next record; `None` at the end of the file.
+pub(crate) fn read_record<T: Serialize + DeserializeOwned>(from: &mut impl Read) -> Result<Option<T>, Unread> {
+    let mut read = |length: u32| {
+        let mut bytes = Vec::new();
+        from.by_ref().take(length.into()).read_to_end(&mut bytes).map(|_| bytes).map_err(Unread::Io)
+    };
+    let length = read(4)?;
+    if length.is_empty() {
+        return Ok(None);
+    }
+    let length = u32::from_be_bytes(length.try_into().map_err(|_| Unread::Cut)?);
+    if length as usize > BACKLOG {
+        return Err(Unread::Damaged);
+    }
+    let bytes = read(length)?;
+    if bytes.len() < length as usize {
+        // A part of a record never decodes. If this does, the length is wrong.
+        return Err(if wire::decode_prefix::<T>(&bytes).is_ok() { Unread::Damaged } else { Unread::Cut });
+    }
+    wire::decode(&bytes).map(Some).map_err(|_| Unread::Damaged)
+}
+
+/// Creates a file that only its owner can read, and keeps the former one with `.1` appended. Follows no link.
+pub(super) fn create(path: &Path) -> io::Result<File> {
+    if let Ok(former) = path.symlink_metadata() {
+        if !former.is_file() {
+            return Err(io::Error::new(ErrorKind::AlreadyExists, "it exists and is no regular file"));
+        }
+        let mut kept = path.as_os_str().to_owned();
+        kept.push(".1");
+        std::fs::rename(path, kept)?;
+    }
+    let mut options = OpenOptions::new();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    options.write(true).create_new(true).open(path)
+}
+
+/// Replaces `{node}` by the name of the node, without the characters that mean something in a path.
+pub(crate) fn named(path: &Path, node: &NodeId) -> PathBuf {
+    let name = node.as_str().replace(|letter: char| !letter.is_alphanumeric() && letter != '-', "_");
+    path.to_str().map_or_else(|| path.to_owned(), |path| path.replace("{node}", &name).into())
+}

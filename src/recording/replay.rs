@@ -1,0 +1,200 @@
+//! Repeats a recorded run with a fresh engine, and compares the trace hash after each step.
+
+use std::fmt;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
+use std::sync::Arc;
+
+use serde::Serialize;
+
+use super::file::{FIRST_LINE, Unread, read_record};
+use super::step::{Entry, RecordingEnd, Step, chain, hash_digest, outcome_of};
+use super::words::{in_words, step_in_words, time_of_day};
+use crate::engine::Engine;
+use crate::id::NodeId;
+use crate::store::{Store, StoreConfig};
+use crate::time::Now;
+
+/// The outputs of a step differ from the recorded ones. Either the engine has changed
+/// since, or it depends on more than its inputs.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("step {step} ({record}) brought about something else than when it was recorded: {outputs:?}")]
+#[non_exhaustive]
+pub struct Diverged {
+    /// The number of the step, from 0.
+    pub step: usize,
+    /// The recorded step.
+    pub record: String,
+    /// The outputs in this replay.
+    pub outputs: Vec<String>,
+}
+
+/// Why a file did not replay to its end.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ReplayError {
+    /// The file cannot be read.
+    #[error("the recording cannot be read: {0}; check its path, and run as the user of the node")]
+    Io(#[from] io::Error),
+    /// The file is no recording, or one of another version.
+    #[error("this is no recording of this version: it begins with {first_line:?}; use the version that recorded it")]
+    NotARecording {
+        /// The beginning of the file. That of a recording names its version.
+        first_line: String,
+    },
+    /// A record cannot be decoded.
+    #[error("the recording is damaged after {steps} steps; copy the file again")]
+    Damaged {
+        /// Number of steps that were repeated.
+        steps: u64,
+    },
+    /// The first step that differs.
+    #[error("{0}; replay an unchanged file with the build that recorded it")]
+    Diverged(Diverged),
+    /// The file has [hashed values](crate::config::RecorderConfig::hash_values). Its steps were listed only.
+    #[error("{steps} steps were listed but not repeated, because values are hashed; record without hash_values")]
+    Hashed {
+        /// Number of steps.
+        steps: u64,
+    },
+}
+
+/// One step of a [`replay`]: the start, an input of the engine, or a write of the application.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[non_exhaustive]
+pub struct ReplayedStep {
+    /// Its number, from 0.
+    pub number: u64,
+    /// The time of day on the node, in milliseconds since the Unix epoch.
+    pub at_ms: u64,
+    /// What happened, for people. Shows the first 64 bytes of keys and values.
+    pub what: String,
+    /// What the engine did because of it, for people.
+    pub outputs: Vec<String>,
+}
+
+/// A [`replay`] in which each step brought about the same as in the recorded run.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
+#[non_exhaustive]
+pub struct Replayed {
+    /// The node; `None` if the file ends before the first step.
+    pub node: Option<NodeId>,
+    /// Number of steps.
+    pub steps: u64,
+    /// A hash of what all steps brought about: outputs, deadlines and digests of the store.
+    pub trace_hash: u64,
+    /// Why the recording ended; `None` if the file is cut: the process was killed, it still runs, or its disk failed.
+    pub end: Option<RecordingEnd>,
+}
+
+/// Repeats a recorded run, and calls `each` after every step, also after one that differs.
+///
+/// This blocks. It uses no network and no code of the application, and as much memory as the node did. A file that is
+/// cut replays up to the cut. See [`recorder`](crate::recorder) for an example.
+///
+/// # Errors
+///
+/// [`ReplayError`]; [`ReplayError::Diverged`] names the first step that differs.
+pub fn replay(path: impl AsRef<Path>, mut each: impl FnMut(&ReplayedStep)) -> Result<Replayed, ReplayError> {
+    replay_from(&mut BufReader::new(File::open(path)?), &mut each)
+}
+
+pub(super) fn replay_from(
+    mut from: &mut dyn BufRead,
+    each: &mut dyn FnMut(&ReplayedStep),
+) -> Result<Replayed, ReplayError> {
+    let mut first_line = Vec::new();
+    (&mut from).take(80).read_until(b'\n', &mut first_line)?;
+    if first_line != FIRST_LINE.as_bytes() {
+        return Err(ReplayError::NotARecording { first_line: String::from_utf8_lossy(&first_line).trim().to_owned() });
+    }
+    let mut run = Run::default();
+    loop {
+        let number = run.replayed.steps;
+        let Entry { now, step, hash } = match read_record(&mut from) {
+            Ok(Some(entry)) => entry,
+            Ok(None) | Err(Unread::Cut) => break,
+            Err(Unread::Io(error)) => return Err(error.into()),
+            Err(Unread::Damaged) => return Err(ReplayError::Damaged { steps: number }),
+        };
+        if let (Step::End(why), true) = (&step, hash == run.replayed.trace_hash) {
+            run.replayed.end = Some(why.clone());
+            break;
+        }
+        let what = step_in_words(&step, shortened);
+        // Engine and store trust their configuration and their writes, which a damaged file may not deserve.
+        let done = catch_unwind(AssertUnwindSafe(|| run.step(now, step))).ok().flatten();
+        let (outcome, outputs) = done.ok_or(ReplayError::Damaged { steps: number })?;
+        let step = ReplayedStep { number, at_ms: now.wall_ms, what, outputs };
+        each(&step);
+        (run.replayed.steps, run.replayed.trace_hash) = (number + 1, chain(run.replayed.trace_hash, outcome));
+        if run.replayed.trace_hash != hash {
+            let number = usize::try_from(number).unwrap_or(usize::MAX);
+            return Err(ReplayError::Diverged(Diverged { step: number, record: step.what, outputs: step.outputs }));
+        }
+    }
+    if run.is_hashed { Err(ReplayError::Hashed { steps: run.replayed.steps }) } else { Ok(run.replayed) }
+}
+
+fn shortened(bytes: &[u8]) -> String {
+    let (shown, rest) = bytes.split_at(bytes.len().min(64));
+    format!("{}{}", shown.escape_ascii(), if rest.is_empty() { "" } else { "…" })
+}
+
+#[derive(Default)]
+struct Run {
+    engine: Option<Engine>,
+    replayed: Replayed,
+    is_hashed: bool,
+}
+
+impl Run {
+    /// Returns the outcome and the outputs; `None` if the step cannot stand at this place of a recording.
+    fn step(&mut self, now: Now, step: Step) -> Option<(u64, Vec<String>)> {
+        let outcome = match (step, &mut self.engine) {
+            (Step::Boot { config, subnets, hash_seed }, None) => {
+                self.replayed.node = Some(config.identity.node.clone());
+                let store = Arc::new(Store::new(StoreConfig::new(config.identity.replica, hash_seed)));
+                let engine = self.engine.insert(Engine::new(now, *config, store));
+                engine.set_subnets(subnets);
+                engine.store().set_journal(None);
+                0
+            }
+            (Step::Input { input, observed }, Some(engine)) => {
+                let store = Arc::clone(engine.store());
+                let _turn = store.turn(Some(observed));
+                let Ok(outcome) = outcome_of(engine, now, input) else { return Some((0, vec!["panics".to_owned()])) };
+                outcome
+            }
+            (Step::Written(written), Some(engine)) => hash_digest(engine.store().repeat(now, &written)),
+            (Step::Hashed { events, .. }, None) => {
+                self.is_hashed = true;
+                return Some((0, events));
+            }
+            _ => return None,
+        };
+        let engine = self.engine.as_mut()?;
+        Some((outcome, in_words(&std::iter::from_fn(|| engine.poll_output()).collect::<Vec<_>>())))
+    }
+}
+
+/// One line, and one more for each output.
+impl fmt::Display for ReplayedStep {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:>7} {} {}", self.number, time_of_day(self.at_ms), self.what)?;
+        self.outputs.iter().try_for_each(|output| write!(f, "\n{:>35}{output}", "└ "))
+    }
+}
+
+impl fmt::Display for Replayed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let node = self.node.as_ref().map_or("a node", NodeId::as_str);
+        write!(f, "{} steps of {node} repeated to the same trace hash {:016x}; ", self.steps, self.trace_hash)?;
+        match &self.end {
+            Some(why) => write!(f, "the recording ends because {why}"),
+            None => f.write_str("the file is cut there: the process was killed, it still runs, or its disk failed"),
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! The records of a recording, and the hashes by which a replay is compared with it.
+
+use std::fmt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use bytes::Bytes;
+use ipnet::IpNet;
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::engine::{Engine, EngineConfig, Input, Output};
+use crate::store::{Digest, Written};
+use crate::time::Now;
+use crate::wire;
+
+/// One record.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Entry {
+    pub(super) now: Now,
+    pub(super) step: Step,
+    /// The trace hash up to and including this step.
+    pub(super) hash: u64,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Step {
+    Boot {
+        config: Box<EngineConfig>,
+        subnets: Vec<IpNet>,
+        hash_seed: u64,
+    },
+    Input {
+        input: Input,
+        /// What the engine read of gauges, schemas and keepers.
+        observed: Bytes,
+    },
+    Written(Written),
+    /// Any of the above without the data of the application.
+    Hashed {
+        what: String,
+        events: Vec<String>,
+    },
+    End(RecordingEnd),
+}
+
+/// Why a recording ended. The file replays up to there in each case.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum RecordingEnd {
+    /// The node ended, or [`Cluster::stop_recording`](crate::Cluster::stop_recording) was called.
+    Stopped,
+    /// The engine panicked in the last step.
+    Panicked,
+    /// The file reached [`max_bytes`](crate::config::RecorderConfig::max_bytes).
+    SizeLimit,
+    /// More than 16 MiB waited for the disk.
+    Backlog,
+    /// The file could not be written, for this reason.
+    Failed(String),
+}
+
+impl fmt::Display for RecordingEnd {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Stopped => f.write_str("it was stopped, or its node ended"),
+            Self::Panicked => f.write_str("the engine panicked; please report it"),
+            Self::SizeLimit => f.write_str("the file reached its size limit; raise recorder.max_bytes"),
+            Self::Backlog => f.write_str("more than 16 MiB waited for the disk; use a faster disk or smaller writes"),
+            Self::Failed(why) => write!(f, "the file cannot be written: {why}; check the room on its disk"),
+        }
+    }
+}
+
+/// Hashes the encoding of an output, not its `Debug` text, so that a rename does not change the hash. Variants are
+/// numbered in order: add new ones at the end of their enum.
+pub(crate) fn hash_output(before: u64, output: &Output) -> u64 {
+    xxh3_64_with_seed(&wire::encode(output), before)
+}
+
+/// Handles an input. Returns a hash of its outputs, of the next deadline and of the store, or the panic.
+pub(super) fn outcome_of(engine: &mut Engine, now: Now, input: Input) -> std::thread::Result<u64> {
+    catch_unwind(AssertUnwindSafe(|| {
+        let earlier = engine.outputs().len();
+        engine.handle(now, input);
+        let deadline = engine.poll_timeout().map_or(0, |deadline| deadline.as_nanos());
+        engine.outputs().range(earlier..).fold(chain(hash_digest(engine.store().digest()), deadline), hash_output)
+    }))
+}
+
+pub(super) fn hash_digest(Digest { context, root, owners, departed }: Digest) -> u64 {
+    [root, owners, departed].into_iter().fold(context, chain)
+}
+
+/// The trace hash after a step with this outcome.
+pub(super) fn chain(before: u64, outcome: u64) -> u64 {
+    xxh3_64_with_seed(&outcome.to_be_bytes(), before)
+}

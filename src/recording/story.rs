@@ -1,0 +1,49 @@
+//! [`Story`]: what happened on a node lately, with times and causes.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::words::time_of_day;
+use crate::id::NodeId;
+
+/// The last 2,048 events and commands of a node, from [`Cluster::story`](crate::Cluster::story). It holds no rows.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Story {
+    /// The node.
+    pub node: NodeId,
+    /// What happened, oldest first.
+    pub entries: Vec<StoryEntry>,
+    /// Number of earlier entries that made room for these.
+    #[serde(default)]
+    pub dropped: u64,
+}
+
+/// One line of a [`Story`]. The texts are for people, and are cut after 256 bytes.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct StoryEntry {
+    /// The time of day on the node, in milliseconds since the Unix epoch.
+    pub at_ms: u64,
+    /// What happened.
+    pub what: String,
+    /// Why, if the node knows. A cause that begins with "after" is only the last change before it.
+    pub cause: Option<String>,
+}
+
+/// A heading, and one line for each entry.
+impl fmt::Display for Story {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the story of {}", self.node)?;
+        if self.dropped > 0 {
+            write!(f, ", without its first {} entries", self.dropped)?;
+        }
+        self.entries.iter().try_for_each(|entry| write!(f, "\n{entry}"))
+    }
+}
+
+impl fmt::Display for StoryEntry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}  {}", time_of_day(self.at_ms), self.what)?;
+        self.cause.iter().try_for_each(|cause| write!(f, " ({cause})"))
+    }
+}

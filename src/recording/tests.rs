@@ -1,0 +1,143 @@
+//! Disks that hang or are full, a panic within a transaction, and the bounds of the ring.
+
+use std::io::{self, Write};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use super::replay::replay_from;
+use super::*;
+use crate::engine::{Engine, EngineConfig, Input, Timing};
+use crate::id::{NodeId, ReplicaId};
+use crate::membership::Identity;
+use crate::store::{Store, StoreConfig, StoreWriteError, TableName};
+use crate::time::{Instant, Now};
+
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Hangs while its bytes are locked, and has room for so many.
+#[derive(Clone)]
+struct Disk(Arc<Mutex<Vec<u8>>>, usize);
+
+impl Write for Disk {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let mut held = self.0.lock().unwrap();
+        let fit = bytes.len().min(self.1 - held.len());
+        held.extend(&bytes[..fit]);
+        if fit == 0 { Err(io::ErrorKind::StorageFull.into()) } else { Ok(fit) }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// A node that has founded a cluster.
+struct Larry {
+    node: Recorded,
+    tape: Arc<Tape>,
+    disk: Disk,
+}
+
+fn at(ms: u64) -> Now {
+    Now { instant: Instant::from_nanos(ms * 1_000_000), wall_ms: 1_000_000 + ms }
+}
+
+fn cars() -> TableName {
+    TableName::new("cars").unwrap()
+}
+
+impl Larry {
+    fn new(room: usize, max_bytes: u64) -> Self {
+        let (node, replica) = (NodeId::new("larry").unwrap(), ReplicaId(1));
+        let identity = Identity { address: ([10, 0, 0, 1], 1).into(), node, replica, boot: 1, renewal: 0 };
+        let store = Arc::new(Store::new(StoreConfig::new(replica, 3)));
+        let mut engine = Engine::new(at(0), EngineConfig::new("lot", identity, Timing::lan(), 2), store);
+        let disk = Disk(Arc::default(), room);
+        let tape = Tape::start(disk.clone(), "".into(), &RecorderConfig { max_bytes, ..Default::default() }).unwrap();
+        let recorder = Recorder::start(Some(Arc::clone(&tape)), &engine);
+        (1..=10).for_each(|tenth| recorder.handle(&mut engine, at(100 * tenth), Input::Deadline));
+        Self { node: Recorded { engine, recorder }, tape, disk }
+    }
+
+    fn write(&mut self, rows: usize, bytes: usize) {
+        for _ in 0..rows {
+            self.node.engine.store().put(at(1_000), &cars(), b"key", &vec![7; bytes]).unwrap();
+            self.node.recorder.handle(&mut self.node.engine, at(1_000), Input::StoreChanged);
+        }
+    }
+
+    fn replay(&self) -> (Recording, Replayed) {
+        self.tape.stop(RecordingEnd::Stopped, PATIENCE);
+        (self.tape.recording(), replay_from(&mut &self.disk.0.lock().unwrap()[..], &mut |_| {}).unwrap())
+    }
+}
+
+#[test]
+fn a_disk_that_hangs_ends_the_recording_and_stalls_no_write() {
+    let mut larry = Larry::new(usize::MAX, u64::MAX);
+    let disk = larry.disk.clone();
+    let hangs = disk.0.lock().unwrap();
+    larry.write(700, 50_000);
+    assert_eq!(larry.tape.recording().end, Some(RecordingEnd::Backlog));
+    drop(hangs);
+    let (recording, replayed) = larry.replay();
+    assert_eq!((replayed.trace_hash, replayed.end), (recording.trace_hash, recording.end));
+}
+
+#[test]
+fn a_full_disk_ends_the_recording_and_the_file_replays() {
+    let mut larry = Larry::new(5_000, u64::MAX);
+    larry.write(100, 100);
+    let (recording, replayed) = larry.replay();
+    assert!(matches!(recording.end, Some(RecordingEnd::Failed(_))), "{recording:?}");
+    assert!(replayed.end.is_none() && (20..200).contains(&replayed.steps), "{replayed}");
+    larry.write(1, 100);
+    assert_eq!(larry.tape.recording(), recording);
+}
+
+#[test]
+fn a_file_stays_within_its_limit_and_replays_wherever_it_is_cut() {
+    let mut larry = Larry::new(usize::MAX, 1_024);
+    larry.write(100, 10);
+    let (recording, replayed) = larry.replay();
+    let bytes = larry.disk.0.lock().unwrap().clone();
+    assert!((900..=1_024).contains(&bytes.len()) && recording.bytes == bytes.len() as u64, "{recording:?}");
+    assert_eq!(replayed.end, Some(RecordingEnd::SizeLimit));
+    let steps_until = |cut| replay_from(&mut &bytes[..cut], &mut |_| {}).unwrap().steps;
+    let mut steps: Vec<u64> = (file::FIRST_LINE.len()..bytes.len()).map(steps_until).collect();
+    steps.dedup();
+    assert_eq!(steps, (0..=recording.steps).collect::<Vec<_>>());
+    let mut longer = bytes.clone();
+    longer[file::FIRST_LINE.len() + 1] = 1;
+    assert!(matches!(replay_from(&mut &longer[..], &mut |_| {}), Err(ReplayError::Damaged { steps: 0 })));
+    assert!(matches!(replay_from(&mut &bytes[1..], &mut |_| {}), Err(ReplayError::NotARecording { .. })));
+}
+
+#[test]
+fn a_transaction_that_panics_halfway_replays() {
+    let mut larry = Larry::new(usize::MAX, u64::MAX);
+    let store = larry.node.engine.store();
+    let half = || {
+        store.transact::<(), StoreWriteError>(at(1_000), |writer| {
+            writer.put(&store.table(&cars()), b"half", b"", Some(Duration::from_millis(1)))?;
+            panic!("halfway")
+        })
+    };
+    std::panic::catch_unwind(std::panic::AssertUnwindSafe(half)).unwrap_err();
+    store.tick(at(1_000));
+    larry.write(1, 1);
+    let (recording, replayed) = larry.replay();
+    assert_eq!((replayed.steps, replayed.trace_hash), (15, recording.trace_hash));
+}
+
+#[test]
+fn the_ring_keeps_the_last_entries_and_cuts_long_texts() {
+    let ring = Ring::new(NodeId::new("larry").unwrap(), Box::new(|| 1_500));
+    (0..3_000).for_each(|number| ring.note(&number.to_string(), Some("two\nlines")));
+    ring.note(&"€".repeat(1_000), Some(&"x".repeat(1_000)));
+    let story = ring.story();
+    let last = story.entries.last().unwrap();
+    assert_eq!((story.entries.len(), last.what.len(), last.cause.as_ref().unwrap().len()), (2_048, 255, 256));
+    let start = "the story of larry, without its first 953 entries\n1970-01-01T00:00:01.500Z  953 (two lines)\n";
+    assert!(story.to_string().starts_with(start));
+}

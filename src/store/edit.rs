@@ -1,0 +1,15 @@
+//! [`Edit`]: the smallest thing that the application does to a store, as a recording holds it.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::row::TableName;
+use crate::time::Stamp;
+
+/// A local change that passed all checks.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Edit {
+    Put { table: TableName, key: Bytes, value: Bytes, expires: Option<Stamp> },
+    Remove { table: TableName, key: Bytes },
+    Stamp,
+}
