@@ -5,6 +5,7 @@
 //! cargo run --release --example scale -- join 100        # 100 nodes join one after the other, until each sees all
 //! cargo run --release --example scale -- start 100       # the same, but all start at once
 //! cargo run --release --example scale -- idle 25 30      # the traffic of 25 nodes in 30 s without writes
+//! cargo run --release --example scale -- scrape 100 1000 100  # one scrape with these members, roles and tables
 //! cargo run --release --example scale -- roles 1000      # 1,000 roles on 3 processes: start, and SIGKILL
 //! cargo run --release --example scale -- read 1000000    # reads of a table with a million rows, and its memory
 //! ```
@@ -24,6 +25,8 @@ mod processes;
 mod reads;
 mod roles;
 mod rows;
+#[cfg(feature = "inspector")]
+mod scrape;
 
 use std::error::Error;
 
@@ -40,6 +43,8 @@ async fn main() -> Result<(), Failure> {
         Some("idle") => members::idle(number(1, 25)?, number(2, 30)?).await,
         Some("roles") => roles::measure(number(1, 1_000)?).await,
         Some("read") => reads::read(number(1, 1_000_000)?).await,
+        #[cfg(feature = "inspector")]
+        Some("scrape") => scrape::measure(number(1, 100)?, number(2, 1_000)?, number(3, 100)?).await,
         Some("node") => processes::serve(&words[1], &words[2], number(3, 0)?).await,
         _ => Err("expected write, join, start, idle, roles or read, and a number".into()),
     }

@@ -151,6 +151,13 @@ impl StrategyContext {
         self.calling_as(own)
     }
 
+    /// The same with keys. `replica` must be random, so that no nonce repeats.
+    #[must_use]
+    pub(crate) fn with_keys(self, replica: ReplicaId, keys: KeySet) -> Self {
+        let own = Own { replica, keys: watch::channel(keys).1, ..self.caller() };
+        self.calling_as(own)
+    }
+
     /// This node's own part of a time span, so that several nodes do not act at the same moment.
     pub(super) fn own_share(&self, span: Duration) -> Duration {
         span.mul_f64((self.caller().replica.0 % 1_000) as f64 / 1_000.0)

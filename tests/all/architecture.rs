@@ -246,7 +246,7 @@ fn sources() -> Vec<(String, String)> {
 /// The room of a file. It is empty for `lib.rs` and the public modules in `face`, which may import everything.
 fn room_of(file: &str) -> String {
     let room = file.split('/').next().unwrap_or_default().trim_end_matches(".rs");
-    if matches!(room, "lib" | "face") { String::new() } else { room.to_owned() }
+    if matches!(room, "lib" | "face" | "bin") { String::new() } else { room.to_owned() }
 }
 
 /// The number of modules that enclose the code of a file: `wire/frame.rs` is `wire::frame`, so it has two.

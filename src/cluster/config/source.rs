@@ -163,6 +163,8 @@ impl Config {
             "STORY_DIR" => self.recorder.story_dir = Some(value.into()),
             "KEY_FILE" => self.security.key_file = Some(value.into()),
             "KEY_MODE" => self.security.mode = Some(parse(key, value, "`require` or `prefer`")?),
+            // These are for the command `unisono`.
+            "AT" | "TOKEN" => {}
             // Kubernetes sets these for a service named `unisono`.
             _ if key.starts_with("SERVICE_") || key.starts_with("PORT_") => {}
             _ => tracing::warn!("{PREFIX}{key} is not a setting and is ignored; check its spelling"),

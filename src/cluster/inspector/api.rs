@@ -10,7 +10,7 @@ use axum::{Json, Router, middleware};
 use serde_json::{Value, json};
 
 use super::shared::{Failure, Inspected, Shared};
-use super::views::escaped;
+use super::views::{escaped, ms};
 use super::{access, live, page};
 use crate::cluster::handle::{Cluster, LeaveError};
 use crate::cluster::node::locked;
@@ -50,6 +50,9 @@ pub(super) fn router(shared: Arc<Inspected>) -> Router {
         .route("/api/load/history", get(loads))
         .route("/api/explain", get(explain))
         .route("/api/what-if", get(what_if))
+        .route("/api/doctor", get(doctor))
+        .route("/api/rtt", get(round_trip))
+        .route("/api/story", get(|shared: Shared| async move { Json(shared.cluster.story()) }))
         .route("/api/rows", get(rows))
         .route("/api/watch", get(watch))
         .route("/api/drain", post(drain))
@@ -106,6 +109,16 @@ async fn what_if(shared: Shared, parameters: Parameters) -> Answer {
         };
     }
     Ok(Json(json!(shared.cluster.what_if(change).await.map_err(Failure::bad)?)))
+}
+
+async fn doctor(shared: Shared) -> Answer {
+    Ok(Json(json!(shared.cluster.doctor().await.map_err(Failure::unavailable)?)))
+}
+
+async fn round_trip(shared: Shared, parameters: Parameters) -> Answer {
+    let (from, to) = (node(parameter(&parameters, "from")?)?, node(parameter(&parameters, "to")?)?);
+    let took = ms(shared.cluster.round_trip(&from, &to).await.map_err(Failure::bad)?);
+    Ok(Json(json!({ "round_trip_ms": took, "text": format!("from {from} to {to} and back: {took:.3} ms") })))
 }
 
 async fn rows(shared: Shared, parameters: Parameters) -> Answer {

@@ -1,5 +1,6 @@
 //! [`Inspector`]: its settings, and the server that runs it.
 
+use std::collections::VecDeque;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,6 +11,7 @@ use axum::serve::Listener;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use tokio::sync::Semaphore;
+use tokio::task::AbortHandle;
 
 use super::access::SHORTEST_TOKEN;
 use super::history::History;
@@ -19,7 +21,8 @@ use crate::cluster::handle::Cluster;
 use crate::cluster::metrics::Metrics;
 use crate::driver::Thread;
 
-/// Maximum number of connections, so that they cannot use up the file descriptors of the node.
+/// Maximum number of connections, so that they cannot use up the file descriptors of the node. A new one ends the
+/// oldest. If it waited instead, idle connections would fail the probes, and have the process restarted.
 const CONNECTIONS: usize = 128;
 
 /// How long a connection may be without a whole request.
@@ -189,13 +192,15 @@ impl Inspector {
 
 /// `axum::serve` would limit neither the number of connections nor the time for a request.
 async fn accept(mut listener: impl Listener, router: Router) {
-    let places = Arc::new(Semaphore::new(CONNECTIONS));
+    let mut open = VecDeque::<AbortHandle>::new();
     let mut http = hyper::server::conn::http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(REQUEST_WITHIN).max_buf_size(64 << 10);
-    while let Ok(place) = Arc::clone(&places).acquire_owned().await {
+    loop {
         let (socket, _) = listener.accept().await;
         let connection = http.serve_connection(TokioIo::new(socket), TowerToHyperService::new(router.clone()));
-        tokio::spawn(async move { drop((connection.await, place)) });
+        open.retain(|task| !task.is_finished());
+        open.push_back(tokio::spawn(connection).abort_handle());
+        open.drain(..open.len().saturating_sub(CONNECTIONS)).for_each(|oldest| oldest.abort());
     }
 }
 

@@ -3,6 +3,7 @@
 
 mod builder;
 mod doctor;
+mod dry_run;
 mod entropy;
 mod error;
 mod host_name;

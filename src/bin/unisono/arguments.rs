@@ -1,0 +1,168 @@
+//! The command line. Its comments are the help and the manual page.
+
+use std::path::PathBuf;
+
+use clap::{Args, Parser, Subcommand};
+
+const AFTER_HELP: &str = "\
+Most commands ask one node. Its program must run an inspector:
+  let inspector = unisono::inspector::Inspector::new(&cluster).serve(Inspector::ADDRESS)?;
+
+If something is wrong, begin with `unisono doctor` and `unisono events`. Times are in UTC.
+Exit status: 0 on success, 1 on a failure or a warning of the doctor, 2 for wrong arguments.";
+
+/// Shows what a unisono cluster does, and why
+#[derive(Parser)]
+#[command(name = "unisono", version, after_help = AFTER_HELP)]
+pub(crate) struct Arguments {
+    /// The inspector to ask: HOST:PORT, its link, or the path of its socket
+    #[arg(long, global = true, env = "UNISONO_AT", default_value = "127.0.0.1:4869", help_heading = "Common options")]
+    pub(crate) at: String,
+    /// The token of the inspector; prefer the variable, since other users can read arguments
+    #[arg(long, global = true, env = "UNISONO_TOKEN", hide_env_values = true, help_heading = "Common options")]
+    pub(crate) token: Option<String>,
+    /// Print JSON, one value on each line
+    #[arg(long, global = true, help_heading = "Common options")]
+    pub(crate) json: bool,
+    #[command(subcommand)]
+    pub(crate) verb: Verb,
+}
+
+#[derive(Subcommand)]
+pub(crate) enum Verb {
+    #[command(flatten)]
+    Remote(RemoteVerb),
+    #[command(flatten)]
+    Local(LocalVerb),
+}
+
+#[derive(Subcommand)]
+pub(crate) enum RemoteVerb {
+    /// Show members, roles and events, live
+    Top,
+    /// List the members: address, liveness, round trip, key, labels
+    Members,
+    /// List the roles, and where they run
+    Roles,
+    /// List the last moves of roles, and their reasons
+    Moves,
+    /// Say why a role runs where it does, or nowhere
+    Explain {
+        /// The name of the role
+        role: String,
+    },
+    /// Say which roles would move after a change; nothing is changed
+    WhatIf(Changes),
+    /// List the tables, or the rows of one
+    Tables {
+        /// The table whose rows to show; the inspector must allow that
+        name: Option<String>,
+        /// The number of rows, at most 10000
+        #[arg(long, default_value_t = 100, requires = "name")]
+        limit: usize,
+    },
+    /// List the last events
+    Events {
+        /// Go on with new events
+        #[arg(short, long)]
+        follow: bool,
+    },
+    /// Print each change of a table; the inspector must allow that
+    Watch {
+        /// The name of the table
+        table: String,
+    },
+    /// List how busy the members are
+    Load,
+    /// Check network, clocks, names and keys, and say what to do
+    ///
+    /// With --config, --net or --peers, this checks the settings on this host before a node starts.
+    Doctor(Settings),
+    /// Measure the round trip between two members
+    Rtt {
+        /// The member that asks
+        from: String,
+        /// The member that answers
+        to: String,
+    },
+    /// Print the last minutes of the flight recorder, with times and causes
+    ///
+    /// To record a whole run for `replay`, start the node with UNISONO_RECORD=FILE.
+    Record,
+    /// Let the node hand over its roles and rows, and leave; for a preStop hook
+    Drain,
+    /// Forget a member that is down and will not come back
+    Forget {
+        /// Its name
+        node: String,
+    },
+}
+
+#[derive(Subcommand)]
+pub(crate) enum LocalVerb {
+    /// Try a way to find nodes from this host, without a node
+    #[command(after_help = "Examples:\n  unisono discover local\n  unisono discover dns name=app.example port=4871")]
+    Discover {
+        /// static, file, local, multicast, dns, srv, kubernetes or rancher; default: those of the settings
+        kind: Option<String>,
+        /// The settings of that kind, as in a file
+        #[arg(value_name = "KEY=VALUE")]
+        options: Vec<String>,
+        /// How long to look
+        #[arg(long = "for", value_name = "TIME", default_value = "3s")]
+        span: humantime::Duration,
+        #[command(flatten)]
+        settings: Settings,
+    },
+    /// Print a new key for a cluster
+    Keygen,
+    /// Repeat a recorded run, and check that each step has the same outcome
+    Replay {
+        /// The file that the node wrote
+        file: PathBuf,
+        /// Print each step
+        #[arg(long)]
+        steps: bool,
+    },
+    /// Print the completions for a shell
+    Completions {
+        /// The shell
+        shell: clap_complete::Shell,
+    },
+    /// Print the manual page, as in `unisono man | man -l -`
+    Man {
+        /// Write the pages of all commands into this directory instead
+        #[arg(long, value_name = "DIRECTORY")]
+        to: Option<PathBuf>,
+    },
+}
+
+#[derive(Args)]
+#[group(required = true)]
+pub(crate) struct Changes {
+    /// This member dies
+    #[arg(long, value_name = "NODE")]
+    pub(crate) without: Vec<String>,
+    /// A member of this name joins, and can run all roles that need no label
+    #[arg(long, value_name = "NODE")]
+    pub(crate) with: Vec<String>,
+    /// A role gets another number of instances
+    #[arg(long, value_name = "ROLE=NUMBER")]
+    pub(crate) count: Vec<String>,
+}
+
+#[derive(Args, Default, PartialEq)]
+pub(crate) struct Settings {
+    /// The TOML file of a node; UNISONO_* variables apply as well
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: Option<PathBuf>,
+    /// The name of the cluster
+    #[arg(long, value_name = "NAME")]
+    pub(crate) cluster: Option<String>,
+    /// The subnet of the nodes, as in 10.0.0.0/24
+    #[arg(long)]
+    pub(crate) net: Option<String>,
+    /// Other nodes, separated by commas
+    #[arg(long, value_delimiter = ',', value_name = "HOST:PORT")]
+    pub(crate) peers: Vec<String>,
+}

@@ -1,0 +1,128 @@
+//! HTTP to an inspector, over TCP or a Unix socket.
+
+use std::time::Duration;
+
+use http_body_util::BodyExt;
+use hyper::body::Incoming;
+use hyper::client::conn::http1::{SendRequest, handshake};
+use hyper::{Method, Request, header};
+use hyper_util::rt::TokioIo;
+use serde_json::Value;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::time::timeout;
+
+use super::output::Failure;
+
+/// How long a connection may take, and an answer. A live stream has a sign of life every 15 s.
+const CONNECT: Duration = Duration::from_secs(5);
+const ANSWER: Duration = Duration::from_secs(20);
+
+/// The names and values after the `?`.
+pub(crate) type Query<'a> = &'a [(&'a str, &'a str)];
+
+pub(crate) struct Client {
+    at: String,
+    token: Option<String>,
+}
+
+impl Client {
+    pub(crate) fn new(at: &str, token: Option<String>) -> Self {
+        Self { at: at.to_owned(), token: token.filter(|token| !token.is_empty()) }
+    }
+
+    pub(crate) async fn get(&self, route: &str, query: Query<'_>) -> Result<Value, Failure> {
+        let answer = async { self.json(self.request(Method::GET, route, query).await?).await };
+        timeout(ANSWER, answer).await.map_err(|_| self.silent())?
+    }
+
+    /// Has no timeout, because roles may take long to end.
+    pub(crate) async fn post(&self, route: &str, query: Query<'_>) -> Result<Value, Failure> {
+        self.json(self.request(Method::POST, route, query).await?).await
+    }
+
+    pub(crate) async fn live(&self, route: &str, query: Query<'_>) -> Result<Live<'_>, Failure> {
+        let body = timeout(ANSWER, self.request(Method::GET, route, query)).await.map_err(|_| self.silent())??;
+        Ok(Live { client: self, body, buffer: Vec::new() })
+    }
+
+    /// The host and the path of the inspector; `None` for a Unix socket.
+    fn host(&self) -> Option<(&str, &str)> {
+        let link = self.at.strip_prefix("http://");
+        let rest = link.unwrap_or(&self.at).split('#').next()?;
+        let (host, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+        (link.is_some() || host.contains(':')).then(|| (host, path.trim_end_matches('/')))
+    }
+
+    async fn connect(&self) -> Result<SendRequest<String>, Failure> {
+        match self.host() {
+            Some(("https:", _)) => Err("TLS is not spoken here, so forward the port".into()),
+            Some((host, _)) => speak(tokio::net::TcpStream::connect(host).await?).await,
+            #[cfg(unix)]
+            None => speak(tokio::net::UnixStream::connect(&self.at).await?).await,
+            #[cfg(not(unix))]
+            None => Err("it has no port".into()),
+        }
+    }
+
+    async fn request(&self, method: Method, route: &str, query: Query<'_>) -> Result<Incoming, Failure> {
+        let connected = timeout(CONNECT, self.connect()).await.unwrap_or_else(|late| Err(late.into()));
+        let remedy = "run one in the program of the node (see `unisono --help`), or give its HOST:PORT with --at";
+        let mut sender = connected.map_err(|why| format!("no inspector answers at {} ({why}); {remedy}", self.at))?;
+        let (host, path) = self.host().unwrap_or(("localhost", ""));
+        let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(query).finish();
+        let mut request = Request::builder().method(method).uri(format!("{path}/api/{route}?{query}"));
+        request = request.header(header::HOST, host).header(header::CONTENT_TYPE, "application/json");
+        if let Some(token) = &self.token {
+            request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.trim()));
+        }
+        let response = sender.send_request(request.body(String::new())?).await.map_err(|_| self.foreign())?;
+        if response.status().is_success() {
+            return Ok(response.into_body());
+        }
+        Err(self.json(response.into_body()).await?["error"].as_str().map_or_else(|| self.foreign(), Failure::from))
+    }
+
+    async fn json(&self, body: Incoming) -> Result<Value, Failure> {
+        serde_json::from_slice(&body.collect().await?.to_bytes()).map_err(|_| self.foreign())
+    }
+
+    fn foreign(&self) -> Failure {
+        format!("what listens at {} does not answer as an inspector does; its usual port is 4869", self.at).into()
+    }
+
+    fn silent(&self) -> Failure {
+        format!("the inspector at {} does not answer any more; check its process, or ask another node", self.at).into()
+    }
+}
+
+async fn speak(socket: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> Result<SendRequest<String>, Failure> {
+    let (sender, connection) = handshake(TokioIo::new(socket)).await?;
+    tokio::spawn(connection);
+    Ok(sender)
+}
+
+/// The server-sent events of an inspector. Each has its data on one line.
+pub(crate) struct Live<'a> {
+    client: &'a Client,
+    body: Incoming,
+    buffer: Vec<u8>,
+}
+
+impl Live<'_> {
+    /// The name and the data of the next event. The end of the stream is an error.
+    pub(crate) async fn next(&mut self) -> Result<(String, Value), Failure> {
+        loop {
+            while let Some(end) = self.buffer.windows(2).position(|pair| pair == b"\n\n") {
+                let event = String::from_utf8(self.buffer.drain(..end + 2).collect())?;
+                let field = |name| event.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
+                if let (Some(name), Some(data)) = (field("event:"), field("data:")) {
+                    return Ok((name.to_owned(), serde_json::from_str(data)?));
+                }
+            }
+            let Ok(Some(Ok(frame))) = timeout(ANSWER, self.body.frame()).await else {
+                return Err(self.client.silent());
+            };
+            self.buffer.extend(frame.data_ref().into_iter().flatten());
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! The commands that need no node.
+
+use std::io::{self, Write};
+use std::path::Path;
+use std::time::Duration;
+
+use clap::CommandFactory;
+use serde_json::{Map, Value, json};
+use unisono::security::Key;
+use unisono::{Config, recorder};
+
+use super::arguments::{Arguments, LocalVerb, Settings};
+use super::output::{Done, Failure, Printer};
+use super::views::Listing;
+
+pub(crate) async fn run(verb: LocalVerb, out: Printer) -> Done {
+    let mut page = Vec::new();
+    match verb {
+        LocalVerb::Discover { kind, options, span, settings } => {
+            let mut config = config(settings)?;
+            if let Some(kind) = kind {
+                let strategy = serde_json::from_value(strategy(&kind, &options, std::mem::take(&mut config.peers))?);
+                config.discovery = vec![strategy.map_err(|why| format!("{why}; see `unisono discover --help`"))?];
+            }
+            return discover(&config, span.into(), out).await;
+        }
+        LocalVerb::Keygen => {
+            let key = Key::generate()?;
+            return out.print(&json!({ "key": key.expose_base64(), "id": key.id() }), |_| key.expose_base64());
+        }
+        LocalVerb::Replay { file, steps } => return replay(&file, steps, out),
+        LocalVerb::Man { to: Some(directory) } => {
+            let written = clap_mangen::generate_to(Arguments::command(), &directory);
+            return written.map_err(|why| format!("{}: {why}; give a writable directory", directory.display()).into());
+        }
+        LocalVerb::Man { to: None } => clap_mangen::Man::new(Arguments::command()).render(&mut page)?,
+        LocalVerb::Completions { shell } => {
+            clap_complete::generate(shell, &mut Arguments::command(), "unisono", &mut page)
+        }
+    }
+    if out.json {
+        return out.print(&json!({ "text": String::from_utf8(page)? }), Value::clone);
+    }
+    Ok(io::stdout().write_all(&page)?)
+}
+
+/// The settings as a node reads them: the file, the environment, and then the arguments.
+pub(crate) fn config(Settings { config, cluster, net, peers }: Settings) -> Result<Config, Failure> {
+    let file = config.map(Config::from_toml_file).transpose()?;
+    let mut config = file.unwrap_or_default().with_env(std::env::vars_os())?;
+    config.cluster = cluster.unwrap_or(config.cluster);
+    config.net = net.unwrap_or(config.net);
+    config.peers.extend(peers);
+    Ok(config)
+}
+
+/// The table of a strategy. A value that is not JSON is a text, or a list with commas where a list is due.
+fn strategy(kind: &str, options: &[String], peers: Vec<String>) -> Result<Value, Failure> {
+    let mut table = Map::from_iter([("kind".to_owned(), kind.into())]);
+    table.extend((kind == "static").then(|| ("peers".to_owned(), peers.into())));
+    for option in options {
+        let (key, text) = option.split_once('=').ok_or_else(|| format!("{option}: write it as KEY=VALUE"))?;
+        let plain = if ["peers", "interfaces"].contains(&key) { text.split(',').collect() } else { text.into() };
+        table.insert(key.to_owned(), serde_json::from_str(text).unwrap_or(plain));
+    }
+    Ok(table.into())
+}
+
+async fn discover(config: &Config, span: Duration, out: Printer) -> Done {
+    let strategies = config.discover(span).await?;
+    if strategies.is_empty() {
+        return Err("there is nothing to try; name a kind, as in `unisono discover local`, or give --config".into());
+    }
+    let results = strategies.iter().map(|it| json!({ "strategy": it.name, "found": it.found, "error": it.error }));
+    out.print(&results.collect(), |results| Listing::of(["strategy", "found", "error"], results))?;
+    let has_found = strategies.iter().any(|strategy| !strategy.found.is_empty());
+    if has_found { Ok(()) } else { Err("no address was found; check the settings, or look longer with --for".into()) }
+}
+
+fn replay(file: &Path, steps: bool, out: Printer) -> Done {
+    let mut printed = Ok(());
+    let replayed = recorder::replay(file, |step| {
+        if steps && printed.is_ok() {
+            printed = out.print(&json!(step), |_| step);
+        }
+    })?;
+    printed?;
+    out.print(&json!(replayed), |_| &replayed)
+}

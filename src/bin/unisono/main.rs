@@ -1,0 +1,48 @@
+//! The command `unisono`: asks the inspector of a node, and prints the answer for a person or as JSON.
+//!
+//! ```text
+//!   arguments ─┬─▶ remote ─▶ client ─▶ the inspector ─▶ JSON ─▶ views: the terminal, or `top`
+//!              └─▶ local: what needs no node
+//! ```
+
+mod arguments;
+mod client;
+mod local;
+mod output;
+mod remote;
+mod top;
+mod views;
+
+use std::io::{self, Write};
+use std::process::ExitCode;
+
+use clap::Parser;
+
+use arguments::{Arguments, Verb};
+use client::Client;
+use output::{Failure, Printer};
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> ExitCode {
+    let Arguments { at, token, json, verb } = Arguments::parse();
+    let (client, printer) = (Client::new(&at, token), Printer { json });
+    let done = match verb {
+        Verb::Remote(verb) => remote::run(verb, &client, printer).await,
+        Verb::Local(verb) => local::run(verb, printer).await,
+    };
+    match done {
+        Ok(()) => ExitCode::SUCCESS,
+        // As in `unisono events | head`.
+        Err(why) if is_broken_pipe(&why) => ExitCode::SUCCESS,
+        Err(why) => {
+            let why = why.to_string();
+            let line = if json { serde_json::json!({ "error": why }).to_string() } else { format!("unisono: {why}") };
+            let _ = writeln!(io::stderr(), "{}", output::harmless(&line));
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn is_broken_pipe(why: &Failure) -> bool {
+    why.downcast_ref::<io::Error>().is_some_and(|why| why.kind() == io::ErrorKind::BrokenPipe)
+}

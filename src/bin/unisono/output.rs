@@ -1,0 +1,25 @@
+//! Standard output: JSON, or text for a person.
+
+use std::io::{self, Write};
+
+use serde_json::Value;
+
+pub(crate) type Failure = Box<dyn std::error::Error + Send + Sync>;
+pub(crate) type Done = Result<(), Failure>;
+
+#[derive(Clone, Copy)]
+pub(crate) struct Printer {
+    pub(crate) json: bool,
+}
+
+impl Printer {
+    pub(crate) fn print<T: ToString>(self, value: &Value, in_words: impl FnOnce(&Value) -> T) -> Done {
+        let line = if self.json { value.to_string() } else { harmless(&in_words(value).to_string()) };
+        Ok(writeln!(io::stdout(), "{}", line.trim_end())?)
+    }
+}
+
+/// Names and messages come from other nodes, and must not control the terminal.
+pub(crate) fn harmless(text: &str) -> String {
+    text.replace(|letter: char| letter.is_control() && letter != '\n', "\u{fffd}")
+}

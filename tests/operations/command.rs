@@ -1,0 +1,143 @@
+//! Each verb of the command, against running nodes.
+
+use std::process::Stdio;
+
+use serde_json::Value;
+use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::process::Command;
+
+use super::*;
+
+fn command(at: &str, words: &str) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_unisono"));
+    command.args(words.split(' ')).env_clear().env("UNISONO_AT", at).env("UNISONO_TOKEN", TOKEN).kill_on_drop(true);
+    command
+}
+
+/// Checks the exit status, and a part of the output with single spaces.
+async fn says(at: &str, words: &str, status: i32, part: &str) {
+    let output = command(at, words).output().await.unwrap();
+    let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    let has_part = said.split_whitespace().collect::<Vec<_>>().join(" ").contains(part);
+    assert!(has_part && output.status.code() == Some(status), "{words}: {}: {said}", output.status);
+}
+
+async fn json(at: &str, words: &str) -> Value {
+    serde_json::from_slice(&command(at, words).arg("--json").output().await.unwrap().stdout).expect(words)
+}
+
+/// Waits for a line of a command that does not end.
+async fn follows(at: &str, words: &str, part: &str) {
+    let mut process = command(at, words).stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(process.stdout.take().unwrap()).lines();
+    let found = async { while !lines.next_line().await.unwrap().expect(words).contains(part) {} };
+    tokio::time::timeout(TIMEOUT, found).await.expect(words);
+}
+
+fn scratch(name: &str) -> String {
+    format!("{}/unisono-{}-{name}", std::env::temp_dir().display(), std::process::id())
+}
+
+#[tokio::test]
+async fn each_verb_answers_in_words_and_as_json() {
+    let (larry, gary) = pair().await;
+    let server = serve(Inspector::new(&larry).token(TOKEN).show_rows());
+    for (words, part) in [
+        ("members", &*format!("gary {} alive well", gary.address())),
+        ("members", "zone=north this node"),
+        ("roles", "gate gate 1/1 gary"),
+        ("explain gate", "gary"),
+        ("what-if --without gary", "gate gary larry"),
+        ("what-if --count gate=3 --with harry", "gate - harry"),
+        ("tables", "cars lww 1"),
+        ("tables cars", "ABC 123"),
+        ("load", "roles 1.00"),
+        ("doctor", "no problem was found"),
+        ("rtt gary larry", " ms"),
+        ("record", "gary joined"),
+        ("discover static peers=127.0.0.1:9 --for 1s", "127.0.0.1:9"),
+        ("completions bash", "what-if"),
+        ("man", ".TH unisono 1"),
+    ] {
+        says(server.at(), words, 0, part).await;
+        json(server.at(), words).await;
+    }
+    let made = json("", "keygen").await;
+    assert_eq!(made["id"], made["key"].as_str().unwrap().parse::<unisono::security::Key>().unwrap().id().to_string());
+    let writes = async {
+        loop {
+            cars(&gary).insert("XYZ 789", &2).unwrap();
+            gary.wait_converged(TIMEOUT).await.unwrap();
+        }
+    };
+    tokio::select! {
+        () = follows(server.at(), "watch cars", "gary  \\x07XYZ 789 = ") => {}
+        () = writes => {}
+    }
+}
+
+#[tokio::test]
+async fn a_death_is_shown_with_its_cause_and_can_be_forgotten() {
+    let (larry, gary) = pair().await;
+    let server = serve(Inspector::new(&larry).allow_changes());
+    says(server.at(), "forget gary", 1, "is not Down").await;
+    drop(gary);
+    follows(server.at(), "events --follow", "gary went down").await;
+    follows(server.at(), "top --json", "\"from\":\"gary\"").await;
+    says(server.at(), "moves", 0, "gate gary larry gary went down").await;
+    says(server.at(), "events", 0, "info gary went down").await;
+    says(server.at(), "forget gary", 0, "gary is forgotten").await;
+    assert_eq!(json(server.at(), "members").await.as_array().unwrap().len(), 1);
+}
+
+#[cfg(unix)]
+#[tokio::test]
+async fn drain_hands_over_before_it_returns() {
+    use std::os::unix::fs::PermissionsExt;
+
+    let ((larry, gary), path) = (pair().await, scratch("socket"));
+    let larrys = serve(Inspector::new(&larry));
+    let _server = Inspector::new(&gary).allow_changes().serve_unix(&path).unwrap();
+    assert!(Inspector::new(&larry).serve_unix(&path).is_err(), "it is in use");
+    assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
+    cars(&gary).insert("XYZ 789", &2).unwrap();
+    says(&path, "drain", 0, "gary has left, and no row is lost").await;
+    assert_eq!((cars(&larry).get("XYZ 789"), gary.is_ready()), (Some(2), false));
+    follows(larrys.at(), "top --json", "\"to\":\"larry\",\"why\":\"gary left").await;
+    says(&path, "drain", 0, "already ended").await;
+    std::fs::remove_file(path).unwrap();
+}
+
+#[tokio::test]
+async fn a_recorded_run_replays() {
+    let path = scratch("run");
+    let larry = with_gate(Cluster::builder()).port(0).record(&path).start().await.unwrap();
+    larry.wait_converged(TIMEOUT).await.unwrap();
+    cars(&larry).insert("ABC 123", &1).unwrap();
+    larry.leave().await.unwrap();
+    says("", &format!("replay {path} --steps"), 0, "ABC 123").await;
+    assert!(json("", &format!("replay {path}")).await["steps"].as_u64() > Some(3));
+    std::fs::remove_file(path).unwrap();
+}
+
+#[tokio::test]
+async fn failures_say_what_to_do() {
+    let larry = Cluster::builder().port(0).start().await.unwrap();
+    let server = serve(Inspector::new(&larry).token(TOKEN));
+    says("127.0.0.1:9", "members", 1, "no inspector answers at 127.0.0.1:9").await;
+    says(&larry.address().to_string(), "members", 1, "its usual port is 4869").await;
+    for (words, status, part) in [
+        ("members --token wrong", 1, "UNISONO_TOKEN"),
+        ("explain none --json", 1, "{\"error\":\"no role"),
+        ("tables cars", 1, "show_rows"),
+        ("drain", 1, "read-only"),
+        ("top", 1, "needs a terminal"),
+        ("what-if", 2, "--without"),
+        ("doctor --net 198.51.100.0/24", 1, "remedy:"),
+        ("discover file path=/nonexistent --for 1s", 1, "/nonexistent"),
+        ("discover pigeons", 1, "expected one of"),
+        ("replay /nonexistent", 1, "/nonexistent"),
+    ] {
+        says(server.at(), words, status, part).await;
+    }
+}

@@ -1,0 +1,57 @@
+//! `OPERATIONS.md` names every metric and every event, and what it says about losses is true.
+
+use unisono::testkit::TestCluster;
+
+use super::*;
+
+const GUIDE: &str = include_str!("../../OPERATIONS.md");
+
+#[tokio::test]
+async fn the_guide_has_every_metric_and_every_event() {
+    let metrics = Cluster::builder().port(0).start().await.unwrap().metrics().await.unwrap();
+    let metrics = metrics.iter().map(|metric| metric.name.trim_start_matches("unisono_"));
+    let variants = include_str!("../../src/engine/api/event.rs").lines().filter_map(|line| line.strip_prefix("    "));
+    let events =
+        variants.filter(|line| line.starts_with(char::is_uppercase)).map(|line| line.trim_end_matches([' ', '{', ',']));
+    let (named, missing): (Vec<_>, Vec<_>) =
+        metrics.chain(events).partition(|name| GUIDE.contains(&format!("`{name}`")));
+    assert!(missing.is_empty() && named.len() > 70, "{missing:?}");
+}
+
+#[test]
+fn the_tests_that_the_guide_names_exist() {
+    let named: Vec<_> = GUIDE.split('`').filter(|word| word.starts_with("tests/")).collect();
+    let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
+    assert!(named.len() > 5);
+    named.iter().for_each(|path| assert!(root.join(path).exists(), "{path}"));
+}
+
+#[test]
+fn rows_last_while_one_node_that_has_them_runs() {
+    TestCluster::run_seeds(0..5, |cluster| async move {
+        let names = ["larry", "gary", "harry"];
+        let [larry, gary, harry] = cluster.start_all(names, with_gate).await.unwrap();
+        cluster.settle().await.unwrap();
+        cars(&larry).insert("replicated", &1).unwrap();
+        larry.add_role(RoleSpec::new("added").kind("gate")).await.unwrap();
+        cluster.settle().await.unwrap();
+        let split = cluster.partition(&[&["larry"], &["gary", "harry"]]);
+        cars(&larry).insert("behind the cut", &1).unwrap();
+        cluster.unplug("larry");
+        split.heal();
+        cars(&gary).insert("just before leaving", &1).unwrap();
+        gary.leave().await.unwrap();
+        cluster.settle().await.unwrap();
+        let kept = ["replicated", "behind the cut", "just before leaving"].map(|plate| cars(&harry).get(plate));
+        assert_eq!((kept, cluster.running("added").len()), ([Some(1), None, Some(1)], 1));
+        // A backup is what the application reads and writes itself.
+        let backup: Vec<_> = cars(&harry).iter().collect();
+        cluster.crash("harry");
+        let [larry, gary, _] = cluster.start_all(names, with_gate).await.unwrap();
+        cluster.settle().await.unwrap();
+        assert_eq!((cars(&larry).len(), cluster.running("gate").len(), cluster.running("added").len()), (0, 1, 0));
+        backup.iter().for_each(|(plate, gate)| cars(&larry).insert(plate, gate).unwrap());
+        cluster.settle().await.unwrap();
+        assert_eq!(cars(&gary).len(), 2);
+    });
+}
