@@ -15,6 +15,7 @@ what-if without NODE   where each role would move if that node died
 rush CARS [MS]     sends many cars to all gates: one every MS milliseconds, or all at once
 members            the nodes of the cluster
 keys [MODE KEY..]  which node holds which key; or sets those of this node:   keys require KEY
+doctor             checks the network, clocks, names and keys, and says what to do
 converged          waits until all nodes see the same, or says what is missing
 snapshot           everything that this node knows
 help               this text
@@ -35,6 +36,7 @@ pub(crate) enum Command {
     Members,
     Keys,
     SetKeys { mode: Mode, keys: Vec<Key> },
+    Doctor,
     Converged,
     Snapshot,
     Leave,
@@ -74,6 +76,7 @@ impl Command {
             },
             "members" => alone(line, Self::Members)?,
             "keys" => keys(rest)?,
+            "doctor" => alone(line, Self::Doctor)?,
             "converged" => alone(line, Self::Converged)?,
             "snapshot" => alone(line, Self::Snapshot)?,
             "leave" => alone(line, Self::Leave)?,

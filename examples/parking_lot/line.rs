@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use unisono::{
     Event, Member,
+    doctor::Finding,
     member::{ClusterSnapshot, Liveness},
     role::{Explanation, Move},
     security::{KeyId, MemberKeys},
@@ -52,6 +53,8 @@ pub(crate) enum Line {
     Members { members: Vec<Member> },
     /// The answer to `keys`.
     Keys { own: Vec<KeyId>, members: Vec<MemberKeys> },
+    /// The answer to `doctor`.
+    Findings { findings: Vec<Finding> },
     /// The answer to `snapshot`.
     Snapshot { snapshot: Box<ClusterSnapshot> },
     /// The answer to `help`.
@@ -143,11 +146,17 @@ impl fmt::Display for Line {
                 write!(f, "keys\n  {:12} {own:?}", "this node")?;
                 members.iter().try_for_each(|it| write!(f, "\n  {:12} {:?}  {:?}", it.node, it.keys, it.protection))
             }
+            Self::Findings { findings } => findings_text(f, findings),
             Self::Snapshot { snapshot } => f.write_str(snapshot.to_string().trim_end()),
             Self::Help { text } => f.write_str(text),
             Self::Gone { how } => write!(f, "this node has left: {how}"),
         }
     }
+}
+
+fn findings_text(f: &mut fmt::Formatter<'_>, findings: &[Finding]) -> fmt::Result {
+    f.write_str(if findings.is_empty() { "no problem was found" } else { "findings" })?;
+    findings.iter().try_for_each(|finding| write!(f, "\n  {finding}"))
 }
 
 fn event_text(f: &mut fmt::Formatter<'_>, event: &Event) -> fmt::Result {

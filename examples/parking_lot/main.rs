@@ -30,6 +30,7 @@
 
 mod attendant;
 mod command;
+mod doctor;
 mod figures;
 mod gate;
 mod line;
@@ -63,6 +64,7 @@ async fn main() -> ExitCode {
             Ok(())
         }
         Play::Script { times } => script::play(&options, *times).await,
+        Play::Doctor { name } => doctor::before_start(name, &options).await,
         Play::Node { name } => {
             let result = node::run(name, &options).await;
             if let Err(why) = &result {

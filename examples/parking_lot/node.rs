@@ -205,6 +205,7 @@ async fn answer(command: Command, lot: &Lot) -> Line {
         Command::Members => Line::Members { members: cluster.members() },
         Command::Keys => keys(cluster, None).await,
         Command::SetKeys { mode, keys: new } => keys(cluster, Some((mode, new))).await,
+        Command::Doctor => crate::doctor::of_node(cluster).await,
         Command::Snapshot => Line::Snapshot { snapshot: Box::new(cluster.snapshot()) },
         Command::Converged => converged(cluster).await,
         Command::Help | Command::Leave => Line::Help { text: HELP.to_owned() },

@@ -10,6 +10,7 @@ A car park run by several nodes without a leader.
 
   parking_lot [--bench N]        starts three nodes, kills two of them, and checks what happens; N times
   parking_lot node NAME          runs one node, which reads commands (type `help`)
+  parking_lot doctor NAME        checks whether that node could start here and reach the others
 
 Options
   --gates N        the number of gates (4); the same on all nodes
@@ -36,6 +37,11 @@ pub(crate) enum Play {
     },
     /// Run one node.
     Node {
+        /// Its name.
+        name: String,
+    },
+    /// Examine the settings of a node, without starting it.
+    Doctor {
         /// Its name.
         name: String,
     },
@@ -79,6 +85,7 @@ impl Options {
             let mut value = || arguments.next().ok_or_else(|| format!("{argument} needs a value"));
             match argument.as_str() {
                 "node" => options.play = Play::Node { name: value()? },
+                "doctor" => options.play = Play::Doctor { name: value()? },
                 "--bench" => options.play = Play::Script { times: number(&argument, &value()?)? },
                 "--gates" => options.gates = number(&argument, &value()?)?,
                 "--spaces" => options.spaces = number(&argument, &value()?)?,

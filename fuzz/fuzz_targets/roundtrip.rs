@@ -79,7 +79,7 @@ fn decoded(bytes: &[u8]) {
         assert_eq!(rebuilt.fingerprint(), roster.fingerprint());
         assert_eq!(rebuilt.member_set(), roster.member_set());
     }
-    for what in [Spoken::Message, Spoken::Control, Spoken::MemberInfo] {
+    for what in [Spoken::Message, Spoken::Control, Spoken::MemberInfo, Spoken::Probe] {
         if let Ok((again, same)) = recode(what, bytes) {
             assert!(same, "{what:?} is another after a round trip");
             assert!(again.len() <= bytes.len(), "{what:?} grows");

@@ -26,6 +26,7 @@
 //!   round trip above 300 ms, the result may be [`Check::Incomplete`].
 //! - If no stream can be opened to a node, streams from that node are not checked.
 //! - The MTU of a path is measured up to 1,372 bytes. A hole above that is found without its size and direction.
+//! - A node with the same key and another cluster name cannot answer. Its own doctor names that cause.
 //! - A process with another key is reported until 15 s after its last datagram.
 
 pub use crate::cluster::{Check, Finding, RoundTripError, Severity};

@@ -13,6 +13,7 @@ mod clouds;
 mod copies;
 #[cfg(feature = "dns")]
 mod dns;
+mod doctor;
 mod driver;
 mod elsewhere;
 mod engines;

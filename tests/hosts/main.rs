@@ -13,6 +13,7 @@
 #![allow(clippy::disallowed_methods, reason = "the ban on reading clocks is for the library's core")]
 
 mod addresses;
+mod doctor;
 mod joining;
 mod keys;
 mod names;

@@ -64,5 +64,5 @@ pub(in crate::cluster) fn ordered(mut findings: Vec<Finding>) -> Vec<Finding> {
 }
 
 pub(in crate::cluster) fn no_interface(why: &NoInterface) -> Finding {
-    Check::Subnet.finds(Severity::Error, why.to_string(), "set `net` to the subnet of an interface of this host")
+    Check::Subnet.quotes(Severity::Error, &why.to_string())
 }

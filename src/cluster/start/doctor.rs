@@ -46,16 +46,18 @@ impl Config {
         let asked =
             async { commander.request(|request| Command::Examine { request, beacons }).await.ok()?.next().await };
         let mut findings = match with_beacons(&finders, asked).await {
-            Some(Reply::Examined(examination)) => doctor::of_examination(&own, &examination),
+            Some(Reply::Examined(examination)) => {
+                let mut findings = doctor::of_examination(&own, &examination);
+                if findings.is_empty() && examination.paths.values().all(|seen| seen.replica.is_none()) {
+                    let problem = "no other node was found within 4 s, so no path was checked";
+                    findings.push(Check::Incomplete.finds(Severity::Note, problem, "name a running node in `peers`"));
+                }
+                findings
+            }
             _ => vec![Check::Incomplete.finds(Severity::Warning, "the probes have ended early", "read the log")],
         };
         findings.extend(doctor::of_discovery(&finders.statuses(), 1));
         findings.extend(doctor::of_keys(&keys, &[]));
-        // The channel closes when the event loop is dropped. Then a node can take the port.
-        let mut events = driver.events();
-        drop(driver);
-        while events.recv().await != Err(tokio::sync::broadcast::error::RecvError::Closed) {}
-        tokio::task::yield_now().await;
         doctor::ordered(findings)
     }
 

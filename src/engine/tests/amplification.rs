@@ -16,6 +16,7 @@ use serde::Serialize;
 use super::*;
 use crate::crdt::{NameRight, Roster};
 use crate::engine::message::{ControlMessage, DigestMessage};
+use crate::engine::protocol::probe::{Leg, Probe, Question, Trip};
 use crate::replication;
 use crate::wire::{Envelope, Versions};
 
@@ -200,7 +201,7 @@ fn a_list_of_addresses_is_not_amplified() {
 fn no_other_datagram_is_amplified() {
     assert_eq!(
         names_in("mod kind {\n"),
-        ["SWIM", "ROWS", "MESSAGE", "APP_MESSAGES", "REPORTS"],
+        ["SWIM", "ROWS", "MESSAGE", "APP_MESSAGES", "REPORTS", "DOCTOR"],
         "cover each new kind here"
     );
     for kind in [kind::ROWS, kind::REPORTS, kind::APP_MESSAGES] {
@@ -242,4 +243,72 @@ fn a_beacon_causes_one_ping() {
     let sent: Vec<_> = sent.collect();
     assert_eq!(sent, [(forged(), encoded(&ControlMessage::Ping(u64::MAX)))]);
     assert!(sent[0].1 < 2 * 27);
+}
+
+/// The body of a probe whose datagram has at least this length.
+fn padded(probe: &Probe, length: usize) -> Vec<u8> {
+    let mut body = Vec::new();
+    wire::push_padded(&mut body, &wire::encode(probe), false);
+    body.resize(body.len().max(length.saturating_sub(Envelope::BYTES)), 0);
+    body
+}
+
+fn question() -> Probe {
+    let (node, address, sent) = (gary().node, named().address, Instant::from_nanos(u64::MAX));
+    Probe::Question(Question { number: u64::MAX, sent, node, address, call_back: true })
+}
+
+#[test]
+fn no_probe_of_a_doctor_is_amplified() {
+    let trip = Trip { number: 1, asker: OUTSIDER, from: OWN, to: OUTSIDER };
+    for (probe, length, answers) in [
+        (Probe::Knock(1), 0, 2),
+        (Probe::Here(0), 0, 0),
+        (question(), 0, 0),
+        (question(), 256, 2),
+        (question(), 1_344, 2),
+        (question(), 1_345, 0),
+        (Probe::Callback(1), 0, 0),
+        (Probe::Cluster(String::new()), 0, 0),
+        (Probe::Trip(trip, Leg::Start), 0, 0),
+        (Probe::Trip(trip, Leg::Out(NOW.instant)), 0, 0),
+    ] {
+        assert_eq!(amplifies_nothing("a probe", kind::DOCTOR, &padded(&probe, length)), answers, "{probe:?}");
+    }
+}
+
+#[test]
+fn the_longest_report_fits_the_shortest_question() {
+    let address = SocketAddr::from(([0xffff; 8], u16::MAX));
+    let own = Identity { address, ..identity(&"n".repeat(NodeId::MAX_BYTES), OWN, 1) };
+    let mut engine = Engine::new(NOW, EngineConfig::new("parking", own, Timing::local(), 1), store());
+    let bytes = datagram(kind::DOCTOR, OUTSIDER, &padded(&question(), 256));
+    engine.handle(NOW, Input::Datagram { from: address, bytes });
+    // The padding leaves room for the address of a namesake, and for any time.
+    let Some(Output::Datagram { bytes, .. }) = engine.cx.put_outs().pop() else { panic!("no report") };
+    assert!(bytes.len() == 256 && bytes.ends_with(&[0; 32]), "{bytes:?}");
+}
+
+#[test]
+fn the_beacon_of_a_doctor_causes_one_shorter_datagram() {
+    let mut engine = engine(true);
+    engine.handle(NOW, Input::ForeignBeacon { address: forged(), cluster: wire::DOCTOR_CLUSTER });
+    let beacon = wire::encode_onto(wire::open(wire::BEACON), &(wire::DOCTOR_CLUSTER, forged(), OUTSIDER, false));
+    assert!(matches!(&engine.cx.put_outs()[..], [Output::Datagram { bytes, .. }] if bytes.len() <= beacon.len()));
+}
+
+#[test]
+fn streams_of_doctors_are_bounded_and_cause_none_to_a_third_host() {
+    let mut engine = engine(true);
+    let bytes = datagram(kind::DOCTOR, OUTSIDER, &padded(&question(), 256));
+    for stream in (0..100).map(|number| StreamId(2 * number + 1)) {
+        engine.handle(NOW, Input::Accepted { stream, from: forged() });
+        engine.handle(NOW, Input::Frame { stream, bytes: bytes.clone() });
+    }
+    let closed = |outputs: &[Output]| outputs.iter().filter(|output| matches!(output, Output::Close { .. })).count();
+    let outputs = engine.cx.put_outs();
+    assert!(!outputs.iter().any(|output| matches!(output, Output::Connect { .. })));
+    assert_eq!(closed(&outputs), 36);
+    engine.handle(after(10_000), Input::Deadline);
+    assert_eq!(closed(&engine.cx.put_outs()), 64);
 }

@@ -38,6 +38,7 @@ pub(super) fn samples() -> Vec<Sample> {
     samples.push(member_info());
     samples.extend(datagrams());
     samples.extend(frames());
+    samples.extend(probes());
     samples
 }
 
@@ -195,4 +196,26 @@ fn frames() -> [Sample; 2] {
     let stream = [&length.to_be_bytes()[..], &frame[..]].concat();
     assert_eq!(cut_frames(&mut BytesMut::from(&stream[..])), (vec![frame.clone()], false));
     [Sample::new("frame", frame), Sample::new("stream", stream)]
+}
+
+/// The messages of the doctor, in the order of `src/engine/protocol/probe.rs`.
+fn probes() -> Vec<Sample> {
+    fn probe(name: &str, fields: &impl Serialize) -> Sample {
+        spoken(Spoken::Probe, &format!("doctor.{name}"), fields)
+    }
+    let (sender, other) = ((77_u64, SENT, node("larry"), larry().address), gary().address);
+    let trip = (6_u32, 77_u64, LARRY, GARY, LARRY);
+    vec![
+        probe("knock", &(0_u32, 77_u64)),
+        probe("here", &(1_u32, 77_u64)),
+        probe("question", &(2_u32, &sender, true)),
+        probe("report", &(3_u32, &sender, 5_000_u64, other, 1_344_u16, true, 4_u32, Some(other))),
+        probe("callback", &(4_u32, 77_u64)),
+        probe("cluster", &(5_u32, "parking")),
+        probe("trip.start", &(trip, 0_u32)),
+        probe("trip.out", &(trip, 1_u32, SENT)),
+        probe("trip.back", &(trip, 2_u32, SENT)),
+        probe("trip.took", &(trip, 3_u32, std::time::Duration::from_millis(1_500))),
+        Sample::value("doctor.cluster_in_beacon", &wire::DOCTOR_CLUSTER),
+    ]
 }

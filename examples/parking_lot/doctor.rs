@@ -1,0 +1,29 @@
+//! The doctor: of a running node, and before the start.
+
+use unisono::doctor::Severity;
+use unisono::{Cluster, Config};
+
+use crate::line::Line;
+use crate::options::Options;
+
+pub(crate) async fn of_node(cluster: &Cluster) -> Line {
+    match cluster.doctor().await {
+        Ok(findings) => Line::Findings { findings },
+        Err(why) => Line::Refused { why: why.to_string() },
+    }
+}
+
+/// Prints the findings, and fails if one of them is an error.
+pub(crate) async fn before_start(name: &str, options: &Options) -> Result<(), String> {
+    let config = Config { cluster: "parking".to_owned(), ..Config::default() };
+    let mut config = config.with_env(std::env::vars_os()).map_err(|why| why.to_string())?;
+    config.node = Some(name.to_owned());
+    config.cluster = options.cluster.clone().unwrap_or(config.cluster);
+    config.net = options.net.clone().unwrap_or(config.net);
+    config.port = options.port.unwrap_or(config.port);
+    let findings = config.doctor().await;
+    let has_error = findings.iter().any(|finding| finding.severity == Severity::Error);
+    let line = Line::Findings { findings };
+    println!("{}", if options.json { line.json() } else { line.to_string() });
+    if has_error { Err(format!("{name} would not work here")) } else { Ok(()) }
+}

@@ -1,0 +1,237 @@
+//! The doctor in simulated clusters and on loopback. Firewalls are in `tests/hosts/doctor.rs`.
+
+use std::time::Duration;
+
+use unisono::config::{DiscoveryConfig, DiscoveryKind, Preset};
+use unisono::discovery::ask;
+use unisono::doctor::{Check, Finding, RoundTripError};
+use unisono::error::OperateError;
+use unisono::security::{Key, Mode};
+use unisono::testkit::{Delay, Rng, Rule, TestCluster};
+use unisono::{Cluster, Config, Event, NodeId};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Compares the check of each finding, and words in its text.
+#[track_caller]
+fn assert_finds(findings: &[Finding], expected: &[(Check, &str)]) {
+    let fits = |(it, (check, words)): (&Finding, &(Check, &str))| it.check == *check && it.to_string().contains(words);
+    assert!(findings.len() == expected.len() && findings.iter().zip(expected).all(fits), "{findings:#?}");
+}
+
+async fn three(cluster: &TestCluster, has_key: bool) -> [Cluster; 3] {
+    let mut config = Config { preset: Some(Preset::Lan), ..Config::default() };
+    config.security.keys.extend(has_key.then(key));
+    let nodes = cluster.start_all(["larry", "gary", "harry"], move |builder| builder.config(config.clone())).await;
+    cluster.settle().await.unwrap();
+    nodes.unwrap()
+}
+
+fn key() -> Key {
+    let mut rng = Rng::new(1);
+    Key::from_bytes(&std::array::from_fn::<u8, 32, _>(|_| rng.next().to_be_bytes()[0])).unwrap()
+}
+
+#[test]
+fn each_fault_is_found_with_its_direction_and_only_while_it_lasts() {
+    TestCluster::run_seeds(0..2, |cluster| async move {
+        let [larry, gary, harry] = three(&cluster, cluster.seed() == 1).await;
+        let way = format!("from {} to {}", larry.address().ip(), gary.address().ip());
+        for (rule, check, words) in [
+            (Rule::no_datagrams(), Check::UdpBlocked, &*way),
+            (Rule::streams_refused(), Check::TcpBlocked, &way),
+            (Rule::largest_datagram(1_000), Check::PathMtu, "more than 1028 bytes from larry"),
+        ] {
+            let began = cluster.elapsed();
+            let fault = cluster.network().add(rule.from(&[cluster.index("larry")]).to(&[cluster.index("gary")]));
+            let (one, again, other, third) =
+                tokio::join!(larry.doctor(), larry.doctor(), gary.doctor(), harry.doctor());
+            [one, again, other].into_iter().for_each(|findings| assert_finds(&findings.unwrap(), &[(check, words)]));
+            assert_finds(&third.unwrap(), &[]);
+            drop(fault);
+            assert_finds(&larry.doctor().await.unwrap(), &[]);
+            assert!(cluster.elapsed() - began < 5 * SECOND);
+        }
+        cluster.set_skew_ms("gary", -2_000);
+        cluster.unplug("harry");
+        assert_finds(&larry.doctor().await.unwrap(), &[(Check::Clock, "2.0 s behind"), (Check::Unreachable, "harry")]);
+        assert_eq!(harry.doctor().await, Err(OperateError::Gone));
+    });
+}
+
+#[test]
+fn loss_delay_and_a_pause_cause_no_false_finding() {
+    TestCluster::run_seeds(0..12, |cluster| async move {
+        let [larry, ..] = three(&cluster, cluster.seed() % 2 == 1).await;
+        for rule in [Rule::loss(0.2), Rule::delay(Delay::Uniform(Duration::ZERO, SECOND * 3 / 4))] {
+            let _fault = cluster.network().add(rule);
+            let findings = larry.doctor().await.unwrap();
+            assert!(findings.iter().all(|it| it.check == Check::Incomplete), "{findings:#?}");
+        }
+        cluster.settle().await.unwrap();
+        cluster.pause("gary");
+        assert_finds(&larry.doctor().await.unwrap(), &[(Check::Incomplete, "gary")]);
+    });
+}
+
+#[test]
+fn the_mode_prefer_and_members_without_the_key_are_named() {
+    TestCluster::run(1, |cluster| async move {
+        let [larry, gary, _] = three(&cluster, false).await;
+        for ring in [larry.keyring(), gary.keyring()] {
+            ring.set_mode(Mode::Prefer).await.unwrap();
+            ring.add(key()).await.unwrap();
+        }
+        let expected = [(Check::PlainTraffic, "with harry"), (Check::PlainTraffic, "`require`")];
+        assert_finds(&larry.doctor().await.unwrap(), &expected);
+        larry.keyring().forced().set_mode(Mode::Require).await.unwrap();
+        assert_finds(&larry.doctor().await.unwrap(), &[(Check::OtherKey, "uses no key")]);
+    });
+}
+
+#[test]
+fn a_round_trip_is_that_between_the_two_named_nodes() {
+    TestCluster::run_seeds(0..2, |cluster| async move {
+        let nodes = three(&cluster, cluster.seed() == 1).await;
+        let [larry, gary, harry] = nodes.each_ref().map(Cluster::node);
+        let between = |rule: Rule| rule.between(&[cluster.index("gary")], &[cluster.index("harry")]);
+        let _far = cluster.network().add(between(Rule::delay(Delay::Fixed(SECOND / 50))));
+        for asker in &nodes {
+            assert!((40..45).contains(&asker.round_trip(gary, harry).await.unwrap().as_millis()));
+            assert!(asker.round_trip(gary, larry).await.unwrap() < SECOND / 200);
+            assert_eq!(asker.round_trip(gary, gary).await, Ok(Duration::ZERO));
+        }
+        let _cut = cluster.network().add(between(Rule::no_datagrams()));
+        let lost = RoundTripError::NoAnswer { from: gary.clone(), to: harry.clone() };
+        assert_eq!(nodes[0].round_trip(gary, harry).await, Err(lost));
+        let mary = NodeId::new("mary").unwrap();
+        assert_eq!(nodes[0].round_trip(gary, &mary).await, Err(RoundTripError::Unknown(mary)));
+        cluster.crash("harry");
+        cluster.settle().await.unwrap();
+        assert_eq!(nodes[0].round_trip(gary, harry).await, Err(RoundTripError::Down(harry.clone())));
+    });
+}
+
+#[tokio::test]
+async fn settings_that_prevent_the_start_are_found() {
+    let findings = Config { net: "203.0.113.0/24".to_owned(), ..Config::default() }.doctor().await;
+    assert_finds(&findings, &[(Check::Subnet, "127.0.0.1")]);
+    let findings = Config { peers: vec!["app".to_owned()], ..Config::default() }.doctor().await;
+    assert_finds(&findings, &[(Check::PortUnknown, "own_port")]);
+    assert!(findings[0].to_string().starts_with("error (port_unknown): "));
+    let json = serde_json::to_string(&findings).unwrap();
+    assert!(json.starts_with(r#"[{"check":"port_unknown","severity":"error","problem":"#), "{json}");
+    assert_eq!(serde_json::from_str::<Vec<Finding>>(&json).unwrap(), findings);
+}
+
+#[tokio::test]
+async fn the_doctor_before_the_start_changes_nothing_in_the_cluster() {
+    let node = Cluster::builder().name("parking").node("larry").port(0).start().await.unwrap();
+    node.converged().await.unwrap();
+    let mut events = node.events();
+    let alone = Config { cluster: "parking".to_owned(), port: 0, ..Config::default() };
+    let same = Config { peers: vec![node.address().to_string()], ..alone.clone() };
+    let other = Config { cluster: "garage".to_owned(), ..same.clone() };
+    let file = DiscoveryConfig::new(DiscoveryKind::File { path: "/no/such/peers".into() });
+    let failing = Config { discovery: vec![file], ..same.clone() };
+    let [alone, same, other, failing] =
+        [alone, same, other, failing].map(|it| tokio::spawn(async move { it.doctor().await }));
+    assert_finds(&alone.await.unwrap(), &[(Check::Incomplete, "no other node")]);
+    assert_finds(&same.await.unwrap(), &[]);
+    assert_finds(&other.await.unwrap(), &[(Check::OtherCluster, r#""parking", and this node to "garage""#)]);
+    assert_finds(&failing.await.unwrap(), &[(Check::DiscoveryStale, "/no/such/peers")]);
+    assert_eq!((node.members().len(), node.stats().await.unwrap().swim_bytes), (1, 0));
+    drop(node);
+    while let Some(event) = events.next().await {
+        assert!(matches!(event, Ok(Event::Converged { .. } | Event::Ready)), "{event:?}");
+    }
+}
+
+#[tokio::test]
+async fn both_nodes_of_one_name_find_the_other() {
+    let config = Config { node: Some("larry".to_owned()), port: 0, ..Config::default() };
+    let first = Cluster::builder().config(config.clone()).start().await.unwrap();
+    first.converged().await.unwrap();
+    let mut events = first.events();
+    let second = Cluster::builder().config(Config { peers: vec![first.address().to_string()], ..config });
+    let second = second.start().await.unwrap();
+    while !matches!(events.next().await.unwrap(), Ok(Event::NameTaken { .. })) {}
+    for (node, other) in [(&first, &second), (&second, &first)] {
+        let mut findings = node.doctor().await.unwrap();
+        findings.retain(|it| it.check != Check::Incomplete);
+        assert_finds(&findings, &[(Check::DuplicateName, &other.address().to_string())]);
+    }
+}
+
+/// The findings of a node whose only strategy has failed this often, and then hangs.
+async fn after_failures(failures: u32, error: String) -> Vec<Finding> {
+    let node = Cluster::builder().port(0).start().await.unwrap();
+    let (mut events, lookups) = (node.events(), std::sync::atomic::AtomicU32::new(0));
+    let lookup = ask("inventory", move || {
+        let (fails, error) = (lookups.fetch_add(1, std::sync::atomic::Ordering::Relaxed) < failures, error.clone());
+        async move { if fails { Err(error) } else { std::future::pending().await } }
+    });
+    node.set_discovery([Box::new(lookup) as _]);
+    while node.discovery().iter().all(|strategy| strategy.failures < failures) {
+        events.next().await;
+    }
+    tokio::spawn(async move { node.doctor().await }).await.unwrap().unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_strategy_is_stale_after_three_failures() {
+    assert_finds(&after_failures(2, "no route".to_owned()).await, &[]);
+    assert_finds(&after_failures(3, "no route".to_owned()).await, &[(Check::DiscoveryStale, "no route")]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn errors_that_waiting_does_not_mend_are_found_at_once() {
+    let refused = "the API server refuses (403): forbidden; give the service account a role";
+    assert_finds(&after_failures(1, refused.to_owned()).await, &[(Check::Rbac, "a role")]);
+    assert_finds(&after_failures(1, "app has no port; add one".to_owned()).await, &[(Check::PortUnknown, "add one")]);
+}
+
+#[cfg(feature = "kubernetes")]
+#[tokio::test(start_paused = true)]
+async fn a_refusal_of_kubernetes_and_a_missing_token_are_found_at_once() {
+    use unisono::discovery::KubernetesError;
+    let refused = KubernetesError::Forbidden { code: 403, message: "forbidden".to_owned(), what: "pods" };
+    assert_finds(&after_failures(1, refused.to_string()).await, &[(Check::Rbac, "`list` and `watch` pods")]);
+    let missing =
+        KubernetesError::ServiceAccount { path: "token".to_owned(), why: std::io::ErrorKind::NotFound.into() };
+    assert_finds(&after_failures(1, missing.to_string()).await, &[(Check::Rbac, "mount the service account")]);
+}
+
+/// The findings of a node whose metadata service answers only requests with these methods.
+#[cfg(feature = "clouds")]
+async fn with_metadata(methods: &[&str]) -> Vec<Finding> {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let provider = unisono::clouds::Preemption::aws().at(format!("http://{}", listener.local_addr().unwrap()));
+    let serve = async {
+        let (mut open, mut request) = (Vec::new(), [0; 1_024]);
+        while let Ok((mut stream, _)) = listener.accept().await {
+            let length = stream.read(&mut request).await.unwrap();
+            if methods.iter().any(|method| request[..length].starts_with(method.as_bytes())) {
+                stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").await.unwrap();
+            }
+            open.push(stream);
+        }
+    };
+    let node = Cluster::builder().port(0).start().await.unwrap();
+    tokio::select! {
+        biased;
+        _ = node.leave_when_taken(&provider) => panic!("there is no notice"),
+        () = serve => panic!("the service has ended"),
+        findings = node.doctor() => findings.unwrap(),
+    }
+}
+
+#[cfg(feature = "clouds")]
+#[tokio::test]
+async fn the_hop_limit_is_found_if_only_tokens_are_lost() {
+    let (limited, sound, silent) =
+        tokio::join!(with_metadata(&["GET"]), with_metadata(&["GET", "PUT"]), with_metadata(&[]));
+    assert_finds(&limited, &[(Check::HopLimit, "hop limit to 2")]);
+    assert_finds(&[sound, silent].concat(), &[]);
+}
