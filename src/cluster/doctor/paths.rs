@@ -43,7 +43,7 @@ pub(super) fn of_path(own: &Viewpoint, there: End<'_>, seen: &Observed) -> Vec<F
         return vec![finding];
     }
     let mut findings = datagrams(here, there, seen, !own.keys.is_empty());
-    findings.extend(mtu(here, there, seen));
+    findings.extend(mtu(here, there, seen, own.keys.len()));
     if seen.datagram_rounds.max(seen.stream_rounds) >= EVIDENCE {
         findings.extend(stream(here, there, seen.stream_out));
         findings.extend(stream(there, here, seen.stream_back));
@@ -109,7 +109,7 @@ fn stream(from: End<'_>, to: End<'_>, result: Connection) -> Option<Finding> {
     Some(Check::TcpBlocked.finds(Severity::Error, problem, open_port("TCP", from, to)))
 }
 
-fn mtu(here: End<'_>, there: End<'_>, seen: &Observed) -> Option<Finding> {
+fn mtu(here: End<'_>, there: End<'_>, seen: &Observed, keys: usize) -> Option<Finding> {
     let hangs = seen.long_frame_since.is_some_and(|since| seen.stream_rounds >= since + 2 * EVIDENCE);
     let mend = "or let the path pass ICMP \"packet too big\"";
     if seen.datagram_rounds < EVIDENCE || seen.longest_back >= Observed::LONGEST {
@@ -123,7 +123,10 @@ fn mtu(here: End<'_>, there: End<'_>, seen: &Observed) -> Option<Finding> {
         (there, here, seen.longest_back)
     };
     let headers = if to.1.is_ipv4() { 28 } else { 48 };
-    let mtu = longest + headers + if seen.sealed { SEAL_BYTES } else { 0 };
+    // A sealed datagram lists the keys of its sender if there is room. Those of the other node are not known here.
+    let list = size_of::<KeyId>() * if from.1 == here.1 { keys } else { 1 };
+    let seal = SEAL_BYTES + if longest + list <= MAX_PLAIN { list } else { 0 };
+    let mtu = longest + headers + if seen.sealed { seal } else { 0 };
     let (severity, effect) = match (longest < MAX_PLAIN, seen.long_frame_passed) {
         (true, _) => (Severity::Error, "nodes need longer datagrams"),
         (false, false) => (Severity::Error, "streams hang"),

@@ -41,7 +41,7 @@ struct Visit {
 }
 
 impl Answers {
-    /// Notes the beacon of a doctor. A process that is no member gets an answer, which is shorter than a beacon.
+    /// Notes the beacon of a doctor. A process that is no member gets an answer, which is shorter than a ping.
     pub(super) fn answer_beacon(&mut self, post: &mut Post<'_>, address: SocketAddr) {
         let now = post.cx.now.instant;
         self.beacons.note(now, address, ());

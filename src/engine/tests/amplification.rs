@@ -290,11 +290,11 @@ fn the_longest_report_fits_the_shortest_question() {
 }
 
 #[test]
-fn the_beacon_of_a_doctor_causes_one_shorter_datagram() {
+fn the_beacon_of_a_doctor_causes_less_than_any_other_beacon() {
     let mut engine = engine(true);
     engine.handle(NOW, Input::ForeignBeacon { address: forged(), cluster: wire::DOCTOR_CLUSTER });
-    let beacon = wire::encode_onto(wire::open(wire::BEACON), &(wire::DOCTOR_CLUSTER, forged(), OUTSIDER, false));
-    assert!(matches!(&engine.cx.put_outs()[..], [Output::Datagram { bytes, .. }] if bytes.len() <= beacon.len()));
+    let ping = encoded(&ControlMessage::Ping(u64::MAX));
+    assert!(matches!(&engine.cx.put_outs()[..], [Output::Datagram { bytes, .. }] if bytes.len() < ping));
 }
 
 #[test]
