@@ -86,7 +86,6 @@ async fn judge(
         let Line::Findings { findings } = &line else { return Err(line.to_string()) };
         let fits =
             |(it, (check, words)): (&Finding, &(Check, &str))| it.check == *check && it.to_string().contains(words);
-        println!("{who}: {line}");
         if findings.len() == expected.len() && findings.iter().zip(expected).all(fits) {
             return Ok(());
         }
