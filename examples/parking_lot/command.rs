@@ -18,6 +18,7 @@ keys [MODE KEY..]  which node holds which key; or sets those of this node:   key
 doctor             checks the network, clocks, names and keys, and says what to do
 converged          waits until all nodes see the same, or says what is missing
 snapshot           everything that this node knows
+story              what happened here lately, and why; SIGUSR1 writes it to a file
 help               this text
 leave              leaves the cluster, and ends";
 
@@ -39,6 +40,7 @@ pub(crate) enum Command {
     Doctor,
     Converged,
     Snapshot,
+    Story,
     Leave,
     Help,
 }
@@ -79,6 +81,7 @@ impl Command {
             "doctor" => alone(line, Self::Doctor)?,
             "converged" => alone(line, Self::Converged)?,
             "snapshot" => alone(line, Self::Snapshot)?,
+            "story" => alone(line, Self::Story)?,
             "leave" => alone(line, Self::Leave)?,
             "help" => alone(line, Self::Help)?,
             other => return Err(format!("{other}: there is no such command; try `help`")),

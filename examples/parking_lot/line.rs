@@ -7,6 +7,7 @@ use unisono::{
     Event, Member,
     doctor::Finding,
     member::{ClusterSnapshot, Liveness},
+    recorder::Story,
     role::{Explanation, Move},
     security::{KeyId, MemberKeys},
 };
@@ -57,6 +58,8 @@ pub(crate) enum Line {
     Findings { findings: Vec<Finding> },
     /// The answer to `snapshot`.
     Snapshot { snapshot: Box<ClusterSnapshot> },
+    /// The answer to `story`.
+    Story { story: Story },
     /// The answer to `help`.
     Help { text: String },
     /// The node has left the cluster.
@@ -148,6 +151,7 @@ impl fmt::Display for Line {
             }
             Self::Findings { findings } => findings_text(f, findings),
             Self::Snapshot { snapshot } => f.write_str(snapshot.to_string().trim_end()),
+            Self::Story { story } => write!(f, "{story}"),
             Self::Help { text } => f.write_str(text),
             Self::Gone { how } => write!(f, "this node has left: {how}"),
         }

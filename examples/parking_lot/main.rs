@@ -40,6 +40,7 @@ mod options;
 mod rush;
 mod script;
 mod stage;
+mod story;
 
 use std::process::ExitCode;
 

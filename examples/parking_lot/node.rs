@@ -59,6 +59,7 @@ pub(crate) async fn run(name: &str, options: &Options) -> Result<(), Box<dyn Err
     let say = move |line: Line| if json { println!("{}", line.json()) } else { println!("{line}") };
     let lot = start(name, options).await?;
     let cluster = lot.cluster();
+    crate::story::dump_when_asked(cluster)?;
     let mut events = cluster.events();
     let mut changes = lot.cars().watch();
     let mut typed = BufReader::new(tokio::io::stdin()).lines();
@@ -207,6 +208,7 @@ async fn answer(command: Command, lot: &Lot) -> Line {
         Command::SetKeys { mode, keys: new } => keys(cluster, Some((mode, new))).await,
         Command::Doctor => crate::doctor::of_node(cluster).await,
         Command::Snapshot => Line::Snapshot { snapshot: Box::new(cluster.snapshot()) },
+        Command::Story => Line::Story { story: cluster.story() },
         Command::Converged => converged(cluster).await,
         Command::Help | Command::Leave => Line::Help { text: HELP.to_owned() },
     }

@@ -8,6 +8,7 @@
 //! cargo run --release --example scale -- scrape 100 1000 100  # one scrape with these members, roles and tables
 //! cargo run --release --example scale -- roles 1000      # 1,000 roles on 3 processes: start, and SIGKILL
 //! cargo run --release --example scale -- read 1000000    # reads of a table with a million rows, and its memory
+//! cargo run --release --example scale -- record 10       # what a recording costs at 1,000 writes/s; 4 times 10 s
 //! ```
 //!
 //! Each command prints its times and counts. All nodes run in this process, except with `roles`, which starts three
@@ -23,6 +24,7 @@ mod figures;
 mod members;
 mod processes;
 mod reads;
+mod record;
 mod roles;
 mod rows;
 #[cfg(feature = "inspector")]
@@ -45,7 +47,8 @@ async fn main() -> Result<(), Failure> {
         Some("read") => reads::read(number(1, 1_000_000)?).await,
         #[cfg(feature = "inspector")]
         Some("scrape") => scrape::measure(number(1, 100)?, number(2, 1_000)?, number(3, 100)?).await,
+        Some("record") => record::measure(number(1, 10)?).await,
         Some("node") => processes::serve(&words[1], &words[2], number(3, 0)?).await,
-        _ => Err("expected write, join, start, idle, roles or read, and a number".into()),
+        _ => Err("expected write, join, start, idle, roles, read or record, and a number".into()),
     }
 }

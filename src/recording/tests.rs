@@ -9,7 +9,7 @@ use super::*;
 use crate::engine::{Engine, EngineConfig, Input, Timing};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::Identity;
-use crate::store::{Store, StoreConfig, StoreWriteError, TableName};
+use crate::store::{Keeper, Store, StoreConfig, StoreWriteError, StoredTable, TableName, Writer};
 use crate::time::{Instant, Now};
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -128,6 +128,35 @@ fn a_transaction_that_panics_halfway_replays() {
     larry.write(1, 1);
     let (recording, replayed) = larry.replay();
     assert_eq!((replayed.steps, replayed.trace_hash), (15, recording.trace_hash));
+}
+
+/// Removes the row that [`Larry::write`] puts, and panics if there is none.
+struct Broom;
+
+impl Keeper for Broom {
+    fn has_work(&self) -> bool {
+        true
+    }
+
+    fn tidy(&self, table: &StoredTable, writer: &mut Writer<'_>) -> Result<(), StoreWriteError> {
+        writer.remove(table, b"key").map(|removed| assert!(removed.is_some()))
+    }
+}
+
+#[test]
+fn the_work_of_a_keeper_replays_and_an_input_that_panics_is_in_the_file() {
+    let mut larry = Larry::new(usize::MAX, u64::MAX);
+    larry.write(1, 1);
+    let Recorded { engine, recorder } = &mut larry.node;
+    engine.store().keep(engine.store().table(&cars()), Arc::new(Broom));
+    let run = || (2..60).for_each(|second| recorder.handle(engine, at(1_000 * second), Input::Deadline));
+    std::panic::catch_unwind(std::panic::AssertUnwindSafe(run)).unwrap_err();
+    larry.tape.stop(RecordingEnd::Stopped, PATIENCE);
+    let recording = larry.tape.recording();
+    assert_eq!(recording.end, Some(RecordingEnd::Panicked));
+    // A replay has no keeper that could panic, so the last step differs, and only that one.
+    let result = replay_from(&mut &larry.disk.0.lock().unwrap()[..], &mut |_| {});
+    assert!(matches!(&result, Err(ReplayError::Diverged(at)) if at.step as u64 == recording.steps - 1), "{result:?}");
 }
 
 #[test]

@@ -33,6 +33,7 @@ mod ports;
 mod processes;
 mod public_items;
 mod pushes;
+mod recorder;
 mod roles;
 mod scenarios;
 mod schedule;

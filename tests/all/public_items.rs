@@ -17,7 +17,7 @@ use members::Member;
 
 /// Names that may end in `_ms`, because they are no durations: points in time, in milliseconds since 1970, and the
 /// error of a clock, which may be negative.
-const NO_DURATIONS: [&str; 5] = ["since_ms", "until_ms", "wall_ms", "skew_ms", "set_skew_ms"];
+const NO_DURATIONS: [&str; 6] = ["at_ms", "since_ms", "until_ms", "wall_ms", "skew_ms", "set_skew_ms"];
 
 /// The maximum number of names at the root of the crate, without its modules.
 const MOST_ROOT_NAMES: usize = 20;

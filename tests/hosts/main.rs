@@ -17,6 +17,7 @@ mod doctor;
 mod joining;
 mod keys;
 mod names;
+mod recorder;
 mod roles;
 #[path = "../support/mod.rs"]
 mod support;

@@ -6,6 +6,7 @@ pub(crate) mod lab;
 #[path = "../../examples/parking_lot/line.rs"]
 pub(crate) mod line;
 pub(crate) mod resource;
+pub(crate) mod scratch;
 #[path = "../../examples/parking_lot/stage.rs"]
 pub(crate) mod stage;
 

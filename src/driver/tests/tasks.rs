@@ -226,7 +226,7 @@ async fn once_a_leave_is_answered_everything_is_closed() {
 }
 
 #[tokio::test]
-async fn a_panic_of_the_engine_ends_all_waits() {
+async fn a_panic_of_the_engine_ends_all_waits_and_dumps_the_story() {
     struct Poison;
     impl Strategy for Poison {
         fn name(&self) -> &str {
@@ -243,6 +243,9 @@ async fn a_panic_of_the_engine_ends_all_waits() {
     }
     let strategies: Vec<Box<dyn Strategy>> = vec![Box::new(Poison)];
     let node = Node::start(cluster_port(), Setup { strategies, ..Setup::default() }).await;
+    let directory = std::env::temp_dir().join(format!("unisono-poison-{}", std::process::id()));
+    std::fs::create_dir_all(&directory).unwrap();
+    node.driver.ring.dump_into(&directory, ReplicaId(1));
     let (statuses, commander) = (node.driver.status(), node.driver.commander());
     let mut unanswered = commander.request(|request| Command::AwaitConverged { request }).await.unwrap();
     let mut crowded = (*status(ReplicaId(1))).clone();
@@ -263,6 +266,9 @@ async fn a_panic_of_the_engine_ends_all_waits() {
     timeout(TIMEOUT, statuses.wait_for(|_| false)).await.expect("the status channel stays open");
     let again = commander.request(|request| Command::AwaitConverged { request }).await;
     assert_eq!(again.err(), Some(Gone));
+    let dump = std::fs::read_to_string(directory.read_dir().unwrap().next().unwrap().unwrap().path()).unwrap();
+    std::fs::remove_dir_all(directory).unwrap();
+    assert!(dump.contains("the event loop failed (panicked: told to panic)"), "{dump}");
 }
 
 /// Keeps the events that arrive.

@@ -67,6 +67,7 @@ fn settings_of_the_builder_are_those_of_the_configuration() {
         .stall_timeout(Duration::from_secs(4))
         .monitor(MonitorConfig::OFF);
     let expected = Config {
+        recorder: Default::default(),
         security: Default::default(),
         cluster: "parking".into(),
         node: Some("larry".into()),
