@@ -23,10 +23,21 @@ spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
+      securityContext:
+        # The user of the image may read the key.
+        fsGroup: 65534
+      volumes:
+        - name: key
+          secret:
+            secretName: parking
+            defaultMode: 0440
+            items:
+              - key: key
+                path: key
       containers:
         - name: parking
           image: parking-lot:latest
-          args: [node, $(UNISONO_NODE)]
+          args: [node, $(UNISONO_NODE), --inspector, "0.0.0.0:4869"]
           stdin: true
           ports:
             - name: cluster
@@ -35,7 +46,23 @@ spec:
             - name: cluster-udp
               containerPort: 4871
               protocol: UDP
+            - name: inspector
+              containerPort: 4869
+              protocol: TCP
+          volumeMounts:
+            - name: key
+              mountPath: /run/parking
+              readOnly: true
           env:
+            - name: UNISONO_KEY_FILE
+              value: /run/parking/key
+            - name: UNISONO_KEY_MODE
+              value: require
+            - name: UNISONO_TOKEN
+              valueFrom:
+                secretKeyRef:
+                  name: parking
+                  key: token
             - name: UNISONO_NODE
               valueFrom:
                 fieldRef:
@@ -52,14 +79,21 @@ spec:
               value: "false"
             - name: UNISONO_DISCOVERY
               value: '[{ kind = "dns", name = "parking" }]'
+          lifecycle:
+            preStop:
+              exec:
+                command: [unisono, drain]
           readinessProbe:
-            tcpSocket:
-              port: cluster
+            httpGet:
+              path: /ready
+              port: inspector
             periodSeconds: 2
           livenessProbe:
-            tcpSocket:
-              port: cluster
+            httpGet:
+              path: /alive
+              port: inspector
             periodSeconds: 10
+            timeoutSeconds: 6
             failureThreshold: 6
           resources:
             requests:

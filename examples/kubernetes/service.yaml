@@ -17,3 +17,7 @@ spec:
     - name: cluster-udp
       port: 4871
       protocol: UDP
+    # Prometheus finds the pods by the SRV records of this port.
+    - name: inspector
+      port: 4869
+      protocol: TCP

@@ -19,13 +19,24 @@ spec:
       serviceAccountName: parking
       # For a service named `unisono`, Kubernetes would set UNISONO_PORT to a text that is not a port.
       enableServiceLinks: false
-      # On SIGTERM the roles finish and move, the rows are handed over, and the process ends. Allow the longest stop
+      # In preStop the roles finish and move, the rows are handed over, and the process ends. Allow the longest stop
       # grace plus ten seconds.
       terminationGracePeriodSeconds: 30
+      securityContext:
+        # The user of the image may read the key.
+        fsGroup: 65534
+      volumes:
+        - name: key
+          secret:
+            secretName: parking
+            defaultMode: 0440
+            items:
+              - key: key
+                path: key
       containers:
         - name: parking
           image: parking-lot:latest
-          args: [node, $(UNISONO_NODE)]
+          args: [node, $(UNISONO_NODE), --inspector, "0.0.0.0:4869"]
           # The example leaves when its input ends.
           stdin: true
           ports:
@@ -35,7 +46,23 @@ spec:
             - name: cluster-udp
               containerPort: 4871
               protocol: UDP
+            - name: inspector
+              containerPort: 4869
+              protocol: TCP
+          volumeMounts:
+            - name: key
+              mountPath: /run/parking
+              readOnly: true
           env:
+            - name: UNISONO_KEY_FILE
+              value: /run/parking/key
+            - name: UNISONO_KEY_MODE
+              value: require
+            - name: UNISONO_TOKEN
+              valueFrom:
+                secretKeyRef:
+                  name: parking
+                  key: token
             - name: UNISONO_NODE
               valueFrom:
                 fieldRef:
@@ -54,15 +81,22 @@ spec:
               value: "false"
             - name: UNISONO_DISCOVERY
               value: '[{ kind = "kubernetes", service = "parking" }]'
+          lifecycle:
+            preStop:
+              exec:
+                command: [unisono, drain]
           readinessProbe:
-            tcpSocket:
-              port: cluster
+            httpGet:
+              path: /ready
+              port: inspector
             periodSeconds: 2
           livenessProbe:
-            tcpSocket:
-              port: cluster
+            httpGet:
+              path: /alive
+              port: inspector
             # Long, because a busy node must not be killed: that would make the others busier.
             periodSeconds: 10
+            timeoutSeconds: 6
             failureThreshold: 6
           resources:
             requests:

@@ -13,6 +13,7 @@ cars-at NODE       asks another node how many cars it has in its table
 explain ROLE       why a role is where it is:   explain gate-1
 what-if without NODE   where each role would move if that node died
 rush CARS [MS]     sends many cars to all gates: one every MS milliseconds, or all at once
+load CARS SECONDS  sends cars in and out again at a fixed rate, however slow the answers are
 members            the nodes of the cluster
 keys [MODE KEY..]  which node holds which key; or sets those of this node:   keys require KEY
 doctor             checks the network, clocks, names and keys, and says what to do
@@ -32,6 +33,7 @@ pub(crate) enum Command {
     Roll,
     CarsAt { node: String },
     Rush { cars: u32, every_ms: u32 },
+    Load { cars: u32, seconds: u32 },
     Explain { role: String },
     WhatIf { without: String },
     Members,
@@ -68,6 +70,10 @@ impl Command {
                 _ => return Err("cars-at: say which node, as in `cars-at larry`".to_owned()),
             },
             "rush" => rush(rest)?,
+            "load" => match rest.split_whitespace().map(str::parse).collect::<Vec<_>>()[..] {
+                [Ok(cars), Ok(seconds)] => Self::Load { cars, seconds },
+                _ => return Err("load: say how many cars in how many seconds, as in `load 1000 10`".to_owned()),
+            },
             "explain" => match rest.split_whitespace().collect::<Vec<_>>()[..] {
                 [role] => Self::Explain { role: role.to_owned() },
                 _ => return Err("explain: say which role, as in `explain gate-1`".to_owned()),

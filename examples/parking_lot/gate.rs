@@ -1,5 +1,6 @@
 //! The gates: roles that any node can call. Also the functions that call them.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -126,13 +127,19 @@ fn not_served(why: &MessageError) -> Refusal {
 pub(crate) async fn enter(lot: &Lot, plate: &str, car: Car) -> Result<(), Refusal> {
     lot.rules().has_gate(car.gate)?;
     let gate = car.gate;
-    ask(lot, gate, |_| Call::Enter { plate: plate.to_owned(), car: car.clone() }).await
+    let outcome = ask(lot, gate, |_| Call::Enter { plate: plate.to_owned(), car: car.clone() }).await;
+    let passages = lot.passages(gate);
+    let counter = if outcome.is_ok() { &passages.entries } else { &passages.refusals };
+    counter.fetch_add(1, Ordering::Relaxed);
+    outcome
 }
 
 /// Asks a gate to let a car out.
 pub(crate) async fn exit(lot: &Lot, gate: u32, plate: &str) -> Result<(), Refusal> {
     lot.rules().has_gate(gate)?;
-    ask(lot, gate, |again| Call::Exit { plate: plate.to_owned(), again }).await
+    ask(lot, gate, |again| Call::Exit { plate: plate.to_owned(), again }).await?;
+    lot.passages(gate).exits.fetch_add(1, Ordering::Relaxed);
+    Ok(())
 }
 
 async fn ask(lot: &Lot, gate: u32, call: impl Fn(bool) -> Call) -> Result<(), Refusal> {

@@ -46,6 +46,10 @@ pub(crate) enum Line {
     /// The answer to `rush`: how many cars came in and how many stay outside; the reason for each car with an unknown
     /// outcome; the median and the longest wait for an answer.
     Rush { admitted: usize, refused: usize, unsure: Vec<String>, median_us: u64, slowest_us: u64 },
+    /// The answer to `load`: how many cars passed after each wait, and how many failed for each reason.
+    Load { waits_us: Vec<(u64, u64)>, errors: Vec<(String, u64)>, took_us: u64 },
+    /// The inspector of the node listens.
+    Inspector { at: String },
     /// The answer to `explain`.
     Explained { explanation: Box<Explanation> },
     /// The answer to `what-if`.
@@ -124,6 +128,8 @@ impl fmt::Display for Line {
                 )?;
                 unsure.iter().try_for_each(|why| write!(f, "\n  unknown outcome: {why}"))
             }
+            Self::Load { waits_us, errors, took_us } => load_text(f, waits_us, errors, *took_us),
+            Self::Inspector { at } => write!(f, "the inspector is at {at}"),
             Self::Explained { explanation } => f.write_str(explanation.to_string().trim_end()),
             Self::Moves { moves } if moves.is_empty() => f.write_str("no role would move"),
             Self::Moves { moves } => {
@@ -161,6 +167,11 @@ impl fmt::Display for Line {
 fn findings_text(f: &mut fmt::Formatter<'_>, findings: &[Finding]) -> fmt::Result {
     f.write_str(if findings.is_empty() { "no problem was found" } else { "findings" })?;
     findings.iter().try_for_each(|finding| write!(f, "\n  {finding}"))
+}
+
+fn load_text(f: &mut fmt::Formatter<'_>, waits: &[(u64, u64)], errors: &[(String, u64)], took_us: u64) -> fmt::Result {
+    write!(f, "{} cars came and went in {}", waits.iter().map(|(_, cars)| cars).sum::<u64>(), us(took_us))?;
+    errors.iter().try_for_each(|(why, cars)| write!(f, "\n  {cars} failed: {why}"))
 }
 
 fn event_text(f: &mut fmt::Formatter<'_>, event: &Event) -> fmt::Result {

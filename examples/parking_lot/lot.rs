@@ -36,6 +36,9 @@
 //!   the caller asks the new attendant, but the row counts as a car until it is let out. The same holds for a car whose
 //!   terminal died before it got the answer.
 
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
 use serde::{Deserialize, Serialize};
 use unisono::{
     Cluster, Lww, ReplicaId, Status, Table,
@@ -101,19 +104,33 @@ impl From<WriteError> for Refusal {
     }
 }
 
+/// The outcomes of calls to one gate. The caller counts them, so a call that is sent again counts once.
+#[derive(Debug, Default)]
+pub(crate) struct Passages {
+    pub(crate) entries: AtomicU64,
+    pub(crate) exits: AtomicU64,
+    pub(crate) refusals: AtomicU64,
+}
+
 /// The car park as one node sees it.
 #[derive(Clone, Debug)]
 pub(crate) struct Lot {
     cluster: Cluster,
     cars: Table<String, Lww<Car>>,
     rules: Rules,
+    passages: Arc<[Passages]>,
 }
 
 impl Lot {
     /// Opens the table of cars.
     pub(crate) fn open(cluster: Cluster, rules: Rules) -> Result<Self, TableError> {
         let cars = cluster.table("cars")?;
-        Ok(Self { cluster, cars, rules })
+        Ok(Self { cluster, cars, rules, passages: (0..rules.gates).map(|_| Passages::default()).collect() })
+    }
+
+    /// The calls to a gate that were made with this lot and its clones. The gate must exist.
+    pub(crate) fn passages(&self, gate: u32) -> &Passages {
+        &self.passages[gate as usize - 1]
     }
 
     /// The handle of the node.

@@ -2,6 +2,8 @@
 //!
 //! ```text
 //! cargo run --example parking_lot                    # three processes; two of them are killed and come back
+//! cargo run --example parking_lot -- --web           # three processes, and a page on which you can kill them
+//! cargo run --example parking_lot -- load --rate 500 # a load test; add --release for figures that count
 //! cargo run --example parking_lot -- node larry      # one node that reads commands; start gary in another terminal
 //! cargo run --example parking_lot -- --other OLD     # gary, and later larry, run OLD: another version
 //! cargo run --example parking_lot -- help
@@ -23,7 +25,8 @@
 //!
 //! Read [`node::start`] first: it has all the code that joins the cluster. [`lot`] says what the car park promises. The
 //! roles [`gate`] and [`attendant`] let cars in and out. The rest is a terminal ([`command`], [`line`], [`rush`]), and
-//! a script that starts, calls and kills three processes ([`script`], [`stage`]).
+//! a script that starts, calls and kills three processes ([`script`], [`stage`]). `inspect` adds the inspector
+//! and the metrics, `web` is the page, and [`load`] the load test.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program for a terminal")]
 #![allow(clippy::disallowed_methods, reason = "the ban on reading clocks is for the library's core, not its users")]
@@ -33,7 +36,10 @@ mod command;
 mod doctor;
 mod figures;
 mod gate;
+#[cfg(feature = "inspector")]
+mod inspect;
 mod line;
+mod load;
 mod lot;
 mod node;
 mod options;
@@ -41,6 +47,10 @@ mod rush;
 mod script;
 mod stage;
 mod story;
+mod traffic;
+mod waits;
+#[cfg(feature = "inspector")]
+mod web;
 
 use std::process::ExitCode;
 
@@ -66,6 +76,9 @@ async fn main() -> ExitCode {
         }
         Play::Script { times } => script::play(&options, *times).await,
         Play::Doctor { name } => doctor::before_start(name, &options).await,
+        Play::Load => load::play(&options).await,
+        #[cfg(feature = "inspector")]
+        Play::Web => web::play(&options).await,
         Play::Node { name } => {
             let result = node::run(name, &options).await;
             if let Err(why) = &result {

@@ -15,6 +15,10 @@ use crate::lot::{ATTENDANT, Car, Lot, Refusal, Rules, role_of};
 use crate::options::Options;
 use crate::rush::{Rush, rush};
 
+/// How long a drained process waits for SIGTERM. The caller still needs its answer, and a preStop hook must end before
+/// the process does, or it is killed with the container.
+const AFTER_DRAIN: Duration = Duration::from_secs(3);
+
 /// Joins the cluster. An application needs no more than this.
 pub(crate) async fn start(name: &str, options: &Options) -> Result<Lot, Box<dyn Error>> {
     let rules = Rules { gates: options.gates, spaces: options.spaces, partition: options.partition };
@@ -39,7 +43,7 @@ pub(crate) async fn start(name: &str, options: &Options) -> Result<Lot, Box<dyn 
 }
 
 /// Waits for Ctrl-C, or for SIGTERM, which orchestrators send to end a process.
-async fn interrupted() -> std::io::Result<()> {
+pub(crate) async fn interrupted() -> std::io::Result<()> {
     #[cfg(unix)]
     {
         let mut terminate = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
@@ -62,6 +66,8 @@ pub(crate) async fn run(name: &str, options: &Options) -> Result<(), Box<dyn Err
     crate::story::dump_when_asked(cluster)?;
     let mut events = cluster.events();
     let mut changes = lot.cars().watch();
+    #[cfg(feature = "inspector")]
+    let _inspector = crate::inspect::serve(&lot, options)?.inspect(|it| say(Line::Inspector { at: it.at().into() }));
     let mut typed = BufReader::new(tokio::io::stdin()).lines();
     let mut overfull = None;
     let mut agreed = Vec::new();
@@ -88,6 +94,9 @@ pub(crate) async fn run(name: &str, options: &Options) -> Result<(), Box<dyn Err
                 result?;
                 is_ready = true;
                 say(Line::Ready { node: name.to_owned(), address: cluster.address().to_string() });
+                if options.traffic {
+                    tokio::spawn(crate::traffic::simulate(lot.clone()));
+                }
             }
             event = events.next() => match event {
                 Some(Ok(Event::Ready)) => {} // said above, with the address
@@ -100,10 +109,14 @@ pub(crate) async fn run(name: &str, options: &Options) -> Result<(), Box<dyn Err
                     say(Line::Event { event });
                 }
                 Some(Err(lagged)) => say(Line::Missed { lines: lagged.missed }),
+                None if options.inspector.is_some() => {
+                    say(Line::Gone { how: "if it was drained, the caller has the result".to_owned() });
+                    return Ok(tokio::time::timeout(AFTER_DRAIN, interrupted).await.unwrap_or(Ok(()))?);
+                }
                 None => break,
             },
             // The watch ends if this node loses its name. The events go on, and say why.
-            Some(change) = changes.next() => {
+            Some(change) = changes.next(), if !options.quiet => {
                 say(change.map_or_else(|lagged| Line::Missed { lines: lagged.missed }, seen));
                 let now = lot.overfull();
                 if let Some((cars, spaces)) = now.filter(|_| now != overfull) {
@@ -192,6 +205,7 @@ async fn answer(command: Command, lot: &Lot) -> Line {
             let slowest = waits.last().copied().unwrap_or_default();
             Line::Rush { admitted, refused, unsure, median_us: us(median), slowest_us: us(slowest) }
         }
+        Command::Load { cars, seconds } => crate::load::send(lot, cars, seconds).await,
         Command::Explain { role } => match cluster.explain(&role).await {
             Ok(explanation) => Line::Explained { explanation: Box::new(explanation) },
             Err(why) => Line::Refused { why: why.to_string() },
@@ -266,12 +280,12 @@ fn seen(change: Change<String, Car>) -> Line {
 }
 
 /// Microseconds since the Unix epoch.
-fn now_us() -> u64 {
+pub(crate) fn now_us() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     us(since)
 }
 
 /// A span in microseconds.
-fn us(span: Duration) -> u64 {
+pub(crate) fn us(span: Duration) -> u64 {
     u64::try_from(span.as_micros()).unwrap_or(u64::MAX)
 }

@@ -1,5 +1,6 @@
 //! The options of the command line.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use unisono::{config::Preset, role::PartitionPolicy};
@@ -11,10 +12,12 @@ A car park run by several nodes without a leader.
   parking_lot [--bench N]        starts three nodes, kills two of them, and checks what happens; N times
   parking_lot node NAME          runs one node, which reads commands (type `help`)
   parking_lot doctor NAME        checks whether that node could start here and reach the others
+  parking_lot --web              starts three nodes with some traffic, and a page on which you can kill them
+  parking_lot load               starts three nodes, sends cars at a fixed rate, and draws how long they wait
 
 Options
   --gates N        the number of gates (4); the same on all nodes
-  --spaces N       the number of spaces (100); the same on all nodes
+  --spaces N       the number of spaces (100; load: 30000); the same on all nodes
   --partition HOW  when the network is cut: `overlap`, each side lets cars in (the default), or
                    `majority`, only the larger side does; the same on all nodes
   --net CIDR       the subnet on which nodes look for each other (127.0.0.0/8: this computer)
@@ -24,6 +27,14 @@ Options
   --other PATH     script: starts gary, and later larry, from this executable of another version, to
                    check that both versions work together
   --json           node: prints everything as JSON, one object per line
+  --quiet          node: does not print the cars that come and go
+  --traffic        node: simulates cars that come and go
+  --inspector ADDRESS
+                   node: serves the inspector, the probes and the metrics, as in 127.0.0.1:4869; an address
+                   that other hosts can reach needs a token in UNISONO_TOKEN
+  --link URL       node: its inspector links to this page of the car park
+  --rate N         load: cars per second, of all nodes together (500)
+  --seconds N      load: how long cars come (10)
 
 A node reads all other settings of unisono from the environment, as in UNISONO_PEERS=app:4871.";
 
@@ -47,6 +58,11 @@ pub(crate) enum Play {
     },
     /// Print the usage text.
     Help,
+    /// Run the load test.
+    Load,
+    /// Run three processes, and serve a page about them.
+    #[cfg(feature = "inspector")]
+    Web,
 }
 
 /// The parsed command line.
@@ -63,6 +79,12 @@ pub(crate) struct Options {
     /// The executable of another version, for some nodes of the script.
     pub(crate) other: Option<PathBuf>,
     pub(crate) json: bool,
+    pub(crate) quiet: bool,
+    pub(crate) traffic: bool,
+    pub(crate) inspector: Option<SocketAddr>,
+    pub(crate) link: Option<String>,
+    pub(crate) rate: u32,
+    pub(crate) seconds: u32,
 }
 
 impl Options {
@@ -71,7 +93,7 @@ impl Options {
         let mut options = Self {
             play: Play::Script { times: 1 },
             gates: 4,
-            spaces: 100,
+            spaces: 0,
             partition: PartitionPolicy::Overlap,
             net: None,
             port: None,
@@ -79,6 +101,12 @@ impl Options {
             cluster: None,
             other: None,
             json: false,
+            quiet: false,
+            traffic: false,
+            inspector: None,
+            link: None,
+            rate: 500,
+            seconds: 10,
         };
         let mut arguments = arguments.into_iter();
         while let Some(argument) = arguments.next() {
@@ -96,12 +124,31 @@ impl Options {
                 "--cluster" => options.cluster = Some(value()?),
                 "--other" => options.other = Some(value()?.into()),
                 "--json" => options.json = true,
+                "--quiet" => options.quiet = true,
+                "--traffic" => options.traffic = true,
+                "--web" | "--inspector" if cfg!(not(feature = "inspector")) => {
+                    return Err(format!("{argument} is not in this build; give cargo `--features inspector`"));
+                }
+                #[cfg(feature = "inspector")]
+                "--web" => options.play = Play::Web,
+                "--inspector" => options.inspector = Some(address(&value()?)?),
+                "--link" => options.link = Some(value()?),
+                "load" => options.play = Play::Load,
+                "--rate" => options.rate = number(&argument, &value()?)?,
+                "--seconds" => options.seconds = number(&argument, &value()?)?,
                 "help" | "--help" | "-h" => options.play = Play::Help,
                 other => return Err(format!("{other}: there is no such option")),
             }
         }
+        if options.spaces == 0 {
+            options.spaces = if options.play == Play::Load { 30_000 } else { 100 };
+        }
         Ok(options)
     }
+}
+
+fn address(text: &str) -> Result<SocketAddr, String> {
+    text.parse().map_err(|_| format!("--inspector {text}: give it an address and a port, as in 127.0.0.1:4869"))
 }
 
 fn partition(text: &str) -> Result<PartitionPolicy, String> {

@@ -16,7 +16,7 @@ use crate::stage::{Failure, Seens, Stage, all_see, run_once};
 /// How long each step may take.
 const TIMEOUT: Duration = Duration::from_secs(15);
 
-const ALL: [&str; 3] = ["larry", "gary", "harry"];
+pub(crate) const ALL: [&str; 3] = ["larry", "gary", "harry"];
 const WITHOUT_LARRY: [&str; 2] = ["gary", "harry"];
 
 /// Runs the script several times, and prints the measurements.
@@ -30,6 +30,29 @@ pub(crate) async fn play(options: &Options, times: usize) -> Result<(), Failure>
     }
     figures::print(&runs);
     Ok(())
+}
+
+/// The options that all three nodes of a run are started with.
+pub(crate) fn shared_options(options: &Options, run: usize) -> Result<Vec<String>, Failure> {
+    let port = options.port.map_or_else(free_port, Ok)?;
+    let own = format!("parking-{}-{run}", std::process::id());
+    let cluster = options.cluster.clone().unwrap_or(own);
+    let partition = match options.partition {
+        PartitionPolicy::Majority => "majority",
+        _ => "overlap",
+    };
+    let shared = format!(
+        "--json --net {} --port {port} --cluster {cluster} --gates {} --spaces {} --partition {partition}",
+        options.net.as_deref().unwrap_or("127.0.0.0/8"),
+        options.gates,
+        options.spaces
+    );
+    Ok(shared.split(' ').map(str::to_owned).collect())
+}
+
+/// The path of this program.
+pub(crate) fn own_program() -> Result<PathBuf, Failure> {
+    std::env::current_exe().map_err(|why| format!("the path of this program is unknown: {why}"))
 }
 
 struct Performance {
@@ -47,20 +70,7 @@ struct Performance {
 
 impl Performance {
     fn new(options: &Options, run: usize) -> Result<Self, Failure> {
-        let port = options.port.map_or_else(free_port, Ok)?;
-        let own = format!("parking-{}-{run}", std::process::id());
-        let cluster = options.cluster.clone().unwrap_or(own);
-        let partition = match options.partition {
-            PartitionPolicy::Majority => "majority",
-            _ => "overlap",
-        };
-        let shared = format!(
-            "--json --net {} --port {port} --cluster {cluster} --gates {} --spaces {} --partition {partition}",
-            options.net.as_deref().unwrap_or("127.0.0.0/8"),
-            options.gates,
-            options.spaces
-        );
-        let shared = shared.split(' ').map(str::to_owned).collect();
+        let shared = shared_options(options, run)?;
         let (stage, began) = (Stage::new(), Instant::now());
         let (gates, spaces, other) = (options.gates, options.spaces, options.other.clone());
         Ok(Self { stage, began, gates, spaces, shared, other, larry_ran: false })
@@ -288,7 +298,7 @@ impl Performance {
         };
         match self.other.clone().filter(|_| uses_other) {
             Some(other) => Ok(other),
-            None => std::env::current_exe().map_err(|why| format!("the path of this program is unknown: {why}")),
+            None => own_program(),
         }
     }
 

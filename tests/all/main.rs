@@ -29,6 +29,9 @@ mod messages;
 mod operate;
 mod overload;
 mod parking;
+mod parking_load;
+#[cfg(feature = "inspector")]
+mod parking_web;
 mod ports;
 mod processes;
 mod public_items;

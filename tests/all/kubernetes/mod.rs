@@ -195,10 +195,14 @@ fn the_manifests_configure_a_node() {
         (include_str!("../../../examples/kubernetes/statefulset.yaml"), "kubernetes"),
         (include_str!("../../../examples/kubernetes/deployment.yaml"), "dns"),
     ] {
+        let key_file = concat!(env!("CARGO_TARGET_TMPDIR"), "/manifest.key");
+        std::fs::write(key_file, "q83vEjRWeJCrze8SNFZ4kFq1c0dXb3JrcyBvbmx5IGE=").unwrap();
         let lines: Vec<&str> = manifest.lines().map(str::trim).collect();
         let variables = lines.windows(2).filter_map(|pair| {
             let name = pair[0].strip_prefix("- name: ").filter(|name| name.starts_with("UNISONO_"))?;
             let value = match (pair[1].strip_prefix("value: "), name) {
+                (Some("/run/parking/key"), "UNISONO_KEY_FILE") => key_file,
+                (None, "UNISONO_TOKEN") => "0123456789abcdef",
                 (Some(value), _) => value.trim_matches(['"', '\'']),
                 (None, "UNISONO_NODE") => "parking-0",
                 (None, "UNISONO_BIND") => "10.1.0.7",

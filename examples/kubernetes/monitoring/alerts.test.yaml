@@ -1,0 +1,374 @@
+# promtool test rules alerts.test.yaml
+# Each alert has a case that fires, and a similar one that is silent. A series has one value per minute.
+rule_files: [alerts.yaml]
+evaluation_interval: 1m
+tests:
+  - name: UnisonoNodeUnreachable fires
+    interval: 1m
+    input_series:
+      - series: up{unisono_cluster="lot",instance="a"}
+        values: "0x20"
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: UnisonoNodeUnreachable
+        exp_alerts:
+          - exp_labels: { severity: warning, unisono_cluster: lot, instance: a }
+            exp_annotations:
+              summary: "a gives no metrics."
+              action: >-
+                Read the error of the target in Prometheus. 401: correct the token. Otherwise read the log of the node.
+  - name: UnisonoNodeUnreachable is silent (a restart)
+    interval: 1m
+    input_series:
+      - series: up{unisono_cluster="lot",instance="a"}
+        values: "1x17 0 0 0"
+    alert_rule_test:
+      - { eval_time: 20m, alertname: UnisonoNodeUnreachable, exp_alerts: [] }
+
+  - name: UnisonoNoNodes fires
+    interval: 1m
+    input_series:
+      - series: up{unisono_cluster="lot",instance="a"}
+        values: "0x20"
+      - series: up{unisono_cluster="lot",instance="b"}
+        values: "1x5 stale"
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: UnisonoNoNodes
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: "No node of any cluster gives metrics."
+              action: >-
+                Check the pods and the token. If all nodes have ended, the tables are empty: fill them again.
+  - name: UnisonoNoNodes is silent (one node answers)
+    interval: 1m
+    input_series:
+      - series: up{unisono_cluster="lot",instance="a"}
+        values: "0x20"
+      - series: up{unisono_cluster="lot",instance="b"}
+        values: "1x20"
+    alert_rule_test:
+      - { eval_time: 20m, alertname: UnisonoNoNodes, exp_alerts: [] }
+
+  - name: UnisonoLastNode fires
+    interval: 1m
+    input_series:
+      - series: unisono_members{unisono_cluster="lot",instance="a",state="alive"}
+        values: "1x20"
+      - series: unisono_members{unisono_cluster="lot",instance="b",state="alive"}
+        values: "1x5 stale"
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: UnisonoLastNode
+        exp_alerts:
+          - exp_labels: { severity: critical, unisono_cluster: lot }
+            exp_annotations:
+              summary: "No node sees another one, so new rows have only one copy."
+              action: >-
+                Do not restart the node that runs. Start more nodes, or run `unisono doctor` if there are some.
+  - name: UnisonoLastNode is silent (a new node is still alone)
+    interval: 1m
+    input_series:
+      - series: unisono_members{unisono_cluster="lot",instance="a",state="alive"}
+        values: "2x20"
+      - series: unisono_members{unisono_cluster="lot",instance="b",state="alive"}
+        values: "1x20"
+    alert_rule_test:
+      - { eval_time: 20m, alertname: UnisonoLastNode, exp_alerts: [] }
+
+  - name: UnisonoSplit fires
+    interval: 1m
+    input_series:
+      - series: unisono_members{unisono_cluster="lot",instance="a",state="alive"}
+        values: "2x20"
+      - series: unisono_members{unisono_cluster="lot",instance="b",state="alive"}
+        values: "2x20"
+      - series: unisono_members{unisono_cluster="lot",instance="c",state="alive"}
+        values: "1x20"
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: UnisonoSplit
+        exp_alerts:
+          - exp_labels: { severity: critical, unisono_cluster: lot }
+            exp_annotations:
+              summary: "Some running nodes do not see each other. Roles may run on each side."
+              action: >-
+                Run `unisono doctor` on each side, and repair the network. A restart of a whole side loses its writes.
+  - name: UnisonoSplit is silent (a node has ended)
+    interval: 1m
+    input_series:
+      - series: unisono_members{unisono_cluster="lot",instance="a",state="alive"}
+        values: "3x5 2x14"
+      - series: unisono_members{unisono_cluster="lot",instance="b",state="alive"}
+        values: "3x5 2x14"
+      - series: unisono_members{unisono_cluster="lot",instance="c",state="alive"}
+        values: "3x5 stale"
+    alert_rule_test:
+      - { eval_time: 20m, alertname: UnisonoSplit, exp_alerts: [] }
+
+  - name: UnisonoNoAgreement fires
+    interval: 1m
+    input_series:
+      - series: unisono_agreed{unisono_cluster="lot",instance="a"}
+        values: "0x20"
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: UnisonoNoAgreement
+        exp_alerts:
+          - exp_labels: { severity: warning, unisono_cluster: lot, instance: a }
+            exp_annotations:
+              summary: "a does not agree with the others on members and roles."
+              action: >-
+                Run `unisono members` and `unisono doctor` there. Look for a member that only some nodes reach.
+  - name: UnisonoNoAgreement is silent (a short change)
+    interval: 1m
+    input_series:
+      - series: unisono_agreed{unisono_cluster="lot",instance="a"}
+        values: "1x17 0 0 0"
+    alert_rule_test:
+      - { eval_time: 20m, alertname: UnisonoNoAgreement, exp_alerts: [] }
+
+  - name: UnisonoMembersFlap fires
+    interval: 1m
+    input_series:
+      - series: unisono_member_events_total{unisono_cluster="lot",instance="a",event="down"}
+        values: "0+1x20"
+      - series: unisono_member_events_total{unisono_cluster="lot",instance="a",event="left"}
+        values: "0x20"
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: UnisonoMembersFlap
+        exp_alerts:
+          - exp_labels: { severity: warning, unisono_cluster: lot }
+            exp_annotations:
+              summary: "Members were found Down more than three times in 15 minutes."
+              action: >-
+                `unisono events` names them. Look for crashes, memory limits, CPU throttling and packet loss.
+  - name: UnisonoMembersFlap is silent (one crash and a rolling update)
+    interval: 1m
+    input_series:
+      - series: unisono_member_events_total{unisono_cluster="lot",instance="a",event="down"}
+        values: "0x10 1x9"
+      - series: unisono_member_events_total{unisono_cluster="lot",instance="a",event="left"}
+        values: "0+1x20"
+    alert_rule_test:
+      - { eval_time: 20m, alertname: UnisonoMembersFlap, exp_alerts: [] }
+
+  - name: UnisonoNodeUnhealthy fires
+    interval: 1m
+    input_series:
+      - series: unisono_health_score{unisono_cluster="lot",instance="a"}
+        values: "3x20"
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: UnisonoNodeUnhealthy
+        exp_alerts:
+          - exp_labels: { severity: warning, unisono_cluster: lot, instance: a }
+            exp_annotations:
+              summary: "a misses answers to its probes."
+              action: >-
+                Give the node more CPU, or repair its network.
+  - name: UnisonoNodeUnhealthy is silent (one peak)
+    interval: 1m
+    input_series:
+      - series: unisono_health_score{unisono_cluster="lot",instance="a"}
+        values: "0x17 4 1 0"
+    alert_rule_test:
+      - { eval_time: 20m, alertname: UnisonoNodeUnhealthy, exp_alerts: [] }
+
+  - name: UnisonoRoleMissing fires
+    interval: 1m
+    input_series:
+      - series: unisono_role_wanted{unisono_cluster="lot",instance="a",role="gate"}
+        values: "1x20"
+      - series: unisono_role_running{unisono_cluster="lot",instance="a",role="gate"}
+        values: "0x20"
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: UnisonoRoleMissing
+        exp_alerts:
+          - exp_labels: { severity: critical, unisono_cluster: lot, role: gate }
+            exp_annotations:
+              summary: "gate has too few instances."
+              action: >-
+                Run `unisono explain gate`. Add a node that can host it, or repair its task.
+  - name: UnisonoRoleMissing is silent (a takeover)
+    interval: 1m
+    input_series:
+      - series: unisono_role_wanted{unisono_cluster="lot",instance="a",role="gate"}
+        values: "1x20"
+      - series: unisono_role_running{unisono_cluster="lot",instance="a",role="gate"}
+        values: "1x19 0"
+    alert_rule_test:
+      - { eval_time: 20m, alertname: UnisonoRoleMissing, exp_alerts: [] }
+
+  - name: UnisonoRoleSurplus fires
+    interval: 1m
+    input_series:
+      - series: unisono_role_wanted{unisono_cluster="lot",instance="a",role="gate"}
+        values: "1x20"
+      - series: unisono_role_running{unisono_cluster="lot",instance="a",role="gate"}
+        values: "2x20"
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: UnisonoRoleSurplus
+        exp_alerts:
+          - exp_labels: { severity: warning, unisono_cluster: lot, role: gate }
+            exp_annotations:
+              summary: "gate has too many instances."
+              action: >-
+                Run `unisono roles`. Look for a task that does not end when it is asked to.
+  - name: UnisonoRoleSurplus is silent (a handover)
+    interval: 1m
+    input_series:
+      - series: unisono_role_wanted{unisono_cluster="lot",instance="a",role="gate"}
+        values: "1x20"
+      - series: unisono_role_running{unisono_cluster="lot",instance="a",role="gate"}
+        values: "1x18 2 2"
+    alert_rule_test:
+      - { eval_time: 20m, alertname: UnisonoRoleSurplus, exp_alerts: [] }
+
+  - name: UnisonoRoleFails fires
+    interval: 1m
+    input_series:
+      - series: unisono_role_failures_total{unisono_cluster="lot",instance="a"}
+        values: "0+1x20"
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: UnisonoRoleFails
+        exp_alerts:
+          - exp_labels: { severity: warning, unisono_cluster: lot, instance: a }
+            exp_annotations:
+              summary: "Tasks of roles fail repeatedly on a."
+              action: >-
+                `unisono events` there shows the role and its error. Remove the cause in the application.
+  - name: UnisonoRoleFails is silent (one failure)
+    interval: 1m
+    input_series:
+      - series: unisono_role_failures_total{unisono_cluster="lot",instance="a"}
+        values: "9x15 10x4"
+    alert_rule_test:
+      - { eval_time: 20m, alertname: UnisonoRoleFails, exp_alerts: [] }
+
+  - name: UnisonoCallsFail fires
+    interval: 1m
+    input_series:
+      - series: unisono_calls_total{unisono_cluster="lot",instance="a",result="ok"}
+        values: "0+90x20"
+      - series: unisono_calls_total{unisono_cluster="lot",instance="a",result="timeout"}
+        values: "0+10x20"
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: UnisonoCallsFail
+        exp_alerts:
+          - exp_labels: { severity: warning, unisono_cluster: lot }
+            exp_annotations:
+              summary: "More than 5 % of the calls fail."
+              action: >-
+                Run `unisono roles` and `unisono load`. Look for a role that is missing or overloaded.
+  - name: UnisonoCallsFail is silent (1 % fails)
+    interval: 1m
+    input_series:
+      - series: unisono_calls_total{unisono_cluster="lot",instance="a",result="ok"}
+        values: "0+990x20"
+      - series: unisono_calls_total{unisono_cluster="lot",instance="a",result="timeout"}
+        values: "0+10x20"
+    alert_rule_test:
+      - { eval_time: 20m, alertname: UnisonoCallsFail, exp_alerts: [] }
+
+  - name: UnisonoReplicationLags fires
+    interval: 1m
+    input_series:
+      - series: unisono_replication_lag_seconds{unisono_cluster="lot",instance="a"}
+        values: "30x20"
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: UnisonoReplicationLags
+        exp_alerts:
+          - exp_labels: { severity: warning, unisono_cluster: lot, instance: a }
+            exp_annotations:
+              summary: "A member lacks writes of a that are older than 10 s."
+              action: >-
+                Do not kill this node. Run `unisono doctor` there: TCP may be blocked. Otherwise write less.
+  - name: UnisonoReplicationLags is silent (a burst)
+    interval: 1m
+    input_series:
+      - series: unisono_replication_lag_seconds{unisono_cluster="lot",instance="a"}
+        values: "1x18 30 30"
+    alert_rule_test:
+      - { eval_time: 20m, alertname: UnisonoReplicationLags, exp_alerts: [] }
+
+  - name: UnisonoClockOffset fires
+    interval: 1m
+    input_series:
+      - series: unisono_clock_offset_seconds{unisono_cluster="lot",instance="a"}
+        values: "-2x20"
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: UnisonoClockOffset
+        exp_alerts:
+          - exp_labels: { severity: warning, unisono_cluster: lot, instance: a }
+            exp_annotations:
+              summary: "The clock of a is more than 500 ms off."
+              action: >-
+                Repair NTP on its host.
+  - name: UnisonoClockOffset is silent (100 ms)
+    interval: 1m
+    input_series:
+      - series: unisono_clock_offset_seconds{unisono_cluster="lot",instance="a"}
+        values: "0.1x20"
+    alert_rule_test:
+      - { eval_time: 20m, alertname: UnisonoClockOffset, exp_alerts: [] }
+
+  - name: UnisonoDiscoveryFails fires
+    interval: 1m
+    input_series:
+      - series: unisono_discovery_lookups_total{unisono_cluster="lot",instance="a",strategy="dns",result="error"}
+        values: "0+2x20"
+      - series: unisono_discovery_lookups_total{unisono_cluster="lot",instance="a",strategy="dns",result="ok"}
+        values: "5x20"
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: UnisonoDiscoveryFails
+        exp_alerts:
+          - exp_labels: { severity: warning, unisono_cluster: lot, instance: a, strategy: dns, result: error }
+            exp_annotations:
+              summary: "a cannot look up nodes by dns."
+              action: >-
+                `unisono doctor` there shows the error. Repair it before you restart nodes, or they may stay alone.
+  - name: UnisonoDiscoveryFails is silent (some lookups succeed)
+    interval: 1m
+    input_series:
+      - series: unisono_discovery_lookups_total{unisono_cluster="lot",instance="a",strategy="dns",result="error"}
+        values: "0+2x20"
+      - series: unisono_discovery_lookups_total{unisono_cluster="lot",instance="a",strategy="dns",result="ok"}
+        values: "0+1x20"
+    alert_rule_test:
+      - { eval_time: 20m, alertname: UnisonoDiscoveryFails, exp_alerts: [] }
+
+  - name: UnisonoNotAuthentic fires
+    interval: 1m
+    input_series:
+      - series: unisono_datagrams_dropped_total{unisono_cluster="lot",instance="a",reason="unknown_key"}
+        values: "0+5x20"
+      - series: unisono_datagrams_dropped_total{unisono_cluster="lot",instance="a",reason="late"}
+        values: "0x20"
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: UnisonoNotAuthentic
+        exp_alerts:
+          - exp_labels: { severity: warning, unisono_cluster: lot, instance: a, reason: unknown_key }
+            exp_annotations:
+              summary: "a keeps getting datagrams without the right key."
+              action: >-
+                Run `unisono doctor` there. Give the sender the key if it is yours, and otherwise block it.
+  - name: UnisonoNotAuthentic is silent (a rotation, and late datagrams)
+    interval: 1m
+    input_series:
+      - series: unisono_datagrams_dropped_total{unisono_cluster="lot",instance="a",reason="unknown_key"}
+        values: "0x17 5x2"
+      - series: unisono_datagrams_dropped_total{unisono_cluster="lot",instance="a",reason="late"}
+        values: "0+5x20"
+    alert_rule_test:
+      - { eval_time: 20m, alertname: UnisonoNotAuthentic, exp_alerts: [] }

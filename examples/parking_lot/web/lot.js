@@ -1,0 +1,157 @@
+// Draws the answer of /api/lot four times a second. Elements are kept, so that focus and animations survive.
+
+const MOST_SPACES = 400;
+const calm = matchMedia("(prefers-reduced-motion: reduce)");
+const $ = (selector, within = document) => within.querySelector(selector);
+const make = (template) => $(template).content.firstElementChild.cloneNode(true);
+/** The drawn cars, by plate. */
+const parked = new Map();
+let lastNote = 0;
+/** The node whose copy of the table is drawn. It changes only when that node ends. */
+let witness;
+let refusal = "";
+
+function write(element, text) {
+  if (element.textContent !== String(text)) element.textContent = text;
+}
+
+async function order(node, verb) {
+  try {
+    const request = { method: "POST", headers: { "Content-Type": "application/json" } };
+    const answer = await fetch(`api/nodes/${node}/${verb}`, request);
+    refusal = answer.ok ? "" : `Cannot ${verb} ${node}: ${await answer.text()}`;
+  } catch {
+    refusal = `Cannot ${verb} ${node}: no answer. Try again.`;
+  }
+}
+
+function build(lot) {
+  for (const { name } of lot.nodes) {
+    const card = $("#nodes").appendChild(make("#node"));
+    card.dataset.node = name;
+    write($("h2", card), name);
+    $("a", card).ariaLabel = `Inspector of ${name}`;
+    $("button", card).onclick = () => order(name, card.dataset.state === "down" ? "start" : "kill");
+  }
+  for (let number = 1; number <= lot.gates + 1; number++) {
+    const gate = $("#gates").appendChild(make("#gate"));
+    const isAttendant = gate.classList.toggle("attendant", number > lot.gates);
+    gate.dataset.role = isAttendant ? "attendant" : `gate-${number}`;
+    write($("span", gate), gate.dataset.role);
+    $("#wires").append(document.createElementNS($("#wires").namespaceURI, "path"));
+  }
+  const length = Math.min(lot.spaces, MOST_SPACES);
+  $("#spaces").append(...Array.from({ length }, () => document.createElement("div")));
+}
+
+function drawNode(node, index) {
+  const card = $("#nodes").children[index];
+  const verb = node.state === "down" ? "Start" : "Kill";
+  card.dataset.state = node.state;
+  write($(".state", card), node.state);
+  write($(".holds", card), node.pid ? `has ${node.cars.length} car${node.cars.length === 1 ? "" : "s"}` : "no process");
+  write($("button", card), verb);
+  $("button", card).ariaLabel = `${verb} ${node.name}`;
+  if (node.inspector) $("a", card).href = node.inspector;
+  else $("a", card).removeAttribute("href");
+}
+
+/** The middle of an element, in percent of the width of the wires. */
+function middle(element) {
+  const [own, all] = [element, $("#wires")].map((it) => it.getBoundingClientRect());
+  return (100 * (own.x + own.width / 2 - all.x)) / all.width;
+}
+
+function drawGates(nodes) {
+  [...$("#gates").children].forEach((gate, index, all) => {
+    const hosts = nodes.filter((node) => node.roles.includes(gate.dataset.role));
+    const wire = $("#wires").children[index];
+    gate.dataset.node = wire.dataset.node = hosts[0]?.name ?? "";
+    write($("b", gate), hosts.map((node) => node.name).join(", ") || "closed");
+    if (!hosts.length) return;
+    const from = middle($("#nodes").children[nodes.indexOf(hosts[0])]) + 14 * (index / (all.length - 1) - 0.5);
+    wire.setAttribute("d", `M${from} 0C${from} 60 ${middle(gate)} 40 ${middle(gate)} 100`);
+  });
+}
+
+function driveIn(car, gate) {
+  const [from, to] = [$("svg", gate), car].map((it) => it.getBoundingClientRect());
+  const [x, y, lane] = [from.x + from.width / 3 - to.x, from.y - to.y, -0.7 * to.height];
+  const turn = x > 0 ? 90 : -90;
+  const at = (x, y, angle, offset, opacity = 1) =>
+    ({ transform: `translate(${x}px, ${y}px) rotate(${angle}deg)`, offset, opacity });
+  const way = [at(x, y, 0, 0, 0), at(x, y, 0, 0.1), at(x, lane, 0, 0.4), at(x, lane, turn, 0.48)];
+  car.animate([...way, at(0, lane, turn, 0.85), at(0, 0, 0, 1)], 1500);
+  $(".arm", gate).animate({ rotate: ["0deg", "-30deg", "-30deg", "0deg"] }, 800);
+}
+
+/** The table has no places, so a car takes the first free space after the one that its plate points to. */
+function freeSpace(plate) {
+  const spaces = [...$("#spaces").children];
+  const first = [...plate].reduce((sum, letter) => (sum * 31 + letter.codePointAt(0)) % 65521, 0) % spaces.length;
+  return [...spaces.slice(first), ...spaces].find((space) => !space.firstChild);
+}
+
+function drawCars(cars, moves) {
+  const inside = new Set(cars.map((car) => car.plate));
+  for (const [plate, { car, row }] of parked) {
+    if (inside.has(plate)) continue;
+    parked.delete(plate);
+    row.remove();
+    if (moves) car.animate({ opacity: 0, translate: "0 -80%" }, 500).onfinish = () => car.remove();
+    else car.remove();
+  }
+  for (const { plate, gate, by } of cars) {
+    if (!parked.has(plate)) {
+      const [car, row] = [make("#car"), $("#cars").insertRow()];
+      car.dataset.node = by;
+      write($("title", car), `${plate}: gate ${gate}, called from ${by}`);
+      for (const text of [plate, gate, by]) write(row.insertCell(), text);
+      parked.set(plate, { car, row });
+    }
+    const { car } = parked.get(plate);
+    const hasSpace = !car.isConnected && $("#spaces > :empty");
+    if (hasSpace) freeSpace(plate).append(car);
+    if (hasSpace && moves) driveIn(car, $("#gates").children[gate - 1]);
+  }
+}
+
+function drawNotes(notes) {
+  for (const note of notes.filter((it) => it.number > lastNote)) {
+    const line = make("#note");
+    line.dataset.node = note.node;
+    write($("time", line), new Date(note.at_ms).toLocaleTimeString("en-GB"));
+    write($("b", line), note.node);
+    write($(".text", line), note.text);
+    $("#notes").prepend(line);
+    lastNote = note.number;
+  }
+  while ($("#notes").children.length > notes.length) $("#notes").lastChild.remove();
+}
+
+function draw(lot) {
+  const isFirst = !$("#nodes").firstChild;
+  if (isFirst) build(lot);
+  const running = lot.nodes.filter((node) => node.state === "running");
+  witness = running.find((node) => node.name === witness?.name) ?? running[0];
+  const cars = witness?.cars ?? [];
+  lot.nodes.forEach(drawNode);
+  drawGates(lot.nodes);
+  drawCars(cars, !isFirst && !calm.matches && !document.hidden);
+  drawNotes(lot.notes);
+  $("#spaces").ariaLabel = `${cars.length} of ${lot.spaces} spaces are taken`;
+  write($("#taken"), cars.length);
+  write($("#free"), Math.max(0, lot.spaces - cars.length));
+  write($("#takeover"), lot.takeover_ms === null ? "–" : `${lot.takeover_ms} ms`);
+  write($("#problem"), witness ? refusal : "No node runs. The cars were only in memory, and are lost. Start a node.");
+}
+
+async function refresh() {
+  const lot = await fetch("api/lot", { signal: AbortSignal.timeout(5000) }).then((it) => it.json()).catch(() => null);
+  setTimeout(refresh, lot ? 250 : 2000);
+  $("main").inert = !lot;
+  if (lot) draw(lot);
+  else write($("#problem"), "The demo does not answer. Start it again with --web, and open the link that it prints.");
+}
+
+refresh();
