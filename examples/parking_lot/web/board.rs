@@ -104,7 +104,7 @@ impl Board {
             Some((from, since)) => {
                 let ms = since.elapsed().as_millis();
                 self.takeover_ms = self.lost.is_empty().then_some(ms);
-                format!("took {role} from {from} after {ms} ms")
+                format!("took {role} from {from} after {ms}\u{a0}ms")
             }
             None => format!("runs {role}"),
         };

@@ -74,14 +74,22 @@ function drawGates(nodes) {
   });
 }
 
+/** From the gate along the first lane, down the aisle in the middle, and along the lane of its space. */
 function driveIn(car, gate) {
-  const [from, to] = [$("svg", gate), car].map((it) => it.getBoundingClientRect());
-  const [x, y, lane] = [from.x + from.width / 3 - to.x, from.y - to.y, -0.7 * to.height];
-  const turn = x > 0 ? 90 : -90;
-  const at = (x, y, angle, offset, opacity = 1) =>
-    ({ transform: `translate(${x}px, ${y}px) rotate(${angle}deg)`, offset, opacity });
-  const way = [at(x, y, 0, 0, 0), at(x, y, 0, 0.1), at(x, lane, 0, 0.4), at(x, lane, turn, 0.48)];
-  car.animate([...way, at(0, lane, turn, 0.85), at(0, 0, 0, 1)], 1500);
+  const boxes = [$("svg", gate), car, $("#spaces"), $("#spaces div")].map((it) => it.getBoundingClientRect());
+  const [from, to, ground, first] = boxes;
+  const [x, y, lane] = [from.x + from.width / 3 - to.x, from.y - to.y, -0.75 * to.height];
+  const top = lane + first.y - car.parentNode.getBoundingClientRect().y;
+  const aisle = ground.x + (ground.width - to.width) / 2 - to.x;
+  const at = (x, y, angle, opacity = 1) => ({ transform: `translate(${x}px, ${y}px) rotate(${angle}deg)`, opacity });
+  const along = (y, start, end) => {
+    const turn = start > end ? 90 : -90;
+    return [at(start, y, 0), ...[0, 1, 2, 3].map((n) => at(start + ((end - start) * n) / 3, y, turn)), at(end, y, 0)];
+  };
+  const isFirstRow = lane - top < 1;
+  const down = at(aisle, (top + lane) / 2, 0);
+  const way = isFirstRow ? along(top, x, 0) : [...along(top, x, aisle), down, ...along(lane, aisle, 0)];
+  car.animate([at(x, y, 0, 0), at(x, y, 0), ...way, at(0, 0, 0)], 160 * (way.length + 2));
   $(".arm", gate).animate({ rotate: ["0deg", "-30deg", "-30deg", "0deg"] }, 800);
 }
 
