@@ -64,8 +64,7 @@ fn value(encoder: &mut MetricEncoder<'_>, kind: &MetricKind, value: f64) -> fmt:
         MetricKind::Counter => encoder.encode_counter::<NoLabelSet, _, f64>(&value, None),
         MetricKind::Gauge => encoder.encode_gauge(&value),
         MetricKind::Histogram(histogram) => {
-            // The encoder writes the greatest number as `+Inf`.
-            let buckets: Vec<_> = histogram.buckets().map(|(bound, count)| (bound.min(f64::MAX), count)).collect();
+            let buckets: Vec<_> = histogram.buckets().collect();
             encoder.encode_histogram::<NoLabelSet>(histogram.sum().as_secs_f64(), histogram.count(), &buckets, None)
         }
     }
