@@ -33,7 +33,6 @@ pub(crate) enum Command {
     Roll,
     CarsAt { node: String },
     Rush { cars: u32, every_ms: u32 },
-    Load { cars: u32, seconds: u32 },
     Explain { role: String },
     WhatIf { without: String },
     Members,
@@ -45,6 +44,7 @@ pub(crate) enum Command {
     Story,
     Leave,
     Help,
+    Load { cars: u32, seconds: u32 },
 }
 
 impl Command {

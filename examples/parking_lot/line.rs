@@ -46,10 +46,6 @@ pub(crate) enum Line {
     /// The answer to `rush`: how many cars came in and how many stay outside; the reason for each car with an unknown
     /// outcome; the median and the longest wait for an answer.
     Rush { admitted: usize, refused: usize, unsure: Vec<String>, median_us: u64, slowest_us: u64 },
-    /// The answer to `load`: how many cars passed after each wait, and how many failed for each reason.
-    Load { waits_us: Vec<(u64, u64)>, errors: Vec<(String, u64)>, took_us: u64 },
-    /// The inspector of the node listens.
-    Inspector { at: String },
     /// The answer to `explain`.
     Explained { explanation: Box<Explanation> },
     /// The answer to `what-if`.
@@ -68,6 +64,10 @@ pub(crate) enum Line {
     Help { text: String },
     /// The node has left the cluster.
     Gone { how: String },
+    /// The answer to `load`: how many cars passed after each wait, and how many failed for each reason.
+    Load { waits_us: Vec<(u64, u64)>, errors: Vec<(String, u64)>, took_us: u64 },
+    /// The inspector of the node listens.
+    Inspector { at: String },
 }
 
 /// A car in the answer to `lot`.
