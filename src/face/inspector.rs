@@ -24,7 +24,7 @@
 //! | `/metrics` | the [metrics](crate::metrics) |
 //! | `/api/state` | the node, and all of the next row |
 //! | `/api/members`, `roles`, `moves`, `tables`, `load`, `discovery` | one list each |
-//! | `/api/events`, `/api/load/history?after=AT_MS` | what is kept |
+//! | `/api/events`, `/api/load/history?after=AT_MS&limit=100` | what is kept |
 //! | `/api/live`, `/api/events/live` | server-sent events: `state` and `event`, or only `event` |
 //! | `/api/explain?role=ROLE` | why a role runs where it does |
 //! | `/api/what-if?without=NODE&with=NODE&count=ROLE=3` | the moves after any number of such changes |

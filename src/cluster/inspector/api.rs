@@ -1,5 +1,6 @@
 //! The routes. The page `inspector` of the documentation lists them.
 
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use axum::extract::{Query, State};
@@ -83,16 +84,21 @@ async fn metrics(shared: Shared, headers: HeaderMap) -> Result<impl IntoResponse
     Ok(([(header::CONTENT_TYPE, kind)], page))
 }
 
-/// A sample for each change, with `?after=AT_MS` only the later ones.
+/// A sample for each change, with `?after=AT_MS` only the later ones. `?limit=NUMBER` thins them out evenly.
 async fn loads(shared: Shared, parameters: Parameters) -> Answer {
     let after: u64 = parameter(&parameters, "after").map_or(Ok(0), str::parse).map_err(Failure::bad)?;
-    let loads = locked(&shared.history).loads.clone().into_iter().filter(|(at_ms, _)| *at_ms > after);
+    let limit = parameter(&parameters, "limit").map_or(Ok(NonZeroUsize::MAX), str::parse).map_err(Failure::bad)?;
+    let loads: Vec<_> = locked(&shared.history).loads.iter().filter(|(at_ms, _)| *at_ms > after).cloned().collect();
+    let loads = loads.iter().step_by(loads.len().div_ceil(limit.get()).max(1));
     Ok(Json(loads.map(|(at_ms, load)| json!({ "at_ms": at_ms, "load": load })).collect()))
 }
 
 async fn explain(shared: Shared, parameters: Parameters) -> Answer {
     let explanation = shared.cluster.explain(parameter(&parameters, "role")?).await.map_err(Failure::bad)?;
-    Ok(Json(json!({ "text": explanation.to_string(), "data": explanation })))
+    let is_full = explanation.assigned >= explanation.wanted;
+    let reasons: Vec<_> = explanation.candidates.iter().map(|candidate| candidate.reason(is_full)).collect();
+    let (text, held_back) = (explanation.to_string(), explanation.policy_block.as_ref().map(ToString::to_string));
+    Ok(Json(json!({ "text": text, "data": explanation, "reasons": reasons, "held_back": held_back })))
 }
 
 async fn what_if(shared: Shared, parameters: Parameters) -> Answer {

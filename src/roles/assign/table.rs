@@ -66,7 +66,7 @@ impl fmt::Display for PolicyBlock {
 
 impl RankedCandidate {
     /// Why it has the role, or why not.
-    fn reason(&self, full: bool) -> String {
+    pub(crate) fn reason(&self, full: bool) -> String {
         if let Some(chosen) = &self.placement {
             return chosen.to_string();
         }
