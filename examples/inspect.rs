@@ -1,0 +1,74 @@
+//! Shows the inspector: a node with roles, a table and a signal, and a link to its web page.
+//!
+//! ```text
+//! UNISONO_NODE=larry cargo run --features inspector --example inspect
+//! ```
+//!
+//! Start more nodes with other names, kill one, and watch its roles move. All variables of `Config::with_env` apply.
+//! With `UNISONO_TOKEN`, the inspector requires that token. An argument such as `127.0.0.1:4869` is the address of the
+//! inspector; the default is a free port on loopback.
+
+#![allow(clippy::print_stdout, reason = "a program for a terminal")]
+
+use std::env;
+use std::error::Error;
+use std::time::{Duration, Instant};
+
+use unisono::inspector::Inspector;
+use unisono::{Cluster, Config, Lww, RoleContext, RoleSpec};
+
+unisono::signals! {
+    /// What makes a node of this program busy, besides its CPU and its memory.
+    struct Load {
+        /// How full its queue is.
+        percent queue: 0.5,
+    }
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> Result<(), Box<dyn Error>> {
+    let work = |context: RoleContext| async move {
+        context.stopped().await;
+        Ok(())
+    };
+    let cluster = Cluster::builder().config(config()?).role_kind("worker", work).start().await?;
+
+    let (mut inspector, mut fragment) = (Inspector::new(&cluster).show_rows(), String::new());
+    if let Ok(token) = env::var("UNISONO_TOKEN") {
+        // A browser does not send this part of a link to the server.
+        fragment = format!("#token={token}");
+        inspector = inspector.token(token);
+    }
+    let inspector = inspector.serve(env::args().nth(1).as_deref().unwrap_or("127.0.0.1:0").parse()?)?;
+    println!("open {}/{fragment}", inspector.at());
+
+    tokio::select! {
+        failed = take_orders(&cluster) => failed?,
+        pressed = tokio::signal::ctrl_c() => pressed?,
+    }
+    cluster.leave().await?;
+    Ok(())
+}
+
+/// The environment replaces these settings.
+fn config() -> Result<Config, Box<dyn Error>> {
+    let mut config = Config::from_toml_str("cluster = 'shop'\nlabels = { zone = 'a' }")?;
+    let role = |name| RoleSpec::new(name).kind("worker");
+    config.roles = ["billing", "indexer", "mailer", "reports", "scheduler", "thumbnails"].map(role).into();
+    config.roles.extend([role("cache").count(2), role("checkout").count(2).spread_over("zone")]);
+    Ok(config.with_env(env::vars_os())?)
+}
+
+/// Writes a row and changes the load once a second, so that there is something to see.
+async fn take_orders(cluster: &Cluster) -> Result<(), Box<dyn Error>> {
+    cluster.wait_ready(Duration::from_secs(60)).await?;
+    let (orders, load) = (cluster.table::<String, Lww<String>>("orders")?, cluster.signals::<Load>()?);
+    let began = Instant::now();
+    for (place, item) in ["tea", "coffee", "cocoa"].into_iter().enumerate().cycle() {
+        orders.insert(&format!("{}/{place}", cluster.node()), &item.to_owned())?;
+        let wave = (began.elapsed().as_secs_f64() / 8.0 + f64::from(std::process::id())).sin();
+        load.percent_queue(50.0 + 40.0 * wave)?;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    Ok(())
+}

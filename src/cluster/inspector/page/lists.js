@@ -1,0 +1,134 @@
+//! The views that are lists: members, tables, discovery, events, the doctor and the recorder.
+
+import { h } from './dom.js';
+import {
+  answer, badge, bar, button, card, clock, condition, count, empty, filter, matching, number, paged, span, table,
+  timeline, to,
+} from './parts.js';
+import { ask, set, store } from './store.js';
+
+const chips = (texts) => (texts.length ? h('div.chips', texts.map((text) => h('span.chip', text))) : null);
+const labels = (member) => Object.entries(member.labels).map((label) => label.join('='));
+const protection = ({ protection: it }) => (it?.sealed ? `key ${it.sealed}` : it?.replaceAll('_', ' '));
+
+export const members = {
+  title: 'Members',
+  draw(state) {
+    const found = matching(state.members, (it) => [it.node, it.address, condition(it)[0], ...labels(it)]);
+    const measured = (name) => (it) => (it.is_self || it.liveness === 'down' ? null : span(it[name]));
+    return card(count(state.members.length, 'member'), filter('Filter members'),
+      table('members', found, (it) => it.replica, {
+        Node: (it) => [it.node, ' ', it.is_self && badge('this node', 'accent'), h('p.muted', it.address)],
+        State: (it) => [badge(...condition(it)), it.why && h('p.muted.why', it.why)],
+        Since: (it) => clock(it.since_ms),
+        'Round trip': measured('round_trip_ms'),
+        'Clock offset': measured('clock_offset_ms'),
+        'Row lag': measured('lag_ms'),
+        Protocol: (it) => it.protocol,
+        Traffic: protection,
+        Labels: (it) => chips(labels(it)),
+      }),
+      state.health != null && h('p.muted', `The health score of this node is ${state.health}; 0 is the best.`));
+  },
+};
+
+function bytes(size) {
+  const power = Math.min(3, Math.floor(Math.log2(size || 1) / 10));
+  return `${number(size / 1024 ** power)}\u00a0${['B', 'KiB', 'MiB', 'GiB'][power]}`;
+}
+
+const readRows = () => ask('rows', 'rows', { table: store.route.table, limit: 1000 });
+
+function rows() {
+  const summary = ({ rows, total }) =>
+    `${number(rows.length)} of ${count(total, 'row')} read. Keys and values are shown as their encoded bytes.`;
+  const draw = ({ rows }) =>
+    table('rows', matching(rows, Object.values), (row) => row.key, {
+      Key: (row) => h('code', row.key),
+      Value: (row) => h('code', row.value),
+    });
+  return [
+    h('p', h('a', { href: to('tables') }, '← All tables')),
+    card(`Rows of ${store.route.table}`, [filter('Filter these rows'), button('Refresh', readRows)],
+      answer('rows', summary, draw)),
+  ];
+}
+
+export const tables = {
+  title: 'Tables',
+  open: () => store.route.table && readRows(),
+  draw(state) {
+    if (store.route.table) return rows();
+    const largest = Math.max(...state.tables.map((it) => it.bytes));
+    return card(count(state.tables.length, 'table'), filter('Filter tables'),
+      table('tables', matching(state.tables, (it) => [it.name]), (it) => it.name, {
+        Table: ({ name }) => (state.shows_rows ? h('a', { href: to('tables', { table: name }) }, name) : name),
+        Form: (it) => `${it.form}, ${it.local ? 'on this node only' : 'replicated'}`,
+        Rows: (it) => number(it.rows),
+        Tombstones: (it) => number(it.tombstones),
+        Size: (it) => h('span.meter', bar(it.bytes / largest), bytes(it.bytes)),
+      }),
+      !state.shows_rows && h('p.muted', 'To see rows, start the inspector with ', h('code', 'show_rows'), '.'));
+  },
+};
+
+export const discovery = {
+  title: 'Discovery',
+  draw(state) {
+    if (state.discovery.length === 0) return card('Strategies', null, empty('This node uses no strategy.'));
+    const names = new Map(state.members.filter((it) => it.in_view).map((it) => [it.address, it.node]));
+    const named = (address) => (names.has(address) ? `${address} (${names.get(address)})` : address);
+    return state.discovery.map(({ name, found, found_ago_ms, error, failures, next_in_ms }) =>
+      card(name, error ? badge('failing', 'bad') : badge('no error', 'good'),
+        error && h('p.banner.bad', `${count(failures, 'lookup')} in a row failed: ${error}`),
+        h('p.muted',
+          found_ago_ms == null ? 'No result yet.' : `Last result ${span(found_ago_ms)} ago.`,
+          next_in_ms != null && ` Next lookup in ${span(next_in_ms)}.`),
+        chips(found.map(named))));
+  },
+};
+
+export const events = {
+  title: 'Events',
+  draw() {
+    const onchange = (event) => set(store.local, { onlyTrouble: event.target.checked });
+    const wanted = store.events.filter((it) => !store.local.onlyTrouble || ['warn', 'error'].includes(it.level));
+    const only = h('label.check', h('input', { type: 'checkbox', onchange }), 'Only warnings and errors');
+    return card('Newest first', [only, filter('Filter events')],
+      paged('events', matching(wanted, (it) => [it.text]).reverse(), 100, timeline));
+  },
+};
+
+export const doctor = {
+  title: 'Doctor',
+  draw() {
+    const tones = { error: 'bad', warning: 'warn', note: 'accent' };
+    const rank = (it) => Object.keys(tones).indexOf(it.severity);
+    const onclick = () => store.local.findings?.busy || ask('findings', 'doctor');
+    const finding = ({ check, severity, problem, remedy }) =>
+      h('li.node.finding', { class: tones[severity] },
+        h('div.head', h('h3', check.replaceAll('_', ' ')), badge(severity, tones[severity])),
+        h('p', problem), h('p', h('b', 'Remedy: '), remedy));
+    const summary = (all) => (all.length ? `${count(all.length, 'finding')}.` : 'No problem was found.');
+    const list = (shown) => h('ul.stack', shown.map(finding));
+    const draw = (all) => all.length > 0 && paged('findings', [...all].sort((a, b) => rank(a) - rank(b)), 50, list);
+    return card('Network and settings', h('button.primary', { type: 'button', onclick }, 'Run the checks'),
+      h('p.muted', 'The doctor sends probes to the other members, and checks ports, clocks, names and discovery.'),
+      answer('findings', summary, draw, 'Checking. This takes up to 5 seconds…'));
+  },
+};
+
+const readStory = () => ask('story', 'story');
+
+export const recorder = {
+  title: 'Recorder',
+  open: readStory,
+  draw() {
+    const draw = ({ entries }) => {
+      const all = entries.map((entry, id) => ({ ...entry, id, text: entry.what })).reverse();
+      return paged('entries', matching(all, (it) => [it.what, it.cause]), 100, timeline);
+    };
+    return card('The last minutes', [filter('Filter entries'), button('Refresh', readStory)],
+      answer('story', ({ node }) => `What the flight recorder of ${node} holds, newest first.`, draw));
+  },
+};

@@ -1,0 +1,112 @@
+//! The pieces that several views are made of.
+
+import { h } from './dom.js';
+import { set, store } from './store.js';
+
+const CLOCK = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' });
+const DAY = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'short' });
+const NUMBER = new Intl.NumberFormat('en', { maximumFractionDigits: 1 });
+
+export const number = (value) => (value >= 1e9 ? value.toExponential(1) : NUMBER.format(value));
+export const count = (value, word) => `${number(value)} ${word}${value === 1 ? '' : 's'}`;
+export const to = (view, parameters) => `#${new URLSearchParams({ view, ...parameters })}`;
+export const badge = (text, tone) => h('span.badge', { class: tone }, text);
+export const empty = (...text) => h('p.empty', text);
+export const button = (text, onclick) => h('button', { type: 'button', onclick }, text);
+export const bar = (share) => h('span.bar', h('span', { style: `width: ${(100 * share || 0).toFixed(1)}%` }));
+export const roleChip = (role, tone, note) =>
+  h('a.chip', { key: role, class: tone, href: to('roles', { role }) }, role, note && h('small', ` ${note}`));
+
+/** Local time, with the day unless it is today. */
+export function clock(ms) {
+  const isToday = new Date(ms).toDateString() === new Date().toDateString();
+  return isToday ? CLOCK.format(ms) : `${DAY.format(ms)} ${CLOCK.format(ms)}`;
+}
+
+export function span(ms) {
+  if (ms == null) return null;
+  const units = [[86400e3, 'd'], [3600e3, 'h'], [60e3, 'min'], [1e3, 's']];
+  const [size, unit] = units.find(([size]) => Math.abs(ms) >= size) ?? [1, 'ms'];
+  return `${number(ms / size)}\u00a0${unit}`;
+}
+
+export function groupBy(items, keyOf) {
+  const groups = new Map();
+  for (const item of items) {
+    const key = keyOf(item);
+    if (!groups.has(key)) groups.set(key, []);
+    groups.get(key).push(item);
+  }
+  return groups;
+}
+
+/** One word for the state of a member, and its colour. */
+export function condition(member) {
+  if (member.liveness !== 'alive') return [member.liveness, member.liveness === 'down' ? 'bad' : 'warn'];
+  if (member.health && member.health !== 'well') return [member.health, 'warn'];
+  return member.in_view ? ['alive', 'good'] : ['not in view', 'warn'];
+}
+
+export const card = (title, action, ...body) =>
+  h('section.card', h('div.head', h('h2', title), action), body);
+
+/** The field for the text that `matching` looks for. */
+export function filter(label) {
+  const oninput = (event) => set(store.local, { filter: event.target.value });
+  return h('input', { type: 'search', 'aria-label': label, placeholder: label, value: store.route.filter, oninput });
+}
+
+export function matching(items, wordsOf) {
+  const text = (store.local.filter ?? store.route.filter ?? '').trim().toLowerCase();
+  return text ? items.filter((item) => wordsOf(item).join(' ').toLowerCase().includes(text)) : items;
+}
+
+/** Draws the first `size` items, and a button for more. `what` names them, and is unique in its view. */
+export function paged(what, items, size, draw) {
+  if (items.length === 0) return empty(`No ${what} to show.`);
+  const shown = store.local[`shown ${what}`] ?? size;
+  const more = button(`More ${what}`, () => set(store.local, { [`shown ${what}`]: shown * 2 }));
+  const rest = items.length > shown && h('p.more', more, `${number(shown)} of ${number(items.length)} shown`);
+  return [draw(items.slice(0, shown)), rest];
+}
+
+/** `columns` maps each heading to the function for its cells. On a narrow screen each row becomes a block. */
+export function table(what, items, keyOf, columns) {
+  const all = Object.entries(columns);
+  const cell = (item, [label, draw], index) =>
+    index === 0 ? h('th', { scope: 'row' }, draw(item)) : h('td', { 'data-label': label }, draw(item) ?? '–');
+  const row = (item) => h('tr', { key: keyOf(item) }, all.map((column, index) => cell(item, column, index)));
+  return paged(what, items, 50, (shown) =>
+    h('table', { 'aria-label': what, class: all.length > 6 && 'wide' },
+      h('thead', h('tr', all.map(([label]) => h('th', { scope: 'col' }, label)))),
+      h('tbody', shown.map(row))));
+}
+
+/** What `ask` got. A screen reader hears the summary. */
+export function answer(name, summary, draw, waiting = 'Asking the node…') {
+  const { busy, data, error } = store.local[name] ?? {};
+  const text = busy ? waiting : error ? `Failed: ${error}` : data && summary(data);
+  return [h('p.answer', { role: 'status', class: error && 'bad' }, text), data && draw(data)];
+}
+
+/** Entries are `{ id, at_ms, text, level?, cause? }`. */
+export function timeline(entries) {
+  const entry = ({ id, at_ms, level, text, cause }) => {
+    const tone = { warn: 'warn', error: 'bad' }[level];
+    return h('li', { key: `${id} ${at_ms}`, class: tone },
+      h('span.time', `${clock(at_ms)}.${String(at_ms % 1000).padStart(3, '0')}`),
+      h('div', tone && [badge(level, tone), ' '], text, cause && h('p.muted', `Cause: ${cause}`)));
+  };
+  return h('ol.timeline', entries.map(entry));
+}
+
+/** An arrow for each pair of nodes, with the roles that go along it. */
+export function arrows(moves) {
+  const end = (node, otherwise) => h('span.end', { class: !node && 'none' }, node ?? otherwise);
+  const arrow = ([key, all]) =>
+    h('li', { key },
+      h('span.unseen', 'From '), end(all[0].from, 'new'),
+      h('span.arrow', all.map((move) => roleChip(move.role))),
+      h('span.unseen', ' to '), end(all[0].to, 'stopped'));
+  return h('ul.arrows', [...groupBy(moves, (move) => `${move.from ?? ''} ${move.to ?? ''}`)].map(arrow));
+}

@@ -1,0 +1,77 @@
+//! The roles, why each runs where it does, and what would move after a change.
+
+import { h } from './dom.js';
+import { answer, arrows, badge, bar, button, card, count, filter, matching, paged, table, to } from './parts.js';
+import { ask, store } from './store.js';
+
+const explain = () => ask('explanation', 'explain', { role: store.route.role });
+
+export const roles = {
+  title: 'Roles',
+  open: () => store.route.role && explain(),
+  draw: (state) => (store.route.role ? explanation() : [whatIf(state), list(state)]),
+};
+
+function list(state) {
+  const isOff = (role) => Boolean(role.unplaced) || role.running.length !== role.wanted;
+  const found = matching(state.roles, (role) => [role.name, role.kind, ...role.hosts.map((host) => host.node)]);
+  const host = ({ node, state }) =>
+    state === 'running' ? h('span.chip', node) : h('span.chip.warn', node, h('small', ` ${state}`));
+  return card(count(state.roles.length, 'role'), filter('Filter by role or node'),
+    h('p.muted', 'Open a role to see why it runs where it does.'),
+    table('roles', [...found].sort((a, b) => isOff(b) - isOff(a)), (role) => role.name, {
+      Role: (role) => h('a', { href: to('roles', { role: role.name }) }, role.name),
+      Kind: (role) => role.kind,
+      Running: (role) => badge(`${role.running.length} of ${role.wanted}`, isOff(role) ? 'warn' : 'good'),
+      Hosts: ({ hosts, unplaced }) =>
+        h('div.chips', hosts.slice(0, 6).map(host), hosts.length > 6 && `+${hosts.length - 6} more`, unplaced),
+    }));
+}
+
+function explanation() {
+  const summary = ({ data }) =>
+    `${count(data.spec.count, 'instance')} asked for, ${data.wanted} can run, ${data.assigned} assigned. ` +
+    `The members have ${data.converged ? '' : 'not yet '}agreed on this.`;
+  const draw = ({ data, reasons, held_back, text }) => {
+    const busiest = Math.max(...data.candidates.map((one) => one.busy));
+    return [
+      held_back && h('p.banner.warn', `Held back: ${held_back}.`),
+      h('p.muted', 'The hosts come first, then the other nodes in the order in which they would get it.'),
+      table('candidates', data.candidates.map((one, at) => ({ ...one, why: reasons[at] })), (one) => one.node, {
+        Node: (one) => [one.node, ' ', one.placement && badge('host', 'good')],
+        Reason: (one) => one.why,
+        Roles: (one) => `${one.hosted} (fair share ${data.cap})`,
+        Busy: (one) => h('span.meter', bar(one.busy / busiest), one.busy),
+        ...(data.spec.spread_over && { Zone: (one) => one.zone }),
+      }),
+      h('details', h('summary', 'As text, with fencing tokens'), h('pre', text)),
+    ];
+  };
+  return [
+    h('p', h('a', { href: to('roles') }, '← All roles')),
+    card(`Why ${store.route.role} runs where it does`, button('Refresh', explain), answer('explanation', summary, draw)),
+  ];
+}
+
+function whatIf(state) {
+  const onsubmit = (event) => {
+    event.preventDefault();
+    const { role, instances, ...nodes } = Object.fromEntries(new FormData(event.target));
+    const changes = Object.entries({ ...nodes, count: role && `${role}=${instances}` });
+    ask('outcome', 'what-if', changes.filter(([, value]) => value));
+  };
+  const field = (label, name, tag, attributes, ...children) =>
+    h('div', h('label', { for: name }, label), h(tag, { id: name, name, ...attributes }, children));
+  const option = (value) => h('option', { key: value, value }, value);
+  const inView = state.members.filter((member) => member.in_view).map((member) => option(member.node));
+  const summary = (moves) => (moves.length ? `${count(moves.length, 'instance')} would change.` : 'Nothing would move.');
+  return card('What if…', h('span.muted', 'This changes nothing in the cluster.'),
+    h('form.fields', { onsubmit, autocomplete: 'off' },
+      field('This node goes', 'without', 'select', {}, h('option', { value: '' }, 'none'), inView),
+      field('A new node joins', 'with', 'input', { placeholder: 'its name' }),
+      field('This role changes', 'role', 'input', { placeholder: 'its name', list: 'names' }),
+      field('To this count', 'instances', 'input', { type: 'number', min: 0, value: 2, required: true }),
+      h('button.primary', 'Show moves'),
+      h('datalist', { id: 'names' }, state.roles.slice(0, 200).map((role) => option(role.name)))),
+    answer('outcome', summary, (moves) => moves.length > 0 && paged('moves', moves, 30, arrows)));
+}
