@@ -12,8 +12,9 @@
 
 use std::env;
 use std::error::Error;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use tokio::time::Instant;
 use unisono::inspector::Inspector;
 use unisono::{Cluster, Config, Lww, RoleContext, RoleSpec};
 

@@ -25,7 +25,10 @@ export async function withPage(browser, link, body, expected = /^$/) {
   const page = await browser.newPage({ viewport: { width: 1440, height: 900 } });
   const [faults, base] = [[], new URL('.', link).href];
   page.on('pageerror', (error) => faults.push(error.stack));
-  page.on('console', (line) => line.type() === 'error' && !expected.test(line.text()) && faults.push(line.text()));
+  page.on('console', (line) => {
+    const text = `${line.text()} at ${line.location().url}`;
+    if (line.type() === 'error' && !expected.test(text)) faults.push(text);
+  });
   page.on('request', (request) => request.url().startsWith(base) || faults.push(`asked for ${request.url()}`));
   if (UNISONO_PAGE) {
     await page.route(/\.(js|css)$/, (it) => it.fulfill({ path: join(UNISONO_PAGE, basename(it.request().url())) }));

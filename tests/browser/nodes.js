@@ -44,17 +44,19 @@ export async function until(node, holds) {
   }
 }
 
-/** Starts nodes, and waits until they agree and each hosts a role. */
+/** Starts nodes, and waits until they agree and all roles run. */
 export async function startCluster(t, names, optionsOf = () => ({})) {
   const nodes = [];
   for (const [index, name] of names.entries()) {
     const { host, settings } = optionsOf(index);
     const LABELS = `zone=${'ab'[index % 2]}`;
-    nodes.push(await startNode(t, name, { peer: nodes[0], host, settings: { LABELS, ...settings } }));
+    nodes.push(await startNode(t, name, { peer: nodes[0], host, settings: { LABELS, BALANCE: 'off', ...settings } }));
+    // So the second node has the second instances, whatever the loads are.
+    if (index === 1) await until(nodes[0], ({ roles }) => roles.every((role) => role.running.length === role.wanted));
   }
-  await until(nodes[0], ({ agreed, roles }) =>
+  await until(nodes[0], ({ agreed, members, roles }) =>
     agreed && roles.every((role) => `${role.running}` === `${role.assigned}`) &&
-    names.every((name) => roles.some((role) => role.running.includes(name))));
+    members.filter((member) => member.in_view).length === names.length);
   return nodes;
 }
 

@@ -31,8 +31,8 @@ const VIEWS = {
     await press(page, 'Show moves');
     await see(page, '.answer', 'harry is in view already');
     await page.getByLabel('A new node joins').clear();
-    await page.getByLabel('This node goes').selectOption('gary');
-    await page.getByLabel('This role changes').fill('cache');
+    await page.getByLabel('A node goes').selectOption('gary');
+    await page.getByLabel('A role changes').fill('cache');
     await page.getByLabel('To this count').fill('1');
     await press(page, 'Show moves');
     await see(page, '.arrows li', /From gary.* to [lh]arry/);
@@ -64,6 +64,7 @@ const VIEWS = {
   },
   async events(page) {
     await visit(page, 'Events');
+    await page.getByRole('searchbox').fill('joined');
     await see(page, '.timeline li', /harry.*joined/);
   },
   async doctor(page) {
@@ -86,7 +87,7 @@ test('every view shows the cluster, fits the screen and is accessible', async (t
     for (const [name, check] of Object.entries(VIEWS)) {
       await t.test(name, () => check(page, nodes).then(() => checkLook(page, name)));
     }
-  });
+  }, /status of 400.*what-if/);
 });
 
 test('a kill is seen within a second, with the moves that it caused', async (t) => {
@@ -107,6 +108,10 @@ test('a kill is seen within a second, with the moves that it caused', async (t) 
     await see(page, '.moved', /gary.*down.*From gary.* to [lh]arry/);
     assert.deepEqual(await texts(page, '.split, .banner'), []);
     await checkLook(page, 'kill');
+    await visit(page, 'Events');
+    await page.getByLabel('Only problems').check();
+    await page.getByText(/harry.*joined/).waitFor({ state: 'detached' });
+    await see(page, '.timeline li.bad', 'gary went down');
   });
 });
 
@@ -117,7 +122,6 @@ test('a netsplit is shown as two sides until it heals', { skip: noHosts }, async
   await withPage(browser, nodes[0].link, async (page) => {
     await see(page, '.value', '4 of 4');
     cut();
-    // Some nodes notice the silence themselves, and the others are told.
     for (const node of nodes) await until(node, (state) => state.split?.silent.length === 2);
     await see(page, '[role=alert]', /Netsplit.*2 members/);
     assert.deepEqual(await texts(page.getByLabel('This side'), 'h3'), ['harry', 'larry']);
@@ -212,7 +216,10 @@ test('100 members and 1,000 roles with long names fit, under a nested path', asy
   await withPage(browser, link, async (page) => {
     for (const view of ['Overview', 'Members', 'Tables', 'Load', 'Discovery', 'Doctor', 'Roles']) {
       await visit(page, view);
-      if (view === 'Doctor') await press(page, 'Run the checks').then(() => see(page, '.finding:first-child', 'error'));
+      if (view === 'Doctor') {
+        await press(page, 'Run the checks');
+        await see(page, '.finding:first-child', 'error');
+      }
       await see(page, 'main', '<u>');
       assert.equal(await page.locator('u').count(), 0);
       assert((await page.locator('*').count()) < 2000, `${view} draws too much`);

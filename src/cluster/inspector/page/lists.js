@@ -3,7 +3,7 @@
 import { h } from './dom.js';
 import {
   answer, badge, bar, button, card, clock, condition, count, empty, filter, matching, number, paged, span, table,
-  timeline, to,
+  timeline, to, trouble,
 } from './parts.js';
 import { ask, set, store } from './store.js';
 
@@ -37,6 +37,9 @@ function bytes(size) {
   return `${number(size / 1024 ** power)}\u00a0${['B', 'KiB', 'MiB', 'GiB'][power]}`;
 }
 
+/** Escaped bytes are faint, so that the text between them stands out. */
+const encoded = (text) => h('code', text.split(/((?:\\x\w\w)+)/).map((it, at) => (at % 2 ? h('span.muted', it) : it)));
+
 const readRows = () => ask('rows', 'rows', { table: store.route.table, limit: 1000 });
 
 function rows() {
@@ -44,8 +47,8 @@ function rows() {
     `${number(rows.length)} of ${count(total, 'row')} read. Keys and values are shown as their encoded bytes.`;
   const draw = ({ rows }) =>
     table('rows', matching(rows, Object.values), (row) => row.key, {
-      Key: (row) => h('code', row.key),
-      Value: (row) => h('code', row.value),
+      Key: (row) => encoded(row.key),
+      Value: (row) => encoded(row.value),
     });
   return [
     h('p', h('a', { href: to('tables') }, '← All tables')),
@@ -92,8 +95,8 @@ export const events = {
   title: 'Events',
   draw() {
     const onchange = (event) => set(store.local, { onlyTrouble: event.target.checked });
-    const wanted = store.events.filter((it) => !store.local.onlyTrouble || ['warn', 'error'].includes(it.level));
-    const only = h('label.check', h('input', { type: 'checkbox', onchange }), 'Only warnings and errors');
+    const wanted = store.events.filter((it) => !store.local.onlyTrouble || trouble(it));
+    const only = h('label.check', h('input', { type: 'checkbox', onchange }), 'Only problems');
     return card('Newest first', [only, filter('Filter events')],
       paged('events', matching(wanted, (it) => [it.text]).reverse(), 100, timeline));
   },

@@ -6,8 +6,9 @@ import {
 } from './parts.js';
 import { store } from './store.js';
 
-/** Maximum number of roles that are drawn in one member. */
-const CHIPS = 8;
+/** Maximum number of roles that are drawn in one member, and of the letters in their names. */
+const CHIPS = 10;
+const LETTERS = 140;
 /** How long a role is marked after its move. */
 const MOVED_MS = 60000;
 /** Moves with one cause within this time are drawn together. */
@@ -68,7 +69,7 @@ function hosts(state) {
 function memberBox(state) {
   const instances = state.roles.flatMap((role) => role.hosts.map((host) => ({ ...host, role: role.name })));
   const hosted = groupBy(instances, (instance) => instance.node);
-  const recent = state.moves.filter((move) => move.from && move.from !== move.to && state.at_ms - move.at_ms < MOVED_MS);
+  const recent = state.moves.filter((it) => it.from && it.from !== it.to && state.at_ms - it.at_ms < MOVED_MS);
   const moved = new Set(recent.map((move) => `${move.to} ${move.role}`));
   const scores = new Map(state.load.map((load) => [load.node, load.score]));
   const highest = Math.max(...scores.values());
@@ -79,13 +80,16 @@ function memberBox(state) {
   return (member) => {
     const { node, in_view } = member;
     const [roles, score] = [(in_view && hosted.get(node)) || [], scores.get(node)];
+    let letters = 0;
+    const shown = roles.slice(0, CHIPS).filter(({ role }) => (letters += role.length) <= LETTERS);
+    const more = roles.length - shown.length;
     const facts = [member.is_self && 'this node', member.zone && `zone ${member.zone}`, member.address];
     return h('li.node', { key: member.replica, class: member.liveness },
       h('div.head', h('h3', node), badge(...condition(member))),
       h('p.muted', facts.filter(Boolean).join(' · ')),
       h('div.chips',
-        roles.slice(0, CHIPS).map(chip),
-        roles.length > CHIPS && h('a.chip', { href: to('roles', { filter: node }) }, `+${roles.length - CHIPS} more`),
+        shown.map(chip),
+        more > 0 && h('a.chip', { href: to('roles', { filter: node }) }, `+${more} more`),
         roles.length === 0 && h('p.muted', member.why ?? 'No roles')),
       in_view && score != null && h('p.meter', 'Load', bar(score / highest), number(score)));
   };

@@ -89,13 +89,18 @@ export function answer(name, summary, draw, waiting = 'Asking the node…') {
   return [h('p.answer', { role: 'status', class: error && 'bad' }, text), data && draw(data)];
 }
 
+/** One word for an event that needs attention, or nothing. */
+export const trouble = ({ level, data }) =>
+  data?.event === 'down' ? 'down' : { warn: 'warning', error: 'error' }[level];
+
 /** Entries are `{ id, at_ms, text, level?, cause? }`. */
 export function timeline(entries) {
-  const entry = ({ id, at_ms, level, text, cause }) => {
-    const tone = { warn: 'warn', error: 'bad' }[level];
+  const entry = ({ id, at_ms, text, cause, ...event }) => {
+    const word = trouble(event);
+    const tone = word && (word === 'warning' ? 'warn' : 'bad');
     return h('li', { key: `${id} ${at_ms}`, class: tone },
       h('span.time', `${clock(at_ms)}.${String(at_ms % 1000).padStart(3, '0')}`),
-      h('div', tone && [badge(level, tone), ' '], text, cause && h('p.muted', `Cause: ${cause}`)));
+      h('div', tone && [badge(word, tone), ' '], text, cause && h('p.muted', `Cause: ${cause}`)));
   };
   return h('ol.timeline', entries.map(entry));
 }

@@ -49,7 +49,8 @@ function explanation() {
   };
   return [
     h('p', h('a', { href: to('roles') }, '← All roles')),
-    card(`Why ${store.route.role} runs where it does`, button('Refresh', explain), answer('explanation', summary, draw)),
+    card(`Why ${store.route.role} runs where it does`, button('Refresh', explain),
+      answer('explanation', summary, draw)),
   ];
 }
 
@@ -64,12 +65,12 @@ function whatIf(state) {
     h('div', h('label', { for: name }, label), h(tag, { id: name, name, ...attributes }, children));
   const option = (value) => h('option', { key: value, value }, value);
   const inView = state.members.filter((member) => member.in_view).map((member) => option(member.node));
-  const summary = (moves) => (moves.length ? `${count(moves.length, 'instance')} would change.` : 'Nothing would move.');
+  const summary = ({ length }) => (length ? `${count(length, 'instance')} would change.` : 'Nothing would move.');
   return card('What if…', h('span.muted', 'This changes nothing in the cluster.'),
     h('form.fields', { onsubmit, autocomplete: 'off' },
-      field('This node goes', 'without', 'select', {}, h('option', { value: '' }, 'none'), inView),
+      field('A node goes', 'without', 'select', {}, h('option', { value: '' }, 'none'), inView),
       field('A new node joins', 'with', 'input', { placeholder: 'its name' }),
-      field('This role changes', 'role', 'input', { placeholder: 'its name', list: 'names' }),
+      field('A role changes', 'role', 'input', { placeholder: 'its name', list: 'names' }),
       field('To this count', 'instances', 'input', { type: 'number', min: 0, value: 2, required: true }),
       h('button.primary', 'Show moves'),
       h('datalist', { id: 'names' }, state.roles.slice(0, 200).map((role) => option(role.name)))),
