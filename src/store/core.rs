@@ -262,7 +262,8 @@ impl Core {
         if slot.table.names_departed() {
             self.note_fading(slot.key, after.is_some_and(|mark| !mark.removal));
         }
-        if before.map(|mark| mark.rank()) != after.map(|mark| mark.rank())
+        let is_other_value = || former.as_ref().and_then(Record::value) != record.as_ref().and_then(Record::value);
+        if (before.map(|mark| mark.rank()) != after.map(|mark| mark.rank()) || is_other_value())
             && let Some(table) = slot.table.watched()
         {
             let (old, new) =
@@ -293,7 +294,7 @@ impl Core {
         } else {
             by(&mut self.stats.live, 1);
             self.count_expiry(slot, record, present);
-            hash::row_hash(slot.place, &record.mark())
+            hash::row_hash(slot.place, &record.mark(), record.value().unwrap_or_default())
         }
     }
 }

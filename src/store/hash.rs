@@ -16,15 +16,15 @@ pub(super) fn place(table_hash: u64, key: &[u8]) -> u64 {
     xxh3_64_with_seed(key, table_hash)
 }
 
-/// The hash of one live row, over table, key (both in `place`), dot and rank; never over the value.
-pub(super) fn row_hash(place: u64, entry: &Mark) -> u64 {
+/// The hash of one live row, over table, key (both in `place`), dot, rank and value.
+pub(super) fn row_hash(place: u64, entry: &Mark, value: &[u8]) -> u64 {
     let mut bytes = [0; 41];
     let words = [place, entry.dot.replica.0, entry.dot.seq, entry.rank_time.0, entry.rank_author.0];
     for (slot, word) in bytes.chunks_exact_mut(8).zip(words) {
         slot.copy_from_slice(&word.to_le_bytes());
     }
     bytes[40] = u8::from(entry.removal);
-    xxh3_64(&bytes)
+    xxh3_64_with_seed(&bytes, xxh3_64(value))
 }
 
 /// A hash of a list of numbers.

@@ -164,8 +164,11 @@ impl Core {
         self.observe(now, mark, merged);
         let record = self.aged(now, row.record());
         let last = is_broken(Rule::ArrivalWins);
+        // Only a forgery or a copied process gives one write two values. The greater one wins.
+        let is_greater = || slot.entry().is_some_and(|held| record.value() > held.value.as_deref());
+        let wins = |current: Mark| record.mark().beats(&current) || (!current.beats(&record.mark()) && is_greater());
         match slot.mark() {
-            Some(current) if !last && !record.mark().beats(&current) => self.tell_conflict(slot, row),
+            Some(current) if !last && !wins(current) => self.tell_conflict(slot, row),
             _ => self.set(slot, Some(record), Origin::Remote(mark.dot.replica)),
         }
     }

@@ -157,7 +157,7 @@ fn a_test_cluster_behaves_the_same_when_it_records_and_a_restart_keeps_the_file(
 }
 
 #[test]
-fn a_changed_value_diverges_at_the_step_that_sends_it() {
+fn a_changed_value_diverges_at_the_step_that_writes_it() {
     let scratch = Scratch::new("changed");
     simulate(into(&scratch));
     let mut bytes = std::fs::read(scratch.join("larry")).unwrap();
@@ -167,7 +167,7 @@ fn a_changed_value_diverges_at_the_step_that_sends_it() {
     let mut steps = Vec::new();
     let result = replay(scratch.join("larry"), |step| steps.push(step.what.clone()));
     let Err(ReplayError::Diverged(diverged)) = result else { panic!("{result:?}") };
-    assert_eq!(Some(diverged.step - 1), steps.iter().position(|step| step.contains("XRIVER")), "{diverged}");
+    assert_eq!(Some(diverged.step), steps.iter().position(|step| step.contains("XRIVER")), "{diverged}");
 }
 
 #[test]

@@ -48,7 +48,11 @@ fn recomputed(store: &Arc<Store>) -> BucketHashes {
         let place = hash::place(hash::table_hash(&row.table), &row.key);
         let buckets = if row.table.is_owner() { &mut hashes.owners } else { &mut hashes.rows };
         let bucket = &mut buckets[buckets::bucket_of(row.table.is_owner(), place)];
-        *bucket = bucket.wrapping_add(hash::row_hash(place, &row.entry.mark()));
+        *bucket = bucket.wrapping_add(hash::row_hash(
+            place,
+            &row.entry.mark(),
+            row.entry.value.as_deref().unwrap_or_default(),
+        ));
     }
     hashes
 }
@@ -115,7 +119,7 @@ fn digests_are_stable() {
     put(&store, 1_000, "k", "v");
     store.put_own(at(1_000), &name("@load"), b"cpu", b"7").unwrap();
     let Digest { root, owners, .. } = store.digest();
-    assert_eq!((root, owners), (13_811_704_878_227_482_046, 3_189_658_230_528_841_328));
+    assert_eq!((root, owners), (166_843_416_509_341_316, 2_112_159_799_708_525_655));
 }
 
 #[test]
