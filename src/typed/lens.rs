@@ -162,11 +162,7 @@ fn encode<T: Serialize + ?Sized>(what: &'static str, item: &T) -> Result<Vec<u8>
 }
 
 fn decode<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T, RowError> {
-    match postcard::take_from_bytes(bytes) {
-        Ok((item, [])) => Ok(item),
-        Ok((_, rest)) => Err(RowError::Decode { what, why: format!("{} bytes are left over", rest.len()) }),
-        Err(error) => Err(RowError::Decode { what, why: error.to_string() }),
-    }
+    super::bounded::from_compact(bytes).map_err(|why| RowError::Decode { what, why })
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@
 //! here awaits, or knows which node it runs on. [`cluster::Table`](crate::Table) adds the name of the table,
 //! the store and the clock.
 
+mod bounded;
 mod encoding;
 mod gathered;
 mod groups;
@@ -24,6 +25,7 @@ mod strict;
 mod value;
 mod view;
 
+pub(crate) use bounded::from_compact;
 pub use encoding::{Compact, Encoding, Named, compact};
 pub use gathered::Gathered;
 pub use groups::{Groups, fold, shares};

@@ -86,10 +86,8 @@ pub(super) fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, String> 
 
 /// Decodes a value.
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    match postcard::take_from_bytes(bytes) {
-        Ok((value, [])) => Ok(value),
-        _ => Err(format!("{} bytes that are no {}", bytes.len(), std::any::type_name::<T>())),
-    }
+    crate::typed::from_compact(bytes)
+        .map_err(|_| format!("{} bytes that are no {}", bytes.len(), std::any::type_name::<T>()))
 }
 
 /// Puts a header and an encoded value together.
