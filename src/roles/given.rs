@@ -19,11 +19,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Affected, Assignment, FencingToken, Holding, InstanceId, Picture};
 use crate::id::ReplicaId;
-use crate::time::Stamp;
+use crate::time::{Now, Stamp};
 
 /// The highest valid stamp of a token (the year 6429). No clock reaches it. Higher stamps are invalid, because no token
 /// could be above the highest of them.
 pub(super) const LAST_TOKEN: Stamp = Stamp(u64::MAX / 2);
+
+/// Whether new tokens have to be above this one. The limit is 2,229 years ahead, which no wrong clock reaches, and moves
+/// with the clock. At a fixed limit, the successors of a forged token would be beyond it, and so would all be equal.
+pub(crate) fn is_plausible(now: Now, token: FencingToken, started: InstanceId) -> bool {
+    token.stamp.max(started.stamp).as_millis() <= now.wall_ms.saturating_add(LAST_TOKEN.as_millis() / 2)
+}
 
 /// Marks the row of a token that replaces removed lower rows. It is stored instead of the start of the instance.
 pub(crate) const ENDED: Stamp = Stamp(0);

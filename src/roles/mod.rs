@@ -40,7 +40,7 @@ pub(crate) use broken::assign_broken;
 pub use change::{Outranked, RoleChange, RoleOrigin};
 pub use claim::{Claim, ClaimState, FencingToken, InstanceId};
 pub use given::Given;
-pub(crate) use given::{ENDED, split_token_key, token_key};
+pub(crate) use given::{ENDED, is_plausible, split_token_key, token_key};
 pub(crate) use picture::claims_of;
 pub use picture::{Candidate, Holding, Picture};
 pub use spec::{Handover, PartitionPolicy, Restarts, RoleSpec, RoleSpecError};

@@ -176,7 +176,7 @@ impl RoleManager {
     pub(in crate::engine) fn refresh(&mut self, cx: &Context) {
         let Self { system, supervisor, .. } = self;
         // This includes claims of owners outside the view: every new token has to be above theirs.
-        system.refresh(&cx.store, |role, token, started| supervisor.see(role, token, started));
+        system.refresh(cx.now, &cx.store, |role, token, started| supervisor.see(role, token, started));
     }
 
     /// Reports the fingerprint at once. In a large cluster, frequent reports are delayed, and no member reports

@@ -9,9 +9,10 @@ use crate::convergence::Fingerprint;
 use crate::engine::message::{AGREE, CLAIMS, MEMBERS, MemberInfo, ROLES, TOKENS};
 use crate::engine::role_rows::{self, RoleRows};
 use crate::id::ReplicaId;
-use crate::roles::{Affected, Claim, FencingToken, Given, InstanceId, split_token_key};
+use crate::roles::{Affected, Claim, FencingToken, Given, InstanceId, is_plausible, split_token_key};
 use crate::signals;
 use crate::store::{Key, Store, TableName, split_owner_key};
+use crate::time::Now;
 use crate::wire;
 
 /// The names of the system tables.
@@ -105,12 +106,19 @@ impl System {
         self.stale = StaleTables::All;
     }
 
-    /// Reads the rows that may have changed. Calls `see` for every token in them, in a claim or in its own row.
-    pub(in crate::engine) fn refresh(&mut self, store: &Store, mut see: impl FnMut(&str, FencingToken, InstanceId)) {
+    /// Reads the rows that may have changed. Calls `see` for every plausible token, in a claim or in its own row.
+    pub(in crate::engine) fn refresh(
+        &mut self,
+        now: Now,
+        store: &Store,
+        mut see: impl FnMut(&str, FencingToken, InstanceId),
+    ) {
         let known = &mut self.known;
         let mut see = |role: &str, token: FencingToken, started: InstanceId| {
-            known.learn(role, token, started);
-            see(role, token, started);
+            if is_plausible(now, token, started) {
+                known.learn(role, token, started);
+                see(role, token, started);
+            }
         };
         match std::mem::replace(&mut self.stale, StaleTables::Rows(BTreeSet::new())) {
             StaleTables::Rows(rows) => {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Supervisor;
-use crate::roles::given::LAST_TOKEN;
+use crate::roles::given::{LAST_TOKEN, is_plausible};
 use crate::roles::{Affected, FencingToken, InstanceId, Picture};
 use crate::sabotage::{Rule, is_broken};
 use crate::time::{Now, Stamp};
@@ -61,7 +61,9 @@ impl Supervisor {
     }
 
     pub(super) fn remember_tokens(&mut self, now: Now, picture: &Picture<'_>, affected: &Affected) {
-        for holding in picture.claims_on(affected) {
+        for holding in
+            picture.claims_on(affected).iter().filter(|it| is_plausible(now, it.claim.token, it.claim.started))
+        {
             self.see(&holding.role, holding.claim.token, holding.claim.started);
         }
         // The entries are checked only when their number has doubled, so the cost per change is very small.
