@@ -6,6 +6,7 @@
 mod architecture;
 mod at_rest;
 mod attacks;
+mod bad_inputs;
 mod canaries;
 mod clocks;
 #[cfg(feature = "clouds")]

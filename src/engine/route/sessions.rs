@@ -5,6 +5,7 @@ use crate::engine::members::LARGE_CLUSTER;
 use crate::engine::message::{Have, Purpose};
 use crate::engine::replication::sessions::PullEnd;
 use crate::engine::table::StreamPhase;
+use crate::engine::transport::contact::Spread;
 use crate::engine::{Engine, StreamId};
 use crate::id::ReplicaId;
 use crate::membership::MemberRecord;
@@ -32,10 +33,19 @@ impl Engine {
         &mut self,
         peer: ReplicaId,
         roster: Option<Roster>,
-        members: Option<Vec<MemberRecord>>,
+        mut members: Option<Vec<MemberRecord>>,
     ) {
         let now = self.cx.now.instant;
         if self.cx.formed() {
+            if let Some(records) = members.as_mut().filter(|_| !self.members.roster.is_admitted(peer)) {
+                // A stranger speaks only for itself and for its roster. Other processes have to answer first.
+                let is_vouched = |run| run == peer || roster.as_ref().is_some_and(|roster| roster.get(run).is_some());
+                let mut others = records.extract_if(.., |record| !is_vouched(record.identity.replica)).collect();
+                for record in self.transport.take_unproved(&self.cx, &self.members, &mut others) {
+                    self.transport.verify(&mut self.cx, &self.members, record, Spread::Gossip);
+                }
+                records.append(&mut others);
+            }
             self.members.swim.exchanged(now, peer, members);
         } else {
             self.members.swim.joined(now, peer, members);

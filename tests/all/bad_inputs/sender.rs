@@ -1,0 +1,135 @@
+//! A raw UDP socket that sends to one node, and seals if it has a key.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::net::UdpSocket;
+use tokio::time::timeout;
+use unisono::ReplicaId;
+use unisono::internal::seal::{Endpoint, Header, Packet, SealId, kind};
+use unisono::internal::time::Now;
+use unisono::internal::wire::{self, Envelope};
+use unisono::security::Key;
+use unisono::testkit::Rng;
+
+use super::TIMEOUT;
+use super::forge::{MESSAGE, PING, PONG, STRANGER, Voice, now};
+use super::nodes::Nodes;
+
+/// So many datagrams fit the smallest buffer of a socket.
+const BATCH: usize = 32;
+
+/// The pause before a ping is repeated.
+const AGAIN: Duration = Duration::from_millis(250);
+
+pub(super) struct Sender {
+    socket: UdpSocket,
+    to: SocketAddr,
+    cluster: String,
+    /// Only opens answers. Datagrams are sealed by hand, so that any header is possible.
+    endpoint: Endpoint,
+    receiver: SealId,
+    counter: u64,
+}
+
+impl Sender {
+    /// A new process that has had an answer from this node.
+    pub(super) async fn new(nodes: &Nodes, to: usize) -> Self {
+        let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        let random = ReplicaId(Rng::new(now().0).next());
+        let endpoint = Endpoint::new(Now::default(), random, socket.local_addr().unwrap(), nodes.keys());
+        let (to, cluster) = (nodes.all[to].address(), nodes.name.clone());
+        let mut sender = Self { socket, to, cluster, endpoint, receiver: SealId(1), counter: 0 };
+        sender.greet().await;
+        sender.ping().await;
+        sender
+    }
+
+    pub(super) fn address(&self) -> SocketAddr {
+        self.socket.local_addr().unwrap()
+    }
+
+    /// A header with the next counter.
+    pub(super) fn header(&mut self) -> Header {
+        self.counter += 1;
+        Header { kind: kind::DATA, sender: self.endpoint.id(), receiver: self.receiver, counter: self.counter }
+    }
+
+    pub(super) fn seal_with(&mut self, key: &Key, plain: &[u8]) -> Bytes {
+        self.header().seal(std::slice::from_ref(key), &self.cluster, &[&[0], plain])
+    }
+
+    /// A datagram as a member would send it: sealed if the cluster has a key.
+    pub(super) fn protect(&mut self, plain: &Bytes) -> Bytes {
+        let key = self.endpoint.keys().keys().first().cloned();
+        key.map_or_else(|| plain.clone(), |key| self.seal_with(&key, plain))
+    }
+
+    /// Sends datagrams as they are, and waits until the node has handled them.
+    pub(super) async fn raw(&mut self, datagrams: &[Bytes]) {
+        for batch in datagrams.chunks(BATCH) {
+            for datagram in batch {
+                self.socket.send_to(datagram, self.to).await.unwrap();
+            }
+            self.ping().await;
+        }
+    }
+
+    /// Sends datagrams to the engine, and waits until it has handled them.
+    pub(super) async fn send(&mut self, datagrams: &[Bytes]) {
+        for batch in datagrams.chunks(BATCH) {
+            let batch: Vec<_> = batch.iter().map(|plain| self.protect(plain)).collect();
+            self.raw(&batch).await;
+        }
+    }
+
+    /// Returns the answer of the engine to a ping, as it was on the wire.
+    pub(super) async fn ping(&mut self) -> Bytes {
+        let number = self.header().counter | 1 << 31;
+        let ping = Voice::new(&self.cluster, STRANGER).message(&(PING, number << 32));
+        let ask = async {
+            loop {
+                let ping = self.protect(&ping);
+                self.socket.send_to(&ping, self.to).await.unwrap();
+                if let Ok(Some(answer)) = timeout(AGAIN, self.answer(number)).await {
+                    return answer;
+                }
+                self.greet().await;
+            }
+        };
+        timeout(TIMEOUT, ask).await.expect("the node answers a ping")
+    }
+
+    async fn greet(&mut self) {
+        if !self.endpoint.keys().is_empty() {
+            let header = Header { kind: kind::GREETING, receiver: SealId::ANY, ..self.header() };
+            let greeting = header.seal(self.endpoint.keys().keys(), &self.cluster, &[&[0; 41]]);
+            self.socket.send_to(&greeting, self.to).await.unwrap();
+        }
+    }
+
+    /// `None` if the node has another seal id than the ping named.
+    async fn answer(&mut self, number: u64) -> Option<Bytes> {
+        let mut buffer = [0; wire::MAX_DATAGRAM];
+        loop {
+            let (length, from) = self.socket.recv_from(&mut buffer).await.unwrap();
+            let bytes = Bytes::copy_from_slice(&buffer[..length]);
+            match Packet::read(&bytes).map(|packet| packet.header) {
+                _ if from != self.to => continue,
+                Ok(header) if header.sender != self.receiver => {
+                    self.receiver = header.sender;
+                    return None;
+                }
+                Ok(header) if header.kind != kind::DATA => continue,
+                _ => {}
+            }
+            if let Some((_, plain)) = self.endpoint.receive(from, bytes.clone())
+                && let Ok((Envelope { kind: MESSAGE, .. }, body)) = Envelope::split(&plain)
+                && matches!(wire::decode::<(u8, u64)>(body), Ok((PONG, pair)) if pair >> 32 == number)
+            {
+                return Some(bytes);
+            }
+        }
+    }
+}
