@@ -235,3 +235,17 @@ async fn the_hop_limit_is_found_if_only_tokens_are_lost() {
     assert_finds(&limited, &[(Check::HopLimit, "hop limit to 2")]);
     assert_finds(&[sound, silent].concat(), &[]);
 }
+
+#[test]
+fn a_path_that_opens_during_the_examination_is_not_reported_as_blocked() {
+    TestCluster::run_seeds(0..4, |cluster| async move {
+        let [larry, ..] = three(&cluster, cluster.seed() % 2 == 1).await;
+        let add = |rule: Rule| cluster.network().add(rule.from(&[cluster.index("larry")]).to(&[cluster.index("gary")]));
+        let faults = [Rule::no_datagrams(), Rule::streams_refused()].map(add);
+        let heal = async move {
+            tokio::time::sleep(SECOND).await;
+            drop(faults);
+        };
+        assert_finds(&tokio::join!(larry.doctor(), heal).0.unwrap(), &[]);
+    });
+}

@@ -97,6 +97,8 @@ export async function startHosts(t) {
   const all = (script) => hosts.forEach((host, index) => host.run(script.replace('HOST', index + 1)));
   hosts[0].run(`ip link add wire type veth peer name wire netns ${hosts[1].pid}`);
   all('ip address add 10.9.0.HOST/24 brd + dev wire; ip link set wire up; ip link set lo up');
-  const cut = () => all(`nft 'table ip cut { chain in { type filter hook input priority 0; iifname wire drop; }; }'`);
+  // The broadcasts of a host come back to it on the same link.
+  const rule = 'iifname wire ip saddr != 10.9.0.HOST drop';
+  const cut = () => all(`nft 'table ip cut { chain in { type filter hook input priority 0; ${rule}; }; }'`);
   return { hosts, cut, heal: () => all('nft delete table ip cut') };
 }

@@ -22,6 +22,8 @@ pub(in crate::cluster) struct Viewpoint {
     /// Whether it broadcasts, and whether it has other strategies.
     pub(in crate::cluster) broadcasts: bool,
     pub(in crate::cluster) looks_up: bool,
+    /// Whether it has the strategy `local`, which tries many ports of this host.
+    pub(in crate::cluster) tries_ports: bool,
 }
 
 /// One end of a path.

@@ -20,10 +20,12 @@ pub(in crate::cluster) fn of_examination(own: &Viewpoint, examination: &Examinat
     let (mut answered, others): (Vec<Path<'_>>, Vec<_>) = paths.partition(|(_, seen)| seen.replica.is_some());
     let mut findings = names(own, &answered, examination);
     answered.retain(|(_, seen)| !seen.is_alias);
-    let refused = keys(own, examination, &mut findings);
+    let mut refused = keys(own, examination, &mut findings);
+    // A process whose name is taken ends, so its silence is no second problem.
+    let namesake = |event: &Event| if let Event::NameTaken { address, .. } = event { Some(*address) } else { None };
+    refused.extend(examination.refusals.iter().filter_map(namesake));
     for (there, seen) in others.into_iter().filter(|(there, _)| !refused.contains(&there.1)) {
-        let is_alone = answered.is_empty();
-        findings.extend(if seen.is_foreign { Some(foreign(own, there, seen)) } else { silent(there, seen, is_alone) });
+        findings.extend(if seen.is_foreign { Some(foreign(own, there, seen)) } else { silent(own, there, seen) });
     }
     findings.extend(answered.iter().flat_map(|(there, seen)| of_path(own, *there, seen)));
     findings.extend(clocks(&answered));
@@ -93,12 +95,11 @@ fn foreign(own: &Viewpoint, there: End<'_>, seen: &Observed) -> Finding {
     Check::OtherCluster.finds(severity, problem, "give both the same `cluster`, or each cluster a `port` of its own")
 }
 
-fn silent(there: End<'_>, seen: &Observed, is_alone: bool) -> Option<Finding> {
+fn silent(own: &Viewpoint, there: End<'_>, seen: &Observed) -> Option<Finding> {
     let open = format!("open UDP and TCP port {} to {}", there.1.port(), there.1.ip());
     let (what, remedy) = match (seen.lead, seen.stream_out) {
         (Lead::Hearsay, _) => return None,
-        // The strategy `local` tries many ports.
-        (Lead::Discovered, Connection::Refused) if there.1.ip().is_loopback() && !is_alone => return None,
+        (Lead::Discovered, Connection::Refused) if own.tries_ports && there.1.ip() == own.address.ip() => return None,
         (_, Connection::Opened | Connection::Pending | Connection::Untried) => {
             let remedy = "check that a node of this version runs there with the same `cluster`, and is not overloaded";
             return Some(Check::Incomplete.finds(Severity::Note, format!("{there} has not answered in time"), remedy));

@@ -86,6 +86,7 @@ impl Cluster {
             keys: keys.ids(),
             broadcasts: beacons,
             looks_up: !strategies.iter().all(doctor::is_broadcast),
+            tries_ports: strategies.iter().any(|strategy| strategy.name == "local"),
         };
         Some([doctor::of_examination(&own, &examination), doctor::of_keys(&keys, &members)].concat())
     }

@@ -74,6 +74,7 @@ impl Config {
             keys: settings.keys.ids(),
             broadcasts: self.broadcast && self.port > 0,
             looks_up: !strategies.is_empty(),
+            tries_ports: strategies.iter().any(|strategy| strategy.name() == "local"),
         };
         let plan = StartPlan::new(self, &settings, Factories::default());
         let store = Arc::new(Store::new(StoreConfig::new(replica, hash_seed)));

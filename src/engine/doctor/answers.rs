@@ -89,12 +89,16 @@ impl Answers {
         };
         let (from, to) = (visit.from, question.address);
         if is_foreign {
-            return post.probe_frame(stream, to, &Probe::Cluster(post.cx.config.cluster.clone()), 0);
+            post.probe_frame(stream, to, &Probe::Cluster(post.cx.config.cluster.clone()), 0);
+            post.hang_up(stream);
+            return self.end_visit(post, stream);
         }
         if question.call_back {
-            post.probe_datagram(to, &Probe::Callback(question.number), 0);
             // Otherwise a stranger could scan the ports of other hosts from here.
             let may_dial = to.ip() == from.ip().to_canonical() || post.members.is_live_address(to);
+            if may_dial || post.transport.may_try(post.members, to) {
+                post.probe_datagram(to, &Probe::Callback(question.number), 0);
+            }
             if may_dial && visit.back == Connection::Untried {
                 (visit.back, visit.dialled) = (Connection::Pending, Some((post.dial(to), to, question.number)));
             }

@@ -18,11 +18,18 @@ use crate::time::Instant;
 const MEMBERS: usize = 32;
 const PATHS: usize = 64;
 
+/// Maximum number of addresses that are known only by hearsay, and of knocks at each. Hearsay may be forged.
+const HEARSAY: usize = 16;
+const HEARSAY_KNOCKS: u32 = 2;
+
 /// Minimum duration, in which other processes can answer beacons.
 const SHORTEST: Duration = Duration::from_millis(500);
 
 /// No address is added later, because a stream needs 2 s to time out.
 const LAST_LEAD: Duration = Duration::from_millis(1_800);
+
+/// Within these rounds, TCP repeats its attempt to connect by itself (after 1 s, RFC 6298).
+const EARLY_ROUNDS: u32 = 9;
 
 /// The length of a frame that fills segments of TCP on Ethernet.
 const LONG_FRAME: usize = 4_000;
@@ -41,6 +48,7 @@ pub(super) struct Examiner {
 struct Path {
     number: u64,
     is_proved: bool,
+    knocks: u32,
     /// When the latest answered datagram was sent.
     answered: Option<Instant>,
     seen: Observed,
@@ -79,12 +87,14 @@ impl Examiner {
     /// Examines an address too, if there is time and room.
     pub(super) fn follow_lead(&mut self, post: &mut Post<'_>, to: SocketAddr, lead: Lead) {
         let has_room = self.paths.len() < PATHS && post.cx.now.instant.since(self.began) <= LAST_LEAD;
+        let hearsay = self.paths.values().filter(|path| path.seen.lead == Lead::Hearsay).count();
+        let is_credible = lead > Lead::Hearsay || (hearsay < HEARSAY && post.transport.may_try(post.members, to));
         if let Some(path) = self.paths.get_mut(&to) {
             path.seen.lead = path.seen.lead.max(lead);
-        } else if has_room && to != post.members.swim.identity().address {
+        } else if has_room && is_credible && to != post.members.swim.identity().address {
             let seen = Observed { lead, stream_out: Connection::Pending, ..Observed::default() };
             let (number, is_proved) = (post.cx.random.random::<u64>() | 1, post.members.is_live_address(to));
-            self.paths.insert(to, Path { number, is_proved, answered: None, seen });
+            self.paths.insert(to, Path { number, is_proved, knocks: 0, answered: None, seen });
             self.lines.insert(post.dial(to), Line { to, is_long: false, is_idle: false });
         }
     }
@@ -102,11 +112,12 @@ impl Examiner {
     }
 
     pub(super) fn probe_all(&mut self, post: &mut Post<'_>) {
-        for (to, path) in self.paths.iter().filter(|(_, path)| !path.needs_no_probe(self.beacons)) {
+        for (to, path) in self.paths.iter_mut().filter(|(_, path)| !path.needs_no_probe(self.beacons)) {
             if path.is_proved {
                 let question = path.next_question(post, false);
                 path.lengths(self.round).into_iter().for_each(|length| post.probe_datagram(*to, &question, length));
-            } else if self.round.is_multiple_of(4) {
+            } else if self.round.is_multiple_of(4) && (path.seen.lead > Lead::Hearsay || path.knocks < HEARSAY_KNOCKS) {
+                path.knocks += 1;
                 post.probe_datagram(*to, &Probe::Knock(path.number), 0);
             }
             for (stream, line) in self.lines.iter_mut().filter(|(_, line)| line.to == *to && line.is_idle) {
@@ -182,6 +193,14 @@ impl Examiner {
         path.seen.is_foreign |= letter.is_foreign;
         path.seen.called_back |= matches!(letter.probe, Probe::Callback(_));
         if let Probe::Report(report) = &letter.probe {
+            let has_failed = path.seen.stream_out == Connection::Refused || self.round > EARLY_ROUNDS;
+            if path.answered.is_none() && path.seen.stream_out != Connection::Opened && has_failed {
+                // The process may have started, or a cut may have healed, after the first attempt.
+                self.lines.iter().filter(|(_, line)| line.to == to).for_each(|(stream, _)| post.hang_up(*stream));
+                self.lines.retain(|_, line| line.to != to);
+                self.lines.insert(post.dial(to), Line { to, is_long: false, is_idle: false });
+                path.seen.stream_out = Connection::Pending;
+            }
             if path.answered < Some(report.sent) {
                 path.answered = Some(report.sent);
                 path.seen.datagram_rounds += 1;

@@ -312,3 +312,26 @@ fn streams_of_doctors_are_bounded_and_cause_none_to_a_third_host() {
     engine.handle(after(10_000), Input::Deadline);
     assert_eq!(closed(&engine.cx.put_outs()), 64);
 }
+
+#[test]
+fn a_stranger_cannot_aim_the_doctor_at_a_group_or_at_another_subnet() {
+    for (ip, callbacks, knocks) in
+        [([127, 0, 0, 9], 1, 2), ([127, 0, 0, 255], 0, 0), ([224, 0, 0, 1], 0, 0), ([10, 8, 8, 8], 0, 0)]
+    {
+        let (mut engine, address, stream) = (engine(true), SocketAddr::from((ip, 9)), StreamId(1));
+        let sent = |engine: &mut Engine| {
+            engine.cx.put_outs().iter().filter(|it| matches!(it, Output::Datagram { to, .. } if *to == address)).count()
+        };
+        engine.set_subnets(vec!["127.0.0.0/24".parse().unwrap()]);
+        let Probe::Question(question) = question() else { unreachable!() };
+        let bytes = datagram(kind::DOCTOR, OUTSIDER, &padded(&Probe::Question(Question { address, ..question }), 256));
+        engine.handle(NOW, Input::Accepted { stream, from: forged() });
+        engine.handle(NOW, Input::Frame { stream, bytes });
+        assert_eq!(sent(&mut engine), callbacks, "{address}");
+        engine.handle(NOW, Input::ForeignBeacon { address, cluster: wire::cluster_hash("garage") });
+        let request = crate::engine::RequestId(1);
+        engine.handle(NOW, Input::Command(crate::engine::Command::Examine { request, beacons: false }));
+        (0..50).for_each(|round| engine.handle(after(100 * round), Input::Deadline));
+        assert_eq!(sent(&mut engine), knocks, "{address}");
+    }
+}

@@ -50,6 +50,12 @@ fn is_of_one(address: SocketAddr) -> bool {
 }
 
 impl Transport {
+    /// Whether a datagram may go to an address that only a stranger has named.
+    pub(in crate::engine) fn may_try(&self, members: &Members, address: SocketAddr) -> bool {
+        let is_broadcast = |net: &IpNet| net.prefix_len() < 31 && net.broadcast() == address.ip();
+        is_of_one(address) && !self.subnets.0.iter().any(is_broadcast) && !self.subnets.excludes(members, address)
+    }
+
     /// Handles a datagram of SWIM.
     pub(in crate::engine) fn hear_swim(
         &mut self,
