@@ -37,6 +37,7 @@ spec:
       containers:
         - name: parking
           image: parking-lot:latest
+          imagePullPolicy: IfNotPresent
           args: [node, $(UNISONO_NODE), --inspector, "0.0.0.0:4869"]
           stdin: true
           ports:

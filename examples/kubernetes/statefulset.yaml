@@ -36,6 +36,7 @@ spec:
       containers:
         - name: parking
           image: parking-lot:latest
+          imagePullPolicy: IfNotPresent
           args: [node, $(UNISONO_NODE), --inspector, "0.0.0.0:4869"]
           # The example leaves when its input ends.
           stdin: true

@@ -141,7 +141,9 @@ pub(crate) async fn run(name: &str, options: &Options) -> Result<(), Box<dyn Err
             }
         }
     }
-    say(Line::Gone { how: leave(cluster).await });
+    let how = leave(cluster).await;
+    cluster.stop_recording().await;
+    say(Line::Gone { how });
     Ok(())
 }
 

@@ -66,6 +66,9 @@ fn work(node: &Cluster, round: u32) {
     let multi = node.table::<u32, unisono::table::MultiValue<u32>>("multi").unwrap();
     multi.insert(&key, &round).unwrap();
     multi.remove(&(key + 3)).unwrap();
+    let bags = node.table::<u32, unisono::table::Bag<u32>>("bags").unwrap();
+    bags.insert(&0, &key).unwrap();
+    bags.remove(&0, &(key + 3)).unwrap();
     // Declares a schema, and withdraws the one before.
     node.table::<u32, Counter>(format!("unused-{key}").as_str()).unwrap();
     node.signals::<Busy>().unwrap().set_amount_jobs(f64::from(round)).unwrap();

@@ -114,6 +114,12 @@ async fn a_recorded_run_replays() {
     let larry = with_gate(Cluster::builder()).port(0).record(&path).start().await.unwrap();
     larry.wait_converged(TIMEOUT).await.unwrap();
     cars(&larry).insert("ABC 123", &1).unwrap();
+    // What an operator asks meanwhile is part of the run.
+    cars(&larry).insert("XYZ 789", &2).unwrap();
+    larry.metrics().await.unwrap();
+    assert!(larry.is_alive().await);
+    larry.explain("gate").await.unwrap();
+    larry.doctor().await.unwrap();
     larry.leave().await.unwrap();
     says("", &format!("replay {path} --steps"), 0, "ABC 123").await;
     assert!(json("", &format!("replay {path}")).await["steps"].as_u64() > Some(3));
@@ -125,6 +131,7 @@ async fn failures_say_what_to_do() {
     let larry = Cluster::builder().port(0).start().await.unwrap();
     let server = serve(Inspector::new(&larry).token(TOKEN));
     says("127.0.0.1:9", "members", 1, "no inspector answers at 127.0.0.1:9").await;
+    says("http://127.0.0.1:9/#token=secret", "members", 1, "at http://127.0.0.1:9/ ").await;
     says(&larry.address().to_string(), "members", 1, "its usual port is 4869").await;
     for (words, status, part) in [
         ("members --token wrong", 1, "UNISONO_TOKEN"),

@@ -11,7 +11,11 @@ const LOCAL: &str = "Host: localhost";
 
 /// The status of an answer, and its connection.
 fn ask(server: &InspectorServer, request: &str, headers: &[&str]) -> (u16, TcpStream) {
-    let mut tcp = TcpStream::connect(server.at().trim_start_matches("http://")).unwrap();
+    ask_at(server.at().trim_start_matches("http://"), request, headers)
+}
+
+fn ask_at(address: &str, request: &str, headers: &[&str]) -> (u16, TcpStream) {
+    let mut tcp = TcpStream::connect(address).unwrap();
     tcp.set_read_timeout(Some(TIMEOUT)).unwrap();
     write!(tcp, "{request} HTTP/1.1\r\n{}\r\n\r\n", headers.join("\r\n")).unwrap();
     let mut line = [0; 12];
@@ -84,4 +88,40 @@ async fn idle_connections_do_not_fail_the_probes() {
     let mut rest = String::new();
     idle[120].1.read_to_string(&mut rest).unwrap();
     assert!(rest.contains("HTTP/1.1"), "{rest}");
+}
+
+#[tokio::test]
+async fn a_node_that_drains_is_alive_and_not_ready() {
+    let (stopping, mut stops) = tokio::sync::mpsc::channel(1);
+    let slow = move |context: RoleContext| {
+        let stopping = stopping.clone();
+        async move {
+            context.stopped().await;
+            stopping.send(()).await.unwrap();
+            stopping.closed().await;
+            Ok(())
+        }
+    };
+    let larry = Cluster::builder().port(0).role_kind("gate", slow).role(RoleSpec::new("gate")).start().await.unwrap();
+    larry.wait_converged(TIMEOUT).await.unwrap();
+    let server = serve(Inspector::new(&larry));
+    let meanwhile = async move {
+        stops.recv().await;
+        // In this order: the first answer comes after the status of the turn that stopped the role.
+        ["GET /alive", "GET /metrics", "GET /ready"].map(|request| ask(&server, request, &[LOCAL]).0)
+    };
+    let (left, statuses) = tokio::join!(larry.leave(), meanwhile);
+    assert_eq!((left.is_ok(), statuses), (true, [200, 200, 503]));
+}
+
+#[tokio::test]
+async fn the_router_works_below_a_path_of_the_application() {
+    let larry = Cluster::builder().port(0).start().await.unwrap();
+    let router = axum::Router::new().nest("/cluster/", Inspector::new(&larry).router().unwrap());
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let at = listener.local_addr().unwrap().to_string();
+    tokio::spawn(axum::serve(listener, router).into_future());
+    let get = move |path| ask_at(&at, &format!("GET /cluster/{path}"), &[LOCAL]).0;
+    let statuses = tokio::task::spawn_blocking(move || ["", "api/state", "alive", "other"].map(get));
+    assert_eq!(statuses.await.unwrap(), [200, 200, 200, 404]);
 }

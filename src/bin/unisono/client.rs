@@ -27,7 +27,11 @@ pub(crate) struct Client {
 
 impl Client {
     pub(crate) fn new(at: &str, token: Option<String>) -> Self {
-        Self { at: at.to_owned(), token: token.filter(|token| !token.is_empty()) }
+        // The link to a page may hold the token, which messages must not repeat.
+        let (at, fragment) = at.split_once('#').unwrap_or((at, ""));
+        let linked = form_urlencoded::parse(fragment.as_bytes()).find(|(name, _)| name == "token");
+        let token = token.filter(|token| !token.is_empty()).or(linked.map(|(_, token)| token.into_owned()));
+        Self { at: at.to_owned(), token }
     }
 
     pub(crate) async fn get(&self, route: &str, query: Query<'_>) -> Result<Value, Failure> {

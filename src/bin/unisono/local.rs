@@ -35,7 +35,7 @@ pub(crate) async fn run(verb: LocalVerb, out: Printer) -> Done {
         }
         LocalVerb::Man { to: None } => clap_mangen::Man::new(Arguments::command()).render(&mut page)?,
         LocalVerb::Completions { shell } => {
-            clap_complete::generate(shell, &mut Arguments::command(), "unisono", &mut page)
+            clap_complete::generate(shell, &mut Arguments::command(), "unisono", &mut page);
         }
     }
     if out.json {
@@ -83,7 +83,8 @@ fn replay(file: &Path, steps: bool, out: Printer) -> Done {
         if steps && printed.is_ok() {
             printed = out.print(&json!(step), |_| step);
         }
-    })?;
+    })
+    .map_err(|why| format!("{}: {why}", file.display()))?;
     printed?;
     out.print(&json!(replayed), |_| &replayed)
 }

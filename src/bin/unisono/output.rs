@@ -14,7 +14,7 @@ pub(crate) struct Printer {
 
 impl Printer {
     pub(crate) fn print<T: ToString>(self, value: &Value, in_words: impl FnOnce(&Value) -> T) -> Done {
-        let line = if self.json { value.to_string() } else { harmless(&in_words(value).to_string()) };
+        let line = if self.json { harmless_json(value) } else { harmless(&in_words(value).to_string()) };
         Ok(writeln!(io::stdout(), "{}", line.trim_end())?)
     }
 }
@@ -22,4 +22,19 @@ impl Printer {
 /// Names and messages come from other nodes, and must not control the terminal.
 pub(crate) fn harmless(text: &str) -> String {
     text.replace(|letter: char| letter.is_control() && letter != '\n', "\u{fffd}")
+}
+
+/// JSON escapes only the control characters of ASCII by itself.
+fn harmless_json(value: &Value) -> String {
+    let escaped =
+        |letter: char| if letter.is_control() { format!("\\u{:04x}", u32::from(letter)) } else { letter.into() };
+    value.to_string().chars().map(escaped).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn json_cannot_control_the_terminal() {
+        assert_eq!(super::harmless_json(&"\u{9b}\u{1b}ä".into()), r#""\u009b\u001bä""#);
+    }
 }

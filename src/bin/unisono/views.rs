@@ -152,7 +152,7 @@ pub(crate) fn findings(list: &Value) -> String {
 /// The state of the cluster in one sentence, and whether all is well.
 pub(crate) fn summary(state: &Value) -> (String, bool) {
     let alive = items(&state["members"]).filter(|member| member["liveness"] == "alive").count();
-    let lacks = |role: &&Value| role["wanted"] != items(&role["running"]).count();
+    let lacks = |role: &&Value| role["wanted"] != items(&role["running"]).count() || !role["unplaced"].is_null();
     let (all, short) = (items(&state["members"]).count(), items(&state["roles"]).filter(lacks).count());
     let problem = [
         state["ended"].as_str().map(|why| format!("this node does not run: {why}")),

@@ -30,7 +30,8 @@ impl Cluster {
     /// Whether this node holds the tables and is not leaving: the readiness probe. It needs no other node and no
     /// agreement, so that nodes never wait for each other to become ready.
     pub fn is_ready(&self) -> bool {
-        matches!(self.status().phase, Phase::Standalone | Phase::Clustered)
+        // A leave ends the servers first, and changes the phase after that.
+        matches!(self.status().phase, Phase::Standalone | Phase::Clustered) && !self.node.servers.stop().get()
     }
 
     /// The measurements of the engine; `None` if it does not answer.

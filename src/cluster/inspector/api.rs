@@ -15,6 +15,7 @@ use super::views::{escaped, ms};
 use super::{access, live, page};
 use crate::cluster::handle::{Cluster, LeaveError};
 use crate::cluster::node::locked;
+use crate::driver::Ended;
 use crate::id::NodeId;
 use crate::roles::{NewNode, WhatIf};
 
@@ -150,8 +151,11 @@ async fn drain(shared: Shared) -> Answer {
     let node = shared.cluster.node();
     let text = match left {
         Ok(lost) if lost.is_empty() => format!("{node} has left, and no row is lost"),
-        Ok(lost) => format!("{node} was the last node, and has left with {} rows", lost.rows),
-        Err(LeaveError::Gone) => format!("{node} has already ended, or is leaving"),
+        Ok(lost) => format!("{node} has left as the last node, so {} rows are lost", lost.rows),
+        Err(LeaveError::Gone) => match shared.cluster.ended() {
+            None | Some(Ended::Left) => format!("{node} has already ended, or is leaving"),
+            Some(why) => return Err(Failure::unavailable(format!("{node} has ended without a drain: {why}"))),
+        },
         Err(why) if shared.options.shows_rows => return Err(Failure::unavailable(why)),
         Err(why) => {
             let (tasks, rows) = (why.aborted().len(), why.unsaved().map_or(0, |lost| lost.rows));

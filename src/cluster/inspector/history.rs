@@ -69,6 +69,13 @@ impl History {
         let (level, text) = match &event {
             // They would push all others out. The view of discovery has the last result.
             Ok(Event::LookedUp { .. }) => return,
+            // The log keeps these at `info`, but an operator who looks for problems must see them.
+            Ok(
+                event @ (Event::RoleGaveUp { .. }
+                | Event::RoleUnplaced { .. }
+                | Event::RoleRemoved { .. }
+                | Event::BalanceDiffers { .. }),
+            ) => ("warn".to_owned(), event.to_string()),
             Ok(event) => (event.level().as_str().to_lowercase(), event.to_string()),
             Err(Lagged { missed }) => ("warn".to_owned(), format!("the inspector missed {missed} events")),
         };

@@ -9,7 +9,8 @@ use super::shared::{Failure, Inspected};
 use crate::cluster::node::locked;
 use crate::cluster::table::split_form;
 use crate::discovery::StrategyStatus;
-use crate::engine::{Event, Liveness, Member, MemberKeys, RoleHost, RoleStatus, Status, Vitals};
+use crate::driver::Ended;
+use crate::engine::{Event, Liveness, Member, MemberKeys, Phase, RoleHost, RoleStatus, Status, Vitals};
 use crate::membership::DownCause;
 use crate::store::StoredTable;
 
@@ -34,7 +35,9 @@ impl Inspected {
         let (status, vitals) = (cluster.status(), vitals.as_deref());
         let members: Vec<_> = status.members.iter().map(|it| self.member(&status, it, vitals, &keys)).collect();
         let moves = locked(&self.history).moves.recent.clone();
-        let ended = cluster.ended().map(|why| why.to_string());
+        // At the end of a leave, the event loop closes its sockets and takes no more requests.
+        let is_closing = vitals.is_none() && status.phase == Phase::Left;
+        let ended = cluster.ended().or(is_closing.then_some(Ended::Left)).map(|why| why.to_string());
         json!({
             "at_ms": cluster.node.local.wall_ms(),
             "cluster": vitals.map(|vitals| &vitals.cluster),

@@ -100,7 +100,10 @@ impl Metrics {
             ("unisono_role_running", "Instances that run, on all members."),
         ];
         let rows = status.roles.iter().map(|role| {
-            (role.spec.name.as_str(), [role.wanted.into(), role.assigned.len() as f64, role.running().count() as f64])
+            (
+                role.spec.name.as_str(),
+                [role.spec.count.into(), role.assigned.len() as f64, role.running().count() as f64],
+            )
         });
         self.add_bounded(metrics, "role", rows);
         self.add("unisono_role_moves_total", "Instances that this node handed over.", tally.role_moves as f64);
