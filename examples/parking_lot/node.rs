@@ -37,7 +37,11 @@ pub(crate) async fn start(name: &str, options: &Options) -> Result<Lot, Box<dyn 
     if let Some(preset) = options.preset {
         builder = builder.preset(preset);
     }
-    let cluster = gate::car_park(builder, rules, here.clone()).start().await?;
+    builder = gate::car_park(builder, rules, here.clone());
+    if options.spread {
+        builder = builder.balance(unisono::role::Balance::Sticky);
+    }
+    let cluster = builder.start().await?;
     let lot = Lot::open(cluster, rules)?;
     Ok(here.get_or_init(|| lot).clone())
 }

@@ -28,6 +28,7 @@ Options
                    check that both versions work together
   --json           node: prints everything as JSON, one object per line
   --quiet          node: does not print the cars that come and go
+  --spread         node: hands gates to other nodes while it runs most of them; the same on all nodes
   --traffic        node: simulates cars that come and go
   --inspector ADDRESS
                    node: serves the inspector, the probes and the metrics, as in 127.0.0.1:4869; an address
@@ -80,6 +81,7 @@ pub(crate) struct Options {
     pub(crate) other: Option<PathBuf>,
     pub(crate) json: bool,
     pub(crate) quiet: bool,
+    pub(crate) spread: bool,
     pub(crate) traffic: bool,
     pub(crate) inspector: Option<SocketAddr>,
     pub(crate) link: Option<String>,
@@ -102,6 +104,7 @@ impl Options {
             other: None,
             json: false,
             quiet: false,
+            spread: false,
             traffic: false,
             inspector: None,
             link: None,
@@ -125,6 +128,7 @@ impl Options {
                 "--other" => options.other = Some(value()?.into()),
                 "--json" => options.json = true,
                 "--quiet" => options.quiet = true,
+                "--spread" => options.spread = true,
                 "--traffic" => options.traffic = true,
                 "--web" | "--inspector" if cfg!(not(feature = "inspector")) => {
                     return Err(format!("{argument} is not in this build; give cargo `--features inspector`"));

@@ -74,6 +74,7 @@ async fn signal(name: &str, pid: impl ToString) -> bool {
 #[tokio::test]
 async fn gates_leave_a_killed_node_which_comes_back_with_the_cars() {
     let (mut process, url) = web().await;
+    until(&url, "the roles spread", |nodes| each_role_runs_once(nodes) && list(&nodes[0], "roles").len() < 5).await;
     let have_cars = |nodes: &[Value]| nodes.iter().all(|node| list(node, "cars").len() > 3);
     let before = until(&url, "cars come", |nodes| each_role_runs_once(nodes) && have_cars(nodes)).await;
     let host = before.iter().position(|node| list(node, "roles").contains(&"gate-1".into())).unwrap();

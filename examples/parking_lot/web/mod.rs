@@ -44,7 +44,7 @@ pub(crate) async fn play(options: &Options) -> Result<(), Failure> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.map_err(failed)?;
     let url = format!("http://{}/", listener.local_addr().map_err(failed)?);
     let (program, mut arguments) = (own_program()?, shared_options(options, 1)?);
-    arguments.extend(["--traffic", "--link", &url].map(str::to_owned));
+    arguments.extend(["--spread", "--traffic", "--link", &url].map(str::to_owned));
     let board = watch::Sender::new(Board::new(options));
     let (mut orders, mut keepers) = (Orders::new(), JoinSet::new());
     for (index, name) in ALL.into_iter().enumerate() {
