@@ -27,7 +27,7 @@ async fn node(cluster: &str, number: usize, first: Option<&Cluster>) -> Result<C
         .name(cluster)
         .node(format!("node-{number:03}"))
         .net("127.0.0.0/8")
-        .port(33_870);
+        .port(25_870);
     let builder = builder.bind("127.0.0.1").broadcast(false).monitor(MonitorConfig::OFF);
     let builder = match first {
         Some(first) => builder.peer(first.address()),

@@ -63,7 +63,7 @@ async fn echo(context: RoleContext) -> RoleResult {
 
 /// Runs a node with `roles` roles, until its standard input ends.
 pub(crate) async fn serve(cluster: &str, name: &str, roles: usize) -> Result<(), Failure> {
-    let builder = Cluster::builder().name(cluster).node(name).net("127.0.0.0/8").port(34_870).role_kind("echo", echo);
+    let builder = Cluster::builder().name(cluster).node(name).net("127.0.0.0/8").port(26_870).role_kind("echo", echo);
     let specs = (0..roles).map(|number| RoleSpec::new(format!("role-{number:05}")).kind("echo"));
     let node = specs.fold(builder, |builder, spec| builder.role(spec)).start().await?;
     let mut events = node.events();

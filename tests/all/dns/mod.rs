@@ -30,8 +30,7 @@ async fn look_up(lookup: impl Lookup) -> Result<Vec<SocketAddr>, String> {
 
 /// Waits until the server answers.
 async fn awake(server: &Server) {
-    let up = async { while look_up(Dns::new("ns.example").server(server.address).port(1)).await.is_err() {} };
-    tokio::time::timeout(TIMEOUT, up).await.expect("the name server comes up");
+    until_found(|| Dns::new("ns.example").server(server.address).port(1), &["127.0.0.1:1"]).await;
 }
 
 fn addresses(texts: &[&str]) -> Vec<SocketAddr> {
@@ -109,7 +108,13 @@ async fn nodes_meet_after_a_name_server_that_was_late() {
 async fn until_found(lookup: impl Fn() -> Dns, wanted: &[&str]) -> Duration {
     let began = Instant::now();
     let wanted = addresses(wanted);
-    let found = async { while look_up(lookup()).await.unwrap_or_default() != wanted {} };
+    // Each lookup binds a random port. Without a pause, these would collide with the reserved ports of other tests.
+    let mut pace = tokio::time::interval(Duration::from_millis(50));
+    let found = async {
+        while look_up(lookup()).await.unwrap_or_default() != wanted {
+            pace.tick().await;
+        }
+    };
     tokio::time::timeout(TIMEOUT, found).await.unwrap_or_else(|_| panic!("{wanted:?} are not found"));
     began.elapsed()
 }

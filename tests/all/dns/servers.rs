@@ -1,8 +1,11 @@
 //! Name servers from the system's packages. Each is a process that ends with the test.
 
-use std::net::{SocketAddr, UdpSocket};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicU16, Ordering};
+
+use crate::ports::reserved;
 
 /// A name server on the loopback network, and the directory of its files.
 pub(super) struct Server {
@@ -16,11 +19,14 @@ impl Server {
     /// Starts a program of a package with the command that `command` returns. Returns `None` if the
     /// package is not installed.
     fn start(package: &str, name: &str, command: impl FnOnce(&Path, u16) -> Command) -> Option<Self> {
-        let address = UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        // A server needs its port for UDP and TCP. Closed streams of other tests block many ephemeral ports for TCP.
+        static NEXT: AtomicU16 = AtomicU16::new(80);
+        let address = SocketAddr::from(([127, 0, 0, 1], reserved(NEXT.fetch_add(1, Ordering::Relaxed))));
         let directory = std::env::temp_dir().join(format!("unisono-dns-{name}-{}", std::process::id()));
         std::fs::create_dir_all(&directory).unwrap();
         let mut command = command(&directory, address.port());
-        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+        let log = std::fs::File::create(directory.join("log")).unwrap();
+        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
         match command.spawn() {
             Ok(process) => Some(Self { process, directory, address, serial: 1 }),
             Err(why) => {
@@ -104,6 +110,10 @@ impl Drop for Server {
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();
+        if std::thread::panicking() {
+            let log = std::fs::read_to_string(self.directory.join("log")).unwrap_or_default();
+            println!("the log of the name server at {}:\n{log}", self.address);
+        }
         let _ = std::fs::remove_dir_all(&self.directory);
     }
 }
