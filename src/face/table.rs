@@ -71,6 +71,7 @@
 //! - **Tables are in memory.** When all nodes stop at once, the rows are gone.
 //! - **Writes fail until the node is ready.** Call [`Cluster::wait_ready`] first.
 //! - **[`Table::update`] is atomic on its own node only.** If several nodes add to one number, use a [`Counter`].
+//! - **A write of several rows reaches other nodes in parts.** [`Table`] says which calls these are.
 //! - **All nodes must use the same types for a table.** If they differ, both nodes report it
 //!   ([`Event::SchemaDiffers`]), and no data is damaged. For types that change between versions of your program, use
 //!   `Lww<V, Named>`, see [`Named`].

@@ -11,7 +11,7 @@ use rmpv::Value;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::lens::{Encoded, RowError, decode_value, value_bytes};
+use super::lens::{Encoded, RowError, decode_key, decode_value, key_bytes, value_bytes};
 use crate::store::MAX_VALUE;
 
 /// How a table of [`Lww`](super::Lww) rows encodes its values: [`Compact`] or [`Named`].
@@ -97,7 +97,7 @@ impl Encoding for Compact {
         let bytes: Encoded = value_bytes(value)?;
         // The value decides: `None` comes back, and `Some` of a `serde_json::Value` does not.
         if checked || decode_value::<V>(&bytes).is_err() {
-            comes_back(&bytes, decode_value::<V>, value_bytes::<V>)?;
+            comes_back("value", &bytes, decode_value::<V>, value_bytes::<V>)?;
         }
         Ok(bytes)
     }
@@ -120,7 +120,7 @@ impl Encoding for Named {
     {
         let bytes = named(value)?;
         if checked || Self::value::<V>(&bytes).is_err() {
-            comes_back(&bytes, Self::value::<V>, named::<V>)?;
+            comes_back("value", &bytes, Self::value::<V>, named::<V>)?;
         }
         Ok(bytes)
     }
@@ -160,6 +160,14 @@ pub fn compact<V: Serialize + DeserializeOwned>(value: &V) -> Result<Vec<u8>, Ro
     Ok(Compact::bytes(value, true)?.to_vec())
 }
 
+/// Checks that an encoded key can be decoded and, with `checked`, that the result is the same key.
+pub(crate) fn key_comes_back<K: Serialize + DeserializeOwned>(bytes: &[u8], checked: bool) -> Result<(), RowError> {
+    if checked || decode_key::<K>(bytes).is_err() {
+        comes_back("key", bytes, decode_key::<K>, key_bytes::<K>)?;
+    }
+    Ok(())
+}
+
 fn named<V: Serialize>(value: &V) -> Result<Vec<u8>, RowError> {
     within(rmp_serde::to_vec_named(value).map_err(|error| failed(&error))?)
 }
@@ -184,11 +192,12 @@ fn failed(error: &dyn std::fmt::Display) -> RowError {
 
 /// Checks that encoded bytes decode to the same value.
 fn comes_back<V, B: Deref<Target = [u8]>>(
+    what: &'static str,
     bytes: &[u8],
     decode: impl Fn(&[u8]) -> Result<V, RowError>,
     encode: impl Fn(&V) -> Result<B, RowError>,
 ) -> Result<(), RowError> {
-    let one_way = |why| Err(RowError::OneWay { what: "value", why });
+    let one_way = |why| Err(RowError::OneWay { what, why });
     match decode(bytes) {
         Ok(value) if is_same(&encode(&value)?, bytes) => Ok(()),
         Ok(_) => one_way("it comes back as another value".to_owned()),

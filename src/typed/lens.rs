@@ -44,7 +44,8 @@ pub enum RowError {
     /// The encoded bytes do not decode to the same key or value, see [`Compact`](crate::table::Compact).
     #[error(
         "the {what} could not be read again ({why}); `#[serde(tag)]`, `untagged`, `flatten`, `skip_serializing_if` and types such as \
-         `serde_json::Value` need names in the row: make the table one of `Lww<_, Named>`"
+         `serde_json::Value` need names in the row: {}",
+        way_out(what)
     )]
     OneWay {
         /// `key` or `value`.
@@ -69,6 +70,14 @@ pub enum RowError {
         /// The message of serde or postcard.
         why: String,
     },
+}
+
+/// What to do about [`RowError::OneWay`]. Only values have a choice of encodings.
+fn way_out(what: &str) -> &'static str {
+    match what {
+        "key" => "keys never have names, so use a key type without these, such as a tuple or a `String`",
+        _ => "make the table one of `Lww<_, Named>`",
+    }
 }
 
 /// Encodes a key into 1 to [`MAX_KEY`] bytes.
@@ -151,6 +160,14 @@ pub fn value_bytes<V: Serialize + ?Sized>(value: &V) -> Result<Encoded, RowError
         bytes if bytes.len() > MAX_VALUE => Err(RowError::ValueTooLong { bytes: bytes.len() }),
         bytes => Ok(bytes),
     }
+}
+
+/// As [`encode_value`], without a maximum length. The error says why the value cannot be encoded.
+pub(crate) fn to_compact<V: Serialize + ?Sized>(value: &V) -> Result<Vec<u8>, String> {
+    encode("value", value).map_err(|error| match error {
+        RowError::OneWay { why, .. } | RowError::Encode { why, .. } => why,
+        other => other.to_string(),
+    })
 }
 
 fn encode<T: Serialize + ?Sized>(what: &'static str, item: &T) -> Result<Vec<u8>, RowError> {

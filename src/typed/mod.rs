@@ -26,14 +26,17 @@ mod value;
 mod view;
 
 pub(crate) use bounded::from_compact;
+pub(crate) use encoding::key_comes_back;
 pub use encoding::{Compact, Encoding, Named, compact};
 pub use gathered::Gathered;
 pub use groups::{Groups, fold, shares};
 pub use key::BorrowKey;
+pub(crate) use lens::to_compact;
 pub use lens::{Encoded, RowError, decode_key, decode_value, encode_key, encode_value, key_bytes, value_bytes};
 pub use lineage::Shares;
 pub use pages::Pages;
 pub use schema::describe;
+pub(crate) use schema::is_always_readable;
 pub use share::{Author, Form, Group, MAX_SHARED_KEY, Share, form_key, row_key, row_value};
 pub use value::{Bag, Counter, Lww, Merge, MultiValue, Set, TableValue};
 pub use view::{Placed, View};

@@ -8,6 +8,16 @@ pub fn describe<K, T: TableValue>() -> String {
     format!("{} -> {}", short(std::any::type_name::<K>()), short(std::any::type_name::<T>()))
 }
 
+/// Whether a type consists only of standard types that can always be decoded. A name that is not known here gives
+/// `false`, so a compiler that names types differently only causes checks that are not needed.
+pub(crate) fn is_always_readable<K>() -> bool {
+    const PRIMITIVES: &str = "bool char str u8 u16 u32 u64 u128 usize i8 i16 i32 i64 i128 isize";
+    const OTHERS: [&str; 4] = ["alloc::string::String", "alloc::vec::Vec", "alloc::boxed::Box", "core::option::Option"];
+    let is_length = |word: &str| word.bytes().all(|byte| byte.is_ascii_digit());
+    let mut words = std::any::type_name::<K>().split(['<', '>', '(', ')', '[', ']', ',', ';', ' ']);
+    words.all(|word| is_length(word) || OTHERS.contains(&word) || PRIMITIVES.split(' ').any(|known| known == word))
+}
+
 /// The name of a type without paths: of names joined by `::`, only the last one remains.
 fn short(name: &str) -> String {
     let is_name = |c: char| c.is_alphanumeric() || c == '_' || c == ':';
@@ -32,6 +42,12 @@ mod tests {
     use crate::typed::{Counter, Lww, Set};
 
     struct Car;
+
+    #[test]
+    fn only_standard_types_are_always_readable() {
+        assert!(is_always_readable::<String>() && is_always_readable::<(u64, Option<Vec<[u8; 16]>>)>());
+        assert!(!is_always_readable::<Car>() && !is_always_readable::<(u8, Vec<serde_json::Value>)>());
+    }
 
     #[test]
     fn types_are_named_without_their_paths() {

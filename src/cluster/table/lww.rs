@@ -82,7 +82,9 @@ where
 
     fn put(&self, key: &(impl Serialize + ?Sized), value: &V, ttl: Option<Duration>) -> Result<(), WriteError> {
         let key = key_bytes(key)?;
-        let value = E::bytes(value, self.opened.is_checked())?;
+        let checked = self.opened.is_checked();
+        self.check_key(&key, checked)?;
+        let value = E::bytes(value, checked)?;
         let now = self.local.writable()?;
         self.opened.store.put_in(now, &self.opened.stored, &key, &value, ttl)?;
         Ok(())
@@ -91,6 +93,7 @@ where
     /// Puts many rows in one step, and returns their number.
     ///
     /// No other write of this node comes between them, and the engine wakes up only once.
+    /// Other nodes may receive the rows in several parts, and see some before the others.
     ///
     /// # Errors
     /// [`WriteError`]. If a key or a value does not fit, nothing was changed. If the [quota](super::TableConfig::quota)
@@ -112,8 +115,11 @@ where
     /// # }
     /// ```
     pub fn insert_many(&self, rows: impl IntoIterator<Item = (K, V)>) -> Result<usize, WriteError> {
-        let encode =
-            |(key, value): (K, V)| Ok((encode_key(&key)?, E::bytes(&value, self.opened.is_checked())?.to_vec()));
+        let encode = |(key, value): (K, V)| {
+            let (key, checked) = (encode_key(&key)?, self.opened.is_checked());
+            self.check_key(&key, checked)?;
+            Ok((key, E::bytes(&value, checked)?.to_vec()))
+        };
         let rows: Vec<_> = rows.into_iter().map(encode).collect::<Result<_, RowError>>()?;
         let now = self.local.writable()?;
         self.opened.store.transact(now, |writer| {
@@ -143,6 +149,8 @@ where
     }
 
     /// Removes many rows in one step, and returns how many of them existed.
+    ///
+    /// Other nodes may receive the removals in several parts, and see some before the others.
     ///
     /// # Errors
     /// [`WriteError`]; nothing was changed.
@@ -289,6 +297,7 @@ where
         change: impl FnOnce(Option<V>) -> Option<V>,
     ) -> Result<Option<V>, WriteError> {
         let key = key_bytes(key)?;
+        self.check_key(&key, true)?;
         let now = self.local.writable()?;
         let stored = self.stored();
         self.opened.store.transact(now, |writer| {

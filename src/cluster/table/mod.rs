@@ -33,6 +33,9 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
 pub use config::{Scope, TableConfig};
 pub use conflicts::{Conflict, Conflicts};
 pub use error::{TableError, WaitError, WriteError};
@@ -46,7 +49,7 @@ pub use watch::{Change, Watch};
 
 use self::opened::Opened;
 use self::skipped::Skipped;
-use crate::typed::TableValue;
+use crate::typed::{RowError, TableValue, is_always_readable, key_comes_back};
 
 /// A table with a full copy on every node of the cluster.
 ///
@@ -73,6 +76,12 @@ use crate::typed::TableValue;
 /// milliseconds; [`Cluster::wait_replicated`](crate::Cluster::wait_replicated) waits for that. After concurrent writes
 /// to one key, all nodes keep the same result, as `T` defines.
 ///
+/// Other nodes receive rows, not calls. A call that writes several rows is one step on this node, but other nodes may
+/// see any part of it until the rest arrives. These calls are `insert_many`, `remove_many`, [`Table::clear`], and
+/// `remove` and `remove_all` of a [`Set`](crate::Set) or a [`Bag`](crate::table::Bag), in which each element is a row
+/// for each node that inserted it. So another node may see `{a, b, c}`, then `{b}`, and then no value. In the other
+/// forms, a write to one key is seen completely or not at all on every node.
+///
 /// # Types
 ///
 /// All nodes must use the same types for a name. If two nodes use different types, both report an event
@@ -83,22 +92,35 @@ use crate::typed::TableValue;
 /// The default encoding, [`Compact`](crate::table::Compact), has no field names. So a type cannot gain a field while
 /// the cluster runs, and a write is refused if its value needs `#[serde(tag)]`, `untagged`, `flatten` or
 /// `skip_serializing_if`, or is a `serde_json::Value`. [`Named`](crate::table::Named) has none of these limits.
+///
+/// Only [`Lww`](crate::Lww) can choose its encoding, and only for its values. Keys, and the values of all other forms,
+/// always have the compact encoding and its limits.
 pub struct Table<K, T> {
     local: Arc<TableContext>,
     opened: Arc<Opened>,
     skipped: Skipped,
+    /// Whether `K` may have values that cannot be decoded.
+    checks_keys: bool,
     types: PhantomData<fn() -> (K, T)>,
 }
 
 impl<K, T: TableValue> Table<K, T> {
     pub(super) fn new(local: Arc<TableContext>, config: TableConfig) -> Result<Self, TableError> {
         let opened = local.tables.open::<K, T>(config)?;
-        Ok(Self { skipped: opened.skipped.clone(), local, opened, types: PhantomData })
+        let checks_keys = !is_always_readable::<K>();
+        Ok(Self { skipped: opened.skipped.clone(), local, opened, checks_keys, types: PhantomData })
     }
 
     /// The node of this table.
     pub(super) fn context(&self) -> &TableContext {
         &self.local
+    }
+}
+
+impl<K: Serialize + DeserializeOwned, T> Table<K, T> {
+    /// Refuses an encoded key that readers could not decode. With `checked`, also one that decodes to another key.
+    fn check_key(&self, key: &[u8], checked: bool) -> Result<(), RowError> {
+        if self.checks_keys { key_comes_back::<K>(key, checked) } else { Ok(()) }
     }
 }
 
@@ -108,6 +130,7 @@ impl<K, T> Clone for Table<K, T> {
             local: Arc::clone(&self.local),
             opened: Arc::clone(&self.opened),
             skipped: self.skipped.clone(),
+            checks_keys: self.checks_keys,
             types: PhantomData,
         }
     }

@@ -16,11 +16,13 @@ use crate::typed::{
 impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     /// Removes all rows in one step, and returns how many keys had a value.
     ///
-    /// Rows that other nodes write at the same time stay.
+    /// Rows that other nodes write at the same time stay. Other nodes may receive the removals in several parts, and
+    /// see some keys, or some elements of a [`Set`] or a [`Bag`], go before the others.
     ///
     /// To delete a table, clear it and drop the last handle. When this node next opens a new table, only the tombstones
-    /// of its rows remain, until every member has seen the removals. The memory is free for this process; its allocator decides when to return it to
-    /// the system. The allocator of glibc may keep free memory between other allocations until `malloc_trim` is called.
+    /// of its rows remain, until every member has seen the removals. The memory is free for this process; its allocator
+    /// decides when to return it to the system. The allocator of glibc may keep free memory between other allocations
+    /// until `malloc_trim` is called.
     ///
     /// # Errors
     /// [`WriteError`]; rows that were removed before it stay removed.
@@ -80,6 +82,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
         write: impl FnOnce(&[u8], &mut Writer<'_>, &Shares) -> Result<R, WriteError>,
     ) -> Result<R, WriteError> {
         let key = form_key(key, T::SHARES)?;
+        self.check_key(&key, true)?;
         let now = self.local.writable()?;
         self.opened.store.transact(now, |writer| {
             // Read under the lock, so that no share changes before the write.
@@ -159,6 +162,8 @@ where
 
     /// Removes all elements of a key that this node knows, and returns them.
     ///
+    /// Each element is removed by a row of its own, so other nodes may see some elements go before the others.
+    ///
     /// # Errors
     /// [`WriteError`]; nothing was changed.
     pub fn remove_all<Q>(&self, key: &Q) -> Result<Option<std::collections::BTreeSet<T>>, WriteError>
@@ -215,6 +220,8 @@ where
     }
 
     /// Removes all rows of a key that this node knows, and returns them.
+    ///
+    /// Each row has a removal of its own, so other nodes may see some rows go before the others.
     ///
     /// # Errors
     /// [`WriteError`]; nothing was changed.

@@ -1,5 +1,6 @@
 //! Tables as applications use them: whole nodes on virtual time, through the public interface.
 
+mod keys;
 mod panicking_types;
 mod panics;
 mod rows;
