@@ -137,12 +137,13 @@ impl TableSummary {
 
     fn take(store: &Store, name: &TableName, digest: u64, with_rows: bool) -> Self {
         let table = store.table(name);
-        let content = with_rows
-            .then(|| table.snapshot().iter().map(|(key, value)| (hex_bytes(&key), hex_bytes(&value))).collect());
+        let content: Option<BTreeMap<_, _>> = with_rows
+            .then(|| store.picture(&table).iter().map(|(key, value)| (hex_bytes(&key), hex_bytes(&value))).collect());
+        let rows = content.as_ref().map_or_else(|| table.len(), BTreeMap::len);
         let (name, form) = split_form(name.as_str());
         let name = name.to_owned();
         let form = form.to_owned();
-        Self { name, form, rows: table.len(), bytes: table.bytes(), digest: hex(digest), content }
+        Self { name, form, rows, bytes: table.bytes(), digest: hex(digest), content }
     }
 }
 

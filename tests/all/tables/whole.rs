@@ -199,6 +199,10 @@ fn a_bulk_write_is_visible_completely_or_not_at_all() {
                 let first = rows.next();
                 assert!(rows.all(|(_, round)| first.is_some_and(|(_, first)| round == first)));
             }
+            if let Some(cars) = cluster.snapshot_with_rows().table("cars") {
+                let rounds: BTreeSet<_> = cars.content.iter().flatten().map(|(_, round)| round).collect();
+                assert!(rounds.len() <= 1 && [0, 500].contains(&cars.rows), "{} rows of {rounds:?}", cars.rows);
+            }
         }
     });
 }
