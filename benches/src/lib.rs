@@ -4,7 +4,7 @@
 //! cd benches
 //! cargo bench                                  # all: puts, gets, readers, puts under a snapshot or beside watchers
 //! cargo bench -- get                           # what has `get` in its name
-//! cargo run --release --bin memory             # bytes beyond key and value, at 100,000 and 1,000,000 keys
+//! cargo run --release --bin memory             # bytes beyond key and value, at 100,000 and 1,000,000 keys; watches
 //! cargo run --release --bin memory -- 10000    # at 10,000 keys
 //! cargo run --release --bin floods             # heap and suspicions under floods of forged datagrams
 //! ```
@@ -136,7 +136,7 @@ impl Rows for Node {
         static STARTED: AtomicU64 = AtomicU64::new(0);
         let name = format!("bench-{}-{}", std::process::id(), STARTED.fetch_add(1, Ordering::Relaxed));
         let cluster = runtime().block_on(async {
-            let cluster = Cluster::builder().name(&name).port(24_500).start().await.expect("a node");
+            let cluster = Cluster::builder().name(&name).port(0).start().await.expect("a node");
             cluster.wait_ready(Duration::from_secs(30)).await.expect("ready");
             cluster
         });

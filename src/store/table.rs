@@ -188,7 +188,15 @@ impl StoredTable {
         sinks.push(sink);
     }
 
-    pub(super) fn has_conflict_sinks(&self) -> bool {
+    /// Drops the sinks that want no more conflicts. If a conflict is being sent now, the next one drops them.
+    pub(crate) fn forget_dead_conflict_sinks(&self) {
+        if let Ok(mut sinks) = self.conflict_sinks.try_lock() {
+            sinks.retain(|sink| sink.is_alive());
+        }
+    }
+
+    /// Whether the table holds a sink of conflicts.
+    pub(crate) fn has_conflict_sinks(&self) -> bool {
         !self.conflict_sinks.lock().unwrap_or_else(PoisonError::into_inner).is_empty()
     }
 

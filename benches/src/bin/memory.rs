@@ -1,12 +1,12 @@
-//! Measures the memory that rows take beyond their keys and values. The documentation of the
-//! package says how to run it.
+//! Measures the memory that rows take beyond their keys and values, and the memory of watches. The documentation of
+//! the package says how to run it.
 //!
 //! It counts the bytes that are allocated and not yet freed.
 
 #[path = "../heap.rs"]
 mod heap;
 
-use unisono_benches::{Alone, Chat, Map, Registers, Rows, key, value};
+use unisono_benches::{Alone, Chat, Map, Node, Registers, Rows, key, value};
 
 fn main() {
     let counts: Vec<u64> = std::env::args().skip(1).map(|text| text.parse().expect("a number of keys")).collect();
@@ -18,6 +18,25 @@ fn main() {
         measure::<Map>(keys);
         measure::<Registers>(keys);
     }
+    let node = Node::empty();
+    println!("{WATCHES} idle watches; bytes per watch while it lives, and after it is dropped:");
+    measure_watches("watch", |_| node.table.watch());
+    measure_watches("watch_key", |number| node.table.watch_key(&key(number)).1);
+    measure_watches("conflicts", |_| node.table.conflicts());
+}
+
+/// So many that the allocations of the node's own thread do not matter.
+const WATCHES: u64 = 4_000;
+
+/// The figure of a live watch includes its handle.
+fn measure_watches<W>(name: &str, watch: impl Fn(u64) -> W) {
+    let before = heap::in_use() as f64;
+    let each = || (heap::in_use() as f64 - before) / WATCHES as f64;
+    let watches: Vec<W> = (0..WATCHES).map(watch).collect();
+    let live = each();
+    drop(watches);
+    let dropped = each();
+    println!("  {name:26} {live:6.1} {dropped:6.1}");
 }
 
 fn measure<R: Rows>(keys: u64) {

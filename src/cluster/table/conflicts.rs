@@ -2,7 +2,7 @@
 
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, ready};
 
 use futures_core::Stream;
@@ -14,7 +14,7 @@ use super::lagged::Lagged;
 use super::queue::{Inlet, Outlet, queue};
 use super::skipped::Skipped;
 use crate::id::ReplicaId;
-use crate::store::{self, ConflictSink};
+use crate::store::{self, ConflictSink, StoredTable};
 use crate::typed::{Encoding, Lww, RowError, decode_key};
 
 /// Maximum number of unread conflicts. Beyond it, the reader misses the oldest.
@@ -39,6 +39,8 @@ pub struct Conflict<K, V> {
 /// Implements [`futures_core::Stream`].
 pub struct Conflicts<K, V> {
     conflicts: Outlet<store::RowConflict>,
+    /// The table that holds the sink.
+    table: Weak<StoredTable>,
     skipped: Skipped,
     decode: fn(&[u8]) -> Result<V, RowError>,
     types: std::marker::PhantomData<fn() -> K>,
@@ -60,7 +62,8 @@ where
         let (inlet, conflicts) = queue(CAPACITY, self.local.out());
         self.stored().watch_conflicts(Arc::new(ConflictSinkQueue(inlet)));
         let skipped = self.skipped.clone();
-        Conflicts { conflicts, skipped, decode: E::value, types: std::marker::PhantomData }
+        let table = Arc::downgrade(&self.opened.stored);
+        Conflicts { conflicts, table, skipped, decode: E::value, types: std::marker::PhantomData }
     }
 }
 
@@ -95,6 +98,15 @@ impl<K, V> std::fmt::Debug for Conflicts<K, V> {
     }
 }
 
+impl<K, V> Drop for Conflicts<K, V> {
+    fn drop(&mut self) {
+        self.conflicts.close();
+        if let Some(table) = self.table.upgrade() {
+            table.forget_dead_conflict_sinks();
+        }
+    }
+}
+
 struct ConflictSinkQueue(Inlet<store::RowConflict>);
 
 impl ConflictSink for ConflictSinkQueue {
@@ -122,7 +134,8 @@ mod tests {
         let (inlet, conflicts) = queue(CAPACITY, gone.reader());
         let (sink, skipped) = (ConflictSinkQueue(inlet), Skipped::new("vehicles"));
         let types = std::marker::PhantomData;
-        let mut conflicts = Conflicts::<String, u32> { conflicts, skipped, decode: decode_value, types };
+        let mut conflicts =
+            Conflicts::<String, u32> { conflicts, table: Weak::new(), skipped, decode: decode_value, types };
         let mut context = Context::from_waker(Waker::noop());
         let mut poll = || Pin::new(&mut conflicts).poll_next(&mut context);
         assert_eq!(poll(), Poll::Pending);

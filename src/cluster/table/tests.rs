@@ -222,3 +222,43 @@ fn an_unused_table_may_get_another_type_and_keeps_its_settings() {
     let scratch = Table::<u32, Lww<u32>>::new(Arc::clone(&local), "scratch".into()).unwrap();
     assert_eq!(scratch.scope(), Scope::Local);
 }
+
+#[test]
+fn the_longest_name_fits_with_every_form() {
+    fn check<T: TableValue>() {
+        let open = |bytes| Table::<String, T>::new(local(), "t".repeat(bytes).as_str().into());
+        assert!(open(120).is_ok());
+        let error = open(121).unwrap_err().to_string();
+        assert!(error.ends_with("has 121 bytes; give it 1 to 120"), "{error}");
+    }
+    check::<Counter>();
+    check::<Lww<u32>>();
+    check::<Lww<u32, crate::typed::Named>>();
+    check::<Bag<u32>>();
+    check::<crate::typed::Set<u32>>();
+    check::<crate::typed::MultiValue<u32>>();
+    check::<crate::typed::Merge<crdts::GSet<u32>>>();
+}
+
+#[tokio::test]
+async fn a_wait_for_a_key_is_a_watcher_of_that_key_only() {
+    let local = local();
+    let table = vehicles(&local);
+    let mut wait = Box::pin(table.wait_exists("a", std::time::Duration::from_secs(60)));
+    let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+    assert!(wait.as_mut().poll(&mut context).is_pending());
+    assert_eq!((table.opened.keyed().len(), table.opened.stored.watchers()), (1, 1));
+    table.insert("a", &1).unwrap();
+    assert_eq!(wait.await, Ok(1));
+    assert_eq!(table.opened.keyed().len(), 0);
+}
+
+#[test]
+fn a_dropped_stream_of_conflicts_is_freed_at_once() {
+    let table = vehicles(&local());
+    let [first, second] = [table.conflicts(), table.conflicts()];
+    drop(first);
+    assert!(table.opened.stored.has_conflict_sinks());
+    drop(second);
+    assert!(!table.opened.stored.has_conflict_sinks());
+}

@@ -106,15 +106,27 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
             return (None, self.watch_those(Some(Box::new(|_| false)), decode::<K, T>).1);
         };
         let (watch, sink) = Watch::new(self.local.out(), self.skipped.clone(), None, decode::<K, T>);
+        let (snapshot, watch) = self.attach_to_key(bytes, watch, sink, |rows| self.snapshot_rows(rows));
+        (snapshot.get(key), watch)
+    }
+
+    /// Attaches a watch to an encoded key. `read` gets the rows at the moment from which the watch receives changes.
+    fn attach_to_key<V, R>(
+        &self,
+        key: Vec<u8>,
+        watch: Watch<K, V>,
+        sink: WatchSink,
+        read: impl FnOnce(RowsSnapshot) -> R,
+    ) -> (R, Watch<K, V>) {
         // `keyed` runs under the store's lock even for the first watcher. So an index function that calls this panics
         // at the lock, and does not hang.
-        let (snapshot, keyed, number) = self.opened.store.look(self.stored(), |rows| {
+        let (result, keyed, number) = self.opened.store.look(self.stored(), |rows| {
             let keyed = self.opened.keyed();
-            let number = keyed.add(&bytes, sink);
-            (self.snapshot_rows(rows), Arc::downgrade(&keyed), number)
+            let number = keyed.add(&key, sink);
+            (read(rows), Arc::downgrade(&keyed), number)
         });
-        let unhook = move || keyed.upgrade().into_iter().for_each(|keyed| keyed.remove(&bytes, number));
-        (snapshot.get(key), watch.unhooked_by(unhook))
+        let unhook = move || keyed.upgrade().into_iter().for_each(|keyed| keyed.remove(&key, number));
+        (result, watch.unhooked_by(unhook))
     }
 
     /// The present rows of a range of keys, in no particular order, and their changes from now on.
@@ -163,7 +175,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
 
     /// Waits until a key has a value, and returns the value.
     ///
-    /// Checks at once and after every change.
+    /// Checks at once and after every change of this key. Writes to other keys do not wake the wait.
     ///
     /// # Errors
     /// [`WaitError`]: the key had no value within `timeout`, or the node has ended.
@@ -174,7 +186,25 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
         K: BorrowKey<Q>,
         Q: Serialize + ?Sized,
     {
-        self.wait_for_some(timeout, || self.get(key)).await
+        if let Some(value) = self.get(key) {
+            return Ok(value);
+        }
+        let (watch, mut sink) = Watch::new(self.local.out(), self.skipped.clone(), None, decode_keys::<K>);
+        sink.keys_only = true;
+        // A key that cannot be encoded never gets a value, and no row has the empty key.
+        let bytes = encode_key(key).unwrap_or_default();
+        let ((), mut watch) = self.attach_to_key(bytes, watch.with_capacity(1), sink, drop);
+        let wait = async {
+            loop {
+                if let Some(value) = self.get(key) {
+                    return Ok(value);
+                }
+                if !watch.changed().await {
+                    return Err(WaitError::Stopped { why: self.local.ended() });
+                }
+            }
+        };
+        within(timeout, wait).await
     }
 
     /// Waits until `condition` is true for a snapshot of the table, and returns that snapshot.
@@ -207,16 +237,12 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
         mut condition: impl FnMut(&TableSnapshot<K, T>) -> bool,
         timeout: Duration,
     ) -> Result<TableSnapshot<K, T>, WaitError> {
-        self.wait_for_some(timeout, || Some(self.snapshot()).filter(&mut condition)).await
-    }
-
-    async fn wait_for_some<R>(&self, timeout: Duration, mut look: impl FnMut() -> Option<R>) -> Result<R, WaitError> {
         let changed = Arc::new(Notify::new());
         let gone = self.local.out();
         self.opened.watch(Arc::new(Nudge(Arc::downgrade(&changed))));
         let wait = async {
             loop {
-                if let Some(found) = look() {
+                if let Some(found) = Some(self.snapshot()).filter(&mut condition) {
                     return Ok(found);
                 }
                 tokio::select! {
@@ -226,10 +252,14 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
                 }
             }
         };
-        tokio::time::timeout(timeout, wait)
-            .await
-            .unwrap_or(Err(WaitError::Timeout { after: timeout, blocker: Blocker::Condition }))
+        within(timeout, wait).await
     }
+}
+
+/// Limits the time of a wait for a condition of the caller.
+async fn within<R>(timeout: Duration, wait: impl Future<Output = Result<R, WaitError>>) -> Result<R, WaitError> {
+    let late = WaitError::Timeout { after: timeout, blocker: Blocker::Condition };
+    tokio::time::timeout(timeout, wait).await.unwrap_or(Err(late))
 }
 
 /// Wakes a wait when the table changes.

@@ -108,6 +108,11 @@ impl<K: DeserializeOwned, V> Watch<K, V> {
         self
     }
 
+    /// Waits for the next change or lag, and decodes nothing. Returns `false` after the node has ended.
+    pub(super) async fn changed(&mut self) -> bool {
+        poll_fn(|context| self.changes.poll_next(context)).await.is_some()
+    }
+
     /// The next change; `None` after the node has ended and all earlier changes were read.
     ///
     /// Skips and counts rows that are not of this table's type.
