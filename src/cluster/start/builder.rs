@@ -231,7 +231,7 @@ impl Builder {
     /// Run code that blocks (a synchronous client, a long computation, `std::thread::sleep`) in
     /// [`spawn_blocking`](tokio::task::spawn_blocking). Elsewhere it blocks a worker of the runtime, and other tasks
     /// with it: calls to roles of this node time out. If all workers are blocked, the node is
-    /// [stalled](crate::Event::Stalled) after 5 seconds and gets no new roles, and after [`Config::stall_timeout`] it
+    /// [stalled](crate::Event::Stalled) after 5 seconds and new roles avoid it, and after [`Config::stall_timeout`] it
     /// loses the roles that it has. A task that blocks cannot be aborted either: after the request to end, it continues
     /// until its next `await`, with a [token](RoleContext::token) that is too low by then.
     pub fn role_kind<F, R>(mut self, kind: impl Into<String>, factory: F) -> Self

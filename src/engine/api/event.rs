@@ -57,8 +57,11 @@ pub enum Event {
     },
     /// The application of a member is stalled: the runtime that runs its roles has not responded for some seconds.
     ///
-    /// The member may be this node or another one. It gets no more roles. If the stall lasts, other members take over
-    /// its roles. Look for code that blocks where it should await, see
+    /// The member may be this node or another one. It gets a new instance only if no other member can host it, or
+    /// if the role is spread over zones and no other member can host it in an emptiest zone. Such an instance starts
+    /// when the application resumes. If the stall lasts, other members take over its roles.
+    ///
+    /// Look for code that blocks where it should await, see
     /// [`Builder::role_kind`](crate::Builder::role_kind).
     Stalled {
         /// The node.

@@ -52,7 +52,7 @@ pub struct Member {
     /// Whether it is in the view: it declared itself ready after its first pull, and is not Down.
     pub in_view: bool,
     /// Whether its application is stalled, as the member itself reports: its runtime has not responded for some
-    /// seconds. A stalled member counts as the busiest, so it gets a role only if counts or constraints leave no other
+    /// seconds. A stalled member counts as the busiest, so it gets a role only if constraints or zones leave no other
     /// place. If the stall lasts, other members take over its roles, see
     /// [`Config::stall_timeout`](crate::Config::stall_timeout).
     #[serde(default)]

@@ -1,7 +1,7 @@
 //! Handles an application that stands still while its node is alive.
 //!
 //! ```text
-//!   silent for seconds ─▶ Stalled ─▶ counts as fully busy: new roles go elsewhere
+//!   silent for seconds ─▶ Stalled ─▶ counts as fully busy: new roles go elsewhere if they can
 //!   silent for longer ──▶ Hung ────▶ builds no roles, like a late node: others take over its roles
 //!   responds again ─────▶ Turns ───▶ a candidate like the others
 //! ```

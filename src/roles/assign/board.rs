@@ -226,6 +226,12 @@ impl<'a> Board<'a> {
         score::in_roles(self.candidates[seat].load, base)
     }
 
+    /// Whether a candidate has the highest load, which stands for a stalled application.
+    pub(super) fn is_stalled(&self, seat: Seat) -> bool {
+        self.uses_loads.set(true);
+        self.candidates[seat].load == u8::MAX
+    }
+
     pub(super) fn notes(&self) -> AssignmentNotes {
         AssignmentNotes { uses_loads: self.uses_loads.get(), uneven: self.uneven }
     }

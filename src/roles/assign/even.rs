@@ -172,7 +172,7 @@ impl Board<'_> {
                 .is_none_or(|zones| zones[seat] == zones[*to] || counts[zones[*to]] < counts[zones[seat]]);
             zones && (worth || (here > self.cap + 1 && there <= self.cap))
         };
-        let seats = self.open(row).filter(gains).filter(|to| self.beside(row, *to).is_none());
+        let seats = self.open(row).filter(gains).filter(|to| self.beside(row, *to).is_none() && !self.is_stalled(*to));
         seats.min_by_key(|to| {
             let (_, full, busy, suits, at) = self.rank(row, &counts, *to);
             (full, busy, suits, at)

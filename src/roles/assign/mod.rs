@@ -40,7 +40,7 @@
 //!    their way. Each move lowers the sum of the squares of the loads, so changing loads cannot move roles in circles.
 //! 6. [`Balance::Sticky`]: **nodes above the cap** of ⌈1.25 · mean⌉ give up the roles that suit them least, if the new
 //!    host then has a quarter less than the old one had. Above the cap plus one, they give roles up whenever that evens
-//!    the loads. Orphans go to nodes below the cap first.
+//!    the loads. Orphans go to nodes below the cap first. A stalled node (load 255) never counts as below the cap.
 //!
 //! Steps 4 to 6 do not move instances that were moved a short time ago (*pinned*) or are being handed over. So,
 //! after an assignment is carried out, the next assignment is the same, except for the next tenth of the instances

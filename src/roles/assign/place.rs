@@ -8,7 +8,7 @@ use super::board::{Board, RemovalReason};
 use super::{Balance, PlacementReason};
 
 /// The rank of a seat; the lowest is the best. In order: the number of instances in its zone; whether its node has its
-/// share already and would have to shed more; how busy it is; and how well it suits.
+/// share already and would have to shed more, or is stalled; how busy it is; and how well it suits.
 pub(super) type SeatRank = (usize, bool, u64, Reverse<u64>, Seat);
 
 /// The cost of moving an instance to make room: whether it runs, whether it was moved a short time ago, how good its
@@ -48,7 +48,8 @@ impl Board<'_> {
     }
 
     pub(super) fn rank(&self, row: usize, counts: &[usize], seat: Seat) -> SeatRank {
-        let full = self.balance == Balance::Sticky && self.load[self.node_of[seat]] >= self.cap;
+        let full =
+            self.balance == Balance::Sticky && (self.load[self.node_of[seat]] >= self.cap || self.is_stalled(seat));
         (self.in_zone(row, counts, seat), full, self.busy(row, seat), self.suits(row, seat), seat)
     }
 
