@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tracing::Instrument as _;
 
-use super::guard::caught;
+use super::guard::{caught, drop_each};
 use crate::discovery::{DiscoveryNotes, Strategy, StrategyContext, StrategyStatus};
 
 const SHORTEST: Duration = Duration::from_millis(100);
@@ -28,8 +28,9 @@ pub(crate) struct NextStrategies {
 impl NextStrategies {
     fn give(&self, strategies: Strategies) {
         // The replaced list is dropped after the lock is released.
-        let _former = self.lock().replace(strategies);
+        let former = self.lock().replace(strategies);
         self.given.notify_one();
+        drop_each(former.into_iter().flatten());
     }
 
     async fn take(&self) -> Strategies {
@@ -44,6 +45,13 @@ impl NextStrategies {
     /// A poisoned lock is safe to use: only whole lists are put in and taken out.
     fn lock(&self) -> MutexGuard<'_, Option<Strategies>> {
         self.strategies.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for NextStrategies {
+    fn drop(&mut self) {
+        let unused = self.lock().take();
+        drop_each(unused.into_iter().flatten());
     }
 }
 
@@ -184,5 +192,28 @@ mod tests {
             finders.replace(vec![Box::new(CountedStrategy(Arc::clone(&held)))]);
         }
         assert_eq!(Arc::strong_count(&held), 2, "the last one, and this");
+    }
+
+    #[test]
+    fn a_strategy_that_panics_when_dropped_does_not_reach_the_node() {
+        struct BrittleStrategy;
+        impl Strategy for BrittleStrategy {
+            fn name(&self) -> &str {
+                "brittle"
+            }
+            fn run(&mut self, _: StrategyContext) -> StrategyRun<'_> {
+                Box::pin(std::future::pending())
+            }
+        }
+        impl Drop for BrittleStrategy {
+            fn drop(&mut self) {
+                assert!(std::thread::panicking(), "not from within a runtime");
+            }
+        }
+        let (finders, next) = Finders::new(DiscoveryNotes::default());
+        finders.replace(vec![Box::new(BrittleStrategy), Box::new(BrittleStrategy)]);
+        finders.close();
+        next.give(vec![Box::new(BrittleStrategy)]);
+        drop(next);
     }
 }

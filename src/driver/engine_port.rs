@@ -161,10 +161,11 @@ impl EnginePort {
 
 impl Drop for EnginePort {
     fn drop(&mut self) {
-        self.messaging.close();
         // Nothing drives the engine any more. If no reason is recorded yet, the runtime has dropped the engine's task.
         let has_left = self.status.get().phase == Phase::Left;
         self.end.set(if has_left { Ended::Left } else { Ended::Runtime });
+        // This comes second: a caller whose message fails must find the reason.
+        self.messaging.close();
     }
 }
 

@@ -33,15 +33,23 @@ impl<F: Future> Future for Caught<F> {
 
 impl<F> Caught<F> {
     fn discard(&mut self) {
-        if let Some(Err(why)) = self.0.take().map(|future| called(|| drop(future))) {
-            tracing::error!(why, "application code panicked while it was dropped");
-        }
+        drop_each(self.0.take());
     }
 }
 
 impl<F> Drop for Caught<F> {
     fn drop(&mut self) {
         self.discard();
+    }
+}
+
+/// Drops values of the application one by one. A panic is caught and logged. Without this, it would reach the code
+/// that drops, and a second panic would abort the process.
+pub(crate) fn drop_each<T>(values: impl IntoIterator<Item = T>) {
+    for value in values {
+        if let Err(why) = called(|| drop(value)) {
+            tracing::error!(why, "application code panicked while it was dropped");
+        }
     }
 }
 

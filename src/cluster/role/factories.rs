@@ -11,6 +11,7 @@ use std::task::Poll;
 use super::context::{RoleContext, RoleResult};
 use super::handler::Handlers;
 use crate::cluster::Cluster;
+use crate::driver::guard::drop_each;
 use crate::driver::{self, RoleControl, RoleRunner, WatchReceiver};
 use crate::roles::RoleStart;
 
@@ -62,6 +63,13 @@ impl fmt::Debug for Factories {
 pub(in crate::cluster) struct Runner {
     factories: BTreeMap<String, Factory>,
     cluster: WatchReceiver<Option<Cluster>>,
+}
+
+impl Drop for Runner {
+    fn drop(&mut self) {
+        // This runs on the event loop, and a factory may own anything.
+        drop_each(std::mem::take(&mut self.factories).into_values());
+    }
 }
 
 impl RoleRunner for Runner {
