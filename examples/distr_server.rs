@@ -48,8 +48,8 @@ impl DistrServer for Passages {
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let larry = start("larry").await?;
-    let gary = start("gary").await?;
+    let larry = start("larry", None).await?;
+    let gary = start("gary", Some(&larry)).await?;
     let both = |status: &unisono::Status| status.members.iter().filter(|member| member.in_view).count() == 2;
     larry.wait_until(both, TIMEOUT).await?;
 
@@ -79,10 +79,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-async fn start(node: &str) -> Result<Cluster, Box<dyn Error>> {
-    // Each run has its own cluster name, so that two runs at the same time do not meet.
-    let name = format!("passages-{}", std::process::id());
-    let cluster = Cluster::builder().name(name).port(23_900).node(node).start().await?;
+async fn start(node: &str, first: Option<&Cluster>) -> Result<Cluster, Box<dyn Error>> {
+    // Any free port, so that two runs at the same time do not meet. Later nodes get the address of the first one.
+    let builder = Cluster::builder().name("passages").port(0).node(node);
+    let cluster = first.into_iter().fold(builder, |builder, first| builder.peer(first.address())).start().await?;
     cluster.wait_ready(TIMEOUT).await?;
     Ok(cluster)
 }

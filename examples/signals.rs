@@ -29,7 +29,9 @@ unisono::signals! {
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let [larry, gary, harry] = [start("larry").await?, start("gary").await?, start("harry").await?];
+    let larry = start("larry", None).await?;
+    let gary = start("gary", Some(&larry)).await?;
+    let harry = start("harry", Some(&larry)).await?;
     let in_view = |status: &Status| status.members.iter().filter(|member| member.in_view).count();
     harry.wait_until(|status| in_view(status) == 3, TIMEOUT).await?;
 
@@ -69,10 +71,12 @@ async fn main() -> Result<(), Box<dyn Error>> {
 /// Each wait takes a few seconds at most.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-async fn start(node: &str) -> Result<Cluster, Box<dyn Error>> {
+async fn start(node: &str, first: Option<&Cluster>) -> Result<Cluster, Box<dyn Error>> {
     // The three nodes measure the same CPU at different times, so it gets a low weight here.
     let often = MonitorConfig { interval: Duration::from_secs(1), cpu_weight: 0.1, ..MonitorConfig::default() };
-    let cluster = Cluster::builder().name("signals").port(22_020).node(node).monitor(often).start().await?;
+    // Any free port, so that two runs at the same time do not meet. Later nodes get the address of the first one.
+    let builder = Cluster::builder().name("signals").port(0).node(node).monitor(often);
+    let cluster = first.into_iter().fold(builder, |builder, first| builder.peer(first.address())).start().await?;
     cluster.wait_ready(TIMEOUT).await?;
     Ok(cluster)
 }

@@ -65,9 +65,11 @@ async fn main() -> Result<(), Box<dyn Error>> {
 
 /// Starts nodes, and waits until they see each other.
 async fn start<const N: usize>(names: [&str; N]) -> Result<[Cluster; N], Box<dyn Error>> {
-    let mut nodes = Vec::new();
+    let mut nodes: Vec<Cluster> = Vec::new();
     for name in names {
-        let node = Cluster::builder().name("tables").port(24_900).node(name).start().await?;
+        // Any free port, so that two runs at the same time do not meet. The nodes get each other's addresses.
+        let builder = Cluster::builder().name("tables").port(0).node(name);
+        let node = nodes.iter().fold(builder, |builder, other| builder.peer(other.address())).start().await?;
         node.wait_ready(TIMEOUT).await?;
         nodes.push(node);
     }

@@ -31,7 +31,6 @@ type Failure = Box<dyn Error + Send + Sync>;
 
 /// The number of calls that run at the same time.
 const IN_FLIGHT: usize = 64;
-const PORT: u16 = 29_870;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns the number that it gets.
@@ -65,7 +64,8 @@ async fn main() -> Result<(), Failure> {
         Command::new(program).arg("serve").stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
     let mut lines = BufReader::new(child.stdout.take().ok_or("no output")?).lines();
     let yardstick: SocketAddr = lines.next_line().await?.ok_or("the other process has ended")?.parse()?;
-    let cluster = start("gary").await?;
+    let larry: SocketAddr = lines.next_line().await?.ok_or("the other process has ended")?.parse()?;
+    let cluster = start("gary", Some(larry)).await?;
     let running = |status: &unisono::Status| {
         let runs = |role: &unisono::role::RoleStatus| {
             role.hosts.iter().any(|host| host.state == unisono::role::ClaimState::Running)
@@ -103,16 +103,18 @@ async fn call(role: RoleRef<Echo>) -> Result<(), Failure> {
 /// The other process. It ends with the first one.
 async fn serve() -> Result<(), Failure> {
     println!("{}", echo::serve().await?);
-    let _cluster = start("larry").await?;
+    let cluster = start("larry", None).await?;
+    println!("{}", cluster.address());
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     while lines.next_line().await?.is_some() {}
     Ok(())
 }
 
-async fn start(node: &str) -> Result<Cluster, Failure> {
+async fn start(node: &str, peer: Option<SocketAddr>) -> Result<Cluster, Failure> {
     let kind = if node == "larry" { "far" } else { "near" };
     let config = Config::default().with_env(std::env::vars())?;
-    let builder = Cluster::builder().config(config).name("messages").node(node).net("127.0.0.0/8").port(PORT);
+    let builder = Cluster::builder().config(config).name("messages").node(node).net("127.0.0.0/8").port(0);
+    let builder = peer.iter().fold(builder, |builder, peer| builder.peer(*peer));
     let builder = builder.role_kind(kind, echo_role).role(RoleSpec::new("far")).role(RoleSpec::new("near"));
     let cluster = builder.handler("echo", |number: u64, _| async move { number }).start().await?;
     cluster.wait_ready(TIMEOUT).await?;

@@ -108,14 +108,15 @@ mod tests {
         use crate::cluster::{Cluster, MonitorConfig};
 
         const TIMEOUT: Duration = Duration::from_secs(20);
-        let start = async |node: &str, monitor| {
-            let builder = Cluster::builder().name("monitor-unit").port(22_100).node(node).monitor(monitor);
+        let start = async |node: &str, monitor, peer: Option<&Cluster>| {
+            let builder = Cluster::builder().name("monitor-unit").port(0).node(node).monitor(monitor);
+            let builder = peer.into_iter().fold(builder, |builder, peer| builder.peer(peer.address()));
             let cluster = builder.start().await.unwrap();
             cluster.wait_ready(TIMEOUT).await.unwrap();
             cluster
         };
-        let larry = start("larry", MonitorConfig { cpu_weight: 3.0, ..MonitorConfig::default() }).await;
-        let moe = start("moe", MonitorConfig::OFF).await;
+        let larry = start("larry", MonitorConfig { cpu_weight: 3.0, ..MonitorConfig::default() }, None).await;
+        let moe = start("moe", MonitorConfig::OFF, Some(&larry)).await;
         let known = async {
             while moe.allocation_list().last().is_none_or(|load| load.score == 0.0) {
                 tokio::time::sleep(Duration::from_millis(20)).await;
