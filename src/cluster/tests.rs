@@ -1,4 +1,4 @@
-//! Tests of whole nodes on the loopback network, through the public API. Each test has its own cluster name and ports.
+//! Tests of whole nodes on the loopback network, through the public API. The system chooses the ports.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -17,9 +17,14 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 type Vehicles = Table<String, Lww<u32>>;
 
 /// The cluster name includes the process id, so that two runs at the same time ignore each other.
-fn builder(name: &str, port: u16, node: &str) -> Builder {
+fn builder(name: &str, node: &str) -> Builder {
     let name = format!("{name}-{}", std::process::id());
-    Cluster::builder().name(name).port(port).node(node).converge_timeout(TIMEOUT)
+    Cluster::builder().name(name).port(0).node(node).converge_timeout(TIMEOUT)
+}
+
+/// A cluster port for nodes that find each other by broadcast.
+fn free_port() -> u16 {
+    std::net::UdpSocket::bind("0.0.0.0:0").unwrap().local_addr().unwrap().port()
 }
 
 async fn start(builder: Builder) -> Cluster {
@@ -29,9 +34,9 @@ async fn start(builder: Builder) -> Cluster {
 }
 
 /// Two nodes that see each other.
-async fn pair(name: &str, port: u16) -> (Cluster, Cluster) {
-    let larry = start(builder(name, port, "larry")).await;
-    let moe = start(builder(name, port, "moe")).await;
+async fn pair(name: &str) -> (Cluster, Cluster) {
+    let larry = start(builder(name, "larry")).await;
+    let moe = start(builder(name, "moe").peer(larry.address())).await;
     for node in [&larry, &moe] {
         node.wait_until(|status| in_view(status) == 2, TIMEOUT).await.unwrap();
     }
@@ -75,7 +80,7 @@ fn gate() -> RoleSpec {
 
 #[tokio::test]
 async fn two_nodes_share_a_table() {
-    let (larry, moe) = pair("test-share", 21_200).await;
+    let (larry, moe) = pair("test-share").await;
     let mut changes = vehicles(&moe).watch();
     vehicles(&larry).insert("a", &1).unwrap();
     let change = tokio::time::timeout(TIMEOUT, changes.next()).await.unwrap().unwrap().unwrap();
@@ -90,8 +95,8 @@ async fn two_nodes_share_a_table() {
 #[tokio::test]
 async fn the_last_handle_of_the_application_keeps_the_node() {
     let running = Arc::new(AtomicUsize::new(0));
-    let larry = start(builder("test-keep", 21_220, "larry").role_kind("gate", counted(&running)).role(gate())).await;
-    let moe = start(builder("test-keep", 21_220, "moe")).await;
+    let larry = start(builder("test-keep", "larry").role_kind("gate", counted(&running)).role(gate())).await;
+    let moe = start(builder("test-keep", "moe").peer(larry.address())).await;
     larry.wait_until(|status| in_view(status) == 2, TIMEOUT).await.unwrap();
     larry.converged().await.unwrap();
     assert_eq!(running.load(Ordering::SeqCst), 1);
@@ -130,10 +135,10 @@ async fn the_last_handle_of_the_application_keeps_the_node() {
 #[tokio::test]
 async fn a_node_that_leaves_hands_over_its_rows_and_roles() {
     let running = Arc::new(AtomicUsize::new(0));
-    let with_gate = |node| builder("test-leave", 21_240, node).role_kind("gate", counted(&running)).role(gate());
+    let with_gate = |node| builder("test-leave", node).role_kind("gate", counted(&running)).role(gate());
     let larry = start(with_gate("larry")).await;
     larry.wait_until(|_| !larry.lookup("gate-1").is_empty(), TIMEOUT).await.unwrap();
-    let moe = start(with_gate("moe")).await;
+    let moe = start(with_gate("moe").peer(larry.address())).await;
     moe.converged().await.unwrap();
     assert_eq!(moe.lookup("gate-1")[0].replica, larry.replica(), "a role stays where it is");
     let first = moe.lookup("gate-1")[0].token;
@@ -148,7 +153,7 @@ async fn a_node_that_leaves_hands_over_its_rows_and_roles() {
     assert_eq!(running.load(Ordering::SeqCst), 1);
 
     assert_eq!(larry.status().phase, Phase::Left);
-    assert_eq!(larry.leave().await, Err(LeaveError::Gone));
+    assert_eq!(larry.leave().await, Err(LeaveError::Gone(Ended::Left)));
     assert_eq!(larry.converged().await, Err(WaitError::Stopped { why: Ended::Left }));
     assert_eq!(larry.wait_ready(TIMEOUT).await, Err(WaitError::Stopped { why: Ended::Left }));
     assert_eq!(larry.wait_until(|_| false, TIMEOUT).await, Err(WaitError::Stopped { why: Ended::Left }));
@@ -159,7 +164,7 @@ async fn a_node_that_leaves_hands_over_its_rows_and_roles() {
 
 #[tokio::test]
 async fn the_last_node_names_the_rows_that_are_lost() {
-    let larry = start(builder("test-last", 21_260, "larry").leave_timeout(Duration::from_millis(200))).await;
+    let larry = start(builder("test-last", "larry").leave_timeout(Duration::from_millis(200))).await;
     vehicles(&larry).insert("a", &1).unwrap();
     let lost = larry.leave().await.unwrap();
     assert_eq!(lost.rows, 1, "{lost}");
@@ -179,7 +184,7 @@ async fn leaving_does_not_wait_for_a_task_that_blocks() {
         Ok(())
     };
     let spec = gate().stop_grace(Duration::from_millis(200));
-    let setup = builder("test-blocks", 21_270, "larry").role_kind("gate", blocks).role(spec);
+    let setup = builder("test-blocks", "larry").role_kind("gate", blocks).role(spec);
     let larry = start(setup.leave_timeout(Duration::from_millis(200))).await;
     larry.wait_until(|_| !larry.lookup("gate-1").is_empty(), TIMEOUT).await.unwrap();
     let began = tokio::time::Instant::now();
@@ -192,7 +197,7 @@ async fn leaving_does_not_wait_for_a_task_that_blocks() {
 #[tokio::test]
 async fn a_timeout_names_its_cause_and_a_wait_can_be_dropped() {
     // With the preset `wan`, a node looks for others for at least a second before it founds a cluster.
-    let larry = builder("test-blocker", 21_280, "larry").preset(Preset::Wan).start().await.unwrap();
+    let larry = builder("test-blocker", "larry").preset(Preset::Wan).start().await.unwrap();
     let after = Duration::from_millis(50);
     let alone = Blocker::NotReady { why: NotReady::NotAdmitted { known: 0 } };
     let alone = Err(WaitError::Timeout { after, blocker: alone });
@@ -207,16 +212,16 @@ async fn a_timeout_names_its_cause_and_a_wait_can_be_dropped() {
 
 #[tokio::test]
 async fn a_port_that_is_taken_is_named() {
-    let larry = start(builder("test-port", 21_300, "larry")).await;
+    let larry = start(builder("test-port", "larry")).await;
     let taken = larry.address().port();
-    let refused = builder("test-port", 21_300, "moe").own_port(taken).start().await.unwrap_err();
+    let refused = builder("test-port", "moe").own_port(taken).start().await.unwrap_err();
     assert!(matches!(refused, StartError::Bind(_)), "{refused:?}");
     assert!(refused.to_string().contains(&taken.to_string()), "{refused}");
 }
 
 #[tokio::test]
 async fn a_setting_that_the_network_refuses_is_named() {
-    let wrong = || builder("test-fields", 21_320, "larry");
+    let wrong = || builder("test-fields", "larry");
     let occupied = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let cases = [
         ("net", wrong().net("203.0.113.0/29")),
@@ -235,13 +240,13 @@ async fn a_setting_that_the_network_refuses_is_named() {
 
 #[tokio::test]
 async fn a_role_without_a_factory_is_reported_and_delays_nothing() {
-    let larry = start(builder("test-unplaced", 21_340, "larry").role(RoleSpec::new("siren"))).await;
+    let larry = start(builder("test-unplaced", "larry").role(RoleSpec::new("siren"))).await;
     larry.converged().await.unwrap();
     let roles = larry.roles();
     assert_eq!((roles[0].candidates, roles[0].hosts.len()), (0, 0));
     assert!(larry.snapshot().to_string().contains("nowhere: no member registered this kind"));
     let kind = |_: RoleContext| async { std::future::pending::<RoleResult>().await };
-    let moe = start(builder("test-unplaced", 21_340, "moe").role_kind("siren", kind)).await;
+    let moe = start(builder("test-unplaced", "moe").peer(larry.address()).role_kind("siren", kind)).await;
     larry
         .wait_until(|_| larry.lookup("siren").iter().any(|host| host.replica == moe.replica()), TIMEOUT)
         .await
@@ -251,9 +256,10 @@ async fn a_role_without_a_factory_is_reported_and_delays_nothing() {
 
 #[tokio::test]
 async fn clusters_on_one_port_ignore_each_other_and_report_it() {
-    let larry = start(builder("test-apart", 21_360, "larry")).await;
+    let port = free_port();
+    let larry = start(builder("test-apart", "larry").port(port)).await;
     let mut events = larry.events();
-    let moe = start(builder("test-other", 21_360, "moe")).await;
+    let moe = start(builder("test-other", "moe").port(port)).await;
     let met = async {
         loop {
             if let Some(Ok(Event::OtherCluster { address, .. })) = events.next().await
@@ -281,11 +287,12 @@ async fn keeps_name(events: &mut Events) -> bool {
 
 #[tokio::test]
 async fn two_live_nodes_with_one_name_both_report_it() {
-    let first = start(builder("test-name", 21_380, "larry")).await;
-    let _moe = start(builder("test-name", 21_380, "moe")).await;
+    let port = free_port();
+    let first = start(builder("test-name", "larry").port(port)).await;
+    let _moe = start(builder("test-name", "moe").port(port)).await;
     let mut events = first.events();
     // With shorter timers, it founds a cluster of its own if a busy host holds up the others for 150 ms.
-    let second = builder("test-name", 21_380, "larry").preset(crate::cluster::Preset::Wan).start().await.unwrap();
+    let second = builder("test-name", "larry").port(port).preset(crate::cluster::Preset::Wan).start().await.unwrap();
     let mut of_second = second.events();
     let began = tokio::time::Instant::now();
     let (node, address) = (first.node().clone(), first.address());
@@ -317,8 +324,8 @@ async fn echo(context: RoleContext) -> RoleResult {
 #[tokio::test]
 async fn messages_of_all_sizes_reach_other_nodes_until_these_end() {
     let role = |builder: Builder| builder.role(RoleSpec::new("echo"));
-    let larry = start(role(builder("messages", 23_880, "larry"))).await;
-    let moe = role(builder("messages", 23_880, "moe")).role_kind("echo", echo);
+    let larry = start(role(builder("messages", "larry"))).await;
+    let moe = role(builder("messages", "moe").peer(larry.address())).role_kind("echo", echo);
     let moe = start(moe.handler("length", |bytes: Vec<u8>, _| async move { bytes.len() })).await;
     let role = larry.role::<Echo>("echo");
     let calls = (0..200_usize).map(|number| {
@@ -354,7 +361,7 @@ async fn messages_of_all_sizes_reach_other_nodes_until_these_end() {
 #[test]
 fn a_node_reports_that_its_runtime_is_gone() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let larry = runtime.block_on(async { start(builder("test-runtime", 29_300, "larry")).await });
+    let larry = runtime.block_on(async { start(builder("test-runtime", "larry")).await });
     let table = vehicles(&larry);
     let mut watch = table.watch();
     assert_eq!(larry.ended(), None);
@@ -368,7 +375,7 @@ fn a_node_reports_that_its_runtime_is_gone() {
         assert_eq!(watch.next().await, None);
         assert_eq!(larry.wait_ready(TIMEOUT).await, Err(WaitError::Stopped { why }));
         assert_eq!(larry.converged().await, Err(WaitError::Stopped { why }));
-        assert_eq!(larry.leave().await, Err(LeaveError::Gone));
+        assert_eq!(larry.leave().await, Err(LeaveError::Gone(Ended::Runtime)));
     });
 }
 
@@ -377,7 +384,7 @@ fn a_runtime_without_io_or_timers_is_a_start_error() {
     for io in [false, true] {
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         let runtime = if io { runtime.enable_io() } else { runtime.enable_time() }.build().unwrap();
-        let started = runtime.block_on(builder("test-no-io", 29_320, "larry").start());
+        let started = runtime.block_on(builder("test-no-io", "larry").start());
         assert!(matches!(started, Err(StartError::NoRuntime)), "{started:?}");
     }
 }

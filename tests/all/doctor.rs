@@ -55,7 +55,7 @@ fn each_fault_is_found_with_its_direction_and_only_while_it_lasts() {
         cluster.set_skew_ms("gary", -2_000);
         cluster.unplug("harry");
         assert_finds(&larry.doctor().await.unwrap(), &[(Check::Clock, "2.0 s behind"), (Check::Unreachable, "harry")]);
-        assert_eq!(harry.doctor().await, Err(OperateError::Gone));
+        assert_eq!(harry.doctor().await, Err(OperateError::Gone(unisono::member::Ended::Stopped)));
     });
 }
 

@@ -89,7 +89,7 @@ impl Cluster {
     }
 
     /// The nodes that take part now, ordered by name: the members in the view whose application is not stalled. This
-    /// node is among them once it is ready.
+    /// node is among them once it is ready. The list is empty after this node has [ended](Self::ended).
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -101,6 +101,9 @@ impl Cluster {
     /// # }
     /// ```
     pub fn active_nodes(&self) -> Vec<NodeId> {
+        if self.ended().is_some() {
+            return Vec::new();
+        }
         let status = self.status();
         let active = status.members.iter().filter(|member| member.in_view && !member.stalled);
         active.map(|member| member.node.clone()).collect()

@@ -6,7 +6,7 @@ use super::Cluster;
 use super::ask::Unanswered;
 use super::error::OperateError;
 use crate::cluster::doctor::{self, Check, Finding, Severity, Viewpoint};
-use crate::driver::Finders;
+use crate::driver::{Ended, Finders};
 use crate::engine::{Command, Liveness, Reply};
 use crate::id::NodeId;
 
@@ -32,8 +32,8 @@ pub enum RoundTripError {
         to: NodeId,
     },
     /// The node does not run any more.
-    #[error("this node does not run any more (`Cluster::ended` says why); use another node")]
-    Gone,
+    #[error("this node does not run any more: {0}; use another node")]
+    Gone(Ended),
 }
 
 impl Cluster {
@@ -55,7 +55,9 @@ impl Cluster {
         let taken = self.status().name_taken_by.map(|other| doctor::name_taken(self.node(), self.address(), other));
         let mut findings = match examined {
             Ok(Some(findings)) => findings,
-            Ok(None) => return taken.map(|taken| vec![taken]).ok_or(OperateError::Gone),
+            Ok(None) => {
+                return taken.map(|taken| vec![taken]).ok_or_else(|| OperateError::Gone(self.node.local.ended()));
+            }
             Err(_) => {
                 let problem = "this node has not completed its probes within 5 s";
                 vec![Check::Incomplete.finds(Severity::Warning, problem, "look at the load of this host")]
@@ -134,7 +136,7 @@ impl Cluster {
         let answer = |reply| if let Reply::RoundTrip(took) = reply { Some(took) } else { None };
         match self.ask(TIMEOUT, |request| Command::RoundTrip { request, from: one, to: other }, answer).await {
             Ok(Some(took)) => Ok(took),
-            Err(Unanswered::Gone) => Err(RoundTripError::Gone),
+            Err(Unanswered::Gone) => Err(RoundTripError::Gone(self.node.local.ended())),
             _ => Err(RoundTripError::NoAnswer { from: from.clone(), to: to.clone() }),
         }
     }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::cluster::ConfigError;
 use crate::cluster::node::Aborted;
+use crate::driver::Ended;
 use crate::engine::{Denial, Unsaved};
 
 /// Why [`Cluster::set_timing`](crate::Cluster::set_timing) or [`Cluster::forget`](crate::Cluster::forget) did nothing.
@@ -16,9 +17,12 @@ pub enum OperateError {
     /// The node refused it in the present situation.
     #[error(transparent)]
     Denied(Denial),
+    /// The event loop of the node did not answer in time.
+    #[error("this node did not answer in time; look at the load of this host, and try again")]
+    NoAnswer,
     /// The node does not run any more.
-    #[error("this node does not run any more (`Cluster::ended` says why), or is leaving; use another node")]
-    Gone,
+    #[error("this node does not run any more, or is leaving: {0}; use another node")]
+    Gone(Ended),
 }
 
 /// Why [`Cluster::leave`](crate::Cluster::leave) was not clean. The node has left in any case.
@@ -51,8 +55,8 @@ pub enum LeaveError {
         after: Duration,
     },
     /// The node had already left or stopped.
-    #[error("this node does not run any more (`Cluster::ended` says why), or is leaving; nothing is to be done")]
-    Gone,
+    #[error("this node does not run any more, or is leaving: {0}; nothing is to be done")]
+    Gone(Ended),
 }
 
 impl LeaveError {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::Cluster;
+use crate::driver::Ended;
 use crate::engine::{Command, Reply};
 use crate::roles::{Explanation, Move, WhatIf, WhatIfError};
 
@@ -17,8 +18,8 @@ pub enum ExplainError {
         role: String,
     },
     /// The node does not run any more.
-    #[error("this node does not run any more (`Cluster::ended` says why), or is leaving; use another node")]
-    Gone,
+    #[error("this node does not run any more, or is leaving: {0}; use another node")]
+    Gone(Ended),
 }
 
 impl Cluster {
@@ -67,7 +68,7 @@ impl Cluster {
         let name = role.clone();
         let explained = |reply| if let Reply::Explained(explained) = reply { Some(explained) } else { None };
         let asked = self.ask(Duration::MAX, |request| Command::Explain { request, role }, explained).await;
-        let found = asked.map_err(|_| ExplainError::Gone)?;
+        let found = asked.map_err(|_| ExplainError::Gone(self.node.local.ended()))?;
         found.map(|explanation| *explanation).ok_or(ExplainError::NoSuchRole { role: name })
     }
 

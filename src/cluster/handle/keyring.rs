@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::Cluster;
 use super::error::list;
+use crate::driver::Ended;
 use crate::engine::{Command, MemberKeys, Reply};
 use crate::id::NodeId;
 use crate::seal::{Key, KeyError, KeyId, KeySet, Mode, Protection};
@@ -44,8 +45,8 @@ pub enum KeyringError {
         keys: Vec<KeyId>,
     },
     /// The node does not run any more.
-    #[error("this node does not run any more (`Cluster::ended` says why); give the keys to the next one at its start")]
-    Gone,
+    #[error("this node does not run any more: {0}; give the keys to the next one at its start")]
+    Gone(Ended),
 }
 
 impl Cluster {
@@ -81,7 +82,7 @@ impl Keyring {
     pub async fn members(&self) -> Result<Vec<MemberKeys>, KeyringError> {
         let members = |reply| if let Reply::Keys(members) = reply { Some(members) } else { None };
         let asked = self.cluster.ask(Duration::MAX, |request| Command::Keys { request }, members).await;
-        asked.map_err(|_| KeyringError::Gone)
+        asked.map_err(|_| KeyringError::Gone(self.cluster.node.local.ended()))
     }
 
     /// Replaces all keys by one to four others, the most preferred one first.

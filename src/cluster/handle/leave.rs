@@ -89,7 +89,7 @@ impl Cluster {
 
     async fn leave_by(&self, deadline: Option<Duration>) -> Result<Unsaved, LeaveError> {
         if self.node.local.is_gone() {
-            return Err(LeaveError::Gone);
+            return Err(LeaveError::Gone(self.node.local.ended()));
         }
         let began = Instant::now();
         let timeouts = self.node.timeouts;
@@ -125,12 +125,13 @@ impl Cluster {
         let stop_grace_ms = millis(timeouts.stop_grace);
         let deadline_ms = within.map(millis);
         let command = |request| Command::Leave { request, timeout_ms, stop_grace_ms, deadline_ms };
-        let mut replies = self.node.commander.request(command).await.map_err(|Gone| LeaveError::Gone)?;
+        let mut replies =
+            self.node.commander.request(command).await.map_err(|Gone| LeaveError::Gone(self.node.local.ended()))?;
         loop {
             match replies.next().await {
                 Some(reply) if reply.is_left() => return Ok(reply),
                 Some(_) => {}
-                None => return Err(LeaveError::Gone),
+                None => return Err(LeaveError::Gone(self.node.local.ended())),
             }
         }
     }

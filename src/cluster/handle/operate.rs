@@ -104,7 +104,7 @@ impl Cluster {
     pub async fn stats(&self) -> Result<EngineStats, OperateError> {
         let stats = |reply| if let Reply::Stats(stats) = reply { Some(*stats) } else { None };
         let asked = self.ask(Duration::MAX, |request| Command::Stats { request }, stats).await;
-        asked.map_err(|_| OperateError::Gone)
+        asked.map_err(|_| OperateError::Gone(self.node.local.ended()))
     }
 
     async fn operate(&self, command: impl FnOnce(RequestId) -> Command) -> Result<(), OperateError> {
@@ -114,6 +114,6 @@ impl Cluster {
             _ => None,
         };
         let asked = self.ask(Duration::MAX, command, answer).await;
-        asked.unwrap_or(Err(OperateError::Gone))
+        asked.unwrap_or_else(|_| Err(OperateError::Gone(self.node.local.ended())))
     }
 }

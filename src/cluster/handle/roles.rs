@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Cluster;
+use crate::driver::Ended;
 use crate::engine::{Command, Denial, Reply, RequestId, RoleHost, RoleStatus};
 use crate::roles::{RoleChange, RoleSpec, RoleSpecError};
 
@@ -30,8 +31,8 @@ pub enum AddRoleError {
     #[error("this node is not ready yet; wait for `Cluster::wait_ready` first")]
     NotReady,
     /// The node leaves or left the cluster, or was dropped.
-    #[error("this node does not run any more (`Cluster::ended` says why), or is leaving; use another node")]
-    Gone,
+    #[error("this node does not run any more, or is leaving: {0}; use another node")]
+    Gone(Ended),
 }
 
 /// Why [`Cluster::remove_role`] did nothing.
@@ -42,8 +43,8 @@ pub enum RemoveRoleError {
     #[error("this node is not ready yet; wait for `Cluster::wait_ready` first")]
     NotReady,
     /// The node leaves or left the cluster, or was dropped.
-    #[error("this node does not run any more (`Cluster::ended` says why), or is leaving; use another node")]
-    Gone,
+    #[error("this node does not run any more, or is leaving: {0}; use another node")]
+    Gone(Ended),
 }
 
 impl From<Denial> for AddRoleError {
@@ -52,7 +53,7 @@ impl From<Denial> for AddRoleError {
             Denial::Role(error) => Self::Spec(error),
             Denial::OlderRole { role, revision, standing } => Self::Older { role, revision, standing },
             Denial::NotReady => Self::NotReady,
-            _ => Self::Gone,
+            _ => Self::Gone(Ended::Left),
         }
     }
 }
@@ -144,7 +145,7 @@ impl Cluster {
         spec.validate()?;
         let spec = Box::new(spec);
         let changed = self.change_role(|request| Command::AddRole { request, spec }).await;
-        changed.ok_or(AddRoleError::Gone)?.map_err(AddRoleError::from)
+        changed.ok_or_else(|| AddRoleError::Gone(self.node.local.ended()))?.map_err(AddRoleError::from)
     }
 
     /// Asks the cluster to stop running a role. Its instances are asked to end on all nodes. The result says whether
@@ -168,9 +169,9 @@ impl Cluster {
     pub async fn remove_role(&self, role: &str) -> Result<RoleChange, RemoveRoleError> {
         let role = role.to_owned();
         let changed = self.change_role(|request| Command::RemoveRole { request, role }).await;
-        changed.ok_or(RemoveRoleError::Gone)?.map_err(|denial| match denial {
+        changed.ok_or_else(|| RemoveRoleError::Gone(self.node.local.ended()))?.map_err(|denial| match denial {
             Denial::NotReady => RemoveRoleError::NotReady,
-            _ => RemoveRoleError::Gone,
+            _ => RemoveRoleError::Gone(Ended::Left),
         })
     }
 

@@ -8,6 +8,7 @@ use std::task::{Context, Poll, ready};
 use futures_core::Stream;
 
 use super::Cluster;
+use crate::cluster::node::as_ended;
 use crate::driver::WatchReceiver;
 use crate::engine::{RoleStatus, Status};
 
@@ -44,7 +45,8 @@ impl Cluster {
 /// The stream of [`Cluster::watch_status`] or [`Cluster::watch_role`].
 ///
 /// Each item is the newest value, and differs from the item before it. A slow reader skips values, and never lags. The
-/// stream ends with the node, and does not keep it running.
+/// stream ends with the node, and does not keep it running. The last status has the phase `Left`, whatever ended the
+/// node.
 ///
 /// Implements [`futures_core::Stream`].
 pub struct StatusWatch<T> {
@@ -69,7 +71,7 @@ impl<T: PartialEq> StatusSource<T> {
         let status = tokio::select! {
             biased;
             // The last status may say why the node has ended.
-            _ = self.gone.wait_for(|gone| *gone) => Some(self.statuses.get()).filter(differs),
+            _ = self.gone.wait_for(|gone| *gone) => Some(as_ended(self.statuses.get())).filter(differs),
             status = self.statuses.wait_for(differs) => status,
         }?;
         Some(((self.select)(&status), self))

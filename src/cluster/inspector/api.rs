@@ -152,10 +152,10 @@ async fn drain(shared: Shared) -> Answer {
     let text = match left {
         Ok(lost) if lost.is_empty() => format!("{node} has left, and no row is lost"),
         Ok(lost) => format!("{node} has left as the last node, so {} rows are lost", lost.rows),
-        Err(LeaveError::Gone) => match shared.cluster.ended() {
-            None | Some(Ended::Left) => format!("{node} has already ended, or is leaving"),
-            Some(why) => return Err(Failure::unavailable(format!("{node} has ended without a drain: {why}"))),
-        },
+        Err(LeaveError::Gone(Ended::Left)) => format!("{node} has already ended, or is leaving"),
+        Err(LeaveError::Gone(why)) => {
+            return Err(Failure::unavailable(format!("{node} has ended without a drain: {why}")));
+        }
         Err(why) if shared.options.shows_rows => return Err(Failure::unavailable(why)),
         Err(why) => {
             let (tasks, rows) = (why.aborted().len(), why.unsaved().map_or(0, |lost| lost.rows));

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::packet::NotBegun;
 use crate::cluster::config::MAX_HANDLER;
+use crate::driver::Ended;
 use crate::id::NodeId;
 
 /// Why a message was not answered, or not sent.
@@ -65,8 +66,9 @@ pub enum MessageError {
         /// The maximum size in bytes.
         limit: usize,
     },
-    /// The message has another type than the receiver expects, or a type that cannot be encoded. Not begun.
-    #[error("not understood: {why}; use the same types on both ends")]
+    /// The message has another type than the receiver expects, or it exceeds the
+    /// [limits of the encoding](super::RoleProtocol#limits). Not begun.
+    #[error("not understood: {why}; use the same types on both ends, within the limits that `RoleProtocol` states")]
     NotUnderstood {
         /// What is wrong, in words.
         why: String,
@@ -92,8 +94,8 @@ pub enum MessageError {
         after: Duration,
     },
     /// This node does not run any more. Messages that were under way may have been processed.
-    #[error("this node does not run any more (`Cluster::ended` says why), or is leaving; use another node")]
-    Gone,
+    #[error("this node does not run any more, or is leaving: {0}; use another node")]
+    Gone(Ended),
 }
 
 impl MessageError {
@@ -108,7 +110,7 @@ impl MessageError {
             | Self::Full { .. }
             | Self::TooLarge { .. }
             | Self::NotUnderstood { .. } => true,
-            Self::Refused { .. } | Self::Interrupted { .. } | Self::Timeout { .. } | Self::Gone => false,
+            Self::Refused { .. } | Self::Interrupted { .. } | Self::Timeout { .. } | Self::Gone(_) => false,
         }
     }
 }
@@ -133,12 +135,13 @@ pub enum HandlerError {
     #[error("no tokio runtime is running here; register it from within the one that the node runs on")]
     NoRuntime,
     /// The node does not run any more.
-    #[error("this node does not run any more (`Cluster::ended` says why), or is leaving; use another node")]
-    Gone,
+    #[error("this node does not run any more, or is leaving: {0}; use another node")]
+    Gone(Ended),
 }
 
 /// The error for a message that was not begun and is not sent again, from the reason of the last attempt.
-pub(super) fn not_begun(why: &NotBegun, role: &str, node: &str, after: Duration) -> MessageError {
+/// `ended` is used only if this node is gone.
+pub(super) fn not_begun(why: &NotBegun, role: &str, node: &str, after: Duration, ended: Ended) -> MessageError {
     match why {
         NotBegun::NotHere | NotBegun::Ended => MessageError::NoInstance { role: role.to_owned(), after },
         NotBegun::Full => MessageError::Full { to: format!("the role {role:?} on {node}") },
@@ -148,6 +151,6 @@ pub(super) fn not_begun(why: &NotBegun, role: &str, node: &str, after: Duration)
             limit: super::router::MAX_BODY,
         },
         NotBegun::NotUnderstood(why) => MessageError::NotUnderstood { why: why.clone() },
-        NotBegun::Gone => MessageError::Gone,
+        NotBegun::Gone => MessageError::Gone(ended),
     }
 }

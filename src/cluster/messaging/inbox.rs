@@ -17,6 +17,7 @@ use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
 use super::packet::{self, NotBegun};
+use crate::driver::guard::called;
 use crate::id::ReplicaId;
 
 /// Maximum number of messages in an inbox, unless its role sets another one.
@@ -92,6 +93,12 @@ impl Body {
                 .map_err(|_| format!("a value of another type than {} on this very node", std::any::type_name::<T>())),
             Self::Bytes(bytes) => packet::decode(&bytes),
         }
+    }
+
+    /// Checks that a value which stays on this node could also go to another one.
+    pub(super) fn check<T: Serialize + DeserializeOwned + 'static>(&self) -> Result<(), String> {
+        let Self::Value(value) = self else { return Ok(()) };
+        value.downcast_ref::<T>().map_or(Ok(()), |value| packet::encode_checked(value).map(drop))
     }
 
     /// Encodes the value in place, if it is not encoded yet.
@@ -298,7 +305,12 @@ impl Inbox {
         };
         self.filled.notify_waiters();
         self.filled.notify_one();
-        items.into_iter().for_each(|item| item.give_back(why.clone()));
+        for item in items {
+            // This may run on the event loop, and drops the value if no caller waits for it.
+            if let Err(why) = called(|| item.give_back(why.clone())) {
+                tracing::error!(why, "a message panicked while it was dropped");
+            }
+        }
     }
 
     /// A poisoned lock is safe to use: nothing is left half done under it.

@@ -17,8 +17,9 @@
 //!
 //! The `Router` of a node keeps the calls that it has sent, and the inboxes of its roles and handlers. A role has an
 //! inbox from its start to its end. So messages that arrive before the role asks for its mailbox are kept, and calls
-//! that wait when it ends go back to their callers. Within a node, values are passed on as they are. Between nodes, the
-//! sending task encodes them and the receiving task decodes them; the event loop reads only the header of a message.
+//! that wait when it ends go back to their callers. Within a node, values are passed on as they are, after a check
+//! that they could be sent. Between nodes, the sending task encodes them and the receiving task decodes them; the event
+//! loop reads only the header of a message.
 
 mod all_nodes;
 mod error;

@@ -99,7 +99,10 @@ impl NodeRef {
             }
         };
         let outcome = tokio::time::timeout_at(until, outcome).await;
-        match outcome.map_err(|_| MessageError::Timeout { after: timeout })?.ok_or(MessageError::Gone)? {
+        match outcome
+            .map_err(|_| MessageError::Timeout { after: timeout })?
+            .ok_or_else(|| self.router.here.gone_error())?
+        {
             Outcome::Reply(body) => {
                 let understood = body.into_value();
                 understood.map_err(|why| MessageError::Refused { why: format!("the answer is not understood: {why}") })
@@ -112,7 +115,7 @@ impl NodeRef {
 
     /// The replica id of the run of the node that takes part now.
     fn member(&self) -> Result<ReplicaId, MessageError> {
-        let status = self.router.here.status().ok_or(MessageError::Gone)?;
+        let status = self.router.here.status().ok_or_else(|| self.router.here.gone_error())?;
         let lives = |member: &&crate::engine::Member| member.node == self.node && member.liveness != Liveness::Down;
         let found = status.members.iter().filter(lives).max_by_key(|member| member.in_view);
         found.map(|member| member.replica).ok_or_else(|| MessageError::NoSuchNode { node: self.node.clone() })
@@ -123,7 +126,7 @@ impl NodeRef {
             NotBegun::NotHere => MessageError::NoSuchHandler { node: self.node.clone(), handler: handler.to_owned() },
             NotBegun::Ended => MessageError::NotReachable { node: self.node.to_string() },
             NotBegun::Full => MessageError::Full { to: format!("the handler {handler:?} on {}", self.node) },
-            why => not_begun(why, "", self.node.as_str(), Duration::ZERO),
+            why => not_begun(why, "", self.node.as_str(), Duration::ZERO, self.router.here.ended()),
         }
     }
 }

@@ -1,9 +1,12 @@
 //! The content of an application message: a header, and the encoded value of the application after it.
 
+use std::any::type_name;
+
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::typed::{from_compact, to_compact};
 use crate::wire::{self, Malformed};
 
 /// The header of an application message. The value follows, if there is one.
@@ -78,16 +81,33 @@ pub(super) enum NotBegun {
     Gone,
 }
 
+/// The limits of the encoding, for errors.
+const LIMITS: &str = "messages have no field names, so they cannot use `#[serde(tag)]`, `untagged`, `flatten`, \
+                      `skip_serializing_if` or types such as `serde_json::Value`";
+
 /// Encodes a value. The error says why that is not possible.
 pub(super) fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, String> {
-    let encoded = postcard::to_stdvec(value).map(Bytes::from);
-    encoded.map_err(|error| format!("a {} cannot be encoded: {error}", std::any::type_name::<T>()))
+    to_compact(value)
+        .map(Bytes::from)
+        .map_err(|why| format!("a {} cannot be encoded ({why}); {LIMITS}", type_name::<T>()))
+}
+
+/// As [`encode`], and checks that the bytes can be decoded. For messages whose receiver cannot report that.
+pub(super) fn encode_checked<T: Serialize + DeserializeOwned>(value: &T) -> Result<Bytes, String> {
+    let bytes = encode(value)?;
+    decode::<T>(&bytes).map(|_| bytes)
 }
 
 /// Decodes a value.
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    crate::typed::from_compact(bytes)
-        .map_err(|_| format!("{} bytes that are no {}", bytes.len(), std::any::type_name::<T>()))
+    from_compact(bytes).map_err(|why| {
+        // This is the answer of postcard to a type that asks what the bytes are.
+        if why == postcard::Error::WontImplement.to_string() {
+            format!("a {} cannot be decoded; {LIMITS}", type_name::<T>())
+        } else {
+            format!("{} bytes that are no {}", bytes.len(), type_name::<T>())
+        }
+    })
 }
 
 /// Puts a header and an encoded value together.

@@ -95,20 +95,20 @@ impl<P: RoleProtocol> RoleRef<P> {
     ///
     /// [`MessageError`] if the message certainly does not arrive.
     pub fn cast(&self, cast: P::Cast) -> Result<(), MessageError> {
-        let mut body = Body::Value(Box::new(cast));
+        let bytes = packet::encode_checked(&cast).map_err(|why| MessageError::NotUnderstood { why })?;
         let status = self.status()?;
         if let Some(inbox) = self.here(&status) {
+            let body = Body::Value(Box::new(cast));
             let item = Item { body, caller: None, from: self.router.here.replica(), until: None };
             match inbox.push(item) {
                 Ok(()) => return Ok(()),
-                Err((NotBegun::Ended, item)) => body = item.body,
+                Err((NotBegun::Ended, _)) => {}
                 Err((why, _)) => return Err(self.not_begun(&why, self.router.here.node.as_str(), Duration::ZERO)),
             }
         }
         let Some(host) = self.choose(&status) else {
             return Err(self.not_begun(&NotBegun::NotHere, "", Duration::ZERO));
         };
-        let bytes = body.encoded::<P::Cast>().map_err(|why| MessageError::NotUnderstood { why })?;
         let sent = self.router.cast(host.replica, MessageTarget::Role(&self.role), &bytes);
         sent.map_err(|why| self.not_begun(&why, host.node.as_str(), Duration::ZERO))
     }
@@ -121,7 +121,7 @@ impl<P: RoleProtocol> RoleRef<P> {
     /// [`MessageError`] if it cannot be sent to any instance: there is no such role, the message is too large, or this
     /// node is gone. It is not an error if no instance runs: then the result is 0.
     pub fn broadcast(&self, cast: &P::Cast) -> Result<usize, MessageError> {
-        let bytes = packet::encode(cast).map_err(|why| MessageError::NotUnderstood { why })?;
+        let bytes = packet::encode_checked(cast).map_err(|why| MessageError::NotUnderstood { why })?;
         let mut told = 0;
         let status = self.status()?;
         if let Some(inbox) = self.router.inbox(MessageTarget::Role(&self.role)) {
@@ -157,7 +157,7 @@ impl<P: RoleProtocol> RoleRef<P> {
 
     /// The status, if the role is in it.
     fn status(&self) -> Result<Arc<Status>, MessageError> {
-        let status = self.router.here.status().ok_or(MessageError::Gone)?;
+        let status = self.router.here.status().ok_or_else(|| self.router.here.gone_error())?;
         match status.phase {
             // A joining node may not know the role yet. The roles of a leaving node may still have messages to send.
             Phase::Joining | Phase::Left => Ok(status),
@@ -201,7 +201,7 @@ impl<P: RoleProtocol> RoleRef<P> {
             tokio::select! {
                 biased;
                 changed = statuses.wait_for(|status| find(status, &self.role) != seen) => {
-                    changed.ok_or(MessageError::Gone)?;
+                    changed.ok_or_else(|| self.router.here.gone_error())?;
                 }
                 () = tokio::time::sleep(pause) => pause = (pause * 2).min(PAUSES.1),
             }
@@ -219,7 +219,8 @@ impl<P: RoleProtocol> RoleRef<P> {
         let status = self.status()?;
         if let Some(inbox) = self.here(&status) {
             let (caller, outcome) = CallerGuard::here();
-            let body = attempt.body.take().ok_or(MessageError::Gone)?;
+            let body = attempt.body.take().ok_or_else(|| self.router.here.gone_error())?;
+            body.check::<P::Call>().map_err(|why| MessageError::NotUnderstood { why })?;
             let item = Item { body, caller: Some(caller), from: self.router.here.replica(), until: Some(until) };
             let outcome = match inbox.push(item) {
                 Ok(()) => {
@@ -232,7 +233,7 @@ impl<P: RoleProtocol> RoleRef<P> {
             return Ok(reply.ok_or(status));
         }
         let Some(host) = self.choose(&status) else { return Ok(Err(status)) };
-        let body = attempt.body.as_mut().ok_or(MessageError::Gone)?;
+        let body = attempt.body.as_mut().ok_or_else(|| self.router.here.gone_error())?;
         let bytes = body.encoded::<P::Call>().map_err(|why| MessageError::NotUnderstood { why })?;
         let outcome = match router.call(host.replica, target, &bytes, until) {
             Ok(mut pending) => {
@@ -252,8 +253,8 @@ impl<P: RoleProtocol> RoleRef<P> {
         outcome: Option<Outcome>,
         node: &str,
     ) -> Result<Option<P::Reply>, MessageError> {
-        match outcome.ok_or(MessageError::Gone)? {
-            Outcome::Reply(body) => match body.into_value() {
+        match outcome.ok_or_else(|| self.router.here.gone_error())? {
+            Outcome::Reply(body) => match body.check::<P::Reply>().and_then(|()| body.into_value()) {
                 Ok(reply) => Ok(Some(reply)),
                 Err(why) => Err(MessageError::Refused { why: format!("the answer is not understood: {why}") }),
             },
@@ -282,7 +283,7 @@ impl<P: RoleProtocol> RoleRef<P> {
     }
 
     fn not_begun(&self, why: &NotBegun, node: &str, after: Duration) -> MessageError {
-        not_begun(why, &self.role, node, after)
+        not_begun(why, &self.role, node, after, self.router.here.ended())
     }
 }
 

@@ -9,10 +9,11 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::error::HandlerError;
+use super::error::{HandlerError, MessageError};
 use super::inbox::{Body, CallerGuard, Inbox, Item, Outcome, ReplySender};
 use super::packet::{self, MessageTarget, NotBegun, PacketHeader};
-use crate::driver::{AppMessages, Clock, NotTaken, Recipient, WatchReceiver};
+use crate::driver::end::End;
+use crate::driver::{AppMessages, Clock, Ended, NotTaken, Recipient, WatchReceiver};
 use crate::engine::{AppMessage, Arrived, MAX_APP_MESSAGE, MessageEvent, Status, Unsent};
 use crate::id::{NodeId, ReplicaId};
 
@@ -31,12 +32,23 @@ pub(in crate::cluster) struct Here {
     pub(in crate::cluster) statuses: WatchReceiver<Arc<Status>>,
     /// Turns true when the node stops.
     pub(in crate::cluster) gone: WatchReceiver<bool>,
+    pub(in crate::cluster) end: End,
 }
 
 impl Here {
     /// The present replica id of this node.
     pub(super) fn replica(&self) -> ReplicaId {
         self.statuses.get().replica
+    }
+
+    /// Why the node has ended. Call this only after it has.
+    pub(super) fn ended(&self) -> Ended {
+        self.end.get().unwrap_or(Ended::Left)
+    }
+
+    /// The error of a message after the node has ended.
+    pub(super) fn gone_error(&self) -> MessageError {
+        MessageError::Gone(self.ended())
     }
 
     /// The current status; `None` once the node is gone.
@@ -116,7 +128,9 @@ impl Router {
 
     /// Opens the inbox of a handler.
     pub(super) fn add_handler(&self, name: &str) -> Result<Arc<Inbox>, HandlerError> {
-        match locked(&self.handlers).as_mut().ok_or(HandlerError::Gone)?.entry(name.to_owned()) {
+        let gone = || HandlerError::Gone(self.here.ended());
+        match locked(&self.handlers).as_mut().filter(|_| !self.here.gone.get()).ok_or_else(gone)?.entry(name.to_owned())
+        {
             Entry::Occupied(mut place) if !place.get().is_open() => {
                 place.insert(Inbox::new());
                 Ok(Arc::clone(place.get()))

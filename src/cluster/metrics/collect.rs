@@ -23,13 +23,16 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// [`OperateError::Gone`], also if the event loop does not answer within 5 s.
+    /// [`OperateError::Gone`], or [`OperateError::NoAnswer`] if the event loop does not answer within 5 s.
     pub async fn metrics(&self) -> Result<Metrics, OperateError> {
-        let vitals = self.vitals().await.ok_or(OperateError::Gone)?;
+        let vitals =
+            self.vitals().await.ok_or_else(|| self.ended().map_or(OperateError::NoAnswer, OperateError::Gone))?;
         let (mut all, status) = (Metrics::default(), self.status());
         all.members(&status, &vitals);
         all.roles(&status, &vitals.tally);
-        self.node.counts(|counts| all.traffic(&vitals, counts)).ok_or(OperateError::Gone)?;
+        self.node
+            .counts(|counts| all.traffic(&vitals, counts))
+            .ok_or_else(|| OperateError::Gone(self.node.local.ended()))?;
         all.tables(self, &vitals);
         all.discovery(self);
         all.work(self);

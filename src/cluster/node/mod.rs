@@ -141,11 +141,7 @@ impl Node {
 
     pub(in crate::cluster) fn status(&self) -> Arc<Status> {
         let status = self.status.get();
-        if self.local.is_gone() && status.phase != Phase::Left {
-            // The node was stopped before it could publish this phase.
-            return Arc::new(Status { phase: Phase::Left, ..Status::clone(&status) });
-        }
-        status
+        if self.local.is_gone() { as_ended(status) } else { status }
     }
 
     /// Stops everything at once, as a crash would. The last state can still be read.
@@ -154,6 +150,11 @@ impl Node {
         let driver = self.driver.lock().unwrap_or_else(PoisonError::into_inner).take();
         drop(driver);
     }
+}
+
+/// The last status of a node that has ended. The node may have been stopped before it could publish this phase.
+pub(in crate::cluster) fn as_ended(status: Arc<Status>) -> Arc<Status> {
+    if status.phase == Phase::Left { status } else { Arc::new(Status { phase: Phase::Left, ..Status::clone(&status) }) }
 }
 
 /// Held only by the handles of the application. Stops the node when the last of them is dropped.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::cluster::TableError;
+use crate::driver::Ended;
 
 /// Why a call has no answer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -107,8 +108,8 @@ pub enum ServeError {
     #[error("no tokio runtime is running here; serve from within the one that the node runs on")]
     NoRuntime,
     /// The node left the cluster, is leaving, or was dropped.
-    #[error("this node does not run any more (`Cluster::ended` says why), or is leaving; use another node")]
-    Gone,
+    #[error("this node does not run any more, or is leaving: {0}; use another node")]
+    Gone(Ended),
 }
 
 /// Why [`LocalServer::stop`](super::LocalServer::stop) did not end the server cleanly.

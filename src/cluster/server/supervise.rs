@@ -71,7 +71,7 @@ impl Cluster {
         let runtime = tokio::runtime::Handle::try_current().map_err(|_| ServeError::NoRuntime)?;
         let node = &self.node;
         if node.local.is_gone() || node.servers.stop().get() || node.status().phase == Phase::Left {
-            return Err(ServeError::Gone);
+            return Err(ServeError::Gone(self.node.local.ended()));
         }
         let first = factory();
         let config = first.config();

@@ -170,7 +170,7 @@ impl Handle {
         driver.ring.dump_into(&self.recorder.story_dir.unwrap_or_else(std::env::temp_dir), store.replica());
         let load = LoadEntry::new(&store, board, Arc::new(Monitor::new(self.monitor.history)));
         let local = TableContext::new(store, clock.clone(), &node, driver.end());
-        let here = Here { node: node.clone(), statuses: driver.status(), gone: local.gone() };
+        let here = Here { node: node.clone(), statuses: driver.status(), gone: local.gone(), end: driver.end() };
         let router = Router::new(here, driver.messaging(), clock);
         let parts =
             NodeParts { node, address, timeouts: self.timeouts, local, load, router, keys: self.keys, tape: self.tape };

@@ -70,7 +70,7 @@ fn a_change_that_cuts_a_member_off_is_refused_unless_forced() {
         gary.keyring().forced().remove(old).await.unwrap();
         assert!(next(&mut larry.events(), |event| matches!(event, Event::Down { .. })).await.is_some());
         cluster.crash("larry");
-        assert_eq!(ring.add(key(2)).await, Err(KeyringError::Gone));
+        assert_eq!(ring.add(key(2)).await, Err(KeyringError::Gone(unisono::member::Ended::Stopped)));
     });
 }
 

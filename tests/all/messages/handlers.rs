@@ -46,7 +46,10 @@ fn handlers_answer_calls_of_every_node() {
             .unwrap();
         let missing = MessageError::NoSuchNode { node: gary.node().clone() };
         assert_eq!(larry.on_node(gary.node()).call::<_, u64>("double", &1_u64).await, Err(missing));
-        assert_eq!(gary.on_node(larry.node()).call::<_, u64>("double", &1_u64).await, Err(MessageError::Gone));
+        assert_eq!(
+            gary.on_node(larry.node()).call::<_, u64>("double", &1_u64).await,
+            Err(MessageError::Gone(unisono::member::Ended::Stopped))
+        );
     });
 }
 
@@ -96,7 +99,7 @@ fn handlers_change_at_run_time_and_get_the_cluster() {
         gary.add_handler("sleep", |(): (), _| async {}).unwrap();
 
         cluster.crash("gary");
-        assert_eq!(gary.add_handler("after", where_), Err(HandlerError::Gone));
+        assert_eq!(gary.add_handler("after", where_), Err(HandlerError::Gone(unisono::member::Ended::Stopped)));
     });
 }
 

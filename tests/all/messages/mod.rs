@@ -1,5 +1,6 @@
 //! Messages to roles and handlers, on simulated networks.
 
+mod encoding;
 mod faults;
 mod handlers;
 pub(crate) mod links;

@@ -68,8 +68,8 @@ fn an_invalid_role_is_refused_with_the_reason() {
         let older = AddRoleError::Older { role: "gate".into(), revision: 4, standing: 5 };
         assert_eq!(larry.add_role(gate(2, 4)).await, Err(older));
         let _ = larry.leave().await;
-        assert_eq!(larry.add_role(gate(1, 6)).await, Err(AddRoleError::Gone));
-        assert_eq!(larry.remove_role("gate").await, Err(RemoveRoleError::Gone));
+        assert_eq!(larry.add_role(gate(1, 6)).await, Err(AddRoleError::Gone(unisono::member::Ended::Left)));
+        assert_eq!(larry.remove_role("gate").await, Err(RemoveRoleError::Gone(unisono::member::Ended::Left)));
     });
 }
 

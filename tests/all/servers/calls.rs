@@ -202,7 +202,10 @@ fn leaving_lets_servers_terminate_and_keeps_what_they_wrote() {
         assert_eq!(log.count("terminated"), 1);
         assert_eq!(rows(&gary).get("last words"), Some(1));
         assert_eq!(server.call(Ask::Log).await, Err(CallError::Stopped));
-        assert_eq!(larry.serve(|| Probe::new(&Log::default())).unwrap_err(), ServeError::Gone);
+        assert_eq!(
+            larry.serve(|| Probe::new(&Log::default())).unwrap_err(),
+            ServeError::Gone(unisono::member::Ended::Left)
+        );
     });
 }
 
@@ -254,7 +257,7 @@ fn an_invalid_server_is_refused_with_the_reason() {
         assert_eq!(refused(|config| config.mailbox(0)), ServeError::Mailbox { messages: 0 });
         assert_eq!(refused(|config| config.mailbox(usize::MAX)), ServeError::Mailbox { messages: usize::MAX });
         cluster.crash("larry");
-        assert_eq!(refused(|config| config), ServeError::Gone);
+        assert_eq!(refused(|config| config), ServeError::Gone(unisono::member::Ended::Stopped));
     });
 }
 

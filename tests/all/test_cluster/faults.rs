@@ -59,7 +59,7 @@ fn a_leave_hands_over_and_the_last_node_reports_lost_rows() {
         cluster.settle().await.unwrap();
         cars(&larry).insert(&car(1), &1).unwrap();
         larry.leave().await.unwrap();
-        assert_eq!(larry.leave().await, Err(LeaveError::Gone));
+        assert_eq!(larry.leave().await, Err(LeaveError::Gone(Ended::Left)));
         assert_eq!(cars(&gary).get(&car(1)), Some(1));
         cluster.assert_converged().await;
         assert_eq!(gary.leave().await.unwrap().rows, 1);

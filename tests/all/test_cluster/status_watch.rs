@@ -35,3 +35,19 @@ fn status_watches_give_only_changes_and_end_with_the_node() {
         assert_eq!((status.next().await, status.next().await), (None, None));
     });
 }
+
+#[test]
+fn a_node_that_was_stopped_reports_no_active_cluster() {
+    TestCluster::run(1, |cluster| async move {
+        let [larry, _] = cluster.start_all(["larry", "gary"], |builder| builder).await.unwrap();
+        cluster.settle().await.unwrap();
+        let mut before = larry.watch_status();
+        assert_eq!(before.next().await.unwrap().phase, unisono::member::Phase::Clustered);
+        cluster.crash("larry");
+        for mut watch in [before, larry.watch_status()] {
+            assert_eq!(watch.next().await.map(|status| status.phase), Some(unisono::member::Phase::Left));
+            assert_eq!(watch.next().await, None);
+        }
+        assert!(larry.active_nodes().is_empty());
+    });
+}
