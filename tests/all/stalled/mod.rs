@@ -1,6 +1,8 @@
 //! Applications that block, with real sockets. Each node has a runtime of its own, so a blocking task stops the whole
 //! application.
 
+mod ending;
+mod placement;
 mod processes;
 
 use std::net::SocketAddr;
@@ -45,6 +47,14 @@ struct App {
 
 impl App {
     fn start(node: &str, peer: Option<SocketAddr>) -> Self {
+        Self::start_with(node, peer, |builder| builder)
+    }
+
+    fn start_with(
+        node: &str,
+        peer: Option<SocketAddr>,
+        set_up: impl FnOnce(unisono::Builder) -> unisono::Builder,
+    ) -> Self {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let mut builder = Cluster::builder()
             .name("test-stalled")
@@ -57,7 +67,7 @@ impl App {
         if let Some(peer) = peer {
             builder = builder.peer(peer);
         }
-        let start = runtime.spawn(builder.start());
+        let start = runtime.spawn(set_up(builder).start());
         let cluster = runtime.block_on(start).unwrap().unwrap();
         Self { runtime, cluster }
     }

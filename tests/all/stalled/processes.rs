@@ -3,6 +3,8 @@
 use std::io::{BufRead, BufReader, Lines, Write};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
+use unisono::config::TimingConfig;
+
 use super::*;
 
 /// Set in the environment of the child process.
@@ -10,9 +12,20 @@ const CHILD: &str = "UNISONO_STALLED_CHILD";
 /// Marks the reports of the child within the output of the test harness.
 const REPORT: &str = "report: ";
 
+/// Timers that a host with many tests at once can keep. A node that is silent for 3 s is still suspected, after at most
+/// two periods.
+fn patient(builder: unisono::Builder) -> unisono::Builder {
+    builder.timing(TimingConfig {
+        probe_period: Some(SECOND),
+        probe_timeout: Some(SECOND / 2),
+        suspicion: Some(3 * SECOND),
+        ..TimingConfig::default()
+    })
+}
+
 /// The child: runs the gate, and blocks its only worker for the seconds in each line. Ends with its input.
 fn run_child() -> ! {
-    let app = App::start("child", None);
+    let app = App::start_with("child", None, patient);
     app.runtime.block_on(app.cluster.wait_converged(LONG)).unwrap();
     println!("{REPORT}{}", app.cluster.address());
     for line in std::io::stdin().lines() {
@@ -63,10 +76,19 @@ impl Drop for Host {
     }
 }
 
+/// Sends three calls at once. Each must end with its own timeout, and not with an error of the connection.
+fn assert_calls_time_out(app: &App) {
+    let gate = app.cluster.role::<Gate>("gate");
+    let timeouts = [200, 400, 600].map(Duration::from_millis);
+    let [first, second, third] = timeouts.map(|timeout| gate.call_within((), timeout));
+    let late = app.runtime.block_on(async { tokio::join!(first, second, third) });
+    assert_eq!(<[_; 3]>::from(late), timeouts.map(|after| Err(MessageError::Timeout { after })));
+}
+
 #[test]
 fn a_blocked_process_is_never_down_and_loses_its_role_only_if_it_hangs() {
     let mut host = Host::start();
-    let app = App::start("parent", Some(host.report().parse().unwrap()));
+    let app = App::start_with("parent", Some(host.report().parse().unwrap()), patient);
     app.wait_for_view(2);
     app.runtime.block_on(app.cluster.wait_converged(LONG)).unwrap();
     let mut events = app.cluster.events();
@@ -75,7 +97,15 @@ fn a_blocked_process_is_never_down_and_loses_its_role_only_if_it_hangs() {
     assert_eq!(name, "child");
 
     host.block(3 * SECOND);
+    let cars: Table<u32, Lww<u32>> = app.cluster.table("cars").unwrap();
+    // On a thread of its own, so that the load does not block the application of this process.
+    let writing = std::thread::spawn(move || (0..50_000).try_for_each(|car| cars.insert(&car, &car)));
+    assert_calls_time_out(&app);
     assert_eq!(host.report(), "resumed");
+    writing.join().unwrap().unwrap();
+    app.runtime.block_on(app.cluster.wait_converged(4 * LONG)).unwrap();
+    let accused = |event: &Event| matches!(event, Event::Suspected { .. } | Event::Down { .. } | Event::Stalled { .. });
+    assert_eq!(told(&app, &mut events, accused), []);
     assert_eq!(ask(), (name, token), "the same instance answers");
 
     host.block(Duration::MAX);
