@@ -88,9 +88,15 @@ impl Reader {
     }
 }
 
-fn trouble(cluster: &TestCluster) -> [RuleGuard; 2] {
-    let network = cluster.network();
-    [network.add(Rule::loss(0.3)), network.add(Rule::reordering(0.3, Duration::from_millis(300)))]
+/// Loss, reordering, and one more fault that `chance` draws.
+fn trouble(cluster: &TestCluster, chance: u64) -> [RuleGuard; 3] {
+    let drawn = match chance % 4 {
+        0 => Rule::duplication(0.3),
+        1 => Rule::resets(0.3),
+        2 => Rule::flips(0.1),
+        _ => Rule::no_streams(),
+    };
+    [Rule::loss(0.3), Rule::reordering(0.3, Duration::from_millis(300)), drawn].map(|rule| cluster.network().add(rule))
 }
 
 #[test]
@@ -107,7 +113,7 @@ pub(crate) fn whole_writes(seed: u64) -> Result<(), String> {
 async fn write_and_look(cluster: TestCluster) {
     let mut readers = nodes(&cluster, NAMES).await.map(|node| Reader::new(&node));
     let (mut replaced, mut chance) = (BTreeMap::new(), cluster.seed());
-    let mut rules = trouble(&cluster);
+    let mut rules = trouble(&cluster, chance);
     for write in 0..30 {
         chance = chance.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(0x1405_7b7e_f767_814f);
         let at = usize::try_from(chance >> 33).unwrap() % 3;
@@ -120,7 +126,7 @@ async fn write_and_look(cluster: TestCluster) {
             readers[at] = Reader::new(&cluster.restart(NAMES[at]).await.unwrap());
             cluster.assert_converged().await;
             cluster.advance(Duration::from_secs(5)).await;
-            rules = trouble(&cluster);
+            rules = trouble(&cluster, chance >> 50);
         }
         readers[at].write(write, &mut replaced);
         for _ in 0..4 {
