@@ -52,6 +52,8 @@ pub struct Roster {
     members: BTreeMap<ReplicaId, u64>,
     /// Derived: the wrapping sum of those hashes. Every digest contains it.
     sum: u64,
+    /// Derived: false only if no entry is [highest](Admission::is_highest).
+    may_have_highest: bool,
 }
 
 /// What the roster knows of one replica.
@@ -188,6 +190,7 @@ impl Roster {
     /// has the name of a node can be a member.
     fn derive(&mut self, replica: ReplicaId) {
         let Some(admission) = self.entries.get(&replica) else { return };
+        self.may_have_highest |= admission.is_highest();
         if let Some(before) = self.holder_of(&admission.node).and_then(|before| self.members.remove(&before)) {
             self.sum = self.sum.wrapping_sub(before);
         }
@@ -211,6 +214,7 @@ impl Roster {
         self.entries.iter().for_each(|(&replica, admission)| note(&mut self.holders, replica, admission));
         self.members.clear();
         self.sum = 0;
+        self.may_have_highest = self.entries.values().any(Admission::is_highest);
         let known: Vec<ReplicaId> = self.entries.keys().copied().collect();
         known.into_iter().for_each(|replica| self.list(replica));
     }
@@ -228,6 +232,13 @@ impl Roster {
             self.entries.retain(|_, former| former.node != node);
         }
         true
+    }
+
+    /// Whether any entry is [highest](Admission::is_highest). Reads no entry unless there was such an entry.
+    pub fn has_highest(&self) -> bool {
+        let scan = || self.entries.values().any(Admission::is_highest);
+        debug_assert!(self.may_have_highest || !scan(), "an entry changed without its derived fields");
+        self.may_have_highest && scan()
     }
 
     /// Forgets the [highest](Admission::is_highest) entries, except those of runs that live. Returns whether there were

@@ -160,7 +160,11 @@ fn orphans(table: &StoredTable, authors: &BTreeSet<ReplicaId>) -> Vec<Record> {
 impl Core {
     /// The authors in the context that do not belong to the cluster.
     pub(super) fn departed(&self) -> impl Iterator<Item = ReplicaId> {
-        self.context.replicas().filter(|id| *id != self.replica && !self.roster.contains(id))
+        let all = || self.context.replicas().filter(|id| *id != self.replica && !self.roster.contains(id));
+        // The hash covers all but those that are being forgotten. So a cluster without any needs no scan of its members.
+        let are_any = self.departed_hash() != 0 || !self.fading.is_empty();
+        debug_assert!(are_any || all().next().is_none(), "the hash of departed authors is out of date");
+        are_any.then(all).into_iter().flatten()
     }
 
     /// Whether an author belongs to the cluster, or any of its writes is known. False for an author that is being

@@ -144,7 +144,7 @@ impl Members {
 
     /// A roster without the entries that nothing could outrank, unless their runs live. `None` if it has none of these.
     pub(in crate::engine) fn without_highest(&self, cx: &Context, other: &Roster) -> Option<Roster> {
-        let mut rest = other.iter().any(|(_, admission)| admission.is_highest()).then(|| other.clone())?;
+        let mut rest = other.has_highest().then(|| other.clone())?;
         rest.forget_highest(|run| run == cx.own || self.is_live_run(run)).then_some(rest)
     }
 

@@ -59,6 +59,9 @@ impl ProtocolVersions {
 
     /// The version in which to write to an address.
     pub(in crate::engine) fn version_for(&self, to: SocketAddr) -> u8 {
+        if self.own.low == self.own.high {
+            return self.own.low;
+        }
         let shared = self.heard.get(&to).and_then(|theirs| self.own.shared(*theirs));
         shared.map_or(self.own.low, |shared| shared.high)
     }
@@ -119,7 +122,7 @@ impl Transport {
             self.versions.heard.retain(|address, _| swim.at(*address).is_some());
         }
         let own = self.versions.own;
-        self.versions.mixed = self.versions.heard.values().any(|theirs| *theirs != own);
+        self.versions.mixed = self.versions.mixed && self.versions.heard.values().any(|theirs| *theirs != own);
     }
 
     /// The versions that this node and all live members have in common, as far as is known. There may be none if the
