@@ -69,6 +69,18 @@ fn statuses(engine: &mut Engine, count: u16) -> (Vec<u32>, usize) {
 }
 
 #[test]
+fn a_suspicion_recomputes_neither_members_nor_roles() {
+    for (state, recomputes) in [(Swim::Suspect, false), (Swim::Down, true)] {
+        // The pause has just begun, so what is to be recomputed is still marked.
+        let mut engine = among(40, true);
+        engine.members.swim.apply(at(900).instant, vec![record(ReplicaId(1_000), 0, state)]);
+        engine.handle(at(900), Input::StoreChanged);
+        assert!(engine.cx.status.dirty, "the status shows {state:?}");
+        assert_eq!([engine.members.stale, engine.roles.is_stale()], [recomputes; 2], "{state:?}");
+    }
+}
+
+#[test]
 fn only_a_large_cluster_processes_changes_in_batches() {
     let few = statuses(&mut among(12, true), 12);
     assert_eq!(few, ((0..8).collect(), 8));
