@@ -3,6 +3,7 @@
 //! ```text
 //! cargo run --release --example replicate                        # all measurements, in about a minute
 //! cargo run --release --example replicate -- visible 1000 10     # 1,000 writes/s for 10 s, to two nodes
+//! cargo run --release --example replicate -- beside 30000 5      # single writes beside 30,000 others a second
 //! cargo run --release --example replicate -- sustained 300000 5  # 300,000 updates/s for 5 s, to one node and to two
 //! cargo run --release --example replicate -- flood 2000000       # 2,000,000 updates, as fast as possible
 //! cargo run --release --example replicate -- pull 100000 5       # a new node pulls 100,000 keys; five times
@@ -35,6 +36,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     match words.first() {
         Some(&"node") => node::run(words[1], words[2])?,
         Some(&"visible") => visible(number(1, 1_000)?, number(2, 10)?)?,
+        Some(&"beside") => beside(number(1, 30_000)?, number(2, 5)?)?,
         Some(&"sustained") => {
             for peers in number(3, 1)?..=number(3, 2)? {
                 sustained(number(1, 300_000)?, number(2, 5)?, peers)?;
@@ -46,9 +48,10 @@ fn main() -> Result<(), Box<dyn Error>> {
             }
         }
         Some(&"pull") => pull(number(1, 100_000)?, number(2, 1)?)?,
-        Some(other) => return Err(format!("{other}: expected visible, sustained, flood, pull, or no argument").into()),
+        Some(other) => return Err(format!("{other}: expected visible, beside, sustained, flood or pull").into()),
         None => {
             visible(1_000, 10)?;
+            beside(30_000, 5)?;
             for peers in [1, 2] {
                 sustained(300_000, 5, peers)?;
                 flood(2_000_000, peers)?;
@@ -64,21 +67,41 @@ fn main() -> Result<(), Box<dyn Error>> {
 fn visible(rate: u64, seconds: u64) -> Result<(), Box<dyn Error>> {
     let mut cluster = Cluster::start(3)?;
     let writes = rate * seconds;
-    let (writer, readers) = cluster.split();
-    for reader in readers.iter_mut() {
-        reader.ask(&format!("see {writes}"))?;
-        reader.answer("watching")?;
-    }
-    writer.ask(&format!("pace {rate} {seconds} {writes}"))?;
-    let mut spans = vec![0; usize::try_from(writes)?];
-    for reader in readers.iter_mut() {
-        let seen = reader.answer("seen")?;
-        spans.iter_mut().zip(seen).for_each(|(span, seen)| *span = seen.max(*span));
-    }
-    writer.answer("wrote")?;
+    let spans = watched(&mut cluster, &format!("see {writes}"), &format!("pace {rate} {seconds} {writes}"))?;
     println!("visible on two other nodes, {rate} writes/s: {}", Figures::of(spans));
     cluster.all_hold(writes, writes)?;
     Ok(())
+}
+
+/// The same for 200 writes a second to one table, while the node makes `others` writes a second to another table.
+fn beside(others: u64, seconds: u64) -> Result<(), Box<dyn Error>> {
+    const RATE: u64 = 200;
+    let mut cluster = Cluster::start(3)?;
+    let (watch, write) = (format!("see-probes {}", RATE * seconds), format!("probe {RATE} {seconds} {others}"));
+    let spans = watched(&mut cluster, &watch, &write)?;
+    // One answer for each table.
+    cluster.split().0.answer("wrote")?;
+    println!("visible on two other nodes, beside {others} writes/s: {}", Figures::of(spans));
+    cluster.all_hold(others * seconds, KEYS)?;
+    Ok(())
+}
+
+/// Gives the readers and the writer their commands. Returns for each write when the last reader had it.
+fn watched(cluster: &mut Cluster, watch: &str, write: &str) -> Result<Vec<u64>, Box<dyn Error>> {
+    let (writer, readers) = cluster.split();
+    for reader in readers.iter_mut() {
+        reader.ask(watch)?;
+        reader.answer("watching")?;
+    }
+    writer.ask(write)?;
+    let mut spans = Vec::new();
+    for reader in readers.iter_mut() {
+        let seen = reader.answer("seen")?;
+        spans.resize(seen.len(), 0);
+        spans.iter_mut().zip(seen).for_each(|(span, seen)| *span = seen.max(*span));
+    }
+    writer.answer("wrote")?;
+    Ok(spans)
 }
 
 /// Updates at a steady rate, and measures how old the newest row on the other nodes is, in the first and in the second

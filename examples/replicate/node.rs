@@ -19,6 +19,7 @@ pub(crate) async fn run(cluster: &str, name: &str) -> Result<(), Box<dyn Error>>
     let node =
         Cluster::builder().config(config).name(cluster).node(name).net("127.0.0.0/8").port(31_870).start().await?;
     let table: Rows = node.table("rows")?;
+    let probes: Rows = node.table("probes")?;
     let contact = first_contact(&node, &table).await;
     // A new node is ready when its first pull is complete. From now on every key must be readable.
     node.wait_ready(TIMEOUT).await?;
@@ -33,6 +34,12 @@ pub(crate) async fn run(cluster: &str, name: &str) -> Result<(), Box<dyn Error>>
             ("pace", [rate, seconds, keys]) => wrote(&table, rate * seconds, *keys, Some(*rate)).await?,
             ("flood", [writes, keys]) => wrote(&table, *writes, *keys, None).await?,
             ("see", [writes]) => see(&table, *writes).await?,
+            ("probe", [rate, seconds, others]) => {
+                let (writes, load) = (rate * seconds, others * seconds);
+                let load = wrote(&table, load, super::KEYS, Some(*others));
+                tokio::try_join!(load, wrote(&probes, writes, writes, Some(*rate)))?;
+            }
+            ("see-probes", [writes]) => see(&probes, *writes).await?,
             ("lag", [seconds]) => lag(&table, *seconds).await,
             ("hold", [writes, keys]) => hold(&table, *writes, *keys).await,
             _ => return Err(format!("{order:?} is not a command").into()),

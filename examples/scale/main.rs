@@ -49,6 +49,6 @@ async fn main() -> Result<(), Failure> {
         Some("scrape") => scrape::measure(number(1, 100)?, number(2, 1_000)?, number(3, 100)?).await,
         Some("record") => record::measure(number(1, 10)?).await,
         Some("node") => processes::serve(&words[1], &words[2], number(3, 0)?).await,
-        _ => Err("expected write, join, start, idle, roles, read or record, and a number".into()),
+        _ => Err("expected write, join, start, idle, roles, read, scrape or record, and a number".into()),
     }
 }

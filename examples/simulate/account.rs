@@ -27,6 +27,9 @@ pub(crate) enum What {
     Claim,
 }
 
+/// Longer than a role that was moved for balance has to stay.
+const BALANCED: Duration = Duration::from_secs(70);
+
 /// How long the traffic is counted after the event.
 const SPAN: Duration = Duration::from_secs(2);
 
@@ -58,8 +61,7 @@ impl What {
         for seed in first..first + seeds {
             let mut simulation = measure.at_rest(nodes, seed)?;
             if measure.roles > 0 {
-                // Moves for balance begin some seconds after the start, and are not caused by the event.
-                simulation.run_for(Duration::from_secs(60));
+                await_balance(&mut simulation);
             }
             simulation.account();
             if self != Self::Idle {
@@ -100,5 +102,17 @@ impl What {
             Self::Role => simulation.add_role(node, RoleSpec::new("added").kind("gate")),
         }
         Ok(())
+    }
+}
+
+/// Runs until no claim has changed for [`BALANCED`]. Moves for balance begin some seconds after the start, and their
+/// claims change again a minute later. The event causes neither.
+fn await_balance(simulation: &mut Simulation) {
+    loop {
+        simulation.account();
+        simulation.run_for(BALANCED);
+        if !simulation.take_account().into_iter().any(|(kind, _)| kind == "rows of @claims") {
+            return;
+        }
     }
 }
