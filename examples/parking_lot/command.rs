@@ -80,7 +80,7 @@ impl Command {
             },
             "what-if" => match rest.split_whitespace().collect::<Vec<_>>()[..] {
                 ["without", node] => Self::WhatIf { without: node.to_owned() },
-                _ => return Err("what-if: say without whom, as in `what-if without larry`".to_owned()),
+                _ => return Err("what-if: name the node, as in `what-if without larry`".to_owned()),
             },
             "members" => alone(line, Self::Members)?,
             "keys" => keys(rest)?,
@@ -165,7 +165,7 @@ mod tests {
         }
         let without = Some(Command::WhatIf { without: "gary".to_owned() });
         assert_eq!(Command::parse("what-if without gary").unwrap(), without);
-        assert!(Command::parse("what-if gary").unwrap_err().contains("without whom"));
+        assert!(Command::parse("what-if gary").unwrap_err().contains("name the node"));
         let role = Some(Command::Explain { role: "gate-1".to_owned() });
         assert_eq!(Command::parse("explain gate-1").unwrap(), role);
         assert!(Command::parse("explain").unwrap_err().contains("which role"));

@@ -12,7 +12,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 fn the_script_of_the_example_succeeds_and_tells_every_step() {
     play(async {
         let mut script = tokio::process::Command::new(parking_lot());
-        script.stdin(Stdio::null()).kill_on_drop(true);
+        script.env_clear().env("RUST_LOG", "unisono=info").stdin(Stdio::null()).kill_on_drop(true);
         let output = tokio::time::timeout(Duration::from_secs(120), script.output());
         let output = output.await.map_err(|_| "the script did not end within 120 s")?.map_err(|why| why.to_string())?;
         let told = String::from_utf8_lossy(&output.stdout);
@@ -30,7 +30,7 @@ fn the_script_of_the_example_succeeds_and_tells_every_step() {
             "its gates run on the others",
             "the cars are all there",
             "larry is back, with all the cars",
-            "who ran the attendant, was killed in a rush",
+            "which ran the attendant, was killed in a rush",
             "97 were admitted to 97 spaces",
             "all three left in order",
             "kill -9 → its gates run elsewhere",
@@ -41,8 +41,18 @@ fn the_script_of_the_example_succeeds_and_tells_every_step() {
                 rest.split_once(step).unwrap_or_else(|| panic!("not told, or not in order: {step}\n{told}"));
             rest = after;
         }
+        check_the_log(&complaint);
         Ok(())
     });
+}
+
+/// The script starts five processes and kills two of them. The others leave. That takes about 65 lines: their number
+/// depends on where the roles are. No line is written for a car or a datagram, and none needs a person.
+fn check_the_log(log: &str) {
+    let count = |text: &str| log.lines().filter(|line| line.contains(text)).count();
+    let counted = ["this node is ready", "this node is leaving", "WARN", "ERROR"].map(count);
+    assert_eq!(counted, [5, 3, 0, 0], "{log}");
+    assert!(count("went down") >= 4 && log.lines().count() <= 100, "{log}");
 }
 
 #[test]
