@@ -7,8 +7,10 @@
 
 mod histogram;
 pub mod span;
+mod wall;
 
 pub use histogram::Histogram;
+pub use wall::WallTime;
 
 use std::fmt;
 use std::ops::{Add, Sub};

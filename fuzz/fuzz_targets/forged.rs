@@ -8,6 +8,7 @@ use unisono::internal::roles::{Claim, ClaimState, FencingToken, InstanceId};
 use unisono::internal::store::{Row, TableName, owner_key};
 use unisono::internal::time::Stamp;
 use unisono::internal::wire;
+use unisono::member::WallTime;
 use unisono::{
     ReplicaId, RoleSpec,
     role::{Handover, PartitionPolicy},
@@ -84,7 +85,7 @@ fn claim(byte: &mut impl FnMut() -> u8) -> Claim {
         3 => ClaimState::Stopped { to },
         4 => ClaimState::Yielding { to: replica(byte()) },
         5 => ClaimState::Backoff,
-        _ => ClaimState::Failed { why: "x".repeat(byte().into()), until_ms: number(byte) },
+        _ => ClaimState::Failed { why: "x".repeat(byte().into()), until: WallTime::from_millis(number(byte)) },
     };
     let started = InstanceId { stamp: Stamp(number(byte)), replica: replica(byte()) };
     let token = FencingToken { stamp: Stamp(number(byte)), replica: replica(byte()) };

@@ -9,6 +9,7 @@ use unisono::internal::roles::{Claim, ClaimState, FencingToken, InstanceId};
 use unisono::internal::store::{MAX_KEY, MAX_VALUE, Row, StabilityReport, TableName};
 use unisono::internal::time::{MAX_TIME_MS, Stamp};
 use unisono::internal::wire::Envelope;
+use unisono::member::WallTime;
 use unisono::{
     NodeId, ReplicaId, RoleSpec,
     role::{Handover, PartitionPolicy},
@@ -135,7 +136,7 @@ fn claim(u: &mut Unstructured<'_>) -> Result<Claim> {
         3 => ClaimState::Stopped { to },
         4 => ClaimState::Yielding { to: replica(u)? },
         5 => ClaimState::Backoff,
-        _ => ClaimState::Failed { why: text(u, 300)?, until_ms: number(u)? },
+        _ => ClaimState::Failed { why: text(u, 300)?, until: WallTime::from_millis(number(u)?) },
     };
     let started = InstanceId { stamp: stamp(u)?, replica: replica(u)? };
     let token = FencingToken { stamp: stamp(u)?, replica: replica(u)? };

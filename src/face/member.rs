@@ -59,3 +59,4 @@ pub use crate::driver::Ended;
 pub use crate::engine::{EngineStats, Event, EvictionReason, Liveness, Member, Phase, ReplicateTo, Status, Unsaved};
 pub use crate::id::{NodeId, ReplicaId};
 pub use crate::membership::DownCause;
+pub use crate::time::WallTime;

@@ -16,6 +16,7 @@ use crate::engine::Engine;
 use crate::id::NodeId;
 use crate::store::{Store, StoreConfig};
 use crate::time::Now;
+use crate::time::WallTime;
 
 /// The outputs of a step differ from the recorded ones. Either the engine has changed
 /// since, or it depends on more than its inputs.
@@ -67,8 +68,9 @@ pub enum ReplayError {
 pub struct ReplayedStep {
     /// Its number, from 0.
     pub number: u64,
-    /// The time of day on the node, in milliseconds since the Unix epoch.
-    pub at_ms: u64,
+    /// The time of day on the node.
+    #[serde(rename = "at_ms")]
+    pub at: WallTime,
     /// What happened, for people. Shows the first 64 bytes of keys and values.
     pub what: String,
     /// What the engine did because of it, for people.
@@ -127,7 +129,7 @@ pub(super) fn replay_from(
         // Engine and store trust their configuration and their writes, which a damaged file may not deserve.
         let done = catch_unwind(AssertUnwindSafe(|| run.step(now, step))).ok().flatten();
         let (outcome, outputs) = done.ok_or(ReplayError::Damaged { steps: number })?;
-        let step = ReplayedStep { number, at_ms: now.wall_ms, what, outputs };
+        let step = ReplayedStep { number, at: WallTime::from_millis(now.wall_ms), what, outputs };
         each(&step);
         (run.replayed.steps, run.replayed.trace_hash) = (number + 1, chain(run.replayed.trace_hash, outcome));
         if run.replayed.trace_hash != hash {
@@ -183,7 +185,7 @@ impl Run {
 /// One line, and one more for each output.
 impl fmt::Display for ReplayedStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:>7} {} {}", self.number, time_of_day(self.at_ms), self.what)?;
+        write!(f, "{:>7} {} {}", self.number, time_of_day(self.at.as_millis()), self.what)?;
         self.outputs.iter().try_for_each(|output| write!(f, "\n{:>35}{output}", "└ "))
     }
 }

@@ -9,6 +9,7 @@ use super::file::{create, named};
 use super::story::{Story, StoryEntry};
 use crate::engine::{Command, Event};
 use crate::id::{NodeId, ReplicaId};
+use crate::time::WallTime;
 
 /// Maximum number of entries.
 const ENTRIES: usize = 2_048;
@@ -92,7 +93,7 @@ impl Ring {
     }
 
     pub(super) fn note(&self, what: &str, cause: Option<&str>) {
-        let entry = StoryEntry { at_ms: (self.wall_ms)(), what: cut(what), cause: cause.map(cut) };
+        let entry = StoryEntry { at: WallTime::from_millis((self.wall_ms)()), what: cut(what), cause: cause.map(cut) };
         let mut state = locked(&self.state);
         if state.entries.len() == ENTRIES {
             state.entries.pop_front();

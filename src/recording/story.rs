@@ -6,9 +6,11 @@ use serde::{Deserialize, Serialize};
 
 use super::words::time_of_day;
 use crate::id::NodeId;
+use crate::time::WallTime;
 
 /// The last 2,048 events and commands of a node, from [`Cluster::story`](crate::Cluster::story). It holds no rows.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Story {
     /// The node.
     pub node: NodeId,
@@ -21,9 +23,11 @@ pub struct Story {
 
 /// One line of a [`Story`]. The texts are for people, and are cut after 256 bytes.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct StoryEntry {
-    /// The time of day on the node, in milliseconds since the Unix epoch.
-    pub at_ms: u64,
+    /// The time of day on the node.
+    #[serde(rename = "at_ms")]
+    pub at: WallTime,
     /// What happened.
     pub what: String,
     /// Why, if the node knows. A cause that begins with "after" is only the last change before it.
@@ -43,7 +47,7 @@ impl fmt::Display for Story {
 
 impl fmt::Display for StoryEntry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}  {}", time_of_day(self.at_ms), self.what)?;
+        write!(f, "{}  {}", time_of_day(self.at.as_millis()), self.what)?;
         self.cause.iter().try_for_each(|cause| write!(f, " ({cause})"))
     }
 }

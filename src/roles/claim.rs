@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::ReplicaId;
 use crate::time::Stamp;
+use crate::time::WallTime;
 
 /// Identifies one start of a role's task.
 ///
@@ -158,9 +159,10 @@ pub enum ClaimState {
     Failed {
         /// The reason, in words.
         why: String,
-        /// When the exclusion ends, in milliseconds of estimated time. Only the owner of the claim ends it; other nodes
+        /// When the exclusion ends, in estimated time. Only the owner of the claim ends it; other nodes
         /// only read this value.
-        until_ms: u64,
+        #[serde(rename = "until_ms")]
+        until: WallTime,
     },
     /// The task failed, and is started again here after a pause.
     Backoff,

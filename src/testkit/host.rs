@@ -21,6 +21,7 @@ use crate::sabotage::{Rule, is_broken};
 use crate::seal::{Beacons, Key, KeySet, Mode};
 use crate::signals::Gauge;
 use crate::store::{Store, StoreConfig};
+use crate::testkit::skew::Skew;
 use crate::time::{Instant, Now};
 use crate::wire::Versions;
 
@@ -188,10 +189,10 @@ impl NodeOptions {
         self
     }
 
-    /// Sets the error of this node's wall clock, in milliseconds. A positive value is ahead of true time.
+    /// Sets the error of this node's wall clock.
     #[must_use]
-    pub fn skew_ms(mut self, skew_ms: i64) -> Self {
-        self.skew_ms = skew_ms;
+    pub fn skew(mut self, skew: Skew) -> Self {
+        self.skew_ms = skew.0;
         self
     }
 }

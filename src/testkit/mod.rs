@@ -41,6 +41,7 @@ mod oracle;
 mod pretended;
 mod rng;
 mod simulation;
+mod skew;
 mod tenant;
 mod trace;
 mod trial;
@@ -53,5 +54,6 @@ pub use rng::Rng;
 #[doc(hidden)]
 pub use simulation::{Attacker, Captured};
 pub use simulation::{Sent, Simulation, Timeout};
+pub use skew::Skew;
 pub use trace::{Diverged, Trace, TraceEntry, TraceError, TraceStep, in_words};
 pub use trial::{Plan, Trial, TrialReport, Violation};

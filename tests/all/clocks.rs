@@ -5,6 +5,7 @@ use std::time::Duration;
 use unisono::internal::engine::Event;
 use unisono::internal::roles::RoleSpec;
 use unisono::internal::store::TableName;
+use unisono::testkit::Skew;
 use unisono::testkit::{NodeIndex, NodeOptions, Simulation};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -36,14 +37,14 @@ fn an_hour_off(seed: u64, off_ms: i64) {
     let wrong = nodes[usize::try_from(seed).unwrap() % 5];
     for step in 0..6 {
         // The error changes back and forth, so earlier measurements of it are out of date.
-        simulation.set_skew_ms(wrong, if step % 2 == 0 { off_ms } else { off_ms / 2 });
+        simulation.set_skew(wrong, Skew::from_millis(if step % 2 == 0 { off_ms } else { off_ms / 2 }));
         simulation.run_for(5 * SECOND);
         in_turn(&mut simulation, &nodes, &format!("step {step}"));
         // A row that all nodes hold and one removes must be gone on all nodes permanently.
         simulation.remove(nodes[step % 5], &lot(), format!("step {step}").as_bytes()).unwrap();
         simulation.run_for(5 * SECOND);
     }
-    simulation.set_skew_ms(wrong, 0);
+    simulation.set_skew(wrong, Skew::from_millis(0));
     simulation.run_for(2 * SECOND);
     in_turn(&mut simulation, &nodes, "after");
     for node in &nodes {
@@ -74,7 +75,7 @@ fn a_node_joins_whatever_year_its_clock_shows() {
         simulation.run_until(20 * SECOND, Simulation::all_converged).unwrap();
         let since_1970 = i64::try_from(simulation.now_at(nodes[0]).wall_ms).unwrap();
         let off_ms = if seed % 2 == 0 { -since_1970 } else { 3 * CENTURY_MS };
-        nodes.push(simulation.add(NodeOptions::named("n3").skew_ms(off_ms)));
+        nodes.push(simulation.add(NodeOptions::named("n3").skew(Skew::from_millis(off_ms))));
         simulation.run_until(20 * SECOND, Simulation::all_converged).unwrap();
         in_turn(&mut simulation, &nodes, "joined");
         simulation.restart(nodes[3]);

@@ -7,6 +7,7 @@ use unisono::discovery::ask;
 use unisono::doctor::{Check, Finding, RoundTripError};
 use unisono::error::OperateError;
 use unisono::security::{Key, Mode};
+use unisono::testkit::Skew;
 use unisono::testkit::{Delay, Rng, Rule, TestCluster};
 use unisono::{Cluster, Config, Event, NodeId};
 
@@ -52,7 +53,7 @@ fn each_fault_is_found_with_its_direction_and_only_while_it_lasts() {
             assert_finds(&larry.doctor().await.unwrap(), &[]);
             assert!(cluster.elapsed() - began < 5 * SECOND);
         }
-        cluster.set_skew_ms("gary", -2_000);
+        cluster.set_skew("gary", Skew::from_millis(-2_000));
         cluster.unplug("harry");
         assert_finds(&larry.doctor().await.unwrap(), &[(Check::Clock, "2.0 s behind"), (Check::Unreachable, "harry")]);
         assert_eq!(harry.doctor().await, Err(OperateError::Gone(unisono::member::Ended::Stopped)));

@@ -5,6 +5,7 @@ use std::time::Duration;
 use unisono::internal::engine::{Event, EvictionReason, Reply, RequestId, Timing};
 use unisono::internal::roles::RoleSpec;
 use unisono::internal::store::TableName;
+use unisono::testkit::Skew;
 use unisono::testkit::{Delay, NodeIndex, NodeOptions, Rule, Simulation};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -271,7 +272,7 @@ fn a_node_that_restarts_with_an_earlier_clock_replaces_itself() {
         let (mut simulation, nodes) = cluster(seed, 3, |options| options.role(RoleSpec::new("one").count(3)));
         simulation.run_until(10 * SECOND, Simulation::all_converged).unwrap();
         simulation.kill(nodes[1]);
-        simulation.set_skew_ms(nodes[1], -3_600_000);
+        simulation.set_skew(nodes[1], Skew::from_millis(-3_600_000));
         simulation.restart(nodes[1]);
         simulation.run_until(5 * SECOND, Simulation::all_converged).unwrap();
         simulation.run_until(5 * SECOND, |simulation| simulation.running("one").len() == 3).unwrap();

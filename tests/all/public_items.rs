@@ -1,7 +1,7 @@
 //! The public interface as a committed text, `tests/public-items.txt`, so that a review sees every change of it.
 //!
-//! The text is made from the sources, with the items of all features. It lists types, functions, fields, variants and
-//! methods. Implementations of traits are not listed.
+//! The text is made from the sources, with the items of all features. It lists types, functions, fields, variants,
+//! methods, and the traits that a type derives or implements.
 
 mod library;
 mod members;
@@ -14,10 +14,6 @@ use std::sync::OnceLock;
 
 use library::{Library, PublicItem};
 use members::Member;
-
-/// Names that may end in `_ms`, because they are no durations: points in time, in milliseconds since 1970, and the
-/// error of a clock, which may be negative.
-const NO_DURATIONS: [&str; 6] = ["at_ms", "since_ms", "until_ms", "wall_ms", "skew_ms", "set_skew_ms"];
 
 /// The maximum number of names at the root of the crate, without its modules.
 const MOST_ROOT_NAMES: usize = 20;
@@ -73,8 +69,7 @@ fn the_root_is_small_and_no_name_ends_in_a_unit() {
         let members = item.members.iter().flat_map(|member| &member.names);
         members.map(|name| format!("{}::{name}", item.path)).chain([item.path.clone()])
     });
-    let is_exempt = |name: &str| name.rsplit("::").next().is_some_and(|last| NO_DURATIONS.contains(&last));
-    let wrong: BTreeSet<String> = names.filter(|name| name.ends_with("_ms") && !is_exempt(name)).collect();
+    let wrong: BTreeSet<String> = names.filter(|name| name.ends_with("_ms")).collect();
     let lines: Vec<&str> = wrong.iter().map(String::as_str).collect();
     assert!(
         lines.is_empty(),

@@ -200,7 +200,7 @@ fn a_story_says_why_a_role_started() {
         println!("{story}");
         let entry = |what: &str| story.entries.iter().rfind(|entry| entry.what.starts_with(what)).unwrap();
         assert!(entry("larry went down").cause.is_some());
-        assert!(entry("larry went down").at_ms >= entry("this node is ready").at_ms + 60_000);
+        assert!(entry("larry went down").at.since(entry("this node is ready").at) >= Duration::from_secs(60));
         assert_eq!(entry("role gate started").cause.as_deref(), Some("after larry went down"));
         assert_eq!(story, serde_json::from_str(&serde_json::to_string(&story).unwrap()).unwrap());
     });

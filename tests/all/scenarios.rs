@@ -5,6 +5,7 @@ use std::time::Duration;
 use unisono::internal::engine::{Event, EvictionReason, Phase, Reply, RequestId, Timing};
 use unisono::internal::roles::RoleSpec;
 use unisono::internal::store::TableName;
+use unisono::testkit::Skew;
 use unisono::testkit::{Delay, NodeIndex, NodeOptions, Rule as NetworkRule, Simulation};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -384,7 +385,7 @@ fn a_second_process_with_an_earlier_clock_does_not_take_the_name() {
         let mut simulation = Simulation::new(seed);
         let nodes = ["n0", "n1", "n2"].map(|name| simulation.add(NodeOptions::named(name)));
         simulation.run_until(10 * SECOND, Simulation::all_converged).unwrap();
-        let second = simulation.add(NodeOptions::named("n1").skew_ms(-60_000));
+        let second = simulation.add(NodeOptions::named("n1").skew(Skew::from_millis(-60_000)));
         if cut {
             simulation.network().cut(&nodes[1..2], &[second]).keep();
         }

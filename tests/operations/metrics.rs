@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use ::metrics::{Counter, Gauge, Histogram, HistogramFn, Key, KeyName, Metadata, Recorder, SharedString, Unit};
+use unisono::testkit::Skew;
 use unisono::testkit::{Rule, TestCluster};
 
 use super::*;
@@ -70,7 +71,7 @@ fn calls_conflicts_clocks_and_lag_are_measured() {
         // This row fits no datagram.
         let no_streams = cluster.network().add(Rule::no_streams());
         larry.table::<u8, Lww<String>>("notes").unwrap().insert(&1, &"x".repeat(5_000)).unwrap();
-        cluster.set_skew_ms("gary", 60_000);
+        cluster.set_skew("gary", Skew::from_millis(60_000));
         cluster.advance(20 * SECOND).await;
         assert!((15.0..=20.0).contains(&read(&larry, "replication_lag_seconds").await));
         assert!((read(&gary, "clock_offset_seconds").await - 60.0).abs() < 0.1);

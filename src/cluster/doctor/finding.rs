@@ -21,6 +21,7 @@ pub struct Finding {
 /// How much a [`Finding`] matters. The order is from least to most.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum Severity {
     /// It may be intended, or a check was not completed.
     Note,

@@ -281,7 +281,7 @@ mod tests {
             liveness,
             in_view: liveness != Liveness::Down,
             stalled: false,
-            since_ms: 0,
+            since: Default::default(),
         }
     }
 
@@ -291,7 +291,7 @@ mod tests {
         let token = FencingToken { stamp: Stamp(1), replica: larry.replica };
         let state = ClaimState::Draining { to: None };
         let host = RoleHost { node: larry.node.clone(), replica: larry.replica, started, token, state };
-        let failed = ClaimState::Failed { why: "no power".into(), until_ms: 0 };
+        let failed = ClaimState::Failed { why: "no power".into(), until: crate::time::WallTime::from_millis(0) };
         let failed = RoleHost { state: failed, ..host.clone() };
         let running = RoleHost { state: ClaimState::Running, ..host.clone() };
         let role = |spec: RoleSpec, candidates, unplaced: Option<Unplaced>, hosts| {

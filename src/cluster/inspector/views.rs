@@ -72,7 +72,7 @@ impl Inspected {
             "is_self": member.replica == status.replica,
             "liveness": member.liveness,
             "in_view": member.in_view,
-            "since_ms": member.since_ms,
+            "since_ms": member.since,
             "why": locked(&self.history).fates.get(&member.replica).map(|(_, fate)| fate.to_string()),
             "health": measured.health,
             "round_trip_ms": measured.round_trip.map(ms),

@@ -256,7 +256,7 @@ async fn a_panic_of_the_engine_ends_all_waits_and_dumps_the_story() {
         liveness: crate::engine::Liveness::Alive,
         in_view: true,
         stalled: false,
-        since_ms: 0,
+        since: Default::default(),
     });
     node.give([Output::Status(Arc::new(crowded))]);
     let end = node.driver.end();

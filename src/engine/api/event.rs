@@ -11,6 +11,7 @@ use crate::id::{NodeId, ReplicaId};
 use crate::membership::DownCause;
 use crate::roles::{Balance, FencingToken, RoleOrigin, RoleSpec};
 use crate::seal::{KeyId, NotAuthentic, RekeyReason};
+use crate::time::WallTime;
 use crate::wire::Versions;
 
 /// Something that happened in the cluster.
@@ -192,8 +193,9 @@ pub enum Event {
         replica: ReplicaId,
         /// The last failure.
         why: String,
-        /// When it may be asked again, in milliseconds of estimated time.
-        until_ms: u64,
+        /// When it may be asked again, in estimated time.
+        #[serde(rename = "until_ms")]
+        until: WallTime,
     },
     /// A member that gave up a role may be asked to run it again.
     RoleExclusionOver {

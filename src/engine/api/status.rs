@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::id::{NodeId, ReplicaId};
 use crate::roles::{ClaimState, FencingToken, InstanceId, RoleOrigin, RoleSpec};
 use crate::seal::{KeyId, Protection};
+use crate::time::WallTime;
 
 /// The phase of a node in its cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -57,10 +58,10 @@ pub struct Member {
     /// [`Config::stall_timeout`](crate::Config::stall_timeout).
     #[serde(default)]
     pub stalled: bool,
-    /// When its address, liveness, view membership or stall last changed, in milliseconds since 1970. This is the clock
-    /// of this node, which continues from the time of its host at the start.
-    #[serde(default)]
-    pub since_ms: u64,
+    /// When its address, liveness, view membership or stall last changed. This is the clock of this node, which
+    /// continues from the time of its host at the start.
+    #[serde(default, rename = "since_ms")]
+    pub since: WallTime,
 }
 
 /// Which keys another member holds, as far as this node knows.
@@ -84,13 +85,13 @@ impl MemberKeys {
 }
 
 impl Member {
-    /// Keeps `since_ms` from the former list, if the member is unchanged.
+    /// Keeps `since` from the former list, if the member is unchanged.
     fn go_on(&mut self, before: &[Self]) {
         let order = |member: &Self| (&member.node, member.replica).cmp(&(&self.node, self.replica));
         let Ok(at) = before.binary_search_by(order) else { return };
-        let Self { address, liveness, in_view, stalled, since_ms, .. } = &before[at];
+        let Self { address, liveness, in_view, stalled, since, .. } = &before[at];
         if (address, liveness, in_view, stalled) == (&self.address, &self.liveness, &self.in_view, &self.stalled) {
-            self.since_ms = *since_ms;
+            self.since = *since;
         }
     }
 }

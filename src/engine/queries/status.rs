@@ -6,6 +6,7 @@ use crate::engine::membership::Names;
 use crate::engine::roles::RoleManager;
 use crate::engine::{Liveness, Member, Phase, Status};
 use crate::membership::{self, Identity};
+use crate::time::WallTime;
 
 /// Collects the status of the cluster, as this node sees it.
 pub(in crate::engine) fn status(cx: &Context, members: &Members, names: &Names, roles: &RoleManager) -> Status {
@@ -18,7 +19,7 @@ pub(in crate::engine) fn status(cx: &Context, members: &Members, names: &Names, 
         liveness: Liveness::Alive,
         in_view: roles.in_view(own.replica),
         stalled: roles.system.is_stalled(own.replica),
-        since_ms: cx.now.wall_ms,
+        since: WallTime::from_millis(cx.now.wall_ms),
     };
     // Down members are shown until they are evicted. Of two nodes
     // with the same name, only the one that holds the name is shown.
@@ -37,7 +38,7 @@ pub(in crate::engine) fn status(cx: &Context, members: &Members, names: &Names, 
         },
         in_view: roles.in_view(identity.replica),
         stalled: roles.system.is_stalled(identity.replica),
-        since_ms: cx.now.wall_ms,
+        since: WallTime::from_millis(cx.now.wall_ms),
     });
     let mut all: Vec<Member> = others.chain([myself]).collect();
     all.sort_by(|one, other| (&one.node, one.replica).cmp(&(&other.node, other.replica)));

@@ -116,14 +116,14 @@ impl PlacementNotifier {
     ) -> Vec<Event> {
         let mut told = Vec::new();
         for Holding { role, holder, claim } in input.picture().claims_on(affected) {
-            let ClaimState::Failed { why, until_ms } = &claim.state else { continue };
+            let ClaimState::Failed { why, until } = &claim.state else { continue };
             if self.gave_up.insert((role.clone(), *holder), claim.started) != Some(claim.started)
                 && let Some(node) = input.node(*holder)
             {
                 let role = role.clone();
                 let node = node.clone();
                 let replica = *holder;
-                told.push(Event::RoleGaveUp { role, node, replica, why: why.clone(), until_ms: *until_ms });
+                told.push(Event::RoleGaveUp { role, node, replica, why: why.clone(), until: *until });
             }
         }
         self.gave_up.retain(|(role, holder), _| {
@@ -178,7 +178,7 @@ mod tests {
     }
 
     fn failed(why: &str) -> ClaimState {
-        ClaimState::Failed { why: why.to_owned(), until_ms: 7 }
+        ClaimState::Failed { why: why.to_owned(), until: crate::time::WallTime::from_millis(7) }
     }
 
     fn input(candidates: Vec<Candidate>, spec: RoleSpec, holdings: Vec<Holding>) -> AssignmentInput {
@@ -229,8 +229,13 @@ mod tests {
         let gave_up = input(two(), gate(), vec![claim("gate", 1, failed("stuck"))]);
         let node = NodeId::new("n1").unwrap();
         let (role, replica) = ("gate".to_owned(), ReplicaId(1));
-        let expected =
-            Event::RoleGaveUp { role: role.clone(), node: node.clone(), replica, why: "stuck".to_owned(), until_ms: 7 };
+        let expected = Event::RoleGaveUp {
+            role: role.clone(),
+            node: node.clone(),
+            replica,
+            why: "stuck".to_owned(),
+            until: crate::time::WallTime::from_millis(7),
+        };
         assert_eq!(tell(&gave_up), [expected]);
         assert_eq!(tell(&gave_up), []);
         assert_eq!(tell(&input(vec![member(2, &["gate"], "a")], gate(), vec![])), [], "it is only out of sight");

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Candidate, ClaimState, Holding, PartitionPolicy, Picture, RoleSpec};
 use crate::id::ReplicaId;
+use crate::time::WallTime;
 
 /// A candidate, as its index in the sorted list.
 pub(super) type Seat = usize;
@@ -34,8 +35,9 @@ pub enum Obstacle {
     Failed {
         /// The reason, in words.
         why: String,
-        /// When the node can get the role again, in milliseconds of estimated time.
-        until_ms: u64,
+        /// When the node can get the role again, in estimated time.
+        #[serde(rename = "until_ms")]
+        until: WallTime,
     },
     /// It hosts, or will soon host, a role that must be kept apart from this one.
     Beside {

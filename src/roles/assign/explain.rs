@@ -179,8 +179,8 @@ impl Board<'_> {
         if let Some(unfit) = able::unfit(row.spec, self.candidates[seat]) {
             return Some(unfit);
         }
-        if let Some(ClaimState::Failed { why, until_ms }) = claimed {
-            return Some(Obstacle::Failed { why: why.clone(), until_ms: *until_ms });
+        if let Some(ClaimState::Failed { why, until }) = claimed {
+            return Some(Obstacle::Failed { why: why.clone(), until: *until });
         }
         if row.hosts.keys().any(|host| self.node_of[*host] == self.node_of[seat]) {
             return Some(Obstacle::SameNode);

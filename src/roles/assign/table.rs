@@ -1,7 +1,6 @@
 //! Prints an explanation as a table.
 
 use std::fmt;
-use std::time::{Duration, UNIX_EPOCH};
 
 use super::able::Obstacle;
 use super::board::{PlacementReason, RemovalReason};
@@ -43,10 +42,7 @@ impl fmt::Display for Obstacle {
             Self::Unready => write!(f, "came back too often and waits"),
             Self::Label { label, wanted, has: Some(has) } => write!(f, "has {label} = {has}, not {wanted}"),
             Self::Label { label, wanted, has: None } => write!(f, "has no label {label} = {wanted}"),
-            Self::Failed { why, until_ms } => {
-                let until = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(*until_ms));
-                write!(f, "failed ({why}), is not asked until {until}")
-            }
+            Self::Failed { why, until } => write!(f, "failed ({why}), is not asked until {until}"),
             Self::Beside { role } => write!(f, "must not be beside {role}"),
             Self::SameNode => write!(f, "another run of the node has it"),
         }

@@ -4,6 +4,7 @@ use super::*;
 use crate::id::NodeId;
 use crate::roles::{FencingToken, InstanceId};
 use crate::time::Stamp;
+use crate::time::WallTime;
 
 #[derive(Clone)]
 struct Owned {
@@ -91,7 +92,7 @@ fn everything_that_the_assignment_reads_is_described() {
         base.with(state(ClaimState::Draining { to: None })),
         base.with(state(ClaimState::Draining { to: Some(to) })),
         base.with(state(ClaimState::Stopped { to: Some(to) })),
-        base.with(state(ClaimState::Failed { why: "no".into(), until_ms: 1 })),
+        base.with(state(ClaimState::Failed { why: "no".into(), until: WallTime::from_millis(1) })),
     ];
     let mut seen = BTreeSet::from([base.described()]);
     for (n, changed) in changes.iter().enumerate() {
@@ -106,7 +107,7 @@ fn differences_that_the_assignment_ignores_are_not_described() {
     alike(base.clone(), base.with(state(ClaimState::Running)));
     alike(base.clone(), base.with(|p| p.holdings[0].claim.token.stamp = Stamp(6)));
     alike(base.clone(), base.with(|p| p.holdings[0].claim.handed = Some(vec![1].into())));
-    let failed = |why: &str, until_ms| ClaimState::Failed { why: why.to_owned(), until_ms };
+    let failed = |why: &str, millis| ClaimState::Failed { why: why.to_owned(), until: WallTime::from_millis(millis) };
     alike(base.with(state(failed("one", 1))), base.with(state(failed("other", 2))));
     // The description of the assignment covers the effects of these.
     alike(base.clone(), base.with(|p| p.candidates[0].load = 1));

@@ -8,6 +8,7 @@ use bytes::Bytes;
 
 use super::super::{Claim, ClaimState, FencingToken, InstanceId, Restarts, RoleSpec};
 use crate::id::ReplicaId;
+use crate::time::WallTime;
 use crate::time::span::millis;
 use crate::time::{Instant, Now};
 
@@ -34,7 +35,7 @@ pub(super) enum InstancePhase {
     /// The task ended; the claim stays until the successor has claimed the role.
     Stopped { to: ReplicaId },
     /// The task failed too often.
-    Excluded { until: Instant, until_ms: u64, why: String },
+    Excluded { until: Instant, shown: WallTime, why: String },
 }
 
 #[derive(Clone, Debug)]
@@ -84,9 +85,7 @@ impl Instance {
             InstancePhase::Yielding { to } => ClaimState::Yielding { to: *to },
             InstancePhase::Draining { to } => ClaimState::Draining { to: *to },
             InstancePhase::Stopped { to } => ClaimState::Stopped { to: Some(*to) },
-            InstancePhase::Excluded { until_ms, why, .. } => {
-                ClaimState::Failed { why: why.clone(), until_ms: *until_ms }
-            }
+            InstancePhase::Excluded { shown, why, .. } => ClaimState::Failed { why: why.clone(), until: *shown },
         };
         let handed = self.handed.clone().filter(|_| matches!(self.phase, InstancePhase::Stopped { .. }));
         Claim { started: self.started, token: self.token, state, pinned: self.pinned_until.is_some(), handed }
@@ -127,7 +126,7 @@ impl Instance {
             self.pinned_until = None;
             InstancePhase::Excluded {
                 until: now.instant + restarts.exclusion,
-                until_ms: now.wall_ms.saturating_add(millis(restarts.exclusion)),
+                shown: WallTime::from_millis(now.wall_ms.saturating_add(millis(restarts.exclusion))),
                 why: clip(why),
             }
         } else {

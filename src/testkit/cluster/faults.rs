@@ -3,6 +3,7 @@
 use super::stage::{ProcessSlot, Stage};
 use super::{NodeSetup, TestCluster};
 use crate::cluster::{Cluster, StartError};
+use crate::testkit::skew::Skew;
 use crate::testkit::{NodeIndex, Simulation};
 
 impl TestCluster {
@@ -88,16 +89,16 @@ impl TestCluster {
         self.on(name, |stage, index| stage.simulation.resume(index));
     }
 
-    /// Sets the error of the wall clock of a node's host, in milliseconds. A positive value is ahead of true time.
+    /// Sets the error of the wall clock of a node's host.
     ///
     /// # Panics
     ///
     /// If it does not run.
-    pub fn set_skew_ms(&self, name: &str, skew_ms: i64) {
+    pub fn set_skew(&self, name: &str, skew: Skew) {
         self.on(name, |stage, index| {
-            stage.simulation.set_skew_ms(index, skew_ms);
+            stage.simulation.set_skew(index, skew);
             if let Some(ProcessSlot { wall, .. }) = stage.places.get(name) {
-                wall.set_skew_ms(skew_ms);
+                wall.set_skew_ms(skew.0);
             }
         });
     }

@@ -8,6 +8,7 @@ use crate::id::NodeId;
 use crate::roles::RoleSpec;
 use crate::testkit::host::{NodeIndex, NodeOptions};
 use crate::testkit::noise::gauge;
+use crate::testkit::skew::Skew;
 use crate::testkit::trace::TraceStep;
 use crate::time::span::millis;
 
@@ -81,10 +82,9 @@ impl Simulation {
         self.set_alarm(node.0);
     }
 
-    /// Sets the error of the wall clock of a node's host, in milliseconds. A positive value is ahead of true
-    /// time. On a running node, the clock jumps.
-    pub fn set_skew_ms(&mut self, node: NodeIndex, skew_ms: i64) {
-        self.hosts[node.0].options.skew_ms = skew_ms;
+    /// Sets the error of the wall clock of a node's host. On a running node, the clock jumps.
+    pub fn set_skew(&mut self, node: NodeIndex, skew: Skew) {
+        self.hosts[node.0].options.skew_ms = skew.0;
     }
 
     /// Changes the configuration of a node, from its next start on.

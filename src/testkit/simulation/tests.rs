@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::id::ReplicaId;
+use crate::testkit::skew::Skew;
 use crate::testkit::trace::TraceEntry;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -10,7 +11,7 @@ const SECOND: Duration = Duration::from_secs(1);
 fn a_restart_resets_the_monotonic_clock_but_not_the_wall_clock() {
     let mut simulation = Simulation::new(1);
     simulation.run_for(SECOND);
-    let larry = simulation.add(NodeOptions::named("larry").skew_ms(7));
+    let larry = simulation.add(NodeOptions::named("larry").skew(Skew::from_millis(7)));
     simulation.run_for(2 * SECOND);
     let now = simulation.now_at(larry);
     assert_eq!((now.instant, now.wall_ms), (Instant::ZERO + 2 * SECOND, WALL_START_MS + 3_007));

@@ -7,6 +7,7 @@ use super::rules::RulesInForce;
 use super::{BrokenInvariant, Course, Habits, TIMEOUT};
 use crate::engine::Engine;
 use crate::roles::RoleSpec;
+use crate::testkit::skew::Skew;
 use crate::testkit::{Delay, NodeIndex, Rule, Simulation};
 
 /// The current faults.
@@ -79,7 +80,7 @@ impl Course {
                 let skew = i64::try_from(self.rng.below(2 * self.profile.skew_ms + 1)).unwrap_or_default() - spread;
                 if let Some(node) = self.pick(&nodes) {
                     self.say(format_args!("the clock of {node:?} is set {skew} ms off"));
-                    self.simulation.set_skew_ms(node, skew);
+                    self.simulation.set_skew(node, Skew::from_millis(skew));
                 }
             }
             Action::HealOne if !self.harm.rules.is_empty() => {

@@ -46,6 +46,7 @@ use super::{Habits, NodeIndex, NodeOptions, Rule as NetworkRule, Simulation};
 use crate::engine::Phase;
 use crate::roles::Balance;
 use crate::store::{Digest, TableName};
+use crate::testkit::skew::Skew;
 use crate::time::Instant;
 
 /// Maximum virtual time for a cluster to heal, after all faults have ended and slow links have delivered their queues.
@@ -240,7 +241,7 @@ impl Course {
         let skew = i64::try_from(self.rng.below(2 * self.profile.skew_ms + 1)).unwrap_or_default() - spread;
         let name = format!("n{:02}", self.simulation.nodes().len());
         let (datagram, frame) = self.profile.packing;
-        let options = NodeOptions::named(&name).timing(self.profile.timing.clone()).skew_ms(skew);
+        let options = NodeOptions::named(&name).timing(self.profile.timing.clone()).skew(Skew::from_millis(skew));
         let options = options.packing(datagram, frame).departed_authors(self.profile.departed_authors);
         self.facts.processes += 1;
         let options = options.balance(self.palette.balance);

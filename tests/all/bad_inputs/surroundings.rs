@@ -9,6 +9,7 @@ use tokio::time::timeout;
 use unisono::RoleSpec;
 use unisono::internal::store::TableName;
 use unisono::security::Mode;
+use unisono::testkit::Skew;
 use unisono::testkit::{NodeOptions, Simulation};
 
 use super::TIMEOUT;
@@ -73,7 +74,7 @@ pub(super) async fn clock_goes_back(scene: &mut Scene) {
     write(&mut simulation, larry, b"earlier", b"0");
     write(&mut simulation, gary, b"key", b"1");
     let (view, before) = (simulation.view(larry), simulation.now_at(larry).wall_ms);
-    simulation.set_skew_ms(larry, -3_600_000);
+    simulation.set_skew(larry, Skew::from_millis(-3_600_000));
     assert_eq!(before - simulation.now_at(larry).wall_ms, 3_600_000);
     write(&mut simulation, larry, b"key", b"2");
     simulation.run_for(TIMEOUT);

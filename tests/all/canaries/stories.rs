@@ -6,6 +6,7 @@ use unisono::internal::crdt::CausalContext;
 use unisono::internal::engine::{Event, Phase, Reply, Timing};
 use unisono::internal::roles::RoleSpec;
 use unisono::internal::store::TableName;
+use unisono::testkit::Skew;
 use unisono::testkit::{Delay, Habits, NodeIndex, NodeOptions, Rule, Simulation};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -249,7 +250,7 @@ pub(super) fn pushed(seed: u64) -> Result<(), String> {
 /// One clock is a minute ahead. The stamps of the other nodes must stay near the true time.
 pub(super) fn wrong_clock(seed: u64) -> Result<(), String> {
     let mut simulation = Simulation::new(seed);
-    let wrong = simulation.add(options("n0").skew_ms(60_000));
+    let wrong = simulation.add(options("n0").skew(Skew::from_millis(60_000)));
     simulation.run_for(SECOND);
     let others = ["n1", "n2"].map(|name| simulation.add(options(name)));
     simulation.run_until(20 * SECOND, Simulation::all_converged).unwrap();

@@ -2,6 +2,7 @@
 
 use unisono::internal::engine::{Engine, Event};
 use unisono::internal::store::TableName;
+use unisono::testkit::Skew;
 use unisono::testkit::{Delay, NodeIndex, NodeOptions, Rule, Simulation};
 
 use super::{MILLISECOND, SECOND, cluster};
@@ -72,7 +73,7 @@ fn an_address_that_is_used_again_does_not_loop() {
     for seed in 0..20 {
         let (mut simulation, nodes) = cluster(seed, 3, |options| options);
         for step in 1..6 {
-            simulation.set_skew_ms(nodes[1], -60_000 * step);
+            simulation.set_skew(nodes[1], Skew::from_millis(-60_000 * step));
             simulation.restart(nodes[1]);
             simulation.run_until(20 * SECOND, Simulation::all_converged).unwrap();
         }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use unisono::RoleSpec;
 use unisono::internal::engine::{Event, Phase};
+use unisono::testkit::Skew;
 use unisono::testkit::{Delay, NodeIndex, NodeOptions, Rule, Simulation};
 
 use super::{MILLISECOND, SECOND, cluster};
@@ -52,7 +53,7 @@ fn a_newcomer_with_a_name_in_use_is_refused_without_side_effects() {
         let said = nodes.iter().map(|node| simulation.events(*node).len()).collect::<Vec<_>>();
         let before = running(&simulation);
         let skew_ms = [0, 60_000, -60_000][usize::try_from(seed % 3).unwrap()];
-        let second = simulation.add(with_roles(NodeOptions::named("n01")).skew_ms(skew_ms));
+        let second = simulation.add(with_roles(NodeOptions::named("n01")).skew(Skew::from_millis(skew_ms)));
         let refused = |simulation: &Simulation| has_no_name(simulation, second);
         simulation.run_until(2 * SECOND, refused).unwrap();
         simulation.run_for(60 * SECOND);
@@ -109,7 +110,7 @@ fn two_restarting_processes_do_not_take_a_name_from_each_other() {
 fn a_refused_newcomer_is_admitted_once_its_name_is_free() {
     for seed in 0..20 {
         let (mut simulation, nodes) = cluster(seed, 3, |options| options);
-        let second = simulation.add(NodeOptions::named("n01").skew_ms(-60_000));
+        let second = simulation.add(NodeOptions::named("n01").skew(Skew::from_millis(-60_000)));
         simulation.run_for(40 * SECOND);
         assert!(has_no_name(&simulation, second) && simulation.converged(&nodes), "seed {seed}");
         let streams: usize = simulation.nodes().iter().map(|node| simulation.open_streams(*node)).sum();
@@ -176,8 +177,8 @@ fn a_paused_process_gives_way_to_its_successor() {
 fn both_sides(seed: u64, earlier: usize) -> (Simulation, Vec<NodeIndex>, [NodeIndex; 2]) {
     let (mut simulation, nodes) = cluster(seed, 6, |options| options);
     // The clocks of the two processes are wrong. That must not matter: the clocks of the sponsors decide.
-    simulation.set_skew_ms(nodes[2], 30_000);
-    simulation.set_skew_ms(nodes[5], -30_000);
+    simulation.set_skew(nodes[2], Skew::from_millis(30_000));
+    simulation.set_skew(nodes[5], Skew::from_millis(-30_000));
     let cut = simulation.network().cut(&nodes[..3], &nodes[3..]);
     simulation.run_for(10 * SECOND);
     let twins = [nodes[2], nodes[5]];
@@ -265,7 +266,7 @@ fn a_node_that_moves_to_another_host_stays_one_member() {
         }
         simulation.run_for(Duration::from_millis(seed % 40));
         let skew_ms = [0, -60_000, 60_000, -1_000][(seed / 3 % 4) as usize];
-        let moved = simulation.add(NodeOptions::named("n01").skew_ms(skew_ms));
+        let moved = simulation.add(NodeOptions::named("n01").skew(Skew::from_millis(skew_ms)));
         simulation.run_for(Duration::from_millis(seed % 7 * 500));
         simulation.resume(nodes[2]);
         let there = [others[0], others[1], moved];
@@ -332,7 +333,7 @@ fn a_killed_process_is_replaced_elsewhere_at_once() {
         let (mut simulation, nodes) = cluster(seed, 5, |options| options);
         simulation.kill(nodes[1]);
         simulation.run_for(Duration::from_millis(seed % 3 * 5));
-        let moved = simulation.add(NodeOptions::named("n01").skew_ms(-1_000 * (seed % 2) as i64));
+        let moved = simulation.add(NodeOptions::named("n01").skew(Skew::from_millis(-1_000 * (seed % 2) as i64)));
         let there = [nodes[0], nodes[2], nodes[3], nodes[4], moved];
         took.push(simulation.run_until(5 * SECOND, |simulation| simulation.converged(&there)).unwrap());
     }

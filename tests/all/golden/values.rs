@@ -13,6 +13,7 @@ use unisono::internal::signals::{self, Part, SignalKind};
 use unisono::internal::store::{Key, Row, TableName, owner_key, split_owner_key};
 use unisono::internal::time::Stamp;
 use unisono::internal::typed::{self, Author, Compact, Counter, Encoding, Named, Set, TableValue};
+use unisono::member::WallTime;
 use unisono::{NodeId, ReplicaId, internal::wire};
 
 use super::Sample;
@@ -88,7 +89,7 @@ fn claims() -> Vec<Sample> {
         ("yielding", ClaimState::Yielding { to: GARY }),
         ("draining", ClaimState::Draining { to: Some(GARY) }),
         ("stopped", ClaimState::Stopped { to: None }),
-        ("failed", ClaimState::Failed { why: "no power".to_owned(), until_ms: 1_700_000_000_002 }),
+        ("failed", ClaimState::Failed { why: "no power".to_owned(), until: WallTime::from_millis(1_700_000_000_002) }),
         ("backoff", ClaimState::Backoff),
     ];
     let started = InstanceId { stamp: Stamp(11), replica: LARRY };

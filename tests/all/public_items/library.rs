@@ -16,7 +16,7 @@ pub(super) struct PublicItem<'a> {
     /// All paths that lead to it, such as `unisono::role::Mailbox`.
     pub(super) paths: Vec<String>,
     pub(super) item: &'a Item,
-    /// Its `impl` blocks, without those of traits.
+    /// Its `impl` blocks, without those of private traits.
     pub(super) impls: Vec<&'a ItemImpl>,
 }
 
@@ -67,7 +67,7 @@ impl Library {
                     let name = exported.ident.as_ref().expect("`macro_rules!` has a name");
                     found.push(PublicItem { paths: vec![format!("unisono::{name}!")], item, impls: Vec::new() });
                 }
-                Item::Impl(block) if block.trait_.is_none() && !is_hidden(&block.attrs) => {
+                Item::Impl(block) if !self.is_of_private_trait(block, &found) && !is_hidden(&block.attrs) => {
                     let of = self.type_of(module, block);
                     let listed = of.and_then(|of| found.iter_mut().find(|listed| std::ptr::eq(listed.item, of)));
                     listed.into_iter().for_each(|listed| listed.impls.push(block));
@@ -76,6 +76,13 @@ impl Library {
             }
         }
         found
+    }
+
+    /// Whether a block implements a trait of this library that is not among the `public` items.
+    fn is_of_private_trait(&self, block: &ItemImpl, public: &[PublicItem<'_>]) -> bool {
+        let Some(name) = block.trait_.as_ref().and_then(|(_, path, _)| path.segments.last()) else { return false };
+        let is_it = |item: &Item| matches!(item, Item::Trait(declared) if declared.ident == name.ident);
+        self.items().any(|(_, item)| is_it(item)) && !public.iter().any(|listed| is_it(listed.item))
     }
 
     fn items(&self) -> impl Iterator<Item = (&Module, &Item)> {

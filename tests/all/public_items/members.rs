@@ -68,7 +68,7 @@ pub(super) fn of(item: &Item) -> Vec<Member> {
 
 /// Whether an attribute changes what users can do with the item.
 fn is_shown(attribute: &Attribute) -> bool {
-    attribute.path().is_ident("non_exhaustive")
+    ["non_exhaustive", "derive"].iter().any(|name| attribute.path().is_ident(name))
 }
 
 fn fields(fields: &Fields) -> Vec<Member> {
@@ -110,9 +110,13 @@ fn of_trait(item: &TraitItem) -> Option<Member> {
     (!is_hidden(attributes)).then_some(member)
 }
 
-/// The public methods and constants of an `impl` block.
+/// The public methods and constants of an `impl` block, or its head if it implements a trait.
 pub(super) fn of_impl(block: &ItemImpl) -> Vec<Member> {
     let (generics, of, bounds) = (&block.generics, &block.self_ty, &block.generics.where_clause);
+    if let Some((_, implemented, _)) = &block.trait_ {
+        let text = line(quote!(impl #generics #implemented for #of #bounds));
+        return vec![Member { block: None, text, names: Vec::new() }];
+    }
     let is_plain = matches!(&**of, Type::Path(of) if of.path.segments.iter().all(|part| part.arguments.is_none()));
     let head = (!is_plain).then(|| line(quote!(impl #generics #of #bounds)));
     let shown = block.items.iter().filter_map(|item| {

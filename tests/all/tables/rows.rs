@@ -1,6 +1,7 @@
 //! Rows: expiry, quotas, order, and tables that not all nodes have.
 
 use unisono::error::WriteError;
+use unisono::testkit::Skew;
 use unisono::{
     Lww, Table, TableConfig,
     error::TableError,
@@ -72,7 +73,7 @@ fn a_row_that_is_put_again_lives_on() {
 fn expired_rows_stay_away_after_a_split_and_with_a_wrong_clock() {
     TestCluster::run_seeds(0..5, |cluster| async move {
         let [larry, gary, mary] = nodes(&cluster, ["larry", "gary", "mary"]).await;
-        cluster.set_skew_ms("mary", -300_000);
+        cluster.set_skew("mary", Skew::from_millis(-300_000));
         cluster.advance(Duration::from_secs(10)).await;
         tickets(&mary).insert_for(&1, &text("of mary"), Duration::from_secs(20)).unwrap();
         tickets(&larry).insert_for(&2, &text("of larry"), Duration::from_secs(20)).unwrap();

@@ -116,10 +116,10 @@ fn a_role_that_was_given_up_is_explained_with_a_readable_time() {
         larry.wait_converged(LONG).await.unwrap();
         let explained = larry.explain("gate").await.unwrap();
         let text = explained.to_string();
-        let Some(Obstacle::Failed { until_ms, .. }) = explained.candidates[0].obstacle else { panic!("{text}") };
+        let Some(Obstacle::Failed { until, .. }) = explained.candidates[0].obstacle else { panic!("{text}") };
         let shape = text.replace(|letter: char| letter.is_ascii_digit(), "0");
         assert!(shape.contains("failed (no power), is not asked until 0000-00-00T00:00:00Z"), "{text}");
-        let seconds = until_ms / 1_000;
+        let seconds = until.as_millis() / 1_000;
         let time = format!("T{:02}:{:02}:{:02}Z", seconds / 3_600 % 24, seconds / 60 % 60, seconds % 60);
         assert!(text.contains(&time), "{time}: {text}");
     });

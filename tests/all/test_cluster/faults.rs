@@ -1,5 +1,6 @@
 //! Faults of nodes and of the network between them.
 
+use unisono::testkit::Skew;
 use unisono::{
     Event,
     error::{LeaveError, WaitError, WriteError},
@@ -163,7 +164,7 @@ fn a_wrong_clock_affects_only_its_host() {
         let mut events = gary.events();
         let mut ahead = async || while !matches!(events.next().await.unwrap().unwrap(), Event::ClockAhead { .. }) {};
         // Changing a clock while the node runs has no effect.
-        cluster.set_skew_ms("larry", 60_000);
+        cluster.set_skew("larry", Skew::from_millis(60_000));
         cars(&larry).insert(&car(1), &1).unwrap();
         assert!(tokio::time::timeout(Duration::from_secs(5), ahead()).await.is_err());
 

@@ -5,12 +5,12 @@ use unisono::member::Liveness;
 use super::*;
 
 #[test]
-fn since_ms_changes_with_the_state_of_a_member_and_only_then() {
+fn since_changes_with_the_state_of_a_member_and_only_then() {
     TestCluster::run_seeds(0..3, |cluster| async move {
         let [larry, gary] = cluster.start_all(["larry", "gary"], |builder| builder).await.unwrap();
         cluster.settle().await.unwrap();
         let member = |node: &Cluster| larry.members().into_iter().find(|one| one.replica == node.replica()).unwrap();
-        let since = || [&larry, &gary].map(|node| member(node).since_ms);
+        let since = || [&larry, &gary].map(|node| member(node).since);
         let [own, joined] = since();
         cluster.advance(LONG).await;
         cars(&gary).insert(&car(1), &1).unwrap();
@@ -20,8 +20,8 @@ fn since_ms_changes_with_the_state_of_a_member_and_only_then() {
 
         cluster.crash("gary");
         larry.wait_until(|_| member(&gary).liveness == Liveness::Down, LONG).await.unwrap();
-        let down = member(&gary).since_ms;
-        let alive = Duration::from_millis(down - joined);
+        let down = member(&gary).since;
+        let alive = down.since(joined);
         assert!((LONG..=cluster.elapsed()).contains(&alive), "{alive:?}");
         cluster.advance(Duration::from_secs(1)).await;
         cluster.start("harry", with_gate).await.unwrap();

@@ -22,13 +22,15 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use serde::{Deserialize, Serialize};
 
+use crate::time::WallTime;
+
 /// How much of a host was in use, in percent of what this process may use.
 #[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Usage {
-    /// When it was measured, in milliseconds since the Unix epoch by the clock of this node, as in
-    /// [`Member::since_ms`](crate::Member::since_ms).
-    pub wall_ms: u64,
+    /// When it was measured, by the clock of this node, as in [`Member::since`](crate::Member::since).
+    #[serde(rename = "at_ms")]
+    pub at: WallTime,
     /// CPU usage since the previous measurement: the higher one of two values. One is 100 if all cores that this
     /// process may run on were busy, the other is 100 if the process used all CPU time that its cgroups allow.
     pub cpu_percent: f32,
@@ -78,7 +80,7 @@ mod tests {
     use super::*;
 
     fn usage(wall_ms: u64) -> Usage {
-        Usage { wall_ms, cpu_percent: 1.0, memory_percent: 2.0 }
+        Usage { at: WallTime::from_millis(wall_ms), cpu_percent: 1.0, memory_percent: 2.0 }
     }
 
     #[test]
@@ -87,7 +89,7 @@ mod tests {
         assert_eq!(monitor.lock().history.capacity(), 0);
         (0..5).for_each(|at| monitor.record(usage(at)));
         let measured = monitor.lock();
-        assert_eq!(measured.history.iter().map(|usage| usage.wall_ms).collect::<Vec<_>>(), [2, 3, 4]);
+        assert_eq!(measured.history.iter().map(|usage| usage.at.as_millis()).collect::<Vec<_>>(), [2, 3, 4]);
         assert_eq!(measured.last, Some(usage(4)));
         assert!(Monitor::new(100_000).lock().history.capacity() == 0);
     }

@@ -67,7 +67,11 @@ pub(super) mod measuring {
             }
             #[expect(clippy::cast_possible_truncation, reason = "seven digits are plenty for a percentage")]
             let [cpu_percent, memory_percent] = [cpu, memory].map(|percent| percent as f32);
-            self.monitor.record(Usage { wall_ms: now.wall_ms, cpu_percent, memory_percent });
+            self.monitor.record(Usage {
+                at: crate::time::WallTime::from_millis(now.wall_ms),
+                cpu_percent,
+                memory_percent,
+            });
         }
     }
 

@@ -1,6 +1,7 @@
 //! Tests that explanations match the decision and give the right reasons.
 
 use super::*;
+use crate::time::WallTime;
 
 fn node(n: u64, zone: &str) -> Candidate {
     Candidate { labels: BTreeMap::from([("zone".to_owned(), zone.to_owned())]), ..candidate(n, &["k"]) }
@@ -29,7 +30,7 @@ fn explanations_give_the_reasons() {
     assert!(of(&r, 4).waits);
     assert_eq!(of(&r, 2).obstacle, Some(Obstacle::Kind));
     assert!(matches!(&of(&r, 3).obstacle, Some(Obstacle::Label { has: Some(has), .. }) if has == "c"));
-    assert_eq!(of(&r, 1).obstacle, Some(Obstacle::Failed { why: "no".into(), until_ms: 1 }));
+    assert_eq!(of(&r, 1).obstacle, Some(Obstacle::Failed { why: "no".into(), until: WallTime::from_millis(1) }));
     assert_eq!(of(&r, 4).load, 7);
     let b = super::super::explain(&picture, "b").unwrap();
     let host = b.candidates.first().unwrap();

@@ -14,6 +14,7 @@ use super::*;
 use crate::id::NodeId;
 use crate::roles::{Affected, Claim};
 use crate::time::Stamp;
+use crate::time::WallTime;
 
 /// An empty input, with a balance that moves nothing gradually.
 const STICKY: Picture<'static> =
@@ -45,7 +46,7 @@ fn running(role: &str, holder: u64, stamp: u64) -> Holding {
 }
 
 fn failed() -> ClaimState {
-    ClaimState::Failed { why: "no".into(), until_ms: 1 }
+    ClaimState::Failed { why: "no".into(), until: WallTime::from_millis(1) }
 }
 
 fn to(n: u64) -> Option<ReplicaId> {

@@ -1,6 +1,7 @@
 //! Tests of handovers: make before break, pins, and data for the successor.
 
 use super::*;
+use crate::time::WallTime;
 
 /// A bench that runs `r` until the other node runs it.
 fn yielding() -> Bench {
@@ -32,7 +33,7 @@ fn a_yielding_instance_continues_if_its_successor_fails() {
 
     let mut failed = yielding();
     failed.unable.clear();
-    failed.claim("r", OTHER, 1_000, ClaimState::Failed { why: "no".into(), until_ms: 0 });
+    failed.claim("r", OTHER, 1_000, ClaimState::Failed { why: "no".into(), until: WallTime::from_millis(0) });
     assert!(failed.decide(Permit::Start).is_empty());
     // The failed successor had a token, so the token of the instance that continues is raised above it.
     assert_eq!(failed.decide(Permit::Move), ["claim r Running", "claim r Running", "raise r"]);

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::*;
+use crate::time::WallTime;
 
 #[test]
 fn starts_need_agreement_and_stops_need_convergence() {
@@ -33,7 +34,7 @@ fn a_claim_is_removed_once_the_successor_claims_the_role() {
 #[test]
 fn a_claim_is_removed_even_if_the_successor_gave_the_role_up() {
     for state in [
-        ClaimState::Failed { why: "no".into(), until_ms: 0 },
+        ClaimState::Failed { why: "no".into(), until: WallTime::from_millis(0) },
         ClaimState::Draining { to: None },
         ClaimState::Stopped { to: Some(ReplicaId(3)) },
     ] {
@@ -133,7 +134,7 @@ fn failures_back_off_and_then_exclude() {
     assert!(spread.len() > 3, "chance parts those who failed together: {spread:?}");
     assert!(tokens.is_sorted() && tokens.windows(2).all(|pair| pair[0] != pair[1]));
     let until_ms = bench.now().wall_ms + 60_000;
-    let failed = format!("claim r Failed {{ why: \"boom\", until_ms: {until_ms} }}");
+    let failed = format!("claim r Failed {{ why: \"boom\", until: WallTime({until_ms}) }}");
     assert_eq!(bench.fails("r", "boom"), [failed]);
     assert!(bench.supervisor.idle());
     assert!(bench.decide(Permit::Move).is_empty(), "excluded, though no other node can");

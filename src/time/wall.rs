@@ -1,0 +1,66 @@
+//! [`WallTime`]: a time of day in the public interface.
+
+use std::fmt;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use serde::{Deserialize, Serialize};
+
+use super::MAX_TIME_MS;
+
+/// A time of day, with a resolution of one millisecond.
+///
+/// It prints as in RFC 3339, in UTC. Its serde form is the number of milliseconds since the Unix epoch. A time after the
+/// year 2200 can only come from a faulty node; it prints and converts as the end of that year.
+///
+/// ```
+/// use std::time::{Duration, SystemTime};
+/// use unisono::member::WallTime;
+///
+/// let time = WallTime::from_millis(1_700_000_000_250);
+/// assert_eq!(time.to_string(), "2023-11-14T22:13:20Z");
+/// assert_eq!(time.since(WallTime::from_millis(1_700_000_000_000)), Duration::from_millis(250));
+/// assert!(SystemTime::from(time) > SystemTime::UNIX_EPOCH);
+/// ```
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct WallTime(u64);
+
+impl WallTime {
+    /// The time `millis` milliseconds after the Unix epoch.
+    pub const fn from_millis(millis: u64) -> Self {
+        Self(millis)
+    }
+
+    /// Milliseconds since the Unix epoch.
+    pub const fn as_millis(self) -> u64 {
+        self.0
+    }
+
+    /// How much later this time is than `earlier`; zero if it is not later.
+    pub const fn since(self, earlier: Self) -> Duration {
+        Duration::from_millis(self.0.saturating_sub(earlier.0))
+    }
+}
+
+impl From<WallTime> for SystemTime {
+    fn from(time: WallTime) -> Self {
+        UNIX_EPOCH + Duration::from_millis(time.0.min(MAX_TIME_MS))
+    }
+}
+
+impl fmt::Display for WallTime {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        humantime::format_rfc3339_seconds((*self).into()).fmt(f)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A peer chooses the end of its exclusion from a role, and `explain` prints it.
+    #[test]
+    fn any_time_prints() {
+        assert_eq!(WallTime::from_millis(u64::MAX).to_string(), "2201-01-01T00:00:00Z");
+    }
+}
