@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use unisono::internal::engine::{Engine, EngineStats, Event, Liveness, Timing};
 use unisono::internal::store::TableName;
-use unisono::testkit::{NodeIndex, NodeOptions, Rule, Simulation};
+use unisono::testkit::{NetworkRule, NodeIndex, NodeOptions, Simulation};
 use unisono::{ReplicaId, RoleSpec, config::Preset};
 
 use crate::figures::Figures;
@@ -152,7 +152,7 @@ impl Measure {
         let mut simulation = self.cluster(nodes, seed);
         await_all(&mut simulation, Simulation::all_converged)?;
         if self.loss > 0 {
-            simulation.network().add(Rule::loss(f64::from(self.loss) / 100.0)).keep();
+            simulation.network().add(NetworkRule::loss(f64::from(self.loss) / 100.0)).keep();
         }
         simulation.run_for(Duration::from_secs(10) + Duration::from_millis(seed.wrapping_mul(7_919) % 2_000));
         Ok(simulation)
@@ -264,7 +264,7 @@ impl Measure {
     fn series(self, nodes: usize, seed: u64) -> Result<(Duration, Duration), String> {
         let mut simulation = self.cluster(0, seed);
         if self.loss > 0 {
-            simulation.network().add(Rule::loss(f64::from(self.loss) / 100.0)).keep();
+            simulation.network().add(NetworkRule::loss(f64::from(self.loss) / 100.0)).keep();
         }
         for number in 0..nodes {
             let node = simulation.add(self.node(number));

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::codec::Lent;
-use super::{Dot, Key, Mark, Rank, Record, Value};
+use super::{Dot, Mark, Rank, Record, RowKey, Value};
 use crate::id::ReplicaId;
 use crate::time::Stamp;
 
@@ -64,7 +64,7 @@ impl Mark {
 impl Record {
     /// The record of a key and its entry. If both are unchanged parts of one record, returns that
     /// record; otherwise makes a new one.
-    pub fn of(key: &Key, entry: &Entry) -> Self {
+    pub fn of(key: &RowKey, entry: &Entry) -> Self {
         let value_is_its = entry.value.as_ref().is_none_or(|value| value.0.is(&key.0));
         if value_is_its && key.0.mark() == entry.mark() {
             key.0.clone()

@@ -17,5 +17,5 @@ pub use dot::Dot;
 pub(crate) use entry::EncodedEntry;
 pub use entry::Entry;
 pub use mark::{Mark, Rank};
-pub use record::{Key, Record, Value};
+pub use record::{Record, RowKey, Value};
 pub use roster::{Admission, NameRight, Proof, Roster, Superseded};

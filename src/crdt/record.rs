@@ -124,8 +124,8 @@ impl Record {
     }
 
     /// A handle to the key.
-    pub fn share_key(&self) -> Key {
-        Key(self.clone())
+    pub fn share_key(&self) -> RowKey {
+        RowKey(self.clone())
     }
 
     /// A handle to the value; `None` for a removal.
@@ -180,13 +180,13 @@ impl fmt::Debug for Record {
 
 /// The bytes of a key. A handle: cloning copies no bytes.
 #[derive(Clone)]
-pub struct Key(pub(super) Record);
+pub struct RowKey(pub(super) Record);
 
 /// The bytes of a value. A handle: cloning copies no bytes.
 #[derive(Clone)]
 pub struct Value(pub(super) Record);
 
-impl Deref for Key {
+impl Deref for RowKey {
     type Target = [u8];
 
     fn deref(&self) -> &[u8] {
@@ -202,7 +202,7 @@ impl Deref for Value {
     }
 }
 
-impl From<&[u8]> for Key {
+impl From<&[u8]> for RowKey {
     fn from(bytes: &[u8]) -> Self {
         Self(Record::bare(bytes, &[], true))
     }
@@ -299,7 +299,7 @@ macro_rules! like_bytes {
     };
 }
 
-like_bytes!(Key);
+like_bytes!(RowKey);
 like_bytes!(Value);
 
 #[cfg(test)]
@@ -345,7 +345,7 @@ mod tests {
             let record = Record::new(b"key", mark, b"value");
             let (key, entry) = (record.share_key(), record.entry());
             assert!(Record::of(&key, &entry).is(&record));
-            assert!(!Record::of(&Key::from(b"key"), &entry).is(&record));
+            assert!(!Record::of(&RowKey::from(b"key"), &entry).is(&record));
             let other = Record::of(&key, &Entry { stamp: Stamp(1), ..entry.clone() });
             assert_eq!((other.mark().stamp, other.key(), other.value()), (Stamp(1), record.key(), record.value()));
             let removed = Record::of(&key, &Entry { value: None, ..entry.clone() });
@@ -359,7 +359,7 @@ mod tests {
     fn a_record_takes_48_bytes_more_than_its_content() {
         assert_eq!(size_of::<RecordHeader>(), 32);
         assert_eq!(
-            [size_of::<Record>(), size_of::<Option<Key>>(), size_of::<Option<Value>>()],
+            [size_of::<Record>(), size_of::<Option<RowKey>>(), size_of::<Option<Value>>()],
             [size_of::<usize>(); 3]
         );
     }

@@ -78,7 +78,7 @@ pub struct StrategyContext {
     own: Arc<Mutex<SocketAddr>>,
     found: mpsc::Sender<SocketAddr>,
     alone: watch::Receiver<bool>,
-    recent: Arc<Mutex<Recent>>,
+    recent: Arc<Mutex<RecentFinds>>,
     port: Option<u16>,
     pub(super) notes: DiscoveryNotes,
     /// The number of this strategy in the notes.
@@ -269,7 +269,7 @@ impl StrategyContext {
         }
     }
 
-    fn recent(&self) -> std::sync::MutexGuard<'_, Recent> {
+    fn recent(&self) -> std::sync::MutexGuard<'_, RecentFinds> {
         // Nothing that holds this lock can panic half way through a change.
         self.recent.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -277,9 +277,9 @@ impl StrategyContext {
 
 /// The addresses found within the last second.
 #[derive(Debug, Default)]
-struct Recent(BTreeMap<SocketAddr, Instant>);
+struct RecentFinds(BTreeMap<SocketAddr, Instant>);
 
-impl Recent {
+impl RecentFinds {
     const WINDOW: Duration = Duration::from_secs(1);
     /// Maximum number of remembered addresses. An address that is forgotten early is only reported again.
     const MOST: usize = 4_096;
@@ -325,12 +325,12 @@ mod tests {
 
     #[test]
     fn what_was_found_is_remembered_within_bounds() {
-        let mut recent = Recent::default();
+        let mut recent = RecentFinds::default();
         let now = Instant::now();
         for port in 0..=u16::MAX {
             recent.note(SocketAddr::from(([10, 0, 0, 1], port)), now);
         }
-        assert!(recent.0.len() <= Recent::MOST);
+        assert!(recent.0.len() <= RecentFinds::MOST);
     }
 
     #[tokio::test(start_paused = true)]

@@ -30,7 +30,7 @@ use super::end::{End, Ended};
 use super::ordered_watch::WatchSender;
 use crate::discovery::{BeaconCounts, DiscoveryNotes, LookupRecord};
 use crate::engine::{Command, Event, Input, MessageEvent, Phase, Reply, RequestId, Status, differences};
-use crate::recording::Ring;
+use crate::recording::StoryBuffer;
 
 /// How many events a receiver may be behind before it misses some.
 const EVENTS: usize = 1_024;
@@ -41,7 +41,7 @@ pub(crate) struct EnginePort {
     status: WatchSender<Arc<Status>>,
     events: broadcast::Sender<Event>,
     waiting: PendingRequests,
-    pub(super) ring: Arc<Ring>,
+    pub(super) ring: Arc<StoryBuffer>,
     messaging: Arc<AppMessages>,
     end: End,
     span: Span,
@@ -61,7 +61,7 @@ pub(crate) struct HandleParts {
     status: super::WatchReceiver<Arc<Status>>,
     events: broadcast::WeakSender<Event>,
     commander: Commander,
-    ring: Arc<Ring>,
+    ring: Arc<StoryBuffer>,
     messaging: Arc<AppMessages>,
     end: End,
     span: Span,
@@ -73,7 +73,7 @@ impl EnginePort {
         // A filter for warnings would drop a span of a lower level, and warnings would not name their node.
         let span = tracing::error_span!("unisono", node = %status.node, %cluster);
         let (commander, orders, waiting) = Commander::channel();
-        let ring = Arc::new(Ring::new(status.node.clone(), Box::new(move || clock.now().wall_ms)));
+        let ring = Arc::new(StoryBuffer::new(status.node.clone(), Box::new(move || clock.now().wall_ms)));
         let status = WatchSender::new(status);
         let events = broadcast::Sender::new(EVENTS);
         let messaging = Arc::new(AppMessages::new());

@@ -60,7 +60,7 @@ pub use role_task::{RoleFuture, RoleRunner};
 use crate::discovery::{BeaconCounts, Strategy};
 use crate::engine::{Event, Status};
 use crate::id::ReplicaId;
-use crate::recording::Ring;
+use crate::recording::StoryBuffer;
 use crate::seal::KeySet;
 
 /// The engine, its surroundings and the settings with which a node runs.
@@ -108,7 +108,7 @@ pub struct Driver {
     commander: Commander,
     messaging: Arc<AppMessages>,
     finders: Finders,
-    pub(crate) ring: Arc<Ring>,
+    pub(crate) ring: Arc<StoryBuffer>,
     counts: Arc<Counts>,
     beacons: Arc<BeaconCounts>,
     end: end::End,

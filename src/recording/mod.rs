@@ -22,7 +22,7 @@ pub(crate) mod words;
 pub use config::RecorderConfig;
 pub(crate) use recorder::{Recorded, Recorder};
 pub use replay::{Diverged, ReplayError, Replayed, ReplayedStep, replay};
-pub(crate) use ring::Ring;
+pub(crate) use ring::StoryBuffer;
 pub use step::RecordingEnd;
 #[cfg(feature = "testkit")]
 pub(crate) use step::hash_output;

@@ -8,7 +8,7 @@ use super::step::{RecordingEnd, Step, hash_digest, outcome_of};
 use super::tape::Tape;
 use super::words::step_in_words;
 use crate::engine::{Engine, Input, Output};
-use crate::store::{Digest, Journal, Written};
+use crate::store::{Digest, Journal, JournalWrite};
 use crate::time::Now;
 
 /// How long a node that has ended waits for the disk, because its process may end next.
@@ -22,10 +22,10 @@ pub(crate) struct Recorded {
 
 /// Records one run, or by default nothing. The recording ends when this is dropped.
 #[derive(Debug, Default)]
-pub(crate) struct Recorder(Option<Arc<Steps>>);
+pub(crate) struct Recorder(Option<Arc<RecorderState>>);
 
 #[derive(Debug)]
-struct Steps {
+struct RecorderState {
     tape: Arc<Tape>,
     /// Is not in a file with hashed values, so that a reader cannot check a guessed value.
     salt: u64,
@@ -37,7 +37,7 @@ impl Recorder {
         Self(tape.map(|tape| {
             let (now, config, subnets) = engine.origin();
             let hash_seed = engine.store().hash_seed();
-            let steps = Arc::new(Steps { tape, salt: hash_seed });
+            let steps = Arc::new(RecorderState { tape, salt: hash_seed });
             steps.push(now, Step::Boot { config: Box::new(config), subnets, hash_seed }, 0, []);
             engine.store().set_journal(Some(Arc::clone(&steps) as _));
             steps
@@ -67,7 +67,7 @@ impl Drop for Recorder {
     }
 }
 
-impl Steps {
+impl RecorderState {
     fn push<'a>(&self, now: Now, step: Step, outcome: u64, outputs: impl IntoIterator<Item = &'a Output>) {
         if !self.tape.hash_values {
             return self.tape.push(now, step, outcome);
@@ -83,12 +83,12 @@ impl Steps {
     }
 }
 
-impl Journal for Steps {
+impl Journal for RecorderState {
     fn is_on(&self) -> bool {
         self.tape.is_on()
     }
 
-    fn wrote(&self, now: Now, written: Written, after: Digest) {
+    fn wrote(&self, now: Now, written: JournalWrite, after: Digest) {
         self.push(now, Step::Written(written), hash_digest(after), []);
     }
 }

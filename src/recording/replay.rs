@@ -10,7 +10,7 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use super::file::{FIRST_LINE, Unread, read_record};
-use super::step::{Entry, RecordingEnd, Step, chain, hash_digest, outcome_of};
+use super::step::{RecordedEntry, RecordingEnd, Step, chain, hash_digest, outcome_of};
 use super::words::{in_words, step_in_words, time_of_day};
 use crate::engine::Engine;
 use crate::id::NodeId;
@@ -115,7 +115,7 @@ pub(super) fn replay_from(
     let mut run = Run::default();
     loop {
         let number = run.replayed.steps;
-        let Entry { now, step, hash } = match read_record(&mut from) {
+        let RecordedEntry { now, step, hash } = match read_record(&mut from) {
             Ok(Some(entry)) => entry,
             Ok(None) | Err(Unread::Cut) => break,
             Err(Unread::Io(error)) => return Err(error.into()),

@@ -1,4 +1,4 @@
-//! [`Ring`]: the bounded memory behind a [`Story`], and its dumps.
+//! [`StoryBuffer`]: the bounded memory behind a [`Story`], and its dumps.
 
 use std::collections::VecDeque;
 use std::io::{self, Write};
@@ -19,26 +19,26 @@ const TEXT: usize = 256;
 const RECENT_MS: u64 = 15_000;
 
 /// The rings that any panic of this process dumps.
-static ON_PANIC: Mutex<Vec<Weak<Ring>>> = Mutex::new(Vec::new());
+static ON_PANIC: Mutex<Vec<Weak<StoryBuffer>>> = Mutex::new(Vec::new());
 
 /// The last entries of one node.
-pub(crate) struct Ring {
+pub(crate) struct StoryBuffer {
     node: NodeId,
     wall_ms: Box<dyn Fn() -> u64 + Send + Sync>,
-    state: Mutex<State>,
+    state: Mutex<StoryState>,
     /// The file for dumps. It is locked during a dump, which the node does not wait for.
     path: Mutex<Option<PathBuf>>,
 }
 
 #[derive(Default)]
-struct State {
+struct StoryState {
     entries: VecDeque<StoryEntry>,
     dropped: u64,
     /// The last change of members or roles, with its time.
     change: Option<(u64, String)>,
 }
 
-impl Ring {
+impl StoryBuffer {
     pub(crate) fn new(node: NodeId, wall_ms: Box<dyn Fn() -> u64 + Send + Sync>) -> Self {
         Self { node, wall_ms, state: Mutex::default(), path: Mutex::default() }
     }
@@ -146,7 +146,7 @@ impl Ring {
     }
 }
 
-impl std::fmt::Debug for Ring {
+impl std::fmt::Debug for StoryBuffer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Ring").field("node", &self.node).finish_non_exhaustive()
     }

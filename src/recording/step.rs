@@ -9,13 +9,13 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::engine::{Engine, EngineConfig, Input, Output};
-use crate::store::{Digest, Written};
+use crate::store::{Digest, JournalWrite};
 use crate::time::Now;
 use crate::wire;
 
 /// One record.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Entry {
+pub(super) struct RecordedEntry {
     pub(super) now: Now,
     pub(super) step: Step,
     /// The trace hash up to and including this step.
@@ -34,7 +34,7 @@ pub(super) enum Step {
         /// What the engine read of gauges, schemas and keepers.
         observed: Bytes,
     },
-    Written(Written),
+    Written(JournalWrite),
     /// Any of the above without the data of the application.
     Hashed {
         what: String,

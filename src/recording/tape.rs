@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::config::RecorderConfig;
 use super::file::{BACKLOG, FIRST_LINE, put_record};
-use super::step::{Entry, RecordingEnd, Step, chain};
+use super::step::{RecordedEntry, RecordingEnd, Step, chain};
 use crate::time::Now;
 
 /// Steps are written this often. A process that is killed loses those since then.
@@ -43,7 +43,7 @@ pub struct Recording {
 /// See the module.
 #[derive(Debug)]
 pub(crate) struct Tape {
-    state: Mutex<State>,
+    state: Mutex<TapeState>,
     changed: Condvar,
     is_on: AtomicBool,
     max_bytes: u64,
@@ -51,7 +51,7 @@ pub(crate) struct Tape {
 }
 
 #[derive(Debug)]
-struct State {
+struct TapeState {
     waiting: Vec<u8>,
     recording: Recording,
 }
@@ -69,7 +69,7 @@ impl Tape {
     ) -> io::Result<Arc<Self>> {
         let recording = Recording { path, bytes: FIRST_LINE.len() as u64, ..Recording::default() };
         let tape = Arc::new(Self {
-            state: Mutex::new(State { waiting: FIRST_LINE.into(), recording }),
+            state: Mutex::new(TapeState { waiting: FIRST_LINE.into(), recording }),
             changed: Condvar::new(),
             is_on: AtomicBool::new(true),
             max_bytes: config.max_bytes.max(1_024) - END_BYTES,
@@ -91,12 +91,12 @@ impl Tape {
     /// Adds a step, with the hash of what it brought about.
     pub(super) fn push(&self, now: Now, step: Step, outcome: u64) {
         let state = &mut *self.lock();
-        let State { waiting, recording } = state;
+        let TapeState { waiting, recording } = state;
         if recording.end.is_some() {
             return;
         }
         let (before, hash) = (waiting.len(), chain(recording.trace_hash, outcome));
-        put_record(waiting, &Entry { now, step, hash });
+        put_record(waiting, &RecordedEntry { now, step, hash });
         let bytes = recording.bytes + (waiting.len() - before) as u64;
         if bytes > self.max_bytes || waiting.len() > BACKLOG {
             waiting.truncate(before);
@@ -109,18 +109,21 @@ impl Tape {
         }
     }
 
-    /// Ends the recording, and blocks until the file is closed, for `patience` at most.
-    pub(crate) fn stop(&self, why: RecordingEnd, patience: Duration) {
+    /// Ends the recording, and blocks until the file is closed, for `timeout` at most.
+    pub(crate) fn stop(&self, why: RecordingEnd, timeout: Duration) {
         let mut state = self.lock();
         self.end(&mut state, why);
-        drop(self.changed.wait_timeout_while(state, patience, |state| !state.recording.closed));
+        drop(self.changed.wait_timeout_while(state, timeout, |state| !state.recording.closed));
     }
 
-    fn end(&self, State { waiting, recording }: &mut State, why: RecordingEnd) {
+    fn end(&self, TapeState { waiting, recording }: &mut TapeState, why: RecordingEnd) {
         if recording.end.is_none() {
             let before = waiting.len();
             recording.end = Some(why.clone());
-            put_record(waiting, &Entry { now: Now::default(), step: Step::End(why), hash: recording.trace_hash });
+            put_record(
+                waiting,
+                &RecordedEntry { now: Now::default(), step: Step::End(why), hash: recording.trace_hash },
+            );
             recording.bytes += (waiting.len() - before) as u64;
             self.is_on.store(false, Ordering::Release);
             self.changed.notify_all();
@@ -146,7 +149,7 @@ impl Tape {
     fn write(&self, mut to: impl Write) -> io::Result<()> {
         let mut batch = Vec::new();
         loop {
-            let may_wait = |state: &mut State| state.recording.end.is_none() && state.waiting.len() < BATCH;
+            let may_wait = |state: &mut TapeState| state.recording.end.is_none() && state.waiting.len() < BATCH;
             let waited = self.changed.wait_timeout_while(self.lock(), PAUSE, may_wait);
             let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
             std::mem::swap(&mut state.waiting, &mut batch);
@@ -161,7 +164,7 @@ impl Tape {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, TapeState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

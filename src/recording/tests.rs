@@ -12,7 +12,7 @@ use crate::membership::Identity;
 use crate::store::{Keeper, Store, StoreConfig, StoreWriteError, StoredTable, TableName, Writer};
 use crate::time::{Instant, Now};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Hangs while its bytes are locked, and has room for so many.
 #[derive(Clone)]
@@ -67,7 +67,7 @@ impl Larry {
     }
 
     fn replay(&self) -> (Recording, Replayed) {
-        self.tape.stop(RecordingEnd::Stopped, PATIENCE);
+        self.tape.stop(RecordingEnd::Stopped, STOP_TIMEOUT);
         (self.tape.recording(), replay_from(&mut &self.disk.0.lock().unwrap()[..], &mut |_| {}).unwrap())
     }
 }
@@ -151,7 +151,7 @@ fn the_work_of_a_keeper_replays_and_an_input_that_panics_is_in_the_file() {
     engine.store().keep(engine.store().table(&cars()), Arc::new(Broom));
     let run = || (2..60).for_each(|second| recorder.handle(engine, at(1_000 * second), Input::Deadline));
     std::panic::catch_unwind(std::panic::AssertUnwindSafe(run)).unwrap_err();
-    larry.tape.stop(RecordingEnd::Stopped, PATIENCE);
+    larry.tape.stop(RecordingEnd::Stopped, STOP_TIMEOUT);
     let recording = larry.tape.recording();
     assert_eq!(recording.end, Some(RecordingEnd::Panicked));
     // A replay has no keeper that could panic, so the last step differs, and only that one.
@@ -161,7 +161,7 @@ fn the_work_of_a_keeper_replays_and_an_input_that_panics_is_in_the_file() {
 
 #[test]
 fn the_ring_keeps_the_last_entries_and_cuts_long_texts() {
-    let ring = Ring::new(NodeId::new("larry").unwrap(), Box::new(|| 1_500));
+    let ring = StoryBuffer::new(NodeId::new("larry").unwrap(), Box::new(|| 1_500));
     (0..3_000).for_each(|number| ring.note(&number.to_string(), Some("two\nlines")));
     ring.note(&"€".repeat(1_000), Some(&"x".repeat(1_000)));
     let story = ring.story();

@@ -8,7 +8,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use crate::crdt::{Key, Value};
+use crate::crdt::{RowKey, Value};
 use crate::id::ReplicaId;
 
 /// The author of a change.
@@ -26,7 +26,7 @@ pub enum Origin {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RowChange<V = Value> {
     /// The key.
-    pub key: Key,
+    pub key: RowKey,
     /// The value before.
     pub old: Option<V>,
     /// The value now.

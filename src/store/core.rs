@@ -15,7 +15,7 @@ use super::stability::Stability;
 use super::table::StoredTable;
 use super::untold::Untold;
 use super::{StoreConfig, StoreStats, StoreWriteError};
-use crate::crdt::{CausalContext, Dot, Entry, Key, Mark, Record};
+use crate::crdt::{CausalContext, Dot, Entry, Mark, Record, RowKey};
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::{HybridClock, Now, Stamp};
@@ -58,7 +58,7 @@ impl<'a> Slot<'a> {
 }
 
 /// When a tombstone may be collected or a row expires, with its table and key.
-pub(super) type Tombstone = (Stamp, TableName, Key);
+pub(super) type Tombstone = (Stamp, TableName, RowKey);
 
 #[derive(Debug)]
 pub(super) struct Core {
@@ -269,7 +269,7 @@ impl Core {
             let (old, new) =
                 (former.and_then(|former| former.share_value()), record.as_ref().and_then(Record::share_value));
             if old.is_some() || new.is_some() {
-                let key = record.map_or_else(|| Key::from(slot.key), |record| record.share_key());
+                let key = record.map_or_else(|| RowKey::from(slot.key), |record| record.share_key());
                 self.untold.push(table, RowChange { key, old, new, origin });
             }
         }

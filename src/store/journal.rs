@@ -26,7 +26,7 @@ use crate::time::Now;
 
 /// One step of the application on a store.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Written {
+pub(crate) struct JournalWrite {
     /// Whether it was the store of local tables.
     pub(crate) is_local: bool,
     /// Whether the rows went to the outbox. They do not after a panic.
@@ -39,7 +39,7 @@ pub(crate) trait Journal: Send + Sync {
     /// Whether it still wants them.
     fn is_on(&self) -> bool;
     /// Takes a step, and the digest of the store after it. Must not block.
-    fn wrote(&self, now: Now, written: Written, after: Digest);
+    fn wrote(&self, now: Now, written: JournalWrite, after: Digest);
 }
 
 /// The journal of a store and of its local tables. A store in a replay has none.
@@ -50,29 +50,29 @@ pub(super) struct Journaled {
 }
 
 /// What the engine reads of the application during one input.
-enum Observed {
+enum JournalReads {
     Noted(Vec<u8>),
     Repeated(Bytes),
 }
 
 thread_local! {
     /// Set while this thread is within [`Store::turn`].
-    static OBSERVED: RefCell<Option<Observed>> = const { RefCell::new(None) };
+    static OBSERVED: RefCell<Option<JournalReads>> = const { RefCell::new(None) };
 }
 
 /// One input of the engine. The application cannot write until this is dropped.
-pub(crate) struct Turn<'a> {
+pub(crate) struct InputGuard<'a> {
     _order: Option<MutexGuard<'a, ()>>,
 }
 
-impl Turn<'_> {
+impl InputGuard<'_> {
     /// Takes what the engine has observed.
     pub(crate) fn observed(&self) -> Bytes {
-        if let Some(Observed::Noted(bytes)) = OBSERVED.take() { bytes.into() } else { Bytes::new() }
+        if let Some(JournalReads::Noted(bytes)) = OBSERVED.take() { bytes.into() } else { Bytes::new() }
     }
 }
 
-impl Drop for Turn<'_> {
+impl Drop for InputGuard<'_> {
     fn drop(&mut self) {
         OBSERVED.set(None);
     }
@@ -92,7 +92,7 @@ impl Drop for Noting<'_> {
         let mut core = self.store.lock();
         let edits = core.edits.take().unwrap_or_default();
         if self.is_queued || !edits.is_empty() {
-            let written = Written { is_local: !core.sends, is_queued: self.is_queued, edits };
+            let written = JournalWrite { is_local: !core.sends, is_queued: self.is_queued, edits };
             self.journal.wrote(self.now, written, core.digest());
         }
     }
@@ -111,9 +111,9 @@ impl Store {
     }
 
     /// Begins a turn of the engine on this thread. A replay passes what the recorded turn observed.
-    pub(crate) fn turn(&self, repeated: Option<Bytes>) -> Turn<'_> {
-        OBSERVED.set(Some(repeated.map_or(Observed::Noted(Vec::new()), Observed::Repeated)));
-        Turn { _order: self.journaled.get().map(|it| it.order.lock().unwrap_or_else(PoisonError::into_inner)) }
+    pub(crate) fn turn(&self, repeated: Option<Bytes>) -> InputGuard<'_> {
+        OBSERVED.set(Some(repeated.map_or(JournalReads::Noted(Vec::new()), JournalReads::Repeated)));
+        InputGuard { _order: self.journaled.get().map(|it| it.order.lock().unwrap_or_else(PoisonError::into_inner)) }
     }
 
     /// Reads state that the application changes without a write. The engine must read all such state through this: a
@@ -123,14 +123,14 @@ impl Store {
             return read();
         }
         let repeated = OBSERVED.with_borrow_mut(|observed| {
-            let Some(Observed::Repeated(bytes)) = observed else { return None };
+            let Some(JournalReads::Repeated(bytes)) = observed else { return None };
             let (value, rest) = postcard::take_from_bytes(bytes).ok()?;
             bytes.advance(bytes.len() - rest.len());
             Some(value)
         });
         let value = repeated.unwrap_or_else(read);
         OBSERVED.with_borrow_mut(|observed| {
-            if let Some(Observed::Noted(bytes)) = observed {
+            if let Some(JournalReads::Noted(bytes)) = observed {
                 *bytes = postcard::to_extend(&value, std::mem::take(bytes)).unwrap_or_default();
             }
         });
@@ -150,7 +150,7 @@ impl Store {
             self.lock().edits.take().unwrap_or_default()
         });
         if !has_run {
-            self.repeat(now, &Written { is_local: false, is_queued: true, edits });
+            self.repeat(now, &JournalWrite { is_local: false, is_queued: true, edits });
         }
     }
 
@@ -173,7 +173,7 @@ impl Store {
     }
 
     /// Repeats a recorded step. Returns the digest of the store after it.
-    pub(crate) fn repeat(&self, now: Now, written: &Written) -> Digest {
+    pub(crate) fn repeat(&self, now: Now, written: &JournalWrite) -> Digest {
         let store = if written.is_local { self.unsent() } else { self };
         let apply = |core: &mut Core| -> Vec<Row> {
             written.edits.iter().filter_map(|edit| store.repeat_edit(core, now, edit)).collect()

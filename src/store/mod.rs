@@ -59,7 +59,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 pub use buckets::{BucketHashes, Digest};
 pub use changes::{ChangeSink, Origin, RowChange, Sinks};
 pub(crate) use edit::Edit;
-pub(crate) use journal::{Journal, Written};
+pub(crate) use journal::{Journal, JournalWrite};
 pub use merge::Merged;
 pub use outbox::Outbox;
 pub use row::{MAX_KEY, MAX_VALUE, Row, TableName, TableNameError, owner_key, split_owner_key};
@@ -75,7 +75,7 @@ pub use write_error::StoreWriteError;
 
 use self::core::Core;
 use crate::crdt::{CausalContext, Dot, Value};
-pub use crate::crdt::{Key, Record};
+pub use crate::crdt::{Record, RowKey};
 use crate::id::ReplicaId;
 use crate::time::Now;
 

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::row::{Row, TableName};
-use crate::crdt::Key;
+use crate::crdt::RowKey;
 use crate::time::Instant;
 
 /// While rows wait, further writes wake the engine this often. The engine lets rows wait for less than a millisecond,
@@ -34,7 +34,7 @@ pub(super) struct OutboxQueue {
     /// The number of the first row in the queue. Row numbers only grow.
     first: u64,
     /// The numbers of the waiting owner rows.
-    owners: BTreeMap<(TableName, Key), u64>,
+    owners: BTreeMap<(TableName, RowKey), u64>,
     overflowed: bool,
     /// When a write last woke the engine.
     woke: Instant,

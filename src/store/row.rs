@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::crdt::codec::{self, Lent};
-use crate::crdt::{Dot, EncodedEntry, Entry, Key, Record};
+use crate::crdt::{Dot, EncodedEntry, Entry, Record, RowKey};
 use crate::id::{Checked, ReplicaId};
 use crate::time::{MAX_TIME_MS, Stamp};
 
@@ -132,7 +132,7 @@ pub struct Row {
     /// Its table.
     pub table: TableName,
     /// Its key. In an owner table: 8 bytes of the owner's [`ReplicaId`], big-endian, then a name.
-    pub key: Key,
+    pub key: RowKey,
     /// The entry, which competes with the present entry of this key.
     pub entry: Entry,
     /// Earlier writes of the same author to the same key that this row replaced. Only owner rows have any.

@@ -16,7 +16,7 @@ use super::row::{DEPARTED, TableName};
 use super::shard::{SHARDS, Shard, shard_of};
 use super::steps::Steps;
 use super::walk::{Parts, Walk};
-use crate::crdt::{Entry, Key, Mark, Record, Value};
+use crate::crdt::{Entry, Mark, Record, RowKey, Value};
 use crate::id::ReplicaId;
 use crate::time::Stamp;
 
@@ -24,7 +24,7 @@ use crate::time::Stamp;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RowConflict {
     /// The key.
-    pub key: Key,
+    pub key: RowKey,
     /// The value that this replica had written, which stays; `None` for a removal.
     pub winner: Option<Value>,
     /// The value that was lost; `None` for a removal.
@@ -341,7 +341,7 @@ impl RowsSnapshot {
     }
 
     /// The keys that had a value, in order, with their values. Collects all rows before it returns the first.
-    pub fn iter(&self) -> impl Iterator<Item = (Key, Value)> + use<> {
+    pub fn iter(&self) -> impl Iterator<Item = (RowKey, Value)> + use<> {
         let live = self.shards.iter().flat_map(|shard| shard.iter()).filter(|record| !record.is_removal());
         let mut rows: Vec<Record> = live.cloned().collect();
         rows.sort_unstable_by(|a, b| a.key().cmp(b.key()));

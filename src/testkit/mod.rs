@@ -48,7 +48,7 @@ mod trial;
 
 pub use cluster::{Differences, Partition, TestCluster, Unsettled};
 pub use host::{NodeIndex, NodeOptions};
-pub use network::{Delay, Network, Rule, RuleGuard};
+pub use network::{Delay, Network, NetworkRule, RuleGuard};
 pub use pretended::Habits;
 pub use rng::Rng;
 #[doc(hidden)]

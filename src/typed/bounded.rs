@@ -31,7 +31,7 @@ pub(super) fn from_named<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String>
 fn decode<'de, T: DeserializeOwned>(decoder: impl Deserializer<'de>, bytes: usize) -> Result<T, String> {
     // A byte belongs to one part on each level.
     let parts = Cell::new(bytes.saturating_mul(MAX_DEPTH).saturating_add(EMPTY_PARTS));
-    let decoded = T::deserialize(Bounded(decoder, Budget { levels: MAX_DEPTH, parts: &parts }));
+    let decoded = T::deserialize(Bounded(decoder, DecodeBudget { levels: MAX_DEPTH, parts: &parts }));
     // postcard drops the text of an error, so the spent budget tells the cause.
     decoded.map_err(|error| match parts.get() {
         0 => format!("it is nested more than {MAX_DEPTH} levels deep, or has too many empty parts"),
@@ -45,12 +45,12 @@ fn without_rest<T>(value: T, rest: &[u8]) -> Result<T, String> {
 
 /// What may still be decoded.
 #[derive(Clone, Copy)]
-struct Budget<'a> {
+struct DecodeBudget<'a> {
     levels: usize,
     parts: &'a Cell<usize>,
 }
 
-impl Budget<'_> {
+impl DecodeBudget<'_> {
     /// Accounts for one part, and returns what is left inside it.
     fn enter<E: Error>(self) -> Result<Self, E> {
         let left = self.levels.checked_sub(1).zip(self.parts.take().checked_sub(1));
@@ -61,7 +61,7 @@ impl Budget<'_> {
 }
 
 /// Wraps each participant in a decoding, so that the bounds reach all levels.
-struct Bounded<'a, T>(T, Budget<'a>);
+struct Bounded<'a, T>(T, DecodeBudget<'a>);
 
 macro_rules! simple {
     ($($method:ident)*) => { $(
@@ -87,7 +87,7 @@ macro_rules! leaves {
     )* };
 }
 
-type Names = &'static [&'static str];
+type FieldNames = &'static [&'static str];
 
 impl<'de, D: Deserializer<'de>> Deserializer<'de> for Bounded<'_, D> {
     type Error = D::Error;
@@ -102,7 +102,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Bounded<'_, D> {
     nested! {
         deserialize_option() deserialize_seq() deserialize_map() deserialize_tuple(length: usize)
         deserialize_newtype_struct(name: &'static str) deserialize_tuple_struct(name: &'static str, length: usize)
-        deserialize_struct(name: &'static str, fields: Names) deserialize_enum(name: &'static str, variants: Names)
+        deserialize_struct(name: &'static str, fields: FieldNames) deserialize_enum(name: &'static str, variants: FieldNames)
     }
 
     fn deserialize_unit_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, D::Error> {
@@ -205,7 +205,7 @@ impl<'a, 'de, A: EnumAccess<'de>> EnumAccess<'de> for Bounded<'a, A> {
 impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for Bounded<'_, A> {
     type Error = A::Error;
 
-    nested! { tuple_variant(length: usize) struct_variant(fields: Names) }
+    nested! { tuple_variant(length: usize) struct_variant(fields: FieldNames) }
 
     fn unit_variant(self) -> Result<(), A::Error> {
         self.0.unit_variant()

@@ -18,7 +18,7 @@ use crate::store::MAX_VALUE;
 ///
 /// Only this crate implements it, because all nodes must use the same encodings. In both, a value may be nested 256
 /// levels deep; each struct, enum, list, map and option is one level.
-pub trait Encoding: sealed::Sealed + 'static {
+pub trait Encoding: sealed::SealedEncoding + 'static {
     /// The suffix of the name of the store table.
     #[doc(hidden)]
     const SUFFIX: Option<&'static str>;
@@ -275,10 +275,10 @@ fn find(map: &[(Value, Value)], key: &Value) -> Option<usize> {
 }
 
 mod sealed {
-    pub trait Sealed {}
+    pub trait SealedEncoding {}
 
-    impl Sealed for super::Compact {}
-    impl Sealed for super::Named {}
+    impl SealedEncoding for super::Compact {}
+    impl SealedEncoding for super::Named {}
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use super::lineage::{Lineage, Shares};
 use super::share::{self, Form, Group, Share};
 use super::value::TableValue;
 use crate::crdt::Value;
-use crate::store::{ChangeSink, Keeper, Key, RowChange, Sinks, StoreWriteError, StoredTable, Writer};
+use crate::store::{ChangeSink, Keeper, RowChange, RowKey, Sinks, StoreWriteError, StoredTable, Writer};
 
 /// How many keys are tidied up at a time.
 const AT_ONCE: usize = 10_000;
@@ -115,7 +115,7 @@ impl Keys {
         let changed = is_watched && (!form.has_lineage || old != new);
         let value = |group: Option<Group>| group.filter(|group| !group.is_empty());
         let origin = changes.last()?.origin;
-        changed.then(|| RowChange { key: Key::from(key), old: value(old), new: value(new), origin })
+        changed.then(|| RowChange { key: RowKey::from(key), old: value(old), new: value(new), origin })
     }
 }
 
@@ -194,7 +194,7 @@ pub fn fold<T: TableValue>(group: &Group) -> Result<Option<T::Value>, RowError> 
 /// [`RowError::Decode`] if a row is not a share.
 pub fn shares<'a, T: TableValue>(group: &'a Group) -> Result<Vec<Share<'a>>, RowError> {
     let has_lineage = T::SHARES.is_some_and(|form| form.has_lineage);
-    let read = |(key, value): (&'a Key, &'a Value)| {
+    let read = |(key, value): (&'a RowKey, &'a Value)| {
         let share = share::read(key, value)?;
         let payload = if has_lineage { Lineage::split(share.payload)?.1 } else { share.payload };
         Ok(Share { payload, ..share })
@@ -209,17 +209,17 @@ mod tests {
     use crate::store::Origin;
     use crate::typed::{Bag, Counter, Set, encode_value};
 
-    fn row(key: &[u8], part: &[u8], replica: u64, payload: &[u8]) -> (Key, Value) {
+    fn row(key: &[u8], part: &[u8], replica: u64, payload: &[u8]) -> (RowKey, Value) {
         let author = share::Author::new(ReplicaId(replica), &NodeId::new("larry").unwrap());
         let key = share::row_key(key, part, author.replica).unwrap();
-        (Key::from(key.as_slice()), Value::from(share::row_value(author, payload).as_slice()))
+        (RowKey::from(key.as_slice()), Value::from(share::row_value(author, payload).as_slice()))
     }
 
     fn groups<T: TableValue>() -> Groups {
         Groups::new(T::SHARES.unwrap())
     }
 
-    fn change(row: (Key, Value), puts: bool) -> RowChange {
+    fn change(row: (RowKey, Value), puts: bool) -> RowChange {
         let (key, value) = row;
         let (old, new) = if puts { (None, Some(value)) } else { (Some(value), None) };
         RowChange { key, old, new, origin: Origin::Local }
@@ -261,7 +261,7 @@ mod tests {
     #[test]
     fn foreign_rows_are_ignored_and_foreign_payloads_are_errors() {
         let groups = groups::<Counter>();
-        let foreign = (Key::from(b"foreign".as_slice()), Value::from(b"".as_slice()));
+        let foreign = (RowKey::from(b"foreign".as_slice()), Value::from(b"".as_slice()));
         assert!(groups.changed(&change(foreign, true)));
         assert!(groups.is_empty());
         assert!(groups.changed(&change(row(b"k", b"", 1, b"no number at all"), true)));

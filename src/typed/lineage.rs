@@ -18,7 +18,7 @@ use super::lens::RowError;
 use super::share::{self, Group, row_key};
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
-use crate::store::{Key, StoredTable, Writer};
+use crate::store::{RowKey, StoredTable, Writer};
 use crate::time::Stamp;
 
 /// The header of a share, in front of its payload: its version, and which shares of the same key it replaces.
@@ -61,7 +61,7 @@ pub struct Shares {
 }
 
 /// The key of a row, its author, and its lineage.
-type LineageRow<'a> = (&'a Key, ReplicaId, Lineage);
+type LineageRow<'a> = (&'a RowKey, ReplicaId, Lineage);
 
 impl Lineage {
     /// Splits a share into its lineage and its payload.
@@ -156,7 +156,7 @@ impl Shares {
     }
 
     /// The rows that this replica has to remove, because every member knows that they do not count.
-    pub(super) fn useless(&self, key: &[u8], table: &StoredTable, writer: &Writer<'_>) -> Vec<Key> {
+    pub(super) fn useless(&self, key: &[u8], table: &StoredTable, writer: &Writer<'_>) -> Vec<RowKey> {
         let members: Vec<_> = self.members().collect();
         // The author of the replacing share removes the row. After it has departed, any member does.
         let is_ours = |author: ReplicaId| author == writer.replica() || writer.has_departed(author);

@@ -14,7 +14,7 @@ use serde::Serialize;
 
 use crate::crdt::Value;
 use crate::id::{NodeId, ReplicaId};
-use crate::store::{Key, MAX_KEY};
+use crate::store::{MAX_KEY, RowKey};
 
 use super::lens::{Encoded, RowError, key_bytes};
 
@@ -56,7 +56,7 @@ pub struct Form {
 }
 
 /// The rows of one key, in order.
-pub type Group = BTreeMap<Key, Value>;
+pub type Group = BTreeMap<RowKey, Value>;
 
 /// A share, decoded from its row.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

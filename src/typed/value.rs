@@ -145,7 +145,7 @@ pub struct Merge<C>(PhantomData<fn() -> C>);
 /// [`MultiValue`] or [`Merge`].
 ///
 /// Only this crate implements it, because all replicas must merge in the same way.
-pub trait TableValue: sealed::Sealed + 'static {
+pub trait TableValue: sealed::SealedValue + 'static {
     /// The value of one key when it is read.
     type Value: 'static;
 
@@ -246,7 +246,7 @@ macro_rules! marker {
             }
         }
 
-        impl<V> sealed::Sealed for $name<V> {}
+        impl<V> sealed::SealedValue for $name<V> {}
     )* };
 }
 
@@ -258,7 +258,7 @@ impl<V, E> fmt::Debug for Lww<V, E> {
     }
 }
 
-impl<V, E> sealed::Sealed for Lww<V, E> {}
+impl<V, E> sealed::SealedValue for Lww<V, E> {}
 
 impl fmt::Debug for Counter {
     fn fmt(&self, _: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -266,8 +266,8 @@ impl fmt::Debug for Counter {
     }
 }
 
-impl sealed::Sealed for Counter {}
+impl sealed::SealedValue for Counter {}
 
 mod sealed {
-    pub trait Sealed {}
+    pub trait SealedValue {}
 }

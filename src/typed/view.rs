@@ -15,15 +15,15 @@ use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use super::pages::Pages;
 use crate::crdt::Value;
-use crate::store::{ChangeSink, Key, RowChange, Steps, Walk};
+use crate::store::{ChangeSink, RowChange, RowKey, Steps, Walk};
 
-type Sort<I> = Box<dyn Fn(&Key, &Value) -> Option<I> + Send + Sync>;
+type Sort<I> = Box<dyn Fn(&RowKey, &Value) -> Option<I> + Send + Sync>;
 
 /// A row with its sort key and its key.
-pub type Placed<I> = ((I, Key), Value);
+pub type Placed<I> = ((I, RowKey), Value);
 
 /// Rows in the order of their sort keys, and then of their keys.
-type Sorted<I> = Pages<(I, Key), Value>;
+type Sorted<I> = Pages<(I, RowKey), Value>;
 
 /// The rows of a table sorted by `I`. Rows with equal `I` are sorted by their keys.
 pub struct View<I> {
@@ -39,13 +39,13 @@ impl<I: Ord + Clone + Send + Sync> View<I> {
     /// `sort` returns the sort key of a row, or `None` to leave the row out. It runs under the store's lock for every
     /// change. If `sort` or the order of the sort keys panics, the row is left out and counted, and the panic continues
     /// to the caller that reported the change.
-    pub fn new(steps: Steps, sort: impl Fn(&Key, &Value) -> Option<I> + Send + Sync + 'static) -> Self {
+    pub fn new(steps: Steps, sort: impl Fn(&RowKey, &Value) -> Option<I> + Send + Sync + 'static) -> Self {
         Self { steps, sort: Box::new(sort), rows: RwLock::default(), left_out: AtomicU64::new(0) }
     }
 
     /// The rows in a range, in order, at one instant, mapped by `take`. Rows for which `take`
     /// returns `None` are skipped.
-    pub fn range<R, F>(&self, range: impl RangeBounds<I>, take: F) -> Walk<Pages<(I, Key), Value>, F>
+    pub fn range<R, F>(&self, range: impl RangeBounds<I>, take: F) -> Walk<Pages<(I, RowKey), Value>, F>
     where
         F: Fn(&Placed<I>) -> Option<R>,
     {
@@ -100,7 +100,7 @@ impl<I: Ord + Clone + Send + Sync> View<I> {
     }
 
     /// The position of a row.
-    fn place(&self, key: &Key, value: &Value) -> Option<(I, Key)> {
+    fn place(&self, key: &RowKey, value: &Value) -> Option<(I, RowKey)> {
         let sorted = (self.sort)(key, value)?;
         // A sort key without an order, such as a NaN, would make every later comparison with it panic.
         assert!(sorted.cmp(&sorted).is_eq(), "the order of a row is not equal to itself");
@@ -108,10 +108,10 @@ impl<I: Ord + Clone + Send + Sync> View<I> {
     }
 
     /// Replaces a row by another one in one step, so that a reader always finds one of them.
-    fn replace(&self, old: Option<(I, Key)>, new: Option<((I, Key), Value)>) {
+    fn replace(&self, old: Option<(I, RowKey)>, new: Option<((I, RowKey), Value)>) {
         let (taken, replaced) = {
             let mut rows = self.write();
-            let stays = |old: &(I, Key)| new.as_ref().is_some_and(|(new, _)| old.cmp(new).is_eq());
+            let stays = |old: &(I, RowKey)| new.as_ref().is_some_and(|(new, _)| old.cmp(new).is_eq());
             let old = old.as_ref().filter(|old| !catch_unwind(AssertUnwindSafe(|| stays(old))).unwrap_or(false));
             // If the comparison panics, the old row was never in the view. All comparisons come
             // before the first change.
@@ -178,7 +178,7 @@ mod tests {
 
     fn change(key: &[u8], old: Option<u8>, new: Option<u8>) -> RowChange {
         let value = |value: Option<u8>| value.map(|value| Value::from([value]));
-        RowChange { key: Key::from(key), old: value(old), new: value(new), origin: Origin::Local }
+        RowChange { key: RowKey::from(key), old: value(old), new: value(new), origin: Origin::Local }
     }
 
     fn keys(view: &View<u8>, from: u8, to: u8) -> Vec<Vec<u8>> {

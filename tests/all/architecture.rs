@@ -6,6 +6,7 @@
 mod calls;
 mod circles;
 mod hooks;
+mod names;
 mod parts;
 mod wings;
 

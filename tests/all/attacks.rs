@@ -9,7 +9,7 @@ use serde::Serialize;
 use unisono::internal::crdt::{Admission, Dot, Entry, NameRight, Value};
 use unisono::internal::engine::{Event, Timing};
 use unisono::internal::membership::{Identity, MemberRecord, SwimState};
-use unisono::internal::store::{Digest, Key, Row, StabilityReport, TableName};
+use unisono::internal::store::{Digest, Row, RowKey, StabilityReport, TableName};
 use unisono::internal::time::{Instant, MAX_TIME_MS, Stamp};
 use unisono::internal::wire::Versions;
 use unisono::testkit::{Attacker, NodeIndex, NodeOptions, Simulation};
@@ -210,7 +210,7 @@ fn invented_tables_are_bounded() {
         let value = Some(Value::from(b"v"));
         let entry = Entry { dot, stamp, rank_time: stamp, rank_author: author, expires: None, value };
         let table = TableName::new(format!("t{number}")).unwrap();
-        Row { table, key: Key::from(b"k"), entry, swallowed: Vec::new() }
+        Row { table, key: RowKey::from(b"k"), entry, swallowed: Vec::new() }
     };
     let rows: Vec<Row> = (0..40_000).map(row).collect();
     Attacker::in_name_of(&simulation, gary).pushes(&mut simulation, larry, &rows);

@@ -8,7 +8,7 @@ use unisono::doctor::{Check, Finding, RoundTripError};
 use unisono::error::OperateError;
 use unisono::security::{Key, Mode};
 use unisono::testkit::Skew;
-use unisono::testkit::{Delay, Rng, Rule, TestCluster};
+use unisono::testkit::{Delay, NetworkRule, Rng, TestCluster};
 use unisono::{Cluster, Config, Event, NodeId};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -39,9 +39,9 @@ fn each_fault_is_found_with_its_direction_and_only_while_it_lasts() {
         let [larry, gary, harry] = three(&cluster, cluster.seed() == 1).await;
         let way = format!("from {} to {}", larry.address().ip(), gary.address().ip());
         for (rule, check, words) in [
-            (Rule::no_datagrams(), Check::UdpBlocked, &*way),
-            (Rule::streams_refused(), Check::TcpBlocked, &way),
-            (Rule::largest_datagram(1_000), Check::PathMtu, "more than 1028 bytes from larry"),
+            (NetworkRule::no_datagrams(), Check::UdpBlocked, &*way),
+            (NetworkRule::streams_refused(), Check::TcpBlocked, &way),
+            (NetworkRule::largest_datagram(1_000), Check::PathMtu, "more than 1028 bytes from larry"),
         ] {
             let began = cluster.elapsed();
             let fault = cluster.network().add(rule.from(&[cluster.index("larry")]).to(&[cluster.index("gary")]));
@@ -64,7 +64,7 @@ fn each_fault_is_found_with_its_direction_and_only_while_it_lasts() {
 fn loss_delay_and_a_pause_cause_no_false_finding() {
     TestCluster::run_seeds(0..12, |cluster| async move {
         let [larry, ..] = three(&cluster, cluster.seed() % 2 == 1).await;
-        for rule in [Rule::loss(0.2), Rule::delay(Delay::Uniform(Duration::ZERO, SECOND * 3 / 4))] {
+        for rule in [NetworkRule::loss(0.2), NetworkRule::delay(Delay::Uniform(Duration::ZERO, SECOND * 3 / 4))] {
             let _fault = cluster.network().add(rule);
             let findings = larry.doctor().await.unwrap();
             assert!(findings.iter().all(|it| it.check == Check::Incomplete), "{findings:#?}");
@@ -95,14 +95,14 @@ fn a_round_trip_is_that_between_the_two_named_nodes() {
     TestCluster::run_seeds(0..2, |cluster| async move {
         let nodes = three(&cluster, cluster.seed() == 1).await;
         let [larry, gary, harry] = nodes.each_ref().map(Cluster::node);
-        let between = |rule: Rule| rule.between(&[cluster.index("gary")], &[cluster.index("harry")]);
-        let _far = cluster.network().add(between(Rule::delay(Delay::Fixed(SECOND / 50))));
+        let between = |rule: NetworkRule| rule.between(&[cluster.index("gary")], &[cluster.index("harry")]);
+        let _far = cluster.network().add(between(NetworkRule::delay(Delay::Fixed(SECOND / 50))));
         for asker in &nodes {
             assert!((40..45).contains(&asker.round_trip(gary, harry).await.unwrap().as_millis()));
             assert!(asker.round_trip(gary, larry).await.unwrap() < SECOND / 200);
             assert_eq!(asker.round_trip(gary, gary).await, Ok(Duration::ZERO));
         }
-        let _cut = cluster.network().add(between(Rule::no_datagrams()));
+        let _cut = cluster.network().add(between(NetworkRule::no_datagrams()));
         let lost = RoundTripError::NoAnswer { from: gary.clone(), to: harry.clone() };
         assert_eq!(nodes[0].round_trip(gary, harry).await, Err(lost));
         let mary = NodeId::new("mary").unwrap();
@@ -241,8 +241,10 @@ async fn the_hop_limit_is_found_if_only_tokens_are_lost() {
 fn a_path_that_opens_during_the_examination_is_not_reported_as_blocked() {
     TestCluster::run_seeds(0..4, |cluster| async move {
         let [larry, ..] = three(&cluster, cluster.seed() % 2 == 1).await;
-        let add = |rule: Rule| cluster.network().add(rule.from(&[cluster.index("larry")]).to(&[cluster.index("gary")]));
-        let faults = [Rule::no_datagrams(), Rule::streams_refused()].map(add);
+        let add = |rule: NetworkRule| {
+            cluster.network().add(rule.from(&[cluster.index("larry")]).to(&[cluster.index("gary")]))
+        };
+        let faults = [NetworkRule::no_datagrams(), NetworkRule::streams_refused()].map(add);
         let heal = async move {
             tokio::time::sleep(SECOND).await;
             drop(faults);

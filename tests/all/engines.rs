@@ -6,7 +6,7 @@ use unisono::internal::engine::{Event, EvictionReason, Reply, RequestId, Timing}
 use unisono::internal::roles::RoleSpec;
 use unisono::internal::store::TableName;
 use unisono::testkit::Skew;
-use unisono::testkit::{Delay, NodeIndex, NodeOptions, Rule, Simulation};
+use unisono::testkit::{Delay, NetworkRule, NodeIndex, NodeOptions, Simulation};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -146,8 +146,8 @@ fn rows_survive_loss_and_a_node_that_was_away_catches_up() {
     for seed in 0..10 {
         let (mut simulation, nodes) = cluster(seed, 3, |options| options);
         simulation.run_until(10 * SECOND, Simulation::all_converged).unwrap();
-        let lossy = simulation.network().add(Rule::loss(0.25));
-        let copies = simulation.network().add(Rule::duplication(0.1));
+        let lossy = simulation.network().add(NetworkRule::loss(0.25));
+        let copies = simulation.network().add(NetworkRule::duplication(0.1));
         for number in 0..200 {
             put(&mut simulation, nodes[number % 3], &format!("key {number}"), "value");
             simulation.run_for(Duration::from_millis(5));
@@ -256,7 +256,7 @@ fn islands_that_wrote_alone_merge_and_lose_nothing() {
 fn the_same_seed_gives_the_same_run() {
     let run = |seed| {
         let (mut simulation, nodes) = cluster(seed, 5, |options| options.role(RoleSpec::new("one")));
-        simulation.network().add(Rule::loss(0.1)).keep();
+        simulation.network().add(NetworkRule::loss(0.1)).keep();
         simulation.run_for(5 * SECOND);
         put(&mut simulation, nodes[0], "key", "value");
         simulation.run_for(5 * SECOND);

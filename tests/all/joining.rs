@@ -9,7 +9,7 @@ use std::time::Duration;
 use unisono::Cluster;
 use unisono::internal::engine::{Event, Phase, Timing};
 use unisono::internal::store::TableName;
-use unisono::testkit::{Delay, NodeIndex, NodeOptions, Rule, Simulation};
+use unisono::testkit::{Delay, NetworkRule, NodeIndex, NodeOptions, Simulation};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -57,7 +57,7 @@ fn joins(simulation: &mut Simulation, newcomer: NodeIndex, members: usize) -> Re
 pub(crate) fn silent_sponsor(seed: u64) -> Result<(), String> {
     let (mut simulation, nodes) = cluster(seed, 3);
     let first = nodes.iter().copied().min_by_key(|node| simulation.store(*node).replica()).unwrap();
-    let _unanswered = simulation.network().add(Rule::streams_unanswered().to(&[first]));
+    let _unanswered = simulation.network().add(NetworkRule::streams_unanswered().to(&[first]));
     let newcomer = simulation.add(options("n9"));
     let took = joins(&mut simulation, newcomer, 4)?;
     if took < SECOND { Ok(()) } else { Err(format!("it took {took:?}")) }
@@ -79,8 +79,13 @@ fn all_members_see_a_newcomer_within_a_few_round_trips() {
 
 #[test]
 fn a_newcomer_joins_beside_members_whose_streams_fail() {
-    let faults: [fn() -> Rule; 5] =
-        [Rule::streams_unanswered, Rule::streams_refused, Rule::no_streams, || Rule::resets(1.0), Rule::no_datagrams];
+    let faults: [fn() -> NetworkRule; 5] = [
+        NetworkRule::streams_unanswered,
+        NetworkRule::streams_refused,
+        NetworkRule::no_streams,
+        || NetworkRule::resets(1.0),
+        NetworkRule::no_datagrams,
+    ];
     for seed in 0..10 {
         for (number, fault) in faults.iter().enumerate() {
             let (mut simulation, nodes) = cluster(seed, 4);
@@ -107,7 +112,7 @@ fn a_newcomer_joins_beside_members_whose_streams_fail() {
 #[test]
 fn a_newcomer_is_alone_while_the_only_member_never_answers() {
     for seed in 0..10 {
-        for fault in [Rule::streams_unanswered(), Rule::streams_refused(), Rule::no_streams()] {
+        for fault in [NetworkRule::streams_unanswered(), NetworkRule::streams_refused(), NetworkRule::no_streams()] {
             let (mut simulation, nodes) = cluster(seed, 1);
             let table = TableName::new("lot").unwrap();
             simulation.put(nodes[0], &table, b"before", b"car").unwrap();
@@ -133,7 +138,7 @@ fn a_newcomer_is_alone_while_the_only_member_never_answers() {
 fn newcomers_that_cannot_join_form_one_cluster() {
     for seed in 0..10 {
         let (mut simulation, nodes) = cluster(seed, 1);
-        let unanswered = simulation.network().add(Rule::streams_unanswered().to(&nodes));
+        let unanswered = simulation.network().add(NetworkRule::streams_unanswered().to(&nodes));
         let newcomers = ["n7", "n8", "n9"].map(|name| {
             simulation.run_for(SECOND / 3);
             simulation.add(NodeOptions::named(name))
@@ -156,7 +161,7 @@ fn a_newcomer_waits_while_no_member_has_room() {
         let size = if seed % 2 == 0 { 1 } else { 4 };
         let (mut simulation, nodes) = cluster(seed, size);
         let newcomer = simulation.add(options("n9"));
-        let full = simulation.network().add(Rule::resets(1.0).from(&[newcomer]).to(&nodes));
+        let full = simulation.network().add(NetworkRule::resets(1.0).from(&[newcomer]).to(&nodes));
         simulation.run_for(60 * SECOND);
         assert_eq!(phase(&simulation, newcomer), Some(Phase::Joining), "seed {seed}");
         full.heal();
@@ -185,13 +190,13 @@ fn nodes_that_start_at_once_on_slow_links_are_one_cluster() {
 fn a_newcomer_whose_sponsor_stops_answering_joins_by_another() {
     for seed in 0..10 {
         let (mut simulation, nodes, table) = full(seed);
-        let _slow = simulation.network().add(Rule::slow(2_000_000, 1 << 20));
+        let _slow = simulation.network().add(NetworkRule::slow(2_000_000, 1 << 20));
         let newcomer = simulation.add(NodeOptions::named("n9"));
         let pulls = |simulation: &Simulation| !simulation.store(newcomer).table(&table).is_empty();
         simulation.run_until(20 * SECOND, pulls).unwrap();
         assert_eq!(phase(&simulation, newcomer), Some(Phase::Joining), "seed {seed}: it has all rows already");
         let first = nodes.iter().copied().min_by_key(|node| simulation.store(*node).replica()).unwrap();
-        let _silent = simulation.network().add(Rule::no_streams().between(&[first], &[newcomer]));
+        let _silent = simulation.network().add(NetworkRule::no_streams().between(&[first], &[newcomer]));
         let took = joins(&mut simulation, newcomer, 4).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
         assert!(took < 3 * SECOND, "seed {seed}: {took:?}");
     }
@@ -203,7 +208,7 @@ fn a_newcomer_whose_sponsor_stops_answering_joins_by_another() {
 fn a_newcomer_joins_though_streams_break() {
     for seed in 0..20 {
         let (mut simulation, _, table) = full(seed);
-        let _resets = simulation.network().add(Rule::resets(0.2));
+        let _resets = simulation.network().add(NetworkRule::resets(0.2));
         let newcomer = simulation.add(NodeOptions::named("n9"));
         joins(&mut simulation, newcomer, 4).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
         let rows = |simulation: &Simulation| simulation.store(newcomer).table(&table).len() == 200;
@@ -216,7 +221,7 @@ fn a_newcomer_joins_though_streams_break() {
 fn nodes_form_a_cluster_on_a_path_with_small_datagrams() {
     for (seed, most) in (0..).zip([1_200, 1_300, 1_399]) {
         let mut simulation = Simulation::new(seed);
-        simulation.network().add(Rule::largest_datagram(most)).keep();
+        simulation.network().add(NetworkRule::largest_datagram(most)).keep();
         let nodes = ["n0", "n1", "n2"].map(|name| simulation.add(NodeOptions::named(name)));
         simulation.run_until(5 * SECOND, Simulation::all_converged).unwrap_or_else(|why| panic!("{most}: {why}"));
         let table = TableName::new("lot").unwrap();

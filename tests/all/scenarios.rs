@@ -6,7 +6,7 @@ use unisono::internal::engine::{Event, EvictionReason, Phase, Reply, RequestId, 
 use unisono::internal::roles::RoleSpec;
 use unisono::internal::store::TableName;
 use unisono::testkit::Skew;
-use unisono::testkit::{Delay, NodeIndex, NodeOptions, Rule as NetworkRule, Simulation};
+use unisono::testkit::{Delay, NetworkRule, NodeIndex, NodeOptions, Simulation};
 
 const SECOND: Duration = Duration::from_secs(1);
 

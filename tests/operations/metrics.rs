@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use ::metrics::{Counter, Gauge, Histogram, HistogramFn, Key, KeyName, Metadata, Recorder, SharedString, Unit};
 use unisono::testkit::Skew;
-use unisono::testkit::{Rule, TestCluster};
+use unisono::testkit::{NetworkRule, TestCluster};
 
 use super::*;
 
@@ -69,7 +69,7 @@ fn calls_conflicts_clocks_and_lag_are_measured() {
         assert_eq!(read(&larry, "table_conflicts_total").await + read(&gary, "table_conflicts_total").await, 1.0);
         expect(&larry, &[("replication_lag_seconds", 0)]).await;
         // This row fits no datagram.
-        let no_streams = cluster.network().add(Rule::no_streams());
+        let no_streams = cluster.network().add(NetworkRule::no_streams());
         larry.table::<u8, Lww<String>>("notes").unwrap().insert(&1, &"x".repeat(5_000)).unwrap();
         cluster.set_skew("gary", Skew::from_millis(60_000));
         cluster.advance(20 * SECOND).await;

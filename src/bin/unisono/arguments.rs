@@ -52,7 +52,7 @@ pub(crate) enum RemoteVerb {
         role: String,
     },
     /// Say which roles would move after a change; nothing is changed
-    WhatIf(Changes),
+    WhatIf(ChangeArgs),
     /// List the tables, or the rows of one
     Tables {
         /// The table whose rows to show; the inspector must allow that
@@ -77,7 +77,7 @@ pub(crate) enum RemoteVerb {
     /// Check network, clocks, names and keys, and say what to do
     ///
     /// With --config, --net or --peers, this checks the settings on this host before a node starts.
-    Doctor(Settings),
+    Doctor(SettingsArgs),
     /// Measure the round trip between two members
     Rtt {
         /// The member that asks
@@ -112,7 +112,7 @@ pub(crate) enum LocalVerb {
         #[arg(long = "for", value_name = "TIME", default_value = "3s")]
         span: humantime::Duration,
         #[command(flatten)]
-        settings: Settings,
+        settings: SettingsArgs,
     },
     /// Print a new key for a cluster
     Keygen,
@@ -139,7 +139,7 @@ pub(crate) enum LocalVerb {
 
 #[derive(Args)]
 #[group(required = true)]
-pub(crate) struct Changes {
+pub(crate) struct ChangeArgs {
     /// This member dies
     #[arg(long, value_name = "NODE")]
     pub(crate) without: Vec<String>,
@@ -152,7 +152,7 @@ pub(crate) struct Changes {
 }
 
 #[derive(Args, Default, PartialEq)]
-pub(crate) struct Settings {
+pub(crate) struct SettingsArgs {
     /// The TOML file of a node; UNISONO_* variables apply as well
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,

@@ -11,7 +11,7 @@ use serde_json::Value;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
-use super::output::Failure;
+use super::output::CliError;
 
 /// How long a connection may take, and an answer. A live stream has a sign of life every 15 s.
 const CONNECT: Duration = Duration::from_secs(5);
@@ -34,17 +34,17 @@ impl Client {
         Self { at: at.to_owned(), token }
     }
 
-    pub(crate) async fn get(&self, route: &str, query: Query<'_>) -> Result<Value, Failure> {
+    pub(crate) async fn get(&self, route: &str, query: Query<'_>) -> Result<Value, CliError> {
         let answer = async { self.json(self.request(Method::GET, route, query).await?).await };
         timeout(ANSWER, answer).await.map_err(|_| self.silent())?
     }
 
     /// Has no timeout, because roles may take long to end.
-    pub(crate) async fn post(&self, route: &str, query: Query<'_>) -> Result<Value, Failure> {
+    pub(crate) async fn post(&self, route: &str, query: Query<'_>) -> Result<Value, CliError> {
         self.json(self.request(Method::POST, route, query).await?).await
     }
 
-    pub(crate) async fn live(&self, route: &str, query: Query<'_>) -> Result<Live<'_>, Failure> {
+    pub(crate) async fn live(&self, route: &str, query: Query<'_>) -> Result<Live<'_>, CliError> {
         let body = timeout(ANSWER, self.request(Method::GET, route, query)).await.map_err(|_| self.silent())??;
         Ok(Live { client: self, body, buffer: Vec::new() })
     }
@@ -57,7 +57,7 @@ impl Client {
         (link.is_some() || host.contains(':')).then(|| (host, path.trim_end_matches('/')))
     }
 
-    async fn connect(&self) -> Result<SendRequest<String>, Failure> {
+    async fn connect(&self) -> Result<SendRequest<String>, CliError> {
         match self.host() {
             Some(("https:", _)) => Err("TLS is not spoken here, so forward the port".into()),
             Some((host, _)) => speak(tokio::net::TcpStream::connect(host).await?).await,
@@ -68,7 +68,7 @@ impl Client {
         }
     }
 
-    async fn request(&self, method: Method, route: &str, query: Query<'_>) -> Result<Incoming, Failure> {
+    async fn request(&self, method: Method, route: &str, query: Query<'_>) -> Result<Incoming, CliError> {
         let connected = timeout(CONNECT, self.connect()).await.unwrap_or_else(|late| Err(late.into()));
         let remedy = "run one in the program of the node (see `unisono --help`), or give its HOST:PORT with --at";
         let mut sender = connected.map_err(|why| format!("no inspector answers at {} ({why}); {remedy}", self.at))?;
@@ -83,23 +83,23 @@ impl Client {
         if response.status().is_success() {
             return Ok(response.into_body());
         }
-        Err(self.json(response.into_body()).await?["error"].as_str().map_or_else(|| self.foreign(), Failure::from))
+        Err(self.json(response.into_body()).await?["error"].as_str().map_or_else(|| self.foreign(), CliError::from))
     }
 
-    async fn json(&self, body: Incoming) -> Result<Value, Failure> {
+    async fn json(&self, body: Incoming) -> Result<Value, CliError> {
         serde_json::from_slice(&body.collect().await?.to_bytes()).map_err(|_| self.foreign())
     }
 
-    fn foreign(&self) -> Failure {
+    fn foreign(&self) -> CliError {
         format!("what listens at {} does not answer as an inspector does; its usual port is 4869", self.at).into()
     }
 
-    fn silent(&self) -> Failure {
+    fn silent(&self) -> CliError {
         format!("the inspector at {} does not answer any more; check its process, or ask another node", self.at).into()
     }
 }
 
-async fn speak(socket: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> Result<SendRequest<String>, Failure> {
+async fn speak(socket: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> Result<SendRequest<String>, CliError> {
     let (sender, connection) = handshake(TokioIo::new(socket)).await?;
     tokio::spawn(connection);
     Ok(sender)
@@ -114,7 +114,7 @@ pub(crate) struct Live<'a> {
 
 impl Live<'_> {
     /// The name and the data of the next event. The end of the stream is an error.
-    pub(crate) async fn next(&mut self) -> Result<(String, Value), Failure> {
+    pub(crate) async fn next(&mut self) -> Result<(String, Value), CliError> {
         loop {
             while let Some(end) = self.buffer.windows(2).position(|pair| pair == b"\n\n") {
                 let event = String::from_utf8(self.buffer.drain(..end + 2).collect())?;

@@ -9,8 +9,8 @@ use serde_json::{Map, Value, json};
 use unisono::security::Key;
 use unisono::{Config, recorder};
 
-use super::arguments::{Arguments, LocalVerb, Settings};
-use super::output::{Done, Failure, Printer};
+use super::arguments::{Arguments, LocalVerb, SettingsArgs};
+use super::output::{CliError, Done, Printer};
 use super::views::Listing;
 
 pub(crate) async fn run(verb: LocalVerb, out: Printer) -> Done {
@@ -45,7 +45,7 @@ pub(crate) async fn run(verb: LocalVerb, out: Printer) -> Done {
 }
 
 /// The settings as a node reads them: the file, the environment, and then the arguments.
-pub(crate) fn config(Settings { config, cluster, net, peers }: Settings) -> Result<Config, Failure> {
+pub(crate) fn config(SettingsArgs { config, cluster, net, peers }: SettingsArgs) -> Result<Config, CliError> {
     let file = config.map(Config::from_toml_file).transpose()?;
     let mut config = file.unwrap_or_default().with_env(std::env::vars_os())?;
     config.cluster = cluster.unwrap_or(config.cluster);
@@ -55,7 +55,7 @@ pub(crate) fn config(Settings { config, cluster, net, peers }: Settings) -> Resu
 }
 
 /// The table of a strategy. A value that is not JSON is a text, or a list with commas where a list is due.
-fn strategy(kind: &str, options: &[String], peers: Vec<String>) -> Result<Value, Failure> {
+fn strategy(kind: &str, options: &[String], peers: Vec<String>) -> Result<Value, CliError> {
     let mut table = Map::from_iter([("kind".to_owned(), kind.into())]);
     table.extend((kind == "static").then(|| ("peers".to_owned(), peers.into())));
     for option in options {

@@ -20,7 +20,7 @@ use clap::Parser;
 
 use arguments::{Arguments, Verb};
 use client::Client;
-use output::{Failure, Printer};
+use output::{CliError, Printer};
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
@@ -43,6 +43,6 @@ async fn main() -> ExitCode {
     }
 }
 
-fn is_broken_pipe(why: &Failure) -> bool {
+fn is_broken_pipe(why: &CliError) -> bool {
     why.downcast_ref::<io::Error>().is_some_and(|why| why.kind() == io::ErrorKind::BrokenPipe)
 }

@@ -4,8 +4,8 @@ use std::io::{self, Write};
 
 use serde_json::Value;
 
-pub(crate) type Failure = Box<dyn std::error::Error + Send + Sync>;
-pub(crate) type Done = Result<(), Failure>;
+pub(crate) type CliError = Box<dyn std::error::Error + Send + Sync>;
+pub(crate) type Done = Result<(), CliError>;
 
 #[derive(Clone, Copy)]
 pub(crate) struct Printer {

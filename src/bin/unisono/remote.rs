@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use unisono::recorder::Story;
 
-use super::arguments::{Changes, RemoteVerb, Settings};
+use super::arguments::{ChangeArgs, RemoteVerb, SettingsArgs};
 use super::client::{Client, Live};
 use super::output::{Done, Printer};
 use super::views::{self, Listing};
@@ -53,7 +53,7 @@ async fn follow(mut live: Live<'_>, wanted: &str, out: Printer, view: fn(&Value)
     }
 }
 
-async fn what_if(Changes { without, with, count }: &Changes, client: &Client, out: Printer) -> Done {
+async fn what_if(ChangeArgs { without, with, count }: &ChangeArgs, client: &Client, out: Printer) -> Done {
     let lists = [("without", without), ("with", with), ("count", count)].into_iter();
     let query: Vec<_> = lists.flat_map(|(name, values)| values.iter().map(move |it| (name, it.as_str()))).collect();
     out.print(&client.get("what-if", &query).await?, |moves| match Listing::of(["role", "from", "to"], moves) {
@@ -62,8 +62,8 @@ async fn what_if(Changes { without, with, count }: &Changes, client: &Client, ou
     })
 }
 
-async fn doctor(settings: Settings, client: &Client, out: Printer) -> Done {
-    let findings = if settings == Settings::default() {
+async fn doctor(settings: SettingsArgs, client: &Client, out: Printer) -> Done {
+    let findings = if settings == SettingsArgs::default() {
         client.get("doctor", &[]).await?
     } else {
         json!(local::config(settings)?.doctor().await)

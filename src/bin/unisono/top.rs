@@ -13,7 +13,7 @@ use serde_json::Value;
 use tokio::sync::mpsc;
 
 use super::client::Client;
-use super::output::{Done, Failure};
+use super::output::{CliError, Done};
 use super::views::{self, Listing};
 
 const TABS: [&str; 7] = ["Overview", "Members", "Roles", "Moves", "Load", "Tables", "Events"];
@@ -27,7 +27,7 @@ const KEYBOARD: Duration = Duration::from_millis(50);
 const RECONNECT: Duration = Duration::from_secs(1);
 
 /// An event of the inspector, or why there are none.
-type News = Result<(String, Value), Failure>;
+type News = Result<(String, Value), CliError>;
 
 #[derive(Default)]
 struct Screen {

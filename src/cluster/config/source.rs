@@ -143,13 +143,13 @@ impl Config {
             "TIMING" => self.timing = toml_value(key, value)?,
             "LABELS" => self.labels = parse::<Labels>(key, value, "labels as in `zone=a,disk=ssd`, each given once")?.0,
             "BROADCAST" => self.broadcast = parse(key, value, "`true` or `false`")?,
-            "STOP_GRACE" => self.stop_grace = parse::<Span>(key, value, span::EXPECTED)?.0,
-            "CONVERGE_TIMEOUT" => self.converge_timeout = parse::<Span>(key, value, span::EXPECTED)?.0,
-            "LEAVE_TIMEOUT" => self.leave_timeout = parse::<Span>(key, value, span::EXPECTED)?.0,
+            "STOP_GRACE" => self.stop_grace = parse::<FileDuration>(key, value, span::EXPECTED)?.0,
+            "CONVERGE_TIMEOUT" => self.converge_timeout = parse::<FileDuration>(key, value, span::EXPECTED)?.0,
+            "LEAVE_TIMEOUT" => self.leave_timeout = parse::<FileDuration>(key, value, span::EXPECTED)?.0,
             "OWN_THREAD" => self.own_thread = parse(key, value, "`true` or `false`")?,
-            "STALL_TIMEOUT" => self.stall_timeout = parse::<Span>(key, value, span::EXPECTED)?.0,
+            "STALL_TIMEOUT" => self.stall_timeout = parse::<FileDuration>(key, value, span::EXPECTED)?.0,
             "MONITOR" => self.monitor.enabled = parse(key, value, "`true` or `false`")?,
-            "MONITOR_INTERVAL" => self.monitor.interval = parse::<Span>(key, value, span::EXPECTED)?.0,
+            "MONITOR_INTERVAL" => self.monitor.interval = parse::<FileDuration>(key, value, span::EXPECTED)?.0,
             "MONITOR_HISTORY" => self.monitor.history = parse(key, value, "a number of samples")?,
             "MONITOR_CPU_WEIGHT" => self.monitor.cpu_weight = parse::<Number>(key, value, "a number")?.0,
             "MONITOR_MEMORY_WEIGHT" => self.monitor.memory_weight = parse::<Number>(key, value, "a number")?.0,
@@ -246,9 +246,9 @@ impl FromStr for Number {
 }
 
 /// A duration, as in a file.
-struct Span(Duration);
+struct FileDuration(Duration);
 
-impl FromStr for Span {
+impl FromStr for FileDuration {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {

@@ -28,9 +28,9 @@ pub(in crate::cluster) struct Viewpoint {
 
 /// One end of a path.
 #[derive(Clone, Copy)]
-pub(super) struct End<'a>(pub(super) Option<&'a NodeId>, pub(super) SocketAddr);
+pub(super) struct PathEnd<'a>(pub(super) Option<&'a NodeId>, pub(super) SocketAddr);
 
-impl fmt::Display for End<'_> {
+impl fmt::Display for PathEnd<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self(Some(node), address) => write!(f, "{node} ({address})"),
@@ -39,8 +39,8 @@ impl fmt::Display for End<'_> {
     }
 }
 
-pub(super) fn of_path(own: &Viewpoint, there: End<'_>, seen: &Observed) -> Vec<Finding> {
-    let here = End(Some(&own.node), own.address);
+pub(super) fn of_path(own: &Viewpoint, there: PathEnd<'_>, seen: &Observed) -> Vec<Finding> {
+    let here = PathEnd(Some(&own.node), own.address);
     if let Some(finding) = advertised(here, seen) {
         return vec![finding];
     }
@@ -64,7 +64,7 @@ pub(super) fn misses_beacons(seen: &Observed) -> bool {
 }
 
 /// Another source address alone is no problem: `advertise` is there for that case.
-fn advertised(here: End<'_>, seen: &Observed) -> Option<Finding> {
+fn advertised(here: PathEnd<'_>, seen: &Observed) -> Option<Finding> {
     let source = seen.seen_as.map(|source| SocketAddr::new(source.ip().to_canonical(), source.port()))?;
     let is_reached = seen.called_back || seen.stream_back == Connection::Opened;
     (source != here.1 && !is_reached && seen.stream_rounds >= EVIDENCE).then(|| {
@@ -75,11 +75,11 @@ fn advertised(here: End<'_>, seen: &Observed) -> Option<Finding> {
     })
 }
 
-fn open_port(protocol: &str, from: End<'_>, to: End<'_>) -> String {
+fn open_port(protocol: &str, from: PathEnd<'_>, to: PathEnd<'_>) -> String {
     format!("open {protocol} port {} from {} to {}", to.1.port(), from.1.ip(), to.1.ip())
 }
 
-fn datagrams(here: End<'_>, there: End<'_>, seen: &Observed, has_keys: bool) -> Vec<Finding> {
+fn datagrams(here: PathEnd<'_>, there: PathEnd<'_>, seen: &Observed, has_keys: bool) -> Vec<Finding> {
     if seen.stream_rounds < EVIDENCE {
         return Vec::new();
     }
@@ -101,7 +101,7 @@ fn datagrams(here: End<'_>, there: End<'_>, seen: &Observed, has_keys: bool) -> 
     }
 }
 
-fn stream(from: End<'_>, to: End<'_>, result: Connection) -> Option<Finding> {
+fn stream(from: PathEnd<'_>, to: PathEnd<'_>, result: Connection) -> Option<Finding> {
     let what = match result {
         Connection::Refused => "are refused",
         Connection::Silent => "time out",
@@ -111,7 +111,7 @@ fn stream(from: End<'_>, to: End<'_>, result: Connection) -> Option<Finding> {
     Some(Check::TcpBlocked.finds(Severity::Error, problem, open_port("TCP", from, to)))
 }
 
-fn mtu(here: End<'_>, there: End<'_>, seen: &Observed, keys: usize) -> Option<Finding> {
+fn mtu(here: PathEnd<'_>, there: PathEnd<'_>, seen: &Observed, keys: usize) -> Option<Finding> {
     let hangs = seen.long_frame_since.is_some_and(|since| seen.stream_rounds >= since + 2 * EVIDENCE);
     let mend = "or let the path pass ICMP \"packet too big\"";
     if seen.datagram_rounds < EVIDENCE || seen.longest_back >= Observed::LONGEST {

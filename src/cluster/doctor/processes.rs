@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::finding::{Check, Finding, Severity};
-use super::paths::{End, Viewpoint, misses_beacons, of_path};
+use super::paths::{PathEnd, Viewpoint, misses_beacons, of_path};
 use crate::engine::{Connection, Event, Examination, Lead, Observed};
 use crate::id::NodeId;
 use crate::seal::KeyId;
@@ -13,17 +13,17 @@ use crate::time::MAX_DRIFT;
 
 const OWN_NAME: &str = "set `node` to a name of its own for each process";
 
-type Path<'a> = (End<'a>, &'a Observed);
+type ObservedPath<'a> = (PathEnd<'a>, &'a Observed);
 
 pub(in crate::cluster) fn of_examination(own: &Viewpoint, examination: &Examination) -> Vec<Finding> {
-    let paths = examination.paths.iter().map(|(address, seen)| (End(seen.node.as_ref(), *address), seen));
-    let (mut answered, others): (Vec<Path<'_>>, Vec<_>) = paths.partition(|(_, seen)| seen.replica.is_some());
+    let paths = examination.paths.iter().map(|(address, seen)| (PathEnd(seen.node.as_ref(), *address), seen));
+    let (mut answered, others): (Vec<ObservedPath<'_>>, Vec<_>) = paths.partition(|(_, seen)| seen.replica.is_some());
     let mut findings = names(own, &answered, examination);
     answered.retain(|(_, seen)| !seen.is_alias);
     let mut refused = keys(own, examination, &mut findings);
     // A process whose name is taken ends, so its silence is no second problem.
-    let namesake = |event: &Event| if let Event::NameTaken { address, .. } = event { Some(*address) } else { None };
-    refused.extend(examination.refusals.iter().filter_map(namesake));
+    let name_holder = |event: &Event| if let Event::NameTaken { address, .. } = event { Some(*address) } else { None };
+    refused.extend(examination.refusals.iter().filter_map(name_holder));
     for (there, seen) in others.into_iter().filter(|(there, _)| !refused.contains(&there.1)) {
         findings.extend(if seen.is_foreign { Some(foreign(own, there, seen)) } else { silent(own, there, seen) });
     }
@@ -47,10 +47,10 @@ pub(in crate::cluster) fn name_taken(node: &NodeId, one: SocketAddr, other: Sock
     Check::DuplicateName.finds(Severity::Error, problem, OWN_NAME)
 }
 
-fn names(own: &Viewpoint, answered: &[Path<'_>], examination: &Examination) -> Vec<Finding> {
+fn names(own: &Viewpoint, answered: &[ObservedPath<'_>], examination: &Examination) -> Vec<Finding> {
     let mut holders = BTreeMap::from([(&own.node, (Some(own.replica), own.address))]);
     let (mut findings, mut told) = (Vec::new(), BTreeSet::new());
-    for (End(node, address), seen) in answered {
+    for (PathEnd(node, address), seen) in answered {
         let Some(node) = node else { continue };
         let (replica, first) = *holders.entry(node).or_insert((seen.replica, *address));
         if replica != seen.replica {
@@ -88,14 +88,14 @@ fn keys(own: &Viewpoint, examination: &Examination, findings: &mut Vec<Finding>)
     refused
 }
 
-fn foreign(own: &Viewpoint, there: End<'_>, seen: &Observed) -> Finding {
+fn foreign(own: &Viewpoint, there: PathEnd<'_>, seen: &Observed) -> Finding {
     let theirs = seen.cluster.as_ref().map_or("another cluster".to_owned(), |name| format!("the cluster {name:?}"));
     let problem = format!("the node at {} belongs to {theirs}, and this node to {:?}", there.1, own.cluster);
     let severity = if seen.lead == Lead::Hearsay { Severity::Note } else { Severity::Warning };
     Check::OtherCluster.finds(severity, problem, "give both the same `cluster`, or each cluster a `port` of its own")
 }
 
-fn silent(own: &Viewpoint, there: End<'_>, seen: &Observed) -> Option<Finding> {
+fn silent(own: &Viewpoint, there: PathEnd<'_>, seen: &Observed) -> Option<Finding> {
     let open = format!("open UDP and TCP port {} to {}", there.1.port(), there.1.ip());
     let (what, remedy) = match (seen.lead, seen.stream_out) {
         (Lead::Hearsay, _) => return None,
@@ -119,8 +119,8 @@ fn silent(own: &Viewpoint, there: End<'_>, seen: &Observed) -> Option<Finding> {
 }
 
 /// The other clock was read at some time during the round trip. So a slow answer can hide an offset, but not cause one.
-fn clocks(answered: &[Path<'_>]) -> Vec<Finding> {
-    let differs = |(there, seen): &Path<'_>| {
+fn clocks(answered: &[ObservedPath<'_>]) -> Vec<Finding> {
+    let differs = |(there, seen): &ObservedPath<'_>| {
         let (round_trip, ahead_ms) = seen.clock?;
         let offset = Duration::from_millis(ahead_ms.unsigned_abs());
         let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
@@ -133,7 +133,7 @@ fn clocks(answered: &[Path<'_>]) -> Vec<Finding> {
     problems.into_iter().map(|problem| Check::Clock.finds(Severity::Warning, problem, &remedy)).collect()
 }
 
-fn broadcast(own: &Viewpoint, answered: &[Path<'_>]) -> Option<Finding> {
+fn broadcast(own: &Viewpoint, answered: &[ObservedPath<'_>]) -> Option<Finding> {
     let missed = answered.iter().filter(|(_, seen)| own.broadcasts && misses_beacons(seen));
     let missed: Vec<String> = missed.map(|(there, _)| there.to_string()).collect();
     let (severity, remedy) = if own.looks_up {

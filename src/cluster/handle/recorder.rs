@@ -7,7 +7,7 @@ use super::cluster::Cluster;
 use crate::recording::{Recording, RecordingEnd, Story};
 
 /// How long [`Cluster::stop_recording`] waits for the disk.
-const PATIENCE: Duration = Duration::from_secs(10);
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Cluster {
     /// The last 2,048 events and commands of this node, with times and causes. Also works after the node has ended.
@@ -58,7 +58,7 @@ impl Cluster {
         let tape = self.node.tape.clone()?;
         tape.stop(RecordingEnd::Stopped, Duration::ZERO);
         // An error means that the runtime shuts down.
-        let _ = tokio::task::spawn_blocking(move || tape.stop(RecordingEnd::Stopped, PATIENCE)).await;
+        let _ = tokio::task::spawn_blocking(move || tape.stop(RecordingEnd::Stopped, STOP_TIMEOUT)).await;
         self.recording()
     }
 }

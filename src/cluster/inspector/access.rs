@@ -12,38 +12,38 @@ use axum::http::{Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::Response;
 
-use super::shared::{Failure, Shared};
+use super::shared::{ApiError, Shared};
 
 /// Minimum length of a token, in bytes.
 pub(super) const SHORTEST_TOKEN: usize = 16;
 
-pub(super) async fn check(shared: Shared, request: Request, next: Next) -> Result<Response, Failure> {
+pub(super) async fn check(shared: Shared, request: Request, next: Next) -> Result<Response, ApiError> {
     admit(&shared, &request)?;
     let mut response = next.run(request).await;
     response.headers_mut().insert(header::CACHE_CONTROL, header::HeaderValue::from_static("no-store"));
     Ok(response)
 }
 
-fn admit(shared: &Shared, request: &Request) -> Result<(), Failure> {
+fn admit(shared: &Shared, request: &Request) -> Result<(), ApiError> {
     let header = |name| request.headers().get(name).and_then(|value| value.to_str().ok());
     let given = header(header::AUTHORIZATION).and_then(|value| value.strip_prefix("Bearer "));
     match &shared.options.token {
         Some(token) if given.is_some_and(|given| are_equal(given, token)) => {}
         Some(_) => {
             let why = "the token is missing or wrong; send `Authorization: Bearer TOKEN`, or set UNISONO_TOKEN";
-            return Err(Failure(StatusCode::UNAUTHORIZED, why.to_owned()));
+            return Err(ApiError(StatusCode::UNAUTHORIZED, why.to_owned()));
         }
         None if header(header::HOST).or_else(|| request.uri().host()).is_some_and(is_local) => {}
         None => {
-            return Err(Failure::forbidden("only localhost is answered; give the inspector a token for other names"));
+            return Err(ApiError::forbidden("only localhost is answered; give the inspector a token for other names"));
         }
     }
     if request.method() == Method::POST {
         if !shared.options.allows_changes {
-            return Err(Failure::forbidden("this inspector is read-only; start it with `Inspector::allow_changes`"));
+            return Err(ApiError::forbidden("this inspector is read-only; start it with `Inspector::allow_changes`"));
         }
         if header(header::CONTENT_TYPE) != Some("application/json") {
-            return Err(Failure::forbidden("a change needs the header `Content-Type: application/json`"));
+            return Err(ApiError::forbidden("a change needs the header `Content-Type: application/json`"));
         }
     }
     Ok(())

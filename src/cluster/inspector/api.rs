@@ -10,7 +10,7 @@ use axum::routing::{get, post};
 use axum::{Json, Router, middleware};
 use serde_json::{Value, json};
 
-use super::shared::{Failure, Inspected, Shared};
+use super::shared::{ApiError, Inspected, Shared};
 use super::views::{escaped, ms};
 use super::{access, live, page};
 use crate::cluster::handle::{Cluster, LeaveError};
@@ -23,7 +23,7 @@ use crate::roles::{NewNode, WhatIf};
 const ROWS: usize = 100;
 const MOST_ROWS: usize = 10_000;
 
-type Answer = Result<Json<Value>, Failure>;
+type Answer = Result<Json<Value>, ApiError>;
 type Parameters = Query<Vec<(String, String)>>;
 
 /// Only `/alive` and `/ready`, for a web server of your own. They answer 200 or 503, as [`Cluster::is_alive`] and
@@ -64,17 +64,17 @@ pub(super) fn router(shared: Arc<Inspected>) -> Router {
         .merge(open)
 }
 
-fn parameter<'a>(parameters: &'a Parameters, name: &str) -> Result<&'a str, Failure> {
+fn parameter<'a>(parameters: &'a Parameters, name: &str) -> Result<&'a str, ApiError> {
     let found = parameters.iter().find(|(given, _)| given == name).map(|(_, value)| value.as_str());
-    found.ok_or_else(|| Failure::bad(format!("the parameter `{name}` is missing; add `?{name}=…`")))
+    found.ok_or_else(|| ApiError::bad(format!("the parameter `{name}` is missing; add `?{name}=…`")))
 }
 
-fn node(name: &str) -> Result<NodeId, Failure> {
-    NodeId::new(name).map_err(Failure::bad)
+fn node(name: &str) -> Result<NodeId, ApiError> {
+    NodeId::new(name).map_err(ApiError::bad)
 }
 
-async fn metrics(shared: Shared, headers: HeaderMap) -> Result<impl IntoResponse, Failure> {
-    let mut metrics = shared.cluster.metrics().await.map_err(Failure::unavailable)?;
+async fn metrics(shared: Shared, headers: HeaderMap) -> Result<impl IntoResponse, ApiError> {
+    let mut metrics = shared.cluster.metrics().await.map_err(ApiError::unavailable)?;
     shared.options.metrics.iter().for_each(|add| add(&mut metrics));
     let accepted = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
     let (kind, page) = if accepted.is_some_and(|accepted| accepted.contains("application/openmetrics-text")) {
@@ -87,15 +87,15 @@ async fn metrics(shared: Shared, headers: HeaderMap) -> Result<impl IntoResponse
 
 /// A sample for each change, with `?after=AT_MS` only the later ones. `?limit=NUMBER` thins them out evenly.
 async fn loads(shared: Shared, parameters: Parameters) -> Answer {
-    let after: u64 = parameter(&parameters, "after").map_or(Ok(0), str::parse).map_err(Failure::bad)?;
-    let limit = parameter(&parameters, "limit").map_or(Ok(NonZeroUsize::MAX), str::parse).map_err(Failure::bad)?;
+    let after: u64 = parameter(&parameters, "after").map_or(Ok(0), str::parse).map_err(ApiError::bad)?;
+    let limit = parameter(&parameters, "limit").map_or(Ok(NonZeroUsize::MAX), str::parse).map_err(ApiError::bad)?;
     let loads: Vec<_> = locked(&shared.history).loads.iter().filter(|(at_ms, _)| *at_ms > after).cloned().collect();
     let loads = loads.iter().step_by(loads.len().div_ceil(limit.get()).max(1));
     Ok(Json(loads.map(|(at_ms, load)| json!({ "at_ms": at_ms, "load": load })).collect()))
 }
 
 async fn explain(shared: Shared, parameters: Parameters) -> Answer {
-    let explanation = shared.cluster.explain(parameter(&parameters, "role")?).await.map_err(Failure::bad)?;
+    let explanation = shared.cluster.explain(parameter(&parameters, "role")?).await.map_err(ApiError::bad)?;
     let is_full = explanation.assigned >= explanation.wanted;
     let reasons: Vec<_> = explanation.candidates.iter().map(|candidate| candidate.reason(is_full)).collect();
     let (text, held_back) = (explanation.to_string(), explanation.policy_block.as_ref().map(ToString::to_string));
@@ -111,26 +111,28 @@ async fn what_if(shared: Shared, parameters: Parameters) -> Answer {
             ("with", _) => change.with_node(NewNode::new(node(value)?, status.roles.iter().map(|it| &it.spec.kind))),
             ("count", Some((role, count))) => change.count(role, count),
             _ => {
-                return Err(Failure::bad(format!("{name} {value}: give without=NODE, with=NODE or count=ROLE=NUMBER")));
+                return Err(ApiError::bad(format!(
+                    "{name} {value}: give without=NODE, with=NODE or count=ROLE=NUMBER"
+                )));
             }
         };
     }
-    Ok(Json(json!(shared.cluster.what_if(change).await.map_err(Failure::bad)?)))
+    Ok(Json(json!(shared.cluster.what_if(change).await.map_err(ApiError::bad)?)))
 }
 
 async fn doctor(shared: Shared) -> Answer {
-    Ok(Json(json!(shared.cluster.doctor().await.map_err(Failure::unavailable)?)))
+    Ok(Json(json!(shared.cluster.doctor().await.map_err(ApiError::unavailable)?)))
 }
 
 async fn round_trip(shared: Shared, parameters: Parameters) -> Answer {
     let (from, to) = (node(parameter(&parameters, "from")?)?, node(parameter(&parameters, "to")?)?);
-    let took = ms(shared.cluster.round_trip(&from, &to).await.map_err(Failure::bad)?);
+    let took = ms(shared.cluster.round_trip(&from, &to).await.map_err(ApiError::bad)?);
     Ok(Json(json!({ "round_trip_ms": took, "text": format!("from {from} to {to} and back: {took:.3} ms") })))
 }
 
 async fn rows(shared: Shared, parameters: Parameters) -> Answer {
     let table = shared.table_named(parameter(&parameters, "table")?)?;
-    let limit: usize = parameter(&parameters, "limit").map_or(Ok(ROWS), str::parse).map_err(Failure::bad)?;
+    let limit: usize = parameter(&parameters, "limit").map_or(Ok(ROWS), str::parse).map_err(ApiError::bad)?;
     let all = shared.cluster.node.local.store.picture(&table);
     let row = |record: &crate::store::Record| Some((escaped(record.key()), escaped(record.value()?)));
     let total = all.len();
@@ -140,27 +142,27 @@ async fn rows(shared: Shared, parameters: Parameters) -> Answer {
     Ok(Json(json!({ "total": total, "rows": rows })))
 }
 
-async fn watch(shared: Shared, parameters: Parameters) -> Result<impl IntoResponse, Failure> {
+async fn watch(shared: Shared, parameters: Parameters) -> Result<impl IntoResponse, ApiError> {
     live::watch(&shared, shared.table_named(parameter(&parameters, "table")?)?)
 }
 
 async fn drain(shared: Shared) -> Answer {
     let cluster = shared.cluster.clone();
     // The node goes on leaving if the caller hangs up.
-    let left = tokio::spawn(async move { cluster.leave().await }).await.map_err(Failure::unavailable)?;
+    let left = tokio::spawn(async move { cluster.leave().await }).await.map_err(ApiError::unavailable)?;
     let node = shared.cluster.node();
     let text = match left {
         Ok(lost) if lost.is_empty() => format!("{node} has left, and no row is lost"),
         Ok(lost) => format!("{node} has left as the last node, so {} rows are lost", lost.rows),
         Err(LeaveError::Gone(Ended::Left)) => format!("{node} has already ended, or is leaving"),
         Err(LeaveError::Gone(why)) => {
-            return Err(Failure::unavailable(format!("{node} has ended without a drain: {why}")));
+            return Err(ApiError::unavailable(format!("{node} has ended without a drain: {why}")));
         }
-        Err(why) if shared.options.shows_rows => return Err(Failure::unavailable(why)),
+        Err(why) if shared.options.shows_rows => return Err(ApiError::unavailable(why)),
         Err(why) => {
             let (tasks, rows) = (why.aborted().len(), why.unsaved().map_or(0, |lost| lost.rows));
             let how = format!("{tasks} tasks were aborted, and {rows} rows are known to be lost; read its log");
-            return Err(Failure::unavailable(format!("{node} has not left in order: {how}")));
+            return Err(ApiError::unavailable(format!("{node} has not left in order: {how}")));
         }
     };
     Ok(Json(json!({ "text": text })))
@@ -168,6 +170,6 @@ async fn drain(shared: Shared) -> Answer {
 
 async fn forget(shared: Shared, parameters: Parameters) -> Answer {
     let node = node(parameter(&parameters, "node")?)?;
-    shared.cluster.forget(&node).await.map_err(Failure::bad)?;
+    shared.cluster.forget(&node).await.map_err(ApiError::bad)?;
     Ok(Json(json!({ "text": format!("{node} is forgotten") })))
 }

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::shared::{Failure, Inspected};
+use super::shared::{ApiError, Inspected};
 use super::views::escaped;
 use crate::cluster::node::locked;
 use crate::store::{ChangeSink, Origin, RowChange, StoredTable};
@@ -29,9 +29,9 @@ const LONGEST: Duration = Duration::from_secs(1);
 const CHANGES: usize = 1_024;
 
 /// Sends named events to one reader.
-struct Reader(mpsc::Sender<Event>);
+struct EventSender(mpsc::Sender<Event>);
 
-impl Reader {
+impl EventSender {
     async fn send(&self, name: &str, data: &Value) {
         // An error means that the reader has gone, which ends the stream.
         let _ = self.0.send(Event::default().event(name).data(data.to_string())).await;
@@ -39,14 +39,14 @@ impl Reader {
 }
 
 /// Runs `feed` until it ends or its reader has gone.
-fn stream<F>(shared: &Inspected, feed: impl FnOnce(Reader) -> F) -> Result<Response, Failure>
+fn stream<F>(shared: &Inspected, feed: impl FnOnce(EventSender) -> F) -> Result<Response, ApiError>
 where
     F: Future<Output = ()> + Send + 'static,
 {
     let place = Arc::clone(&shared.streams).try_acquire_owned();
-    let place = place.map_err(|_| Failure::unavailable(format!("{STREAMS} live views are open; close one")))?;
+    let place = place.map_err(|_| ApiError::unavailable(format!("{STREAMS} live views are open; close one")))?;
     let (sender, events) = mpsc::channel(1);
-    let feed = feed(Reader(sender.clone()));
+    let feed = feed(EventSender(sender.clone()));
     tokio::spawn(async move {
         let _place = place;
         tokio::select! {
@@ -59,7 +59,7 @@ where
 }
 
 /// Sends `event` for the events that are kept and for all later ones, and `state` after each change if asked.
-pub(super) fn live(shared: &Arc<Inspected>, with_state: bool) -> Result<Response, Failure> {
+pub(super) fn live(shared: &Arc<Inspected>, with_state: bool) -> Result<Response, ApiError> {
     let (own, mut changed, mut last) = (Arc::clone(shared), locked(&shared.history).changed.subscribe(), 0);
     stream(shared, |reader| async move {
         loop {
@@ -84,12 +84,12 @@ pub(super) fn live(shared: &Arc<Inspected>, with_state: bool) -> Result<Response
     })
 }
 
-struct Changes {
+struct LiveChanges {
     queue: mpsc::Sender<RowChange>,
     missed: AtomicU64,
 }
 
-impl ChangeSink for Changes {
+impl ChangeSink for LiveChanges {
     fn changed(&self, change: &RowChange) -> bool {
         self.missed.fetch_add(self.queue.try_send(change.clone()).is_err().into(), Ordering::Relaxed);
         self.is_alive()
@@ -101,9 +101,9 @@ impl ChangeSink for Changes {
 }
 
 /// Sends `change` for each change of a table, with the number of those that were missed.
-pub(super) fn watch(shared: &Inspected, table: Arc<StoredTable>) -> Result<Response, Failure> {
+pub(super) fn watch(shared: &Inspected, table: Arc<StoredTable>) -> Result<Response, ApiError> {
     let (cluster, (queue, mut changes)) = (shared.cluster.clone(), mpsc::channel(CHANGES));
-    let (sink, gone) = (Arc::new(Changes { queue, missed: AtomicU64::new(0) }), cluster.node.local.gone());
+    let (sink, gone) = (Arc::new(LiveChanges { queue, missed: AtomicU64::new(0) }), cluster.node.local.gone());
     table.watch(sink.clone());
     stream(shared, |reader| async move {
         let _in_use = table;

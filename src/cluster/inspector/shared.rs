@@ -35,9 +35,9 @@ pub(super) struct Inspected {
 pub(super) type Shared = axum::extract::State<Arc<Inspected>>;
 
 /// A request that failed: `{"error": "what is wrong; what to do"}`.
-pub(super) struct Failure(pub(super) StatusCode, pub(super) String);
+pub(super) struct ApiError(pub(super) StatusCode, pub(super) String);
 
-impl Failure {
+impl ApiError {
     pub(super) fn bad(why: impl ToString) -> Self {
         Self(StatusCode::BAD_REQUEST, why.to_string())
     }
@@ -51,7 +51,7 @@ impl Failure {
     }
 }
 
-impl IntoResponse for Failure {
+impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         (self.0, axum::Json(serde_json::json!({ "error": self.1 }))).into_response()
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::shared::{Failure, Inspected};
+use super::shared::{ApiError, Inspected};
 use crate::cluster::node::locked;
 use crate::cluster::table::split_form;
 use crate::discovery::StrategyStatus;
@@ -108,12 +108,12 @@ impl Inspected {
     }
 
     /// A table whose rows may be shown.
-    pub(super) fn table_named(&self, name: &str) -> Result<Arc<StoredTable>, Failure> {
+    pub(super) fn table_named(&self, name: &str) -> Result<Arc<StoredTable>, ApiError> {
         if !self.options.shows_rows {
-            return Err(Failure::forbidden("rows are not shown; start the inspector with `Inspector::show_rows`"));
+            return Err(ApiError::forbidden("rows are not shown; start the inspector with `Inspector::show_rows`"));
         }
         let found = self.tables().map(|(table, _)| table).find(|table| split_form(table.name().as_str()).0 == name);
-        found.ok_or_else(|| Failure::bad(format!("this node has no table {name:?}; `unisono tables` lists them")))
+        found.ok_or_else(|| ApiError::bad(format!("this node has no table {name:?}; `unisono tables` lists them")))
     }
 }
 

@@ -16,7 +16,7 @@ const VALUES: usize = 1_000;
 const OTHER: &str = "(other)";
 
 /// The name of a metric, and its help.
-type Named = (&'static str, &'static str);
+type NameAndHelp = (&'static str, &'static str);
 
 impl Cluster {
     /// The [metrics](crate::metrics) of this node now. Cancel safe.
@@ -47,7 +47,7 @@ fn read(counter: &AtomicU64) -> u64 {
 impl Metrics {
     fn add_counts(
         &mut self,
-        (name, help): Named,
+        (name, help): NameAndHelp,
         label: &'static str,
         counts: impl IntoIterator<Item = (&'static str, u64)>,
     ) {
@@ -57,7 +57,7 @@ impl Metrics {
     /// Adds several metrics with one label of the application's choice. Equal values of the label are summed up.
     fn add_bounded<'a, const N: usize>(
         &mut self,
-        metrics: [Named; N],
+        metrics: [NameAndHelp; N],
         label: &'static str,
         rows: impl Iterator<Item = (&'a str, [f64; N])>,
     ) {

@@ -13,7 +13,7 @@ impl Metrics {
     /// The page in the format of OpenMetrics: `application/openmetrics-text; version=1.0.0; charset=utf-8`.
     pub fn into_openmetrics(self) -> String {
         let (mut registry, mut page) = (Registry::default(), String::new());
-        registry.register_collector(Box::new(Page(self)));
+        registry.register_collector(Box::new(MetricsPage(self)));
         text::encode(&mut page, &registry).expect("a string can always grow");
         page
     }
@@ -35,9 +35,9 @@ impl Metrics {
 }
 
 #[derive(Debug)]
-struct Page(Metrics);
+struct MetricsPage(Metrics);
 
-impl Collector for Page {
+impl Collector for MetricsPage {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         for Metric { name, help, kind, samples } in self.0.iter().filter(|metric| !metric.samples.is_empty()) {
             let metric_type = match kind {

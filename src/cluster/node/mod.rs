@@ -26,7 +26,7 @@ use super::table::TableContext;
 use crate::driver::{Commander, Driver, Ended, Finders, WatchReceiver};
 use crate::engine::{Event, Phase, Status};
 use crate::id::{NodeId, ReplicaId};
-use crate::recording::{Ring, Tape};
+use crate::recording::{StoryBuffer, Tape};
 use crate::seal::KeySet;
 use crate::time::span::millis;
 
@@ -55,7 +55,7 @@ pub(in crate::cluster) struct Node {
     /// For the doctor: the provider whose notice the application awaits.
     #[cfg(feature = "clouds")]
     pub(in crate::cluster) preemption: OnceLock<crate::clouds::Preemption>,
-    pub(in crate::cluster) ring: Arc<Ring>,
+    pub(in crate::cluster) ring: Arc<StoryBuffer>,
     pub(in crate::cluster) tape: Option<Arc<Tape>>,
     status: WatchReceiver<Arc<Status>>,
     /// The longest stop grace of a role that was started here, in milliseconds.

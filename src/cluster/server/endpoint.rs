@@ -60,7 +60,7 @@ pub(super) enum ServerMessage<S: DistrServer> {
 }
 
 /// The present state of a server, and its mailbox.
-pub(super) struct Endpoint<S: DistrServer> {
+pub(super) struct ServerEndpoint<S: DistrServer> {
     pub(super) state: ServerState,
     mailbox: Option<mpsc::Sender<ServerMessage<S>>>,
 }
@@ -71,7 +71,7 @@ pub(super) struct ServerShared<S: DistrServer> {
     table: Table<S::Key, S::Value>,
     /// The name of its role, if it is a role.
     role: Option<String>,
-    endpoint: WatchSender<Endpoint<S>>,
+    endpoint: WatchSender<ServerEndpoint<S>>,
     stop: WatchSender<bool>,
     starts: AtomicU64,
     gone: WatchReceiver<bool>,
@@ -89,7 +89,7 @@ impl<S: DistrServer> ServerShared<S> {
             config,
             table,
             role,
-            endpoint: WatchSender::new(Endpoint { state: ServerState::Starting, mailbox: None }),
+            endpoint: WatchSender::new(ServerEndpoint { state: ServerState::Starting, mailbox: None }),
             stop: WatchSender::new(false),
             starts: AtomicU64::new(0),
             gone,
@@ -113,7 +113,7 @@ impl<S: DistrServer> ServerShared<S> {
         self.endpoint.get().state
     }
 
-    pub(super) fn endpoints(&self) -> WatchReceiver<Endpoint<S>> {
+    pub(super) fn endpoints(&self) -> WatchReceiver<ServerEndpoint<S>> {
         self.endpoint.reader()
     }
 
@@ -126,23 +126,23 @@ impl<S: DistrServer> ServerShared<S> {
     pub(super) fn start(&self) -> mpsc::Receiver<ServerMessage<S>> {
         let (sender, mailbox) = mpsc::channel(self.config.capacity());
         self.starts.fetch_add(1, Ordering::Relaxed);
-        self.endpoint.set(Endpoint { state: ServerState::Starting, mailbox: Some(sender) });
+        self.endpoint.set(ServerEndpoint { state: ServerState::Starting, mailbox: Some(sender) });
         mailbox
     }
 
     /// Marks the server as running.
     pub(super) fn run(&self) {
-        self.endpoint.set(Endpoint { state: ServerState::Running, ..self.endpoint.get() });
+        self.endpoint.set(ServerEndpoint { state: ServerState::Running, ..self.endpoint.get() });
     }
 
     /// Sets the state, and takes no more messages.
     pub(super) fn shut(&self, state: ServerState) {
-        self.endpoint.set(Endpoint { state, mailbox: None });
+        self.endpoint.set(ServerEndpoint { state, mailbox: None });
     }
 
     /// Puts a message into the mailbox, or returns why that is not possible.
     pub(super) fn send(&self, message: ServerMessage<S>) -> Result<(), CastError> {
-        let Endpoint { state, mailbox } = self.endpoint.get();
+        let ServerEndpoint { state, mailbox } = self.endpoint.get();
         let Some(mailbox) = mailbox else { return Err(refusal(&state)) };
         mailbox.try_send(message).map_err(|error| match error {
             TrySendError::Full(_) => CastError::Full { capacity: self.config.capacity() },
@@ -191,7 +191,7 @@ fn refusal(state: &ServerState) -> CastError {
     }
 }
 
-impl<S: DistrServer> Clone for Endpoint<S> {
+impl<S: DistrServer> Clone for ServerEndpoint<S> {
     fn clone(&self) -> Self {
         Self { state: self.state.clone(), mailbox: self.mailbox.clone() }
     }

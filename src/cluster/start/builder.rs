@@ -22,7 +22,7 @@ use serde::de::DeserializeOwned;
 use super::entropy::RandomSource;
 use super::error::StartError;
 #[cfg(feature = "testkit")]
-use super::plan::SimulatedHost;
+use super::plan::PlanRunner;
 use super::plan::StartPlan;
 use super::run::{Discovery, NodeRuntime, run};
 use crate::cluster::Cluster;
@@ -65,7 +65,7 @@ pub struct Builder {
     factories: Factories,
     strategies: Vec<Box<dyn Strategy>>,
     #[cfg(feature = "testkit")]
-    host: Option<Box<dyn SimulatedHost>>,
+    host: Option<Box<dyn PlanRunner>>,
 }
 
 impl Cluster {
@@ -368,7 +368,7 @@ impl Builder {
 
     /// A builder whose node runs on a simulated host.
     #[cfg(feature = "testkit")]
-    pub(crate) fn on(host: Box<dyn SimulatedHost>) -> Self {
+    pub(crate) fn on(host: Box<dyn PlanRunner>) -> Self {
         // Not a loopback network, so that the timers are those of `lan` unless others are set.
         let config = Config { net: "10.0.0.0/8".to_owned(), ..Config::default() };
         Self { config, host: Some(host), ..Self::default() }

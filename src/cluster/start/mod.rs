@@ -15,4 +15,4 @@ pub use builder::Builder;
 pub use entropy::EntropyError;
 pub use error::StartError;
 #[cfg(feature = "testkit")]
-pub(crate) use plan::{Handle, SimulatedHost, StartPlan, StartedNode};
+pub(crate) use plan::{Handle, PlanRunner, StartPlan, StartedNode};

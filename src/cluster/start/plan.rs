@@ -82,7 +82,7 @@ pub(crate) struct StartedNode {
 
 /// A simulated host, which exists only in tests and runs the plan of a builder.
 #[cfg(feature = "testkit")]
-pub(crate) trait SimulatedHost: Send {
+pub(crate) trait PlanRunner: Send {
     /// The name of the node. It replaces the name in the settings.
     fn node(&self) -> &str;
 

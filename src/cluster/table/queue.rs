@@ -32,7 +32,7 @@ struct QueueState<T> {
 }
 
 /// Completes when the node is gone.
-type Gone = Pin<Box<dyn Future<Output = Option<bool>> + Send + Sync>>;
+type GoneFuture = Pin<Box<dyn Future<Output = Option<bool>> + Send + Sync>>;
 
 /// The end that the store holds.
 pub(super) struct Inlet<T>(Arc<Queue<T>>);
@@ -41,14 +41,14 @@ pub(super) struct Inlet<T>(Arc<Queue<T>>);
 pub(super) struct Outlet<T> {
     queue: Arc<Queue<T>>,
     /// `None` after it completed.
-    gone: Option<Gone>,
+    gone: Option<GoneFuture>,
 }
 
 /// A queue that holds up to `capacity` unread items. It also ends when `gone` turns true.
 pub(super) fn queue<T>(capacity: usize, gone: WatchReceiver<bool>) -> (Inlet<T>, Outlet<T>) {
     let state = QueueState { items: VecDeque::new(), capacity, missed: 0, open: true, reader: None };
     let queue = Arc::new(Queue { state: Mutex::new(state) });
-    let gone: Gone = Box::pin(async move { gone.wait_for(|gone| *gone).await });
+    let gone: GoneFuture = Box::pin(async move { gone.wait_for(|gone| *gone).await });
     (Inlet(Arc::clone(&queue)), Outlet { queue, gone: Some(gone) })
 }
 

@@ -13,7 +13,7 @@ use super::guarded::Guarded;
 use super::rows::Rows;
 use super::skipped::Skipped;
 use crate::crdt::Value;
-use crate::store::{self, ChangeSink, Key};
+use crate::store::{self, ChangeSink, RowKey};
 use crate::typed::{Compact, Encoding, Lww, Placed, RowError, View, decode_key};
 
 impl<K, V, E> Table<K, Lww<V, E>>
@@ -86,7 +86,7 @@ where
         Index { view, skipped: self.skipped.clone(), decode: E::value, types: PhantomData }
     }
 
-    fn view<I>(&self, sort: impl Fn(&Key, &Value) -> Option<I> + Send + Sync + 'static) -> Arc<View<I>>
+    fn view<I>(&self, sort: impl Fn(&RowKey, &Value) -> Option<I> + Send + Sync + 'static) -> Arc<View<I>>
     where
         I: Ord + Clone + Send + Sync + 'static,
     {

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use super::answers::Answers;
 use super::examine::Examiner;
-use super::post::{Letter, Post, ROUND};
+use super::probe_io::{ProbeIo, ROUND, ReceivedProbe};
 use super::recent::{LATELY, Recent};
 use super::trips::Trips;
 use crate::engine::api::examination::Lead;
@@ -32,48 +32,48 @@ pub(in crate::engine) struct Doctor {
 
 impl Doctor {
     /// Looks at an input. Returns whether it was only for the doctor.
-    pub(in crate::engine) fn consumes(&mut self, post: &mut Post<'_>, input: &Input) -> bool {
+    pub(in crate::engine) fn consumes(&mut self, io: &mut ProbeIo<'_>, input: &Input) -> bool {
         match *input {
             Input::Datagram { from, ref bytes } => {
-                let Some(letter) = post.read_probe(bytes) else { return false };
-                self.take_letter(post, from, &letter);
+                let Some(received) = io.read_probe(bytes) else { return false };
+                self.take_letter(io, from, &received);
                 return true;
             }
             Input::ForeignBeacon { address, cluster: DOCTOR_CLUSTER } => {
                 if !self.is_visitor {
-                    self.answers.answer_beacon(post, address);
+                    self.answers.answer_beacon(io, address);
                 }
                 return true;
             }
-            Input::Frame { stream, ref bytes } => return self.consumes_frame(post, stream, bytes),
-            Input::Connected { stream } => return self.consumes_dial(post, stream, Connection::Opened),
+            Input::Frame { stream, ref bytes } => return self.consumes_frame(io, stream, bytes),
+            Input::Connected { stream } => return self.consumes_dial(io, stream, Connection::Opened),
             Input::ConnectFailed { stream, refused } => {
                 let result = if refused { Connection::Refused } else { Connection::Silent };
-                return self.consumes_dial(post, stream, result);
+                return self.consumes_dial(io, stream, result);
             }
             Input::Closed { stream } => {
                 self.examiner.iter_mut().for_each(|examiner| examiner.line_ended(stream));
-                self.answers.end_visit(post, stream);
+                self.answers.end_visit(io, stream);
             }
-            Input::Discovered { address } => self.note_lead(post, address, Lead::Discovered),
-            Input::Beacon { address, .. } => self.note_lead(post, address, Lead::Advertised),
-            Input::ForeignBeacon { address, .. } => self.note_lead(post, address, Lead::Hearsay),
-            Input::Command(ref command) => self.take_request(post, command),
-            Input::Deadline => self.run_round(post),
+            Input::Discovered { address } => self.note_lead(io, address, Lead::Discovered),
+            Input::Beacon { address, .. } => self.note_lead(io, address, Lead::Advertised),
+            Input::ForeignBeacon { address, .. } => self.note_lead(io, address, Lead::Hearsay),
+            Input::Command(ref command) => self.take_request(io, command),
+            Input::Deadline => self.run_round(io),
             _ => {}
         }
         false
     }
 
-    fn take_request(&mut self, post: &mut Post<'_>, command: &Command) {
-        let now = post.cx.now.instant;
+    fn take_request(&mut self, io: &mut ProbeIo<'_>, command: &Command) {
+        let now = io.cx.now.instant;
         match *command {
             Command::Examine { request, beacons } => {
                 self.requests.insert(request);
-                let examiner = self.examiner.get_or_insert_with(|| Examiner::new(post, beacons));
-                self.leads.within(now, LATELY).for_each(|(address, lead)| examiner.follow_lead(post, address, *lead));
+                let examiner = self.examiner.get_or_insert_with(|| Examiner::new(io, beacons));
+                self.leads.within(now, LATELY).for_each(|(address, lead)| examiner.follow_lead(io, address, *lead));
             }
-            Command::RoundTrip { request, from, to } => self.trips.begin_trip(post, request, from, to),
+            Command::RoundTrip { request, from, to } => self.trips.begin_trip(io, request, from, to),
             Command::Forget { request } => {
                 self.requests.remove(&request);
                 self.trips.0.remove(&request);
@@ -84,71 +84,71 @@ impl Doctor {
         self.next_round.get_or_insert(now);
     }
 
-    fn run_round(&mut self, post: &mut Post<'_>) {
-        let now = post.cx.now.instant;
-        self.answers.end_old_visits(post);
+    fn run_round(&mut self, io: &mut ProbeIo<'_>) {
+        let now = io.cx.now.instant;
+        self.answers.end_old_visits(io);
         if self.next_round.is_none_or(|due| now < due) {
             return;
         }
         let is_over = |examiner: &mut Examiner| self.requests.is_empty() || examiner.is_complete(now, self.is_visitor);
         if let Some(examiner) = self.examiner.take_if(is_over) {
-            let reply = Reply::Examined(Box::new(examiner.conclude(post)));
-            std::mem::take(&mut self.requests).into_iter().for_each(|request| post.cx.reply(request, reply.clone()));
+            let reply = Reply::Examined(Box::new(examiner.conclude(io)));
+            std::mem::take(&mut self.requests).into_iter().for_each(|request| io.cx.reply(request, reply.clone()));
         }
-        self.examiner.iter_mut().for_each(|examiner| examiner.probe_all(post));
-        self.trips.repeat_trips(post);
+        self.examiner.iter_mut().for_each(|examiner| examiner.probe_all(io));
+        self.trips.repeat_trips(io);
         self.next_round = (self.examiner.is_some() || !self.trips.0.is_empty()).then(|| now + ROUND);
     }
 
-    fn note_lead(&mut self, post: &mut Post<'_>, address: SocketAddr, lead: Lead) {
-        let there = post.members.swim.at(address);
-        if there.is_none_or(|(process, _)| !post.members.live().contains(&process.replica)) {
+    fn note_lead(&mut self, io: &mut ProbeIo<'_>, address: SocketAddr, lead: Lead) {
+        let there = io.members.swim.at(address);
+        if there.is_none_or(|(process, _)| !io.members.live().contains(&process.replica)) {
             // The sender of a beacon may have ended when the next examination begins.
-            self.leads.note(post.cx.now.instant, address, if lead == Lead::Advertised { Lead::Hearsay } else { lead });
-            self.examiner.iter_mut().for_each(|examiner| examiner.follow_lead(post, address, lead));
+            self.leads.note(io.cx.now.instant, address, if lead == Lead::Advertised { Lead::Hearsay } else { lead });
+            self.examiner.iter_mut().for_each(|examiner| examiner.follow_lead(io, address, lead));
         }
     }
 
-    fn take_letter(&mut self, post: &mut Post<'_>, from: SocketAddr, letter: &Letter) {
-        let is_proved = post.members.is_live_address(from);
-        match letter.probe {
-            Probe::Here(0) => self.examiner.iter_mut().for_each(|it| it.follow_lead(post, from, Lead::Hearsay)),
+    fn take_letter(&mut self, io: &mut ProbeIo<'_>, from: SocketAddr, received: &ReceivedProbe) {
+        let is_proved = io.members.is_live_address(from);
+        match received.probe {
+            Probe::Here(0) => self.examiner.iter_mut().for_each(|it| it.follow_lead(io, from, Lead::Hearsay)),
             Probe::Here(number) | Probe::Callback(number) | Probe::Report(Report { number, .. }) => {
-                self.examiner.iter_mut().for_each(|examiner| examiner.note_datagram(post, number, letter));
+                self.examiner.iter_mut().for_each(|examiner| examiner.note_datagram(io, number, received));
             }
             _ if self.is_visitor => {}
-            _ if !post.transport.rate_limiter.admits_probe(post.cx.now.instant, is_proved) => {
-                post.cx.stats.over_rate += 1;
+            _ if !io.transport.rate_limiter.admits_probe(io.cx.now.instant, is_proved) => {
+                io.cx.stats.over_rate += 1;
             }
-            Probe::Trip(trip, leg) if !letter.is_foreign && post.members.roster.is_admitted(letter.sender) => {
-                self.trips.leg_arrived(post, trip, leg);
+            Probe::Trip(trip, leg) if !received.is_foreign && io.members.roster.is_admitted(received.sender) => {
+                self.trips.leg_arrived(io, trip, leg);
             }
-            _ => self.answers.answer_datagram(post, from, letter),
+            _ => self.answers.answer_datagram(io, from, received),
         }
     }
 
-    fn consumes_dial(&mut self, post: &mut Post<'_>, stream: StreamId, result: Connection) -> bool {
+    fn consumes_dial(&mut self, io: &mut ProbeIo<'_>, stream: StreamId, result: Connection) -> bool {
         let Some(examiner) = self.examiner.as_mut().filter(|examiner| examiner.has_line(stream)) else {
-            return self.answers.dialled_back(post, stream, result);
+            return self.answers.dialled_back(io, stream, result);
         };
-        examiner.line_dialled(post, stream, result);
+        examiner.line_dialled(io, stream, result);
         true
     }
 
-    fn consumes_frame(&mut self, post: &mut Post<'_>, stream: StreamId, bytes: &[u8]) -> bool {
-        let letter = post.read_probe(bytes);
+    fn consumes_frame(&mut self, io: &mut ProbeIo<'_>, stream: StreamId, bytes: &[u8]) -> bool {
+        let received = io.read_probe(bytes);
         if let Some(examiner) = self.examiner.as_mut().filter(|examiner| examiner.has_line(stream)) {
-            letter.iter().for_each(|letter| examiner.note_frame(post, stream, letter));
+            received.iter().for_each(|received| examiner.note_frame(io, stream, received));
             return true;
         }
         if !self.answers.is_visit(stream) {
-            let state = letter.as_ref().and_then(|_| post.streams.open.get(&stream));
+            let state = received.as_ref().and_then(|_| io.streams.open.get(&stream));
             let first = state.filter(|state| matches!(state.phase, StreamPhase::Greeted));
             let Some(from) = first.map(|state| state.address) else { return false };
-            post.streams.open.remove(&stream);
-            self.answers.begin_visit(post, stream, from);
+            io.streams.open.remove(&stream);
+            self.answers.begin_visit(io, stream, from);
         }
-        self.answers.answer_frame(post, stream, letter.filter(|_| !post.cx.is_gone()));
+        self.answers.answer_frame(io, stream, received.filter(|_| !io.cx.is_gone()));
         true
     }
 }

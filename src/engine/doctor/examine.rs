@@ -7,7 +7,7 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::seq::SliceRandom;
 
-use super::post::{Letter, PATIENCE, Post, SHORT};
+use super::probe_io::{PROBE_TIMEOUT, ProbeIo, ReceivedProbe, SHORT};
 use crate::engine::StreamId;
 use crate::engine::api::examination::{Examination, Lead, Observed};
 use crate::engine::protocol::probe::{Connection, Probe, Question, Report};
@@ -66,63 +66,63 @@ struct Line {
 
 impl Examiner {
     /// Begins with the members. Of too many, those in doubt get up to half of the places first.
-    pub(super) fn new(post: &mut Post<'_>, beacons: bool) -> Self {
-        let listed = post.members.swim.members().filter(|(member, _)| post.members.roster.is_admitted(member.replica));
+    pub(super) fn new(io: &mut ProbeIo<'_>, beacons: bool) -> Self {
+        let listed = io.members.swim.members().filter(|(member, _)| io.members.roster.is_admitted(member.replica));
         let mut members: Vec<_> = listed.map(|(member, state)| (member.clone(), state == SwimState::Alive)).collect();
-        members.shuffle(&mut post.cx.random);
+        members.shuffle(&mut io.cx.random);
         members.sort_by_key(|(_, is_alive)| *is_alive);
         let skipped = members.len().saturating_sub(MEMBERS);
         if skipped > 0 {
             members.drain(MEMBERS / 2..MEMBERS / 2 + skipped);
         }
         let (paths, lines) = Default::default();
-        let mut examiner = Self { began: post.cx.now.instant, round: 0, beacons, skipped, paths, lines };
+        let mut examiner = Self { began: io.cx.now.instant, round: 0, beacons, skipped, paths, lines };
         for (member, _) in members {
-            examiner.follow_lead(post, member.address, Lead::Member);
+            examiner.follow_lead(io, member.address, Lead::Member);
             examiner.paths.entry(member.address).and_modify(|path| path.seen.node = Some(member.node));
         }
         examiner
     }
 
     /// Examines an address too, if there is time and room.
-    pub(super) fn follow_lead(&mut self, post: &mut Post<'_>, to: SocketAddr, lead: Lead) {
-        let has_room = self.paths.len() < PATHS && post.cx.now.instant.since(self.began) <= LAST_LEAD;
+    pub(super) fn follow_lead(&mut self, io: &mut ProbeIo<'_>, to: SocketAddr, lead: Lead) {
+        let has_room = self.paths.len() < PATHS && io.cx.now.instant.since(self.began) <= LAST_LEAD;
         let hearsay = self.paths.values().filter(|path| path.seen.lead == Lead::Hearsay).count();
-        let is_credible = lead > Lead::Hearsay || (hearsay < HEARSAY && post.transport.may_try(post.members, to));
+        let is_credible = lead > Lead::Hearsay || (hearsay < HEARSAY && io.transport.may_try(io.members, to));
         if let Some(path) = self.paths.get_mut(&to) {
             path.seen.lead = path.seen.lead.max(lead);
-        } else if has_room && is_credible && to != post.members.swim.identity().address {
+        } else if has_room && is_credible && to != io.members.swim.identity().address {
             let seen = Observed { lead, stream_out: Connection::Pending, ..Observed::default() };
-            let (number, is_proved) = (post.cx.random.random::<u64>() | 1, post.members.is_live_address(to));
+            let (number, is_proved) = (io.cx.random.random::<u64>() | 1, io.members.is_live_address(to));
             self.paths.insert(to, Path { number, is_proved, knocks: 0, answered: None, seen });
-            self.lines.insert(post.dial(to), Line { to, is_long: false, is_idle: false });
+            self.lines.insert(io.dial(to), Line { to, is_long: false, is_idle: false });
         }
     }
 
     /// Whether the examination is over. With `listens`, it takes the whole time.
     pub(super) fn is_complete(&self, now: Instant, listens: bool) -> bool {
         let all_done = !listens && self.paths.values().all(|path| path.needs_no_probe(self.beacons));
-        now.since(self.began) >= if all_done { SHORTEST } else { PATIENCE }
+        now.since(self.began) >= if all_done { SHORTEST } else { PROBE_TIMEOUT }
     }
 
-    pub(super) fn conclude(self, post: &mut Post<'_>) -> Examination {
-        self.lines.into_keys().for_each(|stream| post.hang_up(stream));
+    pub(super) fn conclude(self, io: &mut ProbeIo<'_>) -> Examination {
+        self.lines.into_keys().for_each(|stream| io.hang_up(stream));
         let paths = self.paths.into_iter().map(|(address, path)| (address, path.seen)).collect();
         Examination { paths, skipped: self.skipped, refusals: Vec::new() }
     }
 
-    pub(super) fn probe_all(&mut self, post: &mut Post<'_>) {
+    pub(super) fn probe_all(&mut self, io: &mut ProbeIo<'_>) {
         for (to, path) in self.paths.iter_mut().filter(|(_, path)| !path.needs_no_probe(self.beacons)) {
             if path.is_proved {
-                let question = path.next_question(post, false);
-                path.lengths(self.round).into_iter().for_each(|length| post.probe_datagram(*to, &question, length));
+                let question = path.next_question(io, false);
+                path.lengths(self.round).into_iter().for_each(|length| io.probe_datagram(*to, &question, length));
             } else if self.round.is_multiple_of(4) && (path.seen.lead > Lead::Hearsay || path.knocks < HEARSAY_KNOCKS) {
                 path.knocks += 1;
-                post.probe_datagram(*to, &Probe::Knock(path.number), 0);
+                io.probe_datagram(*to, &Probe::Knock(path.number), 0);
             }
             for (stream, line) in self.lines.iter_mut().filter(|(_, line)| line.to == *to && line.is_idle) {
                 line.is_idle = false;
-                post.probe_frame(*stream, *to, &path.next_question(post, true), SHORT);
+                io.probe_frame(*stream, *to, &path.next_question(io, true), SHORT);
             }
         }
         self.round += 1;
@@ -139,34 +139,34 @@ impl Examiner {
         }
     }
 
-    pub(super) fn line_dialled(&mut self, post: &mut Post<'_>, stream: StreamId, result: Connection) {
+    pub(super) fn line_dialled(&mut self, io: &mut ProbeIo<'_>, stream: StreamId, result: Connection) {
         let Some(line) = self.lines.get(&stream) else { return };
         let Some(path) = self.paths.get_mut(&line.to) else { return };
         if !line.is_long {
             path.seen.stream_out = result;
         }
         if result == Connection::Opened {
-            post.pick_up(stream);
-            post.probe_frame(stream, line.to, &path.next_question(post, !line.is_long), SHORT);
+            io.pick_up(stream);
+            io.probe_frame(stream, line.to, &path.next_question(io, !line.is_long), SHORT);
         } else {
             self.line_ended(stream);
         }
     }
 
-    pub(super) fn note_frame(&mut self, post: &mut Post<'_>, stream: StreamId, letter: &Letter) {
+    pub(super) fn note_frame(&mut self, io: &mut ProbeIo<'_>, stream: StreamId, received: &ReceivedProbe) {
         let Some(line) = self.lines.get_mut(&stream) else { return };
         let to = line.to;
         let Some(path) = self.paths.get_mut(&to) else { return };
-        match &letter.probe {
+        match &received.probe {
             Probe::Cluster(name) => {
                 (path.seen.is_foreign, path.seen.cluster) = (true, Some(name.chars().take(64).collect()));
             }
             Probe::Report(_) if line.is_long => {
-                if letter.length >= LONG_FRAME {
+                if received.length >= LONG_FRAME {
                     (path.seen.long_frame_passed, path.seen.long_frame_since) = (true, None);
                 } else if path.seen.long_frame_since.is_none() && !path.seen.long_frame_passed {
                     path.seen.long_frame_since = Some(path.seen.stream_rounds);
-                    post.probe_frame(stream, to, &path.next_question(post, false), LONG_FRAME);
+                    io.probe_frame(stream, to, &path.next_question(io, false), LONG_FRAME);
                 }
             }
             Probe::Report(report) if report.number == path.number && !line.is_idle => {
@@ -174,60 +174,58 @@ impl Examiner {
                 path.seen.stream_rounds += 1;
                 path.seen.stream_back = report.stream;
                 // The source port of a stream says nothing.
-                path.seen
-                    .seen_as
-                    .get_or_insert((report.source.ip(), post.members.swim.identity().address.port()).into());
+                path.seen.seen_as.get_or_insert((report.source.ip(), io.members.swim.identity().address.port()).into());
                 if path.seen.stream_rounds == 1 {
-                    self.lines.insert(post.dial(to), Line { to, is_long: true, is_idle: false });
+                    self.lines.insert(io.dial(to), Line { to, is_long: true, is_idle: false });
                 }
-                self.note_report(post, to, letter, report);
+                self.note_report(io, to, received, report);
             }
             _ => {}
         }
     }
 
     /// Notes an answer. Its number identifies the path, because a host may answer from another address.
-    pub(super) fn note_datagram(&mut self, post: &mut Post<'_>, number: u64, letter: &Letter) {
+    pub(super) fn note_datagram(&mut self, io: &mut ProbeIo<'_>, number: u64, received: &ReceivedProbe) {
         let Some((&to, path)) = self.paths.iter_mut().find(|(_, path)| path.number == number) else { return };
         path.is_proved = true;
-        path.seen.is_foreign |= letter.is_foreign;
-        path.seen.called_back |= matches!(letter.probe, Probe::Callback(_));
-        if let Probe::Report(report) = &letter.probe {
+        path.seen.is_foreign |= received.is_foreign;
+        path.seen.called_back |= matches!(received.probe, Probe::Callback(_));
+        if let Probe::Report(report) = &received.probe {
             let has_failed = path.seen.stream_out == Connection::Refused || self.round > EARLY_ROUNDS;
             if path.answered.is_none() && path.seen.stream_out != Connection::Opened && has_failed {
                 // The process may have started, or a cut may have healed, after the first attempt.
-                self.lines.iter().filter(|(_, line)| line.to == to).for_each(|(stream, _)| post.hang_up(*stream));
+                self.lines.iter().filter(|(_, line)| line.to == to).for_each(|(stream, _)| io.hang_up(*stream));
                 self.lines.retain(|_, line| line.to != to);
-                self.lines.insert(post.dial(to), Line { to, is_long: false, is_idle: false });
+                self.lines.insert(io.dial(to), Line { to, is_long: false, is_idle: false });
                 path.seen.stream_out = Connection::Pending;
             }
             if path.answered < Some(report.sent) {
                 path.answered = Some(report.sent);
                 path.seen.datagram_rounds += 1;
             }
-            path.seen.longest_back = path.seen.longest_back.max(letter.length);
+            path.seen.longest_back = path.seen.longest_back.max(received.length);
             path.seen.seen_as = Some(report.source);
-            self.note_report(post, to, letter, report);
+            self.note_report(io, to, received, report);
         }
     }
 
-    fn note_report(&mut self, post: &mut Post<'_>, to: SocketAddr, letter: &Letter, report: &Report) {
+    fn note_report(&mut self, io: &mut ProbeIo<'_>, to: SocketAddr, received: &ReceivedProbe, report: &Report) {
         let Some(Path { seen, is_proved, .. }) = self.paths.get_mut(&to) else { return };
-        let is_first = seen.replica.replace(letter.sender).is_none();
+        let is_first = seen.replica.replace(received.sender).is_none();
         (*is_proved, seen.node) = (true, Some(report.node.clone()));
         seen.is_alias = report.address != to;
         seen.longest_out = seen.longest_out.max(report.longest.into());
         seen.heard_beacon |= report.heard_beacon;
-        let round_trip = post.cx.now.instant.since(report.sent);
+        let round_trip = io.cx.now.instant.since(report.sent);
         if seen.clock.is_none_or(|(shortest, _)| round_trip < shortest) {
-            let middle = post.cx.now.wall_ms.saturating_sub(crate::time::span::millis(round_trip / 2));
+            let middle = io.cx.now.wall_ms.saturating_sub(crate::time::span::millis(round_trip / 2));
             seen.clock = Some((round_trip, report.wall_ms.wrapping_sub(middle).cast_signed()));
         }
         if is_first {
             if seen.is_alias {
-                self.follow_lead(post, report.address, Lead::Advertised);
+                self.follow_lead(io, report.address, Lead::Advertised);
             }
-            report.namesake.into_iter().for_each(|namesake| self.follow_lead(post, namesake, Lead::Hearsay));
+            report.name_holder.into_iter().for_each(|name_holder| self.follow_lead(io, name_holder, Lead::Hearsay));
         }
     }
 }
@@ -237,8 +235,8 @@ impl Path {
         self.seen.is_foreign || self.seen.is_alias || self.seen.is_sound(beacons)
     }
 
-    fn next_question(&self, post: &Post<'_>, call_back: bool) -> Probe {
-        let (own, sent) = (post.members.swim.identity(), post.cx.now.instant);
+    fn next_question(&self, io: &ProbeIo<'_>, call_back: bool) -> Probe {
+        let (own, sent) = (io.members.swim.identity(), io.cx.now.instant);
         Probe::Question(Question { number: self.number, sent, node: own.node.clone(), address: own.address, call_back })
     }
 

@@ -14,11 +14,11 @@
 mod answers;
 mod dispatch;
 mod examine;
-mod post;
+mod probe_io;
 mod recent;
 mod trips;
 mod witness;
 
 pub(in crate::engine) use dispatch::Doctor;
-pub(in crate::engine) use post::Post;
+pub(in crate::engine) use probe_io::ProbeIo;
 pub(in crate::engine) use witness::Witness;

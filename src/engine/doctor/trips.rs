@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 
-use super::post::{PATIENCE, Post};
+use super::probe_io::{PROBE_TIMEOUT, ProbeIo};
 use crate::engine::protocol::probe::{Leg, Probe, Trip};
 use crate::engine::{Reply, RequestId};
 use crate::id::ReplicaId;
@@ -29,31 +29,31 @@ pub(super) struct Measurement {
 }
 
 impl Trips {
-    pub(super) fn begin_trip(&mut self, post: &mut Post<'_>, request: RequestId, from: ReplicaId, to: ReplicaId) {
-        let trip = Trip { number: post.cx.random.random(), asker: post.cx.own, from, to };
-        self.0.insert(request, Measurement { trip, began: post.cx.now.instant, samples: Vec::new() });
+    pub(super) fn begin_trip(&mut self, io: &mut ProbeIo<'_>, request: RequestId, from: ReplicaId, to: ReplicaId) {
+        let trip = Trip { number: io.cx.random.random(), asker: io.cx.own, from, to };
+        self.0.insert(request, Measurement { trip, began: io.cx.now.instant, samples: Vec::new() });
     }
 
     /// Answers the requests that are complete, and starts another trip for the others.
-    pub(super) fn repeat_trips(&mut self, post: &mut Post<'_>) {
+    pub(super) fn repeat_trips(&mut self, io: &mut ProbeIo<'_>) {
         self.0.retain(|request, Measurement { began, samples, .. }| {
-            let is_over = samples.len() >= SAMPLES || post.cx.now.instant.since(*began) >= PATIENCE;
+            let is_over = samples.len() >= SAMPLES || io.cx.now.instant.since(*began) >= PROBE_TIMEOUT;
             if is_over {
-                post.cx.reply(*request, Reply::RoundTrip(samples.iter().min().copied()));
+                io.cx.reply(*request, Reply::RoundTrip(samples.iter().min().copied()));
             }
             !is_over
         });
         for trip in self.0.values().map(|measurement| measurement.trip).collect::<Vec<_>>() {
-            self.send_leg(post, trip.from, trip, Leg::Start);
+            self.send_leg(io, trip.from, trip, Leg::Start);
         }
     }
 
-    pub(super) fn leg_arrived(&mut self, post: &mut Post<'_>, trip: Trip, leg: Leg) {
-        let now = post.cx.now.instant;
+    pub(super) fn leg_arrived(&mut self, io: &mut ProbeIo<'_>, trip: Trip, leg: Leg) {
+        let now = io.cx.now.instant;
         match leg {
-            Leg::Start => self.send_leg(post, trip.to, trip, Leg::Out(now)),
-            Leg::Out(sent) => self.send_leg(post, trip.from, trip, Leg::Back(sent)),
-            Leg::Back(sent) => self.send_leg(post, trip.asker, trip, Leg::Took(now.since(sent))),
+            Leg::Start => self.send_leg(io, trip.to, trip, Leg::Out(now)),
+            Leg::Out(sent) => self.send_leg(io, trip.from, trip, Leg::Back(sent)),
+            Leg::Back(sent) => self.send_leg(io, trip.asker, trip, Leg::Took(now.since(sent))),
             Leg::Took(took) => {
                 if let Some(open) = self.0.values_mut().find(|open| open.trip == trip && open.samples.len() < SAMPLES) {
                     open.samples.push(took);
@@ -63,11 +63,11 @@ impl Trips {
     }
 
     /// Sends only to live members, whose addresses are proved.
-    fn send_leg(&mut self, post: &mut Post<'_>, to: ReplicaId, trip: Trip, leg: Leg) {
-        if to == post.cx.own {
-            self.leg_arrived(post, trip, leg);
-        } else if let Some(address) = post.members.address_of(to).filter(|at| post.members.is_live_address(*at)) {
-            post.probe_datagram(address, &Probe::Trip(trip, leg), 0);
+    fn send_leg(&mut self, io: &mut ProbeIo<'_>, to: ReplicaId, trip: Trip, leg: Leg) {
+        if to == io.cx.own {
+            self.leg_arrived(io, trip, leg);
+        } else if let Some(address) = io.members.address_of(to).filter(|at| io.members.is_live_address(*at)) {
+            io.probe_datagram(address, &Probe::Trip(trip, leg), 0);
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::post::PATIENCE;
+use super::probe_io::PROBE_TIMEOUT;
 use super::recent::{LATELY, Recent};
 use crate::engine::api::examination::Examination;
 use crate::engine::{Command, Event, Input};
@@ -12,7 +12,7 @@ use crate::time::Instant;
 use crate::wire;
 
 /// How long a second process of this node's name is reported. It usually ends, and is started again after a while.
-const NAMESAKE: Duration = Duration::from_secs(600);
+const NAME_CONFLICT: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Debug, Default)]
 pub(in crate::engine) struct Witness {
@@ -26,7 +26,7 @@ pub(in crate::engine) struct Witness {
 
 impl Witness {
     pub(in crate::engine) fn see_input(&mut self, now: Instant, input: &Input) {
-        let examines = self.asked.is_some_and(|asked| now.since(asked) <= PATIENCE);
+        let examines = self.asked.is_some_and(|asked| now.since(asked) <= PROBE_TIMEOUT);
         match input {
             Input::Command(Command::Examine { .. }) => self.asked = Some(now),
             Input::Datagram { from, bytes } if examines && wire::kind_of(bytes) == Ok(seal::kind::GREETING) => {
@@ -47,10 +47,10 @@ impl Witness {
 
     pub(in crate::engine) fn testify(&self, now: Instant, endpoint: &Endpoint, examination: &mut Examination) {
         for (address, seen) in &mut examination.paths {
-            seen.greeted = self.greeted.get(now, PATIENCE, *address).is_some();
+            seen.greeted = self.greeted.get(now, PROBE_TIMEOUT, *address).is_some();
             seen.sealed = !endpoint.keys_at(*address).is_empty();
         }
         examination.refusals.extend(self.keys.within(now, LATELY).map(|(_, event)| event.clone()));
-        examination.refusals.extend(self.names.within(now, NAMESAKE).map(|(_, event)| event.clone()));
+        examination.refusals.extend(self.names.within(now, NAME_CONFLICT).map(|(_, event)| event.clone()));
     }
 }

@@ -57,7 +57,7 @@ pub(in crate::engine) struct Report {
     /// The stream back to the doctor.
     pub(in crate::engine) stream: Connection,
     /// The address of the member that holds the name in the question.
-    pub(in crate::engine) namesake: Option<SocketAddr>,
+    pub(in crate::engine) name_holder: Option<SocketAddr>,
 }
 
 /// The result of an attempt to open a stream.

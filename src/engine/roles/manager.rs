@@ -23,7 +23,7 @@ use crate::engine::{Blocker, MemberLag, Pulse, RoleLag, RoleStatus, Timing};
 use crate::id::ReplicaId;
 use crate::roles::{Affected, ClaimState, InstanceId, Permit, RoleSpec, Supervisor};
 use crate::sabotage::{Rule, is_broken};
-use crate::store::{Key, Row, TableName};
+use crate::store::{Row, RowKey, TableName};
 use crate::time::{Instant, Now};
 
 /// With more roles than this, changes are processed in batches.
@@ -174,13 +174,13 @@ impl RoleManager {
     }
 
     /// This row of the table of roles changed.
-    pub(in crate::engine) fn note_row(&mut self, table: &TableName, key: &Key) {
+    pub(in crate::engine) fn note_row(&mut self, table: &TableName, key: &RowKey) {
         self.system.note(table, key);
         self.invalidate_roles();
     }
 
     /// This row of the table of tokens changed.
-    pub(in crate::engine) fn note_tokens(&mut self, table: &TableName, key: &Key) {
+    pub(in crate::engine) fn note_tokens(&mut self, table: &TableName, key: &RowKey) {
         self.system.note(table, key);
         self.stale = self.stale.max(StaleParts::Agreement);
     }

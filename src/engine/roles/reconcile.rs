@@ -11,7 +11,7 @@ use crate::engine::timers::Timer;
 use crate::engine::{Event, Output, Pulse, StopReason};
 use crate::id::ReplicaId;
 use crate::roles::{Claim, ClaimState, InstanceId, RoleReport, SupervisorInput, SupervisorOutput};
-use crate::store::{Key, TableName, owner_key};
+use crate::store::{RowKey, TableName, owner_key};
 use crate::wire;
 
 impl RoleManager {
@@ -43,7 +43,7 @@ impl RoleManager {
 
     /// Writes a row of this node's own into a system table. Returns whether the store took it.
     pub(in crate::engine) fn put_own(&mut self, cx: &mut Context, table: TableName, name: &[u8], value: &[u8]) -> bool {
-        self.system.note(&table, &Key::from(owner_key(cx.own, name)));
+        self.system.note(&table, &RowKey::from(owner_key(cx.own, name)));
         let taken = cx.store.put_own(cx.now, &table, name, value).is_ok();
         cx.stats.own_writes_refused += u64::from(!taken);
         taken
@@ -164,7 +164,7 @@ impl RoleManager {
         match claim {
             Some(claim) => drop(self.put_own(cx, table, role.as_bytes(), &wire::encode(claim))),
             None => {
-                self.system.note(&table, &Key::from(owner_key(cx.own, role.as_bytes())));
+                self.system.note(&table, &RowKey::from(owner_key(cx.own, role.as_bytes())));
                 if cx.store.remove_own(cx.now, &table, role.as_bytes()).is_err() {
                     cx.stats.own_writes_refused += 1;
                 }

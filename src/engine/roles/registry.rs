@@ -13,7 +13,7 @@ use crate::engine::roles::RoleManager;
 use crate::engine::{Denial, Event};
 use crate::roles::{Affected, Outranked, RoleChange, RoleOrigin, RoleSpec, RoleSpecError};
 use crate::sabotage::{Rule, is_broken};
-use crate::store::Key;
+use crate::store::RowKey;
 use crate::wire;
 
 /// The roles that this node declares.
@@ -21,7 +21,7 @@ use crate::wire;
 pub(in crate::engine) struct Registry {
     declared: BTreeMap<String, DeclaredRole>,
     /// Rows that were superfluous at the last check.
-    superfluous: BTreeSet<Key>,
+    superfluous: BTreeSet<RowKey>,
 }
 
 /// A role as this node declares it.
@@ -34,7 +34,7 @@ struct DeclaredRole {
 
 impl DeclaredRole {
     /// Compares the declaration with the row that stands. Returns what to report, and whether the role stays declared.
-    fn look(&mut self, rows: &RoleRows, name: &str) -> (Option<Finding>, bool) {
+    fn look(&mut self, rows: &RoleRows, name: &str) -> (Option<SpecDifference>, bool) {
         let Self { spec, seen } = self;
         let Some(((revision, origin), row)) = rows.standing(name) else {
             // No row stands. If a spec was seen before, a removal was dropped
@@ -42,7 +42,7 @@ impl DeclaredRole {
             return (None, seen.is_none());
         };
         let Some(stands) = &row.spec else {
-            return (Some(Finding::Removed { revision, declared: Box::new(spec.clone()) }), false);
+            return (Some(SpecDifference::Removed { revision, declared: Box::new(spec.clone()) }), false);
         };
         if seen.as_ref() == Some(stands) {
             return (None, true);
@@ -50,7 +50,7 @@ impl DeclaredRole {
         *seen = Some(stands.clone());
         let differs = || {
             let (standing, declared) = (Box::new(stands.clone()), Box::new(spec.clone()));
-            Finding::Differs { standing, origin, declared }
+            SpecDifference::Differs { standing, origin, declared }
         };
         ((stands != spec).then(differs), true)
     }
@@ -58,7 +58,7 @@ impl DeclaredRole {
 
 /// The result of comparing a declaration with the row that stands.
 #[derive(PartialEq, Eq, Debug)]
-enum Finding {
+enum SpecDifference {
     /// A different spec stands.
     Differs { standing: Box<RoleSpec>, origin: RoleOrigin, declared: Box<RoleSpec> },
     /// The role was removed, in this revision.
@@ -79,7 +79,7 @@ impl Registry {
 
     /// Compares the declared roles with the rows that stand. Finds
     /// each change once. A removed role is no longer declared.
-    fn look(&mut self, rows: &RoleRows, affected: &Affected) -> Vec<Finding> {
+    fn look(&mut self, rows: &RoleRows, affected: &Affected) -> Vec<SpecDifference> {
         let mut findings = Vec::new();
         let mut look = |name: &String, declared: &mut DeclaredRole| {
             let (finding, keeps) = declared.look(rows, name);
@@ -124,10 +124,10 @@ impl RoleManager {
         }
         for finding in self.registry.look(self.system.roles(), affected) {
             cx.event(match finding {
-                Finding::Differs { standing, origin, declared } => {
+                SpecDifference::Differs { standing, origin, declared } => {
                     Event::RoleSpecDiffers { role: standing.name.clone(), standing, origin, declared }
                 }
-                Finding::Removed { revision, declared } => {
+                SpecDifference::Removed { revision, declared } => {
                     Event::RoleRemoved { role: declared.name.clone(), revision, declared }
                 }
             });

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::roles::{RoleOrigin, RoleSpec};
 use crate::sabotage::{Rule, is_broken};
-use crate::store::Key;
+use crate::store::RowKey;
 use crate::time::Stamp;
 use crate::wire;
 
@@ -100,7 +100,7 @@ impl RoleRows {
     }
 
     /// The keys of superfluous rows: removals above [`MAX_REMOVALS`] and, if all members agree, outranked rows.
-    pub(in crate::engine) fn superfluous(&self, all_agree: bool) -> BTreeSet<Key> {
+    pub(in crate::engine) fn superfluous(&self, all_agree: bool) -> BTreeSet<RowKey> {
         let mut keys = BTreeSet::new();
         let mut removals = Vec::new();
         for (role, standing, row) in self.all() {
@@ -118,11 +118,11 @@ impl RoleRows {
 }
 
 /// The key of a row.
-pub(in crate::engine) fn key(role: &str, (revision, origin): RoleRank) -> Key {
+pub(in crate::engine) fn key(role: &str, (revision, origin): RoleRank) -> RowKey {
     let mut key = role.as_bytes().to_vec();
     key.extend(revision.to_be_bytes());
     key.push(u8::from(origin == RoleOrigin::RunTime));
-    Key::from(key.as_slice())
+    RowKey::from(key.as_slice())
 }
 
 pub(in crate::engine) fn split_key(key: &[u8]) -> Option<(String, RoleRank)> {

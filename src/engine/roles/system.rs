@@ -11,7 +11,7 @@ use crate::engine::role_rows::{self, RoleRows};
 use crate::id::ReplicaId;
 use crate::roles::{Affected, Claim, FencingToken, Given, InstanceId, is_plausible, split_token_key};
 use crate::signals;
-use crate::store::{Key, Store, TableName, split_owner_key};
+use crate::store::{RowKey, Store, TableName, split_owner_key};
 use crate::time::Now;
 use crate::wire;
 
@@ -70,7 +70,7 @@ struct SystemRows {
 
 /// What has to be read again.
 enum StaleTables {
-    Rows(BTreeSet<(TableName, Key)>),
+    Rows(BTreeSet<(TableName, RowKey)>),
     All,
 }
 
@@ -95,7 +95,7 @@ impl System {
     }
 
     /// This row may have changed.
-    pub(in crate::engine) fn note(&mut self, table: &TableName, key: &Key) {
+    pub(in crate::engine) fn note(&mut self, table: &TableName, key: &RowKey) {
         if let StaleTables::Rows(rows) = &mut self.stale {
             rows.insert((table.clone(), key.clone()));
         }
@@ -216,7 +216,7 @@ impl System {
 }
 
 impl Touched {
-    fn note(&mut self, tables: &SystemTables, table: &TableName, key: &Key) {
+    fn note(&mut self, tables: &SystemTables, table: &TableName, key: &RowKey) {
         if *table == tables.tokens {
             split_token_key(key).into_iter().for_each(|(role, _)| self.tokens.add(role));
         } else if *table == tables.roles {
@@ -246,7 +246,7 @@ impl SystemRows {
         &mut self,
         tables: &SystemTables,
         table: &TableName,
-        key: &Key,
+        key: &RowKey,
         value: Option<&[u8]>,
         see: &mut impl FnMut(&str, FencingToken, InstanceId),
     ) {

@@ -7,7 +7,7 @@ use crate::engine::context::Context;
 use crate::engine::roles::RoleManager;
 use crate::roles::{ENDED, FencingToken, InstanceId, TOKEN_MEMORY, token_key};
 use crate::sabotage::{Rule, is_broken};
-use crate::store::Key;
+use crate::store::RowKey;
 use crate::time::Stamp;
 use crate::wire;
 
@@ -32,7 +32,7 @@ impl RoleManager {
         let key = token_key(role, token);
         let wrote = cx.store.put(cx.now, &table, &key, &wire::encode(&started)).is_ok();
         cx.stats.own_writes_refused += u64::from(!wrote);
-        self.note_tokens(&table, &Key::from(key));
+        self.note_tokens(&table, &RowKey::from(key));
     }
 
     /// Removes the tokens below that of an ended instance, once the view has converged. All tokens
@@ -119,7 +119,7 @@ impl RoleManager {
         let key = token_key(role, token);
         let removed = cx.store.remove(cx.now, &table, &key).is_ok();
         cx.stats.own_writes_refused += u64::from(!removed);
-        self.note_tokens(&table, &Key::from(key));
+        self.note_tokens(&table, &RowKey::from(key));
     }
 }
 

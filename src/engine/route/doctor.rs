@@ -1,6 +1,6 @@
 //! Passes inputs to the doctor, also in a process that is no node.
 
-use crate::engine::doctor::Post;
+use crate::engine::doctor::ProbeIo;
 use crate::engine::{Engine, Input, Output};
 use crate::time::{Instant, Now};
 
@@ -8,7 +8,7 @@ impl Engine {
     /// Shows an input to the doctor. Returns whether no other part needs it.
     pub(in crate::engine) fn is_for_doctor(&mut self, input: &Input) -> bool {
         let Self { cx, members, transport, streams, doctor, .. } = self;
-        doctor.consumes(&mut Post { cx, members, transport, streams }, input)
+        doctor.consumes(&mut ProbeIo { cx, members, transport, streams }, input)
     }
 }
 

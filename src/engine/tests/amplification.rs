@@ -284,7 +284,7 @@ fn the_longest_report_fits_the_shortest_question() {
     let mut engine = Engine::new(NOW, EngineConfig::new("parking", own, Timing::local(), 1), store());
     let bytes = datagram(kind::DOCTOR, OUTSIDER, &padded(&question(), 256));
     engine.handle(NOW, Input::Datagram { from: address, bytes });
-    // The padding leaves room for the address of a namesake, and for any time.
+    // The padding leaves room for the address of the holder of a name, and for any time.
     let Some(Output::Datagram { bytes, .. }) = engine.cx.put_outs().pop() else { panic!("no report") };
     assert!(bytes.len() == 256 && bytes.ends_with(&[0; 32]), "{bytes:?}");
 }

@@ -29,7 +29,7 @@ fn empty(replica: u64) -> Arc<Store> {
 }
 
 /// The expected result: for each key the greatest (rank, stamp, dot), folded over a plain list.
-fn oracle(rows: &[Row]) -> BTreeMap<(TableName, Key), Value> {
+fn oracle(rows: &[Row]) -> BTreeMap<(TableName, RowKey), Value> {
     let mut winners = BTreeMap::new();
     for Row { table, key, entry, .. } in rows {
         let order = (entry.rank_time, entry.rank_author, entry.value.is_none(), entry.stamp, entry.dot);

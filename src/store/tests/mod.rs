@@ -76,7 +76,7 @@ pub(super) fn rows(store: &Arc<Store>) -> Vec<Row> {
     std::iter::from_fn(|| serving.next_rows(usize::MAX)).flatten().collect()
 }
 
-pub(super) fn live(store: &Arc<Store>) -> BTreeMap<(TableName, Key), Value> {
+pub(super) fn live(store: &Arc<Store>) -> BTreeMap<(TableName, RowKey), Value> {
     let rows = rows(store).into_iter();
     rows.filter_map(|row| Some(((row.table, row.key), row.entry.value?))).collect()
 }

@@ -8,7 +8,7 @@ use super::look::{Look, lags, list};
 use crate::crdt::Value;
 use crate::engine::RoleStatus;
 use crate::roles::ClaimState;
-use crate::store::{Key, TableName};
+use crate::store::{RowKey, TableName};
 use crate::typed::decode_key;
 
 /// Maximum number of rows shown for each table. The others are counted.
@@ -122,10 +122,10 @@ fn hosts(role: &RoleStatus) -> String {
 
 /// Describes the rows of one table that differ between nodes.
 fn table(looks: &[Look], name: &TableName) -> Vec<String> {
-    let copies: Vec<BTreeMap<Key, Value>> = looks.iter().map(|look| rows(look, name)).collect();
-    let keys: BTreeSet<&Key> = copies.iter().flat_map(BTreeMap::keys).collect();
-    let differs = |key: &&Key| copies.iter().any(|copy| copy.get(*key) != copies[0].get(*key));
-    let differ: Vec<&Key> = keys.into_iter().filter(differs).collect();
+    let copies: Vec<BTreeMap<RowKey, Value>> = looks.iter().map(|look| rows(look, name)).collect();
+    let keys: BTreeSet<&RowKey> = copies.iter().flat_map(BTreeMap::keys).collect();
+    let differs = |key: &&RowKey| copies.iter().any(|copy| copy.get(*key) != copies[0].get(*key));
+    let differ: Vec<&RowKey> = keys.into_iter().filter(differs).collect();
     if differ.is_empty() {
         return Vec::new();
     }
@@ -152,7 +152,7 @@ fn table(looks: &[Look], name: &TableName) -> Vec<String> {
 }
 
 /// The rows of a table. Checks first that the table exists, because access to a missing table creates it.
-fn rows(look: &Look, name: &TableName) -> BTreeMap<Key, Value> {
+fn rows(look: &Look, name: &TableName) -> BTreeMap<RowKey, Value> {
     let there = look.store.tables().contains(name);
     if there { look.store.table(name).snapshot().iter().collect() } else { BTreeMap::new() }
 }

@@ -175,10 +175,10 @@ impl TestCluster {
     /// applies to packets sent after it was added.
     ///
     /// ```
-    /// # use unisono::testkit::{Rule, TestCluster};
+    /// # use unisono::testkit::{NetworkRule, TestCluster};
     /// # TestCluster::run(1, |cluster| async move {
     /// # let _nodes = cluster.start_all(["larry", "gary"], |builder| builder).await.unwrap();
-    /// let lossy = cluster.network().add(Rule::loss(0.2).from(&[cluster.index("larry")]));
+    /// let lossy = cluster.network().add(NetworkRule::loss(0.2).from(&[cluster.index("larry")]));
     /// cluster.assert_converged().await;
     /// drop(lossy);
     /// # });

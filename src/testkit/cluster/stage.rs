@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::application::Application;
 use crate::cluster::Cluster;
-use crate::cluster::start::{SimulatedHost, StartPlan};
+use crate::cluster::start::{PlanRunner, StartPlan};
 use crate::driver::clock::SimulatedWall;
 use crate::driver::{Clock, WatchSender};
 use crate::testkit::simulation::WALL_START_MS;
@@ -160,7 +160,7 @@ pub(super) struct Berth {
     pub(super) node: String,
 }
 
-impl SimulatedHost for Berth {
+impl PlanRunner for Berth {
     fn node(&self) -> &str {
         &self.node
     }

@@ -39,14 +39,14 @@ mod survivor;
 use std::time::Duration;
 
 use super::trial::facts::Facts;
-use super::trial::story::{Story, Written};
+use super::trial::story::{WriteHistory, Written};
 use super::{NodeIndex, Simulation};
 
 /// The data that an invariant can read.
 #[derive(Clone, Copy)]
 pub(crate) struct ObservedCluster<'a> {
     pub(crate) simulation: &'a Simulation,
-    pub(crate) story: &'a Story,
+    pub(crate) story: &'a WriteHistory,
     pub(crate) facts: &'a Facts,
 }
 

@@ -2,7 +2,7 @@
 //! each one ends when its guard is dropped.
 //!
 //! ```text
-//!   test ── add(Rule) ─▶ Network ─▶ RuleGuard ── dropped ──▶ the rule ends
+//!   test ── add(NetworkRule) ─▶ Network ─▶ RuleGuard ── dropped ──▶ the rule ends
 //!                           ▲
 //!   simulation ── packet ───┘    a datagram, a frame, an attempt to open a stream, or a beacon
 //! ```
@@ -21,7 +21,7 @@ use rand::RngExt;
 use rand::rngs::SmallRng;
 
 pub use guard::RuleGuard;
-pub use rule::{Delay, Rule};
+pub use rule::{Delay, NetworkRule};
 
 use self::rule::Effect;
 use super::host::NodeIndex;
@@ -34,7 +34,7 @@ pub struct Network(Arc<Mutex<ActiveRules>>);
 #[derive(Debug)]
 struct ActiveRules {
     /// By number, in the order in which they were added.
-    rules: BTreeMap<u64, Rule>,
+    rules: BTreeMap<u64, NetworkRule>,
     /// The last number given to a rule.
     last: u64,
     /// Counts the changes of the rules.
@@ -98,7 +98,7 @@ const RETRANSMIT: Duration = Duration::from_millis(200);
 
 impl Network {
     /// Adds a rule. It applies to packets sent from now on, until its guard is dropped.
-    pub fn add(&self, rule: Rule) -> RuleGuard {
+    pub fn add(&self, rule: NetworkRule) -> RuleGuard {
         let mut rules = self.lock();
         rules.last += 1;
         rules.version += 1;
@@ -110,17 +110,17 @@ impl Network {
 
     /// Silently drops all packets between the two sides. Nodes on neither side reach both.
     pub fn cut(&self, one: &[NodeIndex], other: &[NodeIndex]) -> RuleGuard {
-        self.add(Rule::cut().between(one, other))
+        self.add(NetworkRule::cut().between(one, other))
     }
 
     /// Silently drops all packets in one direction. The other direction stays open.
     pub fn cut_one_way(&self, from: &[NodeIndex], to: &[NodeIndex]) -> RuleGuard {
-        self.add(Rule::cut().from(from).to(to))
+        self.add(NetworkRule::cut().from(from).to(to))
     }
 
     /// Rejects all packets between the two sides, as a firewall can do.
     pub fn reject(&self, one: &[NodeIndex], other: &[NodeIndex]) -> RuleGuard {
-        self.add(Rule::rejection().between(one, other))
+        self.add(NetworkRule::rejection().between(one, other))
     }
 
     /// Ends all rules, even if their guards still exist.
@@ -207,7 +207,7 @@ impl Network {
 
     /// Whether a beacon from one node reaches the other.
     pub(super) fn hears_beacons(&self, from: NodeIndex, to: NodeIndex) -> bool {
-        let deaf = |rule: &Rule| {
+        let deaf = |rule: &NetworkRule| {
             matches!(rule.effect, Effect::Cut | Effect::Rejection | Effect::NoBroadcast | Effect::NoDatagrams)
         };
         !self.lock().applying(from, to).any(deaf)
@@ -270,7 +270,7 @@ impl Network {
 }
 
 impl ActiveRules {
-    fn applying(&self, from: NodeIndex, to: NodeIndex) -> impl Iterator<Item = &Rule> {
+    fn applying(&self, from: NodeIndex, to: NodeIndex) -> impl Iterator<Item = &NetworkRule> {
         self.rules.values().filter(move |rule| rule.applies(from, to))
     }
 

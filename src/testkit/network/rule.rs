@@ -14,19 +14,19 @@ use super::super::host::NodeIndex;
 ///
 /// ```
 /// use std::time::Duration;
-/// use unisono::testkit::{Delay, NodeOptions, Rule, Simulation};
+/// use unisono::testkit::{Delay, NodeOptions, NetworkRule, Simulation};
 ///
 /// let mut simulation = Simulation::new(1);
 /// let [larry, gary] = [simulation.add(NodeOptions::named("larry")), simulation.add(NodeOptions::named("gary"))];
 /// let network = simulation.network();
-/// let lossy = network.add(Rule::loss(0.2));
-/// let slow = network.add(Rule::delay(Delay::Exponential { mean: Duration::from_millis(20) }).from(&[larry]));
+/// let lossy = network.add(NetworkRule::loss(0.2));
+/// let slow = network.add(NetworkRule::delay(Delay::Exponential { mean: Duration::from_millis(20) }).from(&[larry]));
 /// simulation.run_until(Duration::from_secs(20), Simulation::all_converged).unwrap();
 /// drop((lossy, slow));
 /// # let _ = gary;
 /// ```
 #[derive(Clone, Debug)]
-pub struct Rule {
+pub struct NetworkRule {
     pub(super) effect: Effect,
     links: RuleScope,
 }
@@ -104,7 +104,7 @@ struct RuleScope {
     both_ways: bool,
 }
 
-impl Rule {
+impl NetworkRule {
     fn new(effect: Effect) -> Self {
         Self { effect, links: RuleScope::default() }
     }

@@ -63,11 +63,11 @@ fn a_node_on_neither_side_of_a_cut_reaches_both() {
 #[test]
 fn loss_and_duplication_match_their_shares() {
     let network = Network::default();
-    let loss = network.add(Rule::loss(0.3));
+    let loss = network.add(NetworkRule::loss(0.3));
     let lost = 10_000 - arriving(&network, 10_000).len();
     assert!((2_800..3_200).contains(&lost), "{lost}");
     loss.heal();
-    let _copies = network.add(Rule::duplication(0.3));
+    let _copies = network.add(NetworkRule::duplication(0.3));
     let copies = arriving(&network, 10_000).len() - 10_000;
     assert!((2_800..3_200).contains(&copies), "{copies}");
 }
@@ -75,10 +75,10 @@ fn loss_and_duplication_match_their_shares() {
 #[test]
 fn delays_add_up_and_flips_are_counted() {
     let network = Network::default();
-    let _one = network.add(Rule::delay(Delay::Fixed(Duration::from_millis(3))));
-    let _other = network.add(Rule::delay(Delay::Exponential { mean: Duration::from_millis(20) }));
-    let _late = network.add(Rule::reordering(0.5, Duration::from_millis(50)));
-    let _flips = network.add(Rule::flips(0.5));
+    let _one = network.add(NetworkRule::delay(Delay::Fixed(Duration::from_millis(3))));
+    let _other = network.add(NetworkRule::delay(Delay::Exponential { mean: Duration::from_millis(20) }));
+    let _late = network.add(NetworkRule::reordering(0.5, Duration::from_millis(50)));
+    let _flips = network.add(NetworkRule::flips(0.5));
     let copies = arriving(&network, 10_000);
     let mean = copies.iter().map(|copy| copy.after).sum::<Duration>() / 10_000;
     // In milliseconds: 0.3 base delay, 3 fixed, 20 exponential, and 25 on average for half of the packets.
@@ -90,7 +90,7 @@ fn delays_add_up_and_flips_are_counted() {
 #[test]
 fn a_slow_link_delays_bytes_and_drops_excess_datagrams() {
     let network = Network::default();
-    let _slow = network.add(Rule::slow(100_000, 1_000).from(&[A]));
+    let _slow = network.add(NetworkRule::slow(100_000, 1_000).from(&[A]));
     let copies = arriving(&network, 100);
     // 100 bytes take 1 ms. One datagram is being sent, and ten more fit the queue.
     assert_eq!(copies.len(), 11);
@@ -105,7 +105,7 @@ fn a_slow_link_delays_bytes_and_drops_excess_datagrams() {
 #[test]
 fn no_broadcast_drops_only_beacons() {
     let network = Network::default();
-    let _domain = network.add(Rule::no_broadcast().between(&[A], &[B]));
+    let _domain = network.add(NetworkRule::no_broadcast().between(&[A], &[B]));
     assert!(!network.hears_beacons(B, A) && network.hears_beacons(A, C));
     assert_eq!(network.way(Carrier::Datagrams, A, B), Way::Open);
 }
@@ -116,10 +116,10 @@ fn one_carrier_fails_without_the_other() {
     let ways = |network: &Network| {
         [Carrier::Datagrams, Carrier::Streams].map(|carrier| (network.way(carrier, A, B), network.hears_beacons(A, B)))
     };
-    let no_datagrams = network.add(Rule::no_datagrams());
+    let no_datagrams = network.add(NetworkRule::no_datagrams());
     assert_eq!(ways(&network), [(Way::Silent, false), (Way::Open, false)]);
     no_datagrams.heal();
-    let _no_streams = network.add(Rule::no_streams().from(&[A]));
+    let _no_streams = network.add(NetworkRule::no_streams().from(&[A]));
     assert_eq!(ways(&network), [(Way::Open, true), (Way::Silent, true)]);
     assert_eq!(network.way(Carrier::Streams, B, A), Way::Open);
 }
@@ -127,13 +127,13 @@ fn one_carrier_fails_without_the_other() {
 #[test]
 fn streams_to_one_node_are_refused_or_unanswered_or_reset() {
     let network = Network::default();
-    let unanswered = network.add(Rule::streams_unanswered().to(&[B]));
+    let unanswered = network.add(NetworkRule::streams_unanswered().to(&[B]));
     assert_eq!((network.opening(A, B), network.opening(B, A)), (Opening::Unanswered, Opening::Accepted));
-    let refused = network.add(Rule::streams_refused().to(&[B]));
+    let refused = network.add(NetworkRule::streams_refused().to(&[B]));
     assert_eq!((network.opening(A, B), network.way(Carrier::Streams, A, B)), (Opening::Refused, Way::Open));
     drop((unanswered, refused));
     assert_eq!(network.opening(A, B), Opening::Accepted);
-    let _resets = network.add(Rule::resets(0.2));
+    let _resets = network.add(NetworkRule::resets(0.2));
     let mut random = random();
     let resets = (0..10_000).filter(|_| network.is_reset(&mut random, A, B)).count();
     assert!((1_800..2_200).contains(&resets), "{resets}");
@@ -142,7 +142,7 @@ fn streams_to_one_node_are_refused_or_unanswered_or_reset() {
 #[test]
 fn datagrams_above_the_size_limit_are_dropped() {
     let network = Network::default();
-    let _path = network.add(Rule::largest_datagram(1_200).to(&[B]));
+    let _path = network.add(NetworkRule::largest_datagram(1_200).to(&[B]));
     let mut random = random();
     let mut arrives = |to, bytes| network.copies(&mut random, Instant::ZERO, Link { from: A, to }, bytes).len();
     assert_eq!((arrives(B, 1_200), arrives(B, 1_201), arrives(C, 1_201)), (1, 0, 1));

@@ -35,7 +35,7 @@ use self::tasks::Turn;
 pub use self::wiretap::Captured;
 use super::host::{NodeIndex, NodeOptions, SimulatedHost};
 use super::network::{Carrier, Network, Way};
-use super::trace::{Recorder, Trace, TraceStep};
+use super::trace::{Trace, TraceRecorder, TraceStep};
 use crate::engine::Input;
 use crate::id::NodeId;
 use crate::roles::InstanceId;
@@ -111,7 +111,7 @@ pub struct Simulation {
     trace_hash: u64,
     /// How many fencing tokens the nodes gave to their tasks.
     tokens_given: u64,
-    recorder: Option<Recorder>,
+    recorder: Option<TraceRecorder>,
     account: Option<Sent>,
     /// The number of bytes in datagrams to each address at which there is no host.
     astray: BTreeMap<SocketAddr, u64>,
@@ -184,12 +184,12 @@ impl Simulation {
     /// If a node was added before.
     pub fn record(&mut self) {
         assert!(self.hosts.is_empty(), "a trace begins before the first node");
-        self.recorder = Some(Recorder::new(self.seed));
+        self.recorder = Some(TraceRecorder::new(self.seed));
     }
 
     /// Ends the recording and returns it.
     pub fn take_trace(&mut self) -> Option<Trace> {
-        self.recorder.take().map(Recorder::finish)
+        self.recorder.take().map(TraceRecorder::finish)
     }
 
     /// Starts to count the datagrams of all nodes, by kind.

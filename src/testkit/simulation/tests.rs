@@ -44,7 +44,7 @@ fn packets_under_way_reach_the_next_process_of_a_host() {
         simulation.input(larry.0, SECOND, Input::Unreachable { to: from });
         simulation.network().cut(&[larry], &[gary]).keep();
         fault(&mut simulation, larry);
-        simulation.recorder = Some(Recorder::new(1));
+        simulation.recorder = Some(TraceRecorder::new(1));
         simulation.run_for(2 * SECOND);
         let inputs = simulation.take_trace().unwrap().records.into_iter().filter(|record| record.host == larry);
         let heard = |record: TraceEntry| match record.step {

@@ -115,9 +115,9 @@ impl fmt::Display for TraceEntry {
 
 /// Records the steps of a simulation.
 #[derive(Debug)]
-pub(super) struct Recorder(Trace);
+pub(super) struct TraceRecorder(Trace);
 
-impl Recorder {
+impl TraceRecorder {
     pub(super) fn new(seed: u64) -> Self {
         Self(Trace { seed, records: Vec::new() })
     }

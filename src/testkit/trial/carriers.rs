@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::super::rng::Rng;
 use super::Course;
 use super::rules::RulesInForce;
-use crate::testkit::{NodeIndex, Rule};
+use crate::testkit::{NetworkRule, NodeIndex};
 
 /// The current faults of single transports.
 #[derive(Debug)]
@@ -40,18 +40,18 @@ impl Carriers {
     }
 
     /// A random rule for these nodes, split in this order, and whether it is harsh.
-    fn draw(&mut self, nodes: &[NodeIndex]) -> (Rule, bool) {
+    fn draw(&mut self, nodes: &[NodeIndex]) -> (NetworkRule, bool) {
         let at = self.rng.between(1, nodes.len() - 1);
         let (one, other) = nodes.split_at(at);
         match self.rng.below(8) {
-            0 => (Rule::no_streams().between(one, other), false),
-            1 => (Rule::no_streams().from(one).to(other), false),
-            2 => (Rule::no_datagrams().between(one, other), true),
-            3 | 4 => (Rule::streams_unanswered().to(one), false),
+            0 => (NetworkRule::no_streams().between(one, other), false),
+            1 => (NetworkRule::no_streams().from(one).to(other), false),
+            2 => (NetworkRule::no_datagrams().between(one, other), true),
+            3 | 4 => (NetworkRule::streams_unanswered().to(one), false),
             // Harsh, because two watchers are refused if the node's streams broke before, as if its process were gone.
-            5 => (Rule::streams_refused().to(one), true),
-            6 => (Rule::resets(*self.rng.pick(&[0.01, 0.05, 0.3, 1.0])).from(one), false),
-            _ => (Rule::largest_datagram(*self.rng.pick(&[300, 600, 1_200, 1_399])).between(one, other), true),
+            5 => (NetworkRule::streams_refused().to(one), true),
+            6 => (NetworkRule::resets(*self.rng.pick(&[0.01, 0.05, 0.3, 1.0])).from(one), false),
+            _ => (NetworkRule::largest_datagram(*self.rng.pick(&[300, 600, 1_200, 1_399])).between(one, other), true),
         }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::settled::{Component, Pair, Settled};
+use super::settled::{Component, Settled, SettledPair};
 use super::{Course, LOOK};
 use crate::engine::Event;
 use crate::id::ReplicaId;
@@ -117,7 +117,7 @@ impl Course {
                     let on_the_way = before.uneven && first_met().any(|met| met.was_calm);
                     let first = first_met().map(|met| met.at).min();
                     let calm = on_the_way || first.is_none_or(|first| may_be_calm(first, now));
-                    self.facts.pairs.push(Pair { before, after: Arc::clone(&after), lost, calm });
+                    self.facts.pairs.push(SettledPair { before, after: Arc::clone(&after), lost, calm });
                 }
             }
             for node in &component.nodes {

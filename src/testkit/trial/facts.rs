@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::plan::Plan;
-use super::settled::{Component, Pair};
+use super::settled::{Component, SettledPair};
 use crate::roles::RoleSpec;
 use crate::testkit::NodeIndex;
 
@@ -52,7 +52,7 @@ pub(crate) struct Facts {
     /// The converged components.
     pub(crate) components: Vec<Component>,
     /// Components that settled at this look, with their states before and now.
-    pub(crate) pairs: Vec<Pair>,
+    pub(crate) pairs: Vec<SettledPair>,
     /// Total number of such pairs: with one member lost in between, and with none.
     pub(crate) pairs_seen: (u64, u64),
     /// How many processes were started.

@@ -8,7 +8,7 @@ use super::{BrokenInvariant, Course, Habits, TIMEOUT};
 use crate::engine::Engine;
 use crate::roles::RoleSpec;
 use crate::testkit::skew::Skew;
-use crate::testkit::{Delay, NodeIndex, Rule, Simulation};
+use crate::testkit::{Delay, NetworkRule, NodeIndex, Simulation};
 
 /// The current faults.
 #[derive(Debug, Default)]
@@ -242,7 +242,7 @@ impl Course {
         }
     }
 
-    pub(super) fn hurt_by(&mut self, what: &str, rule: Rule, harsh: bool) {
+    pub(super) fn hurt_by(&mut self, what: &str, rule: NetworkRule, harsh: bool) {
         let guard = self.simulation.network().add(rule.clone());
         self.say(format_args!("{guard:?}: {what}"));
         self.harm.rules.add(guard, rule, harsh);
@@ -262,26 +262,26 @@ impl Course {
         let ms = |ms: usize| Duration::from_millis(ms as u64);
         let rng = &mut self.rng;
         let (rule, harsh) = match action {
-            Action::Cut => (Rule::cut().between(one, other), true),
-            Action::CutOneWay => (Rule::cut().from(one).to(other), true),
+            Action::Cut => (NetworkRule::cut().between(one, other), true),
+            Action::CutOneWay => (NetworkRule::cut().from(one).to(other), true),
             // The last node reaches both sides, which do not reach each other.
-            Action::Bridge => (Rule::cut().between(one, &other[..other.len() - 1]), true),
-            Action::Reject => (Rule::rejection().between(&one[..1], &other[..1]), true),
-            Action::Mute => (Rule::no_broadcast().between(one, other), false),
-            Action::Slow => (Rule::slow(*rng.pick(&[20_000, 200_000, 2_000_000]), 20_000).from(one), true),
-            Action::Loss => (Rule::loss(share(rng, if gentle { 3 } else { 40 })), !gentle),
-            Action::Duplicate => (Rule::duplication(share(rng, 30)), false),
-            Action::Reorder => (Rule::reordering(share(rng, 30), ms(if gentle { 10 } else { 200 })), !gentle),
-            Action::Delay if gentle => (Rule::delay(Delay::Uniform(ms(0), ms(rng.between(1, 5)))), false),
+            Action::Bridge => (NetworkRule::cut().between(one, &other[..other.len() - 1]), true),
+            Action::Reject => (NetworkRule::rejection().between(&one[..1], &other[..1]), true),
+            Action::Mute => (NetworkRule::no_broadcast().between(one, other), false),
+            Action::Slow => (NetworkRule::slow(*rng.pick(&[20_000, 200_000, 2_000_000]), 20_000).from(one), true),
+            Action::Loss => (NetworkRule::loss(share(rng, if gentle { 3 } else { 40 })), !gentle),
+            Action::Duplicate => (NetworkRule::duplication(share(rng, 30)), false),
+            Action::Reorder => (NetworkRule::reordering(share(rng, 30), ms(if gentle { 10 } else { 200 })), !gentle),
+            Action::Delay if gentle => (NetworkRule::delay(Delay::Uniform(ms(0), ms(rng.between(1, 5)))), false),
             Action::Delay => {
                 let delay = match rng.below(3) {
                     0 => Delay::Uniform(ms(0), ms(*rng.pick(&[1, 10, 50]))),
                     1 => Delay::Exponential { mean: ms(*rng.pick(&[1, 10, 30])) },
                     _ => Delay::Tail { usual: ms(1), late: ms(500), share: 0.02 },
                 };
-                (Rule::delay(delay), true)
+                (NetworkRule::delay(delay), true)
             }
-            Action::Flip => (Rule::flips(share(rng, 5)), true),
+            Action::Flip => (NetworkRule::flips(share(rng, 5)), true),
             _ => return,
         };
         if gentle && self.harm.rules.len() >= 3 {

@@ -10,7 +10,7 @@ use super::forgeries::forge;
 use super::rules::RulesInForce;
 use super::{Course, Plan};
 use crate::seal::{Key, Mode};
-use crate::testkit::{NodeIndex, NodeOptions, Rule};
+use crate::testkit::{NetworkRule, NodeIndex, NodeOptions};
 use crate::wire;
 
 /// The share of trials with keys, in percent.
@@ -21,7 +21,7 @@ const COUNTER: std::ops::Range<usize> = 26..34;
 
 /// The keys of a trial that has some.
 #[derive(Debug)]
-pub(super) struct Keys {
+pub(super) struct TrialKeys {
     rng: Rng,
     /// The percentage of steps with a step of the rotation, an attack, and a wrong key.
     percent: [usize; 3],
@@ -41,7 +41,7 @@ fn draw_key(rng: &mut Rng) -> Option<Key> {
     Key::from_bytes(&std::array::from_fn(|_| rng.next().to_be_bytes()[0])).ok()
 }
 
-impl Keys {
+impl TrialKeys {
     pub(super) fn draw(seed: u64, plan: Plan) -> Option<Self> {
         let mut rng = Rng::new(seed ^ 0x6b65_7973);
         let keys = [draw_key(&mut rng)?, draw_key(&mut rng)?, draw_key(&mut rng)?];
@@ -121,7 +121,7 @@ impl Course {
     /// Tells the invariants of a cut that the network does not make.
     fn note_cut(&mut self, node: NodeIndex, others: &[NodeIndex]) {
         if let Some(keys) = &mut self.keys {
-            let cut = Rule::cut().between(&[node], others);
+            let cut = NetworkRule::cut().between(&[node], others);
             keys.rules.add(crate::testkit::Network::default().add(cut.clone()), cut, true);
         }
     }

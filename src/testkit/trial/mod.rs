@@ -37,12 +37,12 @@ use self::facts::Facts;
 use self::harm::Harm;
 use self::palette::Palette;
 use self::plan::Profile;
-use self::story::Story;
+use self::story::WriteHistory;
 use super::invariants::{self, Invariant, ObservedCluster, Verdict};
 use super::oracle::Oracle;
 use super::rng::Rng;
 use super::trace::Trace;
-use super::{Habits, NodeIndex, NodeOptions, Rule as NetworkRule, Simulation};
+use super::{Habits, NetworkRule, NodeIndex, NodeOptions, Simulation};
 use crate::engine::Phase;
 use crate::roles::Balance;
 use crate::store::{Digest, TableName};
@@ -177,11 +177,11 @@ struct Course {
     rng: Rng,
     profile: Profile,
     palette: Palette,
-    story: Story,
+    story: WriteHistory,
     facts: Facts,
     harm: Harm,
     carriers: Carriers,
-    keys: Option<keys::Keys>,
+    keys: Option<keys::TrialKeys>,
     memory: Memory,
     invariants: Vec<Box<dyn Invariant>>,
     /// The replica id and the digest of each node at its last change.
@@ -203,7 +203,7 @@ impl Course {
         if trial.records {
             simulation.record();
         }
-        let keys = keys::Keys::draw(trial.seed, profile.plan).inspect(|_| simulation.tap());
+        let keys = keys::TrialKeys::draw(trial.seed, profile.plan).inspect(|_| simulation.tap());
         let table = TableName::new("lot").expect("a table may have this name");
         let palette = Palette::draw(trial.seed);
         let mut facts = Facts::new(profile.plan, trial.nodes, profile.skew_ms as u64);
@@ -211,7 +211,7 @@ impl Course {
         let mut course = Self {
             simulation,
             rng,
-            story: Story::new(table),
+            story: WriteHistory::new(table),
             facts,
             harm: Harm::default(),
             carriers: Carriers::new(trial.seed, profile.plan != Plan::Lossy),

@@ -1,14 +1,14 @@
 //! The rules of the simulated network that are in force in a trial.
 
-use crate::testkit::{NodeIndex, Rule, RuleGuard};
+use crate::testkit::{NetworkRule, NodeIndex, RuleGuard};
 
 /// The rules in force. A rule is harsh if the network is then worse than allowed by the promise that no live node is
 /// declared Down. A harsh rule is also kept as a value.
 #[derive(Debug, Default)]
-pub(super) struct RulesInForce(Vec<(RuleGuard, Option<Rule>)>);
+pub(super) struct RulesInForce(Vec<(RuleGuard, Option<NetworkRule>)>);
 
 impl RulesInForce {
-    pub(super) fn add(&mut self, guard: RuleGuard, rule: Rule, harsh: bool) {
+    pub(super) fn add(&mut self, guard: RuleGuard, rule: NetworkRule, harsh: bool) {
         self.0.push((guard, harsh.then_some(rule)));
     }
 
@@ -44,7 +44,7 @@ impl RulesInForce {
         self.harsh().any(|rule| rule.refuses_streams() && rule.applies(from, to))
     }
 
-    fn harsh(&self) -> impl Iterator<Item = &Rule> {
+    fn harsh(&self) -> impl Iterator<Item = &NetworkRule> {
         self.0.iter().filter_map(|(_, harsh)| harsh.as_ref())
     }
 }

@@ -53,7 +53,7 @@ pub(crate) struct Settled {
 
 /// Two successive settled states. The only possible cause of a move between them is the loss of one member.
 #[derive(Clone, Debug)]
-pub(crate) struct Pair {
+pub(crate) struct SettledPair {
     pub(crate) before: Arc<Settled>,
     pub(crate) after: Arc<Settled>,
     pub(crate) lost: Option<ReplicaId>,

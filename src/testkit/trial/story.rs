@@ -21,7 +21,7 @@ pub(crate) struct Written {
 
 /// All writes of a trial.
 #[derive(Debug)]
-pub(crate) struct Story {
+pub(crate) struct WriteHistory {
     table: TableName,
     /// In the order in which they were made.
     written: Vec<Written>,
@@ -29,7 +29,7 @@ pub(crate) struct Story {
     by_key: BTreeMap<String, Vec<usize>>,
 }
 
-impl Story {
+impl WriteHistory {
     pub(super) fn new(table: TableName) -> Self {
         Self { table, written: Vec::new(), by_key: BTreeMap::new() }
     }

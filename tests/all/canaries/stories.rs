@@ -7,7 +7,7 @@ use unisono::internal::engine::{Event, Phase, Reply, Timing};
 use unisono::internal::roles::RoleSpec;
 use unisono::internal::store::TableName;
 use unisono::testkit::Skew;
-use unisono::testkit::{Delay, Habits, NodeIndex, NodeOptions, Rule, Simulation};
+use unisono::testkit::{Delay, Habits, NetworkRule, NodeIndex, NodeOptions, Simulation};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -61,7 +61,7 @@ pub(super) fn firewall(seed: u64) -> Result<(), String> {
 /// A tenth of all datagrams is lost. No node may be declared Down.
 pub(super) fn lossy(seed: u64) -> Result<(), String> {
     let (mut simulation, _) = start(seed, 5);
-    simulation.network().add(Rule::loss(0.1)).keep();
+    simulation.network().add(NetworkRule::loss(0.1)).keep();
     simulation.run_for(120 * SECOND);
     no_member_down(&simulation)
 }
@@ -76,7 +76,7 @@ pub(super) fn lossy_and_hasty(seed: u64) -> Result<(), String> {
         simulation.add(options(&format!("n{number}")).timing(timing.clone()));
     }
     simulation.run_until(20 * SECOND, Simulation::all_converged).unwrap();
-    simulation.network().add(Rule::loss(0.25)).keep();
+    simulation.network().add(NetworkRule::loss(0.25)).keep();
     simulation.run_for(60 * SECOND);
     no_member_down(&simulation)
 }
@@ -110,7 +110,7 @@ pub(super) fn returning(seed: u64) -> Result<(), String> {
 /// A node writes, the datagram is lost, and the node leaves. A remaining node must fetch the write first.
 pub(super) fn last_write_lost(seed: u64) -> Result<(), String> {
     let (mut simulation, nodes) = start(seed, 3);
-    let losing = simulation.network().add(Rule::loss(1.0).from(&nodes[..1]));
+    let losing = simulation.network().add(NetworkRule::loss(1.0).from(&nodes[..1]));
     simulation.put(nodes[0], &TableName::new("lot").unwrap(), b"B-AB 1", b"417").unwrap();
     simulation.run_for(Duration::from_millis(1));
     losing.heal();
@@ -233,7 +233,10 @@ pub(super) fn coalesced(seed: u64) -> Result<(), String> {
 pub(super) fn pushed(seed: u64) -> Result<(), String> {
     let (mut simulation, nodes) = start(seed, 3);
     let (table, millisecond) = (TableName::new("lot").unwrap(), Duration::from_millis(1));
-    simulation.network().add(Rule::delay(Delay::Fixed(30 * millisecond)).from(&nodes[..1]).to(&nodes[1..2])).keep();
+    simulation
+        .network()
+        .add(NetworkRule::delay(Delay::Fixed(30 * millisecond)).from(&nodes[..1]).to(&nodes[1..2]))
+        .keep();
     for round in 0..2_000_u32 {
         let now = simulation.now_at(nodes[0]);
         for number in 0..10 {
@@ -315,7 +318,7 @@ pub(super) fn late(seed: u64) -> Result<(), String> {
         .collect();
     simulation.run_until(20 * SECOND, Simulation::all_converged).unwrap();
     simulation.run_for(5 * SECOND);
-    let rule = Rule::delay(Delay::Fixed(2 * SECOND)).between(&nodes[..1], &nodes[1..]);
+    let rule = NetworkRule::delay(Delay::Fixed(2 * SECOND)).between(&nodes[..1], &nodes[1..]);
     let slow = simulation.network().add(rule);
     let (tick, mut doubled) = (Duration::from_millis(100), Duration::ZERO);
     let downs = |simulation: &Simulation| {

@@ -3,7 +3,7 @@
 use unisono::internal::engine::{Engine, Event};
 use unisono::internal::store::TableName;
 use unisono::testkit::Skew;
-use unisono::testkit::{Delay, NodeIndex, NodeOptions, Rule, Simulation};
+use unisono::testkit::{Delay, NetworkRule, NodeIndex, NodeOptions, Simulation};
 
 use super::{MILLISECOND, SECOND, cluster};
 
@@ -14,7 +14,7 @@ fn late_datagrams_do_not_bring_a_departed_node_back() {
     for seed in 0..30 {
         let (mut simulation, nodes) = cluster(seed, 4, |options| options);
         simulation.network().set_base_delay(Delay::Exponential { mean: 40 * MILLISECOND });
-        let copies = simulation.network().add(Rule::duplication(0.3));
+        let copies = simulation.network().add(NetworkRule::duplication(0.3));
         let gone = simulation.store(nodes[1]).replica();
         simulation.leave(nodes[1], 5 * SECOND);
         simulation.run_until(20 * SECOND, |simulation| simulation.engine(nodes[1]).is_none()).unwrap();

@@ -6,7 +6,7 @@ use std::time::Duration;
 use unisono::RoleSpec;
 use unisono::internal::engine::{Event, Phase};
 use unisono::testkit::Skew;
-use unisono::testkit::{Delay, NodeIndex, NodeOptions, Rule, Simulation};
+use unisono::testkit::{Delay, NetworkRule, NodeIndex, NodeOptions, Simulation};
 
 use super::{MILLISECOND, SECOND, cluster};
 
@@ -49,7 +49,7 @@ fn a_newcomer_with_a_name_in_use_is_refused_without_side_effects() {
         let (mut simulation, nodes) = cluster(seed, 4, with_roles);
         balance(&mut simulation, &nodes);
         let lossy = seed >= 40;
-        simulation.network().add(Rule::loss(if lossy { 0.2 } else { 0.0 })).keep();
+        simulation.network().add(NetworkRule::loss(if lossy { 0.2 } else { 0.0 })).keep();
         let said = nodes.iter().map(|node| simulation.events(*node).len()).collect::<Vec<_>>();
         let before = running(&simulation);
         let skew_ms = [0, 60_000, -60_000][usize::try_from(seed % 3).unwrap()];
@@ -253,7 +253,7 @@ fn a_node_that_moves_to_another_host_stays_one_member() {
     for seed in 0..300 {
         let (mut simulation, nodes) = cluster(seed, 3, |options| options);
         simulation.network().set_base_delay(Delay::Exponential { mean: 20 * MILLISECOND });
-        simulation.network().add(Rule::duplication(0.2)).keep();
+        simulation.network().add(NetworkRule::duplication(0.2)).keep();
         let others = [nodes[0], nodes[2]];
         match seed % 3 {
             0 => simulation.kill(nodes[1]),

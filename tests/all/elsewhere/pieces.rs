@@ -11,7 +11,7 @@ use unisono::internal::replication::{pack, unpack};
 use unisono::internal::sabotage::{Rule as Broken, break_rules};
 use unisono::internal::store::{Row, Store, StoreConfig};
 use unisono::internal::wire::MAX_DATAGRAM;
-use unisono::testkit::{Delay, NodeIndex, NodeOptions, Rule, Simulation};
+use unisono::testkit::{Delay, NetworkRule, NodeIndex, NodeOptions, Simulation};
 
 use super::{MILLISECOND, SECOND, cluster, live, lot};
 
@@ -98,7 +98,7 @@ fn broken_off(frames: u64) -> Result<(), String> {
         rows.iter().filter(|(_, value)| **value == *b"new").count() as u64
     };
     let _ = simulation.run_until(20 * SECOND, |simulation| renewed(simulation) >= frames);
-    let silence = simulation.network().add(Rule::cut());
+    let silence = simulation.network().add(NetworkRule::cut());
     simulation.run_for(15 * SECOND);
     if live(&simulation, nodes[1]) + (KEYS as usize).div_ceil(3) < there {
         return Err(format!("after {frames} frames more rows were gone than had been removed"));
@@ -149,7 +149,7 @@ fn a_hundred_thousand_keys_stay_a_hundred_thousand() {
 fn a_rare_write_arrives_beside_constant_writes() {
     for seed in 0..10 {
         let (mut simulation, nodes) = cluster(seed, 4, |options| options);
-        let loss = simulation.network().add(Rule::loss(0.3));
+        let loss = simulation.network().add(NetworkRule::loss(0.3));
         let quiet =
             |simulation: &Simulation| nodes.iter().all(|node| simulation.store(*node).get(&lot(), b"quiet").is_some());
         for number in 0..3_000_u32 {

@@ -10,7 +10,7 @@ use unisono::internal::membership::Identity;
 use unisono::internal::replication::{pack_all, unpack};
 use unisono::internal::roles::{Claim, ClaimState, FencingToken, Handover, InstanceId, PartitionPolicy, RoleSpec};
 use unisono::internal::signals::{self, Part, SignalKind};
-use unisono::internal::store::{Key, Row, TableName, owner_key, split_owner_key};
+use unisono::internal::store::{Row, RowKey, TableName, owner_key, split_owner_key};
 use unisono::internal::time::Stamp;
 use unisono::internal::typed::{self, Author, Compact, Counter, Encoding, Named, Set, TableValue};
 use unisono::member::WallTime;
@@ -48,7 +48,7 @@ pub(super) fn samples() -> Vec<Sample> {
 pub(super) fn some_rows() -> [Row; 3] {
     let row = |table: &str, replica, seq, stamp| Row {
         table: TableName::new(table).unwrap(),
-        key: Key::from(b"key"),
+        key: RowKey::from(b"key"),
         entry: Entry {
             dot: Dot { replica, seq },
             stamp: Stamp(stamp),
@@ -146,7 +146,7 @@ fn share<T: TableValue>(name: &str, part: &[u8], payload: &[u8]) -> ([Sample; 2]
     let author = Author::new(LARRY, &node("larry"));
     let key = typed::row_key(&wire::encode("B-AB 123"), part, LARRY).unwrap();
     let row = typed::row_value(author, payload);
-    let group = BTreeMap::from([(Key::from(&key[..]), Value::from(&row[..]))]);
+    let group = BTreeMap::from([(RowKey::from(&key[..]), Value::from(&row[..]))]);
     let value = typed::fold::<T>(&group).unwrap().unwrap();
     ([Sample::new(format!("key.{name}"), key), Sample::new(format!("row.{name}"), row)], value)
 }

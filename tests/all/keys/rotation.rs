@@ -3,7 +3,7 @@
 use unisono::Event;
 use unisono::internal::store::TableName;
 use unisono::security::NotAuthentic;
-use unisono::testkit::Rule;
+use unisono::testkit::NetworkRule;
 
 use super::*;
 
@@ -32,7 +32,7 @@ fn assert_no_datagram_lost(simulation: &mut Simulation) {
 fn a_hundred_rotations_under_load_at_25_percent_loss_cost_no_member_and_no_write() {
     for seed in 0..3 {
         let (mut simulation, nodes) = cluster::<5>(seed);
-        let (_loss, table) = (simulation.network().add(Rule::loss(0.25)), TableName::new("cars").unwrap());
+        let (_loss, table) = (simulation.network().add(NetworkRule::loss(0.25)), TableName::new("cars").unwrap());
         let mut written = 0_u32;
         for old in 0..100 {
             for step in [&[old, old + 1][..], &[old + 1]] {

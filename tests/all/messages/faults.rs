@@ -1,7 +1,7 @@
 //! Messages during faults: a message that may have been started is never sent again, and others are
 //! delivered when possible.
 
-use unisono::testkit::Rule;
+use unisono::testkit::NetworkRule;
 
 use super::*;
 
@@ -107,7 +107,7 @@ fn no_call_runs_twice_and_each_outcome_is_true() {
         let names = ["larry", "gary", "mary", "harry"];
         cluster.start_all(names, with_gate(&log, 8, 2)).await.unwrap();
         cluster.settle().await.unwrap();
-        let lossy = cluster.network().add(Rule::loss(0.1));
+        let lossy = cluster.network().add(NetworkRule::loss(0.1));
         let outcomes = Arc::new(Mutex::new(BTreeMap::new()));
         let mut calls = Vec::new();
         let mut number = 0;

@@ -20,7 +20,7 @@ fn of_servers_that_start_together_exactly_one_creates_the_table() {
         let nodes = formed(&cluster).await;
         // Immediately, or within the time that a row needs to arrive. With every third seed the network is bad.
         let seed = cluster.seed();
-        let _bad = (seed % 3 == 2).then(|| cluster.network().add(Rule::loss(0.2)));
+        let _bad = (seed % 3 == 2).then(|| cluster.network().add(NetworkRule::loss(0.2)));
         let probe = Probe { rows: 20, pace: Duration::from_millis(seed % 7), ..Probe::new(&log) };
         let mut servers = Vec::new();
         for turn in 0..3 {
@@ -95,7 +95,7 @@ fn rows_of_created_exist_before_any_init() {
         let log = Log::default();
         let nodes = formed(&cluster).await;
         // Half of the rows are lost and come by repair, while the record may arrive at once.
-        let _bad = cluster.network().add(Rule::loss(0.5));
+        let _bad = cluster.network().add(NetworkRule::loss(0.5));
         let probe = Probe { rows: 300, ..Probe::new(&log) };
         let servers = nodes.each_ref().map(|node| probe.serve(node));
         for server in &servers {
@@ -217,7 +217,7 @@ fn a_server_starts_while_other_nodes_write_all_the_time() {
         let [larry, gary] = cluster.start_all(["larry", "gary"], patient).await.unwrap();
         cluster.settle().await.unwrap();
         // Both nodes write within the delay of a datagram, so neither ever holds all rows that the other reports.
-        let slow = cluster.network().add(Rule::delay(Delay::Fixed(Duration::from_millis(5))));
+        let slow = cluster.network().add(NetworkRule::delay(Delay::Fixed(Duration::from_millis(5))));
         let writers = [&larry, &gary].map(|node| {
             let busy: Table<String, Lww<u32>> = node.table("busy").unwrap();
             let key = node.node().to_string();

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use unisono::error::WaitError;
 use unisono::member::Ended;
-use unisono::testkit::{Rule, TestCluster};
+use unisono::testkit::{NetworkRule, TestCluster};
 use unisono::{
     Cluster, DistrServer, Lww, Table,
     error::{CallError, CastError, ServeError, ServerLookupError, StopError},

@@ -16,7 +16,7 @@ fn cars(cluster: &Cluster) -> Table<u32, Lww<u32>> {
 fn a_visible_write_can_be_read_on_the_other_node() {
     TestCluster::run_seeds(0..20, |cluster| async move {
         let [larry, gary, mary] = nodes(&cluster, ["larry", "gary", "mary"]).await;
-        let _lossy = cluster.network().add(unisono::testkit::Rule::loss(0.2));
+        let _lossy = cluster.network().add(unisono::testkit::NetworkRule::loss(0.2));
         for number in 0..10 {
             cars(&larry).insert(&number, &number).unwrap();
             let (who, all) = if number % 2 == 0 { (ReplicateTo::All, true) } else { (ReplicateTo::Count(1), false) };

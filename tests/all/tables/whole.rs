@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::catch_unwind;
 
-use unisono::testkit::{Rule, RuleGuard};
+use unisono::testkit::{NetworkRule, RuleGuard};
 use unisono::{
     Counter, Table,
     table::{Merge, MultiValue, Watch},
@@ -91,12 +91,13 @@ impl Reader {
 /// Loss, reordering, and one more fault that `chance` draws.
 fn trouble(cluster: &TestCluster, chance: u64) -> [RuleGuard; 3] {
     let drawn = match chance % 4 {
-        0 => Rule::duplication(0.3),
-        1 => Rule::resets(0.3),
-        2 => Rule::flips(0.1),
-        _ => Rule::no_streams(),
+        0 => NetworkRule::duplication(0.3),
+        1 => NetworkRule::resets(0.3),
+        2 => NetworkRule::flips(0.1),
+        _ => NetworkRule::no_streams(),
     };
-    [Rule::loss(0.3), Rule::reordering(0.3, Duration::from_millis(300)), drawn].map(|rule| cluster.network().add(rule))
+    [NetworkRule::loss(0.3), NetworkRule::reordering(0.3, Duration::from_millis(300)), drawn]
+        .map(|rule| cluster.network().add(rule))
 }
 
 #[test]

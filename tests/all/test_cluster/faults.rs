@@ -182,13 +182,13 @@ fn a_wrong_clock_affects_only_its_host() {
 /// again when the guard is dropped.
 #[test]
 fn faults_of_streams_or_datagrams_alone_end_with_their_guard() {
-    let faults: [fn() -> Rule; 6] = [
-        Rule::streams_unanswered,
-        Rule::streams_refused,
-        Rule::no_streams,
-        Rule::no_datagrams,
-        || Rule::resets(1.0),
-        || Rule::largest_datagram(100),
+    let faults: [fn() -> NetworkRule; 6] = [
+        NetworkRule::streams_unanswered,
+        NetworkRule::streams_refused,
+        NetworkRule::no_streams,
+        NetworkRule::no_datagrams,
+        || NetworkRule::resets(1.0),
+        || NetworkRule::largest_datagram(100),
     ];
     for fault in faults {
         TestCluster::run(1, move |cluster| async move {

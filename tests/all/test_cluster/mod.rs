@@ -19,7 +19,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use unisono::Builder;
-use unisono::testkit::{Rule, TestCluster};
+use unisono::testkit::{NetworkRule, TestCluster};
 use unisono::{Cluster, Lww, RoleContext, RoleSpec, Status, Table};
 
 /// A timeout in virtual time, longer than any step here.

@@ -44,7 +44,7 @@ fn story(seed: u64) -> (u64, Vec<String>) {
         let log = Log::default();
         let nodes = cluster.start_all(["larry", "gary", "mary"], with_gate).await.unwrap();
         nodes.iter().for_each(|node| listen(&log, node));
-        let lossy = cluster.network().add(Rule::loss(0.1));
+        let lossy = cluster.network().add(NetworkRule::loss(0.1));
         cluster.settle().await.unwrap();
         let split = cluster.partition(&[&["larry"], &["gary"]]);
         cluster.advance(Duration::from_secs(20)).await;

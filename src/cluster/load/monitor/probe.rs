@@ -1,4 +1,4 @@
-//! [`Probe`]: reads the CPU and memory usage of this host.
+//! [`HostSampler`]: reads the CPU and memory usage of this host.
 //!
 //! The highest usage counts, of the host and of each cgroup limit. A process in a container can be out of memory on a
 //! host that has plenty, and other processes can take the CPU before its own quota is used up.
@@ -13,7 +13,7 @@ use super::measure::Measure;
 use crate::time::Instant;
 
 /// This host as sysinfo sees it, and the cgroups that this process lives in.
-pub(super) struct Probe {
+pub(super) struct HostSampler {
     system: System,
     cgroups: Cgroups,
     /// The cores that this process may run on, by number, if that is known.
@@ -24,7 +24,7 @@ pub(super) struct Probe {
 /// Maximum core number that is read. No host has more cores.
 const MOST_CORES: usize = 65_536;
 
-impl Probe {
+impl HostSampler {
     pub(super) fn of_this_host() -> Self {
         let root = Path::new("/");
         Self { system: System::new(), cgroups: Cgroups::find(root), cores: allowed_cores(root), begun: false }
@@ -50,7 +50,7 @@ impl Probe {
     }
 }
 
-impl Measure for Probe {
+impl Measure for HostSampler {
     fn measure(&mut self, now: Instant) -> Option<(f64, f64)> {
         self.system.refresh_cpu_usage();
         let of_quota = self.cgroups.cpu_percent(now);
@@ -98,7 +98,7 @@ mod tests {
 
     #[test]
     fn this_host_uses_some_of_its_memory() {
-        let mut probe = Probe::of_this_host();
+        let mut probe = HostSampler::of_this_host();
         assert_eq!(probe.measure(Instant::ZERO), None, "the first is what the second is reckoned from");
         let (cpu, memory) = probe.measure(Instant::ZERO + Duration::from_secs(1)).unwrap();
         assert!((0.0..=100.0).contains(&cpu), "{cpu}");

@@ -22,7 +22,7 @@ pub(in crate::cluster) struct MonitorSetup {
 #[cfg(feature = "monitor")]
 pub(in crate::cluster) fn start(setup: MonitorSetup) {
     if setup.config.enabled {
-        measuring::spawn(setup, super::probe::Probe::of_this_host);
+        measuring::spawn(setup, super::probe::HostSampler::of_this_host);
     }
 }
 

@@ -27,7 +27,10 @@ fn each_change_is_found_once() {
     for standing in [gate(2, 1), gate(2, 2), gate(3, 2)] {
         let rows = row((standing.revision, CHANGED), Some(standing.clone()));
         let (standing, declared) = (Box::new(standing), Box::new(gate(1, 1)));
-        assert_eq!(registry.look(&rows, &Affected::All), [Finding::Differs { standing, origin: CHANGED, declared }]);
+        assert_eq!(
+            registry.look(&rows, &Affected::All),
+            [SpecDifference::Differs { standing, origin: CHANGED, declared }]
+        );
         assert_eq!(registry.look(&rows, &Affected::All), [], "said once");
     }
     assert_eq!(registry.look(&row((1, CHANGED), Some(gate(1, 1))), &Affected::All), []);
@@ -40,7 +43,7 @@ fn a_removal_is_reported_once_and_ends_the_declaration() {
         if seen {
             registry.look(&row((7, RoleOrigin::Configuration), Some(gate(1, 7))), &Affected::All);
         }
-        let removed = Finding::Removed { revision: 7, declared: Box::new(gate(1, 7)) };
+        let removed = SpecDifference::Removed { revision: 7, declared: Box::new(gate(1, 7)) };
         assert_eq!(registry.look(&row((7, CHANGED), None), &Affected::All), [removed]);
         assert_eq!(registry.look(&row((7, CHANGED), None), &Affected::All), []);
         assert_eq!(

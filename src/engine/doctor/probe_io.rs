@@ -19,13 +19,13 @@ use crate::wire::{self, Envelope};
 pub(super) const ROUND: Duration = Duration::from_millis(100);
 
 /// How long probes are repeated.
-pub(super) const PATIENCE: Duration = Duration::from_secs(4);
+pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The length of the shortest question. Every report fits it.
 pub(super) const SHORT: usize = 256;
 
 /// The parts that the doctor borrows.
-pub(in crate::engine) struct Post<'a> {
+pub(in crate::engine) struct ProbeIo<'a> {
     pub(in crate::engine) cx: &'a mut Context,
     pub(in crate::engine) members: &'a mut Members,
     pub(in crate::engine) transport: &'a mut Transport,
@@ -33,7 +33,7 @@ pub(in crate::engine) struct Post<'a> {
 }
 
 /// A message that has arrived.
-pub(super) struct Letter {
+pub(super) struct ReceivedProbe {
     pub(super) sender: ReplicaId,
     /// Whether the sender belongs to another cluster.
     pub(super) is_foreign: bool,
@@ -41,16 +41,16 @@ pub(super) struct Letter {
     pub(super) probe: Probe,
 }
 
-impl Post<'_> {
+impl ProbeIo<'_> {
     /// The message in a datagram or a frame, if it is a valid one of the doctor.
-    pub(super) fn read_probe(&self, bytes: &[u8]) -> Option<Letter> {
+    pub(super) fn read_probe(&self, bytes: &[u8]) -> Option<ReceivedProbe> {
         if wire::kind_of(bytes) != Ok(kind::DOCTOR) || bytes.len() > wire::SHORT_FRAME {
             return None;
         }
         let (front, rest) = wire::verify_first(bytes).ok().filter(|(front, _)| self.transport.reads(*front))?;
         let (Envelope { cluster, sender, .. }, body) = Envelope::read(front.kind, rest).ok()?;
         let probe = wire::split_padded(body).and_then(wire::decode).ok()?;
-        Some(Letter { sender, is_foreign: cluster != self.cx.cluster, length: bytes.len(), probe })
+        Some(ReceivedProbe { sender, is_foreign: cluster != self.cx.cluster, length: bytes.len(), probe })
     }
 
     fn write_probe(&self, to: SocketAddr, probe: &Probe, length: usize) -> Bytes {
