@@ -46,7 +46,7 @@ impl fmt::Debug for Fingerprint {
 /// use unisono::internal::convergence::FingerprintBuilder;
 ///
 /// let mut builder = FingerprintBuilder::new();
-/// builder.section("view").bytes(b"larry").bytes(b"sally");
+/// builder.section("view").bytes(b"larry").bytes(b"gary");
 /// let fingerprint = builder.finish();
 /// assert_eq!(fingerprint.to_string().len(), 32);
 /// ```

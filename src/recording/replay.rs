@@ -21,7 +21,7 @@ use crate::time::WallTime;
 /// The outputs of a step differ from the recorded ones. Either the engine has changed
 /// since, or it depends on more than its inputs.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("step {step} ({record}) brought about something else than when it was recorded: {outputs:?}")]
+#[error("step {step} ({record}) gave other outputs than in the recording: {outputs:?}")]
 #[non_exhaustive]
 pub struct Diverged {
     /// The number of the step, from 0.
@@ -77,7 +77,7 @@ pub struct ReplayedStep {
     pub outputs: Vec<String>,
 }
 
-/// A [`replay`] in which each step brought about the same as in the recorded run.
+/// A [`replay`] in which each step gave the same outputs as in the recorded run.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
 #[non_exhaustive]
 pub struct Replayed {

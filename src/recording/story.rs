@@ -16,7 +16,7 @@ pub struct Story {
     pub node: NodeId,
     /// What happened, oldest first.
     pub entries: Vec<StoryEntry>,
-    /// Number of earlier entries that made room for these.
+    /// Number of earlier entries that were dropped.
     #[serde(default)]
     pub dropped: u64,
 }

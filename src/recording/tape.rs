@@ -17,7 +17,7 @@ use crate::time::Now;
 
 /// Steps are written this often. A process that is killed loses those since then.
 const PAUSE: Duration = Duration::from_millis(100);
-/// So many waiting bytes are written at once, without the pause.
+/// Number of waiting bytes that are written at once, without the pause.
 const BATCH: usize = 256 << 10;
 /// Room that is kept for the last record, in bytes.
 const END_BYTES: u64 = 32;

@@ -14,7 +14,7 @@ use crate::time::{Instant, Now};
 
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Hangs while its bytes are locked, and has room for so many.
+/// Blocks while its bytes are locked, and has a limited capacity.
 #[derive(Clone)]
 struct Disk(Arc<Mutex<Vec<u8>>>, usize);
 

@@ -92,7 +92,7 @@ pub enum WhatIfError {
         node: NodeId,
     },
     /// A node of that name is in view already.
-    #[error("{node} is in view already; suppose a node of another name, or leave it out first")]
+    #[error("{node} is in view already; use another name, or remove that node first")]
     NodeExists {
         /// The name.
         node: NodeId,

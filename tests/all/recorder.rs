@@ -151,7 +151,7 @@ fn into(scratch: &Scratch) -> RecorderConfig {
 }
 
 #[test]
-fn a_test_cluster_behaves_the_same_when_it_records_and_a_restart_keeps_the_file() {
+fn recording_changes_no_behaviour_and_survives_a_restart() {
     let scratch = Scratch::new("same");
     assert_eq!(simulate(into(&scratch)), simulate(RecorderConfig::default()));
     for file in ["larry", "gary", "mary", "mary.1"] {

@@ -72,8 +72,7 @@ pub(in crate::cluster) fn read_key_file(path: &Path) -> Result<Vec<Key>, ConfigE
     let read = std::fs::File::open(path).and_then(|file| file.take(LONGEST_FILE as u64 + 1).read_to_end(&mut bytes));
     read.map_err(|why| error(format!("{why}; give the path of a readable file")))?;
     let text = std::str::from_utf8(&bytes).ok().filter(|text| text.len() <= LONGEST_FILE);
-    let text =
-        text.ok_or_else(|| error("it is no short text in UTF-8; write one key in base64 on each line".into()))?;
+    let text = text.ok_or_else(|| error("it is too long or not UTF-8; write one key in base64 on each line".into()))?;
     KeySet::parse(text).map_err(|why| error(why.to_string()))
 }
 

@@ -11,7 +11,7 @@ use crate::id::NodeId;
 use crate::seal::KeyId;
 use crate::time::MAX_DRIFT;
 
-const OWN_NAME: &str = "set `node` to a name of its own for each process";
+const OWN_NAME: &str = "give each process a different name in `node`";
 
 type ObservedPath<'a> = (PathEnd<'a>, &'a Observed);
 

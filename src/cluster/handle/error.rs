@@ -55,7 +55,7 @@ pub enum LeaveError {
         after: Duration,
     },
     /// The node had already left or stopped.
-    #[error("this node does not run any more, or is leaving: {0}; nothing is to be done")]
+    #[error("this node does not run any more, or is leaving: {0}; no action is needed")]
     Gone(Ended),
 }
 

@@ -50,7 +50,7 @@ impl Cluster {
         self.node.tape.as_ref().map(|tape| tape.recording())
     }
 
-    /// Ends the recording for good, and waits up to 10 s until the file is [closed](Recording::closed). The node goes
+    /// Ends the recording, and waits up to 10 s until the file is [closed](Recording::closed). The node goes
     /// on. Returns `None` if it was started without a recording. See [`recorder`](crate::recorder) for an example.
     ///
     /// Cancel safe: once polled, the recording ends and the file is completed.

@@ -150,8 +150,8 @@ impl Inspector {
         })
     }
 
-    /// The same on a Unix socket that only the user of this process may use. A socket that a former process left at
-    /// the path is replaced.
+    /// Serves on a Unix socket that only the user of this process may use. A socket that a former process left at the
+    /// path is replaced.
     ///
     /// # Errors
     ///

@@ -40,7 +40,7 @@ pub enum MetricKind {
 pub struct Sample {
     /// Names and values of its labels.
     pub labels: Vec<(&'static str, Cow<'static, str>)>,
-    /// In seconds, bytes or pieces, as the name of the metric says.
+    /// In seconds, in bytes or as a count, as the name of the metric says.
     pub value: f64,
 }
 

@@ -40,7 +40,7 @@ pub enum CallError {
     #[error("the server has ended here; if it is a role, `Cluster::lookup` tells where it runs")]
     Stopped,
     /// The server failed so often that it is not started any more.
-    #[error("the server gave up after {failures} failures, the last of which was: {why}; mend that and serve it anew")]
+    #[error("the server gave up after {failures} failures, the last being: {why}; fix that and call `serve` again")]
     GaveUp {
         /// How often it failed.
         failures: usize,
@@ -69,7 +69,7 @@ pub enum CastError {
     #[error("the server has ended here; if it is a role, `Cluster::lookup` tells where it runs")]
     Stopped,
     /// The server failed so often that it is not started any more.
-    #[error("the server gave up after {failures} failures, the last of which was: {why}; mend that and serve it anew")]
+    #[error("the server gave up after {failures} failures, the last being: {why}; fix that and call `serve` again")]
     GaveUp {
         /// How often it failed.
         failures: usize,
@@ -117,7 +117,7 @@ pub enum ServeError {
 #[non_exhaustive]
 pub enum StopError {
     /// The server is a role, and would be started again.
-    #[error("the server is the role {role:?} and runs as long as that is to run here")]
+    #[error("the server runs as the role {role:?}; it stops only when that role moves or is removed")]
     Role {
         /// The role.
         role: String,

@@ -48,7 +48,7 @@ pub enum TableError {
         name: String,
     },
     /// The table was opened by code that runs within a write to a table, such as a closure of `update`.
-    #[error("the table {name:?} is asked for within a write to another, as by a closure of `update`; open it before")]
+    #[error("the table {name:?} was opened during a write, for example in a closure of `update`; open it first")]
     Nested {
         /// The name.
         name: String,
@@ -100,7 +100,7 @@ pub enum WriteError {
 #[non_exhaustive]
 pub enum WaitError {
     /// The condition did not become true in time. Call again to wait longer.
-    #[error("not within {after:?}: {blocker}; look at that, or wait longer")]
+    #[error("timed out after {after:?}: {blocker}; fix that, or wait longer")]
     Timeout {
         /// The timeout.
         after: Duration,
@@ -166,7 +166,8 @@ mod tests {
         let lag = MemberLag::Table { table: "cars".to_owned(), digest: 7 };
         let blocker = Blocker::Member { node: NodeId::new("harry").unwrap(), lag };
         let error = WaitError::Timeout { after: Duration::from_secs(10), blocker };
-        let text = "not within 10s: member harry has another state of table \"cars\": digest 0000000000000007; look at";
+        let text =
+            "timed out after 10s: member harry has another state of table \"cars\": digest 0000000000000007; fix";
         assert!(error.to_string().starts_with(text), "{error}");
     }
 }

@@ -20,8 +20,8 @@ pub struct EngineStats {
     pub outside_roster: u64,
     /// Datagrams that the rate limiter dropped: their sender, or all unverified senders together, sent too many.
     pub over_rate: u64,
-    /// Datagrams withheld from an address that has not proved itself: it would have got more bytes than the datagram
-    /// had that caused them, or only a datagram named it and it is outside the subnets of the cluster.
+    /// Datagrams that were not sent to an unproved address. Either they were longer than the datagram that caused
+    /// them, or only a datagram named the address and it is outside the subnets of the cluster.
     pub answers_withheld: u64,
     /// Datagrams sent.
     pub datagrams_sent: u64,

@@ -186,7 +186,7 @@ mod tests {
 
     /// The write that a caller waits for may have any of the new numbers.
     #[test]
-    fn after_a_change_of_the_replica_id_callers_wait_for_all_writes_made_again() {
+    fn callers_wait_for_writes_repeated_under_a_new_replica_id() {
         let Parts { mut cx, members, roles, .. } = parts();
         let mut queries = Queries::default();
         for key in [b"a", b"b", b"c"] {

@@ -1,4 +1,4 @@
-//! The table of roles: one row for each name, revision and origin, and the rule which of them stands.
+//! The table of roles: one row for each name, revision and origin, and the rule that selects the row in force.
 //!
 //! ```text
 //!   key: name, revision, origin    value: the spec, or that the role was removed

@@ -40,7 +40,7 @@ fn an_identity_from_a_later_century_is_malformed() {
 }
 
 #[test]
-fn a_node_whose_clock_is_centuries_ahead_has_an_identity_that_others_accept() {
+fn others_accept_a_node_whose_clock_is_centuries_ahead() {
     let config = EngineConfig::new("parking", Identity { boot: u64::MAX, ..larry() }, Timing::local(), 1);
     let engine = Engine::new(NOW, config, store());
     assert_eq!(engine.members.swim.identity().boot, MAX_CLOCK_MS);
@@ -88,7 +88,7 @@ fn forged_rosters_do_not_grow_beyond_the_bound() {
 }
 
 #[test]
-fn one_frame_carries_the_largest_roster_with_the_longest_member_list_or_context() {
+fn the_largest_roster_fits_one_frame() {
     let name = |number: usize| NodeId::new(format!("{number:0>width$}", width = NodeId::MAX_BYTES)).unwrap();
     let id = |number: usize| ReplicaId(u64::MAX - number as u64);
     let late = Stamp::from_millis(MAX_TIME_MS);

@@ -136,7 +136,7 @@ fn announcement(harry: &mut Engine) -> Bytes {
 
 /// Harry was killed and restarted at once, and finds larry. Larry still tells the former process that it is suspected.
 #[test]
-fn a_restarted_node_announces_itself_although_it_hears_what_was_for_its_predecessor() {
+fn a_restarted_node_announces_itself_despite_stale_datagrams() {
     let (mut larry, mut harry) = (member(), newcomer());
     let former = Identity { replica: ReplicaId(9), boot: 6, ..self::harry() };
     larry.members.swim.apply(NOW.instant, vec![alive(former.clone())]);

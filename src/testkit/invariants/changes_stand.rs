@@ -20,7 +20,7 @@ pub(crate) struct ChangesStand {
 
 impl Invariant for ChangesStand {
     fn name(&self) -> &'static str {
-        "what stands is not replaced by what ranks below it"
+        "a spec in force is not replaced by one of lower rank"
     }
 
     fn look(&mut self, scene: ObservedCluster<'_>) -> Verdict {

@@ -37,7 +37,7 @@ pub(crate) struct Survivor {
 
 impl Invariant for Survivor {
     fn name(&self) -> &'static str {
-        "what runs has a token above those of all that have ended"
+        "a running instance has a higher token than all ended ones"
     }
 
     fn look(&mut self, scene: ObservedCluster<'_>) -> Verdict {

@@ -112,7 +112,7 @@ impl Settled {
             let alike = self.nodes == after.nodes && self.restless.is_empty() && after.restless.is_empty();
             let for_nothing = alike && self.hosts != after.hosts && squares(after) >= squares(self);
             return for_nothing
-                .then(|| format!("roles moved from {:?} to {:?}, which is no evener", self.hosts, after.hosts));
+                .then(|| format!("roles moved from {:?} to {:?}, which is not more even", self.hosts, after.hosts));
         }
         let stays = |node: &&NodeIndex| after.nodes.contains(node);
         let restless = |role: &String| self.restless.contains(role) || after.restless.contains(role);

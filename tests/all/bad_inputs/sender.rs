@@ -17,7 +17,7 @@ use super::TIMEOUT;
 use super::forge::{MESSAGE, PING, PONG, STRANGER, Voice, now};
 use super::nodes::Nodes;
 
-/// So many datagrams fit the smallest buffer of a socket.
+/// Number of datagrams that fit the smallest buffer of a socket.
 const BATCH: usize = 32;
 
 /// The pause before a ping is repeated.

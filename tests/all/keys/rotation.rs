@@ -29,7 +29,7 @@ fn assert_no_datagram_lost(simulation: &mut Simulation) {
 }
 
 #[test]
-fn a_hundred_rotations_under_load_at_25_percent_loss_cost_no_member_and_no_write() {
+fn a_hundred_rotations_under_loss_keep_all_members_and_writes() {
     for seed in 0..3 {
         let (mut simulation, nodes) = cluster::<5>(seed);
         let (_loss, table) = (simulation.network().add(NetworkRule::loss(0.25)), TableName::new("cars").unwrap());
