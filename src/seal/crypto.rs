@@ -59,12 +59,24 @@ fn nonce(counter: u64) -> Nonce {
     Nonce::assume_unique_for_key(nonce)
 }
 
+#[cfg(test)]
+thread_local! {
+    /// Whether the handshakes of this thread have fixed ephemeral keys, so that a test can pin their bytes.
+    pub(super) static FIXED_EPHEMERALS: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
+}
+
 /// One side of a Noise handshake. It draws its ephemeral key from the operating system.
 pub(super) struct Noise(Box<snow::HandshakeState>);
 
 impl Noise {
     pub(super) fn new(psk: &Secret, prologue: &[u8], writes_first: bool) -> Option<Self> {
         let builder = snow::Builder::new(NOISE.parse().ok()?).psk(0, psk.bytes()).ok()?.prologue(prologue).ok()?;
+        #[cfg(test)]
+        let builder = if FIXED_EPHEMERALS.get() {
+            builder.fixed_ephemeral_key_for_testing_only(if writes_first { &[1; 32] } else { &[2; 32] })
+        } else {
+            builder
+        };
         let state = if writes_first { builder.build_initiator() } else { builder.build_responder() };
         state.ok().map(|state| Self(Box::new(state)))
     }

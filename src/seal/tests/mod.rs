@@ -1,6 +1,7 @@
 //! Endpoints and streams without a network, and an attacker between them.
 
 mod attacks;
+mod golden;
 mod keys;
 mod protocol;
 mod streams;
