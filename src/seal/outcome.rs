@@ -47,8 +47,8 @@ pub enum RekeyReason {
     /// A member has received more datagrams than this node has sent: the machine was restored from a snapshot of its
     /// memory. Some datagrams were sealed with counters that had been used, which exposes their content.
     Restored,
-    /// A datagram looked like a replay after a key was removed. A holder of that key may have moved the replay windows.
-    /// At most once for each removal.
+    /// An authentic datagram looked like a replay after a key was removed. A holder of that key may have moved the
+    /// replay windows. At most once for each removal.
     KeyRemoved,
 }
 

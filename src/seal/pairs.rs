@@ -194,6 +194,8 @@ impl Pairs {
         };
         if !is_new {
             if is_mine && self.has_removed {
+                let secret = packet.header.secret(key, self.keys.cluster());
+                packet.open(key.id(), &secret, &mut self.buffer).ok_or(Unopened::BadTag)?;
                 self.spent = Some(RekeyReason::KeyRemoved);
             }
             return Err(Unopened::Replayed);

@@ -1,4 +1,5 @@
-//! What it costs to seal, open and refuse a datagram of 200 bytes, on a node with 1,000 peers.
+//! What it costs to seal, open and refuse a datagram of 200 bytes, on a node with 1,000 peers, and to refuse
+//! the longest one.
 //!
 //! ```text
 //! cargo run --release --bin seal
@@ -14,7 +15,7 @@ use cpu_time::ThreadTime;
 use unisono::ReplicaId;
 use unisono::internal::seal::{Endpoint, Key, KeySet, SealOutput};
 use unisono::internal::time::Now;
-use unisono::internal::wire;
+use unisono::internal::wire::{self, MAX_DATAGRAM};
 
 const PEERS: u16 = 1_000;
 const ROUNDS: usize = 101;
@@ -71,6 +72,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         let forge = |datagram: &Bytes| wire::finish([&datagram[..at], &[!datagram[at]], &datagram[at + 1..]].concat());
         let forged: Vec<Bytes> = rounds[0].iter().map(forge).collect();
         measure(what, |_, peer| assert!(!passes(peer, &forged)));
+        let pad = |datagram: &Bytes| wire::finish([&datagram[..], &vec![7; MAX_DATAGRAM - datagram.len()]].concat());
+        let longest: Vec<Bytes> = forged.iter().map(pad).collect();
+        measure(&format!("  the same with {MAX_DATAGRAM} bytes"), |_, peer| assert!(!passes(peer, &longest)));
     }
     let replays = rounds.iter().cycle().flat_map(|round| (0..PEERS).map(move |peer| (peer, round))).take(REPLAYS);
     let let_in = replays.filter(|(peer, round)| passes(*peer, round)).count();

@@ -98,9 +98,11 @@ impl Endpoint {
         let now = self.now.instant;
         if let Some(greeting) = self.routes.greeting(now, echo) {
             // Another process may answer a copy of the greeting, or stand behind the address of a service. The one that
-            // advertises the address has the last word.
+            // advertises the address has the last word, and the only one if the address is that of a member.
             if at == place(greeting.to) {
                 self.routes.settle(now, greeting.to, self.pairs.greetings);
+            } else if self.routes.to(now, greeting.to).is_member {
+                return;
             }
             self.bind(greeting.to, peer);
         } else if is_broken(Rule::IntroductionUnasked) {
@@ -113,13 +115,14 @@ impl Endpoint {
     /// A new datagram of a process came from an address at which it is not known. Returns the address that counts.
     ///
     /// The source is not authenticated. So it does not move a member, and does not replace the process of an address
-    /// before a greeting has confirmed that. With `may_bind`, an address without a process gets this one, and the engine
-    /// can answer at once.
+    /// before a greeting has confirmed that. With `may_bind`, an address without a process and without a member gets
+    /// this one, and the engine can answer at once.
     fn seen_elsewhere(&mut self, from: SocketAddr, peer: SealId, may_bind: bool) -> SocketAddr {
         if let Some(home) = self.home_of(peer) {
             return home;
         }
-        if may_bind && self.routes.to(self.now.instant, from).peer.is_none() {
+        let route = self.routes.to(self.now.instant, from);
+        if may_bind && route.peer.is_none() && !route.is_member {
             self.bind(from, peer);
         } else {
             self.check(from);

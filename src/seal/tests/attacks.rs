@@ -18,9 +18,8 @@ fn any_flipped_bit_and_every_truncation_is_dropped() {
     assert_eq!(net.nodes[GARY].receive(address(LARRY), datagram), Some((address(LARRY), plain(LARRY))));
 }
 
-/// Also dimpl 78 and pilotprotocol 374.
 #[test]
-fn a_forged_highest_counter_does_not_move_the_window() {
+fn dimpl_78_pilotprotocol_374_a_forged_highest_counter_does_not_move_the_window() {
     let mut net = Net::met();
     let datagram = net.capture(LARRY, GARY);
     assert!(!net.inject(LARRY, GARY, &changed(&datagram, |bytes| bytes[26..34].fill(0xff))));
@@ -203,6 +202,42 @@ fn a_greeting_that_is_copied_to_another_member_does_not_take_the_address() {
         let datagram = net.capture(LARRY, GARY);
         assert!(net.inject(LARRY, GARY, &datagram));
     }
+}
+
+#[test]
+fn a_greeting_that_is_diverted_to_another_member_does_not_take_the_address_of_a_member() {
+    let mut net = Net::new([(); 3].map(|()| keys(&[1])));
+    net.nodes[LARRY].set_members([(address(GARY), true)].into_iter());
+    let greeting = net.capture(LARRY, GARY);
+    net.inject(LARRY, HARRY, &greeting);
+    let introduction = net.take(HARRY).remove(0).1;
+    net.inject(GARY, LARRY, &introduction);
+    assert_eq!(net.take(LARRY), [], "the datagram for gary is sealed for harry");
+    net.pass(SECOND);
+    assert!(net.reaches(LARRY, GARY));
+}
+
+#[test]
+fn data_with_the_source_of_a_member_does_not_take_its_address() {
+    let mut net = Net::new([(); 3].map(|()| keys(&[1])));
+    net.nodes[LARRY].set_members([(address(GARY), true)].into_iter());
+    assert!(net.reaches(HARRY, LARRY));
+    let datagram = net.capture(HARRY, LARRY);
+    net.inject(GARY, LARRY, &datagram);
+    net.nodes[LARRY].send(address(GARY), plain(LARRY));
+    assert_eq!(net.flow(), 1, "the datagram for gary is sealed for harry");
+}
+
+#[test]
+fn a_forged_replay_after_the_removal_of_a_key_causes_no_new_id() {
+    let mut net = Net::met();
+    net.nodes.iter_mut().for_each(|node| node.set_keys(keys(&[2])));
+    net.flow();
+    let (id, datagram) = (net.nodes[GARY].id(), net.capture(LARRY, GARY));
+    assert!(!net.inject(LARRY, GARY, &changed(&datagram, |bytes| bytes[26..34].fill(0))));
+    net.pass(SECOND);
+    assert_eq!(net.nodes[GARY].id(), id);
+    assert!(net.inject(LARRY, GARY, &datagram));
 }
 
 #[test]

@@ -50,9 +50,9 @@ fn an_offer_cannot_be_reduced_to_a_weaker_choice() {
     assert_eq!(accept(&keys(&[1]), &plain(0), || true).err(), Some(BadStream::NoCommonKey));
 }
 
-/// Also advisory-db 1866 and monorepo 2701: a forged record does not only advance the nonce.
+/// A forged record does not only advance the nonce.
 #[test]
-fn records_that_are_cut_swapped_doubled_or_forged_close_the_stream() {
+fn advisory_db_1866_monorepo_2701_records_that_are_cut_swapped_doubled_or_forged_close_the_stream() {
     let attacks: [fn(&mut Vec<Vec<u8>>); 6] = [
         |records| records[1].truncate(10),
         |records| drop(records.remove(1)),
