@@ -78,6 +78,21 @@ impl StreamKeys {
         keys
     }
 
+    /// Whether the present keys allow plain traffic. [`Self::revoked`] may be polled too late for the next frame.
+    pub(super) fn allow_plain(&self) -> bool {
+        self.keys.borrow().allows_plain()
+    }
+
+    /// Checks the result of a handshake against the present keys, which may have changed during it.
+    pub(super) fn confirm(&self, agreed: Agreed) -> Result<Agreed, FrameError> {
+        match &agreed {
+            Agreed::Sealed(stream) => stream.check(&self.now())?,
+            Agreed::Plain(_) if self.allow_plain() => {}
+            Agreed::Plain(_) => return Err(BadStream::NoCommonKey.into()),
+        }
+        Ok(agreed)
+    }
+
     /// If this stream is plain, it ends before it writes another frame.
     pub(super) fn refuse_plain(&self) {
         self.refuses_plain.store(true, Ordering::Release);
@@ -142,7 +157,7 @@ impl<R: AsyncRead + Unpin, W: AsyncWrite + Unpin> Handshake<'_, R, W> {
     pub(super) async fn accept(mut self, from: IpAddr, node: &StreamKeys) -> Result<Agreed, FrameError> {
         let first = self.receive().await?;
         let may_compute = || node.rate.lock().unwrap_or_else(PoisonError::into_inner).admits(from);
-        let agreed = match seal::accept(self.keys, &first, may_compute)? {
+        Ok(match seal::accept(self.keys, &first, may_compute)? {
             Acceptance::Plain => Agreed::Plain(Some(first)),
             Acceptance::Declined(choice) => {
                 self.send(choice).await?;
@@ -152,14 +167,7 @@ impl<R: AsyncRead + Unpin, W: AsyncWrite + Unpin> Handshake<'_, R, W> {
                 self.send(choice).await?;
                 Agreed::Sealed(answered.finish(&self.receive().await?)?)
             }
-        };
-        // The keys may have changed meanwhile.
-        match &agreed {
-            Agreed::Sealed(stream) => stream.check(&node.now())?,
-            Agreed::Plain(_) if node.now().allows_plain() => {}
-            Agreed::Plain(_) => return Err(BadStream::NoCommonKey.into()),
-        }
-        Ok(agreed)
+        })
     }
 
     async fn send(&mut self, frame: Bytes) -> io::Result<()> {

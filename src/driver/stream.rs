@@ -139,6 +139,7 @@ async fn exchange(
             timeout(limit, handshake.accept(from.ip(), &wiring.keys)).await
         }
     };
+    let agreed = agreed.map(|agreed| wiring.keys.confirm(agreed?));
     let agreed = agreed.map_err(|_| Counts::add(&wiring.counts.streams_refused));
     let Ok(agreed) = agreed.and_then(|agreed| agreed.map_err(|error| wiring.count(&error))) else { return false };
     if let Side::Accepted { from, is_known: false } = side {
@@ -158,7 +159,7 @@ async fn exchange(
         }
     };
     tokio::select! {
-        () = read_frames(reader, wiring) => false,
+        () = read_frames(reader, sealed.is_none(), wiring) => false,
         asked = write_frames(write, sealer, frames, wiring) => asked,
         () = wiring.keys.revoked(&keys, sealed.as_deref()) => {
             wiring.count(&BadStream::NoCommonKey.into());
@@ -168,8 +169,11 @@ async fn exchange(
 }
 
 /// Reads frames until the stream ends, or must be closed.
-async fn read_frames(mut reader: FrameReader<impl AsyncRead + Unpin>, wiring: &Wiring) {
+async fn read_frames(mut reader: FrameReader<impl AsyncRead + Unpin>, is_plain: bool, wiring: &Wiring) {
     while let Ok(Some((bytes, reserved))) = reader.next(&wiring.limits).await.inspect_err(|error| wiring.count(error)) {
+        if is_plain && !wiring.keys.allow_plain() {
+            return wiring.count(&BadStream::NoCommonKey.into());
+        }
         wiring.tell(Input::Frame { stream: wiring.stream, bytes }).await;
         drop(reserved);
     }
@@ -199,7 +203,7 @@ async fn write_frames(
                 sealer.seal(frame, &mut records);
                 write_all(write, &records[..], wiring).await
             }
-            None if wiring.keys.refuses_plain() => {
+            None if wiring.keys.refuses_plain() || !wiring.keys.allow_plain() => {
                 wiring.count(&BadStream::NoCommonKey.into());
                 false
             }
@@ -282,6 +286,48 @@ mod tests {
         let hour = Duration::from_secs(3_600);
         assert!(timeout(hour, accept(&mut near, &wiring)).await.is_err());
         assert!(matches!(inputs.recv().await, Some(Input::Frame { bytes, .. }) if bytes == [7][..]));
+    }
+
+    /// A node in `prefer` connects to one without a key. It changes to `require` before or after the answer to its
+    /// offer, and at that moment a frame waits in each direction.
+    #[cfg(feature = "encryption")]
+    async fn require_a_key(during_handshake: bool) {
+        use crate::seal::{Acceptance, Key, KeySet, Mode};
+
+        let required = KeySet::empty("test").with_keys(vec![Key::generate().unwrap()]).unwrap();
+        let (keys, watched) = tokio::sync::watch::channel(required.with_mode(Mode::Prefer));
+        let (wiring, mut inputs) = wiring();
+        let wiring = Wiring { keys: StreamKeys::new(watched), ..wiring };
+        let ((near, mut far), (sender, frames)) = (tokio::io::duplex(256), mpsc::channel(1));
+        let (read, mut write) = tokio::io::split(near);
+        let near = async move { exchange(read, &mut write, Side::Connected, frames, &wiring).await };
+        let far = async {
+            let mut offer = vec![0; far.read_u32().await.unwrap() as usize];
+            far.read_exact(&mut offer).await.unwrap();
+            let Ok(Acceptance::Declined(choice)) = crate::seal::accept(&KeySet::default(), &offer, || true) else {
+                panic!("it has no key")
+            };
+            far.write_all_buf(&mut with_length(choice)).await.unwrap();
+            if !during_handshake {
+                far.write_all(&[0, 0, 0, 1, 6]).await.unwrap();
+                assert!(matches!(inputs.recv().await, Some(Input::Frame { .. })));
+            }
+            keys.send_replace(required);
+            sender.send(Bytes::from_static(b"secret")).await.unwrap();
+            far.write_all(&[0, 0, 0, 1, 7]).await.unwrap();
+            assert!(far.read_u8().await.is_err(), "a plain frame was sent");
+            assert!(inputs.recv().await.is_none(), "a plain frame was received");
+        };
+        tokio::join!(near, far);
+    }
+
+    #[cfg(feature = "encryption")]
+    #[tokio::test(start_paused = true)]
+    async fn no_plain_frame_passes_once_a_key_is_required() {
+        // `select!` begins with a random branch.
+        for round in 0..64 {
+            require_a_key(round % 2 == 0).await;
+        }
     }
 
     #[tokio::test(start_paused = true)]
