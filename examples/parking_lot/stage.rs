@@ -18,7 +18,7 @@ use tokio::process::{Child, ChildStdin, Command};
 use tokio::sync::mpsc;
 
 use super::line::{Line, Parked};
-use unisono::Event;
+use unisono::{Event, ReplicaId};
 
 /// How long a command may take. `converged` ends after 10 s, and says why.
 const ANSWER: Duration = Duration::from_secs(15);
@@ -46,6 +46,8 @@ pub(crate) struct Seen {
     pub(crate) down: BTreeSet<String>,
     /// How often it found each other node Down.
     pub(crate) downs: BTreeMap<String, usize>,
+    /// The processes that it ever found Down.
+    pub(crate) down_replicas: BTreeSet<ReplicaId>,
     /// The nodes that it ever suspected or found Down.
     pub(crate) accused: BTreeSet<String>,
     /// The cars inside, each with the time from its entry until this node saw it.
@@ -94,7 +96,8 @@ impl Seen {
             Event::RoleStopped { role, .. } => {
                 self.gates.remove(&role);
             }
-            Event::Down { node, .. } => {
+            Event::Down { node, replica, .. } => {
+                self.down_replicas.insert(replica);
                 self.accused.insert(node.to_string());
                 *self.downs.entry(node.to_string()).or_default() += 1;
                 self.down.insert(node.to_string());

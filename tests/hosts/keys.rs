@@ -1,5 +1,7 @@
 //! Hosts with keys: a stranger, rotations under loss, a first key, a replaced pod and a paused node.
 
+use std::collections::BTreeSet;
+
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use unisono::security::Key;
 
@@ -46,6 +48,19 @@ async fn rotate(stage: &mut Stage, nodes: &[&str], old: &str) -> Result<String, 
     set_keys(stage, nodes, &format!("require {old} {new}")).await?;
     set_keys(stage, nodes, &format!("require {new}")).await?;
     Ok(new)
+}
+
+/// Like [`set_keys`]. While a node changes its keys, a car enters at the next one. `cars` counts them.
+async fn set_keys_in_traffic(stage: &mut Stage, nodes: &[&str], keys: &str, cars: &mut usize) -> Result<(), Failure> {
+    for (node, writer) in nodes.iter().zip(nodes.iter().cycle().skip(1)) {
+        *cars += 1;
+        let enter = format!("enter {} \"CAR {cars}\"", *cars % GATES as usize + 1);
+        stage.tell(writer, &enter).await?;
+        set_keys(stage, &[node], keys).await?;
+        let answer = stage.answer(writer, &enter).await?;
+        assert!(matches!(answer, Line::Done { .. }), "{writer} was told `{enter}` and said: {answer}");
+    }
+    Ok(())
 }
 
 /// Which names and values of the cluster are readable on the link of host 2, while its node restarts and a car enters.
@@ -122,27 +137,29 @@ fn all_keys_rotate_while_roles_move_and_cars_enter_at_25_percent_loss() {
         let mut key = new_key();
         let mut stage = five_with(&lab, Some(&key)).await?;
         (1..=5).try_for_each(|host| lab.filter(host, "meta l4proto udp numgen random mod 4 == 0 drop"))?;
-        let mut left = Vec::new();
+        let (mut left, mut cars) = (BTreeSet::new(), 0);
         for round in 0..rounds() {
             // The gates of one node move during the first step.
             let (leaver, new) = (next_with_a_gate(&stage, round), new_key());
+            let Line::Members { members } = stage.ask(leaver, "members").await? else { panic!("no members") };
+            left.extend(members.iter().filter(|it| it.in_view && it.node.as_str() == leaver).map(|it| it.replica));
             let (rest, leaving) = (others(leaver), stage.begin_leave(leaver).await?);
-            left.push(leaver);
-            set_keys(&mut stage, &rest, &format!("require {new} {key}")).await?;
+            set_keys_in_traffic(&mut stage, &rest, &format!("require {new} {key}"), &mut cars).await?;
             leaving.ended().await?;
             start_on(&lab, &mut stage, host_of(leaver), leaver, Some(&new))?;
             stage.settle("all agree again", LONG, &NODES, GATES).await?;
             key = new;
-            for node in NODES {
-                stage.order(node, &format!("enter 1 \"{round} {node}\"")).await?;
-                key = rotate(&mut stage, &NODES, &key).await?;
+            for _ in 0..5 {
+                let new = new_key();
+                set_keys_in_traffic(&mut stage, &NODES, &format!("require {key} {new}"), &mut cars).await?;
+                set_keys_in_traffic(&mut stage, &NODES, &format!("require {new}"), &mut cars).await?;
+                key = new;
             }
-            // A goodbye can be lost, too.
-            let is_false = |other: &String| !left.contains(&other.as_str());
-            assert!(!stage.seen().values().any(|seen| seen.downs.keys().any(is_false)), "{:#?}", stage.seen());
+            stage.settle("all agree", LONG, &NODES, GATES).await?;
+            // A goodbye can be lost, so a process that has left may be found Down. Its successor may not.
+            assert!(stage.seen().values().all(|seen| seen.down_replicas.is_subset(&left)), "{:#?}", stage.seen());
         }
-        stage.settle("all agree", LONG, &NODES, GATES).await?;
-        one_lot(&mut stage, rounds() * NODES.len()).await
+        one_lot(&mut stage, cars).await
     });
 }
 
