@@ -47,4 +47,4 @@ pub use spec::{Handover, PartitionPolicy, Restarts, RoleSpec, RoleSpecError};
 pub(crate) use supervisor::TOKEN_MEMORY;
 pub use supervisor::{Permit, RoleReport, RoleStart, Supervisor, SupervisorInput, SupervisorOutput};
 pub(crate) use what_if::what_if;
-pub use what_if::{Move, NewNode, WhatIf, WhatIfError};
+pub use what_if::{Move, NewNode, Supposed, WhatIf, WhatIfError};

@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Affected, Balance, Claim, ClaimState, InstanceId, PartitionPolicy, RoleSpec};
 use bytes::Bytes;
+use serde::Serialize;
 
 use crate::id::{NodeId, ReplicaId};
 use crate::wire;
 
 /// A member of the view.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Candidate {
     /// The node.
     pub node: NodeId,
@@ -33,7 +34,7 @@ impl Candidate {
 }
 
 /// A claim of a member of the view.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Holding {
     /// The role.
     pub role: String,

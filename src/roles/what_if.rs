@@ -14,7 +14,10 @@ use crate::time::Stamp;
 /// are kept apart make room one step at a time, and a tenth of all instances moves per step for balance.
 const STEPS: usize = 256;
 
-/// The planned changes for [`Cluster::what_if`](crate::Cluster::what_if): one change, or several at once.
+/// The maximum number of changes in one plan. Each new node makes every step longer.
+const CHANGES: usize = 256;
+
+/// The planned changes for [`Cluster::what_if`](crate::Cluster::what_if): one change, or up to 256 at once.
 ///
 /// ```
 /// use unisono::{RoleSpec, role::WhatIf};
@@ -103,6 +106,12 @@ pub enum WhatIfError {
         /// The name.
         role: String,
     },
+    /// The plan has more than 256 changes.
+    #[error("{changes} changes are planned; plan at most {CHANGES} at once")]
+    TooManyChanges {
+        /// Their number.
+        changes: usize,
+    },
     /// A spec is wrong.
     #[error(transparent)]
     Role(#[from] super::RoleSpecError),
@@ -155,19 +164,32 @@ impl WhatIf {
 }
 
 /// An assignment input that owns its data.
-#[derive(Clone)]
-struct Supposed {
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct Supposed {
     candidates: Vec<Candidate>,
     roles: Vec<RoleSpec>,
     holdings: Vec<Holding>,
     roster: usize,
     balance: Balance,
+    calm: bool,
 }
 
 impl Supposed {
-    fn picture(&self) -> Picture<'_> {
-        let Self { candidates, roles, holdings, roster, balance } = self;
-        Picture { candidates, roles, holdings, roster: *roster, balance: *balance, calm: true }
+    /// A copy of the input, for [`what_if`] on another thread.
+    pub(crate) fn of(picture: &Picture<'_>) -> Self {
+        Self {
+            candidates: picture.candidates.to_vec(),
+            roles: picture.roles.to_vec(),
+            holdings: picture.holdings.to_vec(),
+            roster: picture.roster,
+            balance: picture.balance,
+            calm: picture.calm,
+        }
+    }
+
+    pub(crate) fn picture(&self) -> Picture<'_> {
+        let Self { candidates, roles, holdings, roster, balance, calm } = self;
+        Picture { candidates, roles, holdings, roster: *roster, balance: *balance, calm: *calm }
     }
 
     fn change(&mut self, change: &PlannedChange) -> Result<(), WhatIfError> {
@@ -257,13 +279,10 @@ impl Supposed {
 /// The moves that a change would cause, by role: every instance whose node differs between the present assignment and
 /// the final one. Exclusions stay, pins count as over, and the cluster counts as calm.
 pub(crate) fn what_if(picture: &Picture<'_>, change: &WhatIf) -> Result<Vec<Move>, WhatIfError> {
-    let mut supposed = Supposed {
-        candidates: picture.candidates.to_vec(),
-        roles: picture.roles.to_vec(),
-        holdings: picture.holdings.to_vec(),
-        roster: picture.roster,
-        balance: picture.balance,
-    };
+    if change.changes.len() > CHANGES {
+        return Err(WhatIfError::TooManyChanges { changes: change.changes.len() });
+    }
+    let mut supposed = Supposed { calm: true, ..Supposed::of(picture) };
     let mut now = names(&supposed.candidates, &supposed.roles, &assign(picture));
     // The present assignment is carried out first, so that the change meets a stable cluster.
     supposed.carry_out(&assign(picture));

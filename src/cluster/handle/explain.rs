@@ -1,11 +1,13 @@
 //! Why roles run where they run, and which changes would move them.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::Cluster;
 use crate::driver::Ended;
+use crate::driver::clock::is_paused;
 use crate::engine::{Command, Reply};
-use crate::roles::{Explanation, Move, WhatIf, WhatIfError};
+use crate::roles::{self, Explanation, Move, WhatIf, WhatIfError};
 
 /// Why [`Cluster::explain`] returned no explanation.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -79,6 +81,9 @@ impl Cluster {
     /// that roles that moved recently may move again, and that the cluster is calm. So the later moves of
     /// [`Balance::Even`](crate::role::Balance::Even) are included.
     ///
+    /// The moves are computed on a blocking thread of the caller's runtime, for one caller at a time. So a large plan
+    /// does not delay the node.
+    ///
     /// # Errors
     ///
     /// [`WhatIfError`]. Cancel safe.
@@ -108,8 +113,18 @@ impl Cluster {
     /// # }
     /// ```
     pub async fn what_if(&self, change: WhatIf) -> Result<Vec<Move>, WhatIfError> {
-        let moves = |reply| if let Reply::Moves(moves) = reply { Some(moves) } else { None };
-        let asked = self.ask(Duration::MAX, |request| Command::WhatIf { request, change }, moves).await;
-        asked.unwrap_or(Err(WhatIfError::Gone))
+        let turn = Arc::clone(&self.node.what_if_turn).lock_owned().await;
+        let supposed = |reply| if let Reply::Supposed(supposed) = reply { Some(supposed) } else { None };
+        let asked = self.ask(Duration::MAX, |request| Command::WhatIf { request }, supposed).await;
+        let supposed = asked.map_err(|_| WhatIfError::Gone)?;
+        let compute = move || {
+            let _turn = turn;
+            roles::what_if(&supposed.picture(), &change)
+        };
+        if is_paused() {
+            // With another thread, a simulated run could not be repeated.
+            return compute();
+        }
+        tokio::task::spawn_blocking(compute).await.unwrap_or(Err(WhatIfError::Gone))
     }
 }

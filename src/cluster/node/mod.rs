@@ -57,6 +57,8 @@ pub(in crate::cluster) struct Node {
     pub(in crate::cluster) preemption: OnceLock<crate::clouds::Preemption>,
     pub(in crate::cluster) ring: Arc<StoryBuffer>,
     pub(in crate::cluster) tape: Option<Arc<Tape>>,
+    /// Held while a plan is tried out, so that all plans together use one processor at most.
+    pub(in crate::cluster) what_if_turn: Arc<tokio::sync::Mutex<()>>,
     status: WatchReceiver<Arc<Status>>,
     /// The longest stop grace of a role that was started here, in milliseconds.
     longest_grace_ms: AtomicU64,
@@ -96,6 +98,7 @@ impl Node {
             preemption: OnceLock::new(),
             ring: Arc::clone(&driver.ring),
             tape,
+            what_if_turn: Arc::default(),
             status: driver.status(),
             longest_grace_ms: AtomicU64::new(0),
             events: driver.events(),

@@ -213,12 +213,10 @@ pub enum Command {
         /// The name of the role.
         role: String,
     },
-    /// Compute which roles would move after a hypothetical change.
+    /// Return a copy of the assignment input. The caller tries changes out on it, which takes too long for the engine.
     WhatIf {
         /// The number that the reply carries.
         request: RequestId,
-        /// The change.
-        change: crate::roles::WhatIf,
     },
     /// Return which keys the members hold.
     Keys {

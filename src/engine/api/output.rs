@@ -170,8 +170,8 @@ pub enum Reply {
     },
     /// Explains the placement of the role; `None` if no role of that name was requested.
     Explained(Option<Box<crate::roles::Explanation>>),
-    /// The roles that would move.
-    Moves(Result<Vec<crate::roles::Move>, crate::roles::WhatIfError>),
+    /// A copy of the assignment input.
+    Supposed(Box<crate::roles::Supposed>),
     /// The other members that are not Down. The [`Gate`](crate::engine::Gate) adds their keys.
     Keys(Vec<crate::engine::MemberKeys>),
     /// The measurements.

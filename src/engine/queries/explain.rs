@@ -1,9 +1,9 @@
-//! Explains why a role runs where it does, and which roles a change would move.
+//! Explains why a role runs where it does, and hands out the input on which changes are tried out.
 
 use crate::engine::context::Context;
 use crate::engine::roles::RoleManager;
 use crate::engine::{Reply, RequestId};
-use crate::roles::{self, Explanation, Obstacle, WhatIf};
+use crate::roles::{self, Explanation, Obstacle, Supposed};
 
 impl RoleManager {
     pub(in crate::engine) fn explain(&mut self, cx: &mut Context, request: RequestId, role: &str) {
@@ -27,8 +27,8 @@ impl RoleManager {
         Some(explanation)
     }
 
-    pub(in crate::engine) fn what_if(&mut self, cx: &mut Context, request: RequestId, change: &WhatIf) {
-        let reply = Reply::Moves(roles::what_if(&self.input().picture(), change));
+    pub(in crate::engine) fn what_if(&mut self, cx: &mut Context, request: RequestId) {
+        let reply = Reply::Supposed(Box::new(Supposed::of(&self.input().picture())));
         cx.reply(request, reply);
     }
 }

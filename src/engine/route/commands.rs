@@ -25,7 +25,7 @@ impl Engine {
             }
             Command::Explain { request, role } => self.roles.explain(&mut self.cx, request, &role),
             Command::Vitals { request } => self.cx.reply(request, Reply::Vitals(Box::new(self.vitals()))),
-            Command::WhatIf { request, change } => self.roles.what_if(&mut self.cx, request, &change),
+            Command::WhatIf { request } => self.roles.what_if(&mut self.cx, request),
             Command::Forget { request } => self.queries.forget(request),
             // The doctor has taken them.
             Command::Examine { .. } | Command::RoundTrip { .. } => {}

@@ -25,6 +25,7 @@ fn cluster(nodes: u64, roles: usize) -> Supposed {
         holdings: Vec::new(),
         roster: 9,
         balance: Balance::Even,
+        calm: true,
     };
     let assignment = assign(&cluster.picture());
     cluster.carry_out(&assignment);
@@ -113,4 +114,6 @@ fn impossible_changes_are_refused() {
     assert_eq!(refused(WhatIf::new().count("x", 1)), WhatIfError::NoSuchRole { role: "x".into() });
     assert_eq!(refused(WhatIf::new().remove_role("x")), WhatIfError::NoSuchRole { role: "x".into() });
     assert!(matches!(refused(WhatIf::new().count("role-00", 0)), WhatIfError::Role(_)));
+    let many = (0..=CHANGES).fold(WhatIf::new(), |change, _| change.load(name(1), 1));
+    assert_eq!(refused(many), WhatIfError::TooManyChanges { changes: CHANGES + 1 });
 }
