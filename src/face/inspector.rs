@@ -15,19 +15,20 @@
 //! ```
 //!
 //! It shows what this node sees, and what happened since the inspector began: the last 1,000 events, 200 moves and 300
-//! changes of the loads. An address other than loopback needs a [token](Inspector::token).
+//! changes of the loads. An address other than loopback needs a [token](Inspector::token), and so does a
+//! [router](Inspector::router).
 //!
 //! | Route | Answer |
 //! |---|---|
 //! | `/` | the page |
 //! | `/alive`, `/ready` | 200 or 503; they need no token |
 //! | `/metrics` | the [metrics](crate::metrics) |
-//! | `/api/state` | the node, and all of the next row |
+//! | `/api/state` | the node, its [recording](crate::Cluster::recording), and all of the next row |
 //! | `/api/members`, `roles`, `moves`, `tables`, `load`, `discovery` | one list each |
 //! | `/api/events`, `/api/load/history?after=AT_MS&limit=100` | what is kept |
 //! | `/api/live`, `/api/events/live` | server-sent events: `state` and `event`, or only `event` |
 //! | `/api/explain?role=ROLE` | why a role runs where it does |
-//! | `/api/what-if?without=NODE&with=NODE&count=ROLE=3` | the moves after any number of such changes |
+//! | `/api/what-if?without=NODE&with=NODE&count=ROLE=3` | the moves after up to 256 such changes |
 //! | `/api/doctor`, `/api/rtt?from=NODE&to=NODE`, `/api/story` | findings, a round trip, the flight recorder |
 //! | `/api/rows?table=NAME&limit=100`, `/api/watch?table=NAME` | rows and their changes, [if allowed](Inspector::show_rows) |
 //! | `POST /api/drain`, `POST /api/forget?node=NODE` | [if allowed](Inspector::allow_changes); with `Content-Type: application/json` |

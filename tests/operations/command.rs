@@ -77,6 +77,16 @@ async fn each_verb_answers_in_words_and_as_json() {
 }
 
 #[tokio::test]
+async fn members_shows_all_keys_of_a_member() {
+    let [old, new] = [(); 2].map(|()| unisono::security::Key::generate().unwrap());
+    let gary = Cluster::builder().node("gary").port(0).key(new.clone()).key(old.clone()).start().await.unwrap();
+    let larry = Cluster::builder().node("larry").port(0).key(old.clone()).peer(gary.address()).start().await.unwrap();
+    larry.wait_until(|status| status.members.iter().filter(|it| it.in_view).count() == 2, TIMEOUT).await.unwrap();
+    let server = serve(Inspector::new(&larry));
+    says(server.at(), "members", 0, &format!("{} {}, {}", old.id(), new.id(), old.id())).await;
+}
+
+#[tokio::test]
 async fn a_death_is_shown_with_its_cause_and_can_be_forgotten() {
     let (larry, gary) = pair().await;
     let server = serve(Inspector::new(&larry).allow_changes());

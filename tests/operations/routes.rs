@@ -1,6 +1,6 @@
 //! Probes, and who may ask what. The requests block the runtime of the application.
 
-use std::io::{Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 
 use unisono::inspector::InspectorError;
@@ -51,10 +51,53 @@ async fn the_default_shows_no_rows_changes_nothing_and_answers_no_other_site() {
 }
 
 #[tokio::test]
+async fn without_a_token_other_sites_can_link_to_the_page_and_ask_nothing() {
+    let larry = Cluster::builder().port(0).start().await.unwrap();
+    let server = serve(Inspector::new(&larry));
+    let from = |request| {
+        let sites = ["same-origin", "none", "same-site", "cross-site"];
+        sites.map(|site| ask(&server, request, &[LOCAL, &format!("Sec-Fetch-Site: {site}")]).0)
+    };
+    assert_eq!(from("GET /api/what-if"), [200, 200, 403, 403]);
+    assert_eq!(from("GET /"), [200; 4]);
+}
+
+#[tokio::test]
+async fn what_if_takes_a_limited_number_of_changes() {
+    let (larry, _gary) = pair().await;
+    let server = serve(Inspector::new(&larry));
+    let with = |changes| ask(&server, &format!("GET /api/what-if?{}", "count=gate=2&".repeat(changes)), &[LOCAL]).0;
+    assert_eq!([256, 257].map(with), [200, 400]);
+}
+
+#[test]
+fn the_node_answers_while_a_plan_is_tried_out() {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(1).build().unwrap();
+    runtime.block_on(async {
+        let larry = Cluster::builder().port(0).start().await.unwrap();
+        // The plan takes as long as the only blocking thread is busy.
+        let (release, released) = std::sync::mpsc::channel::<()>();
+        tokio::task::spawn_blocking(move || released.recv());
+        let mut moves = std::pin::pin!(larry.what_if(unisono::role::WhatIf::new()));
+        for _ in 0..3 {
+            tokio::select! {
+                biased;
+                _ = &mut moves => panic!("the event loop has tried the plan out"),
+                is_alive = larry.is_alive() => assert!(is_alive),
+            }
+        }
+        drop(release);
+        assert_eq!(moves.await, Ok(Vec::new()));
+    });
+}
+
+#[tokio::test]
 async fn other_addresses_need_a_token() {
     let larry = Cluster::builder().port(0).start().await.unwrap();
     let on_all = Inspector::new(&larry).serve(([0, 0, 0, 0], 0).into());
     assert!(matches!(on_all, Err(InspectorError::NeedsToken(_))));
+    assert!(matches!(Inspector::new(&larry).router(), Err(InspectorError::RouterNeedsToken)));
+    assert!(Inspector::new(&larry).token(TOKEN).router().is_ok());
     assert!(matches!(Inspector::new(&larry).token("").router(), Err(InspectorError::Token)));
     let server = serve(Inspector::new(&larry).token(TOKEN));
     for route in ["GET /metrics", "GET /api/members", "GET /api/live", "GET /api/story"] {
@@ -91,6 +134,38 @@ async fn idle_connections_do_not_fail_the_probes() {
 }
 
 #[tokio::test]
+async fn connections_without_the_token_do_not_end_one_with_it() {
+    let larry = Cluster::builder().port(0).start().await.unwrap();
+    let server = serve(Inspector::new(&larry).token(TOKEN));
+    let (_, mut live) = ask(&server, "GET /api/events/live", &[LOCAL, &format!("Authorization: Bearer {TOKEN}")]);
+    let strangers = (0..50).map(|_| {
+        let bare = TcpStream::connect(server.at().trim_start_matches("http://")).unwrap();
+        (bare, ask(&server, "GET /alive", &[LOCAL]), ask(&server, "GET /api/state", &[LOCAL]))
+    });
+    let _strangers: Vec<_> = strangers.collect();
+    larry.leave().await.unwrap();
+    // The empty chunk ends a stream that was not cut off.
+    assert!(BufReader::new(&mut live).lines().any(|line| line.unwrap() == "0"));
+}
+
+#[tokio::test]
+async fn the_state_says_that_a_recording_has_ended() {
+    let path = std::env::temp_dir().join(format!("unisono-{}-ended", std::process::id()));
+    let larry = Cluster::builder().port(0).record(&path).start().await.unwrap();
+    let server = serve(Inspector::new(&larry));
+    let recording = || {
+        let (mut answer, (_, mut tcp)) = (String::new(), ask(&server, "GET /api/state", &[LOCAL, "Connection: close"]));
+        tcp.read_to_string(&mut answer).unwrap();
+        serde_json::from_str::<serde_json::Value>(answer.split_once("\r\n\r\n").unwrap().1).unwrap()["recording"].take()
+    };
+    let running = recording();
+    larry.stop_recording().await;
+    std::fs::remove_file(&path).unwrap();
+    assert_eq!((running["path"].as_str(), running["ended"].as_str()), (path.to_str(), None));
+    assert_eq!(recording()["ended"], "it was stopped, or its node ended");
+}
+
+#[tokio::test]
 async fn a_node_that_drains_is_alive_and_not_ready() {
     let (stopping, mut stops) = tokio::sync::mpsc::channel(1);
     let slow = move |context: RoleContext| {
@@ -117,7 +192,7 @@ async fn a_node_that_drains_is_alive_and_not_ready() {
 #[tokio::test]
 async fn the_router_works_below_a_path_of_the_application() {
     let larry = Cluster::builder().port(0).start().await.unwrap();
-    let router = axum::Router::new().nest("/cluster/", Inspector::new(&larry).router().unwrap());
+    let router = axum::Router::new().nest("/cluster/", Inspector::new(&larry).router_without_token().unwrap());
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let at = listener.local_addr().unwrap().to_string();
     tokio::spawn(axum::serve(listener, router).into_future());

@@ -76,7 +76,8 @@ pub(crate) enum RemoteVerb {
     Load,
     /// Check network, clocks, names and keys, and say what to do
     ///
-    /// With --config, --net or --peers, this checks the settings on this host before a node starts.
+    /// Without options, this asks the running node. With --config, --cluster, --net or --peers, it asks no inspector,
+    /// and checks those settings on this host before a node starts.
     Doctor(SettingsArgs),
     /// Measure the round trip between two members
     Rtt {

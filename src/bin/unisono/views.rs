@@ -76,25 +76,30 @@ fn time(item: &Value) -> String {
 }
 
 pub(crate) fn members(list: &Value) -> Listing {
-    Listing::new(["node", "address", "state", "health", "rtt ms", "key", "labels", "note"], list, |it| {
-        let field = |name: &str| cell(&it[name]);
-        let key = cell(it["protection"].get("sealed").unwrap_or(&it["protection"]));
-        let note = match (it["why"].is_null(), it["is_self"] == true, it["in_view"] == true) {
-            (true, true, _) => "this node".to_owned(),
-            (true, _, false) => "not in the view".to_owned(),
-            _ => field("why"),
-        };
-        [
-            field("node"),
-            field("address"),
-            field("liveness"),
-            field("health"),
-            field("round_trip_ms"),
-            key,
-            field("labels"),
-            note,
-        ]
-    })
+    Listing::new(
+        ["node", "address", "state", "health", "rtt ms", "sealed by", "holds keys", "labels", "note"],
+        list,
+        |it| {
+            let field = |name: &str| cell(&it[name]);
+            let key = cell(it["protection"].get("sealed").unwrap_or(&it["protection"]));
+            let note = match (it["why"].is_null(), it["is_self"] == true, it["in_view"] == true) {
+                (true, true, _) => "this node".to_owned(),
+                (true, _, false) => "not in the view".to_owned(),
+                _ => field("why"),
+            };
+            [
+                field("node"),
+                field("address"),
+                field("liveness"),
+                field("health"),
+                field("round_trip_ms"),
+                key,
+                field("keys"),
+                field("labels"),
+                note,
+            ]
+        },
+    )
 }
 
 pub(crate) fn roles(list: &Value) -> Listing {

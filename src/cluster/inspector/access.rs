@@ -1,10 +1,13 @@
 //! Which requests are answered.
 //!
 //! A browser on the same host runs scripts of any site. Such a script can send a form to loopback, and can read answers
-//! if its own name resolves to loopback (DNS rebinding). So without a token the `Host` must be local, and a change always
-//! needs a content type that no form can send.
+//! if its own name resolves to loopback (DNS rebinding). So without a token the `Host` must be local, and the browser
+//! must not say that another site asks. A change always needs a content type that no form can send. The files of the
+//! page are not checked here, so other sites can link to it.
 
 use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use axum::extract::Request;
 use axum::http::uri::Authority;
@@ -17,8 +20,21 @@ use super::shared::{ApiError, Shared};
 /// Minimum length of a token, in bytes.
 pub(super) const SHORTEST_TOKEN: usize = 16;
 
+/// Whether a request of one connection was admitted. The server adds it to each request.
+#[derive(Clone, Default)]
+pub(super) struct ConnectionAdmitted(Arc<AtomicBool>);
+
+impl ConnectionAdmitted {
+    pub(super) fn get(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
 pub(super) async fn check(shared: Shared, request: Request, next: Next) -> Result<Response, ApiError> {
     admit(&shared, &request)?;
+    if let Some(ConnectionAdmitted(admitted)) = request.extensions().get() {
+        admitted.store(true, Ordering::Relaxed);
+    }
     let mut response = next.run(request).await;
     response.headers_mut().insert(header::CACHE_CONTROL, header::HeaderValue::from_static("no-store"));
     Ok(response)
@@ -32,6 +48,9 @@ fn admit(shared: &Shared, request: &Request) -> Result<(), ApiError> {
         Some(_) => {
             let why = "the token is missing or wrong; send `Authorization: Bearer TOKEN`, or set UNISONO_TOKEN";
             return Err(ApiError(StatusCode::UNAUTHORIZED, why.to_owned()));
+        }
+        None if request.headers().get("sec-fetch-site").is_some_and(|site| site != "same-origin" && site != "none") => {
+            return Err(ApiError::forbidden("requests of other sites are not answered; open the page of the inspector"));
         }
         None if header(header::HOST).or_else(|| request.uri().host()).is_some_and(is_local) => {}
         None => {

@@ -8,12 +8,13 @@ use std::{fmt, io};
 
 use axum::Router;
 use axum::serve::Listener;
+use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use tokio::sync::Semaphore;
 use tokio::task::AbortHandle;
 
-use super::access::SHORTEST_TOKEN;
+use super::access::{ConnectionAdmitted, SHORTEST_TOKEN};
 use super::history::History;
 use super::shared::{Inspected, InspectorOptions};
 use super::{api, live};
@@ -21,9 +22,13 @@ use crate::cluster::handle::Cluster;
 use crate::cluster::metrics::Metrics;
 use crate::driver::Thread;
 
-/// Maximum number of connections, so that they cannot use up the file descriptors of the node. A new one ends the
-/// oldest. If it waited instead, idle connections would fail the probes, and have the process restarted.
+/// Maximum number of connections, so that they cannot use up the file descriptors of the node. A new one ends an
+/// old one. If it waited instead, idle connections would fail the probes, and have the process restarted.
 const CONNECTIONS: usize = 128;
+
+/// While more connections than this have had no admitted request, the oldest of them is the one that ends. So a client
+/// without the token ends no live view and no drain, and there is always room for probes and for first requests.
+const UNADMITTED: usize = 32;
 
 /// How long a connection may be without a whole request.
 const REQUEST_WITHIN: Duration = Duration::from_secs(5);
@@ -42,6 +47,9 @@ pub enum InspectorError {
     /// Other hosts could reach the address, and there is no token.
     #[error("other hosts can reach {0}; give the inspector a token, or let it listen on 127.0.0.1")]
     NeedsToken(SocketAddr),
+    /// [`Inspector::router`] was called, and there is no token.
+    #[error("other hosts may reach this router; give the inspector a token, or use `Inspector::router_without_token`")]
+    RouterNeedsToken,
     /// The token could be guessed, or does not fit a header.
     #[error("a token needs {SHORTEST_TOKEN} or more visible ASCII characters; make one with `openssl rand -hex 16`")]
     Token,
@@ -113,15 +121,28 @@ impl Inspector {
         self
     }
 
-    /// All routes, to nest in a router of your own under a path that ends with `/`.
+    /// All routes, to nest in a router of your own under a path that ends with `/`. This needs a [token](Self::token),
+    /// because the inspector cannot know which hosts reach that server.
     ///
-    /// **Set a token if other hosts can reach that server.** Without one, only the header `Host` is checked, which keeps
-    /// browsers out and no other client.
+    /// # Errors
+    ///
+    /// [`InspectorError::RouterNeedsToken`], [`InspectorError::Token`], [`InspectorError::NoRuntime`].
+    pub fn router(self) -> Result<Router, InspectorError> {
+        if self.options.token.is_none() {
+            return Err(InspectorError::RouterNeedsToken);
+        }
+        self.router_without_token()
+    }
+
+    /// Like [`router`](Self::router), but a token is optional. If one is set, requests still need it.
+    ///
+    /// **Use this only for a server that listens on loopback.** Without a token, only the headers `Host` and
+    /// `Sec-Fetch-Site` are checked, which keeps the scripts of other sites out and no other client.
     ///
     /// # Errors
     ///
     /// [`InspectorError::Token`], [`InspectorError::NoRuntime`].
-    pub fn router(self) -> Result<Router, InspectorError> {
+    pub fn router_without_token(self) -> Result<Router, InspectorError> {
         let Self { cluster, options } = self;
         let is_good = |token: &String| token.len() >= SHORTEST_TOKEN && token.bytes().all(|it| it.is_ascii_graphic());
         if !options.token.iter().all(is_good) {
@@ -183,7 +204,7 @@ impl Inspector {
         let thread = Thread::start().map_err(error)?;
         let runtime = thread.runtime().clone();
         let _entered = runtime.enter();
-        let router = self.router()?;
+        let router = self.router_without_token()?;
         let (at, listener) = bind().map_err(error)?;
         runtime.spawn(accept(listener, router));
         Ok(InspectorServer { at, _thread: thread })
@@ -192,15 +213,25 @@ impl Inspector {
 
 /// `axum::serve` would limit neither the number of connections nor the time for a request.
 async fn accept(mut listener: impl Listener, router: Router) {
-    let mut open = VecDeque::<AbortHandle>::new();
+    let mut open = VecDeque::<(AbortHandle, ConnectionAdmitted)>::new();
     let mut http = hyper::server::conn::http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(REQUEST_WITHIN).max_buf_size(64 << 10);
     loop {
         let (socket, _) = listener.accept().await;
-        let connection = http.serve_connection(TokioIo::new(socket), TowerToHyperService::new(router.clone()));
-        open.retain(|task| !task.is_finished());
-        open.push_back(tokio::spawn(connection).abort_handle());
-        open.drain(..open.len().saturating_sub(CONNECTIONS)).for_each(|oldest| oldest.abort());
+        let (routes, admitted) = (TowerToHyperService::new(router.clone()), ConnectionAdmitted::default());
+        let mark = admitted.clone();
+        let service = service_fn(move |mut request: hyper::Request<hyper::body::Incoming>| {
+            request.extensions_mut().insert(mark.clone());
+            routes.call(request)
+        });
+        open.retain(|(task, _)| !task.is_finished());
+        open.push_back((tokio::spawn(http.serve_connection(TokioIo::new(socket), service)).abort_handle(), admitted));
+        if open.len() > CONNECTIONS {
+            let unadmitted: Vec<_> = (0..open.len()).filter(|at| !open[*at].1.get()).collect();
+            if let Some((task, _)) = open.remove(if unadmitted.len() > UNADMITTED { unadmitted[0] } else { 0 }) {
+                task.abort();
+            }
+        }
     }
 }
 

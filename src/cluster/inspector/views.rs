@@ -12,6 +12,7 @@ use crate::discovery::StrategyStatus;
 use crate::driver::Ended;
 use crate::engine::{Event, Liveness, Member, MemberKeys, Phase, RoleHost, RoleStatus, Status, Vitals};
 use crate::membership::DownCause;
+use crate::recording::Recording;
 use crate::store::StoredTable;
 
 /// How many bytes of a key or value are shown.
@@ -52,6 +53,7 @@ impl Inspected {
             "key_mode": keyring.mode(),
             "shows_rows": self.options.shows_rows,
             "links": self.options.links,
+            "recording": cluster.recording().map(recording),
             "split": self.split(&status),
             "members": members,
             "roles": status.roles.iter().map(|it| role(it)).collect::<Vec<_>>(),
@@ -135,6 +137,15 @@ fn table(table: &StoredTable, is_local: bool) -> Value {
     let (name, form) = split_form(table.name().as_str());
     let (rows, bytes, tombstones) = (table.len(), table.bytes(), table.tombstones());
     json!({ "name": name, "form": form, "local": is_local, "rows": rows, "bytes": bytes, "tombstones": tombstones })
+}
+
+fn recording(recording: Recording) -> Value {
+    json!({
+        "path": recording.path.to_string_lossy(),
+        "steps": recording.steps,
+        "bytes": recording.bytes,
+        "ended": recording.end.map(|why| why.to_string()),
+    })
 }
 
 fn strategy(strategy: &StrategyStatus) -> Value {

@@ -25,7 +25,7 @@ export const members = {
         'Clock offset': measured('clock_offset_ms'),
         'Row lag': measured('lag_ms'),
         Protocol: (it) => it.protocol,
-        Traffic: protection,
+        Traffic: (it) => [protection(it), it.keys?.length > 0 && h('p.muted', `holds ${it.keys.join(', ')}`)],
         Labels: (it) => chips(labels(it)),
       }),
       state.health != null && h('p.muted', `The health score of this node is ${state.health}; 0 is the best.`));
@@ -123,15 +123,23 @@ export const doctor = {
 
 const readStory = () => ask('story', 'story');
 
+const recording = ({ path, steps, bytes: size, ended }) =>
+  card('Recording to a file', ended ? badge('ended', 'warn') : badge('running', 'good'),
+    ended && h('p.banner.warn', `The recording has ended: ${ended}.`),
+    h('p', h('code', path), ` holds ${count(steps, 'step')} in ${bytes(size)}.`));
+
 export const recorder = {
   title: 'Recorder',
   open: readStory,
-  draw() {
+  draw(state) {
     const draw = ({ entries }) => {
       const all = entries.map((entry, id) => ({ ...entry, id, text: entry.what })).reverse();
       return paged('entries', matching(all, (it) => [it.what, it.cause]), 100, timeline);
     };
-    return card('The last minutes', [filter('Filter entries'), button('Refresh', readStory)],
-      answer('story', ({ node }) => `What the flight recorder of ${node} holds, newest first.`, draw));
+    return [
+      state.recording && recording(state.recording),
+      card('The last minutes', [filter('Filter entries'), button('Refresh', readStory)],
+        answer('story', ({ node }) => `What the flight recorder of ${node} holds, newest first.`, draw)),
+    ];
   },
 };
