@@ -68,6 +68,8 @@ export function layoutFaults() {
     const fault = (what) => faults.push(`"${text.data}" ${what}`);
     range.selectNode(text);
     const [whole, lines] = [range.getBoundingClientRect(), [...range.getClientRects()]];
+    // A log scrolls, so its older lines may be out of sight.
+    if (whole.bottom > (parent.closest('[role=log]')?.getBoundingClientRect().bottom ?? Infinity)) continue;
     if (parseFloat(getComputedStyle(parent).fontSize) < 12) fault('is tiny');
     if (lines.length > 2 && text.length / lines.length < 4) fault('is squeezed');
     for (let box = parent; box; box = box.parentElement) {

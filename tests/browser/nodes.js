@@ -1,4 +1,4 @@
-//! Processes of the example `inspect`, on loopback or in two network namespaces.
+//! Processes of the example `inspect`, on loopback or in two network namespaces, and the demo of `parking_lot`.
 
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -7,12 +7,13 @@ import { resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 
 const EXAMPLES = process.env.UNISONO_EXAMPLES ?? resolve(import.meta.dirname, '../../target/debug/examples');
+const PARKING_LOT = process.env.UNISONO_PARKING_LOT ?? resolve(EXAMPLES, 'parking_lot');
 
 /** It has characters with a meaning in addresses, as tokens in base64 have. */
 export const TOKEN = 'a+token/of-the-test=';
 
-async function kill(child) {
-  if (child.kill('SIGKILL')) await once(child, 'exit');
+async function kill(child, signal = 'SIGKILL') {
+  if (child.kill(signal)) await once(child, 'exit');
 }
 
 /** Starts a node that ends with the test `t`. `settings` are variables without `UNISONO_`. */
@@ -58,6 +59,21 @@ export async function startCluster(t, names, optionsOf = () => ({})) {
     agreed && roles.every((role) => `${role.running}` === `${role.assigned}`) &&
     members.filter((member) => member.in_view).length === names.length);
   return nodes;
+}
+
+/** Starts `parking_lot --web`, which ends with the test `t`. Returns its link. */
+export async function startLot(t) {
+  const env = { PATH: process.env.PATH };
+  const child = spawn(PARKING_LOT, ['--web'], { env, stdio: ['ignore', 'pipe', 'inherit'] });
+  // SIGTERM lets it end its nodes.
+  t.after(() => kill(child, 'SIGTERM'));
+  await once(child, 'spawn');
+  for await (const line of createInterface(child.stdout)) {
+    if (!line.includes('http://')) continue;
+    child.stdout.resume();
+    return line.trim();
+  }
+  throw new Error('parking_lot ended before it printed its link');
 }
 
 /** Why tests with hosts cannot run here, or false. */

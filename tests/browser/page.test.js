@@ -1,6 +1,10 @@
 //! The page of the inspector in Chromium, against real processes. CONTRIBUTING.md says how to run this.
 
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { after, test } from 'node:test';
 
 import { checkLook, launch, layoutFaults, nextState, press, see, visit, withPage } from './browser.js';
@@ -130,6 +134,23 @@ test('a netsplit is shown as two sides until it heals', { skip: noHosts }, async
     heal();
     await see(page, '.value', '4 of 4');
     assert.deepEqual(await texts(page, '.split, .banner'), []);
+  });
+});
+
+test('the page shows all keys of a member, and that a recording has ended', async (t) => {
+  const directory = await mkdtemp(join(tmpdir(), 'unisono-'));
+  const KEYS = [1, 2].map(() => randomBytes(32).toString('base64')).join();
+  const recorded = { RECORD: join(directory, 'run'), RECORD_MAX_BYTES: 4096 };
+  const [larry] = await startCluster(t, ['larry', 'gary'], (at) => ({ settings: { KEYS, ...(!at && recorded) } }));
+  t.after(() => rm(directory, { recursive: true }));
+  const { keys } = await larry.get('state');
+  await withPage(browser, larry.link, async (page) => {
+    await visit(page, 'Members');
+    await see(page, 'tr', new RegExp(`gary.*holds ${keys[0]}, ${keys[1]}`));
+    await checkLook(page, 'members-keys', { withAxe: false });
+    await visit(page, 'Recorder');
+    await see(page, '.banner', 'The recording has ended: the file reached its size limit');
+    await checkLook(page, 'recorder-ended');
   });
 });
 

@@ -1,0 +1,39 @@
+//! The page of `parking_lot --web` in Chromium.
+
+import assert from 'node:assert/strict';
+import { after, test } from 'node:test';
+
+import { checkLook, launch, press, see, withPage } from './browser.js';
+import { startLot } from './nodes.js';
+
+const browser = await launch();
+after(() => browser.close());
+
+/** Runs in the page. Whether each gate runs on one node, which is not this one. */
+const runWithout = (name) =>
+  [...document.querySelectorAll('#gates b')].every(({ textContent: on }) => /^\w+ry$/.test(on) && on !== name);
+
+test('the gates of a node move when it is killed on the page of the parking lot', async (t) => {
+  await withPage(browser, await startLot(t), async (page) => {
+    await page.emulateMedia({ reducedMotion: 'reduce' });
+    await see(page, '#spaces .car');
+    await page.waitForFunction(runWithout, '');
+    await checkLook(page, 'lot');
+
+    const host = await page.getAttribute('[data-role=gate-1]', 'data-node');
+    await press(page, `Kill ${host}`);
+    await see(page, `.node[data-node=${host}] .state`, 'down');
+    await page.waitForFunction(runWithout, host);
+    await see(page, '#takeover', /\d ms/);
+    await page.getByText('Cars inside').click();
+    await checkLook(page, 'lot-killed');
+
+    await press(page, `Start ${host}`);
+    await see(page, `.node[data-node=${host}] .state`, 'running');
+    // The inspector has another port and no token, and still answers a link from here.
+    const opened = page.waitForEvent('popup');
+    await page.getByRole('link', { name: `Inspector of ${host}` }).click();
+    await see(await opened, '.node h3', host);
+    assert.equal(await page.textContent('#problem'), '');
+  });
+});
