@@ -50,7 +50,9 @@ fn admit(shared: &Shared, request: &Request) -> Result<(), ApiError> {
             return Err(ApiError(StatusCode::UNAUTHORIZED, why.to_owned()));
         }
         None if request.headers().get("sec-fetch-site").is_some_and(|site| site != "same-origin" && site != "none") => {
-            return Err(ApiError::forbidden("requests of other sites are not answered; open the page of the inspector"));
+            return Err(ApiError::forbidden(
+                "requests of other sites are not answered; open the page of the inspector",
+            ));
         }
         None if header(header::HOST).or_else(|| request.uri().host()).is_some_and(is_local) => {}
         None => {
