@@ -1,6 +1,6 @@
 //! Bytes as a script of everything that can happen to engines. Real events are time, arrivals in any order, losses,
-//! cuts, restarts, writes, wrong clocks and tasks that fail. False events are forged frames and reports, and streams
-//! that close twice.
+//! cuts, restarts, writes, wrong clocks, examinations and tasks that fail. False events are forged frames and reports,
+//! and streams that close twice.
 //!
 //! ```text
 //! cargo +nightly fuzz run engine
@@ -34,6 +34,9 @@ use stage::Stage;
 
 /// The kind of datagrams and frames that carry rows.
 const ROWS: u8 = 2;
+
+/// The kinds of datagrams and frames are below this number. The last one is that of the doctor; 0 is not in use.
+const KINDS: u8 = 7;
 
 /// The two nodes must form one cluster within this time after the last fault.
 const HEALS_WITHIN: Duration = Duration::from_secs(60);
@@ -106,7 +109,7 @@ fn step(stage: &mut Stage, what: u8, script: &mut Script<'_>) -> bool {
         49 => {
             stage.hears(at, Input::Command(Command::AwaitConverged { request: RequestId((script.byte() % 4).into()) }))
         }
-        50 => stage.hears(at, Input::Command(Command::Forget { request: RequestId((script.byte() % 4).into()) })),
+        50 => stage.hears(at, Input::Command(Command::Forget { request: RequestId((script.byte() % 12).into()) })),
         51 => stage.breaks(),
         52 => stage.hears(at, Input::Unreachable { to: address(usize::from(script.byte() % 2)) }),
         53..56 => stage.hears(at, Input::Discovered { address: address(1 - at) }),
@@ -119,6 +122,8 @@ fn step(stage: &mut Stage, what: u8, script: &mut Script<'_>) -> bool {
         58 => stage.deadlines(at),
         59 => stage.hears(at, Input::Deadline),
         60 => stage.hears(at, Input::StoreChanged),
+        124 => stage.nodes[at].store.declare("cars", &"x".repeat(script.byte().into())),
+        125..128 => examines(stage, at, what & 0x7f == 125, script),
         untrue => {
             lie(stage, at, untrue, script);
             return false;
@@ -132,6 +137,19 @@ fn with_datagram(stage: &mut Stage, at: usize, script: &mut Script<'_>, act: imp
     if !datagrams.is_empty() {
         act(datagrams, usize::from(script.byte()) % datagrams.len());
     }
+}
+
+/// The application asks for a round trip between any two replicas, or for an examination.
+fn examines(stage: &mut Stage, at: usize, is_trip: bool, script: &mut Script<'_>) {
+    let byte = script.byte();
+    let request = RequestId((8 + byte % 4).into());
+    let command = if is_trip {
+        let [from, to] = [script.byte(), script.byte()].map(|replica| ReplicaId((replica % 5).into()));
+        Command::RoundTrip { request, from, to }
+    } else {
+        Command::Examine { request, beacons: byte >= 128 }
+    };
+    stage.hears(at, Input::Command(command));
 }
 
 /// A task ends by itself.
@@ -151,13 +169,14 @@ fn lie(stage: &mut Stage, at: usize, what: u8, script: &mut Script<'_>) {
             let (stream, kind) = (script.stream(), script.byte());
             // The first frame of a stream has the same header as a datagram.
             let is_first = kind >= 128;
-            let mut frame = if is_first { wire::open(kind % 5) } else { wire::open_frame(kind % 5) };
+            let kind = kind % 128 % KINDS;
+            let mut frame = if is_first { wire::open(kind) } else { wire::open_frame(kind) };
             frame.extend_from_slice(&script.bytes());
             let bytes = if is_first { wire::finish(frame) } else { wire::finish_frame(frame) };
             stage.hears(at, Input::Frame { stream, bytes });
         }
         1 => {
-            let (kind, sender) = (script.byte() % 5, ReplicaId((script.byte() % 5).into()));
+            let (kind, sender) = (script.byte() % KINDS, ReplicaId((script.byte() % 5).into()));
             let mut datagram = Envelope { kind, cluster: wire::cluster_hash(CLUSTER), sender }.open();
             datagram.extend_from_slice(&script.bytes());
             stage.hears(at, Input::Datagram { from, bytes: wire::finish(datagram) });

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use unisono::internal::crdt::{Dot, Entry};
+use unisono::internal::engine::{Spoken, recode};
 use unisono::internal::roles::{Claim, ClaimState, FencingToken, InstanceId};
 use unisono::internal::store::{Row, TableName, owner_key};
 use unisono::internal::time::Stamp;
@@ -16,10 +17,12 @@ use unisono::{
 
 use crate::process::ROLE;
 
+const TABLES: [&str; 8] = ["cars", "_roles", "@members", "@claims", "@agree", "_tokens", "@tables", "@signals"];
+
 /// Creates a row from the choices that `byte` returns.
 pub(crate) fn row(byte: &mut impl FnMut() -> u8) -> Row {
     let author = replica(byte());
-    let table = ["cars", "_roles", "@members", "@claims", "@agree", "_tokens"][usize::from(byte() % 6)];
+    let table = TABLES[usize::from(byte()) % TABLES.len()];
     let name = if byte() % 4 == 0 { "siren" } else { ROLE };
     let revision = number(byte);
     let value = match table {
@@ -31,15 +34,23 @@ pub(crate) fn row(byte: &mut impl FnMut() -> u8) -> Row {
             let labels = [("zone", "a")].into_iter().take(usize::from(byte() % 2)).collect::<BTreeMap<_, _>>();
             let kinds = vec![ROLE; usize::from(byte() % 3)];
             let node = format!("node-{}", byte() % 4);
-            let (unready, leaves, late) = (byte() % 2 == 0, byte() % 2 == 0, byte() % 2 == 0);
-            wire::encode(&(node, kinds, labels, byte(), unready, leaves, late, byte() % 2 == 0))
+            let balance = byte() % 3;
+            // Calm, unready, leaves, late, stalled.
+            let flags: [bool; 5] = std::array::from_fn(|_| byte() % 2 == 0);
+            let row = wire::encode(&(node, kinds, labels, balance, flags));
+            assert!(recode(Spoken::MemberInfo, &row).is_ok(), "a member declares other fields by now");
+            row
+        }
+        "@tables" => {
+            let schema = |table| (table, "x".repeat(byte().into()));
+            wire::encode(&BTreeMap::from(["cars", "", name].map(schema)))
         }
         "@claims" => wire::encode(&claim(byte)),
         "_tokens" => wire::encode(&Stamp(number(byte))),
         _ => vec![byte(); usize::from(byte())],
     };
     let key = match table {
-        "@members" | "@agree" => owner_key(author, &[]),
+        "@members" | "@agree" | "@tables" | "@signals" => owner_key(author, &[]),
         "@claims" => owner_key(author, name.as_bytes()),
         "_roles" => [name.as_bytes(), &revision.to_be_bytes(), &[byte() % 3]].concat(),
         "_tokens" => [name.as_bytes(), &number(byte).to_be_bytes(), &replica(byte()).0.to_be_bytes()].concat(),

@@ -19,8 +19,8 @@ mod process;
 
 use bytes::{Bytes, BytesMut};
 use libfuzzer_sys::fuzz_target;
-use unisono::internal::driver::cut_frames;
-use unisono::internal::wire::MAX_FRAME;
+use unisono::internal::driver::{cut_frames, read_frames};
+use unisono::internal::wire::{MAX_FRAME, SHORT_FRAME};
 
 use pair::{Meddler, Pair, first, framed};
 
@@ -103,7 +103,8 @@ fn spoilt(frame: &Bytes, bytes: &Bytes, cut: bool) -> Bytes {
     frame.into()
 }
 
-/// Cuts the bytes into frames, as one piece and as two pieces. The results must be equal.
+/// Cuts the bytes into frames, as one piece and as two pieces. The results must be equal, and the reader of a
+/// node must find the same frames.
 fn cut(data: &[u8]) -> Vec<Bytes> {
     let mut buffer = BytesMut::from(data);
     let (frames, closed) = cut_frames(&mut buffer);
@@ -117,6 +118,10 @@ fn cut(data: &[u8]) -> Vec<Bytes> {
         over = closed;
     }
     assert_eq!((&pieces, over), (&frames, closed));
+    let read = |piece, long| read_frames(data, piece, long, None).expect("a runtime");
+    assert_eq!(read(place, true), (frames.clone(), closed));
+    let short: Vec<Bytes> = frames.iter().take_while(|frame| frame.len() <= SHORT_FRAME).cloned().collect();
+    assert_eq!(read(data.len(), false).0, short);
     assert!(frames.iter().all(|frame| frame.len() <= MAX_FRAME));
     assert!(frames.iter().map(|frame| frame.len() + 4).sum::<usize>() <= data.len());
     frames

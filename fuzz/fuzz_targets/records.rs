@@ -11,6 +11,7 @@ mod keys;
 
 use bytes::BytesMut;
 use libfuzzer_sys::fuzz_target;
+use unisono::internal::driver::{cut_frames, read_frames};
 use unisono::internal::seal::{Acceptance, Offered, accept};
 
 fuzz_target!(|data: &[u8]| {
@@ -35,6 +36,11 @@ fuzz_target!(|data: &[u8]| {
     }
     if place % 5 == 3 {
         records.iter_mut().zip(bytes).for_each(|(byte, mask)| *byte ^= mask);
+    }
+    if *place >= 128 {
+        // The reader of a node opens the records, and cuts the data into frames.
+        let (frames, _) = read_frames(&records, usize::from(*place) - 127, true, Some((opener, keys))).unwrap();
+        return assert!(cut_frames(&mut BytesMut::from(&sent[..])).0.starts_with(&frames));
     }
     let (mut arrived, mut opened) = (BytesMut::new(), BytesMut::new());
     let _ = records.chunks(usize::from(*place) + 1).try_for_each(|piece| {

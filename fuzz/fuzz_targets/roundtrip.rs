@@ -7,12 +7,15 @@
 //! If the first byte is even, the other bytes are decoded as every type. If it is odd, they make values of every type
 //! (see `wild`), which are encoded. Bytes that decode may encode to other bytes, because the keys of a map may be out
 //! of order or repeated. The new encoding is never longer, and encoding it again changes nothing. This is harmless: no
-//! signature and no hash covers bytes that another node encoded.
+//! signature and no hash covers bytes that another node encoded. The bytes are also read as what applications send
+//! and store (see `values`).
 
 #![no_main]
 
+mod values;
 mod wild;
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 
 use arbitrary::Unstructured;
@@ -36,6 +39,7 @@ fuzz_target!(|data: &[u8]| {
     let Some((first, data)) = data.split_first() else { return };
     if first % 2 == 0 {
         decoded(data);
+        values::decode_all(data);
     } else if let Ok(values) = Unstructured::new(data).arbitrary::<Wild>() {
         encoded(&values);
     }
@@ -57,6 +61,8 @@ fn decoded(bytes: &[u8]) {
     decodes::<BucketHashes>(bytes);
     decodes::<Admission>(bytes);
     decodes::<(NodeId, TableName)>(bytes);
+    // The schemas that a member declares.
+    decodes::<BTreeMap<String, String>>(bytes);
     decodes::<(Instant, Stamp, ReplicaId)>(bytes);
     if let Some(context) = decodes::<CausalContext>(bytes) {
         assert!(context.intervals() <= CausalContext::MAX_INTERVALS);

@@ -61,3 +61,6 @@ pub use table::{
     Change, Conflict, Conflicts, Index, Lagged, Ordered, Rows, Scope, Table, TableConfig, TableError, TableSnapshot,
     WaitError, Watch, WriteError,
 };
+#[cfg(feature = "testkit")]
+#[doc(hidden)]
+pub use {messaging::recode_packet, server::read_creations};

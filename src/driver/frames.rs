@@ -248,6 +248,40 @@ pub fn cut_frames(buffer: &mut BytesMut) -> (Vec<Bytes>, bool) {
     }
 }
 
+/// Reads frames as a node does, from bytes that arrive in pieces of this length, for the fuzzer. `long` allows long
+/// frames. With an opener, the bytes are records. Also returns whether the stream is closed for a fault.
+///
+/// # Errors
+/// If no runtime can be made.
+#[cfg(feature = "testkit")]
+#[doc(hidden)]
+pub fn read_frames(
+    bytes: &[u8],
+    piece: usize,
+    long: bool,
+    sealed: Option<(RecordOpener, KeySet)>,
+) -> io::Result<(Vec<Bytes>, bool)> {
+    let (limits, (near, mut far)) = (FrameLimits::new(Arc::default()), tokio::io::duplex(piece.max(1)));
+    if long {
+        limits.allow_long();
+    }
+    let mut reader = FrameReader::new(near);
+    sealed.into_iter().for_each(|(opener, keys)| reader.open_with(opener, watch::channel(keys).1));
+    // Each side drops its end when it is done, and that ends the other side.
+    let writes = async move { tokio::io::AsyncWriteExt::write_all(&mut far, bytes).await };
+    let reads = async move {
+        let mut frames = Vec::new();
+        loop {
+            match reader.next(&limits).await {
+                Ok(Some((frame, _))) => frames.push(frame),
+                end => return (frames, end.is_err()),
+            }
+        }
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
+    Ok(runtime.block_on(async { tokio::join!(reads, writes).0 }))
+}
+
 #[cfg(test)]
 mod tests {
     use std::pin::pin;

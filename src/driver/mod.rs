@@ -51,7 +51,7 @@ pub(crate) use discover::find;
 pub use end::Ended;
 #[cfg(feature = "testkit")]
 #[doc(hidden)]
-pub use frames::cut_frames;
+pub use frames::{cut_frames, read_frames};
 use machine::{Machine, OutboxSource};
 pub use ordered_watch::{WatchReceiver, WatchSender};
 pub use role_control::{NotReadyGuard, RoleControl};

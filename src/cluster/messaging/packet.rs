@@ -123,6 +123,13 @@ pub(super) fn open(message: &Bytes) -> Result<(PacketHeader<'_>, Bytes), Malform
     Ok((head, message.slice_ref(body)))
 }
 
+/// Opens an application message and puts it together again, for the fuzzer. `None` if it has no valid header.
+#[cfg(feature = "testkit")]
+#[doc(hidden)]
+pub fn recode_packet(message: &Bytes) -> Option<Bytes> {
+    open(message).ok().map(|(head, body)| assemble(&head, &body))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

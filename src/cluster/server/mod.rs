@@ -35,5 +35,8 @@ pub use config::ServerConfig;
 pub use context::ServerContext;
 pub use error::{CallError, CastError, ServeError, ServerLookupError, StopError};
 pub use handle::LocalServer;
+#[cfg(feature = "testkit")]
+#[doc(hidden)]
+pub use records::read_creations;
 pub(super) use role::{as_role, reached};
 pub use state::ServerState;

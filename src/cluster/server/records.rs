@@ -119,6 +119,16 @@ impl ChangeSink for Rope {
     }
 }
 
+/// Reads the records of a table in this store, and queues for it, as a server does. For the fuzzer. Returns whether
+/// the table is created and this replica holds its first rows, and whether this replica is the first in the queue.
+#[cfg(feature = "testkit")]
+#[doc(hidden)]
+pub fn read_creations(now: Now, store: Arc<Store>, table: &str) -> (bool, bool) {
+    let records = TableCreations::new(store, table);
+    let is_created = matches!(records.created(), Created::By(record) if records.holds_all_of(&record));
+    (is_created, records.line_up(now).is_ok() && records.is_first(|_| true))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
