@@ -22,9 +22,36 @@ impl Engine {
     ) {
         let theirs = roster.as_ref().map(Roster::fingerprint);
         let tells_members = members.is_some();
+        let members = members.map(|records| self.credible_records(stream, peer, records));
         self.meet(peer, roster, members);
         let Self { cx, members, streams, replication, .. } = self;
         replication.begin_pull(cx, members, streams, stream, peer, theirs, tells_members);
+    }
+
+    /// The records of a list on a stream that count at once. The other processes are listed after their answers.
+    ///
+    /// All of them count if the peer is a listed member, and the stream is one with its host. Neither the id in a hello
+    /// nor a place in the roster is enough: any process can name an id, and one session admits a stranger.
+    pub(in crate::engine) fn credible_records(
+        &mut self,
+        stream: StreamId,
+        peer: ReplicaId,
+        mut records: Vec<MemberRecord>,
+    ) -> Vec<MemberRecord> {
+        let Self { cx, members, transport, streams, .. } = self;
+        let ends = members.address_of(peer).zip(streams.open.get(&stream));
+        let is_at_home =
+            ends.is_some_and(|(home, state)| home.ip().to_canonical() == state.address.ip().to_canonical());
+        // A newcomer has chosen its sponsor.
+        if !cx.formed() || (is_at_home && members.roster.is_admitted(peer)) {
+            return records;
+        }
+        let mut unproved = transport.take_unproved(cx, members, &mut records);
+        if let Some(own) = unproved.iter().position(|record| record.identity.replica == peer) {
+            transport.list_after_answer(cx, members, unproved.remove(own), Spread::Gossip);
+        }
+        unproved.into_iter().for_each(|record| transport.verify(cx, members, record, Spread::Gossip));
+        records
     }
 
     /// Merges the roster and the member list of the other side
@@ -33,19 +60,10 @@ impl Engine {
         &mut self,
         peer: ReplicaId,
         roster: Option<Roster>,
-        mut members: Option<Vec<MemberRecord>>,
+        members: Option<Vec<MemberRecord>>,
     ) {
         let now = self.cx.now.instant;
         if self.cx.formed() {
-            if let Some(records) = members.as_mut().filter(|_| !self.members.roster.is_admitted(peer)) {
-                // A stranger speaks only for itself and for its roster. Other processes have to answer first.
-                let is_vouched = |run| run == peer || roster.as_ref().is_some_and(|roster| roster.get(run).is_some());
-                let mut others = records.extract_if(.., |record| !is_vouched(record.identity.replica)).collect();
-                for record in self.transport.take_unproved(&self.cx, &self.members, &mut others) {
-                    self.transport.verify(&mut self.cx, &self.members, record, Spread::Gossip);
-                }
-                records.append(&mut others);
-            }
             self.members.swim.exchanged(now, peer, members);
         } else {
             self.members.swim.joined(now, peer, members);

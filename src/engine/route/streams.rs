@@ -134,6 +134,7 @@ impl Engine {
                 StreamPhase::Asked(_),
             ) => {
                 if let Some(peer) = state.peer {
+                    let members = members.map(|records| self.credible_records(stream, peer, records));
                     self.meet(peer, roster, members);
                 }
                 self.session_asked(stream, knows, &have, &expected)

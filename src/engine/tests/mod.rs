@@ -8,6 +8,7 @@ mod copies;
 mod down_causes;
 mod drops;
 mod large_cluster;
+mod lists;
 mod members;
 mod names;
 mod push;

@@ -1,0 +1,106 @@
+//! Member lists that arrive on streams: only a member that has proved its address is trusted with other addresses.
+
+use std::net::SocketAddr;
+
+use super::*;
+use crate::crdt::{CausalContext, NameRight, Roster};
+use crate::engine::message::{ControlMessage, Have, Hello, control_frame};
+use crate::wire::Envelope;
+
+fn harry() -> Identity {
+    identity("harry", OUTSIDER, 4_873)
+}
+
+/// Processes that do not exist: two in the subnet of the cluster, and one outside.
+fn invented() -> [Identity; 3] {
+    [(7, [127, 0, 0, 7]), (8, [127, 0, 0, 8]), (9, [10, 8, 8, 8])].map(|(number, ip)| Identity {
+        address: (ip, 9).into(),
+        ..identity(&format!("n{number}"), ReplicaId(number), 9)
+    })
+}
+
+/// Larry's engine, which holds gary as alive.
+fn member() -> Engine {
+    let mut engine = engine(true);
+    engine.set_subnets(vec!["127.0.0.0/24".parse().unwrap()]);
+    engine.members.swim.apply(NOW.instant, vec![alive(gary())]);
+    engine.handle(NOW, Input::StoreChanged);
+    engine.cx.put_outs();
+    engine
+}
+
+/// Opens a session from an address, and says in its request that these processes and `who` are live members.
+fn pulls(engine: &mut Engine, from: SocketAddr, who: &Identity, others: &[Identity]) {
+    let (stream, mut roster) = (StreamId(1), Roster::new());
+    let all = || others.iter().chain([who]).cloned();
+    for Identity { replica, node, .. } in all().filter(|process| process.replica != PEER) {
+        roster.admit(replica, node, NameRight::first(replica, Stamp::from_millis(5)));
+    }
+    let (spoken, cluster, identity) = (Versions::OURS, "parking".to_owned(), who.clone());
+    let hello = Hello { spoken, cluster, identity, purpose: Purpose::Repair, roster: 0, members: 0 };
+    let (members, have) = (Some(all().map(alive).collect()), Box::new(Have::Context(CausalContext::new())));
+    let pull = Control::Pull { roster: Some(roster), members, knows: 0, have, expected: Vec::new() };
+    engine.handle(NOW, Input::Accepted { stream, from });
+    engine.handle(NOW, Input::Frame { stream, bytes: first_frame(&Control::Hello(Box::new(hello))) });
+    engine.handle(NOW, Input::Frame { stream, bytes: control_frame(&pull) });
+    engine.handle(NOW, Input::Closed { stream });
+    assert_eq!(engine.stats().malformed, 0);
+}
+
+fn listed(engine: &Engine, processes: &[Identity]) -> usize {
+    processes.iter().filter(|process| engine.members.swim.at(process.address).is_some()).count()
+}
+
+/// The pings since the last call: where each went, and its number.
+fn pings(engine: &mut Engine) -> Vec<(SocketAddr, u64)> {
+    let ping = |output| {
+        let Output::Datagram { to, bytes } = output else { return None };
+        let (envelope, body) = Envelope::split(&bytes).unwrap();
+        let message = wire::decode(body).ok().filter(|_| envelope.kind == kind::MESSAGE);
+        if let Some(ControlMessage::Ping(number)) = message { Some((to, number)) } else { None }
+    };
+    engine.cx.put_outs().into_iter().filter_map(ping).collect()
+}
+
+#[test]
+fn a_process_that_a_stranger_names_is_listed_after_its_answer() {
+    let (mut engine, invented) = (member(), invented());
+    pulls(&mut engine, harry().address, &harry(), &invented);
+    assert_eq!(listed(&engine, &invented), 0);
+    let pings = pings(&mut engine);
+    let pinged = invented.each_ref().map(|process| pings.iter().find(|(to, _)| *to == process.address));
+    let [Some(&(from, number)), Some(_), None] = pinged else { panic!("{pings:?}") };
+    let envelope =
+        Envelope { kind: kind::MESSAGE, cluster: wire::cluster_hash("parking"), sender: invented[0].replica };
+    let bytes = wire::finish(wire::encode_onto(envelope.open(), &ControlMessage::Pong(number)));
+    engine.handle(NOW, Input::Datagram { from, bytes });
+    assert_eq!(listed(&engine, &invented), 1);
+}
+
+/// The first session admits the stranger, without an answer from its address.
+#[test]
+fn a_second_session_of_a_stranger_proves_no_more_than_the_first() {
+    let mut engine = member();
+    pulls(&mut engine, harry().address, &harry(), &[]);
+    assert!(engine.members.roster.is_admitted(OUTSIDER));
+    pulls(&mut engine, harry().address, &harry(), &invented());
+    assert_eq!(listed(&engine, &invented()), 0);
+}
+
+#[test]
+fn a_stranger_is_not_listed_at_the_addresses_that_it_says_to_have() {
+    let mut engine = member();
+    let everywhere = invented().map(|Identity { address, .. }| Identity { address, ..harry() });
+    pulls(&mut engine, harry().address, &harry(), &everywhere);
+    assert_eq!(listed(&engine, &everywhere), 0);
+}
+
+/// Each welcome tells the ids of the members, so any process can say that it is one of them.
+#[test]
+fn the_list_of_a_member_counts_if_it_comes_from_its_host() {
+    for (ip, count) in [([127, 0, 0, 1], 3), ([127, 0, 0, 66], 0)] {
+        let mut engine = member();
+        pulls(&mut engine, (ip, 50_000).into(), &gary(), &invented());
+        assert_eq!(listed(&engine, &invented()), count, "from {ip:?}");
+    }
+}
