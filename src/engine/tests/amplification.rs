@@ -6,6 +6,10 @@
 //!                                                                ├─────▶ 10.9.9.9: answers and pings ─┐ together at most
 //!                                                                └─────▶ 10.8.8.8: pings ─────────────┘ as long as it
 //! ```
+//!
+//! `cargo test --all-features --lib amplification -- --nocapture --test-threads 1` prints the measured bytes.
+
+#![allow(clippy::print_stdout, reason = "the figures are for the reader")]
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -74,14 +78,28 @@ fn is_ping(bytes: &Bytes) -> bool {
     envelope.kind == kind::MESSAGE && matches!(wire::decode(body), Ok(ControlMessage::Ping(_)))
 }
 
+/// Prints one line of the figures.
+fn print_figures(what: &str, sent: usize, caused: usize) {
+    println!("{what:<48} {sent:>5} B cause {caused:>5} B  ×{:.2}", caused as f64 / sent as f64);
+}
+
+/// The name of a variant, without its fields.
+fn name_of(variant: &impl std::fmt::Debug) -> String {
+    format!("{variant:?}").chars().take_while(|c| c.is_alphanumeric()).collect()
+}
+
 /// Sends a body in the name of an unknown replica and of gary. Returns how many datagrams were caused.
 fn amplifies_nothing(what: &str, kind: u8, body: &[u8]) -> usize {
-    let mut count = 0;
+    let (mut count, mut most) = (0, 0);
     for sender in [OUTSIDER, PEER] {
         let bytes = datagram(kind, sender, body);
         let caused = caused(&bytes);
         assert!(caused.iter().sum::<usize>() <= bytes.len(), "{what} of {} bytes causes {caused:?}", bytes.len());
         count += caused.len();
+        most = most.max(caused.iter().sum());
+    }
+    if most > 0 || !body.is_empty() {
+        print_figures(what, Envelope::BYTES + body.len(), most);
     }
     count
 }
@@ -125,8 +143,8 @@ fn names_in(block: &str) -> Vec<&'static str> {
 fn no_control_message_is_amplified() {
     let mut covered = Vec::new();
     for message in messages() {
-        let name = format!("{message:?}");
-        covered.push(name.split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap().to_owned());
+        let name = name_of(&message);
+        covered.push(name.clone());
         let count = amplifies_nothing(&name, kind::MESSAGE, &wire::encode(&message));
         let is_answered =
             matches!(message, ControlMessage::Ping(_) | ControlMessage::News(_) | ControlMessage::Admitted(..));
@@ -180,7 +198,8 @@ fn no_message_of_swim_is_amplified() {
     for message in &messages {
         for source in [harry(forged()), other.clone(), gary()] {
             let body = swim(&source, message, &[alive(other.clone())]);
-            let count = amplifies_nothing(&format!("{message:?} of {source}"), kind::SWIM, &body);
+            let count =
+                amplifies_nothing(&format!("SWIM {} of {}", name_of(message), source.address), kind::SWIM, &body);
             assert!(count > 0 || source == gary(), "{message:?} of {source}: a new process is asked for an answer");
         }
     }
@@ -197,6 +216,25 @@ fn a_list_of_addresses_is_not_amplified() {
     assert!(amplifies_nothing("a list in news", kind::MESSAGE, &news) > 0);
 }
 
+/// The record of a Down member is kept for an hour. Another host may have its address long before that.
+#[test]
+fn the_address_of_a_down_member_is_proved_for_30_seconds() {
+    for (millis, is_answered) in [(29_000, true), (31_000, false)] {
+        let mut engine = engine(true);
+        engine.members.swim.apply(NOW.instant, vec![alive(gary())]);
+        engine.members.swim.declare_down(NOW.instant, PEER).unwrap();
+        engine.handle(NOW, Input::StoreChanged);
+        engine.cx.put_outs();
+        let digest = ControlMessage::Digest(Box::new(DigestMessage { detailed: true, ..digest_message() }));
+        let bytes = datagram(kind::MESSAGE, PEER, &wire::encode(&digest));
+        engine.handle(after(millis), Input::Datagram { from: gary().address, bytes: bytes.clone() });
+        let length = |output: &Output| if let Output::Datagram { bytes, .. } = output { bytes.len() } else { 0 };
+        let caused: usize = engine.cx.put_outs().iter().map(length).sum();
+        print_figures(&format!("Digest of a member that is Down for {millis} ms"), bytes.len(), caused);
+        assert_eq!(caused > bytes.len(), is_answered, "after {millis} ms");
+    }
+}
+
 #[test]
 fn no_other_datagram_is_amplified() {
     assert_eq!(
@@ -207,7 +245,7 @@ fn no_other_datagram_is_amplified() {
     for kind in [kind::ROWS, kind::REPORTS, kind::APP_MESSAGES] {
         for author in [PEER, OUTSIDER] {
             let body = replication::pack_all([&row("cars", author, b"key")], Vec::new());
-            assert_eq!(amplifies_nothing("a row", kind, &body), 0);
+            assert_eq!(amplifies_nothing(&format!("a row in kind {kind}"), kind, &body), 0);
         }
     }
     for kind in 0..=u8::MAX {
@@ -217,12 +255,14 @@ fn no_other_datagram_is_amplified() {
     let envelope = Envelope { kind: kind::MESSAGE, cluster: 1, sender: OUTSIDER };
     let foreign = wire::finish(wire::encode_onto(envelope.open(), &ControlMessage::Ping(u64::MAX)));
     assert_eq!(caused(&foreign), [foreign.len()]);
+    print_figures("Ping of another cluster", foreign.len(), foreign.len());
     let later = Versions { low: 1, high: 9 };
     for (kind, length, most) in
         [(kind::MESSAGE, 0, 1), (wire::VERSIONS, 0, 0), (wire::BEACON, 0, 3), (wire::BEACON, 28, 1)]
     {
         let bytes = wire::finish_in(9, later, [wire::open(kind), vec![0; length]].concat());
         let caused = caused(&bytes).iter().sum::<usize>();
+        print_figures(&format!("kind {kind} in another version"), bytes.len(), caused);
         assert!(caused <= most * bytes.len(), "{kind}: {caused} bytes for {}", bytes.len());
     }
 }
@@ -243,6 +283,7 @@ fn a_beacon_causes_one_ping() {
     let sent: Vec<_> = sent.collect();
     assert_eq!(sent, [(forged(), encoded(&ControlMessage::Ping(u64::MAX)))]);
     assert!(sent[0].1 < 2 * 27);
+    print_figures("the shortest beacon", 27, sent[0].1);
 }
 
 /// The body of a probe whose datagram has at least this length.
@@ -273,7 +314,8 @@ fn no_probe_of_a_doctor_is_amplified() {
         (Probe::Trip(trip, Leg::Start), 0, 0),
         (Probe::Trip(trip, Leg::Out(NOW.instant)), 0, 0),
     ] {
-        assert_eq!(amplifies_nothing("a probe", kind::DOCTOR, &padded(&probe, length)), answers, "{probe:?}");
+        let what = format!("doctor {}", name_of(&probe));
+        assert_eq!(amplifies_nothing(&what, kind::DOCTOR, &padded(&probe, length)), answers, "{probe:?}");
     }
 }
 

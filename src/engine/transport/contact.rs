@@ -170,7 +170,8 @@ impl Transport {
         members.swim.at(address).is_some_and(is_member) || self.contacts.has_answered(now, address)
     }
 
-    /// Whether a datagram of any length may go to an address: a process there has answered, lately or long ago.
+    /// Whether this node may send a datagram of any length to an address on its own accord: a process there has
+    /// answered, lately or long ago.
     pub(in crate::engine) fn is_known(&self, cx: &Context, members: &Members, address: SocketAddr) -> bool {
         members.swim.at(address).is_some() || self.contacts.has_answered(cx.now.instant, address)
     }

@@ -85,7 +85,10 @@ impl Transport {
         bytes: Bytes,
         is_ping: bool,
     ) {
-        if self.is_known(cx, members, to) || self.budget.take(to, bytes.len(), is_ping) {
+        // This node announces itself to Down members for as long as it lists them, but no datagram may cause that.
+        let is_free =
+            if self.budget.is_idle() { self.is_known(cx, members, to) } else { self.is_proved(cx, members, to) };
+        if is_free || self.budget.take(to, bytes.len(), is_ping) {
             cx.put_out(to, bytes);
         } else {
             cx.stats.answers_withheld += 1;
