@@ -7,6 +7,10 @@ use super::transact::Writer;
 use super::{Store, StoreWriteError};
 use crate::time::Now;
 
+/// Up to this many tables with reserved names stay while they are empty: the system has about ten, and reads them again
+/// and again. If there are more, a peer has invented names.
+const RESERVED: usize = 32;
+
 /// Knows which rows of a table are no longer needed.
 pub trait Keeper: Send + Sync {
     /// Whether any useless rows wait for their removal.
@@ -56,7 +60,8 @@ impl Store {
         let _core = self.lock();
         let mut tables = self.tables.write().unwrap_or_else(PoisonError::into_inner);
         let is_used = |table: &Arc<StoredTable>| Arc::strong_count(table) > 1 || !table.is_bare();
-        tables.retain(|name, table| name.is_reserved() || is_used(table));
+        let are_few = tables.keys().filter(|name| name.is_reserved()).count() <= RESERVED;
+        tables.retain(|name, table| (are_few && name.is_reserved()) || is_used(table));
     }
 
     /// Whether useless rows wait for stable time to be removed.
@@ -95,5 +100,24 @@ mod tests {
         store.tidy(Now::default());
         assert_eq!(store.tables().len(), 2);
         assert!(store.get(&rows, b"key").is_some());
+    }
+
+    #[test]
+    fn empty_tables_with_reserved_names_are_dropped_if_they_are_many() {
+        let store = Store::new(StoreConfig::new(ReplicaId(1), 0));
+        store.open();
+        let name = |name: &str| TableName::new(name).unwrap();
+        store.put(Now::default(), &name("_roles"), b"key", b"value").unwrap();
+        store.table(&name("@claims"));
+        store.tidy(Now::default());
+        assert_eq!(store.tables(), [name("@claims"), name("_roles")]);
+        for number in 0..768 {
+            store.table(&name(&format!("_x{number}")));
+            store.table(&name(&format!("@x{number}")));
+        }
+        assert!(store.has_all_tables());
+        store.tidy(Now::default());
+        assert_eq!(store.tables().len(), 1);
+        assert!(store.get(&name("_roles"), b"key").is_some());
     }
 }
