@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use crate::crdt::Roster;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
+use crate::engine::message::Purpose;
 use crate::engine::replication::Replication;
-use crate::engine::table::StreamPhase;
 use crate::engine::table::StreamTable;
 use crate::id::ReplicaId;
 use crate::membership::SwimState;
@@ -49,9 +49,8 @@ impl Replication {
         if !cx.is_leaving() {
             cx.store.tend_departed(cx.now, cx.config.departed_authors);
         }
-        let in_session =
-            |phase: &StreamPhase| !matches!(phase, StreamPhase::Idle | StreamPhase::Greeted | StreamPhase::Messaging);
-        if streams.open.values().any(|stream| in_session(&stream.phase)) {
+        // Pushed rows are eager rows: the store drops those of forgotten authors.
+        if streams.open.values().any(|stream| matches!(stream.purpose, Purpose::Join | Purpose::Repair)) {
             return;
         }
         cx.store.forget_departed();
@@ -82,6 +81,7 @@ impl Replication {
 mod tests {
     use super::*;
     use crate::crdt::Proof;
+    use crate::engine::table::StreamPhase;
     use crate::engine::tests::{NOW, OUTSIDER, PEER, Parts, identity, parts, row, stream};
 
     fn join(cx: &Context, members: &mut Members, other: &Roster) {
@@ -90,23 +90,32 @@ mod tests {
         cx.store.change_roster(&news.members, &news.others, members.roster.fingerprint());
     }
 
-    /// A stream of messages stays open for as long as the application uses it, and brings no rows.
+    /// Streams of messages and of pushed rows stay open for as long as the application uses them. Streams to a member
+    /// that cannot be reached are opened again and again.
     #[test]
-    fn holes_of_a_replica_id_that_was_used_twice_close_while_messages_flow() {
-        let Parts { cx, mut members, mut streams, mut replication, .. } = parts();
-        let mut jumped = row("cars", PEER, b"key");
-        jumped.entry.dot.seq = 9;
-        cx.store.merge(NOW, vec![jumped]);
-        // Gary went on under another id, and has left since.
-        let admission = members.admission(&cx, &identity("gary", OUTSIDER, 4_872), Proof::Copied);
-        join(&cx, &mut members, &admission);
-        let eviction = members.eviction(OUTSIDER).unwrap();
-        join(&cx, &mut members, &eviction);
-        cx.store.report(NOW);
-        for (phase, gaps) in [(StreamPhase::Asked(None), vec![PEER]), (StreamPhase::Messaging, vec![])] {
-            stream(&mut streams, false, phase);
+    fn only_a_session_keeps_the_holes_of_a_replica_id_that_was_used_twice() {
+        for (purpose, phase, gaps) in [
+            (Purpose::Repair, StreamPhase::Asked(None), vec![PEER]),
+            (Purpose::Join, StreamPhase::Greeting, vec![PEER]),
+            (Purpose::Messaging, StreamPhase::Messaging, vec![]),
+            (Purpose::Push, StreamPhase::Pushing, vec![]),
+            (Purpose::Push, StreamPhase::Pushed, vec![]),
+            (Purpose::Watch, StreamPhase::Connecting, vec![]),
+        ] {
+            let Parts { cx, mut members, mut streams, mut replication, .. } = parts();
+            let mut jumped = row("cars", PEER, b"key");
+            jumped.entry.dot.seq = 9;
+            cx.store.merge(NOW, vec![jumped]);
+            // Gary went on under another id, and has left since.
+            let admission = members.admission(&cx, &identity("gary", OUTSIDER, 4_872), Proof::Copied);
+            join(&cx, &mut members, &admission);
+            let eviction = members.eviction(OUTSIDER).unwrap();
+            join(&cx, &mut members, &eviction);
+            cx.store.report(NOW);
+            let id = stream(&mut streams, false, phase);
+            streams.open.get_mut(&id).unwrap().purpose = purpose;
             replication.forget_departed(&cx, &mut members, &streams);
-            assert_eq!(cx.store.gaps(), gaps);
+            assert_eq!(cx.store.gaps(), gaps, "{purpose:?}");
         }
     }
 }
