@@ -14,11 +14,10 @@ impl Engine {
     pub(in crate::engine) fn hello(&mut self, greeting: Greeting, looked: Option<CheckedRun>) {
         let Greeting { stream, hello, version } = &greeting;
         let (stream, version) = (*stream, *version);
-        if self.members.is_copy(&hello.identity) {
-            self.names.id_is_copied();
-        }
         if hello.cluster != self.cx.config.cluster {
             self.transport.other_cluster_named(&mut self.cx, hello.identity.address, &hello.cluster);
+        } else if self.members.is_copy(&hello.identity) {
+            self.names.id_is_copied();
         }
         if matches!(hello.purpose, Purpose::Join | Purpose::Repair) {
             self.streams.free_session(&mut self.cx);

@@ -1,7 +1,7 @@
 //! Another process sends with the replica id of this node.
 
 use super::*;
-use crate::engine::message::ControlMessage;
+use crate::engine::message::{ControlMessage, Hello};
 use crate::wire::Envelope;
 
 /// Whether the engine wants a number for a new replica id.
@@ -23,5 +23,18 @@ fn only_a_process_that_says_so_on_a_stream_is_a_copy() {
         let welcome = Control::Welcome { identity, roster: None, members: None, spoken: Versions::OURS };
         engine.handle(NOW, Input::Frame { stream, bytes: first_frame(&welcome) });
         assert_eq!(wants_new_id(&mut engine), is_copy, "{address}");
+    }
+}
+
+/// Replica ids have a meaning only within one cluster.
+#[test]
+fn a_hello_of_another_cluster_shows_no_copy() {
+    for (cluster, is_copy) in [("parking", true), ("tram", false)] {
+        let mut engine = engine(true);
+        let (spoken, identity) = (Versions::OURS, Identity { address: gary().address, ..larry() });
+        let hello = Hello { spoken, cluster: cluster.into(), identity, purpose: Purpose::Knock, roster: 0, members: 0 };
+        let stream = stream(&mut engine.streams, false, StreamPhase::Greeted);
+        engine.handle(NOW, Input::Frame { stream, bytes: first_frame(&Control::Hello(Box::new(hello))) });
+        assert_eq!(wants_new_id(&mut engine), is_copy, "{cluster}");
     }
 }
