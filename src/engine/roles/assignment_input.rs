@@ -47,11 +47,11 @@ impl AssignmentInput {
         self.kept.assignment()
     }
 
-    /// Updates the specs of the affected roles.
+    /// Updates the specs of the affected roles. If there are too many roles, only the first by name count.
     fn read_specs(&mut self, system: &System, affected: &Affected) {
         let rows = system.roles();
         let spec = |role: &str| rows.standing(role).and_then(|(_, row)| row.spec.clone()).into_iter().collect();
-        let all = || rows.specs().cloned().collect();
+        let all = || rows.specs().take(RoleSpec::MAX_ROLES).cloned().collect();
         roles::refresh(&mut self.roles, affected, |spec| &spec.name, spec, all);
     }
 

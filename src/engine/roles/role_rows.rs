@@ -99,6 +99,11 @@ impl RoleRows {
         self.all().filter_map(|(_, _, row)| row.spec.as_ref())
     }
 
+    /// Whether more than [`RoleSpec::MAX_ROLES`] specs stand.
+    pub(in crate::engine) fn are_too_many(&self) -> bool {
+        self.rows.len() > RoleSpec::MAX_ROLES && self.specs().nth(RoleSpec::MAX_ROLES).is_some()
+    }
+
     /// The keys of superfluous rows: removals above [`MAX_REMOVALS`] and, if all members agree, outranked rows.
     pub(in crate::engine) fn superfluous(&self, all_agree: bool) -> BTreeSet<RowKey> {
         let mut keys = BTreeSet::new();

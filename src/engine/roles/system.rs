@@ -122,15 +122,21 @@ impl System {
         };
         match std::mem::replace(&mut self.stale, StaleTables::Rows(BTreeSet::new())) {
             StaleTables::Rows(rows) => {
+                let has_specs = rows.iter().any(|(table, _)| *table == self.tables.roles);
+                let were_too_many = has_specs && self.decoded.roles.are_too_many();
                 for (table, key) in rows {
                     let value = store.get(&table, &key);
                     self.decoded.put(&self.tables, &table, &key, value.as_deref(), &mut see);
                     self.touched.note(&self.tables, &table, &key);
                 }
+                // Then one row can decide whether another role counts.
+                if were_too_many || (has_specs && self.decoded.roles.are_too_many()) {
+                    self.touched = Touched::all();
+                }
             }
             StaleTables::All => {
                 self.decoded = SystemRows::read(&self.tables, store, &mut see);
-                self.touched = Touched { specs: Affected::All, claims: Affected::All, tokens: Affected::All };
+                self.touched = Touched::all();
             }
         }
     }
@@ -216,6 +222,10 @@ impl System {
 }
 
 impl Touched {
+    fn all() -> Self {
+        Self { specs: Affected::All, claims: Affected::All, tokens: Affected::All }
+    }
+
     fn note(&mut self, tables: &SystemTables, table: &TableName, key: &RowKey) {
         if *table == tables.tokens {
             split_token_key(key).into_iter().for_each(|(role, _)| self.tokens.add(role));

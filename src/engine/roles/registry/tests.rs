@@ -1,7 +1,7 @@
 //! Which spec of a role stands, and what is reported about it.
 
 use super::*;
-use crate::engine::tests::{NOW, PEER, engine};
+use crate::engine::tests::{NOW, PEER, Parts, engine, parts};
 use crate::engine::{Command, Engine, EvictionReason, Input, Output, Reply, RequestId};
 use crate::time::Stamp;
 
@@ -207,4 +207,23 @@ fn differences_are_described_in_words() {
     let declared = gate(1, 0).arguments("north");
     assert_eq!(differences(&gate(2, 1), &declared), "revision 1 instead of 0, count 2 instead of 1, other arguments");
     assert_eq!(differences(&declared, &declared), "");
+}
+
+/// Members may add roles at the same time, and a faulty one may write any number.
+#[test]
+fn only_the_first_roles_by_name_count_if_there_are_too_many() {
+    let Parts { mut cx, mut members, mut roles, .. } = parts();
+    let name = |number: usize| format!("role-{number:05}");
+    let mut write = |numbers: std::ops::Range<usize>, stands: bool| {
+        for role in numbers.map(name) {
+            assert!(roles.write_role(&mut cx, &role, (0, CHANGED), stands.then(|| RoleSpec::new(&role)), false));
+        }
+        roles.compute(&mut cx, &mut members, false);
+        let counting = &roles.input.roles;
+        (counting.len(), counting[0].name.clone(), counting[counting.len() - 1].name.clone())
+    };
+    let most = RoleSpec::MAX_ROLES;
+    assert_eq!(write(1..most + 1, true), (most, name(1), name(most)));
+    assert_eq!(write(0..1, true), (most, name(0), name(most - 1)));
+    assert_eq!(write(0..1, false), (most, name(1), name(most)));
 }
