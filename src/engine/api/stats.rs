@@ -20,8 +20,9 @@ pub struct EngineStats {
     pub outside_roster: u64,
     /// Datagrams that the rate limiter dropped: their sender, or all unverified senders together, sent too many.
     pub over_rate: u64,
-    /// Datagrams that were not sent to an unproved address. Either they were longer than the datagram that caused
-    /// them, or only a datagram named the address and it is outside the subnets of the cluster.
+    /// Datagrams that were not sent to an unproved address, for one of three reasons. They were longer than the
+    /// datagram that caused them. Only a datagram named the address, and it is outside the subnets of the cluster. Or
+    /// no single process can receive there: the address is multicast, broadcast or unspecified, or its port is 0.
     pub answers_withheld: u64,
     /// Datagrams sent.
     pub datagrams_sent: u64,

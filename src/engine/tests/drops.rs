@@ -48,3 +48,19 @@ fn each_dropped_stream_and_frame_is_counted_under_its_reason() {
     assert_eq!(engine.stats().streams_silent, 1);
     assert_eq!(engine.stats().malformed, 0);
 }
+
+#[test]
+fn an_address_at_which_no_single_process_can_receive_is_counted() {
+    let mut engine = engine(true);
+    for (before, address) in (0..).step_by(2).zip(["224.0.0.1:9", "255.255.255.255:9", "0.0.0.0:9", "127.0.0.1:0"]) {
+        let harry = Identity { address: address.parse().unwrap(), ..identity("harry", OUTSIDER, 9) };
+        says(&mut engine, PEER, &ControlMessage::News(vec![alive(harry.clone())]));
+        assert_eq!(engine.stats().answers_withheld, before + 1, "{address} is named");
+        let header = foca::Header { src: harry, src_incarnation: 0, dst: larry(), message: foca::Message::Announce };
+        datagram(&mut engine, kind::SWIM, OUTSIDER, |mut bytes| {
+            wire::push_padded(&mut bytes, &wire::encode(&header), false);
+            bytes
+        });
+        assert_eq!(engine.stats().answers_withheld, before + 2, "{address} is the source");
+    }
+}

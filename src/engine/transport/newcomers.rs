@@ -9,8 +9,8 @@
 //! A member that is listed is probed, and gossiped to all others. So without this, one datagram with a forged source, or
 //! with a list of addresses, would make all members send there.
 //!
-//! Lists that arrive on streams are taken over as they are. The operating system has checked the addresses of both ends,
-//! and this node may have no path of its own to a member that others reach.
+//! The list of a member that arrives on a stream with its host is taken over as it is. The operating system has checked
+//! the addresses of both ends, and this node may have no path of its own to a member that others reach.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -70,6 +70,8 @@ impl Transport {
             if is_of_one(source.address) {
                 let hears = Some((source.replica, Bytes::copy_from_slice(bytes)));
                 self.after_answer(cx, members, source.address, AwaitingProof { hears, ..AwaitingProof::default() });
+            } else {
+                cx.stats.answers_withheld += 1;
             }
             return Ok(());
         }
@@ -116,7 +118,11 @@ impl Transport {
         spread: Spread,
     ) {
         let address = record.identity.address;
-        if record.state == SwimState::Down || cx.is_gone() || !is_of_one(address) {
+        if record.state == SwimState::Down || cx.is_gone() {
+            return;
+        }
+        if !is_of_one(address) {
+            cx.stats.answers_withheld += 1;
             return;
         }
         // The process answers, so a suspicion that others may have is over.
