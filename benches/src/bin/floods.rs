@@ -1,11 +1,12 @@
 //! Floods one of three nodes with forged datagrams on loopback, and measures what that costs the cluster.
 //!
 //! ```text
-//! cargo run --release --bin floods                 # each kind of flood, and up to 5 s for the heap to go back
-//! cargo run --release --bin floods -- roster 300   # one kind, and up to 300 s
+//! cargo run --release --bin floods               # each kind of flood, and up to 300 s for the heap to go back
+//! cargo run --release --bin floods -- roster 5   # one kind, and up to 5 s
 //! ```
 //!
 //! The heap is that of all three nodes, beyond what they had before the flood. The sender is one thread of this process.
+//! The program fails if more than 2 MB of that heap stay, or if a newcomer cannot join after the flood.
 
 #![allow(clippy::disallowed_methods, reason = "the ban on reading clocks is for the core of the library")]
 
@@ -89,16 +90,17 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let mut arguments = std::env::args().skip(1);
     let Some(wanted) = arguments.next() else {
         // Each flood has a process of its own, so that it counts no memory of the one before.
+        let mut failed = Vec::new();
         for (name, _) in KINDS {
             if !std::process::Command::new(std::env::current_exe()?).arg(name).status()?.success() {
-                return Err(format!("the flood of {name} failed").into());
+                failed.push(name);
             }
         }
-        return Ok(());
+        return if failed.is_empty() { Ok(()) } else { Err(format!("failed: {}", failed.join(", ")).into()) };
     };
     let kind = KINDS.into_iter().find(|(name, _)| *name == wanted);
     let (name, forge) = kind.ok_or("expected noise, pings, digests, roster or tables")?;
-    measure(name, forge, Duration::from_secs(arguments.next().map_or(Ok(5), |text| text.parse())?)).await
+    measure(name, forge, Duration::from_secs(arguments.next().map_or(Ok(300), |text| text.parse())?)).await
 }
 
 async fn start(name: &str, peer: Option<&Cluster>) -> Result<Cluster, Box<dyn Error>> {
@@ -168,9 +170,10 @@ async fn measure(name: &str, forge: Forge, rest: Duration) -> Result<(), Box<dyn
         barry.wait_until(|_| barry.active_nodes().len() == 4, TIMEOUT).await?;
         Ok::<_, Box<dyn Error>>(barry.wait_converged(TIMEOUT).await?)
     };
-    match joins.await {
-        Ok(_) => println!("  a newcomer has joined and converged after {:.0?}", began.elapsed()),
-        Err(why) => println!("  a newcomer has not joined and converged: {why}"),
+    joins.await.map_err(|why| format!("a newcomer has not joined and converged: {why}"))?;
+    println!("  a newcomer has joined and converged after {:.0?}", began.elapsed());
+    if left > LEFT_BYTES {
+        return Err(format!("{} kB of heap were not given back", left / 1_000).into());
     }
     Ok(())
 }
