@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use serde::Serialize;
-use unisono::internal::crdt::{Admission, Dot, Entry, NameRight, Value};
+use unisono::internal::crdt::{Admission, Dot, Entry, NameRight, Roster, Value};
 use unisono::internal::engine::{Event, Timing};
 use unisono::internal::membership::{Identity, MemberRecord, SwimState};
 use unisono::internal::store::{Digest, Row, RowKey, StabilityReport, TableName};
@@ -193,6 +193,41 @@ fn forged_members_are_forgotten() {
             assert_eq!(evicted.len(), told, "each is evicted once");
         }
     });
+}
+
+/// Former members are forgotten only when all members know of them, and a Down member does not. From 16,384 entries
+/// on, no newcomer could decode the roster.
+#[test]
+fn many_process_starts_beside_a_down_member_leave_a_bounded_roster() {
+    let mut simulation = Simulation::new(1);
+    let [larry, gary, harry] = ["larry", "gary", "harry"].map(|name| simulation.add(NodeOptions::named(name)));
+    simulation.run_until(10 * SECOND, Simulation::all_converged).unwrap();
+    let down = simulation.store(harry).replica();
+    simulation.kill(harry);
+    simulation.run_for(5 * SECOND);
+    // Whole processes would take minutes. This is what a sponsor tells of each: it was admitted, and has left.
+    let left = |number: u64| {
+        let replica = ReplicaId(1_000 + number);
+        entry(replica, &format!("n{number}"), 2, NameRight::first(replica, Stamp(number)))
+    };
+    let remembered = |simulation: &Simulation, node| simulation.engine(node).unwrap().remembered();
+    for datagram in 0..425 {
+        let some: Vec<_> = (0..40).map(|number| left(40 * datagram + number)).collect();
+        say(&mut simulation, gary, &[larry], &(ROSTER, &some));
+        say(&mut simulation, larry, &[gary], &(ROSTER, &some));
+        assert!(remembered(&simulation, larry) <= Roster::MAX_KEPT, "after {datagram} datagrams");
+    }
+    assert!([larry, gary].iter().all(|node| remembered(&simulation, *node) > 3_000), "the entries were not taken");
+    let barry = simulation.add(NodeOptions::named("barry"));
+    for _ in 0..3 {
+        simulation.restart(barry);
+        simulation.run_until(20 * SECOND, |now| now.converged(&[larry, gary, barry])).unwrap();
+    }
+    for node in [larry, gary, barry] {
+        assert!(remembered(&simulation, node) <= Roster::MAX_KEPT);
+        let is_evicted = |event: &Event| matches!(event, Event::Evicted { replica, .. } if *replica == down);
+        assert!(!simulation.events(node).iter().any(is_evicted), "harry is still a member");
+    }
 }
 
 /// 40,000 names in 554 KB took 45 MB, and no code freed them.

@@ -32,6 +32,10 @@ fn former_id(event: &Event) -> Option<ReplicaId> {
     if let Event::ReplicaChanged { old, .. } = event { Some(*old) } else { None }
 }
 
+fn starts_or_stops_lamp(event: &Event) -> bool {
+    matches!(event, Event::RoleStarted { role, .. } | Event::RoleStopped { role, .. } if role == "lamp")
+}
+
 /// Two members receive rows in harry's name: with the dots that harry uses next, and with a dot that jumps. Harry's
 /// writes must reach both, and no gap may remain in any context.
 pub(crate) fn forged(seed: u64) -> Result<(), String> {
@@ -76,7 +80,7 @@ fn forged_rows_cost_no_write_and_leave_no_gap() {
 }
 
 /// A virtual machine is cloned while its node runs. Both copies write with the same dots. No write may be lost, one
-/// copy keeps the name, and each role runs as often as asked for.
+/// copy keeps the name and its task, and each role runs as often as asked for.
 #[test]
 fn two_copies_of_a_node_lose_no_write() {
     for seed in 0..20 {
@@ -91,6 +95,7 @@ fn two_copies_of_a_node_lose_no_write() {
         simulation.run_for(SECOND);
 
         let copy = simulation.copy(harry);
+        let seen = [larry, gary, harry, copy].map(|node| (node, simulation.events(node).len()));
         let shared = simulation.store(harry).replica();
         assert_eq!(simulation.store(copy).replica(), shared);
         for number in 0..20 {
@@ -116,6 +121,11 @@ fn two_copies_of_a_node_lose_no_write() {
         }
         simulation.run_for(5 * SECOND);
         assert!(is_one(&simulation), "seed {seed}: it lasts");
+        for (node, seen) in seen.into_iter().filter(|(node, _)| !has_left(&simulation, *node)) {
+            let events = &simulation.events(node)[seen..];
+            assert!(!events.iter().any(starts_or_stops_lamp), "seed {seed}, {node:?}: {events:#?}");
+            assert!(simulation.serving("lamp").contains(&node), "seed {seed}, {node:?}");
+        }
     }
 }
 
