@@ -127,7 +127,14 @@ async fn pull_of_larry(scene: &mut Scene, listener: &TcpListener) -> Line {
 
 /// A stranger poses as an island. Its session has no rows, and claims the next million writes of gary.
 pub(super) async fn commit_of_unsent_dots(scene: &mut Scene) {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    // It needs one port for datagrams and streams.
+    let listener = loop {
+        match TcpListener::bind(scene.sender.address()).await {
+            Ok(listener) => break listener,
+            Err(_) => scene.sender = Sender::new(&scene.nodes, LARRY).await,
+        }
+    };
+    scene.sender.prove_address().await;
     let stranger = forge::stranger(listener.local_addr().unwrap());
     let (mut line, ..) = scene.open(LARRY, &stranger, REPAIR).await;
     let names_itself = (PULL, NOTHING, Some(vec![forge::alive(stranger.clone())]), [NOTHING; 4]);

@@ -31,6 +31,8 @@ pub(super) struct Sender {
     endpoint: Endpoint,
     receiver: SealId,
     counter: u64,
+    /// The number with which the node has asked back last, in the upper half.
+    asked: u64,
 }
 
 impl Sender {
@@ -40,7 +42,7 @@ impl Sender {
         let random = ReplicaId(Rng::new(now().0).next());
         let endpoint = Endpoint::new(Now::default(), random, socket.local_addr().unwrap(), nodes.keys());
         let (to, cluster) = (nodes.all[to].address(), nodes.name.clone());
-        let mut sender = Self { socket, to, cluster, endpoint, receiver: SealId(1), counter: 0 };
+        let mut sender = Self { socket, to, cluster, endpoint, receiver: SealId(1), counter: 0, asked: 0 };
         sender.greet().await;
         sender.ping().await;
         sender
@@ -101,6 +103,12 @@ impl Sender {
         timeout(TIMEOUT, ask).await.expect("the node answers a ping")
     }
 
+    /// Answers the question of the node, so that the address of this socket counts as proved.
+    pub(super) async fn prove_address(&mut self) {
+        let pong = Voice::new(&self.cluster, STRANGER).message(&(PONG, self.asked));
+        self.send(&[pong]).await;
+    }
+
     async fn greet(&mut self) {
         if !self.endpoint.keys().is_empty() {
             let header = Header { kind: kind::GREETING, receiver: SealId::ANY, ..self.header() };
@@ -126,8 +134,12 @@ impl Sender {
             }
             if let Some((_, plain)) = self.endpoint.receive(from, bytes.clone())
                 && let Ok((Envelope { kind: MESSAGE, .. }, body)) = Envelope::split(&plain)
-                && matches!(wire::decode::<(u8, u64)>(body), Ok((PONG, pair)) if pair >> 32 == number)
+                && let Ok((PONG, pair)) = wire::decode::<(u8, u64)>(body)
+                && pair >> 32 == number
             {
+                if pair << 32 != 0 {
+                    self.asked = pair << 32;
+                }
                 return Some(bytes);
             }
         }
