@@ -53,12 +53,14 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     node.set_members((0..PEERS).map(|peer| (address(peer), true)));
     let mut rounds = vec![Vec::new(); ROUNDS];
     for (number, mut peer) in (0..PEERS).map(|number| (number, start(number))) {
-        peer.send(address(PEERS), plain.clone());
-        node.receive(address(number), sent(&mut peer));
+        // A greeting, the introduction, and the datagram that waited for it.
+        node.send(address(number), plain.clone());
         peer.receive(address(PEERS), sent(&mut node));
+        node.receive(address(number), sent(&mut peer));
+        peer.receive(address(PEERS), sent(&mut node)).ok_or("the peer has not opened the first datagram")?;
         for round in &mut rounds {
-            round.push(sent(&mut peer));
             peer.send(address(PEERS), plain.clone());
+            round.push(sent(&mut peer));
         }
     }
     let socket = UdpSocket::bind("127.0.0.1:0")?;
