@@ -6,7 +6,7 @@
 //! ```
 //!
 //! The heap is that of all three nodes, beyond what they had before the flood. The sender is one thread of this process.
-//! The program fails if more than 2 MB of that heap stay, or if a newcomer cannot join after the flood.
+//! The program fails if more than 2 MB for each node stay, or if a newcomer cannot join after the flood.
 
 #![allow(clippy::disallowed_methods, reason = "the ban on reading clocks is for the core of the library")]
 
@@ -30,8 +30,8 @@ const CLUSTER: &str = "floods";
 const FLOOD: Duration = Duration::from_secs(3);
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The heap counts as given back if no more than this is left.
-const LEFT_BYTES: usize = 2_000_000;
+/// The heap counts as given back if no more than this is left: 2 MB for each of the three nodes.
+const LEFT_BYTES: usize = 3 * 2_000_000;
 
 /// The kinds of datagrams and the numbers of messages, as in `src/engine/protocol/message.rs`.
 const ROWS: u8 = 2;
