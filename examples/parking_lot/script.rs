@@ -270,8 +270,8 @@ impl Performance {
         let admitted = self.exactly_full(&rest, inside, &rushes).await?;
         let longest = rushes.iter().map(|(_, longest)| *longest).max().unwrap_or_default();
         self.tell(&format!(
-            "{victim}, which ran the attendant, was killed in a rush, with {before} of its cars inside: {admitted} were \
-             admitted to {} spaces; the longest wait was {}",
+            "{victim}, which ran the attendant, was killed in a rush, with {before} of its cars inside: {admitted} \
+             were admitted to {} spaces; the longest wait was {}",
             self.spaces - inside,
             ms(longest)
         ));

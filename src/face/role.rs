@@ -29,7 +29,8 @@
 //!
 //! # Call a role
 //!
-//! Any node can call a role by its name, wherever it runs. While the role moves, the call waits, up to its timeout.
+//! Any node can call a role by its name, wherever it runs. While the role moves, a new call waits, up to its timeout. A
+//! call that is under way when the host dies fails at once. Send it again if it does no harm to carry it out twice.
 //!
 //! ```
 //! # use std::time::Duration;

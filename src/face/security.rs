@@ -50,9 +50,9 @@
 //!
 //! # Rules that surprise
 //!
-//! - **A node with a wrong key ends up in a cluster of its own**, and runs its roles there. Both sides report it
-//!   ([`Event::NotAuthentic`], [`Event::KeyRefused`]). If `peers` or a lookup named the other node, it waits 30 s first,
-//!   and [`Cluster::wait_ready`] fails with the reason.
+//! - **A node with a wrong key, or with none, ends up in a cluster of its own**, and runs its roles there. Both sides
+//!   report it ([`Event::NotAuthentic`], [`Event::KeyRefused`]). If `peers` or a lookup named the other node, it waits
+//!   30 s first, and [`Cluster::wait_ready`] fails with the reason.
 //! - **A node that is away during a rotation needs a present key** to come back. [`Keyring::remove`] does not wait for
 //!   members that are Down, and a key file waits for no member.
 //! - **A key that leaks exposes recorded datagrams**, which carry rows. Recorded streams stay secret.

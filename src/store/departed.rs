@@ -161,7 +161,7 @@ impl Core {
     /// The authors in the context that do not belong to the cluster.
     pub(super) fn departed(&self) -> impl Iterator<Item = ReplicaId> {
         let all = || self.context.replicas().filter(|id| *id != self.replica && !self.roster.contains(id));
-        // The hash covers all but those that are being forgotten. So a cluster without any needs no scan of its members.
+        // The hash covers all but those that are being forgotten. If there are none, no scan is needed.
         let are_any = self.departed_hash() != 0 || !self.fading.is_empty();
         debug_assert!(are_any || all().next().is_none(), "the hash of departed authors is out of date");
         are_any.then(all).into_iter().flatten()

@@ -9,8 +9,8 @@ use super::MAX_TIME_MS;
 
 /// A time of day, with a resolution of one millisecond.
 ///
-/// It prints as in RFC 3339, in UTC. Its serde form is the number of milliseconds since the Unix epoch. A time after the
-/// year 2200 can only come from a faulty node; it prints and converts as the end of that year.
+/// It prints as in RFC 3339, in UTC. Its serde form is the number of milliseconds since the Unix epoch. A time after
+/// the year 2200 can only come from a faulty node; it prints and converts as the end of that year.
 ///
 /// ```
 /// use std::time::{Duration, SystemTime};

@@ -102,7 +102,8 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Bounded<'_, D> {
     nested! {
         deserialize_option() deserialize_seq() deserialize_map() deserialize_tuple(length: usize)
         deserialize_newtype_struct(name: &'static str) deserialize_tuple_struct(name: &'static str, length: usize)
-        deserialize_struct(name: &'static str, fields: FieldNames) deserialize_enum(name: &'static str, variants: FieldNames)
+        deserialize_struct(name: &'static str, fields: FieldNames)
+        deserialize_enum(name: &'static str, variants: FieldNames)
     }
 
     fn deserialize_unit_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, D::Error> {

@@ -83,7 +83,7 @@ const fn one() -> u32 {
 }
 
 impl RoleSpec {
-    /// The maximum number of roles in a cluster. Three nodes start 10,000 roles in about 10 seconds. If several nodes
+    /// The maximum number of roles in a cluster. Three nodes start 10,000 roles in about 3 seconds. If several nodes
     /// together add more than these, only the first 10,000 by name run.
     pub const MAX_ROLES: usize = 10_000;
     /// The longest name and kind, in bytes.
