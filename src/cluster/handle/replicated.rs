@@ -15,8 +15,8 @@ impl Cluster {
     /// time; further calls wait, within their timeout, until one of these ends. Cancel safe.
     ///
     /// # Errors
-    /// [`WaitError`]. The writes stay, and are still sent. With [`ReplicateTo::All`], members that go Down or leave
-    /// meanwhile are not waited for: [`WaitError::Down`] names them once all other members hold the writes.
+    /// [`WaitError`]. The writes stay, and are still sent. With [`ReplicateTo::All`], members that go Down or are
+    /// leaving are not waited for: [`WaitError::Down`] names them once all other members hold the writes.
     ///
     /// ```
     /// # use std::time::Duration;

@@ -137,9 +137,9 @@ impl Queries {
             Needs::These { waits_for, gone } => {
                 waits_for.retain(|member| !replication.holds(*member, until));
                 waits_for.retain(|member| {
-                    let lives = members.live().contains(member);
-                    gone.extend((!lives).then(|| members.node_of(*member)).flatten());
-                    lives
+                    let stays = members.live().contains(member) && !replication.leaves(*member);
+                    gone.extend((!stays).then(|| members.node_of(*member)).flatten());
+                    stays
                 });
                 if waits_for.is_empty() {
                     return Some(Reply::ReplicateTo { gone: std::mem::take(gone) });
@@ -175,6 +175,12 @@ impl Replication {
     /// node. Old reports count too, because a member keeps the writes that it holds.
     fn holds(&self, member: ReplicaId, until: u64) -> bool {
         self.peers.held_by(member, Instant::ZERO).flatten().is_some_and(|held| held >= until)
+    }
+
+    /// Whether a member answered that it is leaving. It confirms no more writes, and its tasks may be waiting for the
+    /// caller, so a wait for it would last until their stop grace is over.
+    fn leaves(&self, member: ReplicaId) -> bool {
+        self.peers.held_by(member, Instant::ZERO) == Some(None)
     }
 }
 

@@ -63,3 +63,23 @@ fn a_node_that_goes_down_ends_the_wait_and_is_named() {
         assert_eq!(waiting.await.unwrap(), Err(WaitError::Stopped { why: Ended::Stopped }));
     });
 }
+
+/// A task of the leaving node may wait for the caller. If the caller waited for that node, both would time out.
+#[test]
+fn a_node_that_begins_to_leave_ends_the_wait_and_is_named() {
+    TestCluster::run_seeds(0..5, |cluster| async move {
+        let slow = |builder: unisono::Builder| {
+            let gate = |_: unisono::RoleContext| std::future::pending();
+            builder.role_kind("gate", gate).role(unisono::RoleSpec::new("gate"))
+        };
+        let gary = cluster.start("gary", slow).await.unwrap();
+        let [larry, harry] = nodes(&cluster, ["larry", "harry"]).await;
+        let nodes = vec![gary.node().clone()];
+        let leaving = tokio::spawn(async move { gary.leave().await });
+        cluster.advance(Duration::from_millis(500)).await;
+        cars(&larry).insert(&1, &1).unwrap();
+        let waited = larry.wait_replicated(ReplicateTo::All, Duration::from_secs(1)).await;
+        assert_eq!(waited, Err(WaitError::Down { nodes }));
+        assert!(cars(&harry).contains_key(&1) && !leaving.is_finished());
+    });
+}
