@@ -127,6 +127,12 @@ impl WhatIf {
         Self::default()
     }
 
+    /// Refuses a plan that is too long, before anything is copied for it.
+    pub(crate) fn check_length(&self) -> Result<(), WhatIfError> {
+        let changes = self.changes.len();
+        if changes > CHANGES { Err(WhatIfError::TooManyChanges { changes }) } else { Ok(()) }
+    }
+
     fn and(mut self, change: PlannedChange) -> Self {
         self.changes.push(change);
         self
@@ -278,14 +284,12 @@ impl Supposed {
 
 /// The moves that a change would cause, by role: every instance whose node differs between the present assignment and
 /// the final one. Exclusions stay, pins count as over, and the cluster counts as calm.
-pub(crate) fn what_if(picture: &Picture<'_>, change: &WhatIf) -> Result<Vec<Move>, WhatIfError> {
-    if change.changes.len() > CHANGES {
-        return Err(WhatIfError::TooManyChanges { changes: change.changes.len() });
-    }
-    let mut supposed = Supposed { calm: true, ..Supposed::of(picture) };
-    let mut now = names(&supposed.candidates, &supposed.roles, &assign(picture));
+pub(crate) fn what_if(mut supposed: Supposed, change: &WhatIf) -> Result<Vec<Move>, WhatIfError> {
+    let present = assign(&supposed.picture());
+    let mut now = names(&supposed.candidates, &supposed.roles, &present);
+    supposed.calm = true;
     // The present assignment is carried out first, so that the change meets a stable cluster.
-    supposed.carry_out(&assign(picture));
+    supposed.carry_out(&present);
     for change in &change.changes {
         supposed.change(change)?;
     }

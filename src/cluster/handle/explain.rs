@@ -113,13 +113,14 @@ impl Cluster {
     /// # }
     /// ```
     pub async fn what_if(&self, change: WhatIf) -> Result<Vec<Move>, WhatIfError> {
+        change.check_length()?;
         let turn = Arc::clone(&self.node.what_if_turn).lock_owned().await;
         let supposed = |reply| if let Reply::Supposed(supposed) = reply { Some(supposed) } else { None };
         let asked = self.ask(Duration::MAX, |request| Command::WhatIf { request }, supposed).await;
         let supposed = asked.map_err(|_| WhatIfError::Gone)?;
         let compute = move || {
             let _turn = turn;
-            roles::what_if(&supposed.picture(), &change)
+            roles::what_if(*supposed, &change)
         };
         if is_paused() {
             // With another thread, a simulated run could not be repeated.

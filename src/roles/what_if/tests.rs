@@ -36,6 +36,10 @@ fn held(cluster: &Supposed, n: u64) -> BTreeSet<String> {
     cluster.holdings.iter().filter(|h| h.holder == ReplicaId(n)).map(|h| h.role.clone()).collect()
 }
 
+fn what_if(picture: &Picture<'_>, change: &WhatIf) -> Result<Vec<Move>, WhatIfError> {
+    change.check_length().and_then(|()| super::what_if(Supposed::of(picture), change))
+}
+
 #[test]
 fn only_the_roles_of_a_lost_node_move() {
     let cluster = cluster(4, 12);
