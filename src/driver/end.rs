@@ -79,6 +79,11 @@ impl End {
         self.0.why.get().copied()
     }
 
+    /// The reason to give to a caller that was refused. A node that is still leaving refuses calls as well.
+    pub(crate) fn reason(&self) -> Ended {
+        self.get().unwrap_or(Ended::Left)
+    }
+
     /// Whether the node is gone.
     pub(crate) fn is_gone(&self) -> bool {
         self.0.gone.get()

@@ -43,7 +43,7 @@ impl Here {
 
     /// Why the node has ended. Call this only after it has.
     pub(super) fn ended(&self) -> Ended {
-        self.end.get().unwrap_or(Ended::Left)
+        self.end.reason()
     }
 
     /// The error of a message after the node has ended.

@@ -59,7 +59,7 @@ impl TableContext {
 
     /// Why the node has ended. Call this only after it has.
     pub(in crate::cluster) fn ended(&self) -> Ended {
-        self.end.get().unwrap_or(Ended::Left)
+        self.end.reason()
     }
 
     /// Becomes true when the node ends or loses its name.
