@@ -13,6 +13,7 @@
 mod encoding;
 mod holes;
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use xxhash_rust::xxh3::xxh3_64;
@@ -44,6 +45,11 @@ struct AuthorWrites {
 }
 
 impl AuthorWrites {
+    #[inline]
+    fn hash(&self, author: ReplicaId) -> u64 {
+        hash_numbers(&[author.0, self.base, self.extra.len() as u64, self.sum])
+    }
+
     fn contains(&self, seq: u64) -> bool {
         if seq <= self.base {
             return seq > 0;
@@ -134,16 +140,37 @@ impl CausalContext {
         if last == 0 || first > last {
             return false;
         }
-        let seen = self.replicas.entry(replica).or_default();
-        self.beyond -= seen.extra.len();
-        self.known -= u128::from(seen.base);
-        let news = seen.add(first, last);
-        self.beyond += seen.extra.len();
-        self.known += u128::from(seen.base);
-        if news {
+        self.add_with(replica, first, last, |_| 0).is_some()
+    }
+
+    /// Adds a write, as [`add`](Self::add) does. If it was unknown, returns the wrapping difference that it makes to
+    /// [`hash_of`](Self::hash_of) its replica.
+    pub fn add_hashed(&mut self, Dot { replica, seq }: Dot) -> Option<u64> {
+        (seq > 0).then(|| self.add_with(replica, seq, seq, |seen| seen.hash(replica)))?
+    }
+
+    /// Adds a range that is not empty. If any of it was unknown, returns by how much `measure` has changed.
+    fn add_with(
+        &mut self,
+        replica: ReplicaId,
+        first: u64,
+        last: u64,
+        measure: impl Fn(&AuthorWrites) -> u64,
+    ) -> Option<u64> {
+        let (before, seen) = match self.replicas.entry(replica) {
+            Entry::Occupied(seen) => (measure(seen.get()), seen.into_mut()),
+            Entry::Vacant(place) => (0, place.insert(AuthorWrites::default())),
+        };
+        let (gaps, base) = (seen.extra.len(), seen.base);
+        if !seen.add(first, last) {
+            return None;
+        }
+        self.known += u128::from(seen.base - base);
+        if seen.extra.len() != gaps {
+            self.beyond = self.beyond - gaps + seen.extra.len();
             note_gap(&mut self.gaps, replica, seen);
         }
-        news
+        Some(measure(seen).wrapping_sub(before))
     }
 
     /// Adds everything that `other` knows; returns whether any of it was unknown.
@@ -234,8 +261,7 @@ impl CausalContext {
     /// A hash of the known writes of one replica, computed in constant time. It is equal on every host for the same
     /// writes, and 0 if none is known.
     pub fn hash_of(&self, replica: ReplicaId) -> u64 {
-        let hash = |seen: &AuthorWrites| hash_numbers(&[replica.0, seen.base, seen.extra.len() as u64, seen.sum]);
-        self.replicas.get(&replica).map_or(0, hash)
+        self.replicas.get(&replica).map_or(0, |seen| seen.hash(replica))
     }
 
     /// The wrapping sum of [`hash_of`](Self::hash_of) over the replicas that `choose` selects. A sum can be updated

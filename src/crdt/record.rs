@@ -109,7 +109,13 @@ impl Record {
         self.0.slice.len() - self.rare_bytes()
     }
 
+    /// The replica of its dot.
+    pub fn author(&self) -> ReplicaId {
+        self.head().dot.replica
+    }
+
     /// The entry without its value.
+    #[inline]
     pub fn mark(&self) -> Mark {
         let RecordHeader { dot, stamp, flags, .. } = *self.head();
         let is_ranked = flags & RANKED != 0;

@@ -151,18 +151,13 @@ impl Core {
     }
 
     pub(super) fn know(&mut self, dot: Dot) -> bool {
-        let before = self.context.hash_of(dot.replica);
-        let news = self.context.add(dot);
-        let after = self.context.hash_of(dot.replica);
-        let hash = if self.roster.contains(&dot.replica) {
-            &mut self.members_hash
-        } else if self.fading.contains(&dot.replica) {
-            return news;
-        } else {
-            &mut self.departed_hash
-        };
-        *hash = hash.wrapping_sub(before).wrapping_add(after);
-        news
+        let Some(change) = self.context.add_hashed(dot) else { return false };
+        if self.roster.contains(&dot.replica) {
+            self.members_hash = self.members_hash.wrapping_add(change);
+        } else if !self.fading.contains(&dot.replica) {
+            self.departed_hash = self.departed_hash.wrapping_add(change);
+        }
+        true
     }
 
     /// Joins the context of another replica, except for this replica's own writes, all of which it knows already.
@@ -251,20 +246,19 @@ impl Core {
         let delta = hash_after.wrapping_sub(hash_before);
         self.sums.add(slot.table.is_owner(), slot.place, delta);
         slot.table.add(delta);
-        let mark = |record: &Option<Record>| record.as_ref().map(Record::mark);
-        let (before, after) = (mark(&former), mark(&record));
-        self.count_authors(before.map(|mark| mark.dot.replica), after.map(|mark| mark.dot.replica));
+        self.count_authors(former.as_ref().map(Record::author), record.as_ref().map(Record::author));
         debug_assert!(
             self.tombstones.len() as u64 == self.stats.tombstones,
             "{}: tombstones are miscounted",
             slot.table.name()
         );
         if slot.table.names_departed() {
-            self.note_fading(slot.key, after.is_some_and(|mark| !mark.removal));
+            self.note_fading(slot.key, record.as_ref().is_some_and(|record| !record.is_removal()));
         }
+        let rank = |record: &Option<Record>| record.as_ref().map(|record| record.mark().rank());
         let is_other_value = || former.as_ref().and_then(Record::value) != record.as_ref().and_then(Record::value);
-        if (before.map(|mark| mark.rank()) != after.map(|mark| mark.rank()) || is_other_value())
-            && let Some(table) = slot.table.watched()
+        if let Some(table) = slot.table.watched()
+            && (rank(&former) != rank(&record) || is_other_value())
         {
             let (old, new) =
                 (former.and_then(|former| former.share_value()), record.as_ref().and_then(Record::share_value));
@@ -293,8 +287,11 @@ impl Core {
             0
         } else {
             by(&mut self.stats.live, 1);
-            self.count_expiry(slot, record, present);
-            hash::row_hash(slot.place, &record.mark(), record.value().unwrap_or_default())
+            let mark = record.mark();
+            if let Some(end) = mark.expires {
+                self.count_expiry(slot, record, end, present);
+            }
+            hash::row_hash(slot.place, &mark, record.value().unwrap_or_default())
         }
     }
 }

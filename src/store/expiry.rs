@@ -83,16 +83,14 @@ impl Core {
         if is_over { Record::new(record.key(), over(mark), &[]) } else { record }
     }
 
-    /// Adds a live row to `expiring`, or removes it from there.
-    pub(super) fn count_expiry(&mut self, slot: Slot<'_>, record: &Record, present: bool) {
-        if let Some(end) = record.mark().expires {
-            let place = (end, slot.table.name().clone(), record.share_key());
-            if present {
-                self.expiring.insert(place)
-            } else {
-                self.expiring.remove(&place)
-            };
-        }
+    /// Adds a live row that expires at `end` to `expiring`, or removes it from there.
+    pub(super) fn count_expiry(&mut self, slot: Slot<'_>, record: &Record, end: Stamp, present: bool) {
+        let place = (end, slot.table.name().clone(), record.share_key());
+        if present {
+            self.expiring.insert(place)
+        } else {
+            self.expiring.remove(&place)
+        };
     }
 }
 

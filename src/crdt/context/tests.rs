@@ -74,6 +74,17 @@ proptest! {
     }
 
     #[test]
+    fn the_differences_of_added_writes_sum_up_to_the_hash(added in prop::collection::vec((0_u64..3, 0_u64..12), 0..60)) {
+        let (mut context, mut sum) = (CausalContext::new(), 0_u64);
+        for dot in added.into_iter().map(|(replica, seq)| dot(replica, seq)) {
+            let (mut plain, change) = (context.clone(), context.add_hashed(dot));
+            prop_assert_eq!((plain.add(dot), &plain), (change.is_some(), &context));
+            sum = sum.wrapping_add(change.unwrap_or(0));
+            prop_assert_eq!(sum, context.hash_where(|_| true));
+        }
+    }
+
+    #[test]
     fn is_known_to_ignores_the_excluded_author(a in dots(), b in dots(), aside in 0_u64..4) {
         let known = |ours: &Naive, theirs: &Naive, aside: &[ReplicaId]| context(ours).is_known_to(&context(theirs), aside);
         let rest = |dots: &Naive| dots.iter().filter(|dot| dot.replica.0 != aside).copied().collect::<Naive>();
