@@ -93,8 +93,8 @@ impl Admission {
 }
 
 impl Roster {
-    /// The most replicas that a decoded roster may contain: four runs of each of 4,096 members.
-    pub const MAX_ENTRIES: usize = 4 * 4_096;
+    /// The most replicas that a decoded roster may contain: a few more than a node keeps.
+    pub const MAX_ENTRIES: usize = 4_096 + 512;
 
     /// An empty roster.
     pub fn new() -> Self {

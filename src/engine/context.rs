@@ -12,7 +12,7 @@ use crate::engine::Tally;
 use crate::engine::coalescer::Coalescer;
 use crate::engine::config::EngineConfig;
 use crate::engine::event::Event;
-use crate::engine::input::RequestId;
+use crate::engine::input::{RequestId, StreamId};
 use crate::engine::output::{Output, Reply};
 use crate::engine::stats::EngineStats;
 use crate::engine::status::Published;
@@ -108,6 +108,14 @@ impl Context {
         self.stats.sent(&bytes);
         self.tally.sent.add(&bytes);
         self.outputs.push_back(Output::Datagram { to, bytes });
+    }
+
+    /// Sends frames on a stream, and counts them.
+    pub(in crate::engine) fn put_out_frames(&mut self, stream: StreamId, frames: impl IntoIterator<Item = Bytes>) {
+        for bytes in frames {
+            self.stats.stream_bytes += bytes.len() as u64;
+            self.outputs.push_back(Output::Frame { stream, bytes });
+        }
     }
 
     /// Answers a command.

@@ -69,6 +69,8 @@ pub use input::{Command, Input, Pulse, ReplicateTo, RequestId, StreamId};
 #[cfg(feature = "testkit")]
 #[doc(hidden)]
 pub use message::{Spoken, recode};
+#[cfg(feature = "testkit")]
+pub use messaging::delivery::split_app_messages;
 pub use output::{Denial, Output, Reply, Unsaved};
 #[cfg(feature = "testkit")]
 #[doc(hidden)]

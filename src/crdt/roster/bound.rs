@@ -1,8 +1,7 @@
 //! The bound of a roster that takes in the rosters of peers.
 //!
-//! A welcome and a pull carry the whole roster in one frame. If it outgrew a frame, newcomers and islands could not
-//! join any more. Within the bound, [`Roster::join_within_bound`] joins as [`Roster::join`] does. Beyond it, replicas
-//! may keep different former members. These are not part of the fingerprint.
+//! Within the bound, [`Roster::join_within_bound`] joins as [`Roster::join`] does. Beyond it, replicas may keep
+//! different former members. These are not part of the fingerprint.
 
 use std::collections::BTreeSet;
 
@@ -15,8 +14,7 @@ use crate::time::Stamp;
 const KEPT: usize = 3_584;
 
 impl Roster {
-    /// Maximum number of replicas that a node keeps, members or not: 4,096 members and a few others. An entry takes at
-    /// most 125 bytes, so half of a frame carries them.
+    /// Maximum number of replicas that a node keeps, members or not: 4,096 members and a few others.
     pub const MAX_KEPT: usize = 4_096 + 64;
 
     /// Joins the roster of a peer. If there are [`MAX_KEPT`](Self::MAX_KEPT) members, takes only entries of nodes that

@@ -70,8 +70,7 @@ impl ProbeIo<'_> {
     /// Sends a frame that is padded to `length`.
     pub(super) fn probe_frame(&mut self, stream: StreamId, to: SocketAddr, probe: &Probe, length: usize) {
         let bytes = self.write_probe(to, probe, length);
-        self.cx.stats.stream_bytes += bytes.len() as u64;
-        self.cx.outputs.push_back(Output::Frame { stream, bytes });
+        self.cx.put_out_frames(stream, [bytes]);
     }
 
     /// Opens a stream that is not in the table of streams.

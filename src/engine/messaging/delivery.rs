@@ -95,8 +95,7 @@ impl Messaging {
 
     pub(in crate::engine) fn flush_queue(&mut self, cx: &mut Context, peer: ReplicaId) {
         while let Some((stream, bytes)) = self.queues.poll(cx.now.instant, peer) {
-            cx.stats.stream_bytes += bytes.len() as u64;
-            cx.outputs.push_back(Output::Frame { stream, bytes });
+            cx.put_out_frames(stream, [bytes]);
         }
     }
 
@@ -321,4 +320,12 @@ fn read_messages(frame: &Bytes) -> Result<Vec<(MessageHeader, Arrived)>, Malform
         body = rest;
     }
     Ok(messages)
+}
+
+/// The application messages in the body of a frame, for tests of the decoder.
+#[cfg(feature = "testkit")]
+#[doc(hidden)]
+pub fn split_app_messages(body: &[u8]) -> Result<Vec<Bytes>, Malformed> {
+    let frame = wire::finish_frame([&wire::open_frame(kind::APP_MESSAGES), body].concat());
+    Ok(read_messages(&frame)?.into_iter().map(|(_, arrived)| arrived.bytes).collect())
 }

@@ -189,6 +189,7 @@ pub(in crate::engine) enum Control {
     },
     /// The responder's roster, sent before the first row if the requester has a different
     /// one. Otherwise the requester would refuse rows of members that it does not know.
+    /// Also each further part of a large roster: see `roster_parts.rs`.
     Roster(Roster),
     /// No more rows follow. Only now may the requester join the context.
     End {

@@ -4,3 +4,4 @@
 pub(super) mod account;
 pub(super) mod message;
 pub(super) mod probe;
+pub(super) mod roster_parts;

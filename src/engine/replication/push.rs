@@ -14,6 +14,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::engine::StreamId;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::message::{Purpose, kind};
@@ -24,7 +25,6 @@ use crate::engine::table::StreamPhase;
 use crate::engine::table::StreamTable;
 use crate::engine::timers::Timer;
 use crate::engine::transport::Transport;
-use crate::engine::{Output, StreamId};
 use crate::id::ReplicaId;
 use crate::replication::{self, Allowance, Backlog, MOST_EXPECTED, Push};
 use crate::store::Row;
@@ -200,8 +200,7 @@ impl Replication {
         let pushing = &mut self.pushing;
         for Pushed { stream, place, .. } in pushing.to.values_mut().filter(|pushed| pushed.open) {
             while let Some(bytes) = place.poll(&pushing.backlog) {
-                cx.stats.stream_bytes += bytes.len() as u64;
-                cx.outputs.push_back(Output::Frame { stream: *stream, bytes });
+                cx.put_out_frames(*stream, [bytes]);
             }
         }
         self.trim_backlog(cx, streams);

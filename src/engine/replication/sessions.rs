@@ -14,7 +14,7 @@ use crate::engine::table::StreamPhase;
 use crate::engine::table::StreamTable;
 use crate::engine::timers::Timer;
 use crate::engine::transport::Transport;
-use crate::engine::{Event, Output, StreamId};
+use crate::engine::{Event, StreamId};
 use crate::id::ReplicaId;
 use crate::membership::SwimState;
 use crate::replication::{self, Due, Pull, Serve, ServeNext};
@@ -131,10 +131,9 @@ impl Replication {
                 ServeNext::Rows(rows) => wire::finish_frame(replication::pack_all(&rows, wire::open_frame(kind::ROWS))),
                 ServeNext::End(context) => control_frame(&Control::End { context, floor: cx.store.floor() }),
             };
-            cx.stats.stream_bytes += bytes.len() as u64;
-            cx.outputs.push_back(Output::Frame { stream, bytes });
+            cx.put_out_frames(stream, [bytes]);
             #[cfg(feature = "sabotage")]
-            cx.outputs.extend(claim.map(|claim| Output::Frame { stream, bytes: control_frame(&claim) }));
+            cx.put_out_frames(stream, claim.as_ref().map(control_frame));
         }
     }
 
@@ -293,21 +292,14 @@ impl Replication {
         };
         let restless = state.restless;
         state.phase = StreamPhase::Pulling(Pull { buckets, ..Pull::default() });
-        let mut pull = Control::Pull {
+        let pull = Control::Pull {
             roster: theirs.filter(|theirs| *theirs != knows).map(|_| members.roster.clone()),
             members: tells_members.then(|| members.swim.records()),
             knows,
             have: Box::new(have),
             expected: if restless { self.expected(cx, streams) } else { Vec::new() },
         };
-        if tells_members
-            && control_frame(&pull).len() > wire::MAX_FRAME
-            && let Control::Pull { members, .. } = &mut pull
-        {
-            // One frame carries the largest roster and the largest context. The member list also travels by gossip.
-            *members = None;
-        }
-        cx.frame(stream, &pull);
+        cx.put_out_frames(stream, pull.into_frames(control_frame));
     }
 
     /// Ends a session after the last row. Only now may this node join the responder's context, and
@@ -366,7 +358,7 @@ impl Replication {
         };
         state.phase = StreamPhase::Serving(Box::new(serve));
         if knows != members.roster.fingerprint() && !is_broken(Rule::BareSession) {
-            cx.frame(stream, &Control::Roster(members.roster.clone()));
+            cx.put_out_frames(stream, Control::Roster(members.roster.clone()).into_frames(control_frame));
         }
         self.serve_on(cx, streams, stream);
         true

@@ -38,7 +38,7 @@ impl Engine {
             (None, Name::Taken(_) | Name::Leaves) => return self.receive(greeting, None),
         };
         self.cx.stats.hellos_refused += 1;
-        self.transport.first_frame(&mut self.cx, stream, version, &Control::Refuse(refusal));
+        self.transport.first_frame(&mut self.cx, stream, version, Control::Refuse(refusal));
         self.streams.close(&mut self.cx, stream);
     }
 
@@ -70,7 +70,7 @@ impl Engine {
             members: (admits && hello.members != members.swim.fingerprint()).then(|| members.swim.records()),
         };
         streams.tell_peer(cx, members, stream);
-        transport.first_frame(cx, stream, version, &welcome);
+        transport.first_frame(cx, stream, version, welcome);
         if hello.purpose == Purpose::Messaging {
             messaging.link_accepted(cx, members, transport, streams, peer, stream);
         }

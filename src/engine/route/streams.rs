@@ -104,75 +104,79 @@ impl Engine {
             return;
         };
         state.heard = self.cx.now.instant;
-        if matches!(state.phase, StreamPhase::Greeted | StreamPhase::Greeting) {
-            return self.stream_first_frame(stream, bytes);
-        }
-        let understood = match (read_frame(bytes), &state.phase) {
-            (Ok(FrameBody::Rows(rows)), StreamPhase::Pulling(_)) => self
-                .replication
-                .session_rows(&mut self.cx, &self.members, &mut self.streams, &mut self.roles, stream, rows)
-                .is_ok(),
-            (Ok(FrameBody::Rows(rows)), StreamPhase::Pushed) => self
-                .replication
-                .pushed_rows(&mut self.cx, &self.members, &mut self.streams, &mut self.roles, stream, rows)
-                .is_ok(),
-            (Ok(FrameBody::Control(Control::Roster(roster))), StreamPhase::Pulling(_)) => {
-                self.take_roster(None, &roster);
-                true
-            }
-            (Ok(FrameBody::Control(Control::End { context, floor })), StreamPhase::Pulling(_)) => {
-                self.session_end(stream, &context, floor);
-                true
-            }
-            #[cfg(feature = "sabotage")]
-            (Ok(FrameBody::Control(Control::Claim(context))), StreamPhase::Pulling(_)) => {
-                self.cx.store.join_context(&context);
-                true
-            }
-            (
-                Ok(FrameBody::Control(Control::Pull { roster, members, knows, have, expected })),
-                StreamPhase::Asked(_),
-            ) => {
-                if let Some(peer) = state.peer {
-                    let members = members.map(|records| self.credible_records(stream, peer, records));
-                    self.meet(peer, roster, members);
+        let is_part = state.assembly.is_waiting();
+        let handled = if !is_part && matches!(state.phase, StreamPhase::Greeted | StreamPhase::Greeting) {
+            self.stream_first_frame(stream, bytes)
+        } else {
+            let Self { cx, members, streams, roles, replication, .. } = self;
+            match (read_frame(bytes), streams.open.get(&stream).map(|state| &state.phase)) {
+                (Ok(FrameBody::Rows(rows)), Some(StreamPhase::Pulling(_))) if !is_part => {
+                    replication.session_rows(cx, members, streams, roles, stream, rows)
                 }
-                self.session_asked(stream, knows, &have, &expected)
+                (Ok(FrameBody::Rows(rows)), Some(StreamPhase::Pushed)) => {
+                    replication.pushed_rows(cx, members, streams, roles, stream, rows)
+                }
+                (Ok(FrameBody::Control(control)), _) => self.stream_control(stream, control),
+                _ => Err(Malformed),
             }
-            _ => false,
         };
-        if !understood {
+        if handled.is_err() {
             self.cx.stats.malformed += 1;
             self.drop_stream(stream, None);
         }
     }
 
     /// Handles the first frame of the other side. This node may not speak its version.
-    fn stream_first_frame(&mut self, stream: StreamId, bytes: &[u8]) {
-        let Some(state) = self.streams.open.get(&stream) else { return };
+    fn stream_first_frame(&mut self, stream: StreamId, bytes: &[u8]) -> Result<(), Malformed> {
+        let Some(state) = self.streams.open.get(&stream) else { return Ok(()) };
         let (outgoing, address) = (state.outgoing, state.address);
-        match (self.transport.read_first(&mut self.cx, address, outgoing, bytes), outgoing) {
-            (Ok((_, None)), _) => {
+        match (self.transport.read_first(&mut self.cx, address, outgoing, bytes)?, outgoing) {
+            ((_, None), _) => {
                 if !outgoing {
                     self.transport.answer_unread(&mut self.cx, stream);
                 }
                 self.drop_stream(stream, None);
             }
-            (Ok((front, Some(FrameBody::Control(Control::Hello(hello))))), false) => {
+            ((front, Some(FrameBody::Control(Control::Hello(hello)))), false) => {
                 // Answer in the highest version that both sides speak.
                 let shared = self.cx.config.protocol.shared(front.versions);
                 let version = shared.map_or(front.version, |shared| shared.high);
                 self.hello(Greeting { stream, hello: *hello, version }, None);
             }
-            (Ok((_, Some(FrameBody::Control(Control::Welcome { identity, spoken, roster, members })))), true) => {
+            ((_, Some(FrameBody::Control(welcome @ Control::Welcome { .. }))), true) => {
+                self.stream_control(stream, welcome)?;
+            }
+            ((_, Some(FrameBody::Control(Control::Refuse(refusal)))), true) => self.turned_away(stream, &refusal),
+            _ => return Err(Malformed),
+        }
+        Ok(())
+    }
+
+    /// Handles a welcome or a message of a session, once its roster is whole.
+    fn stream_control(&mut self, stream: StreamId, control: Control) -> Result<(), Malformed> {
+        let Some(state) = self.streams.open.get_mut(&stream) else { return Ok(()) };
+        let Some(control) = state.assembly.take(control)? else {
+            // Only sessions have rosters, and their number is limited.
+            return if matches!(state.purpose, Purpose::Join | Purpose::Repair) { Ok(()) } else { Err(Malformed) };
+        };
+        match (control, &state.phase) {
+            (Control::Welcome { identity, spoken, roster, members }, StreamPhase::Greeting) => {
                 self.transport.told_spoken(&self.cx, &self.members, identity.replica, spoken);
                 self.welcome(stream, &identity, roster, members);
             }
-            (Ok((_, Some(FrameBody::Control(Control::Refuse(refusal))))), true) => self.turned_away(stream, &refusal),
-            (Ok(_) | Err(Malformed), _) => {
-                self.cx.stats.malformed += 1;
-                self.drop_stream(stream, None);
+            (Control::Roster(roster), StreamPhase::Pulling(_)) => self.take_roster(None, &roster),
+            (Control::End { context, floor }, StreamPhase::Pulling(_)) => self.session_end(stream, &context, floor),
+            #[cfg(feature = "sabotage")]
+            (Control::Claim(context), StreamPhase::Pulling(_)) => self.cx.store.join_context(&context),
+            (Control::Pull { roster, members, knows, have, expected }, StreamPhase::Asked(_)) => {
+                if let Some(peer) = state.peer {
+                    let members = members.map(|records| self.credible_records(stream, peer, records));
+                    self.meet(peer, roster, members);
+                }
+                return self.session_asked(stream, knows, &have, &expected).then_some(()).ok_or(Malformed);
             }
+            _ => return Err(Malformed),
         }
+        Ok(())
     }
 }

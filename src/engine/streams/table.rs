@@ -12,7 +12,8 @@ use std::time::Duration;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::members::Proved;
-use crate::engine::message::{Control, Hello, Purpose, control_frame};
+use crate::engine::message::{Control, Hello, Purpose};
+use crate::engine::protocol::roster_parts::Assembly;
 use crate::engine::transport::Transport;
 use crate::engine::{Output, StreamId};
 use crate::id::ReplicaId;
@@ -43,6 +44,25 @@ pub(in crate::engine) struct Stream {
     pub(in crate::engine) island: bool,
     /// Whether the session repairs a difference that keeps changing.
     pub(in crate::engine) restless: bool,
+    pub(in crate::engine) assembly: Assembly,
+}
+
+impl Stream {
+    /// A stream from or to this address, of which nothing more is known.
+    pub(in crate::engine) fn new(now: Instant, address: SocketAddr, outgoing: bool, phase: StreamPhase) -> Self {
+        Self {
+            purpose: Purpose::Watch,
+            outgoing,
+            peer: None,
+            address,
+            phase,
+            heard: now,
+            buckets: false,
+            island: false,
+            restless: false,
+            assembly: Assembly::default(),
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -107,29 +127,15 @@ impl StreamTable {
     ) -> StreamId {
         let stream = self.next_id();
         let island = cx.formed() && !members.roster.is_admitted(peer);
-        let heard = cx.now.instant;
-        let phase = StreamPhase::Connecting;
-        let (peer, restless) = (Some(peer), false);
-        let state = Stream { purpose, outgoing: true, peer, address, phase, heard, buckets, island, restless };
-        self.open.insert(stream, state);
+        let state = Stream::new(cx.now.instant, address, true, StreamPhase::Connecting);
+        self.open.insert(stream, Stream { purpose, peer: Some(peer), buckets, island, ..state });
         cx.outputs.push_back(Output::Connect { stream, to: address });
         stream
     }
 
     pub(in crate::engine) fn stream_accepted(&mut self, cx: &mut Context, stream: StreamId, from: SocketAddr) {
         cx.tally.streams_accepted += 1;
-        let state = Stream {
-            purpose: Purpose::Watch,
-            outgoing: false,
-            peer: None,
-            address: from,
-            phase: StreamPhase::Greeted,
-            heard: cx.now.instant,
-            buckets: false,
-            island: false,
-            restless: false,
-        };
-        self.open.insert(stream, state);
+        self.open.insert(stream, Stream::new(cx.now.instant, from, false, StreamPhase::Greeted));
     }
 
     pub(in crate::engine) fn stream_connected(
@@ -154,7 +160,7 @@ impl StreamTable {
         let hello = Hello { purpose: state.purpose, ..hello };
         let version = transport.versions.version_for(state.address);
         self.tell_peer(cx, members, stream);
-        transport.first_frame(cx, stream, version, &Control::Hello(Box::new(hello)));
+        transport.first_frame(cx, stream, version, Control::Hello(Box::new(hello)));
     }
 
     /// Tells the driver what a stream is for, before the other end may send anything long.
@@ -216,17 +222,7 @@ impl StreamTable {
             cx.outputs.push_back(Output::Close { stream });
         }
     }
-}
 
-impl Context {
-    pub(in crate::engine) fn frame(&mut self, stream: StreamId, control: &Control) {
-        let bytes = control_frame(control);
-        self.stats.stream_bytes += bytes.len() as u64;
-        self.outputs.push_back(Output::Frame { stream, bytes });
-    }
-}
-
-impl StreamTable {
     /// Closes a stream that is no longer needed; returns its state.
     pub(in crate::engine) fn close(&mut self, cx: &mut Context, stream: StreamId) -> Option<Stream> {
         let state = self.open.remove(&stream)?;

@@ -161,18 +161,8 @@ pub(super) fn row(table: &str, author: ReplicaId, key: &[u8]) -> Row {
 /// Adds a stream with gary, in this phase.
 pub(super) fn stream(streams: &mut StreamTable, outgoing: bool, phase: StreamPhase) -> StreamId {
     let id = StreamId(if outgoing { 100 } else { 101 });
-    let state = Stream {
-        purpose: Purpose::Repair,
-        outgoing,
-        peer: Some(PEER),
-        address: gary().address,
-        phase,
-        heard: NOW.instant,
-        buckets: false,
-        island: false,
-        restless: false,
-    };
-    streams.open.insert(id, state);
+    let state = Stream::new(NOW.instant, gary().address, outgoing, phase);
+    streams.open.insert(id, Stream { purpose: Purpose::Repair, peer: Some(PEER), ..state });
     id
 }
 

@@ -204,10 +204,10 @@ impl Transport {
     }
 
     /// Sends this side's first frame on a stream. Nodes of every version can read its front.
-    pub(in crate::engine) fn first_frame(&self, cx: &mut Context, stream: StreamId, version: u8, control: &Control) {
-        let bytes = self.versions.finish_in(version, wire::encode_onto(wire::open(kind::MESSAGE), control));
-        cx.stats.stream_bytes += bytes.len() as u64;
-        cx.outputs.push_back(Output::Frame { stream, bytes });
+    pub(in crate::engine) fn first_frame(&self, cx: &mut Context, stream: StreamId, version: u8, control: Control) {
+        let first =
+            |control: &Control| self.versions.finish_in(version, wire::encode_onto(wire::open(kind::MESSAGE), control));
+        cx.put_out_frames(stream, control.into_frames(first));
     }
 
     /// Reads the first frame of the other side; `None` if it is of a version that this node does not speak.
