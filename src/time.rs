@@ -206,6 +206,12 @@ impl HybridClock {
         self.last
     }
 
+    /// The stamp that is [`MAX_DRIFT`] after the [last](Self::last) one.
+    pub fn horizon(&self) -> Stamp {
+        let drift_ms = u64::try_from(MAX_DRIFT.as_millis()).unwrap_or(u64::MAX);
+        Stamp(self.last.0.saturating_add(Stamp::from_millis(drift_ms).0))
+    }
+
     /// The correction of the wall clock, in milliseconds.
     pub fn offset_ms(&self) -> i64 {
         self.offset_ms

@@ -9,19 +9,37 @@ use crate::time::{Instant, Now};
 pub struct PeerClock {
     round_trip: Option<Duration>,
     offset_ms: Option<i64>,
+    /// When the questions were sent that wait for their answers.
+    open: [Option<Instant>; 8],
 }
+
+/// A question keeps its place for this long, so that a slow answer counts although many questions follow.
+const OPEN_FOR: Duration = Duration::from_secs(5);
 
 /// The longest round trip that still measures the clock. The offset may be wrong by half the round trip, and a stamp
 /// that is 500 ms ahead is already suspect.
 const SLOWEST: Duration = Duration::from_millis(500);
 
 impl PeerClock {
+    /// Notes a question. If all places have recent ones, it replaces the newest.
+    pub fn ask(&mut self, now: Instant) {
+        self.open.sort_unstable();
+        let [oldest, .., newest] = &mut self.open;
+        let is_free = oldest.is_none_or(|asked| now.since(asked) >= OPEN_FOR);
+        *(if is_free { oldest } else { newest }) = Some(now);
+    }
+
     /// Takes an answer. `asked` is when the question left, by this node's monotone clock; `peer_wall_ms` is what the
     /// peer's wall clock showed in between.
     ///
     /// The offset is Cristian's estimate: the peer read its clock half a round trip ago. An answer that took more than
     /// twice the usual time, or very long, says little about the clock and updates only the round trip.
+    ///
+    /// Only the answer to an open question counts, so a sender that cannot read the question has to guess its
+    /// nanosecond. Stamps never go back: forged answers would move those of this node ahead permanently.
     pub fn answer(&mut self, now: Now, asked: Instant, peer_wall_ms: u64) {
+        let Some(open) = self.open.iter_mut().find(|open| **open == Some(asked)) else { return };
+        *open = None;
         let round_trip = now.instant.since(asked);
         let half_ms = u64::try_from(round_trip.as_millis() / 2).unwrap_or(u64::MAX);
         let usual = self.round_trip.unwrap_or(round_trip);
@@ -61,6 +79,34 @@ pub fn median_offset_ms(peers: impl Iterator<Item = i64>) -> i64 {
 mod tests {
     use super::*;
 
+    fn answer(clock: &mut PeerClock, now: Now, asked: Instant, peer_wall_ms: u64) {
+        clock.ask(asked);
+        clock.answer(now, asked, peer_wall_ms);
+    }
+
+    #[test]
+    fn only_the_first_answer_to_a_question_counts() {
+        let (mut clock, asked) = (PeerClock::default(), Instant::from_nanos(1_234));
+        let now = Now { instant: Instant::from_nanos(2_000), wall_ms: 10_000 };
+        clock.ask(asked);
+        clock.answer(now, Instant::from_nanos(1_235), 99_000);
+        assert_eq!((clock.round_trip(), clock.offset_ms()), (None, None));
+        clock.answer(now, asked, 10_007);
+        clock.answer(now, asked, 99_000);
+        assert_eq!(clock.offset_ms(), Some(7));
+    }
+
+    #[test]
+    fn among_many_questions_the_first_and_the_last_are_open() {
+        let at = |ms: u64| Now { instant: Instant::from_nanos(ms * 1_000_000), wall_ms: ms };
+        for asked in [0, 99] {
+            let mut clock = PeerClock::default();
+            (0..100).for_each(|ms| clock.ask(at(ms).instant));
+            clock.answer(at(100), at(asked).instant, 100);
+            assert_eq!(clock.round_trip(), Some(Duration::from_millis(100 - asked)));
+        }
+    }
+
     #[test]
     fn one_wrong_clock_among_three_moves_no_other() {
         let hour = 3_600_000;
@@ -74,7 +120,7 @@ mod tests {
     fn an_answer_gives_round_trip_and_offset() {
         let mut clock = PeerClock::default();
         let now = Now { instant: Instant::from_nanos(30_000_000), wall_ms: 10_030 };
-        clock.answer(now, Instant::from_nanos(10_000_000), 10_520);
+        answer(&mut clock, now, Instant::from_nanos(10_000_000), 10_520);
         assert_eq!(clock.round_trip(), Some(Duration::from_millis(20)));
         assert_eq!(clock.offset_ms(), Some(500));
     }
@@ -84,11 +130,11 @@ mod tests {
     fn a_slow_answer_does_not_change_the_offset() {
         let mut clock = PeerClock::default();
         let at = |ms: u64| Now { instant: Instant::from_nanos(ms * 1_000_000), wall_ms: 10_000 + ms };
-        clock.answer(at(3_000), Instant::ZERO, 10_000);
+        answer(&mut clock, at(3_000), Instant::ZERO, 10_000);
         assert_eq!((clock.round_trip(), clock.offset_ms()), (Some(Duration::from_secs(3)), None));
-        clock.answer(at(4_000), at(3_990).instant, 13_995);
+        answer(&mut clock, at(4_000), at(3_990).instant, 13_995);
         assert_eq!(clock.offset_ms(), Some(0));
-        clock.answer(at(9_000), at(6_000).instant, 16_000);
+        answer(&mut clock, at(9_000), at(6_000).instant, 16_000);
         assert_eq!(clock.offset_ms(), Some(0));
     }
 }

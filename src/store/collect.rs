@@ -28,11 +28,13 @@ impl Store {
         self.observe_reports(&[report]);
     }
 
-    /// Takes the reports of members into account. Drops those of other replicas.
+    /// Takes the reports of members into account. Drops those of other replicas. They count up to shortly after the
+    /// latest stamp of this replica, so make a [`report`](Self::report) first.
     pub fn observe_reports(&self, reports: &[StabilityReport]) {
         let mut core = self.lock();
+        let limit = core.clock.horizon();
         let Core { stability, context, .. } = &mut *core;
-        reports.iter().for_each(|report| stability.observe(context, *report));
+        reports.iter().for_each(|report| stability.observe(context, report.until(limit)));
     }
 
     /// Up to `count` of the newest reports of other members, to pass on. Starts after

@@ -13,6 +13,10 @@
 //!   still lack, something older.
 //! - The context for departed replicas is the same on all members, because no member reports
 //!   for those replicas any more.
+//!
+//! No number in a report outranks the later reports of its member for long, so a forged or corrupt report is replaced.
+//! Reports are ordered by their clocks, and a clock counts only up to shortly after that of this replica. A promise or
+//! a coverage that is lowered stays true, and stable time is never above the clock of this replica anyway.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,7 +34,7 @@ use crate::time::Stamp;
 pub struct StabilityReport {
     /// The member that reports.
     pub replica: ReplicaId,
-    /// The number of the report; a higher one replaces a lower one.
+    /// The number of the report. Of two with the same clock, the higher one replaces the lower one.
     pub version: u64,
     /// Its promise: all its writes after this sequence number are stamped above `clock`.
     pub seq: u64,
@@ -44,6 +48,13 @@ pub struct StabilityReport {
     pub roster: u64,
     /// A hash of its context for replicas outside its roster.
     pub departed: u64,
+}
+
+impl StabilityReport {
+    /// The same report without anything that is later than `limit`.
+    pub(super) fn until(self, limit: Stamp) -> Self {
+        Self { clock: self.clock.min(limit), covered: self.covered.min(limit), ..self }
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -68,9 +79,11 @@ impl Promises {
     /// since its last promise.
     fn add(&mut self, promise: Promise, base: impl FnOnce() -> u64) {
         let last = self.pending.last().or(self.covered.as_ref());
-        if last.is_some_and(|last| promise.clock <= last.clock || promise.seq < last.seq) {
+        if last.is_some_and(|last| promise.clock <= last.clock) {
             return;
         }
+        // An earlier promise with more writes is forged, and may never be covered.
+        self.pending.retain(|earlier| earlier.seq <= promise.seq);
         if self.pending.is_empty() && self.covered.is_some_and(|covered| covered.seq == promise.seq) {
             self.covered = Some(promise);
             return;
@@ -204,7 +217,7 @@ impl Stability {
     /// Takes the report of another member into account. Drops it if a newer one arrived before.
     pub(super) fn observe(&mut self, context: &CausalContext, report: StabilityReport) {
         let Some(known) = self.known.get(&report.replica).filter(|_| report.replica != self.me) else { return };
-        if self.newest(known).is_some_and(|newest| newest.version >= report.version) {
+        if self.newest(known).is_some_and(|newest| (newest.clock, newest.version) >= (report.clock, report.version)) {
             return;
         }
         let Some(known) = self.known.get_mut(&report.replica) else { return };

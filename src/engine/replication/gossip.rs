@@ -145,6 +145,9 @@ impl Replication {
         if cx.store.awaits_stable_time() {
             digest.reports = self.reports_to_pass_on(cx);
         }
+        if members.roster.is_admitted(peer) {
+            self.peers.ask(cx.now.instant, peer);
+        }
         transport.send(cx, members, peer, &ControlMessage::Digest(Box::new(digest)));
     }
 
@@ -209,6 +212,8 @@ impl Replication {
         if digest.members == members.swim.fingerprint() {
             members.swim.exchanged(cx.now.instant, sender, None);
         }
+        // A forged report of a Down member would let tombstones be collected that the member lacks.
+        digest.reports.retain(|report| !members.silent.contains(&report.replica));
         cx.store.observe_reports(&std::mem::take(&mut digest.reports));
         let (counts, known) = (members.live.contains(&sender), digest.known);
         let outdated = self.peers.is_outdated(sender, digest.sent);

@@ -50,6 +50,11 @@ impl Peers {
         false
     }
 
+    /// Notes that a member is asked for its digest now.
+    pub(in crate::engine) fn ask(&mut self, now: Instant, member: ReplicaId) {
+        self.known.entry(member).or_default().clock.ask(now);
+    }
+
     /// Records the state of a peer from its digest.
     pub(in crate::engine) fn hear(
         &mut self,

@@ -45,6 +45,25 @@ fn a_tombstone_is_collected_after_all_reported_twice() {
     }
 }
 
+/// Each of these numbers stopped stable time until the member ended, or until the roster changed.
+#[test]
+fn a_forged_report_is_replaced_by_later_ones() {
+    for (seq, version, clock) in [(u64::MAX, 100, at(1_020).wall_ms), (0, u64::MAX, 0), (u64::MAX, u64::MAX, 1 << 42)] {
+        let [a, b, c] = &removed();
+        let honest = report(b, &[a, c], 1_010);
+        let (clock, covered) = (Stamp::from_millis(clock).max(honest.clock), Stamp::default());
+        a.observe_report(StabilityReport { seq, version, clock, covered, ..honest });
+        put(a, 2_000, "other", "v");
+        remove(a, 2_000, "other");
+        let rows = sent(a);
+        for store in [b, c] {
+            store.merge(at(2_000), rows.clone());
+        }
+        gossip(&[a, b, c], 2_010);
+        assert_eq!([a, b, c].map(|store| store.collect(at(2_010))), [2; 3], "{seq}, {version}, {clock:?}");
+    }
+}
+
 #[test]
 fn later_writes_are_stamped_above_the_promise() {
     let store = store(1);
@@ -78,6 +97,7 @@ fn pending_promises_are_thinned_from_the_middle() {
     b.set_roster(&members(2), 5);
     let mut rows = Vec::new();
     let mut promises = Vec::new();
+    b.report(at(1_000));
     for ms in 1_000..1_040 {
         put(a, ms, "k", "v");
         rows.extend(sent(a));
