@@ -39,6 +39,9 @@ pub(in crate::engine) struct Members {
     pub(in crate::engine) ended: BTreeSet<ReplicaId>,
     /// Since when each member of the roster has been Down or unknown to SWIM.
     pub(in crate::engine) silent_since: BTreeMap<ReplicaId, Instant>,
+    /// Members that a datagram admitted, and that have neither been live since nor in a list on a stream. They may
+    /// not exist.
+    pub(in crate::engine) unconfirmed: BTreeSet<ReplicaId>,
     /// Members that an event reported as Down, and no event has reported as back yet.
     pub(in crate::engine) said_down: BTreeSet<ReplicaId>,
     /// When a member was last evicted from the roster because of the tombstone quota.
@@ -96,6 +99,7 @@ impl Members {
             down_since: BTreeMap::new(),
             ended: BTreeSet::new(),
             silent_since: BTreeMap::new(),
+            unconfirmed: BTreeSet::new(),
             said_down: BTreeSet::new(),
             evicted_for_quota: None,
             stale: false,
@@ -116,6 +120,7 @@ impl Members {
         self.live = self.alive.iter().copied().filter(|replica| roster.is_admitted(*replica)).collect();
         self.shuffled = self.live.iter().copied().collect();
         self.silent = roster.members().filter(|member| *member != own && !self.live.contains(member)).collect();
+        self.unconfirmed.retain(|member| self.silent.contains(member));
         self.hubs = self.choose_hubs();
         self.swim.set_direct(self.hears_from_sponsors());
     }
@@ -136,6 +141,9 @@ impl Members {
             } else {
                 set.remove(&replica)
             };
+        }
+        if lives || !is_member {
+            self.unconfirmed.remove(&replica);
         }
         let place = hub_rank(replica);
         if self.hubs.len() < HUBS || self.hubs.iter().any(|hub| hub_rank(*hub) >= place) {

@@ -32,7 +32,7 @@ impl Store {
     ///
     /// Owner rows are refused while their owner is not in the roster, so set the roster first.
     pub fn merge(&self, now: Now, rows: Vec<Row>) -> Merged {
-        self.merge_known(now, rows, |_, _| true)
+        self.merge_known(now, rows, |_, _, _| true)
     }
 
     /// Merges the rows of an eager push. Drops the rows of an author that does not belong to the cluster and of which
@@ -40,21 +40,20 @@ impl Store {
     /// tombstones that would show this are collected. If the author is new, a session brings its rows. Also drops the
     /// rows that are beyond the bounds in `surplus.rs`.
     pub fn merge_eager(&self, now: Now, rows: Vec<Row>) -> Merged {
-        let has_all_tables = self.has_all_tables();
-        self.merge_known(now, rows, |core, row| {
+        self.merge_known(now, rows, |core, row, table_exists| {
             if !core.has_heard_of(row.entry.dot.replica) {
                 core.stats.forgotten += 1;
                 return false;
             }
-            let surplus = self.surplus(core, row, has_all_tables);
+            let surplus = self.surplus(now, core, row, table_exists);
             surplus.into_iter().for_each(|surplus| core.stats.note_surplus(surplus));
             surplus.is_none()
         })
     }
 
-    fn merge_known(&self, now: Now, rows: Vec<Row>, takes: impl Fn(&mut Core, &Row) -> bool) -> Merged {
+    fn merge_known(&self, now: Now, rows: Vec<Row>, takes: impl Fn(&mut Core, &Row, bool) -> bool) -> Merged {
         let mut merged = Merged::default();
-        let is_new = |core: &mut Core, row: &Row| takes(core, row) && core.know_row(row);
+        let is_new = |core: &mut Core, row: &Row, table_exists| takes(core, row, table_exists) && core.know_row(row);
         self.merge_each(rows, &mut merged, is_new, |core, slot, row, merged| {
             core.merge_row(now, slot, &row, merged);
             merged.news.push(row);
@@ -66,11 +65,12 @@ impl Store {
     /// present row wins over an absent one.
     ///
     /// This replica's own owner rows are the exception. No other replica writes them, so a row that is missing here was
-    /// removed. If such a row comes back, this replica removes it again, for all replicas that hold it.
+    /// removed. If such a row comes back, this replica removes it again, for all replicas that hold it. A row that
+    /// would replace one of its own is forged, and this replica writes over it.
     pub fn merge_buckets(&self, now: Now, rows: Vec<Row>) -> Merged {
         let mut merged = Merged::default();
         let mut wakes = false;
-        let all = |_: &mut Core, _: &Row| true;
+        let all = |_: &mut Core, _: &Row, _| true;
         self.merge_each(rows, &mut merged, all, |core, slot, row, merged| {
             let own = row.owner() == Some(core.replica) && !is_broken(Rule::OwnerWithoutLastWord);
             let was_absent = slot.mark().is_none();
@@ -80,8 +80,12 @@ impl Store {
                 wakes |= !self.is_closed() && core.disown(now, slot, row.entry);
                 return;
             }
+            let held = own.then(|| slot.entry()).flatten();
             let news = core.know_row(&row);
             core.merge_row(now, slot, &row, merged);
+            if let Some(held) = held.filter(|_| !self.is_closed()) {
+                wakes |= core.restore(now, slot, held);
+            }
             if news {
                 merged.news.push(row);
             } else if was_absent && slot.mark().is_some_and(|mark| !mark.removal) {
@@ -101,12 +105,12 @@ impl Store {
     }
 
     /// Merges the rows that are sound and that `wants` selects. The table of any other row is not created: its name may
-    /// be invented.
+    /// be invented. The flag of `wants` is set if the table is that of the row merged before, and so exists.
     fn merge_each(
         &self,
         rows: Vec<Row>,
         merged: &mut Merged,
-        mut wants: impl FnMut(&mut Core, &Row) -> bool,
+        mut wants: impl FnMut(&mut Core, &Row, bool) -> bool,
         mut merge: impl FnMut(&mut Core, Slot<'_>, Row, &mut Merged),
     ) {
         let mut core = self.lock();
@@ -118,13 +122,13 @@ impl Store {
                 core.stats.refused += 1;
                 continue;
             }
-            if !wants(&mut core, &row) {
+            last.take_if(|last| *last.name() != row.table);
+            if !wants(&mut core, &row, last.is_some()) {
                 continue;
             }
-            let table = last.take().filter(|last| *last.name() == row.table).unwrap_or_else(|| self.table(&row.table));
+            let table = last.get_or_insert_with(|| self.table(&row.table));
             let key = row.key.clone();
-            merge(&mut core, Slot::new(&table, &key), row, merged);
-            last = Some(table);
+            merge(&mut core, Slot::new(table, &key), row, merged);
         }
         self.note_earliest(&core);
     }
@@ -157,6 +161,15 @@ impl Core {
         }
         let row = self.bury(now, slot, entry.mark());
         self.outbox.push(row)
+    }
+
+    /// Writes the value of an own row again if a merge has changed it. Returns whether the outbox was empty before.
+    fn restore(&mut self, now: Now, slot: Slot<'_>, held: Entry) -> bool {
+        let Some(present) = slot.entry().filter(|present| present.value != held.value) else { return false };
+        match held.value {
+            Some(value) => self.put(now, slot, &value).1.is_some_and(|row| self.outbox.push(row)),
+            None => self.disown(now, slot, present),
+        }
     }
 
     fn merge_row(&mut self, now: Now, slot: Slot<'_>, row: &Row, merged: &mut Merged) {

@@ -134,6 +134,8 @@ pub struct StoreStats {
     pub system_rows_refused: u64,
     /// The same for one more gap in the causal context.
     pub gaps_refused: u64,
+    /// The same for a rank that is centuries ahead.
+    pub ranks_refused: u64,
     /// Authors that left the cluster and are still in the causal context.
     pub departed: u64,
     /// Open sessions that keep tombstones from being collected.

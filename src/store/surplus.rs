@@ -7,14 +7,16 @@
 //! The rows of sessions have no such bounds. A session with a row that was refused commits nothing, so replicas that
 //! refuse different rows would never become equal.
 
-use std::sync::PoisonError;
+use std::sync::{Arc, PoisonError};
 
 use super::core::Core;
-use super::row::Row;
+use super::row::{Row, TableName};
 use super::{Store, StoreStats};
+use crate::time::Now;
 
-/// How many tables eager rows may create: half as many again as one node may use. Each takes 1 kB.
-const TABLES: usize = 1_536;
+/// How many tables that are not in use here a store may have so that eager rows create more. Each takes 1 kB. A table
+/// that the application opens exists already, so none of its rows waits.
+const UNUSED_TABLES: usize = 128;
 
 /// How many rows each table of the system may have so that eager rows add more: 10,000 roles with six claims each.
 const SYSTEM_ROWS: usize = 65_536;
@@ -32,26 +34,34 @@ pub(super) enum Surplus {
     SystemRow,
     /// No write next to it is known, so the context needs one more interval.
     Interval,
+    /// Its rank leaves too little room for the writes that have to win over it.
+    Rank,
 }
 
 impl Store {
-    /// Whether eager rows may not create tables any more.
-    pub(super) fn has_all_tables(&self) -> bool {
-        self.observe(|| self.tables.read().unwrap_or_else(PoisonError::into_inner).len() >= TABLES)
+    /// Whether a table exists, or eager rows may create it.
+    fn has_room_for(&self, table: &TableName) -> bool {
+        self.observe(|| {
+            let tables = self.tables.read().unwrap_or_else(PoisonError::into_inner);
+            let mut unused = tables.values().filter(|table| Arc::strong_count(table) == 1);
+            tables.len() < UNUSED_TABLES || tables.contains_key(table) || unused.nth(UNUSED_TABLES - 1).is_none()
+        })
     }
 
-    /// The bound that an eager row would exceed, if there is one. The common case is cheap: as long as no bound is
-    /// reached, no table is looked up.
-    pub(super) fn surplus(&self, core: &Core, row: &Row, has_all_tables: bool) -> Option<Surplus> {
-        let is_system = || row.table.is_reserved() && core.stats.live >= SYSTEM_ROWS as u64;
-        if has_all_tables || is_system() {
+    /// The bound that an eager row would exceed, if there is one. `table_exists` saves a lookup.
+    pub(super) fn surplus(&self, now: Now, core: &Core, row: &Row, table_exists: bool) -> Option<Surplus> {
+        // The limit moves with the clock, so a write over the highest row that was taken is within it a moment later.
+        let beyond = row.entry.rank_time.0.saturating_sub(Row::MAX_STAMP.0);
+        if beyond > 0 && beyond > core.clock.estimated(now).0 {
+            return Some(Surplus::Rank);
+        }
+        if !table_exists && !self.has_room_for(&row.table) {
+            return Some(Surplus::Table);
+        }
+        if row.table.is_reserved() && core.stats.live >= SYSTEM_ROWS as u64 {
             let tables = self.tables.read().unwrap_or_else(PoisonError::into_inner);
-            match tables.get(&row.table) {
-                table if has_all_tables && self.observe(|| table.is_none()) => return Some(Surplus::Table),
-                Some(table) if is_system() && table.len() >= SYSTEM_ROWS && !table.contains(&row.key) => {
-                    return Some(Surplus::SystemRow);
-                }
-                _ => {}
+            if tables.get(&row.table).is_some_and(|table| table.len() >= SYSTEM_ROWS && !table.contains(&row.key)) {
+                return Some(Surplus::SystemRow);
             }
         }
         let is_full = core.context.intervals() >= INTERVALS;
@@ -66,6 +76,7 @@ impl StoreStats {
             Surplus::Table => self.tables_refused += 1,
             Surplus::SystemRow => self.system_rows_refused += 1,
             Surplus::Interval => self.gaps_refused += 1,
+            Surplus::Rank => self.ranks_refused += 1,
         }
     }
 }
@@ -75,8 +86,8 @@ mod tests {
     use super::*;
     use crate::crdt::{Dot, Entry};
     use crate::id::ReplicaId;
-    use crate::store::{StoreConfig, TableName};
-    use crate::time::{Now, Stamp};
+    use crate::store::StoreConfig;
+    use crate::time::Stamp;
 
     const GARY: ReplicaId = ReplicaId(2);
 
@@ -102,11 +113,19 @@ mod tests {
             store.merge_eager(Now::default(), some.to_vec());
         }
         let stats = store.stats();
-        assert_eq!((stats.tables, stats.tables_refused, stats.refused), (1_536, 40_000 - 1_536, 0));
+        assert_eq!((stats.tables, stats.tables_refused, stats.refused), (128, 40_000 - 128, 0));
         assert!(!store.knows(rows[5_000].entry.dot), "a session may still bring it");
         assert_eq!(store.merge_eager(Now::default(), vec![row("t1", 1, 4_097)]).news.len(), 1, "the table exists");
         assert_eq!(store.merge(Now::default(), rows[4_097..5_097].to_vec()).news.len(), 1_000);
-        assert_eq!(store.stats().tables, 2_536);
+        assert_eq!(store.stats().tables, 1_128);
+    }
+
+    #[test]
+    fn tables_in_use_take_no_room_from_others() {
+        let store = store();
+        let name = |number| TableName::new(format!("open{number}")).unwrap();
+        let _in_use: Vec<_> = (0..1_024).map(|number| store.table(&name(number))).collect();
+        assert_eq!(store.merge_eager(Now::default(), vec![row("new", 0, 1)]).news.len(), 1);
     }
 
     #[test]
@@ -117,6 +136,19 @@ mod tests {
         assert_eq!((store.stats().live, store.stats().system_rows_refused), (65_536, 66_000 - 65_536));
         let others = vec![row("_roles", 7, 65_537), row("cars", 7, 65_538)];
         assert_eq!(store.merge_eager(Now::default(), others).news.len(), 2, "a known key, and a table of others");
+    }
+
+    #[test]
+    fn eager_rows_leave_room_for_a_write_over_them() {
+        let store = store();
+        let is_taken = |wall_ms, seq, beyond: u64| {
+            let mut row = row("cars", 0, seq);
+            row.entry.rank_time = Stamp(Row::MAX_STAMP.0 + beyond);
+            !store.merge_eager(Now { wall_ms, ..Now::default() }, vec![row]).news.is_empty()
+        };
+        let limit = Stamp::from_millis(1_000).0;
+        let taken = [is_taken(1_000, 1, limit + 1), is_taken(1_000, 1, limit), is_taken(1_001, 2, limit + 1)];
+        assert_eq!((taken, store.stats().ranks_refused), ([false, true, true], 1));
     }
 
     #[test]

@@ -115,7 +115,6 @@ mod tests {
             store.table(&name(&format!("_x{number}")));
             store.table(&name(&format!("@x{number}")));
         }
-        assert!(store.has_all_tables());
         store.tidy(Now::default());
         assert_eq!(store.tables().len(), 1);
         assert!(store.get(&name("_roles"), b"key").is_some());

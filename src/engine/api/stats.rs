@@ -70,12 +70,17 @@ pub struct EngineStats {
     /// Rows that were dropped because their author is no member: it was forgotten, or was not admitted in time.
     pub rows_of_unknown: u64,
     /// Rows from datagrams and push streams that were left to repair because they would have created one more table,
-    /// and there are 1,536 or more. If a member holds such a row, a repair session brings it.
+    /// and this node has 128 or more that it does not use. If a member holds such a row, a repair session brings it.
     pub tables_refused: u64,
     /// The same for one more row in a table of the system, such as that of the roles, which has 65,536 rows.
     pub system_rows_refused: u64,
     /// The same for one more gap in the known writes, which have 32,768.
     pub gaps_refused: u64,
+    /// The same for a rank that is centuries ahead, so that later writes might not be able to win over it.
+    pub ranks_refused: u64,
+    /// Datagrams with changes of the roster that were left to repair: there were more than 256 a second, or many
+    /// admitted replicas have not answered this node.
+    pub roster_changes_refused: u64,
     /// Records of members that were dropped because the member list was full.
     pub records_dropped: u64,
     /// Streams that this node refused after their hello.

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::crdt::{Proof, Roster};
+use crate::crdt::{Admission, Proof, Roster};
 use crate::engine::Denial;
 use crate::engine::context::Context;
 use crate::engine::members::{Members, OwnPlace, RosterNews};
@@ -22,17 +22,43 @@ pub(in crate::engine) const PART: usize = 8;
 /// The pause between evictions for the tombstone quota.
 const QUOTA_PAUSE: Duration = Duration::from_secs(30);
 
-/// How long silent members stay of which no write is known, if they are more than [`FEW`]. They ended before they were
-/// ready, or never existed. Otherwise a few forged datagrams could fill the roster with such members for an hour.
-const WITHOUT_WRITES: Duration = Duration::from_secs(60);
+/// How long silent members stay that may never have existed, or that ended before they were ready. Otherwise one forged
+/// datagram would keep stable time and the majority of the roster away for an hour. These are the members that only a
+/// datagram admitted. They are also those of which no write is known, if they are unlisted or more than [`FEW`].
+const DOUBTFUL: Duration = Duration::from_secs(60);
 
-/// See [`WITHOUT_WRITES`].
+/// See [`DOUBTFUL`].
 const FEW: usize = 16;
 
 /// Maximum number of members that are evicted in one second for being Down. Each eviction is a message to all members.
 const EVICTED_AT_ONCE: usize = 64;
 
+/// How many members of the roster may be missing from the member list so that datagrams admit more, in addition to one
+/// for each live process. A real newcomer answers within a round trip.
+const UNLISTED: usize = 128;
+
 impl Members {
+    /// The replicas that `delta` would admit, although no live process is known for them.
+    pub(in crate::engine) fn unconfirmed_in(&self, cx: &Context, delta: &Roster) -> Vec<ReplicaId> {
+        let is_known = |replica| replica == cx.own || self.roster.is_admitted(replica) || self.is_live_run(replica);
+        delta.members().filter(|replica| !is_known(*replica)).collect()
+    }
+
+    /// Whether `delta` gives a known replica another name. No correct node does that: of two live nodes with one name,
+    /// one has to end.
+    pub(in crate::engine) fn is_renamed_by(&self, delta: &Roster) -> bool {
+        delta.iter().any(|(replica, Admission { node, .. })| {
+            let listed = self.swim.member(replica).map(|(identity, _)| &identity.node);
+            self.roster.get(replica).map(|known| &known.node).or(listed).is_some_and(|name| name != node)
+        })
+    }
+
+    /// Whether few enough members are [unlisted](UNLISTED) that a datagram may admit more.
+    pub(in crate::engine) fn has_room_for_unconfirmed(&self) -> bool {
+        let listed = 1 + self.alive.len() + self.down_since.len();
+        self.roster.len_members() < listed + UNLISTED + self.alive.len()
+    }
+
     /// Whether this node may be the sponsor of a newcomer. A leaving node may be it only if no other member could:
     /// members that know the newcomer only from this node may miss it once this node is gone.
     pub(in crate::engine) fn may_admit(&self, cx: &Context, identity: &Identity) -> bool {
@@ -110,7 +136,8 @@ impl Members {
         let are_many = silent.iter().filter(wrote_nothing).nth(FEW).is_some();
         let timeout = |replica: ReplicaId| {
             let usual = cx.config.timing.evict_after;
-            if are_many && wrote_nothing(&&replica) { usual.min(WITHOUT_WRITES) } else { usual }
+            let is_unready = wrote_nothing(&&replica) && (are_many || self.swim.member(replica).is_none());
+            if is_unready || self.unconfirmed.contains(&replica) { usual.min(DOUBTFUL) } else { usual }
         };
         let too_long = |replica: ReplicaId, since: Instant| hasty || now.since(since) >= timeout(replica);
         let long = since.filter(|(replica, since)| too_long(*replica, *since)).map(|(replica, _)| replica);
@@ -136,7 +163,7 @@ impl Members {
             members.min_by_key(|(replica, since)| (**since, **replica)).map(|(replica, _)| *replica)
         };
         // Stable time may also wait for a member that the member list does not know.
-        let unknown = || longest(&self.silent_since, WITHOUT_WRITES);
+        let unknown = || longest(&self.silent_since, DOUBTFUL);
         let replica = longest(&self.down_since, Duration::ZERO).or_else(unknown)?;
         self.evicted_for_quota = Some(now);
         Some(replica)

@@ -97,6 +97,17 @@ fn many_silent_members_without_writes_stay_for_a_minute() {
     assert_eq!(members.long_down(&cx), []);
 }
 
+#[test]
+fn a_single_member_that_was_never_listed_and_has_not_written_stays_for_a_minute() {
+    let Parts { mut cx, mut members, .. } = parts();
+    members.swim.declare_down(NOW.instant, PEER).unwrap();
+    members.join_roster(&cx, &forged(1));
+    members.follow();
+    assert_eq!(members.long_down(&cx), []);
+    cx.now = after(60_000);
+    assert_eq!(members.long_down(&cx), [ReplicaId(100)], "gary was listed");
+}
+
 /// A run of `node` that nothing could outrank.
 fn highest(node: &str) -> Roster {
     let began = (Stamp(0), ReplicaId(0));

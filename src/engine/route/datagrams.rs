@@ -91,7 +91,8 @@ impl Engine {
             return true;
         }
         if is_member {
-            return transport.rate_limiter.admits_member(now, sender, at_home, Traffic::of(kind, body));
+            let traffic = Traffic::of(kind, body, !members.tells_all());
+            return transport.rate_limiter.admits_member(now, sender, at_home, traffic);
         }
         let has_answered = transport.has_answered(cx, from);
         transport.rate_limiter.admits_non_member(now, has_answered)
@@ -191,10 +192,10 @@ impl Engine {
             ControlMessage::Ping(_) | ControlMessage::Pong(_) => {}
             ControlMessage::Here { .. } => names.answered_for(cx, members, transport, sender, message),
             ControlMessage::Offer(dots) => replication.offered(cx, members, streams, sender, &dots),
-            ControlMessage::Roster(delta) => self.take_roster(Some(sender), &delta),
+            ControlMessage::Roster(delta) => self.roster_in_datagram(sender, &delta),
             ControlMessage::News(records) => members.news_of_members(cx, transport, sender, records),
             ControlMessage::Admitted(delta, newcomer) => {
-                self.take_roster(Some(sender), &delta);
+                self.roster_in_datagram(sender, &delta);
                 self.members.news_of_members(&mut self.cx, &mut self.transport, sender, vec![*newcomer]);
             }
             ControlMessage::Refused(about) => members.watchers.told_refused(now, sender, about),

@@ -1,7 +1,7 @@
 //! Changes of the roster.
 
 use crate::crdt::{Proof, Roster};
-use crate::engine::members::{OwnPlace, RosterNews};
+use crate::engine::members::{Members, OwnPlace, RosterNews};
 use crate::engine::membership::roster::PART;
 use crate::engine::message::ControlMessage;
 use crate::engine::{Denial, Engine, Event, EvictionReason};
@@ -73,6 +73,28 @@ impl Engine {
         // Every member passes a change on, so most copies contain nothing new.
         if !self.members.roster.includes(other) {
             self.change_roster(from, other);
+        }
+    }
+
+    /// Merges a change of the roster that arrived in a datagram, or leaves it to repair. Any sender can invent changes,
+    /// and each costs memory and work. If a change is real, digests differ and a session brings it.
+    pub(in crate::engine) fn roster_in_datagram(&mut self, sender: ReplicaId, delta: &Roster) {
+        let Self { cx, members, transport, .. } = self;
+        if members.roster.includes(delta) {
+            return;
+        }
+        if members.is_renamed_by(delta) {
+            cx.stats.malformed += 1;
+            return;
+        }
+        let unconfirmed = members.unconfirmed_in(cx, delta);
+        let has_room = unconfirmed.is_empty() || members.has_room_for_unconfirmed();
+        if has_room && transport.rate_limiter.may_change_roster(cx.now.instant, delta.len()) {
+            self.change_roster(Some(sender), delta);
+            let Members { roster, unconfirmed: noted, .. } = &mut self.members;
+            noted.extend(unconfirmed.into_iter().filter(|replica| roster.is_admitted(*replica)));
+        } else {
+            cx.stats.roster_changes_refused += 1;
         }
     }
 

@@ -63,6 +63,10 @@ impl Engine {
         members: Option<Vec<MemberRecord>>,
     ) {
         let now = self.cx.now.instant;
+        // A member that is Down is confirmed by the list of a node that knew it.
+        for record in members.iter().flatten() {
+            self.members.unconfirmed.remove(&record.identity.replica);
+        }
         if self.cx.formed() {
             self.members.swim.exchanged(now, peer, members);
         } else {

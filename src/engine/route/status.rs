@@ -54,6 +54,7 @@ impl Engine {
             tables_refused: store.tables_refused,
             system_rows_refused: store.system_rows_refused,
             gaps_refused: store.gaps_refused,
+            ranks_refused: store.ranks_refused,
             records_dropped: self.members.swim.stats().records_dropped,
             ..self.cx.stats
         }

@@ -1,4 +1,4 @@
-//! Messages with numbers that no correct node sends, and rosters that no frame could carry.
+//! Messages with numbers that no correct node sends, and the largest rosters.
 
 use serde::Serialize;
 
@@ -77,18 +77,45 @@ fn only_a_member_that_goes_is_reported_as_evicted() {
 fn forged_rosters_do_not_grow_beyond_the_bound() {
     for length in [1, 2] {
         let mut engine = engine(true);
-        for datagram in 0..200 {
-            let entries: Vec<_> = (0..40).map(|number| entry(1_000 + 40 * datagram + number, length)).collect();
-            assert!(!is_malformed(&mut engine, &(ROSTER, entries)));
+        for session in 0..20 {
+            let entries: Vec<_> = (0..400).map(|number| entry(1_000 + 400 * session + number, length)).collect();
+            engine.take_roster(None, &wire::decode(&wire::encode(&entries)).unwrap());
             while engine.poll_output().is_some() {}
         }
         let roster = &engine.members.roster;
-        assert!(roster.len() <= Roster::MAX_KEPT && roster.is_admitted(OWN) && roster.is_admitted(PEER));
+        assert!(
+            (3_000..=Roster::MAX_KEPT).contains(&roster.len()) && roster.is_admitted(OWN) && roster.is_admitted(PEER)
+        );
     }
 }
 
 #[test]
-fn the_largest_roster_fits_one_frame() {
+fn datagrams_admit_few_replicas_that_do_not_answer() {
+    let mut engine = engine(true);
+    for id in 1_000..2_000 {
+        assert!(!is_malformed(&mut engine, &(ROSTER, vec![entry(id, 1)])));
+    }
+    assert_eq!((engine.members.roster.len_members(), engine.stats().roster_changes_refused), (129, 1_000 - 127));
+    assert!(!is_malformed(&mut engine, &(ROSTER, vec![entry(1_000, 2), entry(1_001, 1)])));
+    assert!(engine.members.roster.is_evicted(ReplicaId(1_000)), "other changes count");
+    for id in 3_000..3_100 {
+        assert!([2, 3].into_iter().all(|length| !is_malformed(&mut engine, &(ROSTER, vec![entry(id, length)]))));
+    }
+    assert_eq!(engine.members.roster.len_members(), 129, "a return is an admission");
+}
+
+#[test]
+fn datagrams_change_the_roster_at_a_limited_rate() {
+    let mut engine = engine(true);
+    for id in (1_000..3_000).chain(1_000..1_200) {
+        assert!(!is_malformed(&mut engine, &(ROSTER, vec![entry(id, 2)])));
+    }
+    assert_eq!(engine.members.roster.len(), 2 + 256);
+    assert_eq!(engine.stats().roster_changes_refused, 2_000 - 256, "what is known already does not count");
+}
+
+#[test]
+fn the_largest_roster_member_list_and_context_fit_their_frames() {
     let name = |number: usize| NodeId::new(format!("{number:0>width$}", width = NodeId::MAX_BYTES)).unwrap();
     let id = |number: usize| ReplicaId(u64::MAX - number as u64);
     let late = Stamp::from_millis(MAX_TIME_MS);
@@ -110,16 +137,17 @@ fn the_largest_roster_fits_one_frame() {
         state: SwimState::Alive,
     };
     let (identity, spoken) = (Box::new(gary()), Versions::OURS);
-    let members = Some((0..=MAX_MEMBERS).map(record).collect());
-    let welcome = Control::Welcome { identity, roster: Some(roster.clone()), members, spoken };
+    let members = Some((0..=MAX_MEMBERS).map(record).collect::<Vec<_>>());
+    let welcome = Control::Welcome { identity, roster: Some(roster.clone()), members: members.clone(), spoken };
     let mut context = CausalContext::new();
     for number in 0..30_000 {
         context.add_range(id(number), 1, u64::MAX / 2);
     }
     let (have, expected) = (Box::new(Have::Context(context)), vec![id(0); MOST_EXPECTED]);
-    let pull = Control::Pull { roster: Some(roster), members: None, knows: u64::MAX, have, expected };
-    for control in [welcome, pull] {
-        let bytes = control_frame(&control).len();
-        assert!((900_000..=MAX_FRAME).contains(&bytes), "{bytes} bytes");
+    let pull = Control::Pull { roster: Some(roster), members, knows: u64::MAX, have, expected };
+    for (control, least) in [(welcome, 500_000), (pull, 950_000)] {
+        let lengths: Vec<usize> = control.into_frames(control_frame).iter().map(Bytes::len).collect();
+        assert!((least..=MAX_FRAME).contains(&lengths[0]), "{lengths:?}");
+        assert!(lengths[1..].iter().all(|bytes| *bytes <= 64 << 10), "{lengths:?}");
     }
 }

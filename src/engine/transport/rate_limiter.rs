@@ -8,9 +8,12 @@ use crate::id::ReplicaId;
 use crate::time::Instant;
 use crate::wire::MAX_MEMBERS;
 
-/// How many datagrams of rows a member may send per second, and at once. In a cluster of up to 256 members it sends at
-/// most 4,000 per second (`replication/push.rs`). In a larger one it passes on the rows of all members, to few others.
-const ROWS: Rate = Rate { per_second: 200_000, at_once: 50_000 };
+/// How many datagrams of rows a member may send per second, and at once. It sends at most 4,000 per second with its own
+/// rows (`replication/push.rs`). Each takes about 10 µs, so 150,000 per second filled the socket and probes were lost.
+const ROWS: Rate = Rate { per_second: 20_000, at_once: 4_000 };
+
+/// The same in a cluster of more than 256 members, where each passes on the rows of all members to few others.
+const FORWARDED_ROWS: Rate = Rate { per_second: 200_000, at_once: 50_000 };
 
 /// The same for probes and gossip of SWIM. With the shortest timers (preset `local`), one member gets from another at
 /// most 25 rounds of gossip, 25 notices of a suspicion, 7 probes and 7 answers per second: 64, a sixtieth of this.
@@ -33,6 +36,10 @@ const DIGESTS: Rate = Rate { per_second: 20_000, at_once: 500 };
 ///   and its record.
 const MESSAGES: Rate = Rate { per_second: 20_000, at_once: 20_000 };
 
+/// How many entries of the roster the datagrams of all members together may change. Each change makes the node examine
+/// rows and roles again: 20,000 per second took the whole processor, and 1,024 at once could lose a probe.
+const ROSTER_CHANGES: Rate = Rate { per_second: 256, at_once: 256 };
+
 /// How many datagrams all non-members together may send. Those that have answered this node lately have a share of
 /// their own, equally large. A thousand nodes that join at once get through within a second or two.
 const NON_MEMBERS: Rate = Rate { per_second: 2_000, at_once: 4_000 };
@@ -49,6 +56,8 @@ pub(in crate::engine) enum Traffic {
     Membership,
     /// Rows.
     Rows,
+    /// Rows, where members pass them on.
+    ForwardedRows,
     /// Digests.
     Digests,
     /// All other messages.
@@ -56,12 +65,13 @@ pub(in crate::engine) enum Traffic {
 }
 
 impl Traffic {
-    const ALL: [Self; 4] = [Self::Membership, Self::Rows, Self::Digests, Self::Messages];
+    const ALL: [Self; 5] = [Self::Membership, Self::Rows, Self::ForwardedRows, Self::Digests, Self::Messages];
 
     /// What a datagram carries. This decodes nothing, so that a flood costs little.
-    pub(in crate::engine) fn of(kind: u8, body: &[u8]) -> Self {
+    pub(in crate::engine) fn of(kind: u8, body: &[u8], members_forward: bool) -> Self {
         match kind {
             kind::SWIM => Self::Membership,
+            kind::ROWS if members_forward => Self::ForwardedRows,
             kind::ROWS | kind::REPORTS => Self::Rows,
             // `Digest` is the first variant of `ControlMessage`.
             kind::MESSAGE if body.first() == Some(&0) => Self::Digests,
@@ -73,6 +83,7 @@ impl Traffic {
         match self {
             Self::Membership => MEMBERSHIP,
             Self::Rows => ROWS,
+            Self::ForwardedRows => FORWARDED_ROWS,
             Self::Digests => DIGESTS,
             Self::Messages => MESSAGES,
         }
@@ -119,6 +130,7 @@ pub(in crate::engine) struct RateLimiter {
     /// Of non-members: those that have not answered this node lately, and those that have.
     non_members: [Bucket; 2],
     greetings: Bucket,
+    roster_changes: Bucket,
     /// Probes of doctors: from other addresses, and from those of members.
     probes: [Bucket; 2],
 }
@@ -126,7 +138,8 @@ pub(in crate::engine) struct RateLimiter {
 impl RateLimiter {
     pub(in crate::engine) fn new(now: Instant) -> Self {
         let (non_members, greetings) = ([Bucket::full(now, NON_MEMBERS); 2], Bucket::full(now, GREETINGS));
-        Self { members: BTreeMap::new(), non_members, greetings, probes: non_members }
+        let roster_changes = Bucket::full(now, ROSTER_CHANGES);
+        Self { members: BTreeMap::new(), non_members, greetings, roster_changes, probes: non_members }
     }
 
     /// Whether one more probe of a doctor is answered. Probes take no share of other traffic.
@@ -156,6 +169,11 @@ impl RateLimiter {
         }
         let full = || Traffic::ALL.map(|each| Bucket::full(now, each.rate()));
         self.members.entry(key).or_insert_with(full)[traffic as usize].take(now, traffic.rate())
+    }
+
+    /// Whether a datagram may change this many entries of the roster now.
+    pub(in crate::engine) fn may_change_roster(&mut self, now: Instant, entries: usize) -> bool {
+        (0..entries).all(|_| self.roster_changes.take(now, ROSTER_CHANGES))
     }
 
     /// Whether one more unknown address may be contacted now.
