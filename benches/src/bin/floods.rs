@@ -1,12 +1,13 @@
-//! Floods one of three nodes with forged datagrams on loopback, and measures what that costs the cluster.
+//! Floods one of three nodes with forged datagrams or streams on loopback, and measures what that costs the cluster.
 //!
 //! ```text
 //! cargo run --release --bin floods               # each kind of flood, and up to 300 s for the heap to go back
 //! cargo run --release --bin floods -- roster 5   # one kind, and up to 5 s
 //! ```
 //!
-//! The heap is that of all three nodes, beyond what they had before the flood. The sender is one thread of this process.
-//! The program fails if more than 2 MB for each node stay, or if a newcomer cannot join after the flood.
+//! The heap is that of all three nodes, beyond what they had before the flood. The sender is one thread of this
+//! process. The program fails if more than 2 MB stay, if a member is suspected, or if a newcomer cannot join right
+//! after the flood.
 
 #![allow(clippy::disallowed_methods, reason = "the ban on reading clocks is for the core of the library")]
 
@@ -14,12 +15,14 @@
 mod heap;
 
 use std::error::Error;
-use std::net::{SocketAddr, UdpSocket};
+use std::io::{self, Write};
+use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use unisono::internal::crdt::{Admission, Dot, Entry, NameRight};
+use unisono::internal::membership::Identity;
 use unisono::internal::replication;
 use unisono::internal::store::{Row, TableName};
 use unisono::internal::time::Stamp;
@@ -30,8 +33,11 @@ const CLUSTER: &str = "floods";
 const FLOOD: Duration = Duration::from_secs(3);
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The heap counts as given back if no more than this is left: 2 MB for each of the three nodes.
-const LEFT_BYTES: usize = 3 * 2_000_000;
+/// The heap counts as given back if no more than this is left, on the three nodes together.
+const LEFT_BYTES: usize = 2_000_000;
+
+/// The number of streams in a flood of streams.
+const STREAMS: u64 = 600;
 
 /// The kinds of datagrams and the numbers of messages, as in `src/engine/protocol/message.rs`.
 const ROWS: u8 = 2;
@@ -39,12 +45,24 @@ const MESSAGE: u8 = 3;
 const DIGEST: u32 = 0;
 const ROSTER: u32 = 2;
 const PING: u32 = 12;
+const HELLO: u32 = 0;
+const WATCH: u32 = 0;
 
 /// Makes the datagram with this number, given the id of a member.
 type Forge = fn(u64, ReplicaId) -> Vec<u8>;
 
-const KINDS: [(&str, Forge); 5] =
-    [("noise", noise), ("pings", ping), ("digests", digest), ("roster", roster), ("tables", table)];
+/// Floods an address, given the id of a member. Returns how many datagrams or streams that took, and the streams.
+type Flood = fn(SocketAddr, ReplicaId) -> io::Result<(u64, Vec<TcpStream>)>;
+
+const KINDS: [(&str, Flood); 7] = [
+    ("noise", |to, member| datagrams(to, member, noise)),
+    ("pings", |to, member| datagrams(to, member, ping)),
+    ("digests", |to, member| datagrams(to, member, digest)),
+    ("roster", |to, member| datagrams(to, member, roster)),
+    ("restarts", |to, member| datagrams(to, member, restart)),
+    ("tables", |to, member| datagrams(to, member, table)),
+    ("streams", |to, _| streams(to)),
+];
 
 fn open(kind: u8, sender: ReplicaId) -> Vec<u8> {
     Envelope { kind, cluster: wire::cluster_hash(CLUSTER), sender }.open()
@@ -76,6 +94,13 @@ fn roster(number: u64, member: ReplicaId) -> Vec<u8> {
     message(member, &(ROSTER, vec![(replica, Admission { length: 1, node, name_right })]))
 }
 
+/// The member admits the next run of one node.
+fn restart(number: u64, member: ReplicaId) -> Vec<u8> {
+    let (node, turn) = (NodeId::new("shemp").expect("a short name"), number as u32);
+    let name_right = NameRight { turn, ..NameRight::first(ReplicaId(1), Stamp(1)) };
+    message(member, &(ROSTER, vec![(ReplicaId(number), Admission { length: 1, node, name_right })]))
+}
+
 /// The member writes to one more table.
 fn table(number: u64, member: ReplicaId) -> Vec<u8> {
     let (dot, stamp) = (Dot { replica: member, seq: 1_000_000 + number }, Stamp::from_millis(1_000_000));
@@ -99,8 +124,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
         return if failed.is_empty() { Ok(()) } else { Err(format!("failed: {}", failed.join(", ")).into()) };
     };
     let kind = KINDS.into_iter().find(|(name, _)| *name == wanted);
-    let (name, forge) = kind.ok_or("expected noise, pings, digests, roster or tables")?;
-    measure(name, forge, Duration::from_secs(arguments.next().map_or(Ok(300), |text| text.parse())?)).await
+    let (name, flood) = kind.ok_or_else(|| format!("expected one of {}", KINDS.map(|(name, _)| name).join(", ")))?;
+    measure(name, flood, Duration::from_secs(arguments.next().map_or(Ok(300), |text| text.parse())?)).await
 }
 
 async fn start(name: &str, peer: Option<&Cluster>) -> Result<Cluster, Box<dyn Error>> {
@@ -110,32 +135,66 @@ async fn start(name: &str, peer: Option<&Cluster>) -> Result<Cluster, Box<dyn Er
     Ok(node)
 }
 
-/// Sends as fast as possible, and returns the number of datagrams.
-fn flood(to: SocketAddr, forge: Forge, member: ReplicaId) -> std::io::Result<u64> {
+/// Sends datagrams as fast as possible.
+fn datagrams(to: SocketAddr, member: ReplicaId, forge: Forge) -> io::Result<(u64, Vec<TcpStream>)> {
     let (socket, began, mut sent) = (UdpSocket::bind("127.0.0.1:0")?, Instant::now(), 0);
     while began.elapsed() < FLOOD {
         sent += 1;
         socket.send_to(&forge(sent, member), to)?;
     }
-    Ok(sent)
+    Ok((sent, Vec::new()))
 }
 
-/// Counts from now on how often these nodes suspect a member, or report one as Down.
+/// Opens watch streams, and sends all but the last byte of the largest frame on each.
+fn streams(to: SocketAddr) -> io::Result<(u64, Vec<TcpStream>)> {
+    let prefix = |bytes: usize| (bytes as u32).to_be_bytes();
+    let unfinished = [&prefix(wire::MAX_FRAME)[..], &vec![0; wire::MAX_FRAME - 1]].concat();
+    let open = |number| {
+        let (mut stream, node) = (TcpStream::connect(to)?, NodeId::new("shemp").expect("a short name"));
+        let identity =
+            Identity { address: stream.local_addr()?, node, replica: ReplicaId(number), boot: 1, renewal: 0 };
+        let hello = (HELLO, Versions::OURS, CLUSTER, identity, WATCH, 0_u64, 0_u64);
+        let hello = wire::finish(wire::encode_onto(wire::open(MESSAGE), &hello));
+        stream.write_all(&[&prefix(hello.len())[..], &hello].concat())?;
+        stream.set_write_timeout(Some(Duration::from_millis(100)))?;
+        // The node may close the stream at any time.
+        let _ = stream.write_all(&unfinished);
+        Ok(stream)
+    };
+    Ok((STREAMS, (1..=STREAMS).map(open).collect::<io::Result<_>>()?))
+}
+
+/// Counts from now on how often these nodes suspect one of them, or report one as Down.
 fn count_accusations(nodes: [&Cluster; 3]) -> Arc<AtomicUsize> {
     let accusations = Arc::new(AtomicUsize::new(0));
     for mut events in nodes.map(Cluster::events) {
         let accusations = Arc::clone(&accusations);
         tokio::spawn(async move {
             while let Some(event) = events.next().await {
-                let is_accusation = matches!(event, Ok(Event::Suspected { .. } | Event::Down { .. }));
-                accusations.fetch_add(is_accusation.into(), Ordering::Relaxed);
+                let Ok(event @ (Event::Suspected { node, .. } | Event::Down { node, .. })) = &event else { continue };
+                // The newcomer leaves again.
+                if node.as_str() != "barry" {
+                    println!("  {event:?}");
+                    accusations.fetch_add(1, Ordering::Relaxed);
+                }
             }
         });
     }
     accusations
 }
 
-async fn measure(name: &str, forge: Forge, rest: Duration) -> Result<(), Box<dyn Error>> {
+/// Lets a newcomer join, converge and leave. Returns how long it took to converge.
+async fn visit(sponsor: &Cluster) -> Result<Duration, Box<dyn Error>> {
+    let began = Instant::now();
+    let barry = start("barry", Some(sponsor)).await?;
+    barry.wait_until(|_| barry.active_nodes().len() == 4, TIMEOUT).await?;
+    barry.wait_converged(TIMEOUT).await?;
+    let took = began.elapsed();
+    barry.leave().await?;
+    Ok(took)
+}
+
+async fn measure(name: &str, flood: Flood, rest: Duration) -> Result<(), Box<dyn Error>> {
     let larry = start("larry", None).await?;
     let (gary, harry) = (start("gary", Some(&larry)).await?, start("harry", Some(&larry)).await?);
     harry.converged().await?;
@@ -143,37 +202,22 @@ async fn measure(name: &str, forge: Forge, rest: Duration) -> Result<(), Box<dyn
     let (before, to, member) = (heap::in_use(), larry.address(), gary.replica());
     let grown = || heap::in_use().saturating_sub(before);
 
-    let sent = tokio::task::spawn_blocking(move || flood(to, forge, member)).await??;
-    let (at_end, ended) = (grown(), Instant::now());
+    let began = Instant::now();
+    let (sent, _open) = tokio::task::spawn_blocking(move || flood(to, member)).await??;
+    let (at_end, ended, stats) = (grown(), Instant::now(), larry.stats().await?);
+    let rate = sent as f64 / (ended - began).as_secs_f64();
+    println!("{name}: {sent} at {rate:.0}/s, {} malformed, {} over the rate", stats.malformed, stats.over_rate);
+    let took = visit(&larry).await.map_err(|why| format!("a newcomer has not joined and converged: {why}"))?;
+    println!("  a newcomer has joined and converged after {took:.0?}");
+
     while grown() > LEFT_BYTES && ended.elapsed() < rest {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    let (left, after, stats) = (grown(), ended.elapsed(), larry.stats().await?);
-    println!(
-        "{name}: {} datagrams/s, {} malformed, {} over the rate; {} suspicions or Downs",
-        sent / FLOOD.as_secs(),
-        stats.malformed,
-        stats.over_rate,
-        accusations.load(Ordering::Relaxed)
-    );
-    let each = at_end as f64 / sent as f64;
-    println!(
-        "  heap: {} kB, {each:.2} B per datagram; {} kB after {} s",
-        at_end / 1_000,
-        left / 1_000,
-        after.as_secs()
-    );
-
-    let began = Instant::now();
-    let joins = async {
-        let barry = start("barry", Some(&larry)).await?;
-        barry.wait_until(|_| barry.active_nodes().len() == 4, TIMEOUT).await?;
-        Ok::<_, Box<dyn Error>>(barry.wait_converged(TIMEOUT).await?)
-    };
-    joins.await.map_err(|why| format!("a newcomer has not joined and converged: {why}"))?;
-    println!("  a newcomer has joined and converged after {:.0?}", began.elapsed());
-    if left > LEFT_BYTES {
-        return Err(format!("{} kB of heap were not given back", left / 1_000).into());
+    let (left, each, after) = (grown(), at_end as f64 / sent as f64, ended.elapsed().as_secs());
+    println!("  heap: {} kB, {each:.2} B for each; {} kB after {after} s", at_end / 1_000, left / 1_000);
+    match accusations.load(Ordering::Relaxed) {
+        0 if left <= LEFT_BYTES => Ok(()),
+        0 => Err(format!("{} kB of heap were not given back", left / 1_000).into()),
+        count => Err(format!("{count} suspicions or Downs").into()),
     }
-    Ok(())
 }
