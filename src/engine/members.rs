@@ -205,6 +205,14 @@ impl Members {
         self.live.contains(&member) && self.swim.member(member).is_some_and(|(_, state)| state == SwimState::Alive)
     }
 
+    /// Whether application messages of a replica are taken. A member that leaves still answers those that were in
+    /// transit to it, and the news of its eviction may arrive before its goodbye.
+    pub(in crate::engine) fn may_send_messages(&self, replica: ReplicaId) -> bool {
+        let has_just_left =
+            || self.roster.is_evicted(replica) && !self.roster.is_superseded(replica) && self.alive.contains(&replica);
+        self.roster.is_admitted(replica) || self.leavers.contains_key(&replica) || has_just_left()
+    }
+
     /// Whether there are more than [`LARGE_CLUSTER`] other members, in the
     /// roster or not, so that changes are processed in batches.
     pub(in crate::engine) fn is_large_cluster(&self) -> bool {

@@ -139,8 +139,7 @@ impl Messaging {
         stream: StreamId,
         bytes: &Bytes,
     ) {
-        // A leaving member still answers messages that were in transit to it.
-        if !members.roster.is_admitted(from) && !members.leavers.contains_key(&from) {
+        if !members.may_send_messages(from) {
             cx.stats.outside_roster += 1;
             return self.close_link(cx, members, transport, streams, stream);
         }
@@ -178,9 +177,7 @@ impl Messaging {
             match front {
                 MessageHeader::Direct | MessageHeader::Pong => {}
                 MessageHeader::Onward { to, number } => self.pass_on(cx, members, streams, from, to, number, message),
-                MessageHeader::Of(origin)
-                    if members.roster.is_admitted(origin) || members.leavers.contains_key(&origin) =>
-                {
+                MessageHeader::Of(origin) if members.may_send_messages(origin) => {
                     self.came_around(cx, members, transport, streams, origin, from);
                     self.arrived(cx, origin, &mut vec![message]);
                 }

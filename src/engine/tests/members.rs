@@ -135,3 +135,22 @@ fn a_newcomer_to_a_full_cluster_does_not_form_its_own() {
     assert!(!engine.cx.formed());
     assert_eq!(engine.names.kept_out(&engine.cx, &engine.transport), Some(NotReady::Full));
 }
+
+/// The stream was closed, and all calls that waited for the leaving member were interrupted.
+#[test]
+fn answers_of_a_member_are_taken_between_its_eviction_and_its_goodbye() {
+    for is_superseded in [false, true] {
+        let mut engine = engine(true);
+        engine.members.swim.apply(NOW.instant, vec![alive(gary())]);
+        engine.handle(NOW, Input::Deadline);
+        let stream = stream(&mut engine.streams, true, StreamPhase::Messaging);
+        if is_superseded {
+            engine.admit(&identity("gary", OUTSIDER, 4_873), Proof::Silent);
+        } else {
+            engine.evict(PEER, EvictionReason::Left);
+        }
+        let bytes = wire::finish_frame(wire::open_frame(kind::APP_MESSAGES));
+        engine.handle(NOW, Input::Frame { stream, bytes });
+        assert_eq!(engine.streams.is_open(stream), !is_superseded);
+    }
+}
