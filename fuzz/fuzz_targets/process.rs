@@ -26,18 +26,10 @@ pub(crate) fn start(now: Now, node: usize, replica: ReplicaId, tombstone_quota: 
     let name = NodeId::new(["larry", "gary"][node]).expect("a valid name");
     let identity = Identity { address: address(node), node: name, replica, boot: now.wall_ms, renewal: 0 };
     let config = EngineConfig {
-        cluster: CLUSTER.to_owned(),
-        identity,
-        timing: Timing::local(),
         kinds: [ROLE.to_owned()].into(),
-        labels: Default::default(),
-        balance: Default::default(),
         roles: vec![RoleSpec::new(ROLE)],
         tombstone_quota,
-        departed_authors: EngineConfig::DEPARTED_AUTHORS,
-        eager_to_all: EngineConfig::EAGER_TO_ALL,
-        protocol: Default::default(),
-        seed: replica.0,
+        ..EngineConfig::new(CLUSTER, identity, Timing::local(), replica.0)
     };
     let store = Arc::new(Store::new(StoreConfig::new(replica, 7)));
     (Engine::new(now, config, store.clone()), store)

@@ -57,6 +57,7 @@ use transport::foreign_clusters;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use api::cast_drops::*;
 pub use api::examination::Examination;
 pub(crate) use api::examination::{Lead, Observed};
 pub use api::vitals::{DatagramCounts, MemberVitals, Tally, Vitals};
@@ -75,6 +76,7 @@ pub use output::{Denial, Output, Reply, Unsaved};
 #[cfg(feature = "testkit")]
 #[doc(hidden)]
 pub use protocol::account::name_of;
+pub use protocol::features::Features;
 pub(crate) use protocol::probe::Connection;
 pub use reasons::{EvictionReason, StopReason};
 pub(crate) use registry::differences;

@@ -339,9 +339,6 @@ impl SimulatedHost {
         let identity =
             Identity { address: self.address, node: self.options.node.clone(), replica, boot: now.wall_ms, renewal: 0 };
         let config = EngineConfig {
-            cluster: self.options.cluster.clone(),
-            identity,
-            timing: self.options.timing.clone(),
             kinds: self.options.kinds.clone(),
             labels: self.options.labels.clone(),
             balance: self.options.balance,
@@ -350,7 +347,7 @@ impl SimulatedHost {
             eager_to_all: self.options.eager_to_all,
             departed_authors: self.options.departed_authors,
             protocol: self.options.protocol,
-            seed,
+            ..EngineConfig::new(&self.options.cluster, identity, self.options.timing.clone(), seed)
         };
         let mut engine = Engine::new(now, config.clone(), self.store.clone());
         engine.set_packing(self.options.packing.0, self.options.packing.1);

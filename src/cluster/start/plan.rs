@@ -134,18 +134,11 @@ impl StartPlan {
 
     pub(super) fn engine_config(&self, identity: Identity, seed: u64) -> EngineConfig {
         EngineConfig {
-            cluster: self.cluster.clone(),
-            identity,
-            timing: self.timing.clone(),
             kinds: self.kinds.clone(),
             labels: self.labels.clone(),
             balance: self.balance,
             roles: self.roles.clone(),
-            tombstone_quota: EngineConfig::TOMBSTONE_QUOTA,
-            departed_authors: EngineConfig::DEPARTED_AUTHORS,
-            eager_to_all: EngineConfig::EAGER_TO_ALL,
-            protocol: Default::default(),
-            seed,
+            ..EngineConfig::new(&self.cluster, identity, self.timing.clone(), seed)
         }
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::engine::protocol::features::Features;
 use crate::membership::{self, TimingError};
 use crate::replication;
 use crate::roles::{Balance, RoleSpec};
@@ -44,6 +45,9 @@ pub struct EngineConfig {
     pub protocol: Versions,
     /// The seed of all randomness below the driver.
     pub seed: u64,
+    /// The protocol features that this node announces. Only tests use anything other than [`Features::OURS`].
+    #[serde(default)]
+    pub features: Features,
 }
 
 impl EngineConfig {
@@ -71,6 +75,7 @@ impl EngineConfig {
             eager_to_all: Self::EAGER_TO_ALL,
             protocol: Versions::OURS,
             seed,
+            features: Features::OURS,
         }
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::engine::api::cast_drops::CastDropReason;
 use crate::engine::reasons::{EvictionReason, StopReason};
 use crate::engine::status::Unplaced;
 use crate::id::{NodeId, ReplicaId};
@@ -449,5 +450,14 @@ pub enum Event {
     Rekeyed {
         /// The reason.
         why: RekeyReason,
+    },
+    /// Casts that had returned `Ok` were dropped on this node. Reported at most once a second for each reason.
+    CastsDropped {
+        /// The role or handler that the last of them was for.
+        to: String,
+        /// The reason.
+        why: CastDropReason,
+        /// How many were dropped for this reason since the last report.
+        count: u64,
     },
 }

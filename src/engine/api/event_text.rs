@@ -117,6 +117,7 @@ fn network_text(f: &mut fmt::Formatter<'_>, event: &Event) -> fmt::Result {
         Event::LinkRestored { from, to, lasted, .. } => {
             write!(f, "{from} and {to} reach each other again, after {lasted:.1?}")
         }
+        Event::CastsDropped { to, why, count } => write!(f, "{count} casts were dropped, the last for {to:?}: {why}"),
         Event::ClockAhead { replica, ahead } => {
             write!(f, "the clock of replica {replica} is {ahead:.1?} ahead; set the clock of its host")
         }
@@ -203,6 +204,7 @@ impl Event {
             | Self::RoleUnplaced { .. }
             | Self::LinkBroken { .. }
             | Self::ClockAhead { .. }
+            | Self::CastsDropped { .. }
             | Self::Unanswered { .. }
             | Self::AddressLost { .. }
             | Self::NameTaken { .. }

@@ -3,6 +3,7 @@
 pub(super) mod app_message;
 pub(super) mod blocker;
 mod blocker_text;
+pub(super) mod cast_drops;
 pub(super) mod config;
 pub(super) mod event;
 mod event_text;

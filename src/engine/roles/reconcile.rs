@@ -5,6 +5,7 @@ use crate::convergence::Edge;
 use crate::engine::context::Context;
 use crate::engine::members::{LARGE_CLUSTER, Members};
 use crate::engine::message::MemberInfo;
+use crate::engine::protocol::features::{FEATURES_ROW, Features};
 use crate::engine::reporting::FOR_EACH_MEMBER;
 use crate::engine::roles::RoleManager;
 use crate::engine::timers::Timer;
@@ -19,6 +20,9 @@ impl RoleManager {
     pub(in crate::engine) fn declare(&mut self, cx: &mut Context, members: &Members) {
         // Rows that arrived while this node joined were not noted.
         self.reread();
+        if cx.config.features != Features::NONE {
+            self.put_own(cx, self.system.tables.members.clone(), FEATURES_ROW, &wire::encode(&cx.config.features));
+        }
         self.declare_self(cx, members);
         self.declare_roles(cx);
     }

@@ -7,6 +7,7 @@ use serde::de::DeserializeOwned;
 
 use crate::convergence::Fingerprint;
 use crate::engine::message::{AGREE, CLAIMS, MEMBERS, MemberInfo, ROLES, TOKENS};
+use crate::engine::protocol::features::{FEATURES_ROW, Features};
 use crate::engine::role_rows::{self, RoleRows};
 use crate::id::ReplicaId;
 use crate::roles::{Affected, Claim, FencingToken, Given, InstanceId, is_plausible, split_token_key};
@@ -61,6 +62,7 @@ pub(in crate::engine) struct Touched {
 #[derive(Default, PartialEq, Debug)]
 struct SystemRows {
     members: BTreeMap<ReplicaId, MemberInfo>,
+    features: BTreeMap<ReplicaId, Features>,
     reports: BTreeMap<ReplicaId, Fingerprint>,
     claims: BTreeMap<(String, ReplicaId), Claim>,
     roles: RoleRows,
@@ -156,6 +158,11 @@ impl System {
     /// What each member declares about itself.
     pub(in crate::engine) fn members(&self) -> &BTreeMap<ReplicaId, MemberInfo> {
         &self.decoded.members
+    }
+
+    /// The protocol features that a member announces.
+    pub(in crate::engine) fn features(&self, member: ReplicaId) -> Features {
+        self.decoded.features.get(&member).copied().unwrap_or_default()
     }
 
     /// The fingerprint that each node reports.
@@ -276,6 +283,8 @@ impl SystemRows {
                 see(&role, *token, *started);
             }
             set(&mut self.claims, (role, owner), claim);
+        } else if *table == tables.members && name == FEATURES_ROW {
+            set(&mut self.features, owner, decode(value));
         } else if !name.is_empty() {
             // In the tables below, each member has only one row, with an empty name.
         } else if *table == tables.agree {

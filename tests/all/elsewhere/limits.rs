@@ -73,20 +73,7 @@ fn engine(name: &str, number: u16) -> Engine {
     let replica = ReplicaId(number.into());
     let address = ([10, 0, 0, 1], 4_870 + number).into();
     let identity = Identity { address, node: NodeId::new(name).unwrap(), replica, boot: 1, renewal: 0 };
-    let config = EngineConfig {
-        cluster: "parking".to_owned(),
-        identity,
-        timing: Timing::lan(),
-        kinds: Default::default(),
-        labels: Default::default(),
-        balance: Default::default(),
-        roles: Vec::new(),
-        tombstone_quota: EngineConfig::TOMBSTONE_QUOTA,
-        departed_authors: EngineConfig::DEPARTED_AUTHORS,
-        eager_to_all: EngineConfig::EAGER_TO_ALL,
-        protocol: Default::default(),
-        seed: 1,
-    };
+    let config = EngineConfig::new("parking", identity, Timing::lan(), 1);
     Engine::new(Now::default(), config, Arc::new(Store::new(StoreConfig::new(replica, 1))))
 }
 

@@ -1,0 +1,30 @@
+//! What a member announces beyond [`MemberInfo`](super::message::MemberInfo), whose layout is fixed.
+//!
+//! The announcement is a second owner row in the table of members. Nodes of every release replicate that row, and those
+//! that do not know it ignore it. A member without the row has no features.
+
+use serde::{Deserialize, Serialize};
+
+/// The name of the owner row, in the table [`MEMBERS`](super::message::MEMBERS).
+pub(in crate::engine) const FEATURES_ROW: &[u8] = b"features";
+
+/// A set of protocol features. Unknown bits are those of later releases, and are ignored.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Features(u64);
+
+impl Features {
+    /// The features of a node of release 2f093dc.
+    pub const NONE: Self = Self(0);
+
+    /// The member stops and moves a role without waiting for the other roles.
+    pub const ROLE_AGREEMENT: Self = Self(1);
+
+    /// The features of this build.
+    pub const OURS: Self = Self::ROLE_AGREEMENT;
+
+    /// Whether this set has all features of the other one.
+    pub fn contains(self, other: Self) -> bool {
+        self.0 & other.0 == other.0
+    }
+}
