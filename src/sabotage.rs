@@ -45,6 +45,10 @@ rules! {
     ExpectedClaimed = "expected-claimed", "engine/replication/sessions.rs";
     /// A process that lost its memory comes back under its former replica id.
     ReuseId = "reuse-id", "testkit/host.rs";
+    /// A node founds a cluster without waiting for its lookups, or for members to find it.
+    HastyFounding = "hasty-founding", "engine/founding.rs";
+    /// The last holder of rows leaves without looking for another cluster.
+    LastHolderGoes = "last-holder-goes", "engine/lifecycle/leave.rs";
     /// A node keeps a replica id that another process uses, too.
     SharedIdKept = "shared-id-kept", "engine/membership/copies.rs";
     /// A newcomer takes eager rows before its first pull is complete.

@@ -23,7 +23,7 @@ cargo run --release --example simulate -- --nodes 25 --broadcast PER_SECOND [--c
 
   --nodes     the number of nodes at the start
   --seeds     the number of trials; --first is the seed of the first one
-  --plan      the kind of faults: hurt, evicted, skewed, lossy or islands; by default the seed decides
+  --plan      the kind of faults: hurt, evicted, skewed, lossy, islands or deploy; by default the seed decides
   --threads   the number of trials that run at a time; by default the number of cores
   --failures  stops after this number of failed trials
   --trace     records the first trial into a file
@@ -111,7 +111,7 @@ impl Options {
                 "--account" => account = Some(one_of(&account::What::ALL, &value()?)?),
                 "--plan" => {
                     let wanted = value()?;
-                    options.plan = Some(one_of(&Plan::ALL.map(|plan| (plan.name(), plan)), &wanted)?);
+                    options.plan = Some(one_of(&Vec::from_iter(Plan::all().map(|plan| (plan.name(), plan))), &wanted)?);
                 }
                 _ => return Err(format!("{name:?} is not known\n\n{USAGE}")),
             }

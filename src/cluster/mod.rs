@@ -38,7 +38,7 @@ mod table;
 mod tests;
 
 pub use config::{
-    Config, ConfigError, DiscoveryConfig, DiscoveryKind, MonitorConfig, Preset, SecurityConfig, TimingConfig,
+    Config, ConfigError, DiscoveryConfig, DiscoveryKind, MonitorConfig, Preset, SecurityConfig, Settings, TimingConfig,
 };
 pub use doctor::{Check, Finding, Severity};
 pub use handle::{

@@ -9,8 +9,9 @@ use hickory_resolver::net::NetError;
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::proto::rr::RData;
 
+use super::static_list::gather;
 use super::target::NoPort;
-use super::{AddressRecords, Lookup, LookupError, LookupResult, StrategyContext};
+use super::{AddressRecords, Lookup, LookupResult, StrategyContext};
 
 /// Default timeout of a name server.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -204,7 +205,7 @@ impl Lookup for Srv {
         "srv"
     }
 
-    fn look_up<'a>(&'a self, _: &'a StrategyContext) -> LookupResult<'a> {
+    fn look_up<'a>(&'a self, context: &'a StrategyContext) -> LookupResult<'a> {
         Box::pin(async move {
             let resolver = self.server.resolver(AddressRecords::Both)?;
             let listed = resolver.srv_lookup(self.name.as_str()).await;
@@ -213,19 +214,14 @@ impl Lookup for Srv {
                 RData::SRV(srv) => Some((srv.target.to_utf8(), srv.port)),
                 _ => None,
             });
-            let mut lookups = tokio::task::JoinSet::new();
-            for (host, port) in hosts {
+            let lookups = hosts.map(|(host, port)| {
                 let resolver = resolver.clone();
-                lookups.spawn(async move { (addresses(&resolver, &host).await, port) });
-            }
-            let (mut found, mut last) = (Vec::new(), None::<LookupError>);
-            while let Some(answer) = lookups.join_next().await {
-                match answer? {
-                    (Ok(ips), port) => found.extend(ips.into_iter().map(|ip| SocketAddr::new(ip, port))),
-                    (Err(why), _) => last = Some(why.into()),
+                async move {
+                    let ips = addresses(&resolver, &host).await?;
+                    Ok(ips.into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
                 }
-            }
-            last.filter(|_| found.is_empty()).map_or(Ok(found), Err)
+            });
+            gather(lookups.collect::<Vec<_>>().into_iter(), context).await
         })
     }
 }

@@ -12,7 +12,9 @@
 //! [`DiscoveryKind`](crate::config::DiscoveryKind). For a source of your own, implement [`Lookup`], or [`Strategy`] if
 //! it reports addresses by itself.
 //!
-//! A wrong address does no harm, and a strategy that fails disconnects no member: it is logged and tried again.
+//! A wrong address does no harm, and a strategy that fails disconnects no member: it is logged and tried again. But a
+//! new node waits for the first answer of each [`Lookup`] before it founds a cluster, see
+//! [`FoundingConfig`](crate::config::FoundingConfig).
 
 // Input: an external source, such as a list, a subnet or a name server. Output: addresses at which a member *may*
 // listen. Discovery knows nothing of members, views or the engine, and cannot remove a member. A wrong address costs
@@ -45,6 +47,7 @@ mod own_socket;
 mod pods;
 #[cfg(feature = "clouds")]
 mod rancher;
+mod seeds;
 mod static_list;
 mod strategy;
 mod target;
@@ -70,11 +73,13 @@ pub use local::Local;
 pub use lookup::{Changed, Lookup, LookupError, LookupResult, Tuned, ask};
 pub use multicast::{Multicast, MulticastConfig};
 pub use notes::StrategyStatus;
-pub(crate) use notes::{DiscoveryNotes, LookupRecord};
+pub(crate) use notes::{DiscoveryNotes, LookupAnswer, LookupRecord};
 pub use options::{AddressRecords, KubernetesAddress, KubernetesConfig, KubernetesSource};
 pub(crate) use own_socket::OwnSocket;
 #[cfg(feature = "clouds")]
 pub use rancher::Rancher;
+#[cfg(feature = "testkit")]
+pub(crate) use seeds::Seeds;
 pub use static_list::StaticList;
 pub use strategy::{Strategy, StrategyContext, StrategyRun};
 pub use target::{Target, TargetError};

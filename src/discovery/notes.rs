@@ -1,13 +1,13 @@
 //! The status of each strategy, for the application and for the log.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 /// A strategy by which a node looks for others, and its last result.
@@ -48,6 +48,20 @@ pub(crate) struct LookupRecord {
     pub(crate) outcome: Result<usize, String>,
 }
 
+/// How far a lookup has answered. A lookup that has answered once stays answered when it fails later.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub(crate) enum LookupAnswer {
+    /// It has no answer for a name, for this reason.
+    Failing(String),
+    /// Its first attempt is under way, or not all its addresses were reported yet.
+    Pending,
+    /// It names no address, or one of its names does not exist.
+    Empty,
+    /// It has addresses for all its names, or the strategy is no lookup.
+    #[default]
+    Complete,
+}
+
 /// Called after each lookup.
 pub(crate) type Tell = Box<dyn Fn(LookupRecord) + Send + Sync>;
 
@@ -60,6 +74,10 @@ struct Inner {
     pages: Mutex<StrategyNotesMap>,
     tell: Option<Tell>,
     doctor: DoctorBeacons,
+    /// Signals that [`DiscoveryNotes::least_answer`] may have changed.
+    answered: Notify,
+    /// The addresses of the members that are not Down, this node included.
+    members: watch::Sender<BTreeSet<SocketAddr>>,
 }
 
 #[derive(Default)]
@@ -89,6 +107,9 @@ struct StrategyNotes {
     next: Option<Instant>,
     succeeded: u64,
     failed: u64,
+    answer: LookupAnswer,
+    /// The worst result for a single name in the lookup that is under way.
+    worst_name: LookupAnswer,
 }
 
 impl DiscoveryNotes {
@@ -107,6 +128,46 @@ impl DiscoveryNotes {
         let number = pages.next;
         pages.of.insert(number, StrategyNotes { name: name.to_owned(), lasts, ..StrategyNotes::default() });
         number
+    }
+
+    /// Notes how far a lookup has answered.
+    pub(super) fn set_answer(&self, page: u64, answer: LookupAnswer) {
+        if let Some(page) = self.pages().of.get_mut(&page) {
+            page.answer = answer;
+        }
+    }
+
+    /// Notes the result for one of several names of a lookup.
+    pub(super) fn note_name(&self, page: u64, answer: LookupAnswer) {
+        if let Some(page) = self.pages().of.get_mut(&page) {
+            page.worst_name = answer.min(std::mem::take(&mut page.worst_name));
+        }
+    }
+
+    /// The worst result for a single name since the last call.
+    pub(super) fn take_worst_name(&self, page: u64) -> LookupAnswer {
+        self.pages().of.get_mut(&page).map(|page| std::mem::take(&mut page.worst_name)).unwrap_or_default()
+    }
+
+    /// The strategy that is furthest from an answer, if there is any strategy.
+    pub(crate) fn least_answer(&self) -> Option<(String, LookupAnswer)> {
+        let pages = self.pages();
+        let least = pages.of.values().min_by_key(|page| &page.answer)?;
+        Some((least.name.clone(), least.answer.clone()))
+    }
+
+    /// Signals that [`Self::least_answer`] may have changed.
+    pub(crate) fn answered(&self) -> &Notify {
+        &self.0.answered
+    }
+
+    /// Sets the addresses of the members that are not Down, this node included.
+    pub(crate) fn set_members(&self, members: BTreeSet<SocketAddr>) {
+        self.0.members.send_if_modified(|before| std::mem::replace(before, members) != *before);
+    }
+
+    pub(super) fn watch_members(&self) -> watch::Receiver<BTreeSet<SocketAddr>> {
+        self.0.members.subscribe()
     }
 
     pub(super) fn name(&self, page: u64) -> String {

@@ -1,10 +1,20 @@
 //! A configured list of hosts.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until};
+
+use super::lookup::{AT_ONCE, WHILE_ALONE};
+use super::target::answer_of;
 use super::{Lookup, LookupError, LookupResult, StrategyContext, Target};
 
-/// Tries the same hosts repeatedly: every second while this node is alone, every 8 s otherwise.
+/// How long the addresses of one name wait for the other names of their lookup.
+const SLOW_NAME: Duration = Duration::from_millis(5);
+
+/// Tries the same hosts repeatedly: every second while this node is alone or a member among them has departed, and
+/// otherwise every 8 s.
 ///
 /// The system's resolver resolves names each time, and all their addresses are used. So the name of a service of Docker
 /// Compose, or of a headless one of Kubernetes, is enough.
@@ -50,34 +60,46 @@ impl Lookup for StaticList {
 }
 
 /// The addresses of all targets. A target that cannot be resolved is an error only if no address was found.
-pub(super) async fn resolve_all(
-    targets: &[Target],
+pub(super) async fn resolve_all(targets: &[Target], context: &StrategyContext) -> Result<Vec<SocketAddr>, LookupError> {
+    let port = context.port();
+    gather(targets.iter().cloned().map(|target| async move { target.resolve(port).await }), context).await
+}
+
+/// Resolves several names at once. While some of them are slow, the addresses of the others are reported every second.
+pub(super) async fn gather(
+    names: impl Iterator<Item = impl Future<Output = Result<Vec<SocketAddr>, LookupError>> + Send + 'static>,
     context: &StrategyContext,
-) -> Result<Vec<std::net::SocketAddr>, LookupError> {
+) -> Result<Vec<SocketAddr>, LookupError> {
+    let mut lookups: JoinSet<_> = names.collect();
     let (mut found, mut error) = (Vec::new(), None);
-    let mut lookups = tokio::task::JoinSet::new();
-    for target in targets {
-        let (target, port) = (target.clone(), context.port());
-        lookups.spawn(async move { target.resolve(port).await });
-    }
-    while let Some(answer) = lookups.join_next().await {
-        match answer? {
-            Ok(addresses) => found.extend(addresses),
-            Err(why) => error = Some(why),
+    let mut report_at = Instant::now();
+    loop {
+        tokio::select! {
+            biased;
+            answer = lookups.join_next() => match answer.transpose()? {
+                Some(Ok(addresses)) => {
+                    found.extend(addresses);
+                    report_at = Instant::now() + SLOW_NAME;
+                }
+                Some(Err(why)) => {
+                    context.notes.note_name(context.page, answer_of(&why));
+                    error = Some(why);
+                }
+                None => return error.filter(|_| found.is_empty()).map_or(Ok(found), Err),
+            },
+            () = sleep_until(report_at), if !found.is_empty() => {
+                for address in found.iter().rev().take(AT_ONCE) {
+                    context.found(*address).await;
+                }
+                report_at = Instant::now() + WHILE_ALONE;
+            }
         }
-    }
-    match error {
-        Some(why) if found.is_empty() => Err(why),
-        _ => Ok(found),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::net::SocketAddr;
-
     use tokio::sync::{mpsc, watch};
-    use tokio::time::Instant;
 
     use super::*;
     use crate::discovery::Strategy;
@@ -100,6 +122,38 @@ mod tests {
         alone.send_replace(false);
         assert_eq!(found.recv().await.unwrap(), addresses[0]);
         assert_eq!(started.elapsed().as_secs(), 10);
+        run.abort();
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_departed_seed_is_tried_each_second() {
+        let [own, seed, other] = [1, 2, 3].map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
+        let (sender, mut found) = mpsc::channel(16);
+        let context = StrategyContext::new(own, sender, watch::channel(false).1);
+        let (notes, started) = (context.notes.clone(), Instant::now());
+        notes.set_members([own, seed, other].into());
+        let run = tokio::spawn(async move { StaticList::new([seed.into()]).run(context).await });
+        let mut next = async || (found.recv().await.unwrap() == seed).then(|| started.elapsed().as_secs());
+        assert_eq!([next().await, next().await], [Some(0), Some(8)]);
+        notes.set_members([own, other].into());
+        assert_eq!([next().await, next().await], [Some(9), Some(10)]);
+        notes.set_members([own, seed, other].into());
+        assert_eq!([next().await, next().await], [Some(11), Some(19)]);
+        run.abort();
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_address_does_not_wait_for_a_name_whose_server_is_silent() {
+        let live = SocketAddr::from(([127, 0, 0, 1], 2));
+        let (sender, mut found) = mpsc::channel(16);
+        let context = StrategyContext::new(SocketAddr::from(([127, 0, 0, 1], 1)), sender, watch::channel(true).1);
+        let resolve =
+            move |is_silent| async move { if is_silent { std::future::pending().await } else { Ok(vec![live]) } };
+        let run = tokio::spawn(async move { gather([true, false].into_iter().map(resolve), &context).await });
+        let started = Instant::now();
+        for after in [SLOW_NAME, SLOW_NAME + WHILE_ALONE] {
+            assert_eq!((found.recv().await, started.elapsed()), (Some(live), after));
+        }
         run.abort();
     }
 

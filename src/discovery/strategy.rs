@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-use super::{Caller, DiscoveryNotes, Own};
+use super::{Caller, DiscoveryNotes, LookupAnswer, Own};
 use crate::id::ReplicaId;
 use crate::seal::KeySet;
 use crate::wire;
@@ -67,6 +67,12 @@ pub trait Strategy: Send + 'static {
         false
     }
 
+    /// Whether this is a [`Lookup`](super::Lookup), whose first answer a new node waits for.
+    #[doc(hidden)]
+    fn is_lookup(&self) -> bool {
+        false
+    }
+
     /// Looks for other nodes, without end. Dropping the future at any await must be harmless.
     fn run(&mut self, context: StrategyContext) -> StrategyRun<'_>;
 }
@@ -82,7 +88,7 @@ pub struct StrategyContext {
     port: Option<u16>,
     pub(super) notes: DiscoveryNotes,
     /// The number of this strategy in the notes.
-    page: u64,
+    pub(super) page: u64,
     caller: Option<Own>,
 }
 
@@ -118,6 +124,21 @@ impl StrategyContext {
     #[must_use]
     pub(crate) fn named(&self, name: &str) -> Self {
         Self { page: self.notes.begin(name, false), ..self.clone() }
+    }
+
+    /// A copy for this strategy. A lookup is pending from now on.
+    #[must_use]
+    pub(crate) fn of_strategy(&self, strategy: &dyn Strategy) -> Self {
+        let context = self.named(strategy.name());
+        if strategy.is_lookup() {
+            self.notes.set_answer(context.page, LookupAnswer::Pending);
+        }
+        context
+    }
+
+    /// Signals that the notes have all strategies that run now.
+    pub(crate) fn strategies_begun(&self) {
+        self.notes.answered().notify_one();
     }
 
     /// A copy for a strategy that runs as long as the node, even when the others are replaced.

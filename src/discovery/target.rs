@@ -4,7 +4,7 @@ use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 
-use super::LookupError;
+use super::{LookupAnswer, LookupError};
 
 /// An address or a host name, with or without a port.
 ///
@@ -56,6 +56,32 @@ pub(super) struct NoPort {
 struct Unresolved {
     name: String,
     why: std::io::Error,
+}
+
+/// How `getaddrinfo` says that a name has no address: in glibc, in musl and on macOS. The standard library passes on
+/// only this text. Any other failure counts as no answer.
+const NO_SUCH_NAME: [&str; 5] = [
+    "Name or service not known",
+    "No address associated with",
+    "Name does not resolve",
+    "Name has no usable address",
+    "nodename nor servname provided",
+];
+
+/// The same on Windows: `WSAHOST_NOT_FOUND` and `WSANO_DATA`.
+const NO_SUCH_NAME_CODES: [i32; 2] = [11_001, 11_004];
+
+/// What an error says about a name: that it has no address, or nothing.
+pub(super) fn answer_of(error: &LookupError) -> LookupAnswer {
+    #[cfg(feature = "dns")]
+    if let Some(super::DnsError::NoName { .. } | super::DnsError::NoRecords { .. }) = error.downcast_ref() {
+        return LookupAnswer::Empty;
+    }
+    let has_no_address = error.downcast_ref().is_some_and(|Unresolved { why, .. }| {
+        why.raw_os_error().is_some_and(|code| NO_SUCH_NAME_CODES.contains(&code))
+            || NO_SUCH_NAME.iter().any(|text| why.to_string().contains(text))
+    });
+    if has_no_address { LookupAnswer::Empty } else { LookupAnswer::Failing(error.to_string()) }
 }
 
 impl Target {
@@ -184,6 +210,16 @@ mod tests {
         ] {
             assert_eq!(wrong.parse::<Target>(), Err(TargetError { text: wrong.to_owned() }), "{wrong}");
         }
+    }
+
+    #[test]
+    fn a_name_that_does_not_exist_is_an_answer_and_a_silent_server_is_none() {
+        let answer = |text: &str| {
+            let why = std::io::Error::other(format!("failed to lookup address information: {text}"));
+            answer_of(&Unresolved { name: "app".to_owned(), why }.into())
+        };
+        assert_eq!(answer("Name or service not known"), LookupAnswer::Empty);
+        assert!(matches!(answer("Temporary failure in name resolution"), LookupAnswer::Failing(_)));
     }
 
     #[tokio::test]

@@ -10,7 +10,8 @@ use tokio::time::Instant;
 use tracing::Instrument as _;
 
 use super::guard::{caught, drop_each};
-use crate::discovery::{DiscoveryNotes, Strategy, StrategyContext, StrategyStatus};
+use crate::discovery::{DiscoveryNotes, LookupAnswer, Strategy, StrategyContext, StrategyStatus};
+use crate::engine::{LookupProgress, Status};
 
 const SHORTEST: Duration = Duration::from_millis(100);
 const LONGEST: Duration = Duration::from_secs(30);
@@ -92,6 +93,22 @@ impl Finders {
         self.notes.doctor().due.notify_waiters();
     }
 
+    /// Waits until the lookups may have made progress, and returns it. Cancel safe.
+    pub(super) async fn progress(&self) -> LookupProgress {
+        self.notes.answered().notified().await;
+        match self.notes.least_answer() {
+            Some((strategy, LookupAnswer::Failing(why))) => LookupProgress::Unanswered { strategy, error: Some(why) },
+            Some((strategy, LookupAnswer::Pending)) => LookupProgress::Unanswered { strategy, error: None },
+            Some((strategy, LookupAnswer::Empty)) => LookupProgress::Empty { strategy },
+            Some((_, LookupAnswer::Complete)) | None => LookupProgress::Answered,
+        }
+    }
+
+    /// Tells the lookups where the members are, so that they notice a seed that departs.
+    pub(super) fn follow(&self, status: &Status) {
+        self.notes.set_members(status.live_addresses());
+    }
+
     /// The status of each strategy.
     pub fn statuses(&self) -> Vec<StrategyStatus> {
         self.notes.read()
@@ -105,8 +122,10 @@ pub(crate) async fn find(next: Arc<NextStrategies>, context: StrategyContext) {
         let strategies = next.take().await;
         running.shutdown().await;
         context.forget_strategies();
-        for strategy in strategies {
-            let context = context.named(strategy.name());
+        // All lookups are pending before the first one can answer.
+        let contexts: Vec<_> = strategies.iter().map(|strategy| context.of_strategy(strategy.as_ref())).collect();
+        context.strategies_begun();
+        for (strategy, context) in strategies.into_iter().zip(contexts) {
             running.spawn(supervise(strategy, context).in_current_span());
         }
     }

@@ -235,6 +235,13 @@ impl<M: Machine> EventLoop<M> {
             }
             Some(_) = sources.beats.gone.wait_for(|gone| *gone) => {}
             Some(address) = sources.found.recv() => self.handle(Input::Discovered { address }),
+            progress = self.finders.progress() => {
+                // The engine must know the addresses of an answer before it learns of the answer.
+                while let Ok(address) = sources.found.try_recv() {
+                    self.handle(Input::Discovered { address });
+                }
+                self.handle(Input::Lookups(progress));
+            }
             Some(caller) = sources.callers.recv() => self.handle(match caller {
                 Caller::Member { address, replica } => Input::Beacon { address, replica },
                 Caller::OfCluster { address, cluster } => Input::ForeignBeacon { address, cluster },
@@ -374,6 +381,7 @@ impl<M: Machine> EventLoop<M> {
     fn publish(&self, status: Arc<Status>) {
         let alone = status.is_alone();
         self.alone.send_if_modified(|before| std::mem::replace(before, alone) != alone);
+        self.finders.follow(&status);
         self.port.publish(status);
     }
 

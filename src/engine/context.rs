@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use rand::SeedableRng;
@@ -12,6 +13,7 @@ use crate::engine::Tally;
 use crate::engine::coalescer::Coalescer;
 use crate::engine::config::EngineConfig;
 use crate::engine::event::Event;
+use crate::engine::founding::Founding;
 use crate::engine::input::{RequestId, StreamId};
 use crate::engine::output::{Output, Reply};
 use crate::engine::stats::EngineStats;
@@ -22,6 +24,9 @@ use crate::sabotage::{Rule, is_broken};
 use crate::store::Store;
 use crate::time::Now;
 use crate::wire;
+
+/// The least [`Context::ping_pause`], whatever the timers say.
+const MIN_PING_PAUSE: Duration = Duration::from_millis(50);
 
 /// The current time, the node's settings and store, its timers, and the queue of outputs.
 pub(in crate::engine) struct Context {
@@ -41,6 +46,7 @@ pub(in crate::engine) struct Context {
     pub(in crate::engine) tally: Tally,
     pub(in crate::engine) status: Published,
     pub(in crate::engine) coalescer: Coalescer,
+    pub(in crate::engine) founding: Founding,
     pub(in crate::engine) departure: Departure,
 }
 
@@ -70,6 +76,7 @@ impl Context {
             tally: Tally::default(),
             status: Published::default(),
             coalescer: Coalescer::new(),
+            founding: Founding::new(now.instant, &config),
             departure: Departure::None,
             config,
             store,
@@ -95,6 +102,11 @@ impl Context {
     /// Whether this node has left or was replaced. It then sends nothing more.
     pub(in crate::engine) fn is_gone(&self) -> bool {
         self.departure == Departure::Gone
+    }
+
+    /// The pause between two pings to an address at which this node looks for a cluster.
+    pub(in crate::engine) fn ping_pause(&self) -> Duration {
+        self.config.timing.alone_after.0.max(MIN_PING_PAUSE)
     }
 
     /// Reports an event to the application.

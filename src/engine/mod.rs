@@ -27,6 +27,7 @@ mod backoff;
 mod coalescer;
 mod context;
 mod doctor;
+mod founding;
 mod gate;
 mod lifecycle;
 mod members;
@@ -60,6 +61,7 @@ use std::time::Duration;
 pub use api::cast_drops::*;
 pub use api::examination::Examination;
 pub(crate) use api::examination::{Lead, Observed};
+pub use api::founding::{FoundingConfig, LookupProgress};
 pub use api::vitals::{DatagramCounts, MemberVitals, Tally, Vitals};
 pub use app_message::{AppMessage, Arrived, MAX_APP_MESSAGE, MessageEvent, Unsent};
 pub use blocker::{Blocker, MemberLag, NotReady, RoleLag};
@@ -104,6 +106,7 @@ pub struct Engine {
     replication: replication::Replication,
     streams: table::StreamTable,
     join: join::Joining,
+    confirmation: lifecycle::confirmation::Confirmation,
     roles: roles::RoleManager,
     queries: queries::Queries,
     leave: leave::Leave,
@@ -136,6 +139,7 @@ impl Engine {
             replication: replication::Replication::new(now.instant, &config),
             streams: table::StreamTable::default(),
             join: join::Joining::default(),
+            confirmation: Default::default(),
             roles: roles::RoleManager::new(&config),
             queries: queries::Queries::default(),
             leave: leave::Leave::default(),
@@ -208,6 +212,7 @@ impl Engine {
             Input::Application(pulse) => self.roles.application(&mut self.cx, &self.members, pulse),
             Input::RandomNumber(number) => self.take_new_id(number),
             Input::KeyRefused { address, keys } => self.transport.key_refused(&mut self.cx, address, keys),
+            Input::Lookups(progress) => self.cx.founding.on_lookups(progress),
             Input::Messaging(_) => unreachable!("messages were dealt with before"),
         }
         self.back_off();

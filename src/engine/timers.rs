@@ -6,7 +6,7 @@ use crate::time::Instant;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(usize)]
 pub(super) enum Timer {
-    /// Try to join, or form a cluster of one.
+    /// Try to join, or form a cluster of one. On an unconfirmed node: look for a confirmation.
     Join,
     /// Send another knock to the replica that holds a contested name, or stop waiting for its answer.
     Names,

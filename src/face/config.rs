@@ -4,30 +4,35 @@
 //! to their subnet.
 //!
 //! ```
-//! use unisono::{Cluster, Config};
+//! use unisono::{Cluster, config::Settings};
 //!
-//! // Usually a file: `Config::from_toml_file("unisono.toml")`.
+//! // Usually a file: `Settings::from_toml_file("unisono.toml")`.
 //! let text = r#"
 //!     cluster = "parking"
 //!     net = "10.20.0.0/16"
 //!     stop_grace = "10s"
 //!
+//!     [founding]
+//!     min_nodes = 3
+//!
 //!     [[roles]]
 //!     name = "gate-1"
 //!     kind = "gate"
 //! "#;
-//! let config = Config::from_toml_str(text)?.with_env(std::env::vars_os())?;
-//! config.check()?;
-//! let builder = Cluster::builder().config(config).node("larry");
+//! let settings = Settings::from_toml_str(text)?.with_env(std::env::vars_os())?;
+//! settings.check()?;
+//! let builder = Cluster::builder().settings(settings).node("larry");
 //! # Ok::<(), unisono::error::ConfigError>(())
 //! ```
 //!
 //! # Rules that surprise
 //!
-//! - **Nothing is read implicitly**: call [`Config::from_toml_file`] and [`Config::with_env`]. A variable of the
+//! - **[`Settings`] holds a [`Config`] and the newer settings**, such as [`FoundingConfig`]. The loaders of `Config`
+//!   refuse their keys.
+//! - **Nothing is read implicitly**: call [`Settings::from_toml_file`] and [`Settings::with_env`]. A variable of the
 //!   environment is `UNISONO_` and the key in capitals, as in `UNISONO_OWN_PORT=4871`.
-//! - **The later source wins**: defaults, file, environment, calls on the [`Builder`]. Call [`Builder::config`] first,
-//!   because it replaces all settings made before.
+//! - **The later source wins**: defaults, file, environment, calls on the [`Builder`]. Call [`Builder::settings`]
+//!   first, because it replaces all settings made before.
 //! - **A misspelt key in a file is an error**, and [`ConfigError`] names the key. A misspelt variable of the
 //!   environment is only logged.
 //! - **All nodes need the same `cluster` and the same `port`** to find each other by broadcast. The timers should be
@@ -39,7 +44,8 @@
 use crate::{cluster::*, discovery, engine::*, id::*, roles::*, signals::*, typed::*};
 
 pub use crate::cluster::{
-    Config, DiscoveryConfig, DiscoveryKind, MonitorConfig, Plumbing, Preset, SecurityConfig, TimingConfig,
+    Config, DiscoveryConfig, DiscoveryKind, MonitorConfig, Plumbing, Preset, SecurityConfig, Settings, TimingConfig,
     keep_connected,
 };
+pub use crate::engine::FoundingConfig;
 pub use crate::recording::RecorderConfig;

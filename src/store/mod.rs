@@ -346,8 +346,12 @@ impl Store {
 
     /// Whether there is any row of an application, or any tombstone, including those of system tables.
     pub fn holds_anything(&self) -> bool {
-        let of_applications = |table: &Arc<StoredTable>| !table.name().is_reserved() && !table.is_empty();
-        self.all_tables().iter().any(of_applications) || self.stats().tombstones > 0
+        self.holds_rows() || self.stats().tombstones > 0
+    }
+
+    /// Whether there is any row of an application.
+    pub fn holds_rows(&self) -> bool {
+        self.all_tables().iter().any(|table| !table.name().is_reserved() && !table.is_empty())
     }
 
     /// All tables, in order.

@@ -9,9 +9,11 @@ use rand::rngs::SmallRng;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::lookup::{LookupState, SimulatedLookup};
 use super::pretended::{Habits, Pretended};
 use super::tenant::Tenant;
 use crate::discovery::BeaconTimer;
+use crate::engine::FoundingConfig;
 use crate::engine::{Engine, EngineConfig, Event, Gate, Input, Status, Timing};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::Identity;
@@ -51,6 +53,8 @@ pub struct NodeOptions {
     pub(super) packing: (usize, usize),
     pub(super) habits: Habits,
     pub(super) keys: KeySet,
+    pub(super) founding: FoundingConfig,
+    pub(super) lookup: Option<SimulatedLookup>,
 }
 
 impl NodeOptions {
@@ -77,6 +81,8 @@ impl NodeOptions {
             packing: (usize::MAX, usize::MAX),
             habits: Habits::default(),
             keys: KeySet::empty("simulated"),
+            founding: FoundingConfig::default(),
+            lookup: None,
         }
     }
 
@@ -240,6 +246,7 @@ pub(super) struct SimulatedHost {
     pub(super) lots: SmallRng,
     /// When the scheduler sends the next beacon.
     pub(super) call_at: Option<Instant>,
+    pub(super) lookup: LookupState,
     /// The process is paused.
     pub(super) paused: bool,
     /// Inputs that reached the host during the pause.
@@ -283,6 +290,7 @@ impl SimulatedHost {
             pace: BeaconTimer::start(Instant::ZERO, true, BeaconTimer::COMPANY),
             lots: SmallRng::seed_from_u64(0),
             call_at: None,
+            lookup: LookupState::default(),
             paused: false,
             backlog: VecDeque::new(),
             plugged: true,
@@ -343,6 +351,8 @@ impl SimulatedHost {
             labels: self.options.labels.clone(),
             balance: self.options.balance,
             roles: self.options.roles.clone(),
+            founding: self.options.founding.clone(),
+            lookups: self.options.lookup.as_ref().map(SimulatedLookup::first_progress),
             tombstone_quota: self.options.tombstone_quota,
             eager_to_all: self.options.eager_to_all,
             departed_authors: self.options.departed_authors,

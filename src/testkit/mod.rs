@@ -35,6 +35,7 @@
 mod cluster;
 mod host;
 mod invariants;
+mod lookup;
 mod network;
 mod noise;
 mod oracle;

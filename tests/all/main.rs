@@ -20,6 +20,7 @@ mod elsewhere;
 mod engines;
 mod fenced;
 mod finding;
+mod founding;
 mod golden;
 mod joining;
 mod keys;

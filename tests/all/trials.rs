@@ -76,6 +76,11 @@ fn islands_that_lived_apart_lose_nothing() {
 }
 
 #[test]
+fn deployments_lose_no_row() {
+    sweep_plan(30, Plan::Deploy);
+}
+
+#[test]
 fn clusters_around_the_size_where_eager_rows_are_passed_on_heal() {
     sweep(3, |seed| {
         let nodes = [17, 16, 18, 24, 32, 40][usize::try_from(seed % 6).unwrap()];

@@ -190,6 +190,15 @@ async fn a_node_that_drains_is_alive_and_not_ready() {
 }
 
 #[tokio::test]
+async fn the_application_leaves_without_an_error_after_a_drain() {
+    let (larry, _gary) = pair().await;
+    let server = serve(Inspector::new(&larry).allow_changes());
+    assert_eq!(ask(&server, "POST /api/drain", &[LOCAL, "Content-Type: application/json"]).0, 200);
+    assert_eq!(larry.leave().await, Ok(Default::default()));
+    assert_eq!(larry.leave_within(TIMEOUT).await, Ok(Default::default()));
+}
+
+#[tokio::test]
 async fn the_router_works_below_a_path_of_the_application() {
     let larry = Cluster::builder().port(0).start().await.unwrap();
     let router = axum::Router::new().nest("/cluster/", Inspector::new(&larry).router_without_token().unwrap());

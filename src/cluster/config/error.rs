@@ -223,6 +223,20 @@ pub enum ConfigError {
         /// The name.
         handler: String,
     },
+    /// [`min_nodes`](crate::config::FoundingConfig::min_nodes) is 0, or more than a cluster can have.
+    #[error("founding.min_nodes: {value} is out of bounds; give it 1 to {}", crate::wire::MAX_MEMBERS)]
+    MinNodes {
+        /// The number that was given.
+        value: usize,
+    },
+    /// A loader of [`Config`](crate::Config) met a setting that only [`Settings`](crate::config::Settings) has.
+    #[error("{key}: Config has no such setting; load it with Settings::{loader}, and pass that to Builder::settings")]
+    NeedsSettings {
+        /// The key in the file, or the environment variable.
+        key: String,
+        /// The method of `Settings` that reads it.
+        loader: &'static str,
+    },
 }
 
 impl ConfigError {
@@ -231,7 +245,8 @@ impl ConfigError {
     pub fn field(&self) -> &str {
         match self {
             Self::File { .. } => "",
-            Self::Toml { key, .. } => key,
+            Self::Toml { key, .. } | Self::NeedsSettings { key, .. } => key,
+            Self::MinNodes { .. } => "founding.min_nodes",
             Self::Variable { variable, .. } | Self::Unset { variable } => variable,
             Self::Cluster { .. } => "cluster",
             Self::Node(_) => "node",

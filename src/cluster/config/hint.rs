@@ -7,7 +7,9 @@ pub(super) fn hint(key: &str, message: &str) -> String {
     if let Some((_, names)) = message.split_once("unknown field `") {
         // The message names the unknown field first, then the known ones.
         let mut names = names.split('`').step_by(2);
-        let meant = names.next().and_then(|unknown| nearest(unknown, names));
+        let meant = names
+            .next()
+            .and_then(|unknown| nearest(unknown, names.chain(message.contains("`cluster`").then_some("founding"))));
         return meant.map_or_else(String::new, |meant| format!("\ndid you mean `{meant}`?"));
     }
     match key {

@@ -1,7 +1,7 @@
-//! The settings of a node: [`Config`], from code, a file or the environment, and its checks.
+//! The settings of a node: [`Settings`] and the [`Config`] in them, from code, a file or the environment, and its checks.
 //!
 //! ```text
-//!   source: TOML, UNISONO_* ─▶ Config ── check ──▶ Settings, or the first ConfigError
+//!   source: TOML, UNISONO_* ─▶ Config ── check ──▶ CheckedConfig, or the first ConfigError
 //!                                └─ timing, discovery, monitor, security: its tables
 //! ```
 
@@ -11,6 +11,7 @@ mod error;
 #[cfg(feature = "config")]
 mod hint;
 mod monitor;
+mod node_config;
 #[cfg(all(test, feature = "config"))]
 mod role_tests;
 mod security;
@@ -23,8 +24,10 @@ pub use discovery::{DiscoveryConfig, DiscoveryKind};
 pub use error::ConfigError;
 pub(super) use error::MAX_HANDLER;
 pub use monitor::MonitorConfig;
+pub(super) use node_config::CheckedConfig;
+pub use node_config::{Config, Preset};
 pub use security::SecurityConfig;
 pub(super) use security::read_key_file;
-pub(super) use settings::Settings;
-pub use settings::{Config, Preset};
+pub use settings::Settings;
+pub(super) use settings::check_founding;
 pub use timing::TimingConfig;

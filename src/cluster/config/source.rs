@@ -11,17 +11,23 @@ use std::path::Path;
 use std::str::FromStr;
 use std::time::Duration;
 
-use serde::de::DeserializeOwned;
+use serde::de::{Deserialize, DeserializeOwned};
+use toml::Spanned;
+use toml::de::{DeTable, ValueDeserializer};
 
 use super::error::ConfigError;
 use super::hint::hint;
+use super::node_config::{Config, Preset, with_kinds};
 use super::security::without_keys;
-use super::settings::{Config, Preset, with_kinds};
+use super::settings::Settings;
 use crate::seal::{KeySet, Mode};
 use crate::time::span;
 
 /// The prefix of all environment variables.
 const PREFIX: &str = "UNISONO_";
+
+/// The table of [`Settings::founding`].
+const FOUNDING: &str = "founding";
 
 /// Kubernetes sets `<SERVICE>_PORT=tcp://10.0.0.1:4870` in every container of the namespace of a service. So a service
 /// named `unisono` sets `UNISONO_PORT`.
@@ -54,12 +60,16 @@ impl Config {
     /// # Ok::<(), unisono::error::ConfigError>(())
     /// ```
     pub fn from_toml_str(text: &str) -> Result<Self, ConfigError> {
-        toml::from_str(text).map_err(|error| {
-            let key = error.span().map_or_else(String::new, |span| key_at(text, span.start));
-            let said = error.to_string();
-            let message = format!("{}{}", said.trim_end(), hint(&key, &said));
-            ConfigError::Toml { key: without_keys(&key), message: without_keys(&message) }
-        })
+        Self::from_toml(text, "from_toml_str")
+    }
+
+    /// `loader` is the method of [`Settings`] that the caller needs if the text has one of its tables.
+    fn from_toml(text: &str, loader: &'static str) -> Result<Self, ConfigError> {
+        let table = parse_table(text)?;
+        if table.get_ref().contains_key(FOUNDING) {
+            return Err(ConfigError::NeedsSettings { key: FOUNDING.to_owned(), loader });
+        }
+        read_table(text, table)
     }
 
     /// Reads a configuration from a TOML file, see [`Config::from_toml_str`].
@@ -67,16 +77,7 @@ impl Config {
     /// The file may contain environment variables: `${NAME}`, or `${NAME:default}` for a variable that may be unset, as
     /// in `port = ${PORT:4870}`. `$${` stands for `${`.
     pub fn from_toml_file(path: impl AsRef<Path>) -> Result<Self, ConfigError> {
-        let path = path.as_ref();
-        let text = std::fs::read_to_string(path)
-            .map_err(|error| ConfigError::File { path: path.to_owned(), why: error.to_string() })?;
-        let text = fill_in(&text, |name| std::env::var(name).ok())?;
-        Self::from_toml_str(&text).map_err(|error| match error {
-            ConfigError::Toml { key, message } => {
-                ConfigError::Toml { key, message: format!("{}: {message}", path.display()) }
-            }
-            other => other,
-        })
+        read_file(path.as_ref(), |text| Self::from_toml(text, "from_toml_file"))
     }
 
     /// Applies environment variables, which replace what is set so far. Usually called with [`std::env::vars_os`].
@@ -114,15 +115,7 @@ impl Config {
         N: AsRef<OsStr>,
         V: AsRef<OsStr>,
     {
-        for (name, value) in variables {
-            let Some(key) = name.as_ref().to_str().and_then(|name| name.strip_prefix(PREFIX)) else { continue };
-            let value = value.as_ref().to_string_lossy();
-            let value = value.trim();
-            // An empty key is probably a secret that was not filled in. The node must not run unprotected then.
-            if !value.is_empty() || ["KEYS", "KEY", "KEY_FILE"].contains(&key) {
-                self.set(key, value)?;
-            }
-        }
+        read_variables(variables, |key, value| self.set(key, value))?;
         Ok(self)
     }
 
@@ -163,6 +156,9 @@ impl Config {
             "STORY_DIR" => self.recorder.story_dir = Some(value.into()),
             "KEY_FILE" => self.security.key_file = Some(value.into()),
             "KEY_MODE" => self.security.mode = Some(parse(key, value, "`require` or `prefer`")?),
+            "FOUNDING_WAIT" | "FOUNDING_JOIN_ONLY" | "FOUNDING_MIN_NODES" | "FOUNDING_CONFIRM_ALONE" => {
+                return Err(ConfigError::NeedsSettings { key: format!("{PREFIX}{key}"), loader: "with_env" });
+            }
             // These are for the command `unisono`.
             "AT" | "TOKEN" => {}
             // Kubernetes sets these for a service named `unisono`.
@@ -171,6 +167,103 @@ impl Config {
         }
         Ok(())
     }
+}
+
+impl Settings {
+    /// Reads all settings from a TOML text: the keys of [`Config::from_toml_str`], and the table `[founding]`.
+    ///
+    /// ```
+    /// use unisono::{Config, config::Settings};
+    ///
+    /// let text = "cluster = 'parking'\n[founding]\nwait = '8s'";
+    /// let settings = Settings::from_toml_str(text)?;
+    /// assert_eq!((settings.config.cluster.as_str(), settings.founding.wait.as_secs()), ("parking", 8));
+    ///
+    /// let error = Config::from_toml_str(text).unwrap_err();
+    /// assert!(error.to_string().contains("Settings::from_toml_str"));
+    /// # Ok::<(), unisono::error::ConfigError>(())
+    /// ```
+    pub fn from_toml_str(text: &str) -> Result<Self, ConfigError> {
+        // Read as one flattened struct, an error would not name its line.
+        let mut table = parse_table(text)?;
+        let founding = table.get_mut().remove(FOUNDING).map(ValueDeserializer::from).map(Deserialize::deserialize);
+        let founding = founding.transpose().map_err(|error| toml_error(text, error))?;
+        Ok(Self { config: read_table(text, table)?, founding: founding.unwrap_or_default() })
+    }
+
+    /// Reads all settings from a TOML file. It may contain environment variables, see [`Config::from_toml_file`].
+    pub fn from_toml_file(path: impl AsRef<Path>) -> Result<Self, ConfigError> {
+        read_file(path.as_ref(), Self::from_toml_str)
+    }
+
+    /// Applies the environment variables of [`Config::with_env`], and those for [`founding`](Self::founding):
+    /// `UNISONO_FOUNDING_WAIT`, `_FOUNDING_JOIN_ONLY`, `_FOUNDING_MIN_NODES` and `_FOUNDING_CONFIRM_ALONE`.
+    pub fn with_env<N, V>(mut self, variables: impl IntoIterator<Item = (N, V)>) -> Result<Self, ConfigError>
+    where
+        N: AsRef<OsStr>,
+        V: AsRef<OsStr>,
+    {
+        read_variables(variables, |key, value| self.set(key, value))?;
+        Ok(self)
+    }
+
+    fn set(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
+        match key {
+            "FOUNDING_WAIT" => self.founding.wait = parse::<FileDuration>(key, value, span::EXPECTED)?.0,
+            "FOUNDING_JOIN_ONLY" => self.founding.join_only = parse(key, value, "`true` or `false`")?,
+            "FOUNDING_MIN_NODES" => self.founding.min_nodes = parse(key, value, "a number of nodes")?,
+            "FOUNDING_CONFIRM_ALONE" => self.founding.confirm_alone = parse(key, value, "`true` or `false`")?,
+            _ => self.config.set(key, value)?,
+        }
+        Ok(())
+    }
+}
+
+/// Reads a file, fills in its variables, and parses it with `read`.
+fn read_file<T>(path: &Path, read: impl FnOnce(&str) -> Result<T, ConfigError>) -> Result<T, ConfigError> {
+    let text = std::fs::read_to_string(path)
+        .map_err(|error| ConfigError::File { path: path.to_owned(), why: error.to_string() })?;
+    let text = fill_in(&text, |name| std::env::var(name).ok())?;
+    read(&text).map_err(|error| match error {
+        ConfigError::Toml { key, message } => {
+            ConfigError::Toml { key, message: format!("{}: {message}", path.display()) }
+        }
+        other => other,
+    })
+}
+
+/// Calls `set` with the key and the value of each variable that has the prefix and is not empty.
+fn read_variables<N: AsRef<OsStr>, V: AsRef<OsStr>>(
+    variables: impl IntoIterator<Item = (N, V)>,
+    mut set: impl FnMut(&str, &str) -> Result<(), ConfigError>,
+) -> Result<(), ConfigError> {
+    for (name, value) in variables {
+        let Some(key) = name.as_ref().to_str().and_then(|name| name.strip_prefix(PREFIX)) else { continue };
+        let value = value.as_ref().to_string_lossy();
+        let value = value.trim();
+        // An empty key is probably a secret that was not filled in. The node must not run unprotected then.
+        if !value.is_empty() || ["KEYS", "KEY", "KEY_FILE"].contains(&key) {
+            set(key, value)?;
+        }
+    }
+    Ok(())
+}
+
+fn parse_table(text: &str) -> Result<Spanned<DeTable<'_>>, ConfigError> {
+    DeTable::parse(text).map_err(|error| toml_error(text, error))
+}
+
+/// Reads a value from a table of this text.
+fn read_table<T: DeserializeOwned>(text: &str, table: Spanned<DeTable<'_>>) -> Result<T, ConfigError> {
+    T::deserialize(toml::Deserializer::from(table)).map_err(|error| toml_error(text, error))
+}
+
+fn toml_error(text: &str, mut error: toml::de::Error) -> ConfigError {
+    error.set_input(Some(text));
+    let key = error.span().map_or_else(String::new, |span| key_at(text, span.start));
+    let said = error.to_string();
+    let message = format!("{}{}", said.trim_end(), hint(&key, &said));
+    ConfigError::Toml { key: without_keys(&key), message: without_keys(&message) }
 }
 
 /// The key on the line that contains this byte. For a header such as `[[roles]]`, it is the name of the table.

@@ -27,8 +27,9 @@ impl Cluster {
     /// Leaves the cluster cleanly.
     ///
     /// Ends the servers of this node and lets its roles move to other nodes. Returns when another member holds every
-    /// row that this node wrote. The last member has no other member to hand its rows to: the result names the rows
-    /// that are lost with it, and is empty otherwise. It does not wait for the restart of members that were already
+    /// row that this node wrote. The last member first tries the addresses that discovery named and those of former
+    /// members, for about half a second, and hands its rows to any cluster that it finds there. The result names the
+    /// rows that are lost with it all the same, and is empty otherwise. It does not wait for the restart of members that were already
     /// Down because their hosts refused connections. A silent member may only be cut off: if there are rows to save,
     /// the node waits for it for at most [`Config::leave_timeout`](crate::Config::leave_timeout).
     ///
@@ -48,7 +49,8 @@ impl Cluster {
     /// members, and tasks that had to be aborted, which [`Event::RoleAborted`](crate::Event::RoleAborted) also reports.
     /// In any case the node is gone for all clones of this handle.
     ///
-    /// If several callers leave at once, one of them gets the result and the others get [`LeaveError::Gone`].
+    /// If several callers leave at once, one of them gets the result and the others get [`LeaveError::Gone`]. But
+    /// during or after a successful `unisono drain`, this returns the result of that drain.
     ///
     /// Not cancel safe: leaving cannot be undone, and a caller that drops the future gets no result. Do not await it in
     /// the task of a role or in a server, because it waits for these to end.
@@ -87,7 +89,21 @@ impl Cluster {
         self.leave_by(Some(deadline)).await
     }
 
+    /// Leaves at the request of an operator. The application's own call to leave gets the same result.
+    #[cfg(feature = "inspector")]
+    pub(in crate::cluster) async fn drain(&self) -> Result<Unsaved, LeaveError> {
+        let mut drained = self.node.drained.lock().await;
+        self.leave_once(None).await.inspect(|lost| *drained = Some(lost.clone()))
+    }
+
     async fn leave_by(&self, deadline: Option<Duration>) -> Result<Unsaved, LeaveError> {
+        match self.leave_once(deadline).await {
+            Err(gone @ LeaveError::Gone(Ended::Left)) => self.node.drained.lock().await.clone().ok_or(gone),
+            outcome => outcome,
+        }
+    }
+
+    async fn leave_once(&self, deadline: Option<Duration>) -> Result<Unsaved, LeaveError> {
         if self.node.local.is_gone() {
             return Err(LeaveError::Gone(self.node.local.ended()));
         }

@@ -27,11 +27,15 @@ impl Cluster {
         self.ask(ANSWER, |request| Command::Stats { request }, |_| Some(())).await.is_ok()
     }
 
-    /// Whether this node holds the tables and is not leaving: the readiness probe. It needs no other node and no
-    /// agreement, so that nodes never wait for each other to become ready.
+    /// Whether this node holds the tables, is not leaving and is not [unconfirmed](crate::Status::unconfirmed): the
+    /// readiness probe. It needs no other node and no agreement, so that nodes never wait for each other to become
+    /// ready.
     pub fn is_ready(&self) -> bool {
+        let status = self.status();
         // A leave ends the servers first, and changes the phase after that.
-        matches!(self.status().phase, Phase::Standalone | Phase::Clustered) && !self.node.servers.stop().get()
+        matches!(status.phase, Phase::Standalone | Phase::Clustered)
+            && !status.unconfirmed
+            && !self.node.servers.stop().get()
     }
 
     /// The measurements of the engine; `None` if it does not answer.

@@ -314,6 +314,7 @@ mod tests {
                 role(RoleSpec::new("siren"), 0, Some(Unplaced::NoKind), vec![]),
             ],
             name_taken_by: None,
+            unconfirmed: false,
         };
         let content = Some(BTreeMap::from([("0a".into(), "ff".into())]));
         let vehicles =

@@ -149,7 +149,7 @@ async fn watch(shared: Shared, parameters: Parameters) -> Result<impl IntoRespon
 async fn drain(shared: Shared) -> Answer {
     let cluster = shared.cluster.clone();
     // The node goes on leaving if the caller hangs up.
-    let left = tokio::spawn(async move { cluster.leave().await }).await.map_err(ApiError::unavailable)?;
+    let left = tokio::spawn(async move { cluster.drain().await }).await.map_err(ApiError::unavailable)?;
     let node = shared.cluster.node();
     let text = match left {
         Ok(lost) if lost.is_empty() => format!("{node} has left, and no row is lost"),

@@ -24,7 +24,7 @@ use super::load::LoadEntry;
 use super::messaging::Router;
 use super::table::TableContext;
 use crate::driver::{Commander, Driver, Ended, Finders, WatchReceiver};
-use crate::engine::{Event, Phase, Status};
+use crate::engine::{Event, Phase, Status, Unsaved};
 use crate::id::{NodeId, ReplicaId};
 use crate::recording::{StoryBuffer, Tape};
 use crate::seal::KeySet;
@@ -59,6 +59,8 @@ pub(in crate::cluster) struct Node {
     pub(in crate::cluster) tape: Option<Arc<Tape>>,
     /// Held while a plan is tried out, so that all plans together use one processor at most.
     pub(in crate::cluster) what_if_turn: Arc<tokio::sync::Mutex<()>>,
+    /// The result of a successful drain. Held while an operator drains the node.
+    pub(in crate::cluster) drained: tokio::sync::Mutex<Option<Unsaved>>,
     status: WatchReceiver<Arc<Status>>,
     /// The longest stop grace of a role that was started here, in milliseconds.
     longest_grace_ms: AtomicU64,
@@ -99,6 +101,7 @@ impl Node {
             ring: Arc::clone(&driver.ring),
             tape,
             what_if_turn: Arc::default(),
+            drained: tokio::sync::Mutex::default(),
             status: driver.status(),
             longest_grace_ms: AtomicU64::new(0),
             events: driver.events(),

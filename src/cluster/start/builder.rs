@@ -1,7 +1,7 @@
 //! [`Builder`]: from settings to a running node.
 //!
 //! ```text
-//!   Config ── check ──▶ Settings ── bind ──▶ address ──▶ Identity ─┐
+//!   Config ── check ─▶ CheckedConfig ─ bind ─▶ address ─▶ Identity ─┐
 //!   operating system ── Draw (replica, seed) ──────────────────────┼─▶ Store, Engine ──▶ driver runs ──▶ Cluster
 //!   factories ── kinds ──▶ StartPlan ──────────────────────────────┘
 //! ```
@@ -26,11 +26,12 @@ use super::plan::PlanRunner;
 use super::plan::StartPlan;
 use super::run::{Discovery, NodeRuntime, run};
 use crate::cluster::Cluster;
-use crate::cluster::config::{Config, ConfigError, MonitorConfig, Preset, TimingConfig};
+use crate::cluster::config::{Config, ConfigError, MonitorConfig, Preset, Settings, TimingConfig, check_founding};
 use crate::cluster::role::{Factories, HandlerContext, RoleContext, RoleResult};
 use crate::cluster::server::{DistrServer, as_role, reached};
 use crate::discovery::Strategy;
 use crate::driver::guard::called;
+use crate::engine::{FoundingConfig, LookupProgress};
 use crate::roles::{Balance, RoleSpec};
 use crate::seal::{Key, Mode};
 
@@ -62,6 +63,7 @@ use crate::seal::{Key, Mode};
 #[must_use = "a builder does nothing before `start`"]
 pub struct Builder {
     config: Config,
+    founding: FoundingConfig,
     factories: Factories,
     strategies: Vec<Box<dyn Strategy>>,
     #[cfg(feature = "testkit")]
@@ -77,7 +79,19 @@ impl Cluster {
 
 impl Builder {
     /// Replaces all settings made so far, but not the role factories and strategies. Keys and their mode stay unless
-    /// `config` has its own, so that the order of calls cannot leave a node unprotected.
+    /// `settings` has its own, so that the order of calls cannot leave a node unprotected.
+    pub fn settings(self, settings: Settings) -> Self {
+        let Settings { config, founding } = settings;
+        self.config(config).founding(founding)
+    }
+
+    /// When this node founds a cluster if it finds none, see [`FoundingConfig`].
+    pub fn founding(mut self, founding: FoundingConfig) -> Self {
+        self.founding = founding;
+        self
+    }
+
+    /// As [`Builder::settings`], for the settings in a [`Config`]. The others stay as they are.
     pub fn config(mut self, config: Config) -> Self {
         let before = std::mem::replace(&mut self.config, config).security;
         self.config.security.fill_from(before);
@@ -338,15 +352,18 @@ impl Builder {
             return self.start_simulated();
         }
         let settings = self.config.settings()?;
+        check_founding(&self.founding)?;
         self.check_kinds()?;
         self.config.check_ports(&self.strategies)?;
         let draw = RandomSource::new()?;
         let config = settings.bind_config(&self.config);
         let home = NodeRuntime::choose(self.config.own_thread, settings.stall_timeout).await?;
         let bound = home.bind(config).await?;
-        let Self { config, factories, mut strategies, .. } = self;
+        let Self { config, founding, factories, mut strategies, .. } = self;
+        let starts_at_once = strategies.is_empty() && config.starts_at_once();
         strategies.extend(config.strategies()?);
-        let plan = StartPlan::new(&config, &settings, factories);
+        let lookups = (!starts_at_once).then(|| first_progress(&strategies));
+        let plan = StartPlan { founding, lookups, ..StartPlan::new(&config, &settings, factories) };
         run(plan, Discovery { strategies, broadcast: config.broadcast && config.port > 0 }, draw, bound, home)
     }
 
@@ -379,10 +396,19 @@ impl Builder {
         let host = self.host.take().expect("asked for only where there is a host");
         self.config.node = Some(host.node().to_owned());
         let settings = self.config.settings()?;
+        check_founding(&self.founding)?;
         self.check_kinds()?;
-        let mut plan = StartPlan::new(&self.config, &settings, self.factories);
+        let mut plan = StartPlan { founding: self.founding, ..StartPlan::new(&self.config, &settings, self.factories) };
         settings.node.iter().try_for_each(|node| plan.create_tape(node))?;
         Ok(host.start(plan))
+    }
+}
+
+/// The progress of these strategies before any of them has run.
+fn first_progress(strategies: &[Box<dyn Strategy>]) -> LookupProgress {
+    match strategies.iter().find(|strategy| strategy.is_lookup()) {
+        Some(lookup) => LookupProgress::Unanswered { strategy: lookup.name().to_owned(), error: None },
+        None => LookupProgress::Answered,
     }
 }
 
@@ -391,6 +417,7 @@ impl fmt::Debug for Builder {
         let strategies: Vec<_> = self.strategies.iter().map(|strategy| strategy.name()).collect();
         f.debug_struct("Builder")
             .field("config", &self.config)
+            .field("founding", &self.founding)
             .field("kinds", &self.factories)
             .field("strategies", &strategies)
             .finish()

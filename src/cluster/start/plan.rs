@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use super::error::StartError;
 use super::key_file;
 use crate::cluster::Cluster;
-use crate::cluster::config::{Config, MonitorConfig, Settings};
+use crate::cluster::config::{CheckedConfig, Config, MonitorConfig};
 use crate::cluster::load::LoadEntry;
 use crate::cluster::load::Monitor;
 use crate::cluster::messaging::{Here, Router};
@@ -26,7 +26,7 @@ use crate::cluster::node::{HandleTimeouts, Node, NodeParts};
 use crate::cluster::role::{Factories, Handlers};
 use crate::cluster::table::TableContext;
 use crate::driver::{BindConfig, Clock, Driver, RoleRunner, WatchSender};
-use crate::engine::{EngineConfig, Timing};
+use crate::engine::{EngineConfig, FoundingConfig, LookupProgress, Timing};
 use crate::id::NodeId;
 use crate::membership::Identity;
 use crate::recording::{RecorderConfig, Tape, file};
@@ -43,6 +43,10 @@ pub(crate) struct StartPlan {
     pub(crate) node: Option<NodeId>,
     /// Its timers.
     pub(crate) timing: Timing,
+    /// When it founds a cluster.
+    pub(crate) founding: FoundingConfig,
+    /// The progress of its lookups at the start; `None` if it does not wait for discovery.
+    pub(crate) lookups: Option<LookupProgress>,
     /// The kinds of roles that it can build.
     pub(crate) kinds: BTreeSet<String>,
     /// Its labels.
@@ -91,7 +95,7 @@ pub(crate) trait PlanRunner: Send {
 }
 
 impl StartPlan {
-    pub(super) fn new(config: &Config, settings: &Settings, mut factories: Factories) -> Self {
+    pub(super) fn new(config: &Config, settings: &CheckedConfig, mut factories: Factories) -> Self {
         let handlers = std::mem::take(&mut factories.handlers);
         let made = WatchSender::new(None);
         let timeouts = HandleTimeouts {
@@ -104,6 +108,8 @@ impl StartPlan {
             cluster: config.cluster.clone(),
             node: settings.node.clone(),
             timing: settings.timing.clone(),
+            founding: FoundingConfig::default(),
+            lookups: None,
             kinds: factories.kinds(),
             labels: config.labels.clone(),
             balance: config.balance,
@@ -138,12 +144,14 @@ impl StartPlan {
             labels: self.labels.clone(),
             balance: self.balance,
             roles: self.roles.clone(),
+            founding: self.founding.clone(),
+            lookups: self.lookups.clone(),
             ..EngineConfig::new(&self.cluster, identity, self.timing.clone(), seed)
         }
     }
 }
 
-impl Settings {
+impl CheckedConfig {
     /// Where the node is to listen.
     pub(super) fn bind_config(&self, config: &Config) -> BindConfig {
         BindConfig {

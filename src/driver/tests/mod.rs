@@ -135,6 +135,7 @@ fn status(replica: ReplicaId) -> Arc<Status> {
         agreed: false,
         roles,
         name_taken_by: None,
+        unconfirmed: false,
     })
 }
 

@@ -130,6 +130,29 @@ pub enum NotReady {
         /// The keys of this node. Empty if it has none.
         keys: Vec<crate::seal::KeyId>,
     },
+    /// A lookup has not answered, so there may be a cluster that this node has not found. After
+    /// [`wait`](crate::config::FoundingConfig::wait), the node founds one and is
+    /// [unconfirmed](crate::Status::unconfirmed). This is then why its `Majority` roles do not start.
+    Lookup {
+        /// The name of the strategy.
+        strategy: String,
+        /// Why its last lookup failed. `None` while the first one is pending.
+        error: Option<String>,
+    },
+    /// It has found no other node, and waits for some seconds so that the members of a running cluster can find it.
+    AwaitsMembers {
+        /// A strategy whose answer was empty, if there is one.
+        empty_strategy: Option<String>,
+    },
+    /// It has found no cluster, and [founds none](crate::config::FoundingConfig::join_only).
+    JoinOnly,
+    /// It has found no cluster, and knows [too few nodes](crate::config::FoundingConfig::min_nodes) to found one.
+    TooFewNodes {
+        /// How many nodes it knows, itself included.
+        known: usize,
+        /// How many it needs.
+        needed: usize,
+    },
 }
 
 /// How a member of the view differs from the others.

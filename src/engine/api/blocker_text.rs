@@ -49,6 +49,20 @@ impl fmt::Display for NotReady {
                 write!(f, "the member at {address} speaks protocol {theirs}, this node {ours}; update the older one")
             }
             Self::NoCommonKey { address, keys } => super::key_text::refused(f, *address, keys),
+            Self::Lookup { strategy, error: Some(why) } => write!(f, "the strategy {strategy} fails: {why}"),
+            Self::Lookup { strategy, .. } => write!(f, "the strategy {strategy} has not answered yet"),
+            Self::AwaitsMembers { empty_strategy: Some(strategy) } => {
+                write!(f, "the strategy {strategy} names no node, so it waits for the members of a cluster to find it")
+            }
+            Self::AwaitsMembers { .. } => {
+                f.write_str("it has found no other node, and waits for the members of a cluster to find it")
+            }
+            Self::JoinOnly => {
+                f.write_str("it has joined no cluster, and founding.join_only is set; start a node that may found one")
+            }
+            Self::TooFewNodes { known, needed } => {
+                write!(f, "it knows {known} of the {needed} nodes that founding.min_nodes asks for; start the others")
+            }
             Self::Full => write!(f, "the cluster has {MAX_MEMBERS} members, and takes no more; let others leave"),
         }
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::engine::api::founding::{FoundingConfig, LookupProgress};
 use crate::engine::protocol::features::Features;
 use crate::membership::{self, TimingError};
 use crate::replication;
@@ -48,6 +49,12 @@ pub struct EngineConfig {
     /// The protocol features that this node announces. Only tests use anything other than [`Features::OURS`].
     #[serde(default)]
     pub features: Features,
+    /// When this node founds a cluster.
+    #[serde(default)]
+    pub founding: FoundingConfig,
+    /// The progress of the lookups at the start. `None` if this node founds a cluster without waiting for discovery.
+    #[serde(default)]
+    pub lookups: Option<LookupProgress>,
 }
 
 impl EngineConfig {
@@ -76,6 +83,8 @@ impl EngineConfig {
             protocol: Versions::OURS,
             seed,
             features: Features::OURS,
+            founding: FoundingConfig::default(),
+            lookups: None,
         }
     }
 }

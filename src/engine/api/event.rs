@@ -307,6 +307,28 @@ pub enum Event {
         /// The time left, if it is known.
         left: Option<Duration>,
     },
+    /// This node is ready, but [unconfirmed](crate::Status::unconfirmed). Reported once.
+    Unconfirmed {
+        /// The strategy that has not answered. `None` if all have, and the nodes that they name are still being asked.
+        strategy: Option<String>,
+        /// Why its last lookup failed. `None` while the first one is pending.
+        error: Option<String>,
+    },
+    /// This node is no longer [unconfirmed](Event::Unconfirmed).
+    Confirmed,
+    /// This node founded a cluster alone, after a lookup had named no address, or a name that does not exist.
+    ///
+    /// That is right for the first node of a cluster. For any other node, the name or the selector is wrong.
+    FoundedAfterEmptyLookup {
+        /// The name of the strategy.
+        strategy: String,
+    },
+    /// This node has left with rows that no other node is known to hold. The result of
+    /// [`Cluster::leave`](crate::Cluster::leave) names them.
+    RowsLost {
+        /// The number of rows.
+        rows: u64,
+    },
     /// A node of another cluster was met. The two clusters ignore each other.
     ///
     /// Reported once an hour for each cluster. Give each cluster a port of its own if they are not to meet at all.

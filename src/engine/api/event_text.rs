@@ -53,8 +53,32 @@ impl fmt::Display for Event {
             Self::MachineTaken { why, .. } => {
                 write!(f, "the provider takes this machine away, so this node leaves: {why}")
             }
-            other => role_text(f, other),
+            other => founding_text(f, other),
         }
+    }
+}
+
+/// The events about the beginning and the end of a cluster.
+fn founding_text(f: &mut fmt::Formatter<'_>, event: &Event) -> fmt::Result {
+    match event {
+        Event::Unconfirmed { strategy, error } => {
+            f.write_str("this node may have missed a running cluster, so it fails its readiness probe ")?;
+            f.write_str("and starts no role that needs a majority: ")?;
+            match (strategy, error) {
+                (Some(strategy), Some(why)) => write!(f, "the strategy {strategy} fails: {why}"),
+                (Some(strategy), None) => write!(f, "the strategy {strategy} has not answered yet"),
+                (None, _) => f.write_str("it is still asking the nodes that it has found"),
+            }
+        }
+        Event::Confirmed => f.write_str("this node is confirmed, and passes its readiness probe"),
+        Event::FoundedAfterEmptyLookup { strategy } => {
+            write!(f, "this node founded a cluster, because the strategy {strategy} names no node; ")?;
+            f.write_str("if other nodes run, correct that strategy")
+        }
+        Event::RowsLost { rows } => {
+            write!(f, "this node has left with {rows} rows that no other node is known to hold")
+        }
+        other => role_text(f, other),
     }
 }
 
@@ -206,6 +230,9 @@ impl Event {
             | Self::ClockAhead { .. }
             | Self::CastsDropped { .. }
             | Self::Unanswered { .. }
+            | Self::Unconfirmed { .. }
+            | Self::FoundedAfterEmptyLookup { .. }
+            | Self::RowsLost { .. }
             | Self::AddressLost { .. }
             | Self::NameTaken { .. }
             | Self::SchemaDiffers { .. }
@@ -236,6 +263,7 @@ impl Event {
             | Self::IslandsMerged { .. }
             | Self::Evicted { .. }
             | Self::MachineTaken { .. }
+            | Self::Confirmed
             | Self::OtherCluster { .. }
             | Self::KeysChanged { .. }
             | Self::Rekeyed { .. }

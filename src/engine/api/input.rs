@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::engine::AppMessage;
+use crate::engine::{AppMessage, LookupProgress};
 use crate::id::{NodeId, ReplicaId};
 use crate::roles::{RoleReport, RoleSpec};
 use crate::seal::KeyId;
@@ -115,6 +115,8 @@ pub enum Input {
         /// The keys of this node.
         keys: Vec<KeyId>,
     },
+    /// The lookups have made progress. The driver has reported the addresses that they found before.
+    Lookups(LookupProgress),
 }
 
 /// Whether the runtime of the application responds, if the node does not run on that runtime itself.

@@ -8,6 +8,7 @@ pub(super) mod config;
 pub(super) mod event;
 mod event_text;
 pub(super) mod examination;
+pub(super) mod founding;
 pub(super) mod input;
 mod key_text;
 pub(super) mod output;

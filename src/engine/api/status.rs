@@ -1,5 +1,6 @@
 //! The state of the cluster as this node sees it, published when it changes.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -218,12 +219,26 @@ pub struct Status {
     /// give way; see [`Event::NameTaken`](crate::Event::NameTaken).
     #[serde(default)]
     pub name_taken_by: Option<SocketAddr>,
+    /// Whether this node may have missed a running cluster: it founded its own while a lookup was pending or failing,
+    /// or joined such a node. Its tables work. But [`Cluster::is_ready`](crate::Cluster::is_ready) is false, and it
+    /// starts no role with [`PartitionPolicy::Majority`](crate::role::PartitionPolicy::Majority).
+    ///
+    /// The node is confirmed when it has pulled from a node that is not unconfirmed, or when all its lookups have
+    /// answered and their addresses were tried. A group of unconfirmed nodes confirms itself after 60 s, a lone node
+    /// only with [`confirm_alone`](crate::config::FoundingConfig::confirm_alone).
+    #[serde(default)]
+    pub unconfirmed: bool,
 }
 
 impl Status {
     /// The other members that are not Down.
     pub(crate) fn others(&self) -> impl Iterator<Item = &Member> {
         self.members.iter().filter(|member| member.replica != self.replica && member.liveness != Liveness::Down)
+    }
+
+    /// The addresses of the members that are not Down, this node included.
+    pub(crate) fn live_addresses(&self) -> BTreeSet<SocketAddr> {
+        self.members.iter().filter(|member| member.liveness != Liveness::Down).map(|member| member.address).collect()
     }
 
     /// Finds a role by its name.

@@ -11,7 +11,8 @@
 //!
 //! A member that does not answer at once is not waited for: the next one is asked meanwhile, and the first welcome is
 //! taken. A node founds no cluster while it knows a member that it has not asked, or that says that it has a cluster, or
-//! that has one and no room for the streams of this node.
+//! that has one and no room for the streams of this node. Nor does it while its lookups or its settings forbid that, see
+//! `engine/founding.rs`.
 //!
 //! Several nodes that start at once would otherwise wait for each other permanently, so one of them has to be first. If
 //! two found a cluster, because they did not discover each other in time, they are islands, and islands merge.
@@ -126,6 +127,7 @@ impl Joining {
         let (least, most) = cx.config.timing.alone_after;
         let spread = most.saturating_sub(least);
         let wait = least + spread.mul_f64(cx.random.random_range(0.0..1.0));
+        cx.founding.since = cx.now.instant;
         self.first_at = cx.now.instant + least;
         self.alone_at = cx.now.instant + wait;
         self.last_resort_at = cx.now.instant + most * LAST_RESORT;
@@ -196,7 +198,13 @@ impl Joining {
             cx.timers.set_earlier(Timer::Join, self.pause_until);
             return false;
         }
-        if !is_kept_out && transport.refused_for_key(cx, members).is_none() && self.may_found(cx, members, &there) {
+        let is_trying = cx.founding.waits_for_discovery() && transport.keep_trying(cx, members);
+        let others = there.iter().filter(|(replica, _)| !self.is(*replica, JoinAnswer::Failed)).count();
+        let is_held_back = is_kept_out
+            || transport.refused_for_key(cx, members).is_some()
+            || cx.founding.obstacle(now, others).is_some()
+            || (is_trying && !cx.founding.is_overdue(now));
+        if !is_held_back && self.may_found(cx, members, &there) {
             // A member that is being asked now may have got a cluster since its last answer.
             if !self.is_awaited(now, cx.answer_within()) {
                 return true;

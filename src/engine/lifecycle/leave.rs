@@ -46,6 +46,8 @@ pub(in crate::engine) enum LeaveStep {
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Leave {
     pub(super) leaving: Option<Leaving>,
+    /// Whether this node has begun to look for another cluster that could take its rows.
+    has_searched: bool,
 }
 
 impl Leave {
@@ -190,6 +192,9 @@ impl Leave {
                 LeaveStage::Handing if roles.handed_over() => self.save(cx, members, transport, replication),
                 LeaveStage::Saving(until) => {
                     let until = *until;
+                    if self.search(cx, members, transport, roles, replication) {
+                        return None;
+                    }
                     let is_saved = self.no_member_stays(cx, members, replication)
                         || self.best_holder(members, replication) >= until
                         || (self.none_stays_but_the_down(members, replication) && !cx.store.holds_anything());
@@ -209,6 +214,30 @@ impl Leave {
                 }
             }
         }
+    }
+
+    /// Looks for another cluster if this node is the last holder of rows. Returns whether the search goes on.
+    ///
+    /// A node that is found joins or merges, pulls all rows, and then holds the writes of this node as any member.
+    fn search(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+        roles: &mut RoleManager,
+        replication: &Replication,
+    ) -> bool {
+        let is_last = self.none_stays_but_the_down(members, replication) && cx.store.holds_rows();
+        if !is_last || !cx.formed() || is_broken(Rule::LastHolderGoes) {
+            return false;
+        }
+        if !std::mem::replace(&mut self.has_searched, true) {
+            // The new declaration keeps roles away from this node. It also replaces a write, so another node knows
+            // all own writes only after the last row of a session, and not when it has some of the rows.
+            roles.declare_self(cx, members);
+            transport.try_known_addresses(cx, members);
+        }
+        transport.keep_trying(cx, members)
     }
 
     /// The largest number of this node's writes that any live member holds. Members that leave do
@@ -364,6 +393,9 @@ impl Leave {
         };
         cx.departure = Departure::Gone;
         cx.timers.stop(Timer::LeaveTimeout);
+        if !unsaved.is_empty() {
+            cx.event(Event::RowsLost { rows: unsaved.rows });
+        }
         let aborted = std::mem::take(&mut leaving.aborted);
         let reply = if !aborted.is_empty() {
             Reply::LeftWithAborted { aborted, unsaved }

@@ -2,6 +2,7 @@
 //! roles and rows at the end.
 
 mod answers;
+pub(super) mod confirmation;
 mod give_way;
 pub(super) mod join;
 pub(super) mod leave;

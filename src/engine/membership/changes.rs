@@ -30,6 +30,7 @@ impl Members {
 
     /// Discovery reports an address at which a member may listen.
     pub(in crate::engine) fn discovered(&mut self, cx: &mut Context, transport: &mut Transport, address: SocketAddr) {
+        transport.known_addresses.note(cx.now.instant, address);
         self.look_at(cx, transport, address, LOOKS, false);
     }
 

@@ -60,5 +60,6 @@ pub(in crate::engine) fn status(cx: &Context, members: &Members, names: &Names, 
         agreed: roles.converged(),
         roles: roles.statuses().to_vec(),
         name_taken_by: names.name_taken_by(cx).map(|identity| identity.address),
+        unconfirmed: cx.founding.is_unconfirmed,
     }
 }

@@ -110,6 +110,9 @@ impl Queries {
         }
         let blocker = self.blocker(cx, members, transport, roles, replication, messaging, names);
         let role = if blocker.is_none() { roles.unsettled_role() } else { None };
+        // An unconfirmed node holds roles back, so its lookup is the cause.
+        let lookup = || cx.founding.awaited_lookup().filter(|_| cx.founding.is_unconfirmed);
+        let role = role.map(|role| lookup().map_or(role, |why| Blocker::NotReady { why }));
         let mut waiters = std::mem::take(&mut self.waiting.waiters);
         waiters.retain_mut(|ConvergenceWaiter { request, roles, told }| {
             match blocker.as_ref().or(role.as_ref().filter(|_| *roles)) {
@@ -147,6 +150,7 @@ impl Queries {
         }
         if !cx.formed() {
             let why = names.kept_out(cx, transport).or_else(|| transport.refused_for_key(cx, members));
+            let why = why.or_else(|| cx.founding.obstacle(cx.now.instant, members.alive.len()));
             let why = why.unwrap_or(NotReady::NotAdmitted { known: members.alive.len() });
             return Some(Blocker::NotReady { why });
         }

@@ -185,7 +185,7 @@ mod tests {
         }
         assert!(larry.rows().is_none());
         assert_eq!(larry.engine.cx.stats.own_writes_refused, 0);
-        larry.engine.become_ready();
+        larry.engine.become_ready(false);
         larry.pass(Duration::from_secs(2));
         assert!(larry.rows().is_some());
     }

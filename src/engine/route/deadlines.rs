@@ -20,10 +20,8 @@ impl Engine {
         }
         // The end of the turn handles the knocks.
         self.cx.timers.take_due(Timer::Names, now);
-        if self.cx.timers.take_due(Timer::Join, now)
-            && self.join.try_join(&mut self.cx, &self.members, &mut self.transport, &mut self.streams, &self.names)
-        {
-            self.form_alone();
+        if self.cx.timers.take_due(Timer::Join, now) {
+            self.on_join_timer();
         }
         if self.cx.timers.take_due(Timer::Digest, now) {
             self.replication.send_digests(&mut self.cx, &mut self.members, &mut self.transport);

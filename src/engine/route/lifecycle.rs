@@ -7,15 +7,31 @@ use crate::engine::timers::Timer;
 use crate::engine::{Engine, Event, EvictionReason};
 
 impl Engine {
+    /// Takes the next step of joining, or of the confirmation after that.
+    pub(in crate::engine) fn on_join_timer(&mut self) {
+        let Self { cx, members, transport, streams, roles, replication, names, .. } = self;
+        if cx.formed() {
+            self.confirmation.on_timer(cx, members, transport, streams, roles, replication);
+        } else if self.join.try_join(cx, members, transport, streams, names) {
+            self.form_alone();
+        }
+    }
+
     pub(in crate::engine) fn form_alone(&mut self) {
+        let Self { cx, members, transport, .. } = self;
+        let is_in_doubt = cx.founding.unanswered().is_some()
+            || (cx.founding.waits_for_discovery() && transport.keep_trying(cx, members));
+        if let Some(strategy) = cx.founding.empty().filter(|_| members.alive.is_empty()).cloned() {
+            cx.event(Event::FoundedAfterEmptyLookup { strategy });
+        }
         self.join.close_asking(&mut self.cx, &mut self.streams, None);
         let identity = self.members.swim.identity().clone();
         self.admit(&identity, Proof::Left);
-        self.become_ready();
+        self.become_ready(is_in_doubt);
     }
 
     /// Makes this node ready: it has pulled everything, or there is nothing to pull. From now on it writes.
-    pub(in crate::engine) fn become_ready(&mut self) {
+    pub(in crate::engine) fn become_ready(&mut self, is_unconfirmed: bool) {
         self.join = Joining::default();
         self.cx.timers.stop(Timer::Join);
         self.cx.store.open();
@@ -28,6 +44,9 @@ impl Engine {
         self.replication.merge_pending(&mut self.cx, &self.members, &mut self.roles, &[own]);
         if self.members.is_large_cluster() {
             self.cx.coalescer.join_series(self.cx.now.instant, self.members.joined_before(own));
+        }
+        if is_unconfirmed {
+            self.confirmation.begin(&mut self.cx, &mut self.roles);
         }
         self.roles.declare(&mut self.cx, &self.members);
         self.cx.status.changed();

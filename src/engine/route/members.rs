@@ -137,6 +137,7 @@ impl Engine {
         if self.members.down_since.insert(replica, self.cx.now.instant).is_some() {
             return;
         }
+        self.transport.known_addresses.note(self.cx.now.instant, identity.address);
         if matches!(cause, DownCause::Refused { .. }) {
             self.members.ended.insert(replica);
         }

@@ -1,6 +1,7 @@
 //! The effects of repair sessions on roster, membership and joining.
 
 use crate::crdt::{CausalContext, Roster};
+use crate::engine::lifecycle::confirmation::is_unconfirmed;
 use crate::engine::members::LARGE_CLUSTER;
 use crate::engine::message::{Have, Purpose};
 use crate::engine::replication::sessions::PullEnd;
@@ -94,9 +95,12 @@ impl Engine {
                 self.cx.store.start_over();
                 self.join.join_failed(&mut self.cx, peer, None);
             }
-            Purpose::Join => self.become_ready(),
+            Purpose::Join => self.become_ready(is_unconfirmed(&self.cx, &self.roles, peer)),
             Purpose::Repair | Purpose::Watch | Purpose::Push | Purpose::Messaging | Purpose::Knock => {
                 self.replication.scheduler.ended(peer);
+                if all_taken {
+                    self.confirmation.on_pulled(&mut self.cx, &mut self.roles, peer);
+                }
                 self.replication.ask_digest(&mut self.cx, &self.members, &mut self.transport, peer, false);
             }
         }

@@ -154,7 +154,7 @@ fn rows_that_arrive_during_the_first_pull_wait_for_its_end() {
         engine.take_roster(Some(PEER), &change);
         assert!(engine.members.roster.is_admitted(OUTSIDER));
         assert!(!engine.cx.store.knows(row.entry.dot) && engine.cx.stats.outside_roster == 0, "{others}");
-        engine.become_ready();
+        engine.become_ready(false);
         assert!(engine.cx.store.knows(row.entry.dot), "{others}");
     }
 }

@@ -80,7 +80,7 @@ pub(super) fn engine(formed: bool) -> Engine {
     engine.admit(&larry(), Proof::Left);
     engine.admit(&gary(), Proof::Left);
     if formed {
-        engine.become_ready();
+        engine.become_ready(false);
     }
     while engine.poll_output().is_some() {}
     engine

@@ -55,6 +55,12 @@ const AGAIN: Duration = Duration::from_millis(30);
 const TRIES: u32 = 4;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
+/// A node that looks for a cluster pings an address this many times before the address counts as tried.
+const MAX_SEARCH_PINGS: u32 = 3;
+
+/// How long such a node waits for a process that has answered a ping to become a member.
+const MEMBER_WITHIN: Duration = Duration::from_secs(1);
+
 /// How the record of a new process reaches the other members, once the process has answered this node.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(in crate::engine) enum Spread {
@@ -210,6 +216,37 @@ impl Transport {
         (contact.found, contact.calls) = (true, contact.calls | calls);
         contact.named |= !calls;
         self.ask(cx, members, address);
+    }
+
+    /// Begins to try all [known addresses](Transport::known_addresses) at which no member is alive.
+    pub(in crate::engine) fn try_known_addresses(&mut self, cx: &mut Context, members: &Members) {
+        let own = members.swim.identity().address;
+        let known = self.known_addresses.iter();
+        for address in known.filter(|address| *address != own && !members.is_live_address(*address)).collect::<Vec<_>>()
+        {
+            let contact = self.contacts.of(cx.now.instant, address);
+            (contact.pings, contact.answered) = (0, None);
+            self.ping(cx, members, address, false);
+        }
+    }
+
+    /// Pings the silent addresses that strategies named again, as far as that is due. Returns whether any of them may
+    /// still turn out to be a node.
+    pub(in crate::engine) fn keep_trying(&mut self, cx: &mut Context, members: &Members) -> bool {
+        let (now, pause) = (cx.now.instant, cx.ping_pause());
+        let (mut due, mut is_trying) = (Vec::new(), false);
+        for (address, contact) in &self.contacts.0 {
+            if !contact.named || contact.pings > MAX_SEARCH_PINGS || members.is_live_address(*address) {
+                continue;
+            }
+            let wait = if contact.answered.is_some() { MEMBER_WITHIN.max(pause) } else { pause };
+            let is_awaited = now.since(contact.last) < wait;
+            let has_pings_left = contact.pings < MAX_SEARCH_PINGS;
+            is_trying |= is_awaited || has_pings_left;
+            due.extend((!is_awaited && has_pings_left).then_some(*address));
+        }
+        due.into_iter().for_each(|address| self.ping(cx, members, address, false));
+        is_trying
     }
 
     /// Lets steps wait for the answer of an address. Pings the address, unless that has just been done.

@@ -5,6 +5,7 @@ pub(super) mod contact;
 pub(super) mod datagrams;
 pub(super) mod foreign_clusters;
 mod key_refusals;
+mod known_addresses;
 pub(super) mod newcomers;
 pub(super) mod protocol_versions;
 pub(super) mod rate_limiter;
@@ -13,6 +14,7 @@ use budget::Budget;
 use contact::Contacts;
 use foreign_clusters::ForeignClusters;
 use key_refusals::KeyRefusals;
+use known_addresses::KnownAddresses;
 use newcomers::Subnets;
 use protocol_versions::ProtocolVersions;
 use rate_limiter::RateLimiter;
@@ -28,6 +30,7 @@ pub(in crate::engine) struct Transport {
     pub(in crate::engine) budget: Budget,
     pub(in crate::engine) versions: ProtocolVersions,
     pub(in crate::engine) contacts: Contacts,
+    pub(in crate::engine) known_addresses: KnownAddresses,
     pub(in crate::engine) subnets: Subnets,
     pub(in crate::engine) foreign_clusters: ForeignClusters,
     key_refusals: KeyRefusals,
@@ -40,6 +43,7 @@ impl Transport {
             budget: Budget::default(),
             versions: ProtocolVersions::new(protocol),
             contacts: Contacts::default(),
+            known_addresses: KnownAddresses::default(),
             subnets: Subnets::default(),
             foreign_clusters: ForeignClusters::default(),
             key_refusals: KeyRefusals::new(now),

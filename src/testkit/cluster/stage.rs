@@ -126,13 +126,14 @@ impl Stage {
         if self.running(name).is_some() {
             return None;
         }
-        let StartPlan { cluster, timing, kinds, labels, balance, roles, runner, stop_grace, handle, .. } = plan;
+        let StartPlan { cluster, timing, founding, kinds, labels, balance, roles, runner, stop_grace, handle, .. } =
+            plan;
         let there = self.places.get(name).map(|place| (place.index, place.wall.clone()));
         let skew_ms = there.as_ref().map_or(0, |(index, _)| self.simulation.hosts[index.0].options.skew_ms);
         // The plan was checked with this name.
         let named = NodeOptions::named(node);
         let keys = handle.keys.borrow().clone();
-        let options = NodeOptions { cluster, keys, timing, kinds, labels, balance, roles, skew_ms, ..named };
+        let options = NodeOptions { cluster, keys, timing, founding, kinds, labels, balance, roles, skew_ms, ..named };
         let (index, wall) = match there {
             Some((index, wall)) => {
                 self.simulation.hosts[index.0].options = options;

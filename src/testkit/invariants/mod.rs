@@ -22,6 +22,7 @@ mod fencing;
 mod final_value;
 mod founding;
 mod join_laws;
+mod kept_rows;
 mod known_is_held;
 mod load_bound;
 mod names;
@@ -93,6 +94,7 @@ pub(crate) fn all() -> Vec<Box<dyn Invariant>> {
         Box::<dots::Dots>::default(),
         Box::new(outranks::Outranks),
         Box::<known_is_held::KnownIsHeld>::default(),
+        Box::new(kept_rows::KeptRows),
         Box::new(equal_context::EqualContext),
         Box::<no_return::NoReturn>::default(),
         Box::<false_down::FalseDown>::default(),

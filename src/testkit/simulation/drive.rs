@@ -54,6 +54,12 @@ impl Simulation {
                 }
                 host
             }
+            Happening::Lookup { host, generation } => {
+                if self.hosts[host].generation == generation {
+                    self.look_up(host);
+                }
+                host
+            }
             Happening::Call { host, is_alone, input } => {
                 let there = &mut self.hosts[host];
                 if !there.paused {
@@ -159,6 +165,7 @@ impl Simulation {
         }
         self.hosts[index].start_calling(self.now, self.seed);
         self.set_beacon(index);
+        self.start_lookup(index);
         self.drain(index);
     }
 
@@ -272,6 +279,7 @@ impl Simulation {
                 let there = &mut self.hosts[host];
                 let is_alone = status.is_alone();
                 there.pace.set_alone(self.now, is_alone, &mut there.lots);
+                there.lookup.follow(&status);
                 there.publish(status);
                 self.set_beacon(host);
             }

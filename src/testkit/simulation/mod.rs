@@ -14,6 +14,7 @@ mod drive;
 mod faults;
 mod keys;
 mod look;
+mod lookups;
 mod queue;
 mod streams;
 mod tasks;
@@ -73,6 +74,11 @@ pub(super) enum Happening {
         generation: u64,
     },
     Beacon {
+        host: usize,
+        generation: u64,
+    },
+    /// The lookup of this process may have a result.
+    Lookup {
         host: usize,
         generation: u64,
     },
@@ -223,6 +229,24 @@ impl Simulation {
     /// As [`Store::remove`].
     pub fn remove(&mut self, node: NodeIndex, table: &TableName, key: &[u8]) -> Result<(), StoreWriteError> {
         self.write(node, table, key, None)
+    }
+
+    /// Writes a row with an empty value at a node. With a `ttl`, it expires after that time.
+    pub(super) fn put_for(
+        &mut self,
+        node: NodeIndex,
+        table: &TableName,
+        key: &[u8],
+        ttl: Option<Duration>,
+    ) -> Result<(), StoreWriteError> {
+        let now = self.now_at(node);
+        if let Some(recorder) = &mut self.recorder {
+            recorder.step(self.now, now, node.0, || TraceStep::PutFor { table: table.clone(), key: key.to_vec(), ttl });
+        }
+        let store = &self.hosts[node.0].store;
+        store.put_in(now, &store.table(table), key, &[], ttl)?;
+        self.wrote(node);
+        Ok(())
     }
 
     fn write(

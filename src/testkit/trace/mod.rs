@@ -46,6 +46,15 @@ pub enum TraceStep {
     Sample(f64),
     /// The process ended.
     End,
+    /// The application wrote a row with an empty value.
+    PutFor {
+        /// The table.
+        table: TableName,
+        /// The key.
+        key: Vec<u8>,
+        /// The time after which the row expires, if it does.
+        ttl: Option<std::time::Duration>,
+    },
 }
 
 /// One step of a trace.
@@ -106,6 +115,9 @@ impl fmt::Display for TraceEntry {
                     Some(value) => write!(f, "puts {table}/{key} = {}", String::from_utf8_lossy(value)),
                     None => write!(f, "removes {table}/{key}"),
                 }
+            }
+            TraceStep::PutFor { table, key, ttl } => {
+                write!(f, "puts {table}/{} with the ttl {ttl:?}", key.escape_ascii())
             }
             TraceStep::Sample(value) => write!(f, "measures {value}"),
             TraceStep::End => write!(f, "ends"),

@@ -46,6 +46,12 @@ impl Replay {
                     };
                 }
             }
+            TraceStep::PutFor { table, key, ttl } => {
+                if let Some((_, store)) = self.processes.get(&record.host) {
+                    // A write that is refused here was also refused in the recorded run.
+                    let _ = store.put_in(record.now, &store.table(table), key, &[], *ttl);
+                }
+            }
             TraceStep::Sample(value) => {
                 if let Some((engine, _)) = self.processes.get_mut(&record.host) {
                     let gauge = self.gauges.entry(record.host).or_insert_with(|| gauge(engine));

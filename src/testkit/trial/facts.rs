@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::plan::Plan;
 use super::settled::{Component, SettledPair};
 use crate::roles::RoleSpec;
+use crate::store::TableName;
 use crate::testkit::NodeIndex;
 
 /// Time after which all nodes of a component know a requested role.
@@ -61,6 +62,9 @@ pub(crate) struct Facts {
     pub(crate) islands: bool,
     /// Nodes that founded their own cluster since the last look of the invariants, and when.
     pub(crate) founded: Vec<(NodeIndex, Duration)>,
+    /// The keys of rows that nothing replaces and that no operation may lose, and their table.
+    pub(crate) kept: Vec<String>,
+    pub(crate) kept_table: TableName,
     /// When each node was last paused.
     pub(crate) stood_still: BTreeMap<NodeIndex, Duration>,
     /// When a rule last applied between two nodes, or one of them was paused.
@@ -89,6 +93,8 @@ impl Facts {
             processes: 0,
             islands: false,
             founded: Vec::new(),
+            kept: Vec::new(),
+            kept_table: TableName::new("kept").expect("a table may have this name"),
             stood_still: BTreeMap::new(),
             hindered: BTreeMap::new(),
         }

@@ -112,7 +112,7 @@ impl Course {
         self.simulation.alive().into_iter().filter(|node| !self.facts.leaving.contains(node)).collect()
     }
 
-    fn dead(&self) -> Vec<NodeIndex> {
+    pub(super) fn dead(&self) -> Vec<NodeIndex> {
         self.simulation.nodes().into_iter().filter(|node| self.simulation.engine(*node).is_none()).collect()
     }
 
@@ -143,6 +143,11 @@ impl Course {
     fn end_one(&mut self, action: Action) {
         let alive = self.simulation.alive();
         let Some(node) = self.pick(&alive).filter(|_| alive.len() > 1) else { return };
+        self.end(node, action);
+    }
+
+    /// Ends a process by [`Action::Kill`] or [`Action::Unplug`].
+    pub(super) fn end(&mut self, node: NodeIndex, action: Action) {
         if action == Action::Kill {
             self.simulation.kill(node);
         } else {
@@ -219,6 +224,10 @@ impl Course {
     fn leave_one(&mut self) {
         let staying = self.staying();
         let Some(node) = self.pick(&staying).filter(|_| staying.len() > 1) else { return };
+        self.ask_to_leave(node);
+    }
+
+    pub(super) fn ask_to_leave(&mut self, node: NodeIndex) {
         self.say(format_args!("{node:?} is asked to leave"));
         let (since, replies) = (self.simulation.elapsed(), self.simulation.replies(node).len());
         self.facts.leaving.push(node);

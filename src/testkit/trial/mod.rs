@@ -13,6 +13,7 @@
 mod canary;
 mod carriers;
 mod components;
+mod deployment;
 pub(super) mod facts;
 mod forgeries;
 mod harm;
@@ -33,6 +34,7 @@ pub use violation::Violation;
 
 use self::carriers::Carriers;
 use self::components::Memory;
+use self::deployment::Deployment;
 use self::facts::Facts;
 use self::harm::Harm;
 use self::palette::Palette;
@@ -183,6 +185,8 @@ struct Course {
     carriers: Carriers,
     keys: Option<keys::TrialKeys>,
     memory: Memory,
+    /// The set-up of the plan `Deploy`.
+    deployment: Option<Deployment>,
     invariants: Vec<Box<dyn Invariant>>,
     /// The replica id and the digest of each node at its last change.
     held: BTreeMap<NodeIndex, (u64, Digest)>,
@@ -206,7 +210,9 @@ impl Course {
         let keys = keys::TrialKeys::draw(trial.seed, profile.plan).inspect(|_| simulation.tap());
         let table = TableName::new("lot").expect("a table may have this name");
         let palette = Palette::draw(trial.seed);
-        let mut facts = Facts::new(profile.plan, trial.nodes, profile.skew_ms as u64);
+        let mut deployment = (profile.plan == Plan::Deploy).then(|| Deployment::draw(&simulation, trial.nodes));
+        let wrong_clock_ms = if deployment.is_some() { deployment::WRONG_CLOCK_MS } else { 0 };
+        let mut facts = Facts::new(profile.plan, trial.nodes, wrong_clock_ms.max(profile.skew_ms as u64));
         facts.stop_grace = palette.stop_grace();
         let mut course = Self {
             simulation,
@@ -217,6 +223,7 @@ impl Course {
             carriers: Carriers::new(trial.seed, profile.plan != Plan::Lossy),
             keys,
             memory: Memory::default(),
+            deployment: None,
             palette,
             invariants: invariants::all(),
             held: BTreeMap::new(),
@@ -228,7 +235,12 @@ impl Course {
         };
         #[cfg(feature = "sabotage")]
         course.invariants.retain(|invariant| trial.judge.as_ref().is_none_or(|judge| judge == invariant.name()));
-        let nodes: Vec<NodeIndex> = (0..trial.nodes).map(|_| course.add_node()).collect();
+        let add = |index| match &mut deployment {
+            Some(deployment) => course.add_node_with(|options| deployment.with_lookup(NodeIndex(index), options)),
+            None => course.add_node(),
+        };
+        let nodes: Vec<NodeIndex> = (0..trial.nodes).map(add).collect();
+        course.deployment = deployment;
         if course.profile.plan == Plan::Islands {
             let (one, other) = nodes.split_at(course.rng.between(1, nodes.len() - 1));
             course.hurt_by(&format!("islands {one:?} | {other:?}"), NetworkRule::cut().between(one, other), true);
@@ -237,6 +249,10 @@ impl Course {
     }
 
     fn add_node(&mut self) -> NodeIndex {
+        self.add_node_with(|options| options)
+    }
+
+    fn add_node_with(&mut self, change: impl FnOnce(NodeOptions) -> NodeOptions) -> NodeIndex {
         let spread = i64::try_from(self.profile.skew_ms).unwrap_or_default();
         let skew = i64::try_from(self.rng.below(2 * self.profile.skew_ms + 1)).unwrap_or_default() - spread;
         let name = format!("n{:02}", self.simulation.nodes().len());
@@ -250,13 +266,16 @@ impl Course {
         let now = self.simulation.elapsed();
         self.palette.roles.iter().for_each(|role| self.facts.asked(role, now));
         let options = self.with_keys(options);
-        self.simulation.add(options)
+        self.simulation.add(change(options))
     }
 
     /// Injects faults, ends them, and checks that the cluster heals.
     fn run(&mut self) -> Result<TrialReport, BrokenInvariant> {
         self.log.note(self.simulation.elapsed(), format_args!("{:?} {:?}", self.profile, self.palette));
-        while self.simulation.elapsed() < self.profile.hurt {
+        if let Some(deployment) = self.deployment.take() {
+            self.deployment = Some(self.deploy(deployment)?);
+        }
+        while self.deployment.is_none() && self.simulation.elapsed() < self.profile.hurt {
             let pause = Duration::from_millis(self.rng.between(1, self.profile.most_pause_ms) as u64);
             self.pass(pause)?;
             self.note_leavers()?;

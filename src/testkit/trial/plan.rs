@@ -20,11 +20,19 @@ pub enum Plan {
     Lossy,
     /// The nodes start as two islands, which write independently before they meet. Members are evicted as in `Evicted`.
     Islands,
+    /// No faults but a little loss. An operator restarts and replaces the nodes by the manual, without broadcast. Lookups
+    /// are slow, fail or lead in one direction only, and the clock of one host may be wrong by an hour.
+    Deploy,
 }
 
 impl Plan {
-    /// All plans.
+    /// All plans that inject faults. [`Plan::all`] has the others too.
     pub const ALL: [Self; 5] = [Self::Hurt, Self::Evicted, Self::Skewed, Self::Lossy, Self::Islands];
+
+    /// All plans.
+    pub fn all() -> impl Iterator<Item = Self> {
+        Self::ALL.into_iter().chain([Self::Deploy])
+    }
 
     /// The name, as the example `simulate` accepts it.
     pub fn name(self) -> &'static str {
@@ -34,12 +42,14 @@ impl Plan {
             Self::Skewed => "skewed",
             Self::Lossy => "lossy",
             Self::Islands => "islands",
+            Self::Deploy => "deploy",
         }
     }
 
     pub(super) fn draw(rng: &mut Rng) -> Self {
         match rng.below(100) {
-            0..45 => Self::Hurt,
+            0..35 => Self::Hurt,
+            35..45 => Self::Deploy,
             45..60 => Self::Evicted,
             60..75 => Self::Skewed,
             75..90 => Self::Lossy,
@@ -205,7 +215,7 @@ impl Plan {
                     | Action::SetClock
             ),
             Self::Skewed => true,
-            Self::Hurt | Self::Evicted | Self::Islands => action != Action::SetClock,
+            Self::Hurt | Self::Evicted | Self::Islands | Self::Deploy => action != Action::SetClock,
         }
     }
 }

@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn every_plan_heals_and_repeats() {
-    for plan in Plan::ALL {
+    for plan in Plan::all() {
         let trial = Trial::new(1).nodes(4).plan(plan);
         let report = trial.clone().run().unwrap_or_else(|violation| panic!("{}", violation.story()));
         assert_eq!(report.plan, plan);

@@ -11,6 +11,7 @@ const ORDER: &[&str] = &[
     "timers",
     "backoff",
     "coalescer",
+    "founding",
     "context",
     "members",
     "transport",

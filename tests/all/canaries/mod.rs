@@ -60,6 +60,7 @@ const fn canary(rule: Rule, workload: Workload, says: &'static str) -> Canary {
 }
 
 const ISLANDS: Workload = Workload::Story(stories::islands);
+const DEPLOY: Workload = Workload::Engines(Plan::Deploy);
 
 const CANARIES: &[Canary] = &[
     canary(Rule::ChunkContext, Workload::Map(0), "came back"),
@@ -70,6 +71,9 @@ const CANARIES: &[Canary] = &[
     // A node that notices it takes a new id.
     Canary { with: &[Rule::SharedIdKept], ..canary(Rule::ReuseId, Workload::Engines(Plan::Hurt), "heals") },
     canary(Rule::SharedIdKept, Workload::Story(forged), "for good"),
+    // Each of these two rules saves the rows that an error in the other would lose.
+    Canary { with: &[Rule::LastHolderGoes], ..canary(Rule::HastyFounding, DEPLOY, "no node holds") },
+    Canary { with: &[Rule::HastyFounding], ..canary(Rule::LastHolderGoes, DEPLOY, "no node holds") },
     canary(Rule::WindowBeforeTag, Workload::Story(keys::forged_counter), "refused genuine datagrams"),
     canary(Rule::IntroductionUnasked, Workload::Story(keys::moved_introduction), "for another process"),
     canary(Rule::CounterRepeats, Workload::Engines(Plan::Lossy), "with a counter that it had used"),
@@ -223,6 +227,7 @@ const JUDGES: &[(&str, &[Rule], Plan)] = &[
     ("keys keep forged, replayed and plain datagrams out", &[Rule::CounterRepeats], Plan::Lossy),
     ("a write outranks what its author knew", &[Rule::OwnStampPut], Plan::Skewed),
     ("a write that is known is held, outranked or removed", &[Rule::ReuseId, Rule::SharedIdKept], Plan::Hurt),
+    ("safe operations lose no row", &[Rule::HastyFounding, Rule::LastHolderGoes], Plan::Deploy),
     ("equal contexts mean equal rows", &[Rule::AgeGc], Plan::Skewed),
     ("what was removed stays away", &[Rule::AgeGc], Plan::Hurt),
     ("members that can reach each other do not take each other for dead", &[Rule::HearsayTaken], Plan::Hurt),
@@ -294,7 +299,7 @@ fn matrix_by_hand() {
     for rule in Rule::ALL.iter().filter(|rule| named.is_empty() || named.contains(rule)) {
         let _guard = break_rules(&[*rule]);
         let mut found = BTreeMap::new();
-        for plan in Plan::ALL {
+        for plan in Plan::all() {
             for seed in 0..seeds {
                 let nodes = 3 + usize::try_from(seed % 4).unwrap();
                 let trial = Trial::new(seed).nodes(nodes).plan(plan);

@@ -59,6 +59,21 @@ async fn all_in_view(nodes: &[&Cluster]) {
     }
 }
 
+/// The role binding of the service account was deleted before a rollout.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pod_that_may_not_list_its_service_does_not_become_ready() {
+    let server = Server::start("no-binding").await;
+    server.put("endpointslices", "app-a", slice(&["127.0.0.31"]));
+    let old = pod("k8s-no-binding", &server, 31).await;
+    old.table::<u32, unisono::Lww<u32>>("cars").unwrap().insert(&1, &1).unwrap();
+    server.set_mood(Mood::Refuses(403));
+    let new = pod("k8s-no-binding", &server, 32).await;
+    assert!(old.is_ready() && !new.is_ready());
+    server.set_mood(Mood::Well);
+    new.wait_until(|_| new.is_ready(), TIMEOUT).await.unwrap();
+    assert_eq!(new.table::<u32, unisono::Lww<u32>>("cars").unwrap().len(), 1);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pods_find_each_other_as_soon_as_the_watch_reports_them() {
     let server = Server::start("pods").await;

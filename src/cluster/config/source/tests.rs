@@ -185,3 +185,39 @@ fn a_wrong_variable_is_named_and_an_empty_one_is_unset() {
     let error = Config::default().with_env([("UNISONO_PORT", "tcp://10.96.0.1:4870")]).unwrap_err();
     assert!(error.to_string().contains("enableServiceLinks"), "{error}");
 }
+
+#[test]
+fn settings_have_the_keys_of_a_config_and_their_own() {
+    let text = "port = 21000\n[founding]\nwait = '8s'\nmin_nodes = 3\n[[roles]]\nname = 'gate'\n";
+    let variables =
+        [("UNISONO_NODE", "larry"), ("UNISONO_FOUNDING_JOIN_ONLY", "true"), ("UNISONO_FOUNDING_WAIT", "2s")];
+    let settings = Settings::from_toml_str(text).unwrap().with_env(variables).unwrap();
+    let Settings { config, founding } = &settings;
+    assert_eq!((config.port, config.node.as_deref(), config.roles[0].kind.as_str()), (21_000, Some("larry"), "gate"));
+    assert_eq!((founding.wait.as_secs(), founding.min_nodes, founding.join_only), (2, 3, true));
+    assert_eq!(serde_json::from_str::<Settings>(&serde_json::to_string(&settings).unwrap()).unwrap(), settings);
+    assert!(serde_json::from_str::<Settings>(r#"{"prot": 1}"#).is_err());
+    assert_eq!(Settings::from_toml_str("").unwrap(), Settings::default());
+}
+
+#[test]
+fn the_loaders_of_a_config_name_the_loader_of_a_newer_setting() {
+    let error = Config::from_toml_str("[founding]\njoin_only = true").unwrap_err();
+    assert!(error.field() == "founding" && error.to_string().contains("Settings::from_toml_str"), "{error}");
+    let error = Config::default().with_env([("UNISONO_FOUNDING_MIN_NODES", "3")]).unwrap_err();
+    assert!(error.field() == "UNISONO_FOUNDING_MIN_NODES" && error.to_string().contains("Settings::with_env"));
+}
+
+#[test]
+fn a_wrong_newer_setting_is_named() {
+    for (text, field, says) in [
+        ("port = 1\n[founding]\nmin_node = 3", "min_node", "did you mean `min_nodes`"),
+        ("port = 1\n[founding]\nwait = 'soon'", "wait", "line 3"),
+        ("[foundng]\nwait = 0", "foundng", "did you mean `founding`"),
+        ("founding.min_nodes = 0", "founding.min_nodes", "give it 1 to 4096"),
+        ("founding.wait = '2days'", "founding.wait", "out of bounds"),
+    ] {
+        let error = Settings::from_toml_str(text).and_then(|settings| settings.check()).unwrap_err();
+        assert!(error.field() == field && error.to_string().contains(says), "{error}");
+    }
+}

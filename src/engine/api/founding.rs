@@ -1,0 +1,66 @@
+//! When a node that finds no cluster may found one: the settings, and the progress of its lookups.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+/// When a node that finds no cluster founds one. In a file, this is the table `[founding]`.
+///
+/// A node founds a cluster after all its lookups have answered and their addresses were asked three times. If it has
+/// found no other node by then, it waits until 3 s after its start, so that members of a running cluster can find it.
+/// After an empty answer it waits for all of [`wait`](Self::wait). A node does not wait for any of this if it has no
+/// peers and no strategies, and uses broadcast, the discovery `self` or the cluster port 0.
+///
+/// A node that founds while a lookup is pending or failing is [unconfirmed](crate::Status::unconfirmed).
+///
+/// ```
+/// use unisono::config::FoundingConfig;
+///
+/// let mut founding = FoundingConfig::default();
+/// founding.min_nodes = 3;
+/// let builder = unisono::Cluster::builder().founding(founding);
+/// ```
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct FoundingConfig {
+    /// The time after the start at which all waits for lookups and for members end, 0 to 1 day. Default: 5 s. Raise it
+    /// if lookups take longer. Below 3 s, a seed that restarts may found a second cluster before the members find it.
+    #[serde(with = "crate::time::span")]
+    pub wait: Duration,
+    /// Whether this node never founds a cluster: it is not ready until it has joined one. Default: false.
+    ///
+    /// A node that may found, and starts together with nodes that only join, may take 6 s more (preset `wan`: 40 s).
+    pub join_only: bool,
+    /// This node founds a cluster only when it knows so many new nodes, itself included: 1 to 4,096. Default: 1. It
+    /// joins a running cluster of any size.
+    pub min_nodes: usize,
+    /// Whether an unconfirmed node also confirms itself after 60 s if it is alone. Default: false, so that a rollout
+    /// stops at the first node whose lookups fail.
+    pub confirm_alone: bool,
+}
+
+impl Default for FoundingConfig {
+    fn default() -> Self {
+        Self { wait: Duration::from_secs(5), join_only: false, min_nodes: 1, confirm_alone: false }
+    }
+}
+
+/// How far the lookups of a node have answered. The variant is that of the lookup that is furthest behind.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum LookupProgress {
+    /// A lookup has not answered for all its names yet.
+    Unanswered {
+        /// The name of its strategy.
+        strategy: String,
+        /// Why its last attempt failed. `None` while the first one is pending.
+        error: Option<String>,
+    },
+    /// All lookups have answered, and one of them with no address or with a name that does not exist.
+    Empty {
+        /// The name of its strategy.
+        strategy: String,
+    },
+    /// All lookups have answered with addresses, or there are none.
+    Answered,
+}

@@ -1,0 +1,91 @@
+//! What keeps a node from founding a cluster, and from trusting one that it founded in doubt.
+//!
+//! ```text
+//!   start ─▶ lookups answer ─▶ addresses are tried ─▶ alone: members may find it ─▶ founds, confirmed
+//!     └─ the wait is over before the lookups have answered ─▶ founds, unconfirmed ─▶ `lifecycle/confirmation.rs`
+//! ```
+//!
+//! No answer does not mean that there is no cluster. A node that founds too soon is ready and empty. Its operator then
+//! stops the nodes that hold the rows.
+
+use std::time::Duration;
+
+use crate::engine::{EngineConfig, FoundingConfig, LookupProgress, NotReady};
+use crate::sabotage::{Rule, is_broken};
+use crate::time::Instant;
+
+/// How long a lone node waits to be found. Members look for a departed seed every second, and a datagram may be lost.
+const FOUND_WITHIN: Duration = Duration::from_secs(3);
+
+/// The state that decides whether this node may found a cluster, and whether it is confirmed.
+#[derive(Debug)]
+pub(in crate::engine) struct Founding {
+    config: FoundingConfig,
+    /// `None` if this node does not wait for discovery.
+    lookups: Option<LookupProgress>,
+    /// When this node began to look for a cluster.
+    pub(in crate::engine) since: Instant,
+    /// Whether this node is ready, and there may be an older cluster that it has not found.
+    pub(in crate::engine) is_unconfirmed: bool,
+}
+
+impl Founding {
+    pub(in crate::engine) fn new(now: Instant, config: &EngineConfig) -> Self {
+        let lookups = config.lookups.clone().filter(|_| !is_broken(Rule::HastyFounding));
+        Self { config: config.founding.clone(), lookups, since: now, is_unconfirmed: false }
+    }
+
+    pub(in crate::engine) fn on_lookups(&mut self, progress: LookupProgress) {
+        if let Some(lookups) = &mut self.lookups {
+            *lookups = progress;
+        }
+    }
+
+    /// Whether this node waits for discovery before it founds a cluster.
+    pub(in crate::engine) fn waits_for_discovery(&self) -> bool {
+        self.lookups.is_some()
+    }
+
+    /// The name of a lookup that has not answered, and its last error.
+    pub(in crate::engine) fn unanswered(&self) -> Option<(&String, &Option<String>)> {
+        match self.lookups.as_ref()? {
+            LookupProgress::Unanswered { strategy, error } => Some((strategy, error)),
+            LookupProgress::Empty { .. } | LookupProgress::Answered => None,
+        }
+    }
+
+    /// The name of a lookup whose answer was empty.
+    pub(in crate::engine) fn empty(&self) -> Option<&String> {
+        match self.lookups.as_ref()? {
+            LookupProgress::Empty { strategy } => Some(strategy),
+            LookupProgress::Unanswered { .. } | LookupProgress::Answered => None,
+        }
+    }
+
+    /// [`Self::unanswered`] as the reason for which a caller waits.
+    pub(in crate::engine) fn awaited_lookup(&self) -> Option<NotReady> {
+        self.unanswered().map(|(strategy, error)| NotReady::Lookup { strategy: strategy.clone(), error: error.clone() })
+    }
+
+    /// Whether the time for all waits is over.
+    pub(in crate::engine) fn is_overdue(&self, now: Instant) -> bool {
+        now.since(self.since) >= self.config.wait
+    }
+
+    /// Why this node may not found a cluster now, while it knows this number of other nodes.
+    pub(in crate::engine) fn obstacle(&self, now: Instant, others: usize) -> Option<NotReady> {
+        let is_waiting = self.waits_for_discovery() && !self.is_overdue(now);
+        let may_be_sought = now.since(self.since) < FOUND_WITHIN || self.empty().is_some();
+        if let Some(lookup) = self.awaited_lookup().filter(|_| is_waiting) {
+            Some(lookup)
+        } else if self.config.join_only {
+            Some(NotReady::JoinOnly)
+        } else if others + 1 < self.config.min_nodes {
+            Some(NotReady::TooFewNodes { known: others + 1, needed: self.config.min_nodes })
+        } else if is_waiting && others == 0 && may_be_sought {
+            Some(NotReady::AwaitsMembers { empty_strategy: self.empty().cloned() })
+        } else {
+            None
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! Confirmation of a node that became ready before its lookups had answered.
+//!
+//! ```text
+//!   founds while a lookup has no answer ─┬─▶ unconfirmed ─┬─ pulls from a member that is not unconfirmed ─┬─▶ confirmed
+//!   joins an unconfirmed sponsor ────────┘                ├─ lookups answered, addresses were tried ──────┤
+//!                                                         └─ 60 s among unconfirmed members ──────────────┘
+//! ```
+//!
+//! An unconfirmed node has an owner row that says so. A node without that row counts as confirmed, so nodes of releases
+//! that do not know the row do too.
+
+use std::time::Duration;
+
+use crate::engine::Event;
+use crate::engine::context::Context;
+use crate::engine::members::Members;
+use crate::engine::replication::Replication;
+use crate::engine::roles::RoleManager;
+use crate::engine::table::StreamTable;
+use crate::engine::timers::Timer;
+use crate::engine::transport::Transport;
+use crate::id::ReplicaId;
+use crate::replication::Due;
+use crate::store::{RowKey, owner_key};
+use crate::time::Instant;
+
+/// The name of the owner row, in the table of members.
+const UNCONFIRMED_ROW: &[u8] = b"unconfirmed";
+
+/// How long a group of unconfirmed nodes waits for an older cluster.
+const GROUP_WAIT: Duration = Duration::from_secs(60);
+
+/// The wait of an unconfirmed node.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Confirmation {
+    /// Since when this node is one of a group, or is alone and may confirm itself.
+    waiting_since: Option<Instant>,
+    /// Whether [`Event::Unconfirmed`] was emitted.
+    is_reported: bool,
+}
+
+impl Confirmation {
+    /// Makes this node unconfirmed. Call it before the node declares itself.
+    pub(in crate::engine) fn begin(&mut self, cx: &mut Context, roles: &mut RoleManager) {
+        cx.founding.is_unconfirmed = true;
+        roles.put_own(cx, roles.system.tables.members.clone(), UNCONFIRMED_ROW, &[]);
+        cx.timers.set(Timer::Join, cx.now.instant);
+    }
+
+    /// Confirms this node if it has waited enough, or else takes the next steps towards that.
+    pub(in crate::engine) fn on_timer(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+        streams: &mut StreamTable,
+        roles: &mut RoleManager,
+        replication: &mut Replication,
+    ) {
+        if !cx.founding.is_unconfirmed || cx.is_leaving() {
+            return;
+        }
+        let now = cx.now.instant;
+        let is_trying = transport.keep_trying(cx, members);
+        let has_company = roles.view().any(|member| member != cx.own);
+        let may_wait = has_company || cx.config.founding.confirm_alone;
+        self.waiting_since = may_wait.then(|| self.waiting_since.unwrap_or(now));
+        let has_waited = self.waiting_since.is_some_and(|since| now.since(since) >= GROUP_WAIT);
+        // Any other node, in the roster or not, may hold the rows of an older cluster. Only a pull from it counts then.
+        let may_be_older = |node: &ReplicaId| !is_unconfirmed(cx, roles, *node) && !members.is_second_of_name(*node);
+        let is_settled = cx.founding.unanswered().is_none() && !is_trying && !members.alive.iter().any(may_be_older);
+        let source = members.live().iter().copied().find(|member| roles.in_view(*member) && may_be_older(member));
+        match source {
+            Some(source) => replication.pull_from(cx, members, streams, source, Due::Rosters),
+            None if is_settled || has_waited => return self.confirm(cx, roles),
+            None => {}
+        }
+        if !std::mem::replace(&mut self.is_reported, true) {
+            let (strategy, error) = cx.founding.unanswered().unzip();
+            cx.event(Event::Unconfirmed { strategy: strategy.cloned(), error: error.cloned().flatten() });
+        }
+        cx.timers.set(Timer::Join, now + cx.ping_pause());
+    }
+
+    /// This node has pulled all that a member holds.
+    pub(in crate::engine) fn on_pulled(&mut self, cx: &mut Context, roles: &mut RoleManager, member: ReplicaId) {
+        if cx.founding.is_unconfirmed && !cx.is_leaving() && !is_unconfirmed(cx, roles, member) {
+            self.confirm(cx, roles);
+        }
+    }
+
+    fn confirm(&mut self, cx: &mut Context, roles: &mut RoleManager) {
+        cx.founding.is_unconfirmed = false;
+        let removed = cx.store.remove_own(cx.now, &roles.system.tables.members, UNCONFIRMED_ROW);
+        cx.stats.own_writes_refused += u64::from(removed.is_err());
+        // The roles that were held back are checked again.
+        roles.reread();
+        cx.status.changed();
+        if self.is_reported {
+            cx.event(Event::Confirmed);
+        }
+    }
+}
+
+/// Whether a node says that it is unconfirmed.
+pub(in crate::engine) fn is_unconfirmed(cx: &Context, roles: &RoleManager, node: ReplicaId) -> bool {
+    cx.store.get(&roles.system.tables.members, &RowKey::from(owner_key(node, UNCONFIRMED_ROW))).is_some()
+}

@@ -1,0 +1,192 @@
+//! The plan `Deploy`: an operator restarts and replaces nodes by the manual, without broadcast.
+//!
+//! ```text
+//!   restart   leave ─▶ start ─▶ wait until ready
+//!   replace   start ─▶ wait until ready ─▶ the old node leaves; a node that stays unready leaves instead
+//!   crash     wait until the rows are replicated ─▶ kill ─▶ start ─▶ wait until ready
+//! ```
+//!
+//! Lookups are slow, fail for a while, and may lead in one direction only. One host may have a wrong clock.
+
+use std::time::Duration;
+
+use super::plan::Action;
+use super::{BrokenInvariant, Course};
+use crate::engine::Phase;
+use crate::testkit::lookup::{NamedHosts, SimulatedLookup};
+use crate::testkit::rng::Rng;
+use crate::testkit::{NetworkRule, NodeIndex, NodeOptions, RuleGuard, Simulation, Skew};
+
+/// The error of the wrong clock, in milliseconds. It is longer than [`TTL`].
+pub(super) const WRONG_CLOCK_MS: u64 = 3_600_000;
+
+/// The time to live of the rows that expire.
+const TTL: Duration = Duration::from_secs(1_800);
+
+/// How long the operator waits for a step. A replacement that is not ready by then is taken back.
+const STEP_WITHIN: Duration = Duration::from_secs(25);
+
+/// How often the operator looks.
+const POLL: Duration = Duration::from_millis(20);
+
+/// The maximum number of operations in a trial.
+const MAX_OPERATIONS: usize = 6;
+
+/// Which hosts the lookup of each node names.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Topology {
+    /// The first host, also on that host.
+    Seed,
+    /// The host before it. The first host has no lookup.
+    Chain,
+    /// All other hosts with a process.
+    Service,
+}
+
+/// The set-up of a deployment.
+#[derive(Debug)]
+pub(super) struct Deployment {
+    rng: Rng,
+    topology: Topology,
+    /// The percentage of processes whose lookup is slow or fails.
+    troubled_percent: usize,
+    /// The host whose clock is wrong at the next start there, and its error.
+    wrong_clock: Option<(NodeIndex, Skew)>,
+    _no_broadcast: RuleGuard,
+}
+
+impl Deployment {
+    pub(super) fn draw(simulation: &Simulation, nodes: usize) -> Self {
+        let mut rng = Rng::new(simulation.seed() ^ 0x6465_706c_6f79);
+        let error = WRONG_CLOCK_MS.cast_signed() * rng.pick(&[1, -1]);
+        // Of two clocks, no node can tell which one is wrong.
+        let wrong_clock = Some((NodeIndex(rng.below(nodes)), Skew::from_millis(error))).filter(|_| nodes > 2);
+        Self {
+            topology: *rng.pick(&[Topology::Seed, Topology::Chain, Topology::Service]),
+            troubled_percent: *rng.pick(&[0, 30, 100]),
+            wrong_clock: wrong_clock.filter(|_| rng.percent(50)),
+            rng,
+            _no_broadcast: simulation.network().add(NetworkRule::no_broadcast()),
+        }
+    }
+
+    /// The options of a host, with the lookup of its next process.
+    pub(super) fn with_lookup(&mut self, node: NodeIndex, options: NodeOptions) -> NodeOptions {
+        let names = match (self.topology, node.0.checked_sub(1)) {
+            (Topology::Seed, _) => NamedHosts::Peer(0),
+            (Topology::Chain, before) => before.map_or(NamedHosts::Nothing, NamedHosts::Peer),
+            (Topology::Service, _) => NamedHosts::Running,
+        };
+        let (delay_ms, fails_ms) = (*self.rng.pick(&[1, 600, 2_000, 7_000]), *self.rng.pick(&[0, 0, 1_500, 8_000]));
+        let (delay_ms, fails_ms) = if self.rng.percent(self.troubled_percent) { (delay_ms, fails_ms) } else { (1, 0) };
+        let (delay, fails_for) = (Duration::from_millis(delay_ms), Duration::from_millis(fails_ms));
+        NodeOptions { lookup: Some(SimulatedLookup { names, delay, fails_for }), ..options }
+    }
+}
+
+impl Course {
+    /// Takes the place of the faults in other plans.
+    pub(super) fn deploy(&mut self, mut deployment: Deployment) -> Result<Deployment, BrokenInvariant> {
+        self.log.note(self.simulation.elapsed(), format_args!("{deployment:?}"));
+        let nodes = self.simulation.nodes();
+        self.await_step("the cluster forms", |course| {
+            nodes.iter().all(|node| course.is_ready(*node) && course.simulation.view(*node).len() == nodes.len())
+        })?;
+        if deployment.rng.percent(50) {
+            self.hurt_by("loss", NetworkRule::loss(0.01), false);
+        }
+        let first = deployment.rng.below(nodes.len());
+        for turn in 0..deployment.rng.between(2, MAX_OPERATIONS) {
+            let running = self.simulation.alive();
+            let node = running[(first + turn) % running.len()];
+            self.write_kept(node);
+            self.act(Action::Put)?;
+            match deployment.rng.below(4) {
+                0 if deployment.topology == Topology::Service => self.replace(&mut deployment, node)?,
+                1 => {
+                    self.await_step("the rows are replicated", Self::all_hold_kept)?;
+                    self.end(node, Action::Kill);
+                    self.start_again(&mut deployment, node)?;
+                }
+                _ => {
+                    self.drain(node)?;
+                    self.start_again(&mut deployment, node)?;
+                }
+            }
+        }
+        // Hosts that were given up start again at the end.
+        for node in self.dead() {
+            if let Some(lookup) = &mut self.simulation.hosts[node.0].options.lookup {
+                (lookup.delay, lookup.fails_for) = Default::default();
+            }
+        }
+        Ok(deployment)
+    }
+
+    fn start_again(&mut self, deployment: &mut Deployment, node: NodeIndex) -> Result<(), BrokenInvariant> {
+        self.simulation.reconfigure(node, |options| deployment.with_lookup(node, options));
+        if let Some((_, skew)) = deployment.wrong_clock.filter(|(host, _)| *host == node) {
+            self.simulation.set_skew(node, skew);
+        }
+        self.log.note(self.simulation.elapsed(), format_args!("{node:?} starts again"));
+        self.facts.changes += 1;
+        self.facts.processes += 1;
+        self.simulation.restart(node);
+        self.await_step("a restarted node becomes ready", |course| course.is_ready(node))?;
+        self.write_kept(node);
+        Ok(())
+    }
+
+    fn replace(&mut self, deployment: &mut Deployment, old: NodeIndex) -> Result<(), BrokenInvariant> {
+        let next = NodeIndex(self.simulation.nodes().len());
+        let never_answers = deployment.rng.percent(25);
+        let new = self.add_node_with(|options| {
+            let mut options = deployment.with_lookup(next, options);
+            options.lookup.iter_mut().filter(|_| never_answers).for_each(|lookup| lookup.fails_for = Duration::MAX);
+            options
+        });
+        self.log.note(self.simulation.elapsed(), format_args!("{new:?} is to replace {old:?}"));
+        let is_ready = self.wait_for(|course| course.is_ready(new))?;
+        self.drain(if is_ready { old } else { new })
+    }
+
+    fn drain(&mut self, node: NodeIndex) -> Result<(), BrokenInvariant> {
+        self.ask_to_leave(node);
+        self.await_step("a node that was asked to leave leaves", |course| course.simulation.engine(node).is_none())?;
+        self.note_leavers()
+    }
+
+    /// Writes two rows that nothing replaces. One of them expires.
+    fn write_kept(&mut self, node: NodeIndex) {
+        for ttl in [None, Some(TTL)] {
+            let key = format!("{} of {node:?}, ttl {ttl:?}", self.facts.kept.len());
+            if self.simulation.put_for(node, &self.facts.kept_table, key.as_bytes(), ttl).is_ok() {
+                self.facts.kept.push(key);
+            }
+        }
+    }
+
+    fn all_hold_kept(&self) -> bool {
+        let rows = |node| self.simulation.store(node).table(&self.facts.kept_table).len();
+        self.simulation.alive().into_iter().all(|node| rows(node) == self.facts.kept.len())
+    }
+
+    /// The answer of the readiness probe.
+    fn is_ready(&self, node: NodeIndex) -> bool {
+        let status = self.simulation.status(node);
+        status.is_some_and(|status| matches!(status.phase, Phase::Standalone | Phase::Clustered) && !status.unconfirmed)
+    }
+
+    fn await_step(&mut self, step: &'static str, is_done: impl Fn(&Self) -> bool) -> Result<(), BrokenInvariant> {
+        if self.wait_for(is_done)? { Ok(()) } else { Err((step, format!("not within {STEP_WITHIN:?}"))) }
+    }
+
+    /// Returns whether the condition came true in time.
+    fn wait_for(&mut self, condition: impl Fn(&Self) -> bool) -> Result<bool, BrokenInvariant> {
+        let until = self.simulation.elapsed() + STEP_WITHIN;
+        while !condition(self) && self.simulation.elapsed() < until {
+            self.pass(POLL)?;
+        }
+        Ok(condition(self))
+    }
+}
