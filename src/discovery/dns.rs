@@ -11,7 +11,7 @@ use hickory_resolver::proto::rr::RData;
 
 use super::static_list::gather;
 use super::target::NoPort;
-use super::{AddressRecords, Lookup, LookupResult, StrategyContext};
+use super::{AddressRecords, Lookup, LookupAnswer, LookupError, LookupResult, StrategyContext};
 
 /// Default timeout of a name server.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -128,6 +128,21 @@ fn error(name: &str, records: &'static str, why: &NetError) -> DnsError {
     }
 }
 
+/// What an error says about a name: that it has no address, or nothing.
+fn answer_of(error: &LookupError) -> LookupAnswer {
+    match error.downcast_ref() {
+        Some(DnsError::NoName { .. } | DnsError::NoRecords { .. }) => LookupAnswer::Empty,
+        _ => LookupAnswer::Failing(error.to_string()),
+    }
+}
+
+/// Notes what an error says about the name of a lookup, and returns the error.
+fn noted(error: DnsError, context: &StrategyContext) -> LookupError {
+    let error = error.into();
+    context.note_name(answer_of(&error));
+    error
+}
+
 async fn addresses(resolver: &TokioResolver, name: &str) -> Result<Vec<IpAddr>, DnsError> {
     let found = resolver.lookup_ip(name).await.map_err(|why| error(name, "A or AAAA", &why))?;
     Ok(found.iter().collect())
@@ -194,7 +209,7 @@ impl Lookup for Dns {
         Box::pin(async move {
             let port = self.port.or(context.port()).ok_or_else(|| NoPort { host: self.name.clone() })?;
             let resolver = self.server.resolver(self.records)?;
-            let found = addresses(&resolver, &self.name).await?;
+            let found = addresses(&resolver, &self.name).await.map_err(|why| noted(why, context))?;
             Ok(found.into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
         })
     }
@@ -209,7 +224,7 @@ impl Lookup for Srv {
         Box::pin(async move {
             let resolver = self.server.resolver(AddressRecords::Both)?;
             let listed = resolver.srv_lookup(self.name.as_str()).await;
-            let listed = listed.map_err(|why| error(&self.name, "SRV", &why))?;
+            let listed = listed.map_err(|why| noted(error(&self.name, "SRV", &why), context))?;
             let hosts = listed.answers().iter().filter_map(|record| match &record.data {
                 RData::SRV(srv) => Some((srv.target.to_utf8(), srv.port)),
                 _ => None,
@@ -221,7 +236,7 @@ impl Lookup for Srv {
                     Ok(ips.into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
                 }
             });
-            gather(lookups.collect::<Vec<_>>().into_iter(), context).await
+            gather(lookups.collect(), answer_of, context).await
         })
     }
 }

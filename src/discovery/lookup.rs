@@ -16,7 +16,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::seeds::Seeds;
-use super::target::answer_of;
 use super::{LookupAnswer, Strategy, StrategyContext, StrategyRun};
 
 /// Why a lookup failed, in words that say what to do about it.
@@ -248,7 +247,10 @@ async fn keep_looking(lookup: &impl Lookup, context: StrategyContext) {
                 context.looked(began.elapsed(), Ok(&found));
             }
             Err(why) => {
-                answer = answer.min(answer_of(&why));
+                // A lookup of names has noted itself whether the error is an answer.
+                if answer == LookupAnswer::Complete {
+                    answer = LookupAnswer::Failing(why.to_string());
+                }
                 failures = failures.saturating_add(1);
                 context.looked(began.elapsed(), Err(why.to_string()));
             }
@@ -296,7 +298,11 @@ impl LookupLoop<'_> {
     async fn look_up(&mut self, lookup: &impl Lookup) -> Result<Vec<SocketAddr>, LookupError> {
         let timeout = lookup.timeout();
         let answer = self.seek_seeds_during(tokio::time::timeout(timeout, lookup.look_up(self.context))).await;
-        answer.unwrap_or_else(|_| Err(format!("no answer within {timeout:?}").into()))
+        answer.unwrap_or_else(|_| {
+            let why = format!("no answer within {timeout:?}");
+            self.context.note_name(LookupAnswer::Failing(why.clone()));
+            Err(why.into())
+        })
     }
 
     /// Takes a new answer. Returns the addresses of other nodes in it.

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::lookup::{AT_ONCE, WHILE_ALONE};
 use super::target::answer_of;
-use super::{Lookup, LookupError, LookupResult, StrategyContext, Target};
+use super::{Lookup, LookupAnswer, LookupError, LookupResult, StrategyContext, Target};
 
 /// How long the addresses of one name wait for the other names of their lookup.
 const SLOW_NAME: Duration = Duration::from_millis(5);
@@ -62,15 +62,17 @@ impl Lookup for StaticList {
 /// The addresses of all targets. A target that cannot be resolved is an error only if no address was found.
 pub(super) async fn resolve_all(targets: &[Target], context: &StrategyContext) -> Result<Vec<SocketAddr>, LookupError> {
     let port = context.port();
-    gather(targets.iter().cloned().map(|target| async move { target.resolve(port).await }), context).await
+    let names = targets.iter().cloned().map(|target| async move { target.resolve(port).await });
+    gather(names.collect(), answer_of, context).await
 }
 
 /// Resolves several names at once. While some of them are slow, the addresses of the others are reported every second.
+/// `answer_of` says what the error for one name means.
 pub(super) async fn gather(
-    names: impl Iterator<Item = impl Future<Output = Result<Vec<SocketAddr>, LookupError>> + Send + 'static>,
+    mut lookups: JoinSet<Result<Vec<SocketAddr>, LookupError>>,
+    answer_of: fn(&LookupError) -> LookupAnswer,
     context: &StrategyContext,
 ) -> Result<Vec<SocketAddr>, LookupError> {
-    let mut lookups: JoinSet<_> = names.collect();
     let (mut found, mut error) = (Vec::new(), None);
     let mut report_at = Instant::now();
     loop {
@@ -82,7 +84,7 @@ pub(super) async fn gather(
                     report_at = Instant::now() + SLOW_NAME;
                 }
                 Some(Err(why)) => {
-                    context.notes.note_name(context.page, answer_of(&why));
+                    context.note_name(answer_of(&why));
                     error = Some(why);
                 }
                 None => return error.filter(|_| found.is_empty()).map_or(Ok(found), Err),
@@ -149,7 +151,10 @@ mod tests {
         let context = StrategyContext::new(SocketAddr::from(([127, 0, 0, 1], 1)), sender, watch::channel(true).1);
         let resolve =
             move |is_silent| async move { if is_silent { std::future::pending().await } else { Ok(vec![live]) } };
-        let run = tokio::spawn(async move { gather([true, false].into_iter().map(resolve), &context).await });
+        let run =
+            tokio::spawn(
+                async move { gather([true, false].into_iter().map(resolve).collect(), answer_of, &context).await },
+            );
         let started = Instant::now();
         for after in [SLOW_NAME, SLOW_NAME + WHILE_ALONE] {
             assert_eq!((found.recv().await, started.elapsed()), (Some(live), after));

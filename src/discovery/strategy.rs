@@ -136,6 +136,11 @@ impl StrategyContext {
         context
     }
 
+    /// Notes the result for one name of the lookup that is under way.
+    pub(super) fn note_name(&self, answer: LookupAnswer) {
+        self.notes.note_name(self.page, answer);
+    }
+
     /// Signals that the notes have all strategies that run now.
     pub(crate) fn strategies_begun(&self) {
         self.notes.answered().notify_one();

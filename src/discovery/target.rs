@@ -73,10 +73,6 @@ const NO_SUCH_NAME_CODES: [i32; 2] = [11_001, 11_004];
 
 /// What an error says about a name: that it has no address, or nothing.
 pub(super) fn answer_of(error: &LookupError) -> LookupAnswer {
-    #[cfg(feature = "dns")]
-    if let Some(super::DnsError::NoName { .. } | super::DnsError::NoRecords { .. }) = error.downcast_ref() {
-        return LookupAnswer::Empty;
-    }
     let has_no_address = error.downcast_ref().is_some_and(|Unresolved { why, .. }| {
         why.raw_os_error().is_some_and(|code| NO_SUCH_NAME_CODES.contains(&code))
             || NO_SUCH_NAME.iter().any(|text| why.to_string().contains(text))

@@ -13,7 +13,7 @@ use crate::engine::Tally;
 use crate::engine::coalescer::Coalescer;
 use crate::engine::config::EngineConfig;
 use crate::engine::event::Event;
-use crate::engine::founding::Founding;
+use crate::engine::founding::FoundingState;
 use crate::engine::input::{RequestId, StreamId};
 use crate::engine::output::{Output, Reply};
 use crate::engine::stats::EngineStats;
@@ -46,7 +46,7 @@ pub(in crate::engine) struct Context {
     pub(in crate::engine) tally: Tally,
     pub(in crate::engine) status: Published,
     pub(in crate::engine) coalescer: Coalescer,
-    pub(in crate::engine) founding: Founding,
+    pub(in crate::engine) founding: FoundingState,
     pub(in crate::engine) departure: Departure,
 }
 
@@ -76,7 +76,7 @@ impl Context {
             tally: Tally::default(),
             status: Published::default(),
             coalescer: Coalescer::new(),
-            founding: Founding::new(now.instant, &config),
+            founding: FoundingState::new(now.instant, &config),
             departure: Departure::None,
             config,
             store,

@@ -19,7 +19,7 @@ const FOUND_WITHIN: Duration = Duration::from_secs(3);
 
 /// The state that decides whether this node may found a cluster, and whether it is confirmed.
 #[derive(Debug)]
-pub(in crate::engine) struct Founding {
+pub(in crate::engine) struct FoundingState {
     config: FoundingConfig,
     /// `None` if this node does not wait for discovery.
     lookups: Option<LookupProgress>,
@@ -29,7 +29,7 @@ pub(in crate::engine) struct Founding {
     pub(in crate::engine) is_unconfirmed: bool,
 }
 
-impl Founding {
+impl FoundingState {
     pub(in crate::engine) fn new(now: Instant, config: &EngineConfig) -> Self {
         let lookups = config.lookups.clone().filter(|_| !is_broken(Rule::HastyFounding));
         Self { config: config.founding.clone(), lookups, since: now, is_unconfirmed: false }

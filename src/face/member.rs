@@ -31,7 +31,7 @@
 //! - **Dropping the last [`Cluster`] handle stops the node without a goodbye**, like a crash. Call [`Cluster::leave`]
 //!   at the end of the process, and also on SIGTERM. It moves the roles and hands over the rows.
 //! - **[`Cluster::wait_ready`] speaks of this node only.** The others learn of it some milliseconds later. Where all
-//!   nodes must know it, wait for [`Cluster::converged`].
+//!   nodes must know it, wait for [`Cluster::converged`]. Before you stop another node, wait for [`Cluster::is_ready`].
 //! - **A killed process is noticed within milliseconds, a silent host later**: after about two seconds in one data
 //!   centre. [`Preset`] chooses the timers for a kind of network, [`TimingConfig`] sets single ones.
 //! - **A cluster of 18 or more nodes slows down under overload.** While several members answer late, a node lengthens
@@ -50,6 +50,10 @@
 //! Give each node the address of one other node with its port, as in `10.20.0.5:4871` ([`Config::peers`]), or a
 //! strategy from [`discovery`]: a file, DNS, Kubernetes or a function of yours. A lookup that fails disconnects no
 //! member. [`Cluster::discovery`] shows the result of each strategy.
+//!
+//! With peers or strategies, the first node takes 3 to 5 seconds to become ready: it must be sure that no cluster runs.
+//! If a lookup still fails then, the node is [unconfirmed](Status::unconfirmed). [`FoundingConfig`] has the rules, and
+//! the settings for strict deployments.
 
 #[cfg(doc)]
 use crate::{cluster::*, discovery, engine::*, id::*, roles::*, signals::*, typed::*};

@@ -71,7 +71,8 @@ pub struct TimingConfig {
     /// How many datagrams carry one piece of news: 10, 10 or 15. About three times log2(members).
     pub transmissions: Option<u8>,
     /// Minimum time that a new node looks for a cluster before it founds its own: 150 ms, 150 ms or 1 s. The time is
-    /// drawn between this and `alone_after_most`, so that one of several nodes started at once is first.
+    /// drawn between this and `alone_after_most`, so that one of several nodes started at once is first. A node with
+    /// peers or strategies [waits longer](crate::config::FoundingConfig), and asks an address again after this time.
     #[serde(with = "crate::time::span::option")]
     pub alone_after_least: Option<Duration>,
     /// Maximum of that time: 300 ms, 300 ms or 2 s.

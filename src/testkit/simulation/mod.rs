@@ -345,4 +345,6 @@ impl Simulation {
 }
 
 #[cfg(test)]
+mod founding_tests;
+#[cfg(test)]
 mod tests;

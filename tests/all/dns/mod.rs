@@ -38,6 +38,20 @@ fn addresses(texts: &[&str]) -> Vec<SocketAddr> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_name_that_does_not_exist_is_an_answer_and_a_silent_server_is_none() {
+    let Some(server) = Server::named("founding", "") else { return };
+    awake(&server).await;
+    let silent = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+    let is_ready = async |server| {
+        let lookup = Dns::new("app.example").server(server).port(7);
+        let cluster = Cluster::builder().name("dns-founding").port(0).discovery(lookup).start().await.unwrap();
+        cluster.wait_ready(TIMEOUT).await.unwrap();
+        cluster.is_ready()
+    };
+    assert_eq!(tokio::join!(is_ready(server.address), is_ready(silent.local_addr().unwrap())), (true, false));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_record_type_is_found_and_each_failure_has_its_own_error() {
     let mut records = "app A 10.0.0.1\napp A 10.0.0.2\napp AAAA fd00::1\nsix AAAA fd00::6\n\
                        _peers._udp SRV 0 0 4871 one\n_peers._udp SRV 0 0 4872 two\n_peers._udp SRV 0 0 4873 gone\n\
