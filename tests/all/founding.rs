@@ -83,9 +83,9 @@ async fn obstacle(cluster: &Cluster) -> NotReady {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolling_restart_with_one_seed_keeps_all_rows() {
-    let node = |number| node("rolling", number).peer(address(172));
-    let mut nodes = vec![car_park(node(172)).await, ready(node(173)).await, ready(node(174)).await];
-    for (at, number) in (172..=174).enumerate() {
+    let node = |number| node("rolling", number).peer(address(200));
+    let mut nodes = vec![car_park(node(200)).await, ready(node(201)).await, ready(node(202)).await];
+    for (at, number) in (200..=202).enumerate() {
         assert!(nodes[at].leave().await.unwrap().is_empty());
         nodes[at] = ready(node(number)).await;
         assert_eq!(cars(&nodes[at]).len(), CARS, "n{number} has founded a cluster");
@@ -94,15 +94,15 @@ async fn a_rolling_restart_with_one_seed_keeps_all_rows() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_newcomer_waits_for_a_slow_lookup() {
-    let old = car_park(node("slow", 175).founding(hasty())).await;
+    let old = car_park(node("slow", 203).founding(hasty())).await;
     let answer = Arc::new(tokio::sync::Semaphore::new(0));
     let awaited = Arc::clone(&answer);
     let slow = move || {
         let awaited = Arc::clone(&awaited);
-        async move { awaited.acquire().await.map(|_| vec![address(175)]) }
+        async move { awaited.acquire().await.map(|_| vec![address(203)]) }
     };
     let patient = founding(|founding| founding.wait = TIMEOUT);
-    let new = node("slow", 176).founding(patient).discovery(ask("dns", slow)).start().await.unwrap();
+    let new = node("slow", 204).founding(patient).discovery(ask("dns", slow)).start().await.unwrap();
     assert_eq!(obstacle(&new).await, NotReady::Lookup { strategy: "dns".to_owned(), error: None });
     answer.add_permits(1);
     new.wait_ready(TIMEOUT).await.unwrap();
@@ -112,10 +112,10 @@ async fn a_newcomer_waits_for_a_slow_lookup() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_whose_lookup_fails_is_unconfirmed_until_it_has_pulled() {
-    let old = car_park(node("failing", 177).founding(hasty())).await;
+    let old = car_park(node("failing", 205).founding(hasty())).await;
     let access = Arc::default();
     let short = founding(|founding| founding.wait = Duration::from_secs(1));
-    let new = node("failing", 178).founding(short).discovery(switched(&access, address(177))).start().await.unwrap();
+    let new = node("failing", 206).founding(short).discovery(switched(&access, address(205))).start().await.unwrap();
     let events = new.events();
     new.wait_ready(TIMEOUT).await.unwrap();
     cars(&new).insert(&CARS, &1).unwrap();
@@ -136,7 +136,7 @@ async fn a_node_whose_lookup_fails_is_unconfirmed_until_it_has_pulled() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lone_node_is_confirmed_when_its_lookup_answers_and_the_addresses_were_tried() {
     let access = Arc::default();
-    let lone = node("lone", 179).founding(hasty()).discovery(switched(&access, address(180))).start().await.unwrap();
+    let lone = node("lone", 207).founding(hasty()).discovery(switched(&access, address(208))).start().await.unwrap();
     lone.wait_ready(TIMEOUT).await.unwrap();
     assert!(!lone.is_ready());
     access.store(true, Ordering::SeqCst);
@@ -150,7 +150,7 @@ async fn an_empty_answer_takes_the_whole_wait_and_is_reported() {
     let wait = Duration::from_millis(3_500);
     let nothing = ask("pods", || async { Ok::<_, LookupError>(Vec::new()) });
     let began = Instant::now();
-    let lone = node("empty", 181).founding(founding(|founding| founding.wait = wait)).discovery(nothing);
+    let lone = node("empty", 209).founding(founding(|founding| founding.wait = wait)).discovery(nothing);
     let lone = lone.start().await.unwrap();
     let events = lone.events();
     assert_eq!(obstacle(&lone).await, NotReady::AwaitsMembers { empty_strategy: Some("pods".to_owned()) });
@@ -165,8 +165,8 @@ async fn broadcast_alone_self_and_port_zero_do_not_wait() {
     let alone = Config { discovery: vec![DiscoveryConfig::new(DiscoveryKind::Itself {})], ..Config::default() };
     // With an empty answer, a node that waited would do so for longer than the test.
     let patient = || Cluster::builder().founding(founding(|founding| founding.wait = TIMEOUT * 2));
-    let itself = patient().config(alone).broadcast(false).port(reserved(0)).own_port(reserved(182));
-    for builder in [patient().port(reserved(183)).own_port(reserved(184)), itself, patient().port(0)] {
+    let itself = patient().config(alone).broadcast(false).port(reserved(0)).own_port(reserved(210));
+    for builder in [patient().port(reserved(211)).own_port(reserved(212)), itself, patient().port(0)] {
         let cluster = builder.name("at-once").start().await.unwrap();
         if let Err(WaitError::Timeout { blocker, .. }) = cluster.wait_ready(Duration::from_millis(1)).await {
             let is_held_back = matches!(blocker, Blocker::NotReady { why: NotReady::AwaitsMembers { .. } });
@@ -181,13 +181,13 @@ async fn broadcast_alone_self_and_port_zero_do_not_wait() {
 async fn strict_nodes_only_join_or_found_together() {
     let start = async |number, text: &str| {
         let founding = Settings::from_toml_str(&format!("[founding]\nwait = 0\n{text}")).unwrap().founding;
-        node("strict", number).founding(founding).peer(address(185)).start().await.unwrap()
+        node("strict", number).founding(founding).peer(address(213)).start().await.unwrap()
     };
-    let first = start(185, "min_nodes = 2").await;
+    let first = start(213, "min_nodes = 2").await;
     assert_eq!(obstacle(&first).await, NotReady::TooFewNodes { known: 1, needed: 2 });
-    let apart = node("apart", 186).founding(founding(|founding| founding.join_only = true)).start().await.unwrap();
+    let apart = node("apart", 214).founding(founding(|founding| founding.join_only = true)).start().await.unwrap();
     assert_eq!(obstacle(&apart).await, NotReady::JoinOnly);
-    let second = start(187, "join_only = true").await;
+    let second = start(215, "join_only = true").await;
     for cluster in [&first, &second] {
         cluster.wait_until(|_| cluster.active_nodes().len() == 2, TIMEOUT).await.unwrap();
     }
@@ -196,11 +196,11 @@ async fn strict_nodes_only_join_or_found_together() {
 /// The seed founds at once, as one of an earlier release does. The last old node leaves before it has found the seed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_last_holder_hands_its_rows_to_a_cluster_at_a_former_address() {
-    let seed = car_park(node("last", 188).founding(hasty())).await;
-    let last = ready(node("last", 189).peer(address(188))).await;
+    let seed = car_park(node("last", 216).founding(hasty())).await;
+    let last = ready(node("last", 217).peer(address(216))).await;
     last.set_discovery([]);
     seed.leave().await.unwrap();
-    let seed = ready(node("last", 188).founding(hasty())).await;
+    let seed = ready(node("last", 216).founding(hasty())).await;
     assert!(last.leave().await.unwrap().is_empty());
     assert_eq!(cars(&seed).len(), CARS);
     let events = seed.events();

@@ -4,7 +4,7 @@ use std::net::TcpListener;
 use std::sync::LazyLock;
 
 /// The number of ports of one run.
-const BLOCK: u16 = 200;
+const BLOCK: u16 = 220;
 
 /// The port with this number in the block of this process. Each test uses its own numbers.
 pub(crate) fn reserved(number: u16) -> u16 {
