@@ -34,7 +34,9 @@
 //! - **While a node records, a write waits until the engine has handled its present input**, and local tables share
 //!   one lock with replicated ones.
 //! - **A killed process loses about its last 100 ms.** The rest replays.
-//! - **Replay with the build that recorded**, on the same kind of processor.
+//! - **Every later version opens a recording, but only the build that recorded is sure to repeat it**, on the same kind
+//!   of processor. At the first step with other outputs, [`replay`] stops repeating and lists the remaining steps.
+//!   [`ReplayError::Diverged`] names that step and the version that recorded.
 
 #[cfg(doc)]
 use crate::{cluster::*, recording::RecorderConfig};

@@ -10,9 +10,6 @@ use serde::de::DeserializeOwned;
 use crate::id::NodeId;
 use crate::wire;
 
-/// A recording begins with this. An engine of another version would give other outputs.
-pub(super) const FIRST_LINE: &str = concat!("unisono recording 1 of version ", env!("CARGO_PKG_VERSION"), "\n");
-
 /// Maximum number of bytes that wait for the disk, and so the maximum length of a record.
 pub(super) const BACKLOG: usize = 16 << 20;
 
@@ -34,7 +31,7 @@ pub(crate) fn put_record(bytes: &mut Vec<u8>, record: &impl Serialize) {
 }
 
 /// Reads the next record; `None` at the end of the file.
-pub(crate) fn read_record<T: Serialize + DeserializeOwned>(from: &mut impl Read) -> Result<Option<T>, Unread> {
+pub(crate) fn read_record<T: DeserializeOwned>(from: &mut impl Read) -> Result<Option<T>, Unread> {
     let mut read = |length: u32| {
         let mut bytes = Vec::new();
         from.by_ref().take(length.into()).read_to_end(&mut bytes).map(|_| bytes).map_err(Unread::Io)
@@ -48,11 +45,13 @@ pub(crate) fn read_record<T: Serialize + DeserializeOwned>(from: &mut impl Read)
         return Err(Unread::Damaged);
     }
     let bytes = read(length)?;
-    if bytes.len() < length as usize {
-        // A part of a record never decodes. If this does, the length is wrong.
-        return Err(if wire::decode_prefix::<T>(&bytes).is_ok() { Unread::Damaged } else { Unread::Cut });
+    // Not `wire::decode`: it requires that the value encodes to the same length again, but a type may have grown.
+    match (postcard::take_from_bytes(&bytes), bytes.len() == length as usize) {
+        (Ok((record, [])), true) => Ok(Some(record)),
+        // A part of a record never decodes. If it does, the length is wrong.
+        (Err(_), false) => Err(Unread::Cut),
+        _ => Err(Unread::Damaged),
     }
-    wire::decode(&bytes).map(Some).map_err(|_| Unread::Damaged)
 }
 
 /// Creates a file that only its owner can read, and keeps the former one with `.1` appended. Follows no link.

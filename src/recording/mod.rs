@@ -8,13 +8,20 @@
 //! ```
 //!
 //! This room writes and reads files. It reads no clock and sees no key.
+//!
+//! Every later version reads a recording. This one writes format 2: a first line (`header`), and records (`step`) that
+//! are positional but for the settings and the rare inputs (`named`). `format_1` reads the format before it.
 
 mod config;
 pub(crate) mod file;
+pub(crate) mod format_1;
+mod header;
+pub(crate) mod named;
 mod recorder;
 mod replay;
 mod ring;
 mod step;
+mod stored_input;
 mod story;
 mod tape;
 pub(crate) mod words;

@@ -9,7 +9,8 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use super::file::{FIRST_LINE, Unread, read_record};
+use super::file::Unread;
+use super::header::RecordingHeader;
 use super::step::{RecordedEntry, RecordingEnd, Step, chain, hash_digest, outcome_of};
 use super::words::{in_words, step_in_words, time_of_day};
 use crate::engine::Engine;
@@ -30,6 +31,11 @@ pub struct Diverged {
     pub record: String,
     /// The outputs in this replay.
     pub outputs: Vec<String>,
+    /// The version that wrote the recording and its format, as in `0.1.0 (format 1)`; `None` for a trace of the
+    /// simulator.
+    pub recorded_by: Option<String>,
+    /// Number of later steps that were listed but not repeated.
+    pub listed: u64,
 }
 
 /// Why a file did not replay to its end.
@@ -39,8 +45,10 @@ pub enum ReplayError {
     /// The file cannot be read.
     #[error("the recording cannot be read: {0}; check its path, and run as the user of the node")]
     Io(#[from] io::Error),
-    /// The file is no recording, or one of another version.
-    #[error("this is no recording of this version: it begins with {first_line:?}; use the version that recorded it")]
+    /// The file is no recording, or one in the format of a later version.
+    #[error(
+        "this is no recording that this version reads: it begins with {first_line:?}; use the version that recorded it"
+    )]
     NotARecording {
         /// The beginning of the file. That of a recording names its version.
         first_line: String,
@@ -51,8 +59,14 @@ pub enum ReplayError {
         /// Number of steps that were repeated.
         steps: u64,
     },
-    /// The first step that differs.
-    #[error("{0}; replay an unchanged file with the build that recorded it")]
+    /// The first step that differs. The steps after it were listed only.
+    #[error(
+        "{0}; version {version} recorded it, and this engine decides differently, or the file was changed; the \
+         {listed} steps after it were listed only; to repeat them, replay an unchanged file with the build that \
+         recorded it",
+        version = .0.recorded_by.as_deref().unwrap_or("unknown"),
+        listed = .0.listed
+    )]
     Diverged(Diverged),
     /// The file has [hashed values](crate::config::RecorderConfig::hash_values). Its steps were listed only.
     #[error("{steps} steps were listed but not repeated, because values are hashed; record without hash_values")]
@@ -75,6 +89,8 @@ pub struct ReplayedStep {
     pub what: String,
     /// What the engine did because of it, for people.
     pub outputs: Vec<String>,
+    /// An earlier step [diverged](Diverged), so this one was not repeated and has no outputs.
+    pub after_divergence: bool,
 }
 
 /// A [`replay`] in which each step gave the same outputs as in the recorded run.
@@ -93,6 +109,9 @@ pub struct Replayed {
 
 /// Repeats a recorded run, and calls `each` after every step, also after one that differs.
 ///
+/// It reads the recordings of all earlier versions. After the first step that differs, the remaining steps are only
+/// listed: `each` gets them without outputs, up to the end of the file or a damaged record.
+///
 /// This blocks. It uses no network and no code of the application, and as much memory as the node did. A file that is
 /// cut replays up to the cut. See [`recorder`](crate::recorder) for an example.
 ///
@@ -109,13 +128,14 @@ pub(super) fn replay_from(
 ) -> Result<Replayed, ReplayError> {
     let mut first_line = Vec::new();
     (&mut from).take(80).read_until(b'\n', &mut first_line)?;
-    if first_line != FIRST_LINE.as_bytes() {
-        return Err(ReplayError::NotARecording { first_line: String::from_utf8_lossy(&first_line).trim().to_owned() });
-    }
+    let first_line = String::from_utf8_lossy(&first_line);
+    let Some(header) = RecordingHeader::parse(&first_line) else {
+        return Err(ReplayError::NotARecording { first_line: first_line.trim().to_owned() });
+    };
     let mut run = Run::default();
     loop {
         let number = run.replayed.steps;
-        let RecordedEntry { now, step, hash } = match read_record(&mut from) {
+        let RecordedEntry { now, step, hash } = match header.read_entry(&mut from) {
             Ok(Some(entry)) => entry,
             Ok(None) | Err(Unread::Cut) => break,
             Err(Unread::Io(error)) => return Err(error.into()),
@@ -129,15 +149,43 @@ pub(super) fn replay_from(
         // Engine and store trust their configuration and their writes, which a damaged file may not deserve.
         let done = catch_unwind(AssertUnwindSafe(|| run.step(now, step))).ok().flatten();
         let (outcome, outputs) = done.ok_or(ReplayError::Damaged { steps: number })?;
-        let step = ReplayedStep { number, at: WallTime::from_millis(now.wall_ms), what, outputs };
+        let at = WallTime::from_millis(now.wall_ms);
+        let step = ReplayedStep { number, at, what, outputs, after_divergence: false };
         each(&step);
         (run.replayed.steps, run.replayed.trace_hash) = (number + 1, chain(run.replayed.trace_hash, outcome));
         if run.replayed.trace_hash != hash {
-            let number = usize::try_from(number).unwrap_or(usize::MAX);
-            return Err(ReplayError::Diverged(Diverged { step: number, record: step.what, outputs: step.outputs }));
+            return Err(ReplayError::Diverged(Diverged {
+                step: usize::try_from(number).unwrap_or(usize::MAX),
+                record: step.what,
+                outputs: step.outputs,
+                recorded_by: Some(header.to_string()),
+                listed: list_rest(&header, from, number + 1, each)?,
+            }));
         }
     }
     if run.is_hashed { Err(ReplayError::Hashed { steps: run.replayed.steps }) } else { Ok(run.replayed) }
+}
+
+/// Lists the remaining steps, from the number `first` on, and returns how many they are. The other nodes answered the
+/// recorded outputs, so what this engine would do with their answers means nothing.
+fn list_rest(
+    header: &RecordingHeader,
+    mut from: &mut dyn BufRead,
+    first: u64,
+    each: &mut dyn FnMut(&ReplayedStep),
+) -> io::Result<u64> {
+    let mut number = first;
+    loop {
+        match header.read_entry(&mut from) {
+            Ok(Some(RecordedEntry { now, step, .. })) if !matches!(step, Step::End(_)) => {
+                let (at, what) = (WallTime::from_millis(now.wall_ms), step_in_words(&step, shortened));
+                each(&ReplayedStep { number, at, what, outputs: Vec::new(), after_divergence: true });
+                number += 1;
+            }
+            Err(Unread::Io(error)) => return Err(error),
+            _ => return Ok(number - first),
+        }
+    }
 }
 
 fn shortened(bytes: &[u8]) -> String {
@@ -186,6 +234,9 @@ impl Run {
 impl fmt::Display for ReplayedStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:>7} {} {}", self.number, time_of_day(self.at.as_millis()), self.what)?;
+        if self.after_divergence {
+            f.write_str(" (not repeated)")?;
+        }
         self.outputs.iter().try_for_each(|output| write!(f, "\n{:>35}{output}", "└ "))
     }
 }

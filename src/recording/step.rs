@@ -13,7 +13,8 @@ use crate::store::{Digest, JournalWrite};
 use crate::time::Now;
 use crate::wire;
 
-/// One record.
+/// One record of format 2. It is positional, with all types in it that are not `named`: their enums may only get
+/// variants at the end, and their fields never change.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct RecordedEntry {
     pub(super) now: Now,
@@ -25,11 +26,13 @@ pub(super) struct RecordedEntry {
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Step {
     Boot {
+        #[serde(with = "super::named")]
         config: Box<EngineConfig>,
         subnets: Vec<IpNet>,
         hash_seed: u64,
     },
     Input {
+        #[serde(with = "super::stored_input")]
         input: Input,
         /// What the engine read of gauges, schemas and keepers.
         observed: Bytes,

@@ -11,7 +11,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::config::RecorderConfig;
-use super::file::{BACKLOG, FIRST_LINE, put_record};
+use super::file::{BACKLOG, put_record};
+use super::header::FIRST_LINE;
 use super::step::{RecordedEntry, RecordingEnd, Step, chain};
 use crate::time::Now;
 

@@ -1,4 +1,4 @@
-//! Disks that hang or are full, a panic within a transaction, and the bounds of the ring.
+//! Disks that hang or are full, files of other versions, a panic within a transaction, and the bounds of the ring.
 
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::replay::replay_from;
 use super::*;
-use crate::engine::{Engine, EngineConfig, Input, Timing};
+use crate::engine::{Engine, EngineConfig, Features, Input, Timing};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::Identity;
 use crate::store::{Keeper, Store, StoreConfig, StoreWriteError, StoredTable, TableName, Writer};
@@ -86,7 +86,7 @@ fn a_disk_that_hangs_ends_the_recording_and_stalls_no_write() {
 
 #[test]
 fn a_full_disk_ends_the_recording_and_the_file_replays() {
-    let mut larry = Larry::new(5_000, u64::MAX);
+    let mut larry = Larry::new(6_000, u64::MAX);
     larry.write(100, 100);
     let (recording, replayed) = larry.replay();
     assert!(matches!(recording.end, Some(RecordingEnd::Failed(_))), "{recording:?}");
@@ -97,20 +97,47 @@ fn a_full_disk_ends_the_recording_and_the_file_replays() {
 
 #[test]
 fn a_file_stays_within_its_limit_and_replays_wherever_it_is_cut() {
-    let mut larry = Larry::new(usize::MAX, 1_024);
+    let mut larry = Larry::new(usize::MAX, 2_048);
     larry.write(100, 10);
     let (recording, replayed) = larry.replay();
     let bytes = larry.disk.0.lock().unwrap().clone();
-    assert!((900..=1_024).contains(&bytes.len()) && recording.bytes == bytes.len() as u64, "{recording:?}");
+    assert!((1_900..=2_048).contains(&bytes.len()) && recording.bytes == bytes.len() as u64, "{recording:?}");
     assert_eq!(replayed.end, Some(RecordingEnd::SizeLimit));
     let steps_until = |cut| replay_from(&mut &bytes[..cut], &mut |_| {}).unwrap().steps;
-    let mut steps: Vec<u64> = (file::FIRST_LINE.len()..bytes.len()).map(steps_until).collect();
+    let mut steps: Vec<u64> = (header::FIRST_LINE.len()..bytes.len()).map(steps_until).collect();
     steps.dedup();
     assert_eq!(steps, (0..=recording.steps).collect::<Vec<_>>());
     let mut longer = bytes.clone();
-    longer[file::FIRST_LINE.len() + 1] = 1;
+    longer[header::FIRST_LINE.len() + 1] = 1;
     assert!(matches!(replay_from(&mut &longer[..], &mut |_| {}), Err(ReplayError::Damaged { steps: 0 })));
     assert!(matches!(replay_from(&mut &bytes[1..], &mut |_| {}), Err(ReplayError::NotARecording { .. })));
+}
+
+#[test]
+fn a_file_of_any_version_replays_and_one_of_a_later_format_is_refused() {
+    let larry = Larry::new(usize::MAX, u64::MAX);
+    let (_, replayed) = larry.replay();
+    let records = larry.disk.0.lock().unwrap().split_off(header::FIRST_LINE.len());
+    let replay_after = |line: &str| replay_from(&mut &[line.as_bytes(), &records].concat()[..], &mut |_| {});
+    assert_eq!(replay_after("unisono recording 2 of version 7.3.1-rc.1\n").unwrap(), replayed);
+    let error = replay_after("unisono recording 3 of version 7.3.1\n").unwrap_err();
+    assert!(matches!(error, ReplayError::NotARecording { .. }) && error.to_string().contains("7.3.1"), "{error}");
+}
+
+#[test]
+fn settings_are_read_with_fewer_and_with_more_fields() {
+    let larry = Larry::new(usize::MAX, u64::MAX);
+    larry.replay();
+    let mut bytes = larry.disk.0.lock().unwrap().split_off(header::FIRST_LINE.len());
+    let features_of = |mut bytes: &[u8]| match file::read_record(&mut bytes) {
+        Ok(Some(step::RecordedEntry { step: step::Step::Boot { config, .. }, .. })) => config.features,
+        _ => panic!("the first record cannot be read"),
+    };
+    assert_eq!(features_of(&bytes), Features::OURS);
+    // Under another name, one field is missing and another one is unknown.
+    let at = bytes.windows(8).position(|bytes| bytes == b"features").unwrap();
+    bytes[at] = b'X';
+    assert_eq!(features_of(&bytes), Features::NONE);
 }
 
 #[test]

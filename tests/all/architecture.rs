@@ -34,7 +34,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("typed", MIDDLE),
     ("engine", ENGINE),
     // It must not see `seal`: a recording holds no key.
-    ("recording", &["engine", "id", "membership", "store", "time", "wire"]),
+    ("recording", &["engine", "id", "membership", "roles", "store", "time", "wire"]),
     // What cloud providers report about the machine.
     ("clouds", &[]),
     ("discovery", &["clouds", "id", "seal", "time", "wire"]),

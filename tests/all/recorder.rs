@@ -163,6 +163,7 @@ fn recording_changes_no_behaviour_and_survives_a_restart() {
 fn a_changed_value_diverges_at_the_step_that_writes_it() {
     let scratch = Scratch::new("changed");
     simulate(into(&scratch));
+    let all = replay(scratch.join("larry"), |_| {}).unwrap().steps;
     let mut bytes = std::fs::read(scratch.join("larry")).unwrap();
     let at = bytes.windows(6).position(|bytes| bytes == b"DRIVER").unwrap();
     bytes[at] = b'X';
@@ -171,6 +172,7 @@ fn a_changed_value_diverges_at_the_step_that_writes_it() {
     let result = replay(scratch.join("larry"), |step| steps.push(step.what.clone()));
     let Err(ReplayError::Diverged(diverged)) = result else { panic!("{result:?}") };
     assert_eq!(Some(diverged.step), steps.iter().position(|step| step.contains("XRIVER")), "{diverged}");
+    assert_eq!((steps.len() as u64, diverged.step as u64 + 1 + diverged.listed), (all, all));
 }
 
 #[test]

@@ -133,6 +133,13 @@ async fn a_recorded_run_replays() {
     larry.leave().await.unwrap();
     says("", &format!("replay {path} --steps"), 0, "ABC 123").await;
     assert!(json("", &format!("replay {path}")).await["steps"].as_u64() > Some(3));
+    // After a step with another outcome, the remaining steps are listed, also without `--steps`.
+    let mut bytes = std::fs::read(&path).unwrap();
+    let at = bytes.windows(7).position(|bytes| bytes == b"ABC 123").unwrap();
+    bytes[at] = b'X';
+    std::fs::write(&path, bytes).unwrap();
+    says("", &format!("replay {path}"), 1, "XYZ 789").await;
+    says("", &format!("replay {path}"), 1, concat!("version ", env!("CARGO_PKG_VERSION"), " (format 2)")).await;
     std::fs::remove_file(path).unwrap();
 }
 

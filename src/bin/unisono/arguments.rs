@@ -118,6 +118,9 @@ pub(crate) enum LocalVerb {
     /// Print a new key for a cluster
     Keygen,
     /// Repeat a recorded run, and check that each step has the same outcome
+    ///
+    /// It reads the recordings of all earlier versions. If a step has another outcome, it prints the remaining steps
+    /// without repeating them, names the version that recorded, and fails.
     Replay {
         /// The file that the node wrote
         file: PathBuf,

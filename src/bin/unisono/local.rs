@@ -80,7 +80,7 @@ async fn discover(config: &Config, span: Duration, out: Printer) -> Done {
 fn replay(file: &Path, steps: bool, out: Printer) -> Done {
     let mut printed = Ok(());
     let replayed = recorder::replay(file, |step| {
-        if steps && printed.is_ok() {
+        if (steps || step.after_divergence) && printed.is_ok() {
             printed = out.print(&json!(step), |_| step);
         }
     })

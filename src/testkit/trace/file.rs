@@ -1,11 +1,16 @@
 //! The file format of a trace: a line that names the format, the seed, and the records, each with its length in front.
+//!
+//! Records are [`WithNames`], so that settings and inputs can grow.
 
 use std::io::{self, Read, Write};
 
 use super::Trace;
+use super::format_4::TraceEntryV4;
 use crate::recording::file::{Unread, put_record, read_record};
+use crate::recording::named::WithNames;
 
-const FIRST_LINE: &[u8] = b"unisono trace 4\n";
+const FIRST_LINE: &[u8] = b"unisono trace 5\n";
+const FIRST_LINE_4: &[u8] = b"unisono trace 4\n";
 
 /// A trace cannot be read or written.
 #[derive(Debug, thiserror::Error)]
@@ -14,7 +19,7 @@ pub enum TraceError {
     /// The file cannot be read or written.
     #[error("the trace cannot be read or written; check the file and the room on its disk")]
     Io(#[from] io::Error),
-    /// The file is not a trace, or it has another version.
+    /// The file is not a trace, or it has the format of a later version.
     #[error("this is no trace that this version can read; record it again from its seed")]
     NotATrace,
     /// The file is truncated or corrupted.
@@ -36,13 +41,13 @@ impl Trace {
         to.write_all(&self.seed.to_be_bytes())?;
         for record in &self.records {
             let mut bytes = Vec::new();
-            put_record(&mut bytes, record);
+            put_record(&mut bytes, &WithNames(record));
             to.write_all(&bytes)?;
         }
         Ok(to.flush()?)
     }
 
-    /// Reads a trace; a buffered reader is faster.
+    /// Reads a trace of this or an earlier release; a buffered reader is faster.
     ///
     /// # Errors
     ///
@@ -51,7 +56,8 @@ impl Trace {
         let mut first_line = [0; FIRST_LINE.len()];
         let mut seed = [0; 8];
         from.read_exact(&mut first_line).map_err(|_| TraceError::NotATrace)?;
-        if first_line != *FIRST_LINE {
+        let is_format_4 = first_line == *FIRST_LINE_4;
+        if first_line != *FIRST_LINE && !is_format_4 {
             return Err(TraceError::NotATrace);
         }
         from.read_exact(&mut seed).map_err(|_| TraceError::NotATrace)?;
@@ -60,7 +66,14 @@ impl Trace {
             Unread::Io(error) => TraceError::Io(error),
             Unread::Cut | Unread::Damaged => TraceError::Damaged { records },
         };
-        while let Some(record) = read_record(&mut from).map_err(|unread| error(unread, records.len()))? {
+        let mut next = || {
+            if is_format_4 {
+                read_record::<TraceEntryV4>(&mut from).map(|record| record.map(Into::into))
+            } else {
+                read_record(&mut from).map(|record| record.map(|WithNames(record)| record))
+            }
+        };
+        while let Some(record) = next().map_err(|unread| error(unread, records.len()))? {
             records.push(record);
         }
         Ok(Self { seed: u64::from_be_bytes(seed), records })

@@ -9,6 +9,7 @@
 //! reproduces an old bug after the simulated network has changed.
 
 mod file;
+mod format_4;
 mod replay;
 
 use std::fmt;
@@ -87,7 +88,8 @@ impl Trace {
             each(record, &outputs);
             let hash = outputs.iter().fold(0, hash_output);
             if hash != record.outputs {
-                return Err(Diverged { step: number, record: record.to_string(), outputs: in_words(&outputs) });
+                let (record, outputs) = (record.to_string(), in_words(&outputs));
+                return Err(Diverged { step: number, record, outputs, recorded_by: None, listed: 0 });
             }
         }
         Ok(())
