@@ -6,6 +6,7 @@
 //! cargo run --example parking_lot -- load --rate 500 # a load test; add --release for figures that count
 //! cargo run --example parking_lot -- node larry      # one node that reads commands; start gary in another terminal
 //! cargo run --example parking_lot -- --other OLD     # gary, and later larry, run OLD: another version
+//! cargo run --example parking_lot -- upgrade --other OLD  # a rolling upgrade from OLD, and a downgrade back
 //! cargo run --example parking_lot -- help
 //! ```
 //!
@@ -26,7 +27,7 @@
 //! Read [`node::start`] first: it has all the code that joins the cluster. [`lot`] says what the car park promises. The
 //! roles [`gate`] and [`attendant`] let cars in and out. The rest is a terminal ([`command`], [`line`], [`rush`]), and
 //! a script that starts, calls and kills three processes ([`script`], [`stage`]). `inspect` adds the inspector
-//! and the metrics, `web` is the page, and [`load`] the load test.
+//! and the metrics, `web` is the page, and [`load`] the load test. [`upgrade`] and [`released`] are for other versions.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program for a terminal")]
 #![allow(clippy::disallowed_methods, reason = "the ban on reading clocks is for the library's core, not its users")]
@@ -43,11 +44,13 @@ mod load;
 mod lot;
 mod node;
 mod options;
+mod released;
 mod rush;
 mod script;
 mod stage;
 mod story;
 mod traffic;
+mod upgrade;
 mod waits;
 #[cfg(feature = "inspector")]
 mod web;
@@ -76,6 +79,7 @@ async fn main() -> ExitCode {
         }
         Play::Script { times } => script::play(&options, *times).await,
         Play::Doctor { name } => doctor::before_start(name, &options).await,
+        Play::Upgrade => upgrade::play(&options).await,
         Play::Load => load::play(&options).await,
         #[cfg(feature = "inspector")]
         Play::Web => web::play(&options).await,

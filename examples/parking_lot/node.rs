@@ -13,6 +13,7 @@ use crate::gate::{self, Here};
 use crate::line::{Gate, Line, Parked};
 use crate::lot::{ATTENDANT, Car, Lot, Refusal, Rules, role_of};
 use crate::options::Options;
+use crate::released;
 use crate::rush::{Rush, rush};
 
 /// How long a drained process waits for SIGTERM. The caller still needs its answer, and a preStop hook must end before
@@ -64,7 +65,14 @@ pub(crate) async fn interrupted() -> std::io::Result<()> {
 /// calls and move.
 pub(crate) async fn run(name: &str, options: &Options) -> Result<(), Box<dyn Error>> {
     let json = options.json;
-    let say = move |line: Line| if json { println!("{}", line.json()) } else { println!("{line}") };
+    let all_lines = released::wants_all_lines();
+    let say = move |line: Line| {
+        if !json {
+            println!("{line}");
+        } else if let Some(line) = if all_lines { Some(line) } else { released::readable(line) } {
+            println!("{}", line.json());
+        }
+    };
     let lot = start(name, options).await?;
     let cluster = lot.cluster();
     crate::story::dump_when_asked(cluster)?;

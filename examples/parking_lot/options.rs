@@ -14,6 +14,8 @@ A car park run by several nodes without a leader.
   parking_lot doctor NAME        checks whether that node could start here and reach the others
   parking_lot --web              starts three nodes with some traffic, and a page on which you can kill them
   parking_lot load               starts three nodes, sends cars at a fixed rate, and draws how long they wait
+  parking_lot upgrade            starts three nodes of the version --other, replaces one after the other by this
+                                 version and back again, and checks that no car is lost
 
 Options
   --gates N        the number of gates (4); the same on all nodes
@@ -25,8 +27,9 @@ Options
   --preset NAME    the timers: local, lan or wan (default: by the subnet)
   --cluster NAME   the name of the cluster (node: parking; script: a new one for each run)
   --other PATH     script: starts gary, and later larry, from this executable of another version, to
-                   check that both versions work together
-  --json           node: prints everything as JSON, one object per line
+                   check that both versions work together; upgrade: the version to begin and end with
+  --json           node: prints JSON, one object per line; events that the first release lacks
+                   only with PARKING_LOT_ALL_LINES=1 in the environment
   --quiet          node: does not print the cars that come and go
   --spread         node: hands gates to other nodes while it runs most of them; the same on all nodes
   --traffic        node: simulates cars that come and go
@@ -61,6 +64,8 @@ pub(crate) enum Play {
     Help,
     /// Run the load test.
     Load,
+    /// Run a rolling upgrade and a rolling downgrade.
+    Upgrade,
     /// Run three processes, and serve a page about them.
     #[cfg(feature = "inspector")]
     Web,
@@ -138,6 +143,7 @@ impl Options {
                 "--inspector" => options.inspector = Some(address(&value()?)?),
                 "--link" => options.link = Some(value()?),
                 "load" => options.play = Play::Load,
+                "upgrade" => options.play = Play::Upgrade,
                 "--rate" => options.rate = number(&argument, &value()?)?,
                 "--seconds" => options.seconds = number(&argument, &value()?)?,
                 "help" | "--help" | "-h" => options.play = Play::Help,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use tokio::process::Command;
@@ -14,7 +14,7 @@ use crate::options::Options;
 use crate::stage::{Failure, Seens, Stage, all_see, run_once};
 
 /// How long each step may take.
-const TIMEOUT: Duration = Duration::from_secs(15);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(crate) const ALL: [&str; 3] = ["larry", "gary", "harry"];
 const WITHOUT_LARRY: [&str; 2] = ["gary", "harry"];
@@ -53,6 +53,18 @@ pub(crate) fn shared_options(options: &Options, run: usize) -> Result<Vec<String
 /// The path of this program.
 pub(crate) fn own_program() -> Result<PathBuf, Failure> {
     std::env::current_exe().map_err(|why| format!("the path of this program is unknown: {why}"))
+}
+
+/// Starts a node from the executable of another version, or without one from this program.
+pub(crate) fn start_node(
+    stage: &mut Stage,
+    node: &str,
+    other: Option<&Path>,
+    shared: &[String],
+) -> Result<Instant, Failure> {
+    let mut command = Command::new(other.map_or_else(own_program, |other| Ok(other.to_owned()))?);
+    command.args(["node", node]).args(shared);
+    if other.is_some() { stage.start_other(node, command) } else { stage.start(node, command) }
 }
 
 struct Performance {
@@ -283,23 +295,14 @@ impl Performance {
         Ok(longest)
     }
 
+    /// With `--other`, gary runs the other version, and larry too after its kill.
     fn start(&mut self, node: &str) -> Result<Instant, Failure> {
-        let mut command = Command::new(self.program(node)?);
-        command.args(["node", node]).args(&self.shared);
-        self.stage.start(node, command)
-    }
-
-    /// The executable of a node. With `--other`, gary runs the other version, and larry too after its kill.
-    fn program(&mut self, node: &str) -> Result<PathBuf, Failure> {
         let uses_other = match node {
             "gary" => true,
             "larry" => std::mem::replace(&mut self.larry_ran, true),
             _ => false,
         };
-        match self.other.clone().filter(|_| uses_other) {
-            Some(other) => Ok(other),
-            None => own_program(),
-        }
+        start_node(&mut self.stage, node, self.other.as_deref().filter(|_| uses_other), &self.shared)
     }
 
     /// Lets a car in by gate 1 at one node, and waits until all of `witnesses` see it.

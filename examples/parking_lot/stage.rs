@@ -17,7 +17,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStdin, Command};
 use tokio::sync::mpsc;
 
-use super::line::{Line, Parked};
+use super::line::{ALL_LINES, Line, Parked};
 use unisono::{Event, ReplicaId};
 
 /// How long a command may take. `converged` ends after 10 s, and says why.
@@ -146,8 +146,19 @@ impl Stage {
         Self { actors: BTreeMap::new(), seen: BTreeMap::new(), runs: 0, heard, ears }
     }
 
-    /// Starts a node. The command must make it print JSON lines.
+    /// Starts a node of this version. The command must make it print JSON lines.
     pub(crate) fn start(&mut self, node: &str, mut command: Command) -> Result<Instant, Failure> {
+        command.env(ALL_LINES, "1");
+        self.spawn(node, command)
+    }
+
+    /// Starts a node of another version, which prints only the lines that every version reads.
+    pub(crate) fn start_other(&mut self, node: &str, mut command: Command) -> Result<Instant, Failure> {
+        command.env_remove(ALL_LINES);
+        self.spawn(node, command)
+    }
+
+    fn spawn(&mut self, node: &str, mut command: Command) -> Result<Instant, Failure> {
         let at = Instant::now();
         let mut process = command
             .stdin(Stdio::piped())
