@@ -1,0 +1,81 @@
+//! The files in `recordings/` were written by earlier builds. They must open for ever, so never write them anew.
+//!
+//! A `.run` is that of the node gary of `parking_lot`: it joins larry, cars come and go, larry leaves, and gary takes
+//! over the roles and leaves too. The `.steps` beside it has its steps, as the build that recorded lists them.
+
+use std::fs::File;
+use std::path::{Path, PathBuf};
+
+use unisono::recorder::{RecordingEnd, ReplayError, ReplayedStep, replay};
+use unisono::testkit::Trace;
+
+use crate::support::scratch::Scratch;
+
+/// The name of each recording, and the version that it names.
+const RUNS: [(&str, &str); 2] = [("2f093dc", "0.1.0 (format 1)"), ("format-2", "0.1.0 (format 2)")];
+
+fn fixture(name: &str, extension: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("all/recordings").join(name).with_extension(extension)
+}
+
+/// The number, the time and the first word of a step. The rest of its text may change.
+fn outline(line: &str) -> Vec<String> {
+    line.split([' ', '(']).filter(|word| !word.is_empty()).take(3).map(str::to_owned).collect()
+}
+
+/// Requires that a replay lists all steps of the fixture, whether it diverges or not. Returns the step that differs.
+fn lists_all_steps(path: &Path, name: &str, version: &str) -> Option<usize> {
+    let mut steps: Vec<ReplayedStep> = Vec::new();
+    let result = replay(path, |step| steps.push(step.clone()));
+    let listed: Vec<_> = steps.iter().map(|step| outline(step.to_string().lines().next().unwrap())).collect();
+    let recorded = std::fs::read_to_string(fixture(name, "steps")).unwrap();
+    assert_eq!(listed, recorded.lines().map(outline).collect::<Vec<_>>(), "{name}: {result:?}");
+    for part in ["boots gary", "hears a frame", "Running { role: \"gate-1\"", "removes cars/", "KLM 012", "Leave"] {
+        assert!(steps.iter().any(|step| step.what.contains(part)), "{name}: {part}");
+    }
+    let repeated = steps.iter().take_while(|step| !step.after_divergence).count();
+    assert!(steps[repeated..].iter().all(|step| step.after_divergence && step.outputs.is_empty()));
+    match &result {
+        Ok(replayed) => {
+            assert_eq!((repeated, &replayed.end), (steps.len(), &Some(RecordingEnd::Stopped)));
+            None
+        }
+        Err(error @ ReplayError::Diverged(diverged)) => {
+            assert_eq!((diverged.step + 1, diverged.listed), (repeated, (steps.len() - repeated) as u64));
+            assert!(error.to_string().contains(&format!("version {version} recorded it")), "{error}");
+            Some(diverged.step)
+        }
+        Err(other) => panic!("{name}: {other}"),
+    }
+}
+
+#[test]
+fn a_recording_of_an_earlier_build_lists_all_its_steps() {
+    for (name, version) in RUNS {
+        let diverged = lists_all_steps(&fixture(name, "run"), name, version);
+        println!("{name}: the first step that differs is {diverged:?}");
+    }
+}
+
+#[test]
+fn a_recording_that_diverges_names_its_version_and_lists_the_rest() {
+    let scratch = Scratch::new("earlier");
+    for (name, version) in RUNS {
+        // In a cluster of another name, the engine sends other datagrams.
+        let mut bytes = std::fs::read(fixture(name, "run")).unwrap();
+        let at = bytes.windows(7).position(|bytes| bytes == b"fixture").unwrap();
+        bytes[at] = b'm';
+        std::fs::write(scratch.join(name), bytes).unwrap();
+        assert!(lists_all_steps(&scratch.join(name), name, version).is_some_and(|step| step < 20), "{name}");
+    }
+}
+
+/// The file has the first steps of `simulate --nodes 2 --seeds 1 --trace FILE`.
+#[test]
+fn a_trace_of_the_first_release_is_read() {
+    let trace = Trace::read(File::open(fixture("2f093dc", "trace")).unwrap()).unwrap();
+    assert_eq!((trace.seed, trace.records.len()), (0, 200));
+    for part in ["boots", "hears a datagram", "hears a frame", "Running"] {
+        assert!(trace.records.iter().any(|record| record.to_string().contains(part)), "{part}");
+    }
+}
