@@ -1,0 +1,30 @@
+# shellcheck shell=bash
+# What .ci/interface and .ci/mixed share. They source it in the top directory, with their arguments: commits to take
+# instead of those in .ci/releases. It sets `releases`, `target`, and `scratch`, a directory that is removed at the end.
+
+releases=("$@")
+if (($# == 0)); then mapfile -t releases < <(grep -v '^#' .ci/releases | grep .); fi
+if ((${#releases[@]} == 0)); then
+    echo '.ci/releases lists no commit' >&2
+    exit 1
+fi
+
+target=$(cargo metadata --locked --no-deps --format-version 1 | sed 's/.*"target_directory":"\([^"]*\)".*/\1/')
+scratch=$(mktemp -d)
+trap 'rm -rf "$scratch"' EXIT
+
+# `cargo_of COMMIT ARGUMENTS` runs cargo on the files of a commit, and shares the built dependencies with this tree.
+#
+# Cargo takes the packages of both trees for the same, and judges by the times of files whether they are built. So the
+# library of a release has a profile of its own, and its files have the time of now.
+cargo_of() {
+    local commit=$1 tree
+    shift
+    if ! git cat-file -e "$commit^{commit}"; then
+        echo "this clone lacks the commit $commit; get it with: git fetch --unshallow" >&2
+        return 1
+    fi
+    tree=$(mktemp -d "$scratch/tree.XXXXXX")
+    git archive "$commit" | tar -x -m -C "$tree"
+    (cd "$tree" && cargo --config profile.dev.package.unisono.debug=false "$@" --target-dir "$target")
+}
