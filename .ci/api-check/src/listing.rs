@@ -44,7 +44,10 @@ impl Listing {
         let start = tokens.iter().position(|token| token.text() == "unisono").unwrap_or(0);
         let end = start + tokens[start..].iter().take_while(|token| is_in_path(token)).count();
         let text = |tokens: &[&Token]| tokens.iter().map(|token| token.text()).collect::<String>();
-        self.items.insert(text(&tokens[..end]) + &without_modules(tokens[end..].iter().copied()));
+        // An item keeps its own path. A method is at every path of its type, but `public-api` may print only one.
+        let parent = public.parent_id().and_then(|parent| docs.index.get(&parent));
+        let kept = if parent.is_some_and(|parent| matches!(parent.inner, ItemEnum::Impl(_))) { 0 } else { end };
+        self.items.insert(text(&tokens[..kept]) + &without_modules(tokens[kept..].iter().copied()));
         if !matches!(item.inner, ItemEnum::Module(_)) {
             self.paths.insert(text(&tokens[start..end]));
         }
