@@ -131,6 +131,12 @@ rules! {
     SelfAgreement = "self-agreement", "convergence/agreement.rs";
     /// Roles stop and move on agreement alone, without convergence.
     NoConvergenceToStop = "no-convergence-to-stop", "engine/roles/manager.rs";
+    /// A role starts, stops and moves only by the fingerprint of all roles.
+    AllRolesWait = "all-roles-wait", "engine/roles/permits.rs";
+    /// A side without a majority no longer counts the members that it has evicted.
+    EvictedNotCounted = "evicted-not-counted", "engine/roles/absent.rs";
+    /// A successor starts although its node lacks writes of the previous host.
+    HastySuccessor = "hasty-successor", "engine/roles/predecessors.rs";
     /// A successor starts before the other instance has stopped.
     StartBeforeStopped = "start-before-stopped", "roles/supervisor/mod.rs";
     /// A fencing token is not above the tokens that were seen.

@@ -108,6 +108,13 @@ impl Agreement {
         }
     }
 
+    /// Lets the timeout of a disagreement begin anew, because the members have agreed in another way.
+    pub fn postpone_timeout(&mut self, now: Instant) {
+        if let AgreementState::Disagreed { .. } = self.state {
+            self.state = AgreementState::Disagreed { since: now, timed_out: false };
+        }
+    }
+
     /// Call this at the time of [`poll_timeout`](Self::poll_timeout); earlier calls do nothing.
     pub fn handle_deadline(&mut self, now: Instant) -> Option<Edge> {
         if self.poll_timeout().is_none_or(|due| now < due) {

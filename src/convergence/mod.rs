@@ -15,9 +15,13 @@
 //! ```
 //!
 //! Each side of a partition agrees on its own: its view contains only its own members, and only their reports count.
+//!
+//! While the fingerprint keeps changing, members agree on single steps instead: see [`Proposal`].
 
 mod agreement;
+mod ballot;
 mod fingerprint;
 
 pub use agreement::{Agreement, Edge, Lag, TIMEOUT};
+pub use ballot::{Proposal, Vote, Votes, collect_votes};
 pub use fingerprint::{Fingerprint, FingerprintBuilder};

@@ -35,6 +35,13 @@ impl Affected {
         }
     }
 
+    /// Stands for all roles once there are more than `most` names.
+    pub(crate) fn limit(&mut self, most: usize) {
+        if matches!(self, Self::Roles(roles) if roles.len() > most) {
+            *self = Self::All;
+        }
+    }
+
     /// Whether no role is affected.
     pub(crate) fn is_empty(&self) -> bool {
         matches!(self, Self::Roles(roles) if roles.is_empty())

@@ -8,8 +8,8 @@
 //!
 //! Each token has its own row in a system table; the key is the role and the token. So concurrent writes never replace
 //! each other. The highest token does not depend on the order in which rows arrive and islands merge, and it stays when
-//! the node that wrote it is gone. A row below the token of an ended instance is obsolete, and the first member of a
-//! converged view removes it. One row remains for each live instance, and one more.
+//! the node that wrote it is gone. A row below the token of an ended instance is obsolete, and the first member of the
+//! view removes it. One row remains for each live instance, and one more.
 //!
 //! The conclusion that an instance has ended can be wrong: its node was out of view, or there was one instance too many
 //! and another one ended. So, before the rows below it are removed, its own row is marked ([`ENDED`]). The marked row

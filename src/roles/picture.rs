@@ -53,7 +53,7 @@ pub struct Picture<'a> {
     pub roles: &'a [RoleSpec],
     /// Every claim of a member of the view, sorted by (role, holder), and no other claims.
     pub holdings: &'a [Holding],
-    /// The number of nodes in the cluster, including those that are Down.
+    /// The number of nodes in the cluster, including those that are Down, and evicted ones that still count.
     pub roster: usize,
     /// Whether running roles are moved for balance.
     pub balance: Balance,
@@ -163,7 +163,7 @@ pub(crate) fn claims_of<'a>(holdings: &'a [Holding], role: &str) -> &'a [Holding
 impl Holding {
     /// The holder, state, successor and pin of a claim, as far as the assignment distinguishes them. The instance id is
     /// not included.
-    pub(super) fn bearing(&self) -> [u8; 19] {
+    pub(crate) fn bearing(&self) -> [u8; 19] {
         let (state, to) = match &self.claim.state {
             ClaimState::Starting | ClaimState::Running | ClaimState::Backoff => (0, None),
             ClaimState::Draining { to } => (1, *to),

@@ -12,7 +12,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::pretended::{Habits, Pretended};
 use super::tenant::Tenant;
 use crate::discovery::BeaconTimer;
-use crate::engine::{Engine, EngineConfig, Event, Gate, Input, Status, Timing};
+use crate::engine::{Engine, EngineConfig, Event, Features, Gate, Input, Status, Timing};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::Identity;
 use crate::recording::Recorder;
@@ -47,6 +47,7 @@ pub struct NodeOptions {
     pub(super) departed_authors: usize,
     pub(super) eager_to_all: usize,
     pub(super) protocol: Versions,
+    pub(super) features: Features,
     /// Maximum size of a datagram of rows, and approximate maximum size of a frame, in bytes.
     pub(super) packing: (usize, usize),
     pub(super) habits: Habits,
@@ -74,6 +75,7 @@ impl NodeOptions {
             departed_authors: EngineConfig::DEPARTED_AUTHORS,
             eager_to_all: EngineConfig::EAGER_TO_ALL,
             protocol: Versions::OURS,
+            features: Features::OURS,
             packing: (usize::MAX, usize::MAX),
             habits: Habits::default(),
             keys: KeySet::empty("simulated"),
@@ -178,6 +180,14 @@ impl NodeOptions {
     #[must_use]
     pub fn protocol(mut self, low: u8, high: u8) -> Self {
         self.protocol = Versions { low, high };
+        self
+    }
+
+    /// Sets the protocol features of this node, to simulate a node of an earlier release.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn features(mut self, features: Features) -> Self {
+        self.features = features;
         self
     }
 
@@ -347,6 +357,7 @@ impl SimulatedHost {
             eager_to_all: self.options.eager_to_all,
             departed_authors: self.options.departed_authors,
             protocol: self.options.protocol,
+            features: self.options.features,
             ..EngineConfig::new(&self.options.cluster, identity, self.options.timing.clone(), seed)
         };
         let mut engine = Engine::new(now, config.clone(), self.store.clone());

@@ -460,4 +460,25 @@ pub enum Event {
         /// How many were dropped for this reason since the last report.
         count: u64,
     },
+    /// This side of the cluster has no majority, and has evicted members that still count for
+    /// [`PartitionPolicy::Majority`](crate::role::PartitionPolicy::Majority). So roles with that policy do not run here.
+    ///
+    /// If the nodes are gone permanently, call [`Cluster::forget`](crate::Cluster::forget) for each. If they may be
+    /// running behind a split, do not. Reported when a node is added to the list, and only if a role has that policy.
+    EvictedStillCount {
+        /// All evicted nodes that count.
+        nodes: Vec<NodeId>,
+    },
+    /// A role starts on this node, although writes of its previous host may be missing here.
+    ///
+    /// The start has waited for 60 times [`TimingConfig::gap_timeout`](crate::config::TimingConfig::gap_timeout): 3 s in
+    /// the preset `lan`. The new instance may read older rows than the old one wrote.
+    HandoverIncomplete {
+        /// The role.
+        role: String,
+        /// The replica id of the previous host.
+        replica: ReplicaId,
+        /// How long the start has waited.
+        waited: Duration,
+    },
 }

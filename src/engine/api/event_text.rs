@@ -101,6 +101,17 @@ fn role_text(f: &mut fmt::Formatter<'_>, event: &Event) -> fmt::Result {
             let instances = if *missing == 1 { "instance" } else { "instances" };
             write!(f, "role {role} {lacks} {missing} {instances} for {lasted:.1?}")
         }
+        Event::EvictedStillCount { nodes } => write!(
+            f,
+            "this side has no majority, because evicted nodes still count: {}; forget those that will not come back",
+            names(nodes)
+        ),
+        Event::HandoverIncomplete { role, replica, waited } => {
+            write!(
+                f,
+                "role {role} starts after {waited:.1?}, although writes of its previous host {replica} may be missing"
+            )
+        }
         other => network_text(f, other),
     }
 }
@@ -202,6 +213,8 @@ impl Event {
             | Self::Unready { .. }
             | Self::RoleAborted { .. }
             | Self::RoleUnplaced { .. }
+            | Self::EvictedStillCount { .. }
+            | Self::HandoverIncomplete { .. }
             | Self::LinkBroken { .. }
             | Self::ClockAhead { .. }
             | Self::CastsDropped { .. }
@@ -289,6 +302,7 @@ impl Event {
             | Self::RolePlaced { role, .. }
             | Self::RoleGaveUp { role, .. }
             | Self::RoleExclusionOver { role, .. }
+            | Self::HandoverIncomplete { role, .. }
             | Self::RoleOverlap { role, .. }
             | Self::RoleGap { role, .. } => Some(role),
             _ => None,

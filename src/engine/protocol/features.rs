@@ -17,7 +17,7 @@ impl Features {
     /// The features of a node of release 2f093dc.
     pub const NONE: Self = Self(0);
 
-    /// The member stops and moves a role without waiting for the other roles.
+    /// The member votes on the steps of single roles, and counts the nodes that a side without a majority has evicted.
     pub const ROLE_AGREEMENT: Self = Self(1);
 
     /// The features of this build.

@@ -8,6 +8,7 @@ use crate::engine::Event;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::message::MemberInfo;
+use crate::engine::protocol::features::Features;
 use crate::engine::roles::RoleManager;
 use crate::engine::roles::prints::Prints;
 use crate::engine::system::System;
@@ -32,6 +33,8 @@ pub(in crate::engine) struct AssignmentInput {
     pub(in crate::engine) roster: usize,
     pub(in crate::engine) balance: Balance,
     pub(in crate::engine) calm: bool,
+    /// Whether all members of the view have [`Features::ROLE_AGREEMENT`].
+    pub(in crate::engine) has_role_agreement: bool,
     pub(in crate::engine) fingerprint: Fingerprint,
     pub(in crate::engine) kept: KeptAssignment,
     pub(in crate::engine) prints: Prints,
@@ -152,7 +155,10 @@ impl RoleManager {
         let calm = self.note_members(cx, members, &candidates) && told;
         self.calm.is_doubted = told && !calm;
         let outside = members.living_outside(&in_view);
-        let (input, roster) = (&mut self.input, members.roster.members().count());
+        let has_feature = |member: &ReplicaId| self.system.features(*member).contains(Features::ROLE_AGREEMENT);
+        self.input.has_role_agreement = in_view.iter().all(has_feature);
+        let roster = self.count_nodes(members);
+        let input = &mut self.input;
         let is_same = (input.roster, input.balance, input.calm) == (roster, balance, calm)
             && input.outside == outside
             && input.candidates.len() == candidates.len()

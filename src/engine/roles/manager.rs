@@ -16,7 +16,11 @@ use crate::engine::placement::PlacementNotifier;
 use crate::engine::registry::Registry;
 use crate::engine::reporting::Reporting;
 use crate::engine::roles::RoleManager;
+use crate::engine::roles::absent::AbsentNodes;
 use crate::engine::roles::pending::PendingChecks;
+use crate::engine::roles::permits::MajorityLoss;
+use crate::engine::roles::predecessors::Predecessors;
+use crate::engine::roles::proposals::Proposals;
 use crate::engine::signals::SignalPublisher;
 use crate::engine::system::System;
 use crate::engine::{Blocker, MemberLag, Pulse, RoleLag, RoleStatus, Timing};
@@ -53,6 +57,10 @@ impl RoleManager {
             statuses: Vec::new(),
             reporting: Reporting::default(),
             agreement: Agreement::new(timing.settle, timing.agreement_timeout),
+            proposals: Proposals::default(),
+            majority_loss: MajorityLoss::default(),
+            absent: AbsentNodes::default(),
+            predecessors: Predecessors::default(),
             supervisor: Supervisor::new(own, seed),
             input: AssignmentInput::default(),
             system: System::new(),
@@ -64,6 +72,7 @@ impl RoleManager {
             told_roles: PlacementNotifier::default(),
             signals: SignalPublisher::new(),
             looked_at_tokens: Instant::ZERO,
+            tokens_wait_since: None,
         }
     }
 
@@ -79,6 +88,19 @@ impl RoleManager {
     /// Specs or claims changed, or the fingerprint has to be reported.
     pub(in crate::engine) fn invalidate_roles(&mut self) {
         self.stale = self.stale.max(StaleParts::Roles);
+    }
+
+    /// A permit may have changed.
+    pub(super) fn invalidate_agreement(&mut self) {
+        self.stale = self.stale.max(StaleParts::Agreement);
+    }
+
+    /// The permit of these roles may have changed.
+    pub(super) fn check_again(&mut self, roles: &Affected) {
+        if !roles.is_empty() {
+            self.pending.add(roles);
+            self.invalidate_agreement();
+        }
     }
 
     /// This node published a new load.
@@ -101,12 +123,15 @@ impl RoleManager {
             }
             self.system.note(&row.table, &row.key);
             let tables = &self.system.tables;
+            if row.table == tables.claims {
+                self.predecessors.on_claim(cx, row);
+            }
             let stale = if row.table == tables.agree || row.table == tables.tokens {
                 StaleParts::Agreement
             } else if row.table == tables.signals {
                 self.reads_loads = true;
                 StaleParts::Loads
-            } else if row.table == tables.members {
+            } else if row.table == tables.members || row.table == tables.absent {
                 StaleParts::Members
             } else {
                 StaleParts::Roles
@@ -126,7 +151,8 @@ impl RoleManager {
     }
 
     pub(in crate::engine) fn poll_timeout(&self) -> Option<Instant> {
-        [self.agreement.poll_timeout(), self.supervisor.poll_timeout()].into_iter().flatten().min()
+        let permits = [self.agreement.poll_timeout(), self.proposals.due, self.majority_loss.poll_timeout()];
+        permits.into_iter().chain([self.predecessors.due, self.supervisor.poll_timeout()]).flatten().min()
     }
 
     /// This node has a new replica id. Its tasks go on under new claims.
@@ -182,10 +208,10 @@ impl RoleManager {
     /// This row of the table of tokens changed.
     pub(in crate::engine) fn note_tokens(&mut self, table: &TableName, key: &RowKey) {
         self.system.note(table, key);
-        self.stale = self.stale.max(StaleParts::Agreement);
+        self.invalidate_agreement();
     }
 
-    /// What the supervisor may do now. To start missing roles, the members have to agree, or the node
+    /// What the supervisor may do with every role. To start missing roles, the members have to agree, or the node
     /// has to have waited long enough for that. To stop or move roles, the view has to be converged.
     pub(super) fn permit(&self) -> Permit {
         let agreed = self.agreement.agreed();

@@ -1,13 +1,17 @@
 //! Decides which roles run where: the assignment input, the system tables, and the reports about roles.
 
+mod absent;
 pub(super) mod assignment_input;
 pub(super) mod availability;
 pub(super) mod calm;
 pub(super) mod flapping;
 pub(super) mod manager;
 mod pending;
+mod permits;
 pub(super) mod placement;
+mod predecessors;
 mod prints;
+mod proposals;
 mod pulse;
 mod reconcile;
 pub(super) mod registry;
@@ -40,6 +44,10 @@ pub(in crate::engine) struct RoleManager {
     statuses: Vec<Arc<RoleStatus>>,
     reporting: reporting::Reporting,
     agreement: Agreement,
+    proposals: proposals::Proposals,
+    majority_loss: permits::MajorityLoss,
+    absent: absent::AbsentNodes,
+    predecessors: predecessors::Predecessors,
     supervisor: Supervisor,
     pub(in crate::engine) input: assignment_input::AssignmentInput,
     pub(in crate::engine) system: system::System,
@@ -53,4 +61,6 @@ pub(in crate::engine) struct RoleManager {
     pub(in crate::engine) signals: signals::SignalPublisher,
     /// When this node last looked for tokens of roles without a spec.
     looked_at_tokens: Instant,
+    /// Since when the removal of obsolete tokens has waited for the present view to converge.
+    tokens_wait_since: Option<Instant>,
 }

@@ -2,12 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use xxhash_rust::xxh3::Xxh3Default;
+
 use crate::convergence::{Fingerprint, FingerprintBuilder};
-use crate::roles::{Affected, Assignment, Picture};
+use crate::id::ReplicaId;
+use crate::roles::{Affected, Assignment, PartitionPolicy, Picture};
 
 /// Hashes of the parts of the assignment input.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Prints {
+    /// The view alone, which no role changes.
+    pub(in crate::engine) members: Fingerprint,
     view: u128,
     specs: Sum,
     claims: Sum,
@@ -50,6 +55,9 @@ impl Prints {
         if *affected == Affected::All || !specs.is_empty() {
             self.view = hash(|piece| picture.describe_view(piece));
         }
+        if *affected == Affected::All {
+            self.members = Fingerprint(hash(|piece| Picture { roles: &[], ..*picture }.describe_view(piece)));
+        }
         let all = || picture.roles.iter().map(|spec| spec.name.clone()).collect();
         self.specs
             .update(specs, all, |role| picture.spec(role).map(|_| hash(|piece| picture.describe_spec(role, piece))));
@@ -72,6 +80,35 @@ impl Prints {
             builder.bytes(&part.to_be_bytes());
         }
         builder.finish()
+    }
+
+    /// Covers the input of one role. Instance ids are left out, so that a task that keeps failing does not change it.
+    pub(in crate::engine) fn of_role(&self, picture: &Picture<'_>, role: &str) -> u64 {
+        let mut hash = Xxh3Default::new();
+        hash.update(&self.members.0.to_be_bytes());
+        hash.update(&self.specs.roles.get(role).copied().unwrap_or_default().to_be_bytes());
+        if picture.spec(role).is_some_and(|spec| spec.partition == PartitionPolicy::Majority) {
+            hash.update(&(picture.roster as u64).to_be_bytes());
+        }
+        picture.of(role).iter().for_each(|holding| hash.update(&holding.bearing()));
+        hash.digest()
+    }
+
+    /// Covers the input of one role, and whether the assignment wants it on `actor` and on each node in its claims.
+    pub(in crate::engine) fn of_step(
+        &self,
+        picture: &Picture<'_>,
+        assignment: &Assignment,
+        role: &str,
+        actor: ReplicaId,
+    ) -> u64 {
+        let mut hash = Xxh3Default::new();
+        hash.update(&self.of_role(picture, role).to_be_bytes());
+        let named = picture.of(role).iter().flat_map(|holding| [Some(holding.holder), holding.claim.successor()]);
+        for node in named.flatten().chain([actor]) {
+            hash.update(&[u8::from(assignment.wants(role, node))]);
+        }
+        hash.digest()
     }
 }
 

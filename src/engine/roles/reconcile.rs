@@ -11,7 +11,7 @@ use crate::engine::roles::RoleManager;
 use crate::engine::timers::Timer;
 use crate::engine::{Event, Output, Pulse, StopReason};
 use crate::id::ReplicaId;
-use crate::roles::{Claim, ClaimState, InstanceId, RoleReport, SupervisorInput, SupervisorOutput};
+use crate::roles::{Claim, ClaimState, InstanceId, RoleReport, SupervisorOutput};
 use crate::store::{RowKey, TableName, owner_key};
 use crate::wire;
 
@@ -58,8 +58,9 @@ impl RoleManager {
         self.edge(cx, edge);
         let (store, now) = (&cx.store, cx.now);
         self.supervisor.handle_deadline(now, &mut || store.tick(now));
-        if edge.is_some() {
-            self.stale = self.stale.max(StaleParts::Agreement);
+        self.on_majority_deadline(now.instant);
+        if self.proposals.due.take_if(|due| *due <= now.instant).is_some() || edge.is_some() {
+            self.invalidate_agreement();
         }
     }
 
@@ -85,6 +86,7 @@ impl RoleManager {
     /// If something changed: updates the assignment input, reports its fingerprint, and lets
     /// the supervisor act on it. Returns whether a row was written or an action requested.
     pub(in crate::engine) fn reconcile(&mut self, cx: &mut Context, members: &mut Members) -> bool {
+        self.tend_predecessors(cx, members);
         if !cx.formed() {
             return false;
         }
@@ -100,7 +102,17 @@ impl RoleManager {
         }
         if stale >= StaleParts::Roles {
             cx.status.dirty = true;
+            let before = (self.input.fingerprint, self.input.prints.members);
             let affected = self.compute(cx, members, stale == StaleParts::Members);
+            if self.input.fingerprint != before.0 {
+                self.proposals.changed_at = cx.now.instant;
+            }
+            if self.input.prints.members != before.1 {
+                self.tokens_wait_since = None;
+            }
+            if stale == StaleParts::Members {
+                self.note_majority(cx, members);
+            }
             moved |= self.is_stale();
             self.tend_roles(cx, &affected);
             self.tell_placement(cx, &affected);
@@ -114,18 +126,9 @@ impl RoleManager {
             self.agree(cx);
             let tokens = std::mem::take(&mut self.system.touched().tokens);
             self.pending.add(&tokens);
-            let permit = self.permit();
-            let input = &self.input;
-            let asked = input.roles.iter().map(|spec| &spec.name);
-            let affected = &self.pending.take_due(permit, || asked.chain(self.supervisor.roles()).cloned().collect());
-            let given = self.system.known();
-            let picture = &input.picture();
-            let outside = &input.outside;
-            let assignment = input.assignment();
-            let scene = SupervisorInput { permit, picture, affected, outside, assignment, given };
-            self.supervisor.decide(cx.now, &scene, &mut || cx.store.tick(cx.now));
+            moved |= self.decide(cx, members);
             if self.pending.has_more() {
-                self.stale = self.stale.max(StaleParts::Agreement);
+                self.invalidate_agreement();
             }
             moved |= self.tend_tokens(cx);
         }

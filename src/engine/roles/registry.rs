@@ -14,6 +14,7 @@ use crate::engine::{Denial, Event};
 use crate::roles::{Affected, Outranked, RoleChange, RoleOrigin, RoleSpec, RoleSpecError};
 use crate::sabotage::{Rule, is_broken};
 use crate::store::RowKey;
+use crate::time::Stamp;
 use crate::wire;
 
 /// The roles that this node declares.
@@ -134,17 +135,18 @@ impl RoleManager {
         }
     }
 
-    /// Removes superfluous rows. Only the first member of the view does so, once the view agrees
-    /// on what stands. It removes a row only at the second check, so that the row which outranks
-    /// it reaches the other members before the removal. A member outside the view may lack that
-    /// row, and a lower one would stand there. So as long as there is one, outranked rows stay.
+    /// Removes superfluous rows. Only the first member of the view does so, and only at the second check.
+    ///
+    /// An outranked row stays until all members of the roster hold the row that outranks it. Otherwise a lower one
+    /// would stand on some of them. Their agreement proves this, and so does stable time while roles keep changing.
     pub(in crate::engine) fn tidy_roles(&mut self, cx: &mut Context, members: &Members) {
         let is_first = self.view().next() == Some(cx.own);
-        if cx.is_leaving() || !is_first || !self.converged() {
+        if cx.is_leaving() || !is_first || !(self.converged() || cx.treats_roles_singly()) {
             return self.registry.superfluous.clear();
         }
-        let all_agree = members.roster.members().all(|member| self.in_view(member));
-        let superfluous = self.system.roles().superfluous(all_agree);
+        let all_agree = self.agreement.agreed() && members.roster.members().all(|member| self.in_view(member));
+        let held_until = if all_agree { Some(Stamp(u64::MAX)) } else { cx.store.stable_time() };
+        let superfluous = self.system.roles().superfluous(held_until);
         let before = std::mem::replace(&mut self.registry.superfluous, superfluous.clone());
         let table = self.roles_table().clone();
         for key in superfluous.intersection(&before) {

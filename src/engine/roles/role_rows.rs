@@ -7,7 +7,7 @@
 //!
 //! This rule is a total order. So nodes with the same rows agree on the row that stands, in whatever
 //! order the rows arrived. Rows of different revision or origin never overwrite each other. Outranked
-//! rows are removed once all members agree. If a node that was away brings one back, nothing changes.
+//! rows are removed once all members hold the row that stands. If a node that was away brings one back, nothing changes.
 //!
 //! A removal is an ordinary row and not a tombstone, because tombstones are collected: a node that starts
 //! later and declares its configuration has to find it. The number of removals is limited, and the oldest are
@@ -104,12 +104,13 @@ impl RoleRows {
         self.rows.len() > RoleSpec::MAX_ROLES && self.specs().nth(RoleSpec::MAX_ROLES).is_some()
     }
 
-    /// The keys of superfluous rows: removals above [`MAX_REMOVALS`] and, if all members agree, outranked rows.
-    pub(in crate::engine) fn superfluous(&self, all_agree: bool) -> BTreeSet<RowKey> {
+    /// The keys of superfluous rows: removals above [`MAX_REMOVALS`] and outranked rows. All members hold
+    /// the rows that were written before `held_until`; only these rows make others superfluous.
+    pub(in crate::engine) fn superfluous(&self, held_until: Option<Stamp>) -> BTreeSet<RowKey> {
         let mut keys = BTreeSet::new();
         let mut removals = Vec::new();
         for (role, standing, row) in self.all() {
-            let others = self.rows[role].keys().filter(|rank| all_agree && **rank != standing);
+            let others = self.rows[role].keys().filter(|rank| Some(row.written) < held_until && **rank != standing);
             keys.extend(others.map(|rank| key(role, *rank)));
             if row.spec.is_none() {
                 removals.push((row.configured, row.written, role, standing));
@@ -148,6 +149,7 @@ mod tests {
 
     const CONFIGURED: RoleOrigin = RoleOrigin::Configuration;
     const CHANGED: RoleOrigin = RoleOrigin::RunTime;
+    const ALL: Option<Stamp> = Some(Stamp(u64::MAX));
 
     fn gate(count: u32, revision: u64) -> RoleRow {
         let spec = RoleSpec::new("gate").count(count).revision(revision);
@@ -182,9 +184,14 @@ mod tests {
                 assert_eq!(rows.standing("gate"), Some((*rank, row)));
                 assert_eq!(rows.specs().collect::<Vec<_>>(), row.spec.iter().collect::<Vec<_>>());
                 let outranked: BTreeSet<_> = ranked[..most - 1].iter().map(|(rank, _)| key("gate", *rank)).collect();
-                assert_eq!(rows.superfluous(true), outranked);
+                assert_eq!(rows.superfluous(ALL), outranked);
+                assert_eq!(
+                    rows.superfluous(Some(row.written)),
+                    BTreeSet::new(),
+                    "a member may lack the row that stands"
+                );
                 outranked.iter().for_each(|key| rows.put(key, None));
-                assert_eq!((rows.standing("gate"), rows.superfluous(true)), (Some((*rank, row)), BTreeSet::new()));
+                assert_eq!((rows.standing("gate"), rows.superfluous(ALL)), (Some((*rank, row)), BTreeSet::new()));
                 put(&mut rows, "gate", *rank, None);
                 assert_eq!(rows, RoleRows::default());
             }
@@ -215,10 +222,10 @@ mod tests {
         }
         put(&mut rows, "stands", (0, CHANGED), Some(&RoleRow { spec: Some(RoleSpec::new("stands")), ..gate(1, 0) }));
         let oldest: BTreeSet<_> = (1_000..=1_200).map(|number| key(&name(number), (0, CHANGED))).collect();
-        let gone = rows.superfluous(true);
+        let gone = rows.superfluous(ALL);
         assert_eq!(gone, oldest);
         gone.iter().for_each(|key| rows.put(key, None));
-        assert_eq!(rows.superfluous(true), BTreeSet::new());
+        assert_eq!(rows.superfluous(ALL), BTreeSet::new());
         assert!(rows.standing("configured").is_some() && rows.specs().count() == 1);
     }
 }

@@ -5,16 +5,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::convergence::Fingerprint;
+use crate::convergence::{Fingerprint, Proposal, Votes};
 use crate::engine::message::{AGREE, CLAIMS, MEMBERS, MemberInfo, ROLES, TOKENS};
 use crate::engine::protocol::features::{FEATURES_ROW, Features};
 use crate::engine::role_rows::{self, RoleRows};
-use crate::id::ReplicaId;
+use crate::id::{NodeId, ReplicaId};
 use crate::roles::{Affected, Claim, FencingToken, Given, InstanceId, is_plausible, split_token_key};
 use crate::signals;
 use crate::store::{RowKey, Store, TableName, split_owner_key};
 use crate::time::Now;
 use crate::wire;
+
+/// The names of the owner rows with a member's proposal and with its votes, in the table [`AGREE`].
+pub(in crate::engine) const PROPOSAL_ROW: &[u8] = b"proposal";
+pub(in crate::engine) const VOTES_ROW: &[u8] = b"votes";
+
+/// The name of the table of evicted nodes that still count for a majority. The key is the name, the value is empty.
+const ABSENT: &str = "_absent";
 
 /// The names of the system tables.
 pub(in crate::engine) struct SystemTables {
@@ -23,13 +30,14 @@ pub(in crate::engine) struct SystemTables {
     pub(in crate::engine) agree: TableName,
     pub(in crate::engine) roles: TableName,
     pub(in crate::engine) tokens: TableName,
+    pub(in crate::engine) absent: TableName,
     /// How busy each member is.
     pub(in crate::engine) signals: TableName,
 }
 
 impl SystemTables {
-    fn all(&self) -> [&TableName; 6] {
-        [&self.members, &self.claims, &self.agree, &self.roles, &self.tokens, &self.signals]
+    fn all(&self) -> [&TableName; 7] {
+        [&self.members, &self.claims, &self.agree, &self.roles, &self.tokens, &self.absent, &self.signals]
     }
 
     /// Whether the assignment input is built from this table. There are other reserved tables.
@@ -64,6 +72,9 @@ struct SystemRows {
     members: BTreeMap<ReplicaId, MemberInfo>,
     features: BTreeMap<ReplicaId, Features>,
     reports: BTreeMap<ReplicaId, Fingerprint>,
+    proposals: BTreeMap<ReplicaId, Proposal>,
+    votes: BTreeMap<ReplicaId, Votes>,
+    absent: BTreeSet<NodeId>,
     claims: BTreeMap<(String, ReplicaId), Claim>,
     roles: RoleRows,
     given: Given,
@@ -85,6 +96,7 @@ impl System {
             agree: name(AGREE),
             roles: name(ROLES),
             tokens: name(TOKENS),
+            absent: name(ABSENT),
             signals: name(signals::TABLE),
         };
         Self {
@@ -168,6 +180,21 @@ impl System {
     /// The fingerprint that each node reports.
     pub(in crate::engine) fn reports(&self) -> &BTreeMap<ReplicaId, Fingerprint> {
         &self.decoded.reports
+    }
+
+    /// The last proposal of each node.
+    pub(in crate::engine) fn proposals(&self) -> &BTreeMap<ReplicaId, Proposal> {
+        &self.decoded.proposals
+    }
+
+    /// The votes of each node.
+    pub(in crate::engine) fn votes(&self) -> &BTreeMap<ReplicaId, Votes> {
+        &self.decoded.votes
+    }
+
+    /// The nodes that a side without a majority has evicted.
+    pub(in crate::engine) fn absent(&self) -> &BTreeSet<NodeId> {
+        &self.decoded.absent
     }
 
     /// All claims, by role and holder.
@@ -276,6 +303,11 @@ impl SystemRows {
             started.iter().for_each(|started| see(role, token, *started));
             return self.given.set(role, token, started);
         }
+        if *table == tables.absent {
+            let Some(node) = std::str::from_utf8(key).ok().and_then(|name| NodeId::new(name).ok()) else { return };
+            self.absent.remove(&node);
+            return self.absent.extend(value.map(|_| node));
+        }
         let Some((owner, name)) = split_owner_key(key) else { return };
         if *table == tables.claims {
             let (Ok(role), claim) = (String::from_utf8(name.to_vec()), decode::<Claim>(value)) else { return };
@@ -285,8 +317,12 @@ impl SystemRows {
             set(&mut self.claims, (role, owner), claim);
         } else if *table == tables.members && name == FEATURES_ROW {
             set(&mut self.features, owner, decode(value));
+        } else if *table == tables.agree && name == PROPOSAL_ROW {
+            set(&mut self.proposals, owner, decode(value));
+        } else if *table == tables.agree && name == VOTES_ROW {
+            set(&mut self.votes, owner, decode(value));
         } else if !name.is_empty() {
-            // In the tables below, each member has only one row, with an empty name.
+            // Rows with other names are those of later releases.
         } else if *table == tables.agree {
             set(&mut self.reports, owner, decode(value));
         } else if *table == tables.signals {

@@ -35,15 +35,21 @@ impl RoleManager {
         self.note_tokens(&table, &RowKey::from(key));
     }
 
-    /// Removes the tokens below that of an ended instance, once the view has converged. All tokens
+    /// Removes the tokens below that of an ended instance. All tokens
     /// that remain or are issued later are above it. Returns whether any row was written or removed.
+    ///
+    /// Waits until the view has converged, but no longer than the timeout of the agreement: a task that keeps failing
+    /// adds a row with each start. If an instance is wrongly held as ended, its token is raised.
     ///
     /// Only the first member of the view removes rows. If the node of the ended instance is gone, the row of its token
     /// may be lost with it. Each member that knows the token then writes the row, because another member may need it.
     pub(in crate::engine) fn tend_tokens(&mut self, cx: &mut Context) -> bool {
-        if !self.converged() || cx.is_leaving() {
+        let waited = cx.now.instant.since(*self.tokens_wait_since.get_or_insert(cx.now.instant));
+        let is_overdue = waited >= cx.config.timing.agreement_timeout && cx.treats_roles_singly();
+        if !(self.converged() || is_overdue) || cx.is_leaving() {
             return false;
         }
+        self.tokens_wait_since = None;
         let affected = std::mem::take(&mut self.pending.tokens);
         if affected.is_empty() {
             return false;
@@ -86,7 +92,7 @@ impl RoleManager {
     /// are so old that the clock alone is above them. Call this periodically.
     pub(in crate::engine) fn forget_tokens(&mut self, cx: &mut Context) {
         let is_due = cx.now.instant.since(self.looked_at_tokens) >= PAUSE;
-        if !is_due || !self.converged() || cx.is_leaving() {
+        if !is_due || !(self.converged() || cx.treats_roles_singly()) || cx.is_leaving() {
             return;
         }
         self.looked_at_tokens = cx.now.instant;

@@ -92,6 +92,7 @@ impl Engine {
         );
         if self.cx.formed() {
             self.roles.forget_tokens(&mut self.cx);
+            self.roles.tend_absent(&mut self.cx, &self.members);
             // This node's own report counts, too. If the node is alone, no other node asks for it.
             if self.cx.store.awaits_stable_time() {
                 self.cx.store.report(self.cx.now);

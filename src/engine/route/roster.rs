@@ -38,9 +38,13 @@ impl Engine {
         }
     }
 
-    /// Evicts all replicas of a node, at the request of an operator.
+    /// Evicts all replicas of a node and stops counting it for a majority, at the request of an operator.
     pub(in crate::engine) fn evict_node(&mut self, node: &NodeId) -> Result<(), Denial> {
-        let runs = self.members.runs_to_forget(&self.cx, node)?;
+        let runs = match self.members.runs_to_forget(&self.cx, node) {
+            Err(Denial::Unknown(_)) if self.roles.forget_absent(&mut self.cx, node) => return Ok(()),
+            runs => runs?,
+        };
+        self.roles.forget_absent(&mut self.cx, node);
         runs.into_iter().for_each(|run| self.evict(run, EvictionReason::Forgotten));
         Ok(())
     }
@@ -50,9 +54,11 @@ impl Engine {
     pub(in crate::engine) fn evict_long_down(&mut self) {
         self.forget_highest();
         for replica in self.members.long_down(&self.cx) {
+            self.roles.keep_counting(&mut self.cx, &self.members, replica);
             self.evict(replica, EvictionReason::DownTooLong);
         }
         if let Some(replica) = self.members.over_quota(&self.cx) {
+            self.roles.keep_counting(&mut self.cx, &self.members, replica);
             self.evict(replica, EvictionReason::Quota);
         }
     }
@@ -152,6 +158,7 @@ impl Engine {
             self.cx.coalescer.joined(self.cx.now.instant);
         }
         if !news.evicted.is_empty() {
+            self.roles.on_evictions(&self.cx, &self.members, &news.evicted);
             // The store deletes the owner rows of evicted members.
             self.roles.reread();
         }

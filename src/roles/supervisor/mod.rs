@@ -1,5 +1,6 @@
 //! The roles of one node: which it claims, starts, stops and restarts.
 
+mod awaited;
 mod instance;
 mod new_id;
 mod stamps;
@@ -47,7 +48,7 @@ use crate::time::{Instant, Now, Stamp};
 /// new task starts, because the old instance has ended.
 ///
 /// After a partition the longest-running instance stays, and it may have the lowest fencing token of all. So, once the
-/// view has converged, an assigned instance with a lower token than an ended one gets a higher token, without a
+/// members agree, an assigned instance with a lower token than an ended one gets a higher token, without a
 /// restart. The other instances keep their tokens, so that the resource continues to refuse them.
 #[derive(Clone, Debug)]
 pub struct Supervisor {
@@ -92,22 +93,16 @@ impl Supervisor {
             self.follow_up(&role, scene);
             self.raise(&role, scene, stamps);
         }
-        if !self.leaving && permit >= Permit::Start {
+        if permit >= Permit::Start {
             self.start_missing(now, scene, stamps);
         }
     }
 
     /// Starts the roles that are assigned to this node and may start now.
     fn start_missing(&mut self, now: Now, scene: &SupervisorInput<'_>, stamps: &mut dyn FnMut() -> Stamp) {
-        let SupervisorInput { picture, assignment, affected, .. } = *scene;
+        let SupervisorInput { picture, affected, .. } = *scene;
         for spec in affected.entries_of(picture.roles, |spec| &spec.name) {
-            if self.instances.contains_key(&spec.name) || !assignment.wants(&spec.name, self.own) {
-                continue;
-            }
-            let hasty = is_broken(Rule::StartBeforeStopped);
-            let standing = Standing::new(picture, assignment, &spec.name);
-            let moved = standing.is_handed_to(self.own);
-            if hasty || moved || standing.is_free_for(self.own) {
+            if let Some(moved) = self.start_of(&spec.name, scene) {
                 let (started, token) = self.start(&spec.name, stamps());
                 let mut instance = Instance::new(Arc::new(spec.clone()), started, token);
                 instance.pinned_until = moved.then(|| now.instant + PINNED);
@@ -116,6 +111,16 @@ impl Supervisor {
                 self.launch(&spec.name, started, token);
             }
         }
+    }
+
+    /// `Some` if a role is to start on this node, with whether another node hands it over.
+    fn start_of(&self, role: &str, scene: &SupervisorInput<'_>) -> Option<bool> {
+        if self.leaving || self.instances.contains_key(role) || !scene.assignment.wants(role, self.own) {
+            return None;
+        }
+        let standing = Standing::new(scene.picture, scene.assignment, role);
+        let moved = standing.is_handed_to(self.own);
+        (moved || standing.is_free_for(self.own) || is_broken(Rule::StartBeforeStopped)).then_some(moved)
     }
 
     /// Handles the report of a task. Reports about earlier starts are ignored.

@@ -17,7 +17,7 @@ pub enum Permit {
     Wait,
     /// Agreed, or not agreed within the timeout: start missing instances.
     Start,
-    /// Converged: also stop and move instances.
+    /// Agreed, and unchanged for the settle time: also stop and move instances.
     Move,
 }
 

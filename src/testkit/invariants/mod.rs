@@ -15,6 +15,7 @@ mod caps;
 mod changes_stand;
 mod constraints;
 mod dots;
+mod doubles;
 mod equal_context;
 mod evenness;
 mod false_down;
@@ -103,6 +104,7 @@ pub(crate) fn all() -> Vec<Box<dyn Invariant>> {
         Box::<survivor::Survivor>::default(),
         Box::<changes_stand::ChangesStand>::default(),
         Box::<role_count::RoleCount>::default(),
+        Box::<doubles::Doubles>::default(),
         Box::<policies::Policies>::default(),
         Box::new(constraints::Constraints),
         Box::new(load_bound::LoadBound),

@@ -12,6 +12,7 @@
 #[cfg(feature = "sabotage")]
 mod canary;
 mod carriers;
+mod churn;
 mod components;
 pub(super) mod facts;
 mod forgeries;
@@ -32,6 +33,7 @@ pub use plan::Plan;
 pub use violation::Violation;
 
 use self::carriers::Carriers;
+use self::churn::RoleChurn;
 use self::components::Memory;
 use self::facts::Facts;
 use self::harm::Harm;
@@ -181,6 +183,7 @@ struct Course {
     facts: Facts,
     harm: Harm,
     carriers: Carriers,
+    churn: Option<RoleChurn>,
     keys: Option<keys::TrialKeys>,
     memory: Memory,
     invariants: Vec<Box<dyn Invariant>>,
@@ -215,6 +218,7 @@ impl Course {
             facts,
             harm: Harm::default(),
             carriers: Carriers::new(trial.seed, profile.plan != Plan::Lossy),
+            churn: RoleChurn::draw(trial.seed, profile.timing.settle),
             keys,
             memory: Memory::default(),
             palette,
@@ -255,7 +259,8 @@ impl Course {
 
     /// Injects faults, ends them, and checks that the cluster heals.
     fn run(&mut self) -> Result<TrialReport, BrokenInvariant> {
-        self.log.note(self.simulation.elapsed(), format_args!("{:?} {:?}", self.profile, self.palette));
+        self.log
+            .note(self.simulation.elapsed(), format_args!("{:?} {:?} {:?}", self.profile, self.palette, self.churn));
         while self.simulation.elapsed() < self.profile.hurt {
             let pause = Duration::from_millis(self.rng.between(1, self.profile.most_pause_ms) as u64);
             self.pass(pause)?;
@@ -266,6 +271,10 @@ impl Course {
             self.hurt_keys();
         }
         self.mend()?;
+        if self.churn.is_some() {
+            self.pass(churn::OUTLASTS)?;
+            self.churn = None;
+        }
         let healed_after = self.await_health(HEALED_WITHIN)?;
         let alone = self.palette.left_alone.then_some(LEFT_ALONE);
         for span in [STAYS_WELL, STAYS_WELL].into_iter().chain(alone) {
@@ -305,7 +314,8 @@ impl Course {
     fn pass(&mut self, span: Duration) -> Result<(), BrokenInvariant> {
         let end = self.simulation.elapsed() + span;
         while self.simulation.elapsed() < end {
-            let stop = end.min(self.looked_at + LOOK);
+            self.churn_roles();
+            let stop = end.min(self.looked_at + LOOK).min(self.churn.as_ref().map_or(end, |churn| churn.next));
             let until = Instant::ZERO + stop;
             while let Some(node) = self.simulation.step(until) {
                 self.steps += 1;

@@ -28,7 +28,9 @@ use crate::joining::silent_sponsor;
 use crate::keys;
 use crate::messages::links::hostile_links;
 use crate::overload::overload;
-use crate::roles::{count_changed, lower_revision_came_later, role_removed};
+use crate::roles::{
+    claim_overtakes_a_row, count_changed, handover_under_churn, lower_revision_came_later, minority_waits, role_removed,
+};
 use crate::scenarios::claim_given_up;
 use crate::schedule;
 use crate::tables::whole_writes;
@@ -117,6 +119,9 @@ const CANARIES: &[Canary] = &[
     canary(Rule::AssignUnagreed, Workload::Story(calm::growth), "without convergence"),
     canary(Rule::SelfAgreement, Workload::Story(calm::one_is_mute), "agrees on a fingerprint that"),
     canary(Rule::NoConvergenceToStop, Workload::Story(calm::growth), "without convergence"),
+    canary(Rule::AllRolesWait, Workload::Story(handover_under_churn), "held up"),
+    canary(Rule::EvictedNotCounted, Workload::Story(minority_waits), "the minority runs the role"),
+    canary(Rule::HastySuccessor, Workload::Story(claim_overtakes_a_row), "without the last row"),
     canary(Rule::StartBeforeStopped, Workload::Story(calm::growth), "instances of"),
     canary(Rule::TokenNotAbove, Workload::Engines(Plan::Hurt), "was started with"),
     canary(Rule::SurvivorNotRaised, Workload::Engines(Plan::Hurt), "has ended"),
@@ -237,6 +242,7 @@ const JUDGES: &[(&str, &[Rule], Plan)] = &[
     ("a running instance has a higher token than all ended ones", &[Rule::SurvivorNotRaised], Plan::Hurt),
     ("a spec in force is not replaced by one of lower rank", &[Rule::LowerRevisionStands], Plan::Hurt),
     ("a converged component runs every role as often as asked for", &[Rule::NeverStopExtra], Plan::Hurt),
+    ("the bounds on doubled roles hold under churn", &[Rule::AllRolesWait], Plan::Hurt),
     ("a role that needs a majority runs on one side at most", &[Rule::NoPolicy], Plan::Hurt),
     ("roles run only where their constraints let them", &[Rule::NoConstraints], Plan::Lossy),
     ("no node hosts more than its share, unless no other node can", &[Rule::NoBound], Plan::Lossy),

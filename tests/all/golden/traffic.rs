@@ -7,12 +7,12 @@ use std::fmt::Debug;
 
 use serde::{Serialize, de::DeserializeOwned};
 use unisono::RoleSpec;
-use unisono::internal::convergence::Fingerprint;
-use unisono::internal::engine::{Input, Spoken, recode};
+use unisono::internal::convergence::{Fingerprint, Proposal, Votes};
+use unisono::internal::engine::{Features, Input, Spoken, recode};
 use unisono::internal::replication::{pack_all, unpack};
 use unisono::internal::roles::Claim;
 use unisono::internal::signals;
-use unisono::internal::store::Row;
+use unisono::internal::store::{Row, split_owner_key};
 use unisono::internal::time::Stamp;
 use unisono::internal::wire::{self, Envelope};
 use unisono::testkit::{Trace, TraceStep, Trial};
@@ -101,7 +101,12 @@ type RoleRow = (Option<RoleSpec>, Stamp, bool);
 /// Checks the rows that only engines write.
 fn row(row: &Row) {
     let Some(value) = row.entry.value.as_deref() else { return };
+    let name = split_owner_key(&row.key).map(|(_, name)| name);
     match row.table.as_str() {
+        "@members" if name == Some(b"features") => encodes_again::<Features>(value),
+        "@agree" if name == Some(b"proposal") => encodes_again::<Proposal>(value),
+        "@agree" if name == Some(b"votes") => encodes_again::<Votes>(value),
+        "_absent" => assert!(value.is_empty()),
         "@members" => assert_eq!(recode(Spoken::MemberInfo, value), Ok((value.to_vec(), true))),
         "@claims" => encodes_again::<Claim>(value),
         "@agree" => encodes_again::<Fingerprint>(value),

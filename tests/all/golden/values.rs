@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use unisono::internal::convergence::Fingerprint;
+use unisono::internal::convergence::{Fingerprint, Proposal, Vote, Votes};
 use unisono::internal::crdt::{Dot, Entry, Value};
+use unisono::internal::engine::Features;
 use unisono::internal::membership::Identity;
 use unisono::internal::replication::{pack_all, unpack};
 use unisono::internal::roles::{Claim, ClaimState, FencingToken, Handover, InstanceId, PartitionPolicy, RoleSpec};
@@ -114,6 +115,12 @@ fn system() -> Vec<Sample> {
         Sample::value("row.role.removed", &(None::<RoleSpec>, Stamp(14), false)),
         Sample::value("row.token", &Stamp(15)),
         Sample::value("row.fingerprint", &Fingerprint(0x0102_0304_0506_0708_090a_0b0c_0d0e_0f10)),
+        Sample::value("row.features", &Features::ROLE_AGREEMENT),
+        Sample::value(
+            "row.proposal",
+            &Proposal { number: 3, view: Fingerprint(16), steps: vec![("gate-1".to_owned(), 17)] },
+        ),
+        Sample::value("row.votes", &Votes::from([(GARY, Vote { number: 3, refused: vec![0, 4] })])),
     ]
 }
 

@@ -1,9 +1,12 @@
 //! Roles of whole clusters: placed, handed over, added and removed.
 
 mod changes;
+mod churn;
+mod majority;
 mod panics;
 mod registry;
 mod service;
+mod successors;
 
 use std::time::Duration;
 
@@ -11,7 +14,10 @@ use unisono::{Builder, member::Events};
 use unisono::{Event, RoleContext, RoleSpec};
 
 pub(crate) use changes::{count_changed, role_removed};
+pub(crate) use churn::handover_under_churn;
+pub(crate) use majority::minority_waits;
 pub(crate) use registry::lower_revision_came_later;
+pub(crate) use successors::claim_overtakes_a_row;
 
 const LONG: Duration = Duration::from_secs(60);
 const SECOND: Duration = Duration::from_secs(1);

@@ -6,6 +6,7 @@ mod changes;
 mod creation;
 mod failures;
 mod islands;
+mod numbers;
 mod roles;
 
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -1,0 +1,98 @@
+//! Agreement on single steps, for times in which the fingerprint of all roles does not stand still.
+//!
+//! ```text
+//!   proposer ── Proposal: number, view, steps ──▶ each member of that view
+//!            ◀─ Votes: number, refused steps ────
+//! ```
+//!
+//! A vote names the number of its proposal, so it is younger than the proposal. A report of a fingerprint lacks this
+//! proof: the input of a single role often returns to a former state, and then an old report would count again.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::Fingerprint;
+use crate::id::ReplicaId;
+
+/// The steps that a member wants to take. Its next proposal replaces this one.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Proposal {
+    /// Rises with each proposal of a member.
+    pub number: u64,
+    /// The view of the proposer. A member votes once it has the same view.
+    pub view: Fingerprint,
+    /// Each role, with a hash of the input that the step rests on.
+    pub steps: Vec<(String, u64)>,
+}
+
+/// The answer of a member to one proposal.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Vote {
+    /// The number of the proposal.
+    pub number: u64,
+    /// One bit for each step, set if the member refuses it. Zeros at the end are left out.
+    pub refused: Vec<u8>,
+}
+
+/// The votes of one member, by proposer.
+pub type Votes = BTreeMap<ReplicaId, Vote>;
+
+impl Vote {
+    /// Creates the vote on a proposal. `approves` judges each of its steps.
+    pub fn on(proposal: &Proposal, mut approves: impl FnMut(&str, u64) -> bool) -> Self {
+        let mut refused = Vec::new();
+        for (step, (role, hash)) in proposal.steps.iter().enumerate() {
+            if !approves(role, *hash) {
+                refused.resize(step / 8 + 1, 0);
+                refused[step / 8] |= 1 << (step % 8);
+            }
+        }
+        Self { number: proposal.number, refused }
+    }
+
+    /// Whether the member approves the step at this index.
+    pub fn approves(&self, step: usize) -> bool {
+        self.refused.get(step / 8).is_none_or(|bits| bits & (1 << (step % 8)) == 0)
+    }
+}
+
+/// The votes of all `voters` on one proposal, or `None` while one is missing.
+pub fn collect_votes(
+    proposer: ReplicaId,
+    number: u64,
+    voters: impl Iterator<Item = ReplicaId>,
+    votes: &BTreeMap<ReplicaId, Votes>,
+) -> Option<Vec<&Vote>> {
+    voters.map(|voter| votes.get(&voter)?.get(&proposer).filter(|vote| vote.number == number)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn proposal(number: u64) -> Proposal {
+        Proposal { number, steps: (0..20).map(|step| (format!("r{step}"), step)).collect(), ..Proposal::default() }
+    }
+
+    #[test]
+    fn a_vote_refuses_single_steps() {
+        let vote = Vote::on(&proposal(1), |_, hash| hash != 3 && hash != 9);
+        assert_eq!((0..20).filter(|step| !vote.approves(*step)).collect::<Vec<_>>(), [3, 9]);
+        assert_eq!(vote.refused.len(), 2);
+        assert!(Vote::on(&proposal(1), |_, _| true).refused.is_empty());
+    }
+
+    #[test]
+    fn only_votes_on_the_present_proposal_count() {
+        let [larry, gary, mary] = [1, 2, 3].map(ReplicaId);
+        let on = |number| Votes::from([(larry, Vote::on(&proposal(number), |_, _| true))]);
+        let count = |votes: &[(ReplicaId, Votes)]| {
+            let votes = votes.iter().cloned().collect();
+            collect_votes(larry, 2, [gary, mary].into_iter(), &votes).map(|votes| votes.len())
+        };
+        assert_eq!(count(&[(gary, on(2))]), None);
+        assert_eq!(count(&[(gary, on(2)), (mary, on(1))]), None);
+        assert_eq!(count(&[(gary, on(2)), (mary, on(2))]), Some(2));
+    }
+}

@@ -1,0 +1,84 @@
+//! Roles that change all the time: jobs that are added and removed, or a task that keeps failing.
+//!
+//! The churn has its own random number generator, so that the faults of a seed stay the same. It lasts longer than the
+//! faults, so that the cluster has to heal beside it.
+
+use std::time::Duration;
+
+use super::super::rng::Rng;
+use super::Course;
+use crate::roles::{Restarts, RoleSpec};
+use crate::time::span::millis;
+
+/// Percentage of trials with churn.
+const PERCENT: usize = 20;
+
+/// How long the churn goes on after all faults have ended.
+pub(super) const OUTLASTS: Duration = Duration::from_secs(6);
+
+/// The number of names that jobs have in turn. Half of them are in use at a time.
+const JOBS: u64 = 8;
+
+/// The role whose task keeps failing.
+const FAILING: &str = "failing";
+
+/// The churn of a trial.
+#[derive(Debug)]
+pub(super) struct RoleChurn {
+    rng: Rng,
+    /// Whether a task keeps failing. If not, jobs are added and removed.
+    fails: bool,
+    pause: Duration,
+    changes: u64,
+    /// The time of the next change.
+    pub(super) next: Duration,
+}
+
+impl RoleChurn {
+    /// Draws whether a trial has churn, and which. Changes follow each other within the settle time.
+    pub(super) fn draw(seed: u64, settle: Duration) -> Option<Self> {
+        let mut rng = Rng::new(seed ^ 0x0063_6875_726e);
+        let (has_churn, fails) = (rng.percent(PERCENT), rng.percent(40));
+        has_churn.then_some(Self { rng, fails, pause: settle * 3 / 4, changes: 0, next: Duration::ZERO })
+    }
+}
+
+impl Course {
+    /// Makes the next change, if it is due.
+    pub(super) fn churn_roles(&mut self) {
+        let now = self.simulation.elapsed();
+        let Some(mut churn) = self.churn.take_if(|churn| churn.next <= now) else { return };
+        churn.next = now + churn.pause;
+        churn.changes += 1;
+        let mut nodes = self.staying();
+        nodes.retain(|node| !self.simulation.is_paused(*node));
+        if !nodes.is_empty() {
+            let node = *churn.rng.pick(&nodes);
+            let job = |number: u64| format!("job{}", number % JOBS);
+            let knows_failing = self.simulation.engine(node).is_some_and(|its| its.picture().spec(FAILING).is_some());
+            let spec = if churn.fails {
+                self.simulation.running(FAILING).into_iter().for_each(|host| self.simulation.fail_role(host, FAILING));
+                let pause = Duration::from_millis(millis(churn.pause) / 2);
+                let restarts = Restarts {
+                    max_failures: u32::MAX,
+                    backoff_first: pause,
+                    backoff_max: pause,
+                    ..Restarts::default()
+                };
+                (!knows_failing).then(|| RoleSpec::new(FAILING).kind("one").restarts(restarts))
+            } else if churn.changes % 2 == 0 {
+                self.simulation.remove_role(node, &job(churn.changes / 2 + JOBS / 2));
+                None
+            } else {
+                Some(RoleSpec::new(job(churn.changes / 2)).kind("one"))
+            };
+            self.facts.changes += 1;
+            if let Some(spec) = spec {
+                self.facts.optional.insert(spec.name.clone());
+                self.facts.asked(&spec, now);
+                self.simulation.add_role(node, spec);
+            }
+        }
+        self.churn = Some(churn);
+    }
+}

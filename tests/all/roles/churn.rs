@@ -1,0 +1,331 @@
+//! Roles that change all the time hold up no other role. With `--nocapture`, the tests print their measurements.
+
+use std::time::Duration;
+
+use unisono::RoleSpec;
+use unisono::internal::engine::{Event, Features, Timing};
+use unisono::internal::sabotage::break_rules;
+use unisono::internal::store::TableName;
+use unisono::role::{Handover, PartitionPolicy, Restarts};
+use unisono::testkit::{Delay, NetworkRule, NodeIndex, NodeOptions, Simulation};
+
+use super::{LONG, SECOND};
+
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// How many jobs have a spec at a time.
+const JOBS: u32 = 10;
+
+/// What other roles do meanwhile.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Churn {
+    None,
+    /// 20 jobs are added or removed in a second.
+    Jobs,
+    /// A task fails, and starts again after 50 ms.
+    CrashLoop,
+}
+
+/// Nodes that run the role `gate`, and the churn beside it.
+struct Site {
+    simulation: Simulation,
+    nodes: Vec<NodeIndex>,
+    churn: Churn,
+    changes: u32,
+    next: Duration,
+}
+
+fn job(number: u32) -> String {
+    format!("job-{number}")
+}
+
+impl Site {
+    fn new(seed: u64, churn: Churn, size: usize, options: impl Fn(usize, NodeOptions) -> NodeOptions) -> Self {
+        let mut simulation = Simulation::new(seed);
+        let restarts =
+            Restarts { max_failures: u32::MAX, backoff_first: PAUSE, backoff_max: PAUSE, ..Restarts::default() };
+        // It runs on every node, so that each side of a split has the churn.
+        let failing = RoleSpec::new("failing").kind("job").count(u32::try_from(size).unwrap()).restarts(restarts);
+        let node = |number| options(number, NodeOptions::named(&format!("n{number:02}")).role(failing.clone()));
+        let nodes = (0..size).map(|number| simulation.add(node(number))).collect();
+        simulation.run_for(15 * SECOND);
+        assert!(simulation.all_converged());
+        let next = simulation.elapsed();
+        Self { simulation, nodes, churn, changes: 0, next }
+    }
+
+    fn with_gate(seed: u64, churn: Churn, gate: &RoleSpec) -> Self {
+        Self::new(seed, churn, 5, |_, options| options.role(gate.clone()))
+    }
+
+    fn host(&self) -> NodeIndex {
+        self.simulation.running("gate")[0]
+    }
+
+    fn others(&self, node: NodeIndex) -> Vec<NodeIndex> {
+        self.nodes.iter().copied().filter(|other| *other != node).collect()
+    }
+
+    /// Makes the next change at each of these nodes.
+    fn change(&mut self, at: &[NodeIndex]) {
+        let number = self.changes / 2;
+        for node in at {
+            match self.churn {
+                Churn::None => {}
+                Churn::CrashLoop => self.simulation.fail_role(*node, "failing"),
+                Churn::Jobs if self.changes % 2 == 0 => {
+                    self.simulation.add_role(*node, RoleSpec::new(job(number + JOBS)).kind("job"));
+                }
+                Churn::Jobs => self.simulation.remove_role(*node, &job(number)),
+            }
+        }
+        self.changes += 1;
+        self.next += PAUSE;
+    }
+
+    /// Runs with churn at these nodes until a condition holds. Returns how long that took, or `most`.
+    fn until(&mut self, at: &[NodeIndex], most: Duration, holds: impl Fn(&Simulation) -> bool) -> Duration {
+        let start = self.simulation.elapsed();
+        while !holds(&self.simulation) && self.simulation.elapsed() - start < most {
+            if self.simulation.elapsed() >= self.next {
+                self.change(at);
+            }
+            self.simulation.run_for(Duration::from_millis(1));
+        }
+        self.simulation.elapsed() - start
+    }
+
+    fn pass(&mut self, at: &[NodeIndex], span: Duration) {
+        self.until(at, span, |_| false);
+    }
+
+    /// Lets the churn begin at a node that does not host the gate. Returns the host and that node.
+    fn warm_up(&mut self) -> (NodeIndex, [NodeIndex; 1]) {
+        let at = [self.others(self.host())[0]];
+        self.pass(&at, 2 * SECOND + Duration::from_millis(self.simulation.seed() * 17 % 50));
+        (self.host(), at)
+    }
+}
+
+fn gate() -> RoleSpec {
+    RoleSpec::new("gate")
+}
+
+/// Longer than any step may take.
+const STUCK: Duration = Duration::from_secs(8);
+
+/// From the moment when the cut-off host holds the others as Down until its instance has ended.
+fn majority_lost(seed: u64, churn: Churn) -> Duration {
+    let mut site = Site::with_gate(seed, churn, &gate().partition(PartitionPolicy::Majority));
+    let (host, [other]) = site.warm_up();
+    site.simulation.network().cut(&[host], &site.others(host)).keep();
+    site.until(&[host, other], LONG, |simulation| simulation.view(host).len() < 3);
+    site.until(&[host, other], STUCK, |simulation| !simulation.running("gate").contains(&host))
+}
+
+/// From the moment when both sides see each other again until one of their two instances has ended.
+fn healed(seed: u64, churn: Churn) -> Duration {
+    let mut site = Site::with_gate(seed, churn, &gate());
+    let (host, at) = site.warm_up();
+    let cut = site.simulation.network().cut(&[host], &site.others(host));
+    site.until(&at, LONG, |simulation| simulation.running("gate").len() == 2 && simulation.view(host).len() == 1);
+    cut.heal();
+    let nodes = site.nodes.clone();
+    site.until(&at, LONG, |simulation| nodes.iter().all(|node| simulation.view(*node).len() == 5));
+    site.until(&at, STUCK, |simulation| simulation.running("gate").len() == 1)
+}
+
+fn removed(seed: u64, churn: Churn) -> Duration {
+    let mut site = Site::with_gate(seed, churn, &gate());
+    let (_, at) = site.warm_up();
+    site.simulation.remove_role(at[0], "gate");
+    site.until(&at, STUCK, |simulation| simulation.running("gate").is_empty())
+}
+
+fn restarted(seed: u64, churn: Churn) -> Duration {
+    let mut site = Site::with_gate(seed, churn, &gate());
+    let (host, at) = site.warm_up();
+    let before = site.simulation.events(host).len();
+    site.simulation.add_role(at[0], gate().arguments("north"));
+    let is_start = |event: &Event| matches!(event, Event::RoleStarted { role, .. } if role == "gate");
+    site.until(&at, STUCK, |simulation| simulation.events(host)[before..].iter().any(is_start))
+}
+
+/// From the request to leave until the gate runs on another node only.
+fn hand_over(mut site: Site, most: usize) -> Duration {
+    let (host, at) = site.warm_up();
+    site.simulation.leave(host, LONG);
+    site.until(&at, STUCK, |simulation| {
+        let running = simulation.running("gate");
+        assert!(running.len() <= most, "{running:?}");
+        running.len() == 1 && running != [host]
+    })
+}
+
+fn left(seed: u64, churn: Churn) -> Duration {
+    hand_over(Site::with_gate(seed, churn, &gate()), 1)
+}
+
+fn left_with_overlap(seed: u64, churn: Churn) -> Duration {
+    hand_over(Site::with_gate(seed, churn, &gate().handover(Handover::MakeBeforeBreak)), 2)
+}
+
+/// A datagram takes longer than the pause between two changes, so the fingerprints of the members are never equal.
+fn left_far_apart(seed: u64, churn: Churn) -> Duration {
+    let mut site = Site::new(seed, churn, 5, |_, options| options.role(gate()).timing(Timing::wan()));
+    site.simulation.network().add(NetworkRule::delay(Delay::Uniform(PAUSE, PAUSE + PAUSE / 2))).keep();
+    site.simulation.run_for(5 * SECOND);
+    site.next = site.simulation.elapsed();
+    hand_over(site, 1)
+}
+
+fn left_a_large_cluster(seed: u64, churn: Churn) -> Duration {
+    hand_over(Site::new(seed, churn, 20, |_, options| options.role(gate())), 1)
+}
+
+/// The spec asks for the label of another node.
+fn moved(seed: u64, churn: Churn) -> Duration {
+    let mut site = Site::new(seed, churn, 5, |number, options| options.role(gate()).label("at", &number.to_string()));
+    let (host, at) = site.warm_up();
+    let to = site.nodes.iter().rposition(|node| *node != host).unwrap();
+    site.simulation.add_role(at[0], gate().only_on("at", to.to_string()));
+    let to = site.nodes[to];
+    site.until(&at, STUCK, |simulation| simulation.running("gate") == [to])
+}
+
+/// Compares the mean time of a step under each churn with its time at rest.
+fn compare(name: &str, seeds: std::ops::Range<u64>, step: fn(u64, Churn) -> Duration) -> Result<(), String> {
+    let mean = |churn| {
+        seeds.clone().map(|seed| step(seed, churn)).sum::<Duration>() / u32::try_from(seeds.end - seeds.start).unwrap()
+    };
+    let [rest, jobs, crashes] = [Churn::None, Churn::Jobs, Churn::CrashLoop].map(mean);
+    let times = format!("{name}: {rest:.0?} at rest, {jobs:.0?} beside jobs, {crashes:.0?} beside a crash loop");
+    println!("{times}");
+    if jobs.max(crashes) > 2 * rest || rest >= STUCK { Err(format!("held up: {times}")) } else { Ok(()) }
+}
+
+pub(crate) fn handover_under_churn(seed: u64) -> Result<(), String> {
+    compare("leave", seed..seed + 1, left)
+}
+
+#[test]
+fn under_churn_each_step_takes_at_most_twice_as_long_as_at_rest() {
+    let _guard = break_rules(&crate::broken());
+    let outcomes = [
+        compare("majority lost", 0..3, majority_lost),
+        compare("heal", 0..3, healed),
+        compare("removal", 0..3, removed),
+        compare("new arguments", 0..3, restarted),
+        compare("move", 0..3, moved),
+        compare("leave", 0..3, left),
+        compare("leave, make before break", 0..3, left_with_overlap),
+        compare("leave, far apart", 0..3, left_far_apart),
+        compare("leave, 20 nodes", 0..1, left_a_large_cluster),
+    ];
+    assert_eq!(outcomes.into_iter().filter_map(Result::err).collect::<Vec<_>>(), [""; 0]);
+}
+
+fn tasks_of_jobs(site: &Site) -> usize {
+    (0..site.changes + JOBS).map(|number| site.simulation.running(&job(number)).len()).sum()
+}
+
+/// Five nodes, of which the last has the features of the first release, and hosts no role.
+fn mixed(churn: Churn, gate: &RoleSpec) -> Site {
+    let options = |number, options: NodeOptions| match number {
+        4 => NodeOptions::named("released").features(Features::NONE),
+        _ => options.role(gate.clone()),
+    };
+    Site::new(1, churn, 5, options)
+}
+
+fn proposals(site: &Site) -> usize {
+    let rows = site.simulation.store(site.simulation.alive()[0]).owner_rows(&TableName::new("@agree").unwrap());
+    rows.iter().filter(|(_, name, _)| !name.is_empty()).count()
+}
+
+#[test]
+fn removed_roles_stop_also_beside_a_released_node() {
+    let _guard = break_rules(&crate::broken());
+    for mut site in [Site::with_gate(1, Churn::Jobs, &gate()), mixed(Churn::Jobs, &gate())] {
+        site.pass(&[site.nodes[0]], 10 * SECOND);
+        let tasks = tasks_of_jobs(&site);
+        assert!((JOBS as usize - 1..=JOBS as usize + 1).contains(&tasks), "{tasks} tasks for {JOBS} roles");
+    }
+}
+
+#[test]
+fn beside_a_released_node_a_move_waits_for_all_roles() {
+    let mut site = mixed(Churn::CrashLoop, &gate());
+    let (host, at) = site.warm_up();
+    site.simulation.leave(host, LONG);
+    site.pass(&at, 3 * SECOND);
+    assert_eq!((site.host(), proposals(&site)), (host, 0));
+    site.churn = Churn::None;
+    let has_moved = |simulation: &Simulation| simulation.running("gate").iter().any(|node| *node != host);
+    assert!(site.until(&at, STUCK, has_moved) < SECOND);
+}
+
+#[test]
+fn a_minority_stops_its_role_also_beside_a_released_node() {
+    let mut site = mixed(Churn::CrashLoop, &gate().partition(PartitionPolicy::Majority));
+    let (host, _) = site.warm_up();
+    let side = [host, site.nodes[4]];
+    site.simulation.network().cut(&side, &site.others(host)[..3]).keep();
+    site.until(&[host], LONG, |simulation| simulation.view(host).len() == 2);
+    assert!(site.until(&[host], STUCK, |simulation| !simulation.running("gate").contains(&host)) < SECOND / 5);
+}
+
+#[test]
+fn without_churn_no_node_proposes() {
+    let mut site = Site::with_gate(1, Churn::None, &gate());
+    site.simulation.add_role(site.nodes[0], gate().arguments("north"));
+    site.simulation.run_for(SECOND);
+    site.simulation.kill(site.host());
+    site.simulation.run_for(5 * SECOND);
+    assert_eq!((site.simulation.running("gate").len(), proposals(&site)), (1, 0));
+}
+
+#[test]
+fn members_that_join_or_leave_do_not_stop_a_majority_role() {
+    let gate = gate().partition(PartitionPolicy::Majority);
+    for (before, after) in [(1, 2), (3, 6)] {
+        for (seed, churn) in (0..).zip([Churn::None, Churn::Jobs, Churn::CrashLoop]) {
+            let mut site = Site::new(seed, churn, before, |_, options| options.role(gate.clone()));
+            let host = site.host();
+            let add = |number| site.simulation.add(NodeOptions::named(&format!("new{number}")));
+            let new: Vec<_> = (before..after).map(add).collect();
+            site.pass(&[host], 3 * SECOND);
+            assert_eq!(site.simulation.view(host).len(), after);
+            new.iter().for_each(|node| site.simulation.leave(*node, 5 * SECOND));
+            site.pass(&[host], 3 * SECOND);
+            assert_eq!(site.simulation.view(host).len(), before);
+            let is_stop = |event: &&Event| matches!(event, Event::RoleStopped { role, .. } if role == "gate");
+            assert_eq!(site.simulation.events(host).iter().find(is_stop), None, "{before} to {after}, {churn:?}");
+        }
+    }
+}
+
+#[test]
+fn a_task_that_keeps_failing_gets_its_new_spec() {
+    let mut site = Site::with_gate(1, Churn::CrashLoop, &gate());
+    let (_, at) = site.warm_up();
+    site.simulation.add_role(at[0], RoleSpec::new("failing").kind("job").only_on("zone", "none"));
+    site.pass(&site.nodes.clone(), SECOND);
+    let starts = site.simulation.task_counts().0;
+    site.pass(&site.nodes.clone(), SECOND);
+    assert_eq!(site.simulation.task_counts().0, starts);
+}
+
+#[test]
+fn obsolete_rows_are_removed_under_churn() {
+    let _guard = break_rules(&crate::broken());
+    let mut site = Site::new(1, Churn::CrashLoop, 3, |_, options| options.role(gate()));
+    let at = [site.nodes[0]];
+    for revision in 1..=40 {
+        site.simulation.add_role(at[0], gate().revision(revision));
+        site.pass(&at, SECOND);
+    }
+    let rows = |table| site.simulation.store(at[0]).table(&TableName::new(table).unwrap()).len();
+    let (tokens, roles) = (rows("_tokens"), rows("_roles"));
+    assert!(tokens < 250 && roles < 8, "{tokens} rows of tokens, {roles} of roles");
+}

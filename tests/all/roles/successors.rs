@@ -1,0 +1,135 @@
+//! A successor starts only when its node holds what the previous host wrote.
+
+use std::time::Duration;
+
+use unisono::internal::store::TableName;
+use unisono::role::Handover;
+use unisono::testkit::{NetworkRule, NodeIndex, NodeOptions, Simulation};
+use unisono::{Event, RoleSpec};
+
+use super::{LONG, SECOND};
+
+/// Three nodes, of which the first runs the gate. Only the second one can take it over.
+fn start(seed: u64, handover: Handover) -> (Simulation, [NodeIndex; 3]) {
+    let mut simulation = Simulation::new(seed);
+    let gate = RoleSpec::new("gate").handover(handover);
+    let host = simulation.add(NodeOptions::named("host").role(gate.clone()));
+    simulation.run_for(SECOND);
+    let next = simulation.add(NodeOptions::named("next").role(gate));
+    let third = simulation.add(NodeOptions::named("third"));
+    simulation.run_for(5 * SECOND);
+    assert_eq!(simulation.running("gate"), [host]);
+    (simulation, [host, next, third])
+}
+
+fn table() -> TableName {
+    TableName::new("numbers").unwrap()
+}
+
+/// Writes a row at the host that does not reach the next host before a repair session.
+fn write_unseen(simulation: &mut Simulation, host: NodeIndex, next: NodeIndex) {
+    let lost = simulation.network().add(NetworkRule::no_datagrams().from(&[host]).to(&[next]));
+    simulation.put(host, &table(), b"last", b"417").unwrap();
+    simulation.run_for(Duration::from_millis(2));
+    lost.heal();
+}
+
+/// Lets streams of the next host wait, so that it repairs nothing.
+fn no_repair(simulation: &Simulation, [host, next, third]: [NodeIndex; 3]) -> unisono::testkit::RuleGuard {
+    simulation.network().add(NetworkRule::streams_unanswered().between(&[next], &[host, third]))
+}
+
+fn await_start(simulation: &mut Simulation, next: NodeIndex) -> Duration {
+    simulation.run_until(LONG, |simulation| simulation.running("gate").contains(&next)).unwrap()
+}
+
+fn is_told(simulation: &Simulation, node: NodeIndex) -> bool {
+    simulation
+        .events(node)
+        .iter()
+        .any(|event| matches!(event, Event::HandoverIncomplete { role, .. } if role == "gate"))
+}
+
+fn has_last_row(simulation: &Simulation, next: NodeIndex) -> Result<(), String> {
+    let row = simulation.store(next).get(&table(), b"last");
+    if row.is_some() && !is_told(simulation, next) { Ok(()) } else { Err("it started without the last row".to_owned()) }
+}
+
+fn overtaken(seed: u64, handover: Handover) -> Result<(), String> {
+    let (mut simulation, [host, next, _]) = start(seed, handover);
+    simulation.leave(host, LONG);
+    // The handover begins after the settle time of 100 ms.
+    simulation.run_for(Duration::from_millis(95));
+    write_unseen(&mut simulation, host, next);
+    await_start(&mut simulation, next);
+    has_last_row(&simulation, next)
+}
+
+pub(crate) fn claim_overtakes_a_row(seed: u64) -> Result<(), String> {
+    overtaken(seed, Handover::BreakBeforeMake)
+}
+
+#[test]
+fn a_claim_that_overtakes_a_row_waits_for_it() {
+    for seed in 0..5 {
+        claim_overtakes_a_row(seed).unwrap();
+        overtaken(seed, Handover::MakeBeforeBreak).unwrap();
+    }
+}
+
+/// The leave has no time for a handover. The next host misses the last row and the removal of the claim, and learns of
+/// the leave from the goodbye.
+#[test]
+fn a_successor_that_missed_the_release_waits_for_the_other_members() {
+    for seed in 0..5 {
+        let (mut simulation, [host, next, _]) = start(seed, Handover::BreakBeforeMake);
+        simulation.leave(host, Duration::from_millis(80));
+        simulation.run_for(Duration::from_millis(30));
+        let lost = simulation.network().add(NetworkRule::no_datagrams().from(&[host]).to(&[next]));
+        simulation.put(host, &table(), b"last", b"417").unwrap();
+        let has_left = |event: &Event| matches!(event, Event::Evicted { .. });
+        simulation.run_until(SECOND, |simulation| simulation.events(host).iter().any(has_left)).unwrap();
+        lost.heal();
+        await_start(&mut simulation, next);
+        has_last_row(&simulation, next).unwrap();
+    }
+}
+
+#[test]
+fn the_wait_ends_after_three_seconds_with_an_event() {
+    let (mut simulation, nodes @ [host, next, _]) = start(1, Handover::BreakBeforeMake);
+    let _rule = no_repair(&simulation, nodes);
+    write_unseen(&mut simulation, host, next);
+    simulation.leave(host, LONG);
+    let took = await_start(&mut simulation, next);
+    assert!((3 * SECOND..4 * SECOND).contains(&took) && is_told(&simulation, next), "{took:?}");
+}
+
+#[test]
+fn after_a_crash_the_successor_does_not_wait() {
+    let takeover = |with_gap: bool| {
+        let (mut simulation, [host, next, _]) = start(1, Handover::BreakBeforeMake);
+        if with_gap {
+            write_unseen(&mut simulation, host, next);
+        }
+        simulation.put(host, &table(), b"later", b"418").unwrap();
+        simulation.run_for(Duration::from_millis(2));
+        simulation.kill(host);
+        await_start(&mut simulation, next)
+    };
+    let (with_gap, without) = (takeover(true), takeover(false));
+    assert!(with_gap < without + Duration::from_millis(5), "{with_gap:?}, {without:?}");
+}
+
+#[test]
+fn a_crash_during_the_handover_ends_the_wait() {
+    let (mut simulation, nodes @ [host, next, _]) = start(1, Handover::BreakBeforeMake);
+    let _rule = no_repair(&simulation, nodes);
+    write_unseen(&mut simulation, host, next);
+    simulation.leave(host, LONG);
+    simulation.run_for(SECOND / 5);
+    assert_eq!(simulation.running("gate"), []);
+    simulation.kill(host);
+    simulation.run_until(LONG, |simulation| simulation.view(next).len() == 2).unwrap();
+    assert!(await_start(&mut simulation, next) < SECOND / 5 && !is_told(&simulation, next));
+}
