@@ -27,13 +27,37 @@
 //! the time, there may be no moment at which all tables are equal. [`Event::Converged`] says less than `converged`: the
 //! members agree on members and roles, but tables may still differ.
 //!
+//! # What is promised of roles
+//!
+//! - **No role waits for another one.** A role starts, stops and moves when the members agree on that role, also while
+//!   other roles are added, removed or keep failing. A removed role stops as soon as its host learns of the removal.
+//! - **A successor sees what its predecessor wrote.** After a move or a leave, the new instance starts when its node
+//!   holds all that the old node wrote until the old instance ended. With
+//!   [`MakeBeforeBreak`](Handover::MakeBeforeBreak), this covers the writes until the handover began. The wait ends
+//!   after 3 s (12 s in the preset `wan`) with [`Event::HandoverIncomplete`]. After a crash there is no wait, and the
+//!   last writes may be missing.
+//! - **A minority stops its [`Majority`](PartitionPolicy::Majority) roles.** A node asks them to end once it has held
+//!   half of the nodes or more as Down for [`settle`](TimingConfig::settle). Until it has noticed the split and the
+//!   tasks have ended, both sides may run the role.
+//! - **A minority does not become a majority by waiting.** It evicts the other side after
+//!   [`evict_after`](TimingConfig::evict_after), but keeps counting these nodes until they return, other processes take
+//!   their names, or you call [`Cluster::forget`]. [`Event::EvictedStillCount`] names them. A side with a majority stops
+//!   counting a node when it evicts it; if it has regained the majority, after `evict_after`.
+//!
+//! Each side counts the nodes that it knows. So two sides can both have a majority if you add nodes to a minority, call
+//! `forget` there for nodes that still run, or restart all of its nodes at once. They also can if a majority has evicted
+//! the others, and then loses some of its own nodes to them.
+//!
+//! While a node of the first release is in the view, starts and moves wait until no role changes, and evicted nodes do
+//! not count. Such a node keeps none of these promises for the roles that it hosts.
+//!
 //! # What is not promised
 //!
 //! The network can split, and then each side goes on by itself. No setting changes what follows from that:
 //!
 //! - **A role is not exclusive across a split.** Each side runs the full count. With [`PartitionPolicy::Majority`] at
-//!   most one side does, once the split was noticed and the other side has stopped. If two instances would do harm,
-//!   send [`RoleContext::token`] with each request, and let the resource refuse lower tokens; see [`FencingToken`].
+//!   most one side does, within the limits above. If two instances would do harm, send [`RoleContext::token`] with each
+//!   request, and let the resource refuse lower tokens; see [`FencingToken`].
 //! - **A role may run too often for a moment within one side**: until all members agree, and during a handover with
 //!   [`MakeBeforeBreak`](Handover::MakeBeforeBreak).
 //! - **A call that failed may have been carried out**, but never twice. If [`MessageError::is_safe_to_retry`] is true,

@@ -82,7 +82,8 @@
 //!   another node after some failures ([`Restarts`]). Wait for [`RoleContext::stopped`], or read the mailbox until it
 //!   returns `None`.
 //! - **A role that moves ends before it starts elsewhere**, so there is a short gap. With [`Handover::MakeBeforeBreak`]
-//!   it starts first, and two instances run for a moment.
+//!   it starts first, and two instances run for a moment. The new node first fetches what the old one wrote; see
+//!   [`guide`](crate::guide#what-is-promised-of-roles).
 //! - **The first node runs everything at first.** Ten seconds after the last node joined or left, roles move until the
 //!   nodes host similar numbers. [`Balance`] changes that.
 //! - **Code that blocks belongs in `spawn_blocking`**, see [`Builder::role_kind`].

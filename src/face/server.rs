@@ -59,6 +59,8 @@
 //!   For an answer that is an error for the caller only, let `Reply` be a `Result`.
 //! - **Two servers with one table do not wait for each other.** Each node updates its own copy. For a number to which
 //!   several nodes add, use a [`Counter`]; for one server in the whole cluster, use a role.
+//! - **A server that is a role goes on from its last row after a move or a leave**, but perhaps not after a crash: the
+//!   last writes may be lost with the node. See [`guide`](crate::guide#what-is-promised-of-roles).
 //! - **`created` fills a new table on one node of the cluster**, not on each. After a network split, both sides may
 //!   have done it: see [When the table is new](DistrServer#when-the-table-is-new).
 //! - **A call never waits longer than its timeout.** [`CallError`] says whether it may have been carried out.

@@ -62,12 +62,17 @@ impl Cluster {
     /// Forgets a node that is Down and will not come back, so that no tombstones are kept for it any more. Without this
     /// call, the cluster forgets it after [`evict_after`](TimingConfig::evict_after).
     ///
+    /// A side without a majority keeps counting such a node for [`Majority`](crate::role::PartitionPolicy::Majority)
+    /// after that time, until this call. Be sure that the node has ended: if it runs behind a split, both sides may
+    /// then run the role.
+    ///
     /// If the node comes back after all, it loses nothing, but it may bring removed rows back.
     ///
     /// # Errors
     ///
-    /// [`OperateError::Denied`] if this node is not ready, if no node with this name belongs to the cluster, or if that
-    /// node is not Down. [`OperateError::Gone`]. Not cancel safe: afterwards the node may or may not be forgotten.
+    /// [`OperateError::Denied`] if this node is not ready, if no node with this name belongs to the cluster or still
+    /// counts, or if that node is not Down. [`OperateError::Gone`]. Not cancel safe: afterwards the node may or may not
+    /// be forgotten.
     ///
     /// ```no_run
     /// # async fn f(cluster: unisono::Cluster) -> Result<(), Box<dyn std::error::Error>> {
