@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use unisono::internal::engine::Event;
+use unisono::internal::engine::{Event, Timing};
 use unisono::internal::id::ReplicaId;
 use unisono::internal::roles::{Balance, RoleSpec};
 use unisono::testkit::{NodeIndex, Rng, Simulation};
@@ -18,8 +18,8 @@ struct Calm {
     roles: Vec<RoleSpec>,
     /// All fingerprints that each process ever had.
     shown: BTreeMap<ReplicaId, BTreeSet<String>>,
-    /// For each node, the number of events checked so far, and whether it converged since its view last changed.
-    events: BTreeMap<NodeIndex, (usize, bool)>,
+    /// For each node, the number of events checked so far, and when its view last changed.
+    events: BTreeMap<NodeIndex, (usize, Duration)>,
 }
 
 impl Calm {
@@ -46,15 +46,14 @@ impl Calm {
         Ok(())
     }
 
-    /// A node stops a task only if it has converged since its view last changed.
+    /// A node stops a task only if its view has been the same for the settle time.
     fn moves(&mut self, simulation: &Simulation, node: NodeIndex) -> Result<(), String> {
-        let (seen, converged) = self.events.entry(node).or_default();
+        let (seen, changed) = self.events.entry(node).or_default();
         let events = simulation.events(node);
         for event in &events[*seen..] {
             match event {
-                Event::Joined { .. } | Event::Rejoined { .. } | Event::Down { .. } => *converged = false,
-                Event::Converged { .. } => *converged = true,
-                Event::RoleStopped { role, .. } if !*converged => {
+                Event::Joined { .. } | Event::Rejoined { .. } | Event::Down { .. } => *changed = simulation.elapsed(),
+                Event::RoleStopped { role, .. } if simulation.elapsed() < *changed + Timing::lan().settle => {
                     return Err(format!("{role:?} was stopped at {node:?} without convergence"));
                 }
                 _ => {}

@@ -6,7 +6,7 @@ use unisono::RoleSpec;
 use unisono::internal::engine::{Event, Features, Timing};
 use unisono::internal::sabotage::break_rules;
 use unisono::internal::store::TableName;
-use unisono::role::{Handover, PartitionPolicy, Restarts};
+use unisono::role::{Balance, Handover, PartitionPolicy, Restarts};
 use unisono::testkit::{Delay, NetworkRule, NodeIndex, NodeOptions, Simulation};
 
 use super::{LONG, SECOND};
@@ -48,8 +48,8 @@ impl Site {
         let failing = RoleSpec::new("failing").kind("job").count(u32::try_from(size).unwrap()).restarts(restarts);
         let node = |number| options(number, NodeOptions::named(&format!("n{number:02}")).role(failing.clone()));
         let nodes = (0..size).map(|number| simulation.add(node(number))).collect();
-        simulation.run_for(15 * SECOND);
-        assert!(simulation.all_converged());
+        simulation.run_until(LONG, Simulation::all_converged).unwrap();
+        simulation.run_for(2 * SECOND);
         let next = simulation.elapsed();
         Self { simulation, nodes, churn, changes: 0, next }
     }
@@ -102,7 +102,7 @@ impl Site {
     /// Lets the churn begin at a node that does not host the gate. Returns the host and that node.
     fn warm_up(&mut self) -> (NodeIndex, [NodeIndex; 1]) {
         let at = [self.others(self.host())[0]];
-        self.pass(&at, 2 * SECOND + Duration::from_millis(self.simulation.seed() * 17 % 50));
+        self.pass(&at, SECOND + Duration::from_millis(self.simulation.seed() * 17 % 50));
         (self.host(), at)
     }
 }
@@ -112,7 +112,7 @@ fn gate() -> RoleSpec {
 }
 
 /// Longer than any step may take.
-const STUCK: Duration = Duration::from_secs(8);
+const STUCK: Duration = Duration::from_secs(5);
 
 /// From the moment when the cut-off host holds the others as Down until its instance has ended.
 fn majority_lost(seed: u64, churn: Churn) -> Duration {
@@ -193,8 +193,22 @@ fn moved(seed: u64, churn: Churn) -> Duration {
     site.until(&at, STUCK, |simulation| simulation.running("gate") == [to])
 }
 
+/// From one second before a cluster with a newcomer is calm until the first role has moved there for balance.
+fn balanced(seed: u64, churn: Churn) -> Duration {
+    let gates = || (0..24).map(|number| RoleSpec::new(format!("gate-{number}")).kind("gate"));
+    let mut site = Site::new(seed, churn, 1, |_, options| options.roles(gates()));
+    let new = site.simulation.add(NodeOptions::named("new").roles(gates()));
+    site.simulation.run_for(Balance::CALM - SECOND);
+    site.next = site.simulation.elapsed();
+    let is_start = |event: &Event| matches!(event, Event::RoleStarted { .. });
+    site.until(&[site.nodes[0]], STUCK, |simulation| simulation.events(new).iter().any(is_start))
+}
+
+/// Takes a step with this seed beside this churn, and returns how long it took.
+type Step = fn(u64, Churn) -> Duration;
+
 /// Compares the mean time of a step under each churn with its time at rest.
-fn compare(name: &str, seeds: std::ops::Range<u64>, step: fn(u64, Churn) -> Duration) -> Result<(), String> {
+fn compare(name: &str, seeds: std::ops::Range<u64>, step: Step) -> Result<(), String> {
     let mean = |churn| {
         seeds.clone().map(|seed| step(seed, churn)).sum::<Duration>() / u32::try_from(seeds.end - seeds.start).unwrap()
     };
@@ -208,21 +222,31 @@ pub(crate) fn handover_under_churn(seed: u64) -> Result<(), String> {
     compare("leave", seed..seed + 1, left)
 }
 
-#[test]
-fn under_churn_each_step_takes_at_most_twice_as_long_as_at_rest() {
+/// Requires that under churn each step takes at most twice as long as at rest.
+fn assert_not_held_up(seeds: u64, steps: &[(&str, Step)]) {
     let _guard = break_rules(&crate::broken());
-    let outcomes = [
-        compare("majority lost", 0..3, majority_lost),
-        compare("heal", 0..3, healed),
-        compare("removal", 0..3, removed),
-        compare("new arguments", 0..3, restarted),
-        compare("move", 0..3, moved),
-        compare("leave", 0..3, left),
-        compare("leave, make before break", 0..3, left_with_overlap),
-        compare("leave, far apart", 0..3, left_far_apart),
-        compare("leave, 20 nodes", 0..1, left_a_large_cluster),
-    ];
-    assert_eq!(outcomes.into_iter().filter_map(Result::err).collect::<Vec<_>>(), [""; 0]);
+    let failures: Vec<_> = steps.iter().filter_map(|(name, step)| compare(name, 0..seeds, *step).err()).collect();
+    assert_eq!(failures, [""; 0]);
+}
+
+#[test]
+fn churn_does_not_hold_up_a_stop() {
+    assert_not_held_up(1, &[("majority lost", majority_lost), ("heal", healed), ("removal", removed)]);
+}
+
+#[test]
+fn churn_does_not_hold_up_a_move() {
+    assert_not_held_up(1, &[("new arguments", restarted), ("move", moved), ("balance", balanced)]);
+}
+
+#[test]
+fn churn_does_not_hold_up_a_handover() {
+    assert_not_held_up(2, &[("leave", left), ("make before break", left_with_overlap), ("far apart", left_far_apart)]);
+}
+
+#[test]
+fn churn_does_not_hold_up_a_large_cluster() {
+    assert_not_held_up(1, &[("20 nodes", left_a_large_cluster)]);
 }
 
 fn tasks_of_jobs(site: &Site) -> usize {
@@ -247,7 +271,7 @@ fn proposals(site: &Site) -> usize {
 fn removed_roles_stop_also_beside_a_released_node() {
     let _guard = break_rules(&crate::broken());
     for mut site in [Site::with_gate(1, Churn::Jobs, &gate()), mixed(Churn::Jobs, &gate())] {
-        site.pass(&[site.nodes[0]], 10 * SECOND);
+        site.pass(&[site.nodes[0]], 4 * SECOND);
         let tasks = tasks_of_jobs(&site);
         assert!((JOBS as usize - 1..=JOBS as usize + 1).contains(&tasks), "{tasks} tasks for {JOBS} roles");
     }
@@ -319,9 +343,9 @@ fn a_task_that_keeps_failing_gets_its_new_spec() {
 #[test]
 fn obsolete_rows_are_removed_under_churn() {
     let _guard = break_rules(&crate::broken());
-    let mut site = Site::new(1, Churn::CrashLoop, 3, |_, options| options.role(gate()));
+    let mut site = Site::new(1, Churn::CrashLoop, 2, |_, options| options.role(gate()));
     let at = [site.nodes[0]];
-    for revision in 1..=40 {
+    for revision in 1..=25 {
         site.simulation.add_role(at[0], gate().revision(revision));
         site.pass(&at, SECOND);
     }

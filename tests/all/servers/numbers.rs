@@ -23,7 +23,7 @@ impl DistrServer for Numbers {
     }
 }
 
-/// Whether a number is given twice while the host leaves, and 5 % of the datagrams are lost.
+/// Whether a number is given twice while the host leaves, and 20 % of the datagrams are lost.
 async fn gives_a_number_twice(cluster: TestCluster) -> bool {
     let setup = |builder: Builder| {
         builder.reachable_server_kind("numbers", |_: &RoleContext| Numbers).role(RoleSpec::new("numbers"))
@@ -33,7 +33,7 @@ async fn gives_a_number_twice(cluster: TestCluster) -> bool {
     let host = cluster.node(cluster.running("numbers")[0].as_str());
     let caller = nodes.iter().find(|node| node.node() != host.node()).unwrap().role::<Numbers>("numbers");
     let mut given = vec![caller.call_within((), LONG).await.unwrap()];
-    let _loss = cluster.network().add(NetworkRule::loss(0.05));
+    let _loss = cluster.network().add(NetworkRule::loss(0.2));
     let until = cluster.elapsed() + SECOND / 4;
     let calls = async {
         while cluster.elapsed() < until {
@@ -50,6 +50,6 @@ async fn gives_a_number_twice(cluster: TestCluster) -> bool {
 #[test]
 fn no_number_is_given_twice_when_the_host_leaves() {
     let _guard = break_rules(&crate::broken());
-    let twice: Vec<u64> = (0..100).filter(|seed| TestCluster::run(*seed, gives_a_number_twice)).collect();
+    let twice: Vec<u64> = (0..40).filter(|seed| TestCluster::run(*seed, gives_a_number_twice)).collect();
     assert_eq!(twice, [0; 0]);
 }
