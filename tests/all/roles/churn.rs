@@ -73,7 +73,7 @@ impl Site {
             match self.churn {
                 Churn::None => {}
                 Churn::CrashLoop => self.simulation.fail_role(*node, "failing"),
-                Churn::Jobs if self.changes % 2 == 0 => {
+                Churn::Jobs if self.changes.is_multiple_of(2) => {
                     self.simulation.add_role(*node, RoleSpec::new(job(number + JOBS)).kind("job"));
                 }
                 Churn::Jobs => self.simulation.remove_role(*node, &job(number)),

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use unisono::internal::sabotage::break_rules;
 use unisono::internal::store::TableName;
 use unisono::role::Handover;
 use unisono::testkit::{NetworkRule, NodeIndex, NodeOptions, Simulation};
@@ -81,6 +82,7 @@ fn a_claim_that_overtakes_a_row_waits_for_it() {
 /// the leave from the goodbye.
 #[test]
 fn a_successor_that_missed_the_release_waits_for_the_other_members() {
+    let _guard = break_rules(&crate::broken());
     for seed in 0..5 {
         let (mut simulation, [host, next, _]) = start(seed, Handover::BreakBeforeMake);
         simulation.leave(host, Duration::from_millis(80));
