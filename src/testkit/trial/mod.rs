@@ -12,6 +12,7 @@
 #[cfg(feature = "sabotage")]
 mod canary;
 mod carriers;
+mod churn;
 mod components;
 mod deployment;
 pub(super) mod facts;
@@ -33,6 +34,7 @@ pub use plan::Plan;
 pub use violation::Violation;
 
 use self::carriers::Carriers;
+use self::churn::RoleChurn;
 use self::components::Memory;
 use self::deployment::Deployment;
 use self::facts::Facts;
@@ -183,6 +185,7 @@ struct Course {
     facts: Facts,
     harm: Harm,
     carriers: Carriers,
+    churn: Option<RoleChurn>,
     keys: Option<keys::TrialKeys>,
     memory: Memory,
     /// The set-up of the plan `Deploy`.
@@ -221,6 +224,7 @@ impl Course {
             facts,
             harm: Harm::default(),
             carriers: Carriers::new(trial.seed, profile.plan != Plan::Lossy),
+            churn: RoleChurn::draw(trial.seed, profile.timing.settle),
             keys,
             memory: Memory::default(),
             deployment: None,
@@ -271,7 +275,8 @@ impl Course {
 
     /// Injects faults, ends them, and checks that the cluster heals.
     fn run(&mut self) -> Result<TrialReport, BrokenInvariant> {
-        self.log.note(self.simulation.elapsed(), format_args!("{:?} {:?}", self.profile, self.palette));
+        self.log
+            .note(self.simulation.elapsed(), format_args!("{:?} {:?} {:?}", self.profile, self.palette, self.churn));
         if let Some(deployment) = self.deployment.take() {
             self.deployment = Some(self.deploy(deployment)?);
         }
@@ -285,6 +290,10 @@ impl Course {
             self.hurt_keys();
         }
         self.mend()?;
+        if self.churn.is_some() {
+            self.pass(churn::OUTLASTS)?;
+            self.churn = None;
+        }
         let healed_after = self.await_health(HEALED_WITHIN)?;
         let alone = self.palette.left_alone.then_some(LEFT_ALONE);
         for span in [STAYS_WELL, STAYS_WELL].into_iter().chain(alone) {
@@ -324,7 +333,8 @@ impl Course {
     fn pass(&mut self, span: Duration) -> Result<(), BrokenInvariant> {
         let end = self.simulation.elapsed() + span;
         while self.simulation.elapsed() < end {
-            let stop = end.min(self.looked_at + LOOK);
+            self.churn_roles();
+            let stop = end.min(self.looked_at + LOOK).min(self.churn.as_ref().map_or(end, |churn| churn.next));
             let until = Instant::ZERO + stop;
             while let Some(node) = self.simulation.step(until) {
                 self.steps += 1;
