@@ -148,8 +148,8 @@ impl fmt::Debug for Stamp {
 
 /// The hybrid logical clock of one replica.
 ///
-/// It follows *estimated* time: this host's wall clock plus an offset towards the median of the members' clocks. So a
-/// host whose clock is an hour ahead does not win every conflict.
+/// It follows *estimated* time: this host's wall clock plus its offset to the time of the cluster. So a host whose
+/// clock is an hour ahead does not win every conflict.
 #[derive(Clone, Debug, Default)]
 pub struct HybridClock {
     last: Stamp,
@@ -162,7 +162,7 @@ pub struct HybridClock {
 pub const MAX_DRIFT: Duration = Duration::from_millis(500);
 
 impl HybridClock {
-    /// Estimated time: the wall clock corrected by the offset to the median of the members. It stands still at the end
+    /// Estimated time: the wall clock corrected by the offset to the time of the cluster. It stands still at the end
     /// of the year 2200.
     pub fn estimated(&self, now: Now) -> Stamp {
         Stamp::from_millis(now.wall_ms.saturating_add_signed(self.offset_ms).min(MAX_ESTIMATE_MS))

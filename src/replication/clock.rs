@@ -29,8 +29,8 @@ impl PeerClock {
         *(if is_free { oldest } else { newest }) = Some(now);
     }
 
-    /// Takes an answer. `asked` is when the question left, by this node's monotone clock; `peer_wall_ms` is what the
-    /// peer's wall clock showed in between.
+    /// Takes an answer. `asked` is when the question left, by this node's monotone clock; `peer_wall_ms` is the time
+    /// that the peer announced in between.
     ///
     /// The offset is Cristian's estimate: the peer read its clock half a round trip ago. An answer that took more than
     /// twice the usual time, or very long, says little about the clock and updates only the round trip.
@@ -61,18 +61,10 @@ impl PeerClock {
         self.round_trip
     }
 
-    /// The peer's wall clock minus this node's, in milliseconds; `None` before the first usable answer.
+    /// The peer's time minus this node's wall clock, in milliseconds; `None` before the first usable answer.
     pub fn offset_ms(&self) -> Option<i64> {
         self.offset_ms
     }
-}
-
-/// The median of the peers' offsets and this node's own, which is 0. Of two middle values it takes the lower, so that
-/// two nodes that disagree both follow the slower clock.
-pub fn median_offset_ms(peers: impl Iterator<Item = i64>) -> i64 {
-    let mut offsets: Vec<i64> = peers.chain([0]).collect();
-    let middle = (offsets.len() - 1) / 2;
-    *offsets.select_nth_unstable(middle).1
 }
 
 #[cfg(test)]
@@ -105,15 +97,6 @@ mod tests {
             clock.answer(at(100), at(asked).instant, 100);
             assert_eq!(clock.round_trip(), Some(Duration::from_millis(100 - asked)));
         }
-    }
-
-    #[test]
-    fn one_wrong_clock_among_three_moves_no_other() {
-        let hour = 3_600_000;
-        assert_eq!(median_offset_ms([0, hour].into_iter()), 0);
-        assert_eq!(median_offset_ms([-hour, -hour].into_iter()), -hour, "the wrong one follows the others");
-        assert_eq!(median_offset_ms([500].into_iter()), 0);
-        assert_eq!(median_offset_ms([-500].into_iter()), -500);
     }
 
     #[test]

@@ -14,13 +14,15 @@
 //! are, and encodes the messages around the rows.
 
 mod clock;
+mod cluster_time;
 mod codec;
 mod eager;
 mod push;
 mod scheduler;
 mod session;
 
-pub use clock::{PeerClock, median_offset_ms};
+pub use clock::PeerClock;
+pub use cluster_time::ClusterTime;
 pub use codec::RowDecoder;
 pub use eager::{EAGER_TO_ALL, FANOUT, MOST_EXPECTED, Packed, pack, pack_all, targets, unpack};
 pub use push::{Allowance, BACKLOG_BYTES, Backlog, Push};

@@ -6,8 +6,11 @@
 //! ```
 //!
 //! No replica writes anything for this, so nothing is sent. Every replica expires the row by its own clock, and these
-//! clocks differ little, as each follows the median. The tombstone is kept until every member has promised to be past
-//! the expiry time. From then on, no member holds the row as live, and none can bring it back.
+//! clocks differ little, as each follows the time of the cluster. The tombstone is kept until every member has promised
+//! to be past the expiry time. From then on, no member holds the row as live, and none can bring it back.
+//!
+//! A replica whose time is ahead, such as one of another island, expires rows too early. Its tombstone does not replace
+//! the row on other replicas, and the row replaces the tombstone once its time is corrected.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -79,8 +82,18 @@ impl Core {
     /// The record to hold for a row from another replica: the row itself, or its tombstone if it has expired.
     pub(super) fn aged(&self, now: Now, record: Record) -> Record {
         let mark = record.mark();
-        let is_over = !mark.removal && mark.expires.is_some_and(|end| end <= self.clock.estimated(now));
-        if is_over { Record::new(record.key(), over(mark), &[]) } else { record }
+        if !mark.removal && self.is_over(now, mark) { Record::new(record.key(), over(mark), &[]) } else { record }
+    }
+
+    /// If one entry is a put and the other the same put after its expiry: whether `theirs` replaces `held`. The time of
+    /// this replica decides, and not the rank.
+    pub(super) fn wins_by_time(&self, now: Now, theirs: Mark, held: Mark) -> Option<bool> {
+        let is_pair = theirs.removal != held.removal && theirs.expires.is_some() && over(theirs) == over(held);
+        is_pair.then(|| theirs.removal == self.is_over(now, theirs))
+    }
+
+    fn is_over(&self, now: Now, mark: Mark) -> bool {
+        mark.expires.is_some_and(|end| end <= self.clock.estimated(now))
     }
 
     /// Adds a live row that expires at `end` to `expiring`, or removes it from there.

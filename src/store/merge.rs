@@ -62,7 +62,7 @@ impl Store {
     }
 
     /// Merges the rows of a bucket repair. Known dots do not matter: the higher rank wins, and a
-    /// present row wins over an absent one.
+    /// present row wins over an absent one. A row that has not expired here wins over its own expiry elsewhere.
     ///
     /// This replica's own owner rows are the exception. No other replica writes them, so a row that is missing here was
     /// removed. If such a row comes back, this replica removes it again, for all replicas that hold it. A row that
@@ -179,7 +179,9 @@ impl Core {
         let last = is_broken(Rule::ArrivalWins);
         // Only a forgery or a copied process gives one write two values. The greater one wins.
         let is_greater = || slot.entry().is_some_and(|held| record.value() > held.value.as_deref());
-        let wins = |current: Mark| record.mark().beats(&current) || (!current.beats(&record.mark()) && is_greater());
+        let outranks =
+            |current: Mark| record.mark().beats(&current) || (!current.beats(&record.mark()) && is_greater());
+        let wins = |current: Mark| self.wins_by_time(now, record.mark(), current).unwrap_or_else(|| outranks(current));
         match slot.mark() {
             Some(current) if !last && !wins(current) => self.tell_conflict(slot, row),
             _ => self.set(slot, Some(record), Origin::Remote(mark.dot.replica)),

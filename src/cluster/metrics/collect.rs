@@ -93,7 +93,7 @@ impl Metrics {
         self.add("unisono_probes_failed_total", "Probes without any answer.", probes.failed as f64);
         self.add("unisono_suspicions_refuted_total", "Suspects that proved to be alive.", tally.refuted as f64);
         let offset = vitals.clock_offset_ms as f64 / 1e3;
-        self.add("unisono_clock_offset_seconds", "This clock minus the median of the members.", offset);
+        self.add("unisono_clock_offset_seconds", "This clock minus the time of the cluster.", offset);
     }
 
     fn roles(&mut self, status: &Status, tally: &Tally) {

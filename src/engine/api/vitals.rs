@@ -28,7 +28,7 @@ pub struct Vitals {
     pub probes: Probes,
     /// The number of open streams.
     pub streams_open: usize,
-    /// The clock of this host minus the median of all members, in milliseconds.
+    /// The clock of this host minus the time of the cluster, in milliseconds.
     pub clock_offset_ms: i64,
     /// Why this node is not ready, or the members do not agree.
     pub blocker: Option<Blocker>,
@@ -41,7 +41,7 @@ pub struct Vitals {
 pub struct MemberVitals {
     /// The smoothed round trip of digests.
     pub round_trip: Option<Duration>,
-    /// Its clock minus that of this host, in milliseconds.
+    /// The time that it announces minus the clock of this host, in milliseconds.
     pub clock_offset_ms: Option<i64>,
     /// The versions that it speaks.
     pub protocol: Option<Versions>,

@@ -98,7 +98,7 @@ pub(in crate::engine) struct DigestMessage {
     /// In an answer: the replica that asked, and `sent` of its question. Another
     /// process may listen at the address by now, with a clock that started anew.
     pub(in crate::engine) answers: Option<(ReplicaId, Instant)>,
-    /// The sender's wall clock.
+    /// The time of day that the sender announces: see `replication/cluster_time.rs`.
     pub(in crate::engine) wall_ms: u64,
     /// Contexts and fingerprints of the sender's map.
     pub(in crate::engine) digest: Digest,

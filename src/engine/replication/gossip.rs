@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 
+use crate::crdt::Roster;
 use crate::engine::Event;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
@@ -17,7 +18,7 @@ use crate::engine::timers::Timer;
 use crate::engine::transport::Transport;
 use crate::id::ReplicaId;
 use crate::membership::SwimState;
-use crate::replication::{Compared, Due, median_offset_ms};
+use crate::replication::{Compared, Due};
 use crate::sabotage::{Rule, is_broken};
 use crate::signals;
 use crate::store::{Row, StabilityReport};
@@ -140,7 +141,7 @@ impl Replication {
         peer: ReplicaId,
         detailed: bool,
     ) {
-        let mut digest = Self::digest_message(cx, members, transport, peer);
+        let mut digest = self.digest_message(cx, members, transport, peer);
         digest.detailed = detailed;
         if cx.store.awaits_stable_time() {
             digest.reports = self.reports_to_pass_on(cx);
@@ -152,11 +153,17 @@ impl Replication {
     }
 
     /// The state of this node, as a question without reports.
-    fn digest_message(cx: &mut Context, members: &Members, transport: &Transport, to: ReplicaId) -> DigestMessage {
+    fn digest_message(
+        &self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &Transport,
+        to: ReplicaId,
+    ) -> DigestMessage {
         DigestMessage {
             sent: cx.now.instant,
             answers: None,
-            wall_ms: cx.now.wall_ms,
+            wall_ms: self.peers.time.announced_ms(cx.now),
             digest: cx.store.digest(),
             known: cx.store.known(),
             roster: members.roster.fingerprint(),
@@ -273,7 +280,7 @@ impl Replication {
         sender: ReplicaId,
         question: &DigestMessage,
     ) {
-        let mut answer = Self::digest_message(cx, members, transport, sender);
+        let mut answer = self.digest_message(cx, members, transport, sender);
         answer.answers = Some((sender, question.sent));
         // A node that does not wait for stable time sends no reports, and needs none.
         if !question.reports.is_empty() {
@@ -287,11 +294,23 @@ impl Replication {
         transport.send_to(cx, members, members.answer_to(from, sender), &ControlMessage::Digest(Box::new(answer)));
     }
 
-    /// Sets the clock offset to the median of the members' clocks.
+    /// Corrects the clock towards the median of the times that the members announce.
     pub(in crate::engine) fn update_clock_offset(&mut self, cx: &Context) {
-        if let Some(offsets) = self.peers.moved_offsets() {
-            cx.store.set_clock_offset_ms(cx.now, median_offset_ms(offsets));
+        self.peers.follow_median(cx.now.instant);
+        cx.store.set_clock_offset_ms(cx.now, self.peers.time.offset_ms());
+    }
+
+    /// Takes the time of the cluster from the roster of a sponsor, which sends it before the first row. If the roster
+    /// has no admission of this node yet, the request for it is about to be sent.
+    pub(in crate::engine) fn take_sponsors_time(&mut self, cx: &Context, roster: &Roster) {
+        if cx.formed() {
+            return;
         }
+        match roster.get(cx.own) {
+            Some(admission) => self.peers.time.adopt(cx.now, admission.name_right.admitted),
+            None => self.peers.time.ask(cx.now.instant),
+        }
+        cx.store.set_clock_offset_ms(cx.now, self.peers.time.offset_ms());
     }
 
     pub(in crate::engine) fn clock_ahead(&mut self, cx: &mut Context, replica: ReplicaId, ahead: Duration) {

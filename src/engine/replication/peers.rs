@@ -1,11 +1,11 @@
 //! The state of each other node beyond membership: its clock, its digest, and how many of this node's writes it holds.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::engine::message::DigestMessage;
 use crate::id::ReplicaId;
-use crate::replication::PeerClock;
+use crate::replication::{ClusterTime, PeerClock};
 use crate::time::{Instant, Now};
 
 /// No datagram is on its way for longer than this.
@@ -30,8 +30,9 @@ pub(in crate::engine) struct Peers {
     known: BTreeMap<ReplicaId, Peer>,
     /// The clock offsets of live members. Only these count.
     offsets: BTreeMap<ReplicaId, i64>,
-    /// Whether an offset has changed since they were last read.
-    moved: bool,
+    /// The number of live members, measured or not.
+    live: usize,
+    pub(in crate::engine) time: ClusterTime,
 }
 
 impl Peers {
@@ -68,7 +69,7 @@ impl Peers {
         if let Some((_, asked)) = digest.answers.filter(|(asker, asked)| *asker == own && *asked <= now.instant) {
             peer.clock.answer(now, asked, digest.wall_ms);
             if let Some(offset) = peer.clock.offset_ms().filter(|_| counts) {
-                self.moved |= self.offsets.insert(from, offset) != Some(offset);
+                self.offsets.insert(from, offset);
             }
             if peer.holds_of_ours.is_none_or(|(before, _)| asked >= before) {
                 peer.holds_of_ours = Some((asked, digest.base_of_receiver));
@@ -81,7 +82,7 @@ impl Peers {
 
     pub(in crate::engine) fn forget(&mut self, peer: ReplicaId) {
         self.known.remove(&peer);
-        self.moved |= self.offsets.remove(&peer).is_some();
+        self.offsets.remove(&peer);
     }
 
     /// Forgets how many writes of this node each peer holds: they are writes under a former replica id.
@@ -90,22 +91,22 @@ impl Peers {
     }
 
     /// Determines again which peers' clocks count.
-    pub(in crate::engine) fn count(&mut self, counts: impl Fn(ReplicaId) -> bool) {
-        let counting = self.known.iter().filter(|(replica, _)| counts(**replica));
+    pub(in crate::engine) fn count(&mut self, live: &BTreeSet<ReplicaId>) {
+        let counting = self.known.iter().filter(|(replica, _)| live.contains(replica));
         self.offsets = counting.filter_map(|(replica, peer)| Some((*replica, peer.clock.offset_ms()?))).collect();
-        self.moved = true;
+        self.live = live.len();
     }
 
     /// Adjusts all offsets after the wall clock of this node was set by `stepped_ms` milliseconds.
     pub(in crate::engine) fn stepped(&mut self, stepped_ms: i64) {
         self.known.values_mut().for_each(|peer| peer.clock.stepped(stepped_ms));
         self.offsets.values_mut().for_each(|offset| *offset = offset.saturating_sub(stepped_ms));
-        self.moved = true;
+        self.time.stepped(stepped_ms);
     }
 
-    /// The clock offsets that count, if any of them changed since the last call.
-    pub(in crate::engine) fn moved_offsets(&mut self) -> Option<impl Iterator<Item = i64>> {
-        std::mem::take(&mut self.moved).then(|| self.offsets.values().copied())
+    /// Lets the time of the cluster follow the clocks that count.
+    pub(in crate::engine) fn follow_median(&mut self, now: Instant) {
+        self.time.follow(now, self.offsets.values().copied(), self.live.saturating_sub(self.offsets.len()));
     }
 
     /// How many of this node's writes the peer holds, by its answer to a question sent at `since` or later.

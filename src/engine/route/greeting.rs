@@ -122,6 +122,7 @@ impl Engine {
             }
             Purpose::Join => {
                 self.join.join_welcomed(&mut self.cx, &mut self.streams, peer);
+                self.replication.take_sponsors_time(&self.cx, roster.as_ref().unwrap_or(&self.members.roster));
                 self.session_welcomed(stream, peer, roster, members);
             }
             Purpose::Repair => self.session_welcomed(stream, peer, roster, members),

@@ -164,7 +164,10 @@ impl Engine {
                 self.transport.told_spoken(&self.cx, &self.members, identity.replica, spoken);
                 self.welcome(stream, &identity, roster, members);
             }
-            (Control::Roster(roster), StreamPhase::Pulling(_)) => self.take_roster(None, &roster),
+            (Control::Roster(roster), StreamPhase::Pulling(_)) => {
+                self.replication.take_sponsors_time(&self.cx, &roster);
+                self.take_roster(None, &roster);
+            }
             (Control::End { context, floor }, StreamPhase::Pulling(_)) => self.session_end(stream, &context, floor),
             #[cfg(feature = "sabotage")]
             (Control::Claim(context), StreamPhase::Pulling(_)) => self.cx.store.join_context(&context),

@@ -3,13 +3,11 @@
 use crate::engine::message::MemberInfo;
 use crate::engine::{Blocker, Engine, MemberVitals, NotReady, Vitals};
 use crate::membership::Identity;
-use crate::replication::median_offset_ms;
 
 impl Engine {
     pub(in crate::engine) fn vitals(&self) -> Vitals {
         let Self { cx, members, transport, replication, names, .. } = self;
         let all = members.swim.members().map(|(identity, _)| identity).chain([members.swim.identity()]);
-        let offsets = members.live().iter().filter_map(|member| replication.peers.get(*member)?.clock.offset_ms());
         let blocker = if cx.formed() {
             self.roles.lag()
         } else {
@@ -22,7 +20,7 @@ impl Engine {
             tally: cx.tally,
             probes: members.swim.probes(),
             streams_open: self.streams.open.len(),
-            clock_offset_ms: median_offset_ms(offsets).saturating_neg(),
+            clock_offset_ms: replication.peers.time.offset_ms().saturating_neg(),
             blocker,
             members: all.map(|identity| (identity.replica, self.member_vitals(identity))).collect(),
         }

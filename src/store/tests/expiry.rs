@@ -178,3 +178,23 @@ fn the_longest_ttl_is_accepted() {
     assert!(one.next_expiry(at(0)).is_some());
     assert_eq!(other.expire(Now { wall_ms: Stamp(1 << 62).as_millis(), ..at(0) }), 0);
 }
+
+#[test]
+fn a_row_that_expired_too_early_on_one_replica_stays_and_returns() {
+    let (right, ahead) = (replica(1), replica(2));
+    let repair = |now, to: &Store, from: &Arc<Store>| {
+        let mut serving = from.serve_buckets(&to.bucket_hashes());
+        while let Some(rows) = serving.next_rows(usize::MAX) {
+            to.merge_buckets(now, rows);
+        }
+        to.table(&cars()).len()
+    };
+    ahead.set_clock_offset_ms(at(0), 60_000);
+    ahead.merge(at(0), put(&right, at(0), b"a"));
+    assert_eq!((repair(at(10), &right, &ahead), repair(at(10), &ahead, &right)), (1, 0));
+    ahead.set_clock_offset_ms(at(20), 0);
+    assert_eq!(repair(at(20), &ahead, &right), 1);
+    assert_eq!((ahead.digest(), ahead.next_expiry(at(20))), (right.digest(), Some(at(101).instant)));
+    right.expire(at(101));
+    assert_eq!((repair(at(101), &right, &ahead), repair(at(101), &ahead, &right)), (0, 0));
+}
