@@ -11,7 +11,8 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::task::{Context, Poll, Waker};
 
-use crate::engine::{AppMessage, MessageEvent};
+use super::dropped_casts::DroppedCasts;
+use crate::engine::{AppMessage, CastDropReason, MessageEvent};
 
 /// Limits of the queue to the engine: messages and bytes.
 const MESSAGES: usize = 16_384;
@@ -38,6 +39,7 @@ pub enum NotTaken {
 pub struct AppMessages {
     bag: Mutex<Outgoing>,
     recipient: OnceLock<Weak<dyn Recipient>>,
+    pub(super) dropped: DroppedCasts,
 }
 
 #[derive(Debug)]
@@ -51,7 +53,7 @@ struct Outgoing {
 impl AppMessages {
     pub(super) fn new() -> Self {
         let bag = Outgoing { messages: Vec::new(), bytes: 0, waker: None, open: true };
-        Self { bag: Mutex::new(bag), recipient: OnceLock::new() }
+        Self { bag: Mutex::new(bag), recipient: OnceLock::new(), dropped: DroppedCasts::default() }
     }
 
     /// Sets the recipient of arriving messages. Only the first call has an effect.
@@ -80,6 +82,14 @@ impl AppMessages {
             waker.wake();
         }
         Ok(())
+    }
+
+    /// Counts casts for this receiver that had been accepted and were dropped, and has them reported.
+    pub fn count_dropped(&self, to: &str, why: CastDropReason, count: u64) {
+        if count > 0 && self.dropped.add(to, why, count) {
+            let waker = self.lock().waker.take();
+            waker.into_iter().for_each(Waker::wake);
+        }
     }
 
     /// Takes all queued messages; pending while there are none. Only one task may poll this.

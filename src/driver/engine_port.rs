@@ -14,10 +14,13 @@
 
 use std::fmt;
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use tokio::sync::{broadcast, mpsc};
+use tokio::time::Sleep;
 use tracing::{Level, Span};
 
 use super::Driver;
@@ -35,6 +38,9 @@ use crate::recording::StoryBuffer;
 /// How many events a receiver may be behind before it misses some.
 const EVENTS: usize = 1_024;
 
+/// Minimum time between two reports of dropped casts.
+const CASTS_PAUSE: Duration = Duration::from_secs(1);
+
 /// The end of the channels that the owner of the engine holds.
 #[derive(Debug)]
 pub(crate) struct EnginePort {
@@ -43,6 +49,8 @@ pub(crate) struct EnginePort {
     waiting: PendingRequests,
     pub(super) ring: Arc<StoryBuffer>,
     messaging: Arc<AppMessages>,
+    /// The pause after the last report of dropped casts.
+    casts_pause: Option<Pin<Box<Sleep>>>,
     end: End,
     span: Span,
 }
@@ -87,7 +95,7 @@ impl EnginePort {
             end: end.clone(),
             span: span.clone(),
         };
-        (Self { status, events, waiting, ring, messaging, end, span }, orders, ends)
+        (Self { status, events, waiting, ring, messaging, casts_pause: None, end, span }, orders, ends)
     }
 
     pub(crate) fn publish(&self, status: Arc<Status>) {
@@ -144,10 +152,28 @@ impl EnginePort {
         if let Poll::Ready(request) = self.waiting.poll_abandoned(context) {
             return Poll::Ready(Input::Command(Command::Forget { request }));
         }
-        self.messaging.poll_take(context).map(Input::Messaging)
+        // This comes first: it stores the waker that a dropped cast wakes.
+        let taken = self.messaging.poll_take(context);
+        if self.messaging.dropped.has_untold()
+            && self.casts_pause.as_mut().is_none_or(|pause| pause.as_mut().poll(context).is_ready())
+        {
+            self.casts_pause = Some(Box::pin(tokio::time::sleep(CASTS_PAUSE)));
+            self.tell_dropped_casts();
+        }
+        taken.map(Input::Messaging)
     }
 
-    pub(crate) fn reply(&mut self, request: RequestId, reply: Reply) {
+    fn tell_dropped_casts(&self) {
+        self.messaging.dropped.take_events().for_each(|event| self.tell(event));
+    }
+
+    pub(crate) fn reply(&mut self, request: RequestId, mut reply: Reply) {
+        // Most casts are dropped outside the engine.
+        match &mut reply {
+            Reply::Stats(stats) => stats.casts_dropped = self.messaging.dropped.total(),
+            Reply::Vitals(vitals) => vitals.stats.casts_dropped = self.messaging.dropped.total(),
+            _ => {}
+        }
         self.waiting.reply(request, reply);
     }
 
@@ -166,6 +192,7 @@ impl Drop for EnginePort {
         self.end.set(if has_left { Ended::Left } else { Ended::Runtime });
         // This comes second: a caller whose message fails must find the reason.
         self.messaging.close();
+        self.tell_dropped_casts();
     }
 }
 

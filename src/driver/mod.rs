@@ -18,6 +18,7 @@ mod command;
 mod counts;
 mod datagrams;
 mod discover;
+mod dropped_casts;
 pub(crate) mod end;
 pub(crate) mod engine_port;
 mod event_loop;

@@ -64,6 +64,8 @@ pub(super) struct Item {
     pub(super) from: ReplicaId,
     /// When the caller stops waiting.
     pub(super) until: Option<Instant>,
+    /// The encoded value of a cast that any instance may take. A broadcast has none: the others have their own copies.
+    pub(super) portable: Option<Bytes>,
 }
 
 /// The queue in front of a role or a handler.
@@ -209,6 +211,14 @@ impl Drop for CallerGuard {
 }
 
 impl Item {
+    pub(super) fn call(body: Body, caller: CallerGuard, from: ReplicaId, until: Option<Instant>) -> Self {
+        Self { body, caller: Some(caller), from, until, portable: None }
+    }
+
+    pub(super) fn cast(body: Body, from: ReplicaId, portable: Option<Bytes>) -> Self {
+        Self { body, caller: None, from, until: None, portable }
+    }
+
     /// Whether the message should still be processed: its timeout has not passed, and its caller is not gone.
     fn is_wanted(&self, now: Instant) -> bool {
         self.until.is_none_or(|until| until > now) && !self.caller.as_ref().is_some_and(CallerGuard::is_gone)
@@ -237,12 +247,22 @@ impl Inbox {
 
     /// Adds a message to the queue, or returns it with the reason.
     pub(super) fn push(&self, item: Item) -> Result<(), (NotBegun, Item)> {
+        self.push_within(item, 1)
+    }
+
+    /// As [`push`](Self::push), for a cast that waited in the inbox of another instance. Such casts may double the
+    /// queue, because that node may be about to leave and cannot wait for room.
+    pub(super) fn push_inherited(&self, item: Item) -> Result<(), (NotBegun, Item)> {
+        self.push_within(item, 2)
+    }
+
+    fn push_within(&self, item: Item, times: usize) -> Result<(), (NotBegun, Item)> {
         let mut state = self.lock();
         if !state.open {
             return Err((NotBegun::Ended, item));
         }
         let bytes = item.body.bytes();
-        if state.items.len() >= state.most || state.bytes + bytes > BYTES {
+        if state.items.len() >= state.most.saturating_mul(times) || state.bytes + bytes > BYTES * times {
             return Err((NotBegun::Full, item));
         }
         state.bytes += bytes;
@@ -296,8 +316,9 @@ impl Inbox {
         }
     }
 
-    /// Closes the inbox, and returns the calls that wait to their callers, with the reason.
-    pub(super) fn close(&self, why: &NotBegun) {
+    /// Closes the inbox, and returns the calls that wait to their callers, with the reason. The result has an
+    /// entry for each cast that waited: its [portable](Item::portable) value.
+    pub(super) fn close(&self, why: &NotBegun) -> Vec<Option<Bytes>> {
         let items = {
             let mut state = self.lock();
             (state.open, state.bytes) = (false, 0);
@@ -305,12 +326,14 @@ impl Inbox {
         };
         self.filled.notify_waiters();
         self.filled.notify_one();
+        let casts = items.iter().filter(|item| item.caller.is_none()).map(|item| item.portable.clone()).collect();
         for item in items {
             // This may run on the event loop, and drops the value if no caller waits for it.
             if let Err(why) = called(|| item.give_back(why.clone())) {
                 tracing::error!(why, "a message panicked while it was dropped");
             }
         }
+        casts
     }
 
     /// A poisoned lock is safe to use: nothing is left half done under it.
@@ -328,7 +351,7 @@ mod tests {
     fn item(number: u32) -> (Item, oneshot::Receiver<Outcome>) {
         let (caller, outcome) = CallerGuard::here();
         let body = Body::Value(Box::new(number));
-        (Item { body, caller: Some(caller), from: ReplicaId(1), until: None }, outcome)
+        (Item::call(body, caller, ReplicaId(1), None), outcome)
     }
 
     fn number(body: Body) -> u32 {

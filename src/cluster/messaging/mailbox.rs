@@ -7,17 +7,23 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use super::inbox::{CallerGuard, Inbox, Item};
-use super::packet::NotBegun;
+use super::packet::{self, NotBegun};
 use super::protocol::RoleProtocol;
+use super::router::Router;
 use crate::driver::RoleControl;
+use crate::driver::guard::called;
+use crate::engine::CastDropReason;
 use crate::id::ReplicaId;
 
 /// The messages to a role, one after the other; from [`RoleContext::mailbox`](crate::RoleContext::mailbox).
 ///
 /// It holds 1,024 messages, and 16 MiB of messages from other nodes. Further ones are refused with
-/// [`MessageError::Full`](super::MessageError::Full). Messages that arrive before the task asks for its mailbox wait
-/// too.
+/// [`MessageError::Full`](super::MessageError::Full), and further casts from other nodes are dropped and counted. Casts
+/// that a predecessor passes on may fill it to twice that. Messages that arrive before the task asks for its mailbox
+/// wait too.
 pub struct Mailbox<P: RoleProtocol> {
+    router: Arc<Router>,
+    role: String,
     inbox: Arc<Inbox>,
     line: RoleControl,
     protocol: PhantomData<fn() -> P>,
@@ -40,8 +46,14 @@ pub struct Responder<R> {
 }
 
 impl<P: RoleProtocol> Mailbox<P> {
-    pub(in crate::cluster) fn new(inbox: Arc<Inbox>, line: RoleControl) -> Self {
-        Self { inbox, line, protocol: PhantomData }
+    pub(in crate::cluster) fn new(router: Arc<Router>, role: String, inbox: Arc<Inbox>, line: RoleControl) -> Self {
+        Self { router, role, inbox, line, protocol: PhantomData }
+    }
+
+    /// Passes on a cast that waited for this instance outside the mailbox, if the instance was asked to end.
+    pub(in crate::cluster) fn pass_on(&self, cast: &P::Cast) {
+        let encoded = self.line.is_stop_requested().then(|| called(|| packet::encode(cast).ok()));
+        self.router.pass_on(&self.role, encoded.and_then(Result::ok).flatten());
     }
 
     /// Sets how many messages can wait, at least one.
@@ -55,7 +67,7 @@ impl<P: RoleProtocol> Mailbox<P> {
     ///
     /// A message that is returned here counts as begun: its sender does not send it again. Calls whose callers no
     /// longer wait are skipped. Calls that still wait when the role is asked to end go back to their callers, which
-    /// send them to the successor.
+    /// send them to the successor. This node passes on the casts that still wait.
     ///
     /// A message with other types than those of `P` is refused, and not returned here.
     pub async fn next(&mut self) -> Option<Message<P>> {
@@ -63,32 +75,35 @@ impl<P: RoleProtocol> Mailbox<P> {
             let item = tokio::select! {
                 biased;
                 () = self.line.stop_requested() => {
-                    self.inbox.close(&NotBegun::Ended);
+                    self.router.close_inbox(&self.role, &self.inbox, true);
                     return None;
                 }
                 item = self.inbox.next() => item?,
             };
-            if let Some(message) = open(item) {
+            if let Some(message) = self.open(item) {
                 return Some(message);
             }
         }
     }
-}
 
-/// The message in an item; `None` if it has other types.
-pub(in crate::cluster) fn open<P: RoleProtocol>(item: Item) -> Option<Message<P>> {
-    let Item { body, caller, from, .. } = item;
-    match caller {
-        Some(caller) => match body.into_value() {
-            Ok(call) => return Some(Message::Call(call, Responder { caller, from, reply: PhantomData })),
-            Err(why) => caller.not_begun(NotBegun::NotUnderstood(why), None),
-        },
-        None => match body.into_value() {
-            Ok(cast) => return Some(Message::Cast(cast)),
-            Err(why) => tracing::warn!(%from, why, "a cast was dropped, because it cannot be decoded"),
-        },
+    /// The message in an item; `None` if it has other types.
+    fn open(&self, item: Item) -> Option<Message<P>> {
+        let Item { body, caller, from, .. } = item;
+        match caller {
+            Some(caller) => match body.into_value() {
+                Ok(call) => return Some(Message::Call(call, Responder { caller, from, reply: PhantomData })),
+                Err(why) => caller.not_begun(NotBegun::NotUnderstood(why), None),
+            },
+            None => match body.into_value() {
+                Ok(cast) => return Some(Message::Cast(cast)),
+                Err(why) => {
+                    tracing::debug!(%from, why, "a cast was dropped, because it cannot be decoded");
+                    self.router.count_dropped(&self.role, CastDropReason::NotUnderstood, 1);
+                }
+            },
+        }
+        None
     }
-    None
 }
 
 impl<R: Serialize + Send + 'static> Responder<R> {

@@ -20,16 +20,23 @@
 //! that wait when it ends go back to their callers. Within a node, values are passed on as they are, after a check
 //! that they could be sent. Between nodes, the sending task encodes them and the receiving task decodes them; the event
 //! loop reads only the header of a message.
+//!
+//! A cast has no caller that could send it again. So the node passes on the casts that an instance leaves behind when
+//! it is asked to end (`handover`), and counts each cast that it drops.
 
 mod all_nodes;
 mod error;
 mod handler;
+mod handover;
 mod inbox;
+mod leftovers;
 mod mailbox;
 mod measure;
 mod node_ref;
+mod offer;
 mod packet;
 mod protocol;
+mod retries;
 mod role_ref;
 mod router;
 

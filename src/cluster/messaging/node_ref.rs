@@ -83,7 +83,7 @@ impl NodeRef {
         let outcome = async {
             if peer == self.router.here.replica() {
                 let (caller, outcome) = CallerGuard::here();
-                let item = Item { body: Body::Bytes(bytes), caller: Some(caller), from: peer, until: Some(until) };
+                let item = Item::call(Body::Bytes(bytes), caller, peer, Some(until));
                 let Some(inbox) = self.router.inbox(target) else {
                     return Some(Outcome::NotBegun(NotBegun::NotHere, None));
                 };

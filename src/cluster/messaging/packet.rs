@@ -6,6 +6,7 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::engine::CastDropReason;
 use crate::typed::{from_compact, to_compact};
 use crate::wire::{self, Malformed};
 
@@ -79,6 +80,18 @@ pub(super) enum NotBegun {
     TooLarge(u64),
     /// This node is gone. Never sent between nodes.
     Gone,
+}
+
+impl NotBegun {
+    /// The reason under which a cast is counted that is dropped for this.
+    pub(super) fn drop_reason(&self) -> CastDropReason {
+        match self {
+            Self::NotHere | Self::Ended | Self::Gone => CastDropReason::Ended,
+            Self::Full | Self::TooLarge(_) => CastDropReason::Full,
+            Self::NotUnderstood(_) => CastDropReason::NotUnderstood,
+            Self::NotReachable => CastDropReason::NotReachable,
+        }
+    }
 }
 
 /// The limits of the encoding, for errors.

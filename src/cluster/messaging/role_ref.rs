@@ -6,14 +6,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::error::not_begun;
 use super::inbox::{Body, CallerGuard, Inbox, Item, Outcome};
+use super::offer::CastOffer;
 use super::packet::{self, MessageTarget, NotBegun};
+use super::retries::{Retries, find};
 use super::router::{FOR_EVER, Router};
 use super::{MessageError, RoleProtocol};
-use crate::engine::{Phase, RoleHost, Status};
+use crate::engine::{CastDropReason, Phase, RoleHost, Status};
 use crate::roles::ClaimState;
 
 /// A handle that sends messages to a role from any node; from [`Cluster::role`](crate::Cluster::role). Cloning is
@@ -33,9 +36,6 @@ pub struct RoleRef<P: RoleProtocol> {
     protocol: PhantomData<fn() -> P>,
 }
 
-/// The first and the longest pause between attempts to find an instance. A change of the role ends it early.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(100));
-
 impl<P: RoleProtocol> RoleRef<P> {
     pub(in crate::cluster) fn new(router: Arc<Router>, role: String) -> Self {
         // Nodes begin with different instances, so that not all of them send to the same one first.
@@ -45,7 +45,7 @@ impl<P: RoleProtocol> RoleRef<P> {
     }
 }
 
-/// The state of a call between attempts.
+/// The state of a call, or of a cast that waits, between attempts.
 struct Attempt {
     body: Option<Body>,
     /// Whether a receiver has the call and may begin it.
@@ -86,10 +86,15 @@ impl<P: RoleProtocol> RoleRef<P> {
     }
 
     /// Sends a message without an answer to one instance. It does not wait for an instance or for room in the
-    /// mailbox.
+    /// mailbox; [`RoleRef::cast_within`] does.
     ///
-    /// `Ok` means that the message is in the mailbox on this node, or on its way. It is lost if the instance ends
-    /// before it takes the message, or if the connection breaks.
+    /// `Ok` means that the message is in the mailbox on this node, or on its way. It is dropped if a mailbox on another
+    /// node is full, if the instance fails before it takes the message, or if the connection breaks. The node that
+    /// drops it counts it in [`EngineStats::casts_dropped`](crate::member::EngineStats::casts_dropped), and reports it
+    /// with [`Event::CastsDropped`](crate::Event::CastsDropped).
+    ///
+    /// If the instance is asked to end, as when the role moves, its node passes the casts that wait on to another
+    /// instance. They may arrive there after casts that were sent later.
     ///
     /// # Errors
     ///
@@ -98,9 +103,7 @@ impl<P: RoleProtocol> RoleRef<P> {
         let bytes = packet::encode_checked(&cast).map_err(|why| MessageError::NotUnderstood { why })?;
         let status = self.status()?;
         if let Some(inbox) = self.here(&status) {
-            let body = Body::Value(Box::new(cast));
-            let item = Item { body, caller: None, from: self.router.here.replica(), until: None };
-            match inbox.push(item) {
+            match inbox.push(Item::cast(Body::Value(Box::new(cast)), status.replica, Some(bytes.clone()))) {
                 Ok(()) => return Ok(()),
                 Err((NotBegun::Ended, _)) => {}
                 Err((why, _)) => return Err(self.not_begun(&why, self.router.here.node.as_str(), Duration::ZERO)),
@@ -109,12 +112,35 @@ impl<P: RoleProtocol> RoleRef<P> {
         let Some(host) = self.choose(&status) else {
             return Err(self.not_begun(&NotBegun::NotHere, "", Duration::ZERO));
         };
-        let sent = self.router.cast(host.replica, MessageTarget::Role(&self.role), &bytes);
+        let sent = self.router.cast(host.replica, &self.role, &bytes, true);
         sent.map_err(|why| self.not_begun(&why, host.node.as_str(), Duration::ZERO))
     }
 
+    /// Sends a message without an answer to one instance, and waits until its mailbox has it, for at most `timeout`.
+    ///
+    /// It waits for an instance and for room, as a call does, so a sender cannot get further ahead than the mailbox
+    /// holds. To another node, each cast takes a round trip. Once in the mailbox, it is like one of [`RoleRef::cast`].
+    /// A node of a version without this method confirms nothing: it gets an ordinary cast.
+    ///
+    /// # Errors
+    ///
+    /// [`MessageError::Full`] if there was no room in time, and the other errors of a call.
+    /// [`MessageError::is_safe_to_retry`] says whether it may be sent again without harm.
+    ///
+    /// Cancel safe: if the future is dropped, the message arrives once or not at all.
+    pub async fn cast_within(&self, cast: P::Cast, timeout: Duration) -> Result<(), MessageError> {
+        let bytes = packet::encode_checked(&cast).map_err(|why| MessageError::NotUnderstood { why })?;
+        let mut attempt = Attempt { body: Some(Body::Value(Box::new(cast))), sent: false, last: None };
+        let until = Instant::now() + timeout.min(FOR_EVER);
+        let outcome = tokio::time::timeout_at(until, self.offers(&mut attempt, bytes, until)).await;
+        outcome.unwrap_or_else(|_| Err(self.late(&attempt, timeout)))
+    }
+
     /// Sends a message without an answer to all running instances, as [`RoleRef::cast`] does to one. Returns the
-    /// number of instances that it was sent to.
+    /// number of instances that it was sent to, which does not say that it arrived.
+    ///
+    /// Each copy that is dropped is counted, also one that is not sent because a queue on this node is full. A copy is
+    /// not passed on when its instance ends, because the other instances have their own.
     ///
     /// # Errors
     ///
@@ -125,17 +151,18 @@ impl<P: RoleProtocol> RoleRef<P> {
         let mut told = 0;
         let status = self.status()?;
         if let Some(inbox) = self.router.inbox(MessageTarget::Role(&self.role)) {
-            let body = Body::Bytes(bytes.clone());
-            let item = Item { body, caller: None, from: self.router.here.replica(), until: None };
-            told += usize::from(inbox.push(item).is_ok());
+            match inbox.push(Item::cast(Body::Bytes(bytes.clone()), status.replica, None)) {
+                Ok(()) => told += 1,
+                Err((why, _)) => self.router.count_dropped(&self.role, why.drop_reason(), 1),
+            }
         }
         for host in self.running(&status) {
-            match self.router.cast(host.replica, MessageTarget::Role(&self.role), &bytes) {
+            match self.router.cast(host.replica, &self.role, &bytes, false) {
                 Ok(()) => told += 1,
                 Err(why @ (NotBegun::TooLarge(_) | NotBegun::Gone)) => {
                     return Err(self.not_begun(&why, host.node.as_str(), Duration::ZERO));
                 }
-                Err(_) => {}
+                Err(_) => self.router.count_dropped(&self.role, CastDropReason::Full, 1),
             }
         }
         Ok(told)
@@ -189,22 +216,42 @@ impl<P: RoleProtocol> RoleRef<P> {
     }
 
     async fn attempts(&self, attempt: &mut Attempt, until: Instant) -> Result<P::Reply, MessageError> {
-        let mut pause = PAUSES.0;
+        let mut retries = Retries::default();
         loop {
-            let tried = self.attempt(attempt, until).await?;
-            let status = match tried {
+            match self.attempt(attempt, until).await? {
                 Ok(reply) => return Ok(reply),
-                Err(status) => status,
-            };
-            let seen = find(&status, &self.role);
-            let statuses = self.router.here.statuses.clone();
-            tokio::select! {
-                biased;
-                changed = statuses.wait_for(|status| find(status, &self.role) != seen) => {
-                    changed.ok_or_else(|| self.router.here.gone_error())?;
-                }
-                () = tokio::time::sleep(pause) => pause = (pause * 2).min(PAUSES.1),
+                Err(status) => self.pause(&mut retries, &status).await?,
             }
+        }
+    }
+
+    async fn pause(&self, retries: &mut Retries, seen: &Status) -> Result<(), MessageError> {
+        retries.pause(&self.router.here, seen, &self.role).await.ok_or_else(|| self.router.here.gone_error())
+    }
+
+    /// Offers a cast until a mailbox has it.
+    async fn offers(&self, attempt: &mut Attempt, bytes: Bytes, until: Instant) -> Result<(), MessageError> {
+        let here = &self.router.here;
+        let offer = CastOffer { role: self.role.to_string(), is_inherited: false, casts: vec![bytes.clone()] };
+        let mut retries = Retries::default();
+        loop {
+            let status = self.status()?;
+            if let Some(inbox) = self.here(&status) {
+                let body = attempt.body.take().ok_or_else(|| here.gone_error())?;
+                let Err((why, item)) = inbox.push(Item::cast(body, status.replica, Some(bytes.clone()))) else {
+                    return Ok(());
+                };
+                self.settle(attempt, Some(Outcome::NotBegun(why, Some(item.body))), here.node.as_str())?;
+            } else if let Some(host) = self.choose(&status) {
+                attempt.sent = true;
+                let outcome = match self.router.offer(host.replica, true, &offer, until).await {
+                    Ok(Some(_)) => return Ok(()),
+                    Ok(None) => here.status().map(|_| Outcome::Interrupted),
+                    Err(why) => Some(Outcome::NotBegun(why, None)),
+                };
+                self.settle(attempt, outcome, host.node.as_str())?;
+            }
+            self.pause(&mut retries, &status).await?;
         }
     }
 
@@ -221,7 +268,7 @@ impl<P: RoleProtocol> RoleRef<P> {
             let (caller, outcome) = CallerGuard::here();
             let body = attempt.body.take().ok_or_else(|| self.router.here.gone_error())?;
             body.check::<P::Call>().map_err(|why| MessageError::NotUnderstood { why })?;
-            let item = Item { body, caller: Some(caller), from: self.router.here.replica(), until: Some(until) };
+            let item = Item::call(body, caller, self.router.here.replica(), Some(until));
             let outcome = match inbox.push(item) {
                 Ok(()) => {
                     attempt.sent = true;
@@ -289,11 +336,6 @@ impl<P: RoleProtocol> RoleRef<P> {
 
 fn runs(host: &RoleHost) -> bool {
     matches!(host.state, ClaimState::Running | ClaimState::Yielding { .. })
-}
-
-/// The hosts of a role, if it is known.
-fn find<'a>(status: &'a Status, role: &str) -> Option<&'a [RoleHost]> {
-    status.role(role).map(|role| role.hosts.as_slice())
 }
 
 impl<P: RoleProtocol> Clone for RoleRef<P> {

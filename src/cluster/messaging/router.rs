@@ -8,19 +8,22 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::error::{HandlerError, MessageError};
 use super::inbox::{Body, CallerGuard, Inbox, Item, Outcome, ReplySender};
+use super::leftovers::Leftovers;
+use super::offer::{CastOffer, OFFERS};
 use super::packet::{self, MessageTarget, NotBegun, PacketHeader};
 use crate::driver::end::End;
-use crate::driver::{AppMessages, Clock, Ended, NotTaken, Recipient, WatchReceiver};
-use crate::engine::{AppMessage, Arrived, MAX_APP_MESSAGE, MessageEvent, Status, Unsent};
+use crate::driver::{AppMessages, Clock, Ended, NotTaken, Recipient, RoleControl, WatchReceiver};
+use crate::engine::{AppMessage, Arrived, CastDropReason, MAX_APP_MESSAGE, MessageEvent, Status, Unsent};
 use crate::id::{NodeId, ReplicaId};
 
 /// Maximum size of an encoded value, in bytes: an application message without its header.
 pub(super) const MAX_BODY: usize = MAX_APP_MESSAGE - 512;
 
-/// How long an answer is kept for a peer that does not take it.
+/// How long an answer or a broadcast is kept for a peer that does not take it.
 const ANSWER: Duration = Duration::from_secs(30);
 
 /// Maximum timeout of a call. `Instant` cannot count much further.
@@ -65,6 +68,7 @@ pub(in crate::cluster) struct Router {
     calls: Mutex<Calls>,
     pub(in crate::cluster) measured: Mutex<super::measure::CallCounts>,
     roles: Mutex<BTreeMap<String, Arc<Inbox>>>,
+    pub(super) leftovers: Mutex<Leftovers>,
     /// `None` once the node is gone.
     handlers: Mutex<Option<BTreeMap<String, Arc<Inbox>>>>,
 }
@@ -91,6 +95,7 @@ pub(in crate::cluster) struct OpenInbox {
     router: Arc<Router>,
     role: String,
     inbox: Arc<Inbox>,
+    line: RoleControl,
 }
 
 impl ReplySender for Router {
@@ -113,17 +118,18 @@ impl ReplySender for Router {
 impl Router {
     pub(in crate::cluster) fn new(here: Here, messaging: Arc<AppMessages>, clock: Clock) -> Arc<Self> {
         let (calls, roles, handlers) = (Mutex::default(), Mutex::default(), Mutex::new(Some(BTreeMap::new())));
-        let router = Arc::new(Self { here, messaging, clock, calls, measured: Mutex::default(), roles, handlers });
+        let (measured, leftovers) = (Mutex::default(), Mutex::default());
+        let router = Arc::new(Self { here, messaging, clock, calls, measured, roles, leftovers, handlers });
         let recipient: Weak<Self> = Arc::downgrade(&router);
         router.messaging.set_recipient(recipient);
         router
     }
 
     /// Opens the inbox of a role whose task starts here.
-    pub(in crate::cluster) fn open(self: &Arc<Self>, role: &str) -> OpenInbox {
+    pub(in crate::cluster) fn open(self: &Arc<Self>, role: &str, line: RoleControl) -> OpenInbox {
         let inbox = Inbox::new();
         locked(&self.roles).insert(role.to_owned(), Arc::clone(&inbox));
-        OpenInbox { router: Arc::clone(self), role: role.to_owned(), inbox }
+        OpenInbox { router: Arc::clone(self), role: role.to_owned(), inbox, line }
     }
 
     /// Opens the inbox of a handler.
@@ -143,7 +149,7 @@ impl Router {
     /// Closes the inbox of a handler. Returns whether there was one.
     pub(in crate::cluster) fn remove_handler(&self, name: &str) -> bool {
         let removed = locked(&self.handlers).as_mut().and_then(|handlers| handlers.remove(name));
-        removed.inspect(|inbox| inbox.close(&NotBegun::NotHere)).is_some()
+        removed.map(|inbox| inbox.close(&NotBegun::NotHere)).is_some()
     }
 
     /// The inbox of a role or handler on this node, if it takes messages.
@@ -166,6 +172,17 @@ impl Router {
         until: Instant,
     ) -> Result<PendingCall<'a>, NotBegun> {
         check(body)?;
+        self.call_unchecked(peer, target, body, until)
+    }
+
+    /// As [`call`](Self::call), for a body that may use the room of the receiver's name.
+    pub(super) fn call_unchecked<'a>(
+        &'a self,
+        peer: ReplicaId,
+        target: MessageTarget<'a>,
+        body: &Bytes,
+        until: Instant,
+    ) -> Result<PendingCall<'a>, NotBegun> {
         let (sender, outcome) = oneshot::channel();
         let number = {
             let mut calls = locked(&self.calls);
@@ -180,7 +197,7 @@ impl Router {
         let pending = PendingCall { router: self, number, peer, target, outcome };
         let bytes = packet::assemble(&PacketHeader::Call { call: number, to: target }, body);
         let left = until.saturating_duration_since(Instant::now());
-        match self.send(number, peer, left, bytes) {
+        match self.send(number, peer, Some(left), bytes) {
             Ok(()) => Ok(pending),
             Err(why) => {
                 locked(&self.calls).waiting.remove(&number);
@@ -189,20 +206,33 @@ impl Router {
         }
     }
 
-    /// Sends a cast to another node.
-    pub(super) fn cast(&self, peer: ReplicaId, target: MessageTarget<'_>, body: &Bytes) -> Result<(), NotBegun> {
+    /// Sends a cast to another node. A portable one has no deadline, which tells that node that it may pass it on.
+    pub(super) fn cast(&self, peer: ReplicaId, role: &str, body: &Bytes, is_portable: bool) -> Result<(), NotBegun> {
         check(body)?;
-        self.send(0, peer, ANSWER, packet::assemble(&PacketHeader::Cast { to: target }, body)).map_err(not_taken)
+        let bytes = packet::assemble(&PacketHeader::Cast { to: MessageTarget::Role(role) }, body);
+        self.send(cast_number(role), peer, (!is_portable).then_some(ANSWER), bytes).map_err(not_taken)
+    }
+
+    /// Counts casts for this role or server that had returned `Ok`, and that were dropped.
+    pub(in crate::cluster) fn count_dropped(&self, to: &str, why: CastDropReason, count: u64) {
+        self.messaging.count_dropped(to, why, count);
+    }
+
+    /// Counts casts that the engine dropped, of which the last had this number.
+    fn count_lost(&self, number: u64, why: CastDropReason, count: u64) {
+        let status = self.here.statuses.get();
+        let mut roles = status.roles.iter().map(|role| role.spec.name.as_str());
+        self.count_dropped(roles.find(|role| cast_number(role) == number).unwrap_or_default(), why, count);
     }
 
     fn answer(&self, to: ReplicaId, head: &PacketHeader<'_>, body: &[u8]) {
-        if let Err(why) = self.send(0, to, ANSWER, packet::assemble(head, body)) {
+        if let Err(why) = self.send(0, to, Some(ANSWER), packet::assemble(head, body)) {
             tracing::trace!(%to, ?why, "an answer was not sent, so its call will time out");
         }
     }
 
-    fn send(&self, number: u64, to: ReplicaId, left: Duration, bytes: Bytes) -> Result<(), NotTaken> {
-        let until = Some(self.clock.now().instant + left);
+    fn send(&self, number: u64, to: ReplicaId, left: Option<Duration>, bytes: Bytes) -> Result<(), NotTaken> {
+        let until = left.map(|left| self.clock.now().instant + left);
         self.messaging.send(AppMessage { number, to, until, bytes })
     }
 
@@ -215,11 +245,25 @@ impl Router {
         match head {
             PacketHeader::Call { call, to } => {
                 let answers: Weak<Self> = Arc::downgrade(self);
-                let caller = Some(CallerGuard::there(answers, from, call));
-                self.take(to, Item { body: Body::Bytes(body), caller, from, until });
+                let caller = CallerGuard::there(answers, from, call);
+                if to == OFFERS {
+                    self.take_offer(from, &body, caller);
+                } else if let Err((why, Item { caller: Some(caller), .. })) =
+                    self.take(to, Item::call(Body::Bytes(body), caller, from, until))
+                {
+                    caller.not_begun(why, None);
+                }
             }
-            PacketHeader::Cast { to } => {
-                self.take(to, Item { body: Body::Bytes(body), caller: None, from, until: None });
+            PacketHeader::Cast { to: to @ MessageTarget::Role(role) } => {
+                let portable = until.is_none().then(|| body.clone());
+                match self.take(to, Item::cast(Body::Bytes(body), from, portable)) {
+                    Ok(()) => {}
+                    Err((NotBegun::Full, _)) => self.count_dropped(role, CastDropReason::Full, 1),
+                    Err((_, item)) => self.pass_on(role, item.portable),
+                }
+            }
+            PacketHeader::Cast { to: MessageTarget::Handler(handler) } => {
+                self.count_dropped(handler, CastDropReason::NotUnderstood, 1);
             }
             PacketHeader::Forget { call, to } => {
                 if let Some(inbox) = self.inbox(to) {
@@ -234,16 +278,18 @@ impl Router {
         }
     }
 
-    fn take(&self, to: MessageTarget<'_>, item: Item) {
-        let refused = match self.inbox(to) {
+    fn take(&self, to: MessageTarget<'_>, item: Item) -> Result<(), (NotBegun, Item)> {
+        match self.inbox(to) {
             Some(inbox) => inbox.push(item),
             None => Err((NotBegun::NotHere, item)),
-        };
-        if let Err((why, Item { caller, .. })) = refused {
-            match caller {
-                Some(caller) => caller.not_begun(why, None),
-                None => tracing::trace!(?to, ?why, "a cast was dropped"),
-            }
+        }
+    }
+
+    fn take_offer(&self, from: ReplicaId, body: &Bytes, caller: CallerGuard) {
+        let offer = packet::decode::<CastOffer>(body).map_err(NotBegun::NotUnderstood);
+        match offer.and_then(|offer| offer.fill(self.inbox(MessageTarget::Role(&offer.role)).as_deref(), from)) {
+            Ok(taken) => caller.reply(taken),
+            Err(why) => caller.not_begun(why, None),
         }
     }
 
@@ -278,14 +324,20 @@ impl Recipient for Router {
         match event {
             MessageEvent::Arrived { from, messages } => messages.iter().for_each(|message| self.arrived(from, message)),
             MessageEvent::Returned { to, numbers, why } => {
-                for number in numbers.into_iter().filter(|number| *number > 0) {
-                    let why = match why {
-                        Unsent::Full => NotBegun::Full,
-                        Unsent::NoMember | Unsent::NotReachable | Unsent::TooLarge => NotBegun::NotReachable,
-                    };
-                    self.told(to, number, Outcome::NotBegun(why, None));
+                let why = match why {
+                    Unsent::Full => NotBegun::Full,
+                    Unsent::NoMember | Unsent::NotReachable | Unsent::TooLarge => NotBegun::NotReachable,
+                };
+                let (casts, calls): (Vec<_>, Vec<_>) =
+                    numbers.into_iter().partition(|number| *number >= AppMessage::CAST);
+                if let Some(last) = casts.last() {
+                    self.count_lost(*last, why.drop_reason(), casts.len() as u64);
+                }
+                for number in calls.into_iter().filter(|number| *number > 0) {
+                    self.told(to, number, Outcome::NotBegun(why.clone(), None));
                 }
             }
+            MessageEvent::CastsLost { number, count, why } => self.count_lost(number, why, count),
             MessageEvent::Interrupted { peer } => self.interrupted(peer),
         }
     }
@@ -299,7 +351,12 @@ impl Recipient for Router {
         drop(waiting);
         let roles = std::mem::take(&mut *locked(&self.roles));
         let handlers = locked(&self.handlers).take().unwrap_or_default();
-        roles.values().chain(handlers.values()).for_each(|inbox| inbox.close(&NotBegun::Ended));
+        let leftovers = std::mem::take(&mut *locked(&self.leftovers));
+        let closed =
+            roles.into_iter().chain(handlers).map(|(to, inbox)| (to, inbox.close(&NotBegun::Ended).len() as u64));
+        closed
+            .chain(leftovers.into_counts())
+            .for_each(|(to, casts)| self.count_dropped(&to, CastDropReason::Ended, casts));
     }
 }
 
@@ -316,7 +373,7 @@ impl Drop for PendingCall<'_> {
             let head = PacketHeader::Forget { call: self.number, to: self.target };
             // An error means that the queue is full or that this node is gone. The receiver then skips the call after
             // its timeout.
-            let _ = self.router.send(0, self.peer, ANSWER, packet::assemble(&head, &[]));
+            let _ = self.router.send(0, self.peer, Some(ANSWER), packet::assemble(&head, &[]));
         }
     }
 }
@@ -329,7 +386,7 @@ impl OpenInbox {
 
 impl Drop for OpenInbox {
     fn drop(&mut self) {
-        self.inbox.close(&NotBegun::Ended);
+        self.router.close_inbox(&self.role, &self.inbox, self.line.is_stop_requested());
         let mut roles = locked(&self.router.roles);
         if roles.get(&self.role).is_some_and(|inbox| Arc::ptr_eq(inbox, &self.inbox)) {
             roles.remove(&self.role);
@@ -340,8 +397,13 @@ impl Drop for OpenInbox {
 /// Maximum number of bytes of a reason that are sent.
 const MAX_REASON: usize = 4_096;
 
-fn check(body: &Bytes) -> Result<(), NotBegun> {
+pub(super) fn check(body: &Bytes) -> Result<(), NotBegun> {
     if body.len() > MAX_BODY { Err(NotBegun::TooLarge(body.len() as u64)) } else { Ok(()) }
+}
+
+/// The number of all casts to a role. The engine returns only the numbers of the messages that it did not send.
+fn cast_number(role: &str) -> u64 {
+    AppMessage::CAST | xxh3_64(role.as_bytes())
 }
 
 fn not_taken(why: NotTaken) -> NotBegun {
@@ -352,6 +414,6 @@ fn not_taken(why: NotTaken) -> NotBegun {
 }
 
 /// A poisoned lock is safe to use: nothing is left half done under these locks.
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

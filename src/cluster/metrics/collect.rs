@@ -35,7 +35,7 @@ impl Cluster {
             .ok_or_else(|| OperateError::Gone(self.node.local.ended()))?;
         all.tables(self, &vitals);
         all.discovery(self);
-        all.work(self);
+        all.work(self, &vitals.stats);
         Ok(all)
     }
 }
@@ -186,11 +186,13 @@ impl Metrics {
         self.add_by(name, "When that was; 0 if never.", "strategy", column(3));
     }
 
-    fn work(&mut self, cluster: &Cluster) {
+    fn work(&mut self, cluster: &Cluster, stats: &EngineStats) {
         let calls = *locked(&cluster.node.router.measured);
         let results = ["ok", "timeout", "interrupted", "error"].into_iter().zip(calls.results);
         self.add_counts(("unisono_calls_total", "Calls of this node to roles and handlers."), "result", results);
         self.add_histogram("unisono_call_seconds", "How long these calls took.", calls.times);
+        let dropped = ("unisono_casts_dropped_total", "Casts that were accepted, and then dropped on this node.");
+        self.add_counts(dropped, "reason", stats.casts_dropped.by_name());
         let own =
             cluster.allocation_list().iter().find(|load| load.replica == cluster.replica()).map(|load| load.score);
         self.add("unisono_score", "How busy this node is; new work goes to the lowest.", own.unwrap_or_default());

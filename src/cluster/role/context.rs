@@ -160,7 +160,8 @@ impl RoleContext {
     /// }
     /// ```
     pub fn mailbox<P: RoleProtocol>(&self) -> Mailbox<P> {
-        Mailbox::new(Arc::clone(&self.inbox), self.line.clone())
+        let router = Arc::clone(&self.cluster.node.router);
+        Mailbox::new(router, self.spec.name.clone(), Arc::clone(&self.inbox), self.line.clone())
     }
 
     /// Waits until the task is asked to end.

@@ -86,7 +86,7 @@ impl RoleRunner for Runner {
             };
             cluster.node.note_grace(spec.stop_grace);
             // The inbox is closed when the task ends for any reason.
-            let opened = cluster.node.router.open(&spec.name);
+            let opened = cluster.node.router.open(&spec.name, line.clone());
             let inbox = Arc::clone(opened.inbox());
             let context = RoleContext { spec, line, cluster, inbox };
             // The factory is called within the task, so that its panic fails the task and not the driver.

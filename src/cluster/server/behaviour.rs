@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 
 use super::{ServerConfig, ServerContext};
 use crate::cluster::{Change, Lagged};
+use crate::engine::CastDropReason;
 use crate::typed::TableValue;
 
 /// Why a server cannot continue. Any error and any text converts to it with `?` or `.into()`.
@@ -58,14 +59,14 @@ pub trait DistrServer: Sized + Send + 'static {
         context: &ServerContext<Self>,
     ) -> impl Future<Output = ServerResult<Self::Reply>> + Send;
 
-    /// Processes a cast. By default, the cast is dropped and a warning is logged.
+    /// Processes a cast. By default, the cast is dropped and counted.
     fn handle_cast(
         &mut self,
         cast: Self::Cast,
         context: &ServerContext<Self>,
     ) -> impl Future<Output = ServerResult> + Send {
         drop(cast);
-        tracing::warn!(table = context.table().name(), "a cast was dropped, because this server has no `handle_cast`");
+        context.cluster.node.router.count_dropped(context.shared.name(), CastDropReason::NotUnderstood, 1);
         ready(Ok(()))
     }
 

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use tokio::sync::mpsc::error::TrySendError;
+use tokio::sync::mpsc::error::{SendTimeoutError, TrySendError};
 use tokio::sync::{mpsc, oneshot};
 
 use super::{CallError, CastError, DistrServer, ServerConfig, ServerState};
@@ -109,6 +109,11 @@ impl<S: DistrServer> ServerShared<S> {
         self.role.as_deref()
     }
 
+    /// The name of its role, or else of its table.
+    pub(super) fn name(&self) -> &str {
+        self.role().unwrap_or(self.table.name())
+    }
+
     pub(super) fn state(&self) -> ServerState {
         self.endpoint.get().state
     }
@@ -147,6 +152,16 @@ impl<S: DistrServer> ServerShared<S> {
         mailbox.try_send(message).map_err(|error| match error {
             TrySendError::Full(_) => CastError::Full { capacity: self.config.capacity() },
             TrySendError::Closed(_) => self.refusal(),
+        })
+    }
+
+    /// As [`send`](Self::send), but waits for room.
+    pub(super) async fn send_within(&self, message: ServerMessage<S>, timeout: Duration) -> Result<(), CastError> {
+        let ServerEndpoint { state, mailbox } = self.endpoint.get();
+        let Some(mailbox) = mailbox else { return Err(refusal(&state)) };
+        mailbox.send_timeout(message, timeout).await.map_err(|error| match error {
+            SendTimeoutError::Timeout(_) => CastError::Full { capacity: self.config.capacity() },
+            SendTimeoutError::Closed(_) => self.refusal(),
         })
     }
 

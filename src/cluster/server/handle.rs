@@ -63,10 +63,24 @@ impl<S: DistrServer> LocalServer<S> {
         }
     }
 
-    /// Sends a message without an answer to the server. `Ok` means that it is in the mailbox. It is lost if the server
-    /// fails or ends before it takes the message.
+    /// Sends a message without an answer to the server. `Ok` means that it is in the mailbox. It is dropped if the
+    /// server fails or ends before it takes the message, and counted in
+    /// [`EngineStats::casts_dropped`](crate::member::EngineStats::casts_dropped). A server of a
+    /// [`reachable_server_kind`](crate::Builder::reachable_server_kind) that moves passes it on to its successor.
     pub fn cast(&self, cast: S::Cast) -> Result<(), CastError> {
         self.shared.send(ServerMessage::Cast(cast))
+    }
+
+    /// [`LocalServer::cast`] that waits for room in the mailbox, for at most `timeout`. Do not await it in the server
+    /// itself.
+    ///
+    /// # Errors
+    ///
+    /// [`CastError::Full`] if there was no room in time, and the other errors of a cast.
+    ///
+    /// Cancel safe: if the future is dropped, the message is not sent.
+    pub async fn cast_within(&self, cast: S::Cast, timeout: Duration) -> Result<(), CastError> {
+        self.shared.send_within(ServerMessage::Cast(cast), timeout).await
     }
 
     /// The present state of the server.

@@ -8,6 +8,8 @@ use tokio::sync::mpsc;
 
 use super::endpoint::{ReplyTo, ServerMessage, ServerShared};
 use super::{CallError, DistrServer, ServerState};
+use crate::cluster::messaging::Router;
+use crate::engine::CastDropReason;
 
 /// The mailbox of one start, and the call that is being processed.
 ///
@@ -15,6 +17,7 @@ use super::{CallError, DistrServer, ServerState};
 /// dropped, it marks the server as stopped.
 pub(super) struct Receiver<S: DistrServer> {
     shared: Arc<ServerShared<S>>,
+    router: Arc<Router>,
     mailbox: mpsc::Receiver<ServerMessage<S>>,
     in_hand: Option<ReplyTo<S::Reply>>,
     open: bool,
@@ -27,14 +30,18 @@ pub(super) struct Receiver<S: DistrServer> {
 pub(super) trait Outside<S: DistrServer>: Send {
     /// The next message; `None` when no more will come. Cancel safe.
     fn next(&mut self) -> Pin<Box<dyn Future<Output = Option<ServerMessage<S>>> + Send + '_>>;
+
+    /// Passes a cast of a handle on to the successor, or counts it as dropped.
+    fn pass_on(&self, cast: &S::Cast);
 }
 
 impl<S: DistrServer> Receiver<S> {
-    pub(super) fn open(shared: &Arc<ServerShared<S>>) -> Self {
+    pub(super) fn open(shared: &Arc<ServerShared<S>>, router: &Arc<Router>) -> Self {
         let mailbox = shared.start();
         let outside = None;
         let outside_first = false;
-        Self { shared: Arc::clone(shared), mailbox, in_hand: None, open: true, outside, outside_first }
+        let (shared, router) = (Arc::clone(shared), Arc::clone(router));
+        Self { shared, router, mailbox, in_hand: None, open: true, outside, outside_first }
     }
 
     /// Also takes the messages to the role.
@@ -102,12 +109,13 @@ impl<S: DistrServer> Receiver<S> {
         while let Ok(message) = self.mailbox.try_recv() {
             match message {
                 ServerMessage::Call(_, answer) => answer.send(Err(refusal.clone())),
-                ServerMessage::Cast(_) => lost += 1,
+                ServerMessage::Cast(cast) => match &self.outside {
+                    Some(outside) => outside.pass_on(&cast),
+                    None => lost += 1,
+                },
             }
         }
-        if lost > 0 {
-            tracing::warn!(table = self.shared.table().name(), casts = lost, "a server ended with unhandled casts");
-        }
+        self.router.count_dropped(self.shared.name(), CastDropReason::Ended, lost);
     }
 }
 

@@ -56,6 +56,10 @@ where
             })
         })
     }
+
+    fn pass_on(&self, cast: &S::Cast) {
+        Mailbox::pass_on(self, cast);
+    }
 }
 
 impl<R: Serialize + Send + 'static> RoleReply<R> for Responder<R> {
@@ -89,7 +93,8 @@ where
     let table = cluster.table(config.table().clone())?;
     let node = &cluster.node;
     let shared = node.servers.role(context.role(), config, table, node.local.gone());
-    let receiver = Receiver::open(&shared).with_outside(reached.map(|Reached(reached)| reached(&context)));
+    let receiver =
+        Receiver::open(&shared, &node.router).with_outside(reached.map(|Reached(reached)| reached(&context)));
     let context = ServerContext { cluster: cluster.clone(), shared, stop: Stop::Role(context) };
     let judge = |why: &str| ServerState::Restarting { why: why.to_owned() };
     let endpoints = context.shared.endpoints();

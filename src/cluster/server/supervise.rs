@@ -84,7 +84,7 @@ impl Cluster {
         let context = ServerContext { cluster: self.uncounted(), shared: Arc::clone(&shared), stop };
         let counted = Counted::new(node, number, context.table().name());
         // From now on, calls wait for the server.
-        let receiver = Receiver::open(&shared);
+        let receiver = Receiver::open(&shared, &node.router);
         let mut first = Some(first);
         let build = move || first.take().unwrap_or_else(&mut factory);
         runtime.spawn(async move {
@@ -143,7 +143,7 @@ async fn supervise<S: DistrServer>(
             () = context.stop.requested() => return,
             () = tokio::time::sleep(pause) => {}
         }
-        receiver = Receiver::open(&context.shared);
+        receiver = Receiver::open(&context.shared, &node.router);
     }
 }
 

@@ -16,6 +16,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::engine::api::cast_drops::CastDropReason;
 use crate::id::ReplicaId;
 use crate::time::Instant;
 use crate::wire::MAX_FRAME;
@@ -29,7 +30,8 @@ pub const MAX_APP_MESSAGE: usize = MAX_FRAME - AROUND;
 /// An application message to another member.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AppMessage {
-    /// Identifies the message in [`MessageEvent::Returned`].
+    /// Identifies the message in [`MessageEvent::Returned`]. That of an answer is 0, and that of a cast
+    /// is at least [`AppMessage::CAST`].
     pub number: u64,
     /// The receiver.
     pub to: ReplicaId,
@@ -73,6 +75,15 @@ pub enum MessageEvent {
         /// The member at the other end.
         peer: ReplicaId,
     },
+    /// Casts expired in a queue, or were under way on a stream that broke. No caller waits for them and could notice.
+    CastsLost {
+        /// The number of the last of them.
+        number: u64,
+        /// How many they are.
+        count: u64,
+        /// The reason.
+        why: CastDropReason,
+    },
 }
 
 /// Why an application message was not sent.
@@ -89,7 +100,30 @@ pub enum Unsent {
 }
 
 impl AppMessage {
+    /// The lowest number of a cast.
+    pub const CAST: u64 = 1 << 63;
+
     pub(in crate::engine) fn is_late(&self, now: Instant) -> bool {
         self.until.is_some_and(|until| until <= now)
+    }
+}
+
+/// Counts the casts among some messages.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::engine) struct CastCount {
+    last: u64,
+    count: u64,
+}
+
+impl CastCount {
+    pub(in crate::engine) fn add(&mut self, message: &AppMessage) {
+        if message.number >= AppMessage::CAST {
+            *self = Self { last: message.number, count: self.count + 1 };
+        }
+    }
+
+    /// The event that reports these casts as lost, if there are any.
+    pub(in crate::engine) fn lost(self, why: CastDropReason) -> Option<MessageEvent> {
+        (self.count > 0).then_some(MessageEvent::CastsLost { number: self.last, count: self.count, why })
     }
 }

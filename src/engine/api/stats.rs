@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::engine::api::cast_drops::CastDrops;
 use crate::engine::message::kind;
 use crate::seal::SealStats;
 use crate::wire;
@@ -92,6 +93,9 @@ pub struct EngineStats {
     pub backoffs: u64,
     /// What was sealed and refused. The other counters are of plain bytes: a key adds about 60 to each datagram.
     pub seal: SealStats,
+    /// Casts to roles and servers that had returned `Ok`, and that this node dropped.
+    #[serde(default)]
+    pub casts_dropped: CastDrops,
 }
 
 impl EngineStats {

@@ -14,7 +14,7 @@ use crate::engine::messaging_queue::{
 };
 use crate::engine::table::{StreamPhase, StreamTable};
 use crate::engine::transport::Transport;
-use crate::engine::{Input, Output, StreamId};
+use crate::engine::{CastDropReason, Input, Output, StreamId};
 use crate::id::ReplicaId;
 use crate::wire::{self, Malformed};
 
@@ -84,7 +84,10 @@ impl Messaging {
         if message.bytes.len() > MAX_APP_MESSAGE {
             return Err(Unsent::TooLarge);
         }
-        if cx.is_gone() || !members.live().contains(&to) {
+        // A member that leaves still gets answers: it passes its casts on after its goodbye, too.
+        let answers_leaver =
+            || message.number == 0 && members.leavers.contains_key(&to) && self.queues.links.contains_key(&to);
+        if cx.is_gone() || !(members.live().contains(&to) || answers_leaver()) {
             return Err(Unsent::NoMember);
         }
         if self.goes_around(cx, to) {
@@ -234,7 +237,7 @@ impl Messaging {
         never_opened: bool,
     ) {
         let Some(ended) = self.queues.ended(peer, stream) else { return };
-        let ClosedStream { was_open, used, unsent, onward, senders } = ended;
+        let ClosedStream { was_open, used, unsent, unconfirmed, onward, senders } = ended;
         if never_opened {
             self.link_broken(cx, members, transport, peer);
         }
@@ -263,6 +266,10 @@ impl Messaging {
             let why = if members.live().contains(&peer) { Unsent::NotReachable } else { Unsent::NoMember };
             self.return_messages(cx, peer, own, why);
         }
+        // A member that leaves takes messages to the end, and counts those that it drops.
+        if broke && !members.leavers.contains_key(&peer) {
+            cx.outputs.extend(unconfirmed.lost(CastDropReason::Interrupted).map(Output::Messaging));
+        }
         if broke {
             for peer in onward.into_iter().chain([peer]) {
                 cx.outputs.push_back(Output::Messaging(MessageEvent::Interrupted { peer }));
@@ -281,6 +288,8 @@ impl Messaging {
     pub(in crate::engine) fn tend_links(&mut self, cx: &mut Context, streams: &mut StreamTable) {
         let now = cx.now.instant;
         self.queues.drop_late(now);
+        let expired = std::mem::take(&mut self.queues.expired);
+        cx.outputs.extend(expired.lost(CastDropReason::NotReachable).map(Output::Messaging));
         let rests = |link: &mut PeerLink| link.is_at_rest() && now.since(link.used) >= IDLE;
         let resting = self.queues.links.iter_mut().filter_map(|(peer, link)| {
             let stream = link.out.as_ref().filter(|way| way.open)?.stream;

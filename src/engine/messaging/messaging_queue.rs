@@ -18,7 +18,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::engine::StreamId;
-use crate::engine::app_message::AppMessage;
+use crate::engine::app_message::{AppMessage, CastCount};
 use crate::id::ReplicaId;
 use crate::time::Instant;
 pub(in crate::engine) use frame::{Amount, MessageHeader, QueuedMessage, ReceivedMessage, split_message};
@@ -43,6 +43,8 @@ pub(in crate::engine) struct ClosedStream {
     pub(in crate::engine) used: Instant,
     /// The messages that have no stream any more.
     pub(in crate::engine) unsent: Vec<QueuedMessage>,
+    /// The casts that it carried since the last sign of the peer.
+    pub(in crate::engine) unconfirmed: CastCount,
     /// The receivers of messages that the peer relayed.
     pub(in crate::engine) onward: BTreeSet<ReplicaId>,
     /// The members whose messages this node relayed to the peer.
@@ -57,6 +59,8 @@ pub(in crate::engine) struct MessageQueues {
     bytes: usize,
     /// The waiting messages that this node relays for others.
     passing: Amount,
+    /// The casts that expired and were not reported yet.
+    pub(in crate::engine) expired: CastCount,
 }
 
 impl MessageQueues {
@@ -104,7 +108,7 @@ impl MessageQueues {
         if passes_on {
             self.passing -= link.passing();
         }
-        let frame = link.fill(now);
+        let frame = link.fill(now, &mut self.expired);
         self.bytes -= before - link.bytes;
         if passes_on {
             self.passing += link.passing();
@@ -207,6 +211,7 @@ impl MessageQueues {
     pub(in crate::engine) fn heard(&mut self, now: Instant, peer: ReplicaId) {
         if let Some(link) = self.links.get_mut(&peer) {
             link.used = now;
+            link.unconfirmed = CastCount::default();
             for way in link.ways() {
                 (way.silent_since, way.silent_bytes, way.pinged) = (None, 0, false);
             }
@@ -217,18 +222,20 @@ impl MessageQueues {
     pub(in crate::engine) fn ended(&mut self, peer: ReplicaId, stream: StreamId) -> Option<ClosedStream> {
         let link = self.links.get_mut(&peer)?;
         let was_open = link.ways().any(|way| way.stream == stream && way.open);
+        let carried = link.carrier().is_some_and(|way| way.stream == stream);
+        let unconfirmed = if carried { std::mem::take(&mut link.unconfirmed) } else { CastCount::default() };
         for way in [&mut link.out, &mut link.back] {
             way.take_if(|way| way.stream == stream);
         }
         let used = link.used;
         if link.has_way() {
             let (onward, senders) = (link.onward.clone(), link.senders.clone());
-            return Some(ClosedStream { was_open, used, unsent: Vec::new(), onward, senders });
+            return Some(ClosedStream { was_open, used, unsent: Vec::new(), unconfirmed, onward, senders });
         }
         self.passing -= link.passing();
         let PeerLink { bytes, queue, onward, senders, .. } = self.links.remove(&peer)?;
         self.bytes -= bytes;
-        Some(ClosedStream { was_open, used, unsent: queue.into(), onward, senders })
+        Some(ClosedStream { was_open, used, unsent: queue.into(), unconfirmed, onward, senders })
     }
 
     /// Drops expired messages.
@@ -236,7 +243,13 @@ impl MessageQueues {
         let mut passing = Amount::default();
         for link in self.links.values_mut() {
             let before = link.bytes;
-            link.queue.retain(|queued| !queued.message.is_late(now));
+            link.queue.retain(|QueuedMessage { message, .. }| {
+                let is_late = message.is_late(now);
+                if is_late {
+                    self.expired.add(message);
+                }
+                !is_late
+            });
             link.bytes = link.queue.iter().map(|queued| queued.message.bytes.len()).sum();
             self.bytes -= before - link.bytes;
             passing += link.passing();

@@ -25,6 +25,10 @@ impl Engine {
         let joins = hello.purpose == Purpose::Join && self.cx.formed();
         let name = if joins { self.members.name_for(&self.cx, &hello.identity, looked) } else { Name::Free(None) };
         let refusal = self.members.refusal(&self.cx, &self.transport, &self.streams, hello, &name);
+        // A stream that a member opened before its goodbye may arrive after it, with the casts that it passes on.
+        let takes_messages = || self.cx.formed() && self.members.may_send_messages(hello.identity.replica);
+        let refusal =
+            refusal.filter(|why| !(*why == Refusal::Busy && hello.purpose == Purpose::Messaging && takes_messages()));
         if hello.purpose == Purpose::Join && refusal == Some(Refusal::NotFormed) {
             self.join.asked_by_newcomer(&self.cx, &self.members, hello.identity.replica);
         }

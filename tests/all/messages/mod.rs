@@ -1,5 +1,6 @@
 //! Messages to roles and handlers, on simulated networks.
 
+mod casts;
 mod encoding;
 mod faults;
 mod handlers;

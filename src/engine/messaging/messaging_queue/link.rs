@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::frame::{Amount, MessageHeader, QueuedMessage, encode_message};
 use crate::engine::StreamId;
-use crate::engine::app_message::AROUND;
+use crate::engine::app_message::{AROUND, CastCount};
 use crate::engine::message::kind;
 use crate::id::ReplicaId;
 use crate::time::Instant;
@@ -47,6 +47,8 @@ pub(in crate::engine) struct PeerLink {
     pub(super) onward: BTreeSet<ReplicaId>,
     /// The members whose messages this node relayed to the peer.
     pub(super) senders: BTreeSet<ReplicaId>,
+    /// The casts that were sent since the last sign of the peer.
+    pub(super) unconfirmed: CastCount,
     /// When a frame was last sent or received.
     pub(in crate::engine) used: Instant,
 }
@@ -54,7 +56,16 @@ pub(in crate::engine) struct PeerLink {
 impl PeerLink {
     pub(super) fn new(now: Instant) -> Self {
         let (onward, senders) = (BTreeSet::new(), BTreeSet::new());
-        Self { out: None, back: None, queue: VecDeque::new(), bytes: 0, onward, senders, used: now }
+        Self {
+            out: None,
+            back: None,
+            queue: VecDeque::new(),
+            bytes: 0,
+            onward,
+            senders,
+            unconfirmed: CastCount::default(),
+            used: now,
+        }
     }
 
     /// The stream on which messages are sent now.
@@ -85,8 +96,8 @@ impl PeerLink {
         passing
     }
 
-    /// The next frame, if a message waits that has not expired.
-    pub(super) fn fill(&mut self, now: Instant) -> Option<Bytes> {
+    /// The next frame, if a message waits that has not expired. Counts the casts that have in `expired`.
+    pub(super) fn fill(&mut self, now: Instant, expired: &mut CastCount) -> Option<Bytes> {
         let mut frame = None;
         while let Some(QueuedMessage { message, .. }) = self.queue.front() {
             let length = frame.as_ref().map_or(0, Vec::len);
@@ -96,8 +107,10 @@ impl PeerLink {
             let QueuedMessage { front, message } = self.queue.pop_front().expect("it was looked at");
             self.bytes -= message.bytes.len();
             if message.is_late(now) {
+                expired.add(&message);
                 continue;
             }
+            self.unconfirmed.add(&message);
             match front {
                 MessageHeader::Onward { to, .. } => drop(self.onward.insert(to)),
                 MessageHeader::Of(sender) => drop(self.senders.insert(sender)),

@@ -1,0 +1,183 @@
+//! Passes on the casts that an instance did not take, and offers casts to other nodes.
+//!
+//! ```text
+//!   inbox of an instance that is asked to end ─┬─▶ Leftovers ── offer ──▶ inbox of another instance
+//!   casts that arrive after its end ───────────┘       └ role removed, no instance for 30 s, node gone ─▶ counted
+//! ```
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::runtime::Handle as Runtime;
+use tokio::time::Instant;
+
+use super::inbox::{Inbox, Outcome};
+use super::offer::{CastOffer, MAX_OFFERED, OFFERS};
+use super::packet::{self, MessageTarget, NotBegun};
+use super::retries::Retries;
+use super::router::{Router, check, locked};
+use crate::engine::{CastDropReason, RoleStatus, Status};
+use crate::id::ReplicaId;
+use crate::roles::ClaimState;
+
+/// How long casts wait while no instance takes any of them.
+const MAX_WAIT: Duration = Duration::from_secs(30);
+
+impl Router {
+    /// Closes the inbox of an instance. Its casts are passed on if it was asked to end, and are dropped if it failed.
+    pub(super) fn close_inbox(self: &Arc<Self>, role: &str, inbox: &Inbox, was_asked: bool) {
+        for cast in inbox.close(&NotBegun::Ended) {
+            self.pass_on(role, cast.filter(|_| was_asked));
+        }
+    }
+
+    /// Keeps a cast until another instance of its role takes it. Without a portable value, the cast is dropped.
+    pub(super) fn pass_on(self: &Arc<Self>, role: &str, portable: Option<Bytes>) {
+        let is_known = self.here.status().is_some_and(|status| status.role(role).is_some());
+        let cast = portable.filter(|cast| is_known && check(cast).is_ok());
+        let Some((cast, runtime)) = cast.zip(Runtime::try_current().ok()) else {
+            return self.count_dropped(role, CastDropReason::Ended, 1);
+        };
+        let pushed = locked(&self.leftovers).push(role, cast);
+        match pushed {
+            Some(true) => drop(runtime.spawn(Arc::clone(self).hand_over(role.to_owned()))),
+            Some(false) => {}
+            None => self.count_dropped(role, CastDropReason::Full, 1),
+        }
+    }
+
+    /// Offers the leftovers of a role to its successor until none remain.
+    async fn hand_over(self: Arc<Self>, role: String) {
+        let (mut retries, mut until, mut most) = (Retries::default(), Instant::now() + MAX_WAIT, MAX_OFFERED);
+        let mut why = CastDropReason::Ended;
+        while let Some(status) = self.here.status().filter(|_| Instant::now() < until) {
+            let Some(known) = status.role(&role) else { break };
+            let casts = locked(&self.leftovers).batch(&role, most);
+            let offer = CastOffer { role: role.clone(), is_inherited: true, casts };
+            let offered = match (self.inbox(MessageTarget::Role(&role)), successor(&status, known)) {
+                (None, Some((peer, runs))) => {
+                    tokio::time::timeout_at(until, self.offer(peer, runs, &offer, until)).await.unwrap_or(Ok(None))
+                }
+                (inbox, _) => offer.fill(inbox.as_deref(), status.replica).map(Some),
+            };
+            match offered {
+                Ok(taken) => {
+                    let (count, remain) = locked(&self.leftovers).remove(&role, taken.unwrap_or(offer.casts.len()));
+                    if taken.is_none() {
+                        self.count_dropped(&role, CastDropReason::Interrupted, count);
+                    }
+                    if !remain {
+                        return;
+                    }
+                    (retries, until, most) = (Retries::default(), Instant::now() + MAX_WAIT, MAX_OFFERED);
+                }
+                Err(refusal) => {
+                    // One cast is enough to find out when the successor is there.
+                    (why, most) = (refusal.drop_reason(), 1);
+                    if retries.pause(&self.here, &status, &role).await.is_none() {
+                        break;
+                    }
+                }
+            }
+        }
+        let (count, _) = locked(&self.leftovers).remove(&role, usize::MAX);
+        self.count_dropped(&role, why, count);
+    }
+
+    /// Offers casts to another node. Returns how many its mailbox took, which is at least one; `None` if that is
+    /// unknown because no answer came. `runs` says whether the role is known to run there.
+    ///
+    /// A node that does not know offers gets ordinary casts instead, which count as taken.
+    pub(super) async fn offer(
+        &self,
+        peer: ReplicaId,
+        runs: bool,
+        offer: &CastOffer,
+        until: Instant,
+    ) -> Result<Option<usize>, NotBegun> {
+        offer.casts.iter().try_for_each(check)?;
+        let body = packet::encode(offer).map_err(NotBegun::NotUnderstood)?;
+        match self.call_unchecked(peer, OFFERS, &body, until)?.outcome().await {
+            Some(Outcome::Reply(body)) => {
+                Ok(body.into_value().ok().filter(|taken| (1..=offer.casts.len()).contains(taken)))
+            }
+            Some(Outcome::NotBegun(NotBegun::NotHere, _)) if runs => {
+                let sent = offer.casts.iter().take_while(|cast| self.cast(peer, &offer.role, cast, true).is_ok());
+                Some(sent.count()).filter(|sent| *sent > 0).map(Some).ok_or(NotBegun::Full)
+            }
+            Some(Outcome::NotBegun(why, _)) => Err(why),
+            Some(Outcome::Refused(_) | Outcome::Interrupted) | None => Ok(None),
+        }
+    }
+}
+
+/// The other node to offer the casts of a role to, and whether the role runs there.
+///
+/// A node that is only assigned is asked, too. That opens a stream to it, for which a leaving node stays a moment
+/// after its goodbye.
+fn successor(status: &Status, role: &RoleStatus) -> Option<(ReplicaId, bool)> {
+    let others = || role.hosts.iter().filter(|host| host.replica != status.replica);
+    let youngest = |state| others().filter(|host| host.state == state).max_by_key(|host| host.started);
+    let host = youngest(ClaimState::Running).or_else(|| youngest(ClaimState::Starting));
+    host.map(|host| (host.replica, host.is_running())).or_else(|| {
+        let mut members = status.members.iter().filter(|member| member.in_view && member.replica != status.replica);
+        members.find(|member| role.assigned.contains(&member.node)).map(|member| (member.replica, false))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::poll_fn;
+
+    use super::*;
+    use crate::cluster::messaging::Here;
+    use crate::cluster::messaging::packet::PacketHeader;
+    use crate::driver::engine_port::EnginePort;
+    use crate::driver::{Clock, WatchSender};
+    use crate::engine::{Arrived, Input, MessageEvent, Phase};
+    use crate::id::NodeId;
+
+    const PEER: ReplicaId = ReplicaId(2);
+
+    async fn sent(port: &mut EnginePort) -> Bytes {
+        let Input::Messaging(messages) = poll_fn(|context| port.poll_input(context)).await else {
+            panic!("no message")
+        };
+        messages[0].bytes.clone()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_does_not_know_offers_gets_an_ordinary_cast_once_the_role_runs_there() {
+        let (node, clock, gone) = (NodeId::new("larry").unwrap(), Clock::start(), WatchSender::new(false));
+        let status = Status {
+            node: node.clone(),
+            replica: ReplicaId(1),
+            phase: Phase::Clustered,
+            members: Vec::new(),
+            fingerprint: String::new(),
+            agreed: true,
+            roles: Vec::new(),
+            name_taken_by: None,
+        };
+        let (mut port, _orders, parts) = EnginePort::new("parking", Arc::new(status), clock.clone());
+        let driver = parts.driver(Arc::default(), Arc::default(), ());
+        let here = Here { node, statuses: driver.status(), gone: gone.reader(), end: driver.end() };
+        let router = Router::new(here, driver.messaging(), clock);
+        let offer = CastOffer { role: "gate".to_owned(), is_inherited: true, casts: vec![Bytes::from_static(b"7")] };
+        for (call, runs, expected) in [(1, false, Err(NotBegun::NotHere)), (2, true, Ok(Some(1)))] {
+            let peer = async {
+                // The call, its number, a role without a name, and the offer.
+                assert_eq!(sent(&mut port).await, [&[0, call, 0, 0][..], b"\x04gate\x01\x01\x017"].concat());
+                let bytes =
+                    packet::assemble(&PacketHeader::NotBegun { call: call.into(), why: NotBegun::NotHere }, &[]);
+                port.deliver(MessageEvent::Arrived { from: PEER, messages: vec![Arrived { left: None, bytes }] });
+            };
+            assert_eq!(tokio::join!(router.offer(PEER, runs, &offer, Instant::now() + MAX_WAIT), peer).0, expected);
+        }
+        assert_eq!(
+            sent(&mut port).await,
+            packet::assemble(&PacketHeader::Cast { to: MessageTarget::Role("gate") }, b"7")
+        );
+    }
+}

@@ -1,0 +1,43 @@
+//! [`CastOffer`]: casts whose sender learns how many of them are in the mailbox.
+//!
+//! An offer is a call to the role without a name, which no application can have. The router of the receiver answers it
+//! with the number of casts that the mailbox took. A node that does not know offers answers that it has no such role.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::inbox::{Body, Inbox, Item};
+use super::packet::{MessageTarget, NotBegun};
+use crate::crdt::codec;
+use crate::id::ReplicaId;
+
+/// The receiver of the call.
+pub(super) const OFFERS: MessageTarget<'static> = MessageTarget::Role("");
+
+/// Maximum number of casts in an offer.
+pub(super) const MAX_OFFERED: usize = 8_192;
+
+/// The value of the call.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct CastOffer {
+    pub(super) role: String,
+    /// Whether the casts waited for another instance before.
+    pub(super) is_inherited: bool,
+    /// The encoded casts, in order.
+    #[serde(deserialize_with = "codec::bounded::<_, _, MAX_OFFERED>")]
+    pub(super) casts: Vec<Bytes>,
+}
+
+impl CastOffer {
+    /// Puts casts into the inbox of the role until one is refused. Returns how many it took, or why it took none.
+    pub(super) fn fill(&self, inbox: Option<&Inbox>, from: ReplicaId) -> Result<usize, NotBegun> {
+        let inbox = inbox.ok_or(NotBegun::Ended)?;
+        for (taken, cast) in self.casts.iter().enumerate() {
+            let item = Item::cast(Body::Bytes(cast.clone()), from, Some(cast.clone()));
+            if let Err((why, _)) = if self.is_inherited { inbox.push_inherited(item) } else { inbox.push(item) } {
+                return if taken == 0 { Err(why) } else { Ok(taken) };
+            }
+        }
+        Ok(self.casts.len())
+    }
+}

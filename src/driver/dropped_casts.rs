@@ -1,0 +1,54 @@
+//! The casts that a node has dropped: their counters, and the events that report them.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use crate::engine::{CastDropReason, CastDrops, Event};
+
+/// Counts dropped casts, from any thread.
+#[derive(Debug, Default)]
+pub(super) struct DroppedCasts {
+    state: Mutex<CastLedger>,
+    /// Whether an event is due. The event loop reads this in each turn, without the lock.
+    has_untold: AtomicBool,
+}
+
+#[derive(Debug, Default)]
+struct CastLedger {
+    total: CastDrops,
+    /// The receiver of the last cast and the number of casts, since the last event of each reason.
+    untold: BTreeMap<CastDropReason, (String, u64)>,
+}
+
+impl DroppedCasts {
+    /// Counts casts for this receiver. Returns whether all earlier ones were reported.
+    pub(super) fn add(&self, to: &str, why: CastDropReason, count: u64) -> bool {
+        let mut state = self.lock();
+        state.total.add(why, count);
+        let (last, untold) = state.untold.entry(why).or_default();
+        to.clone_into(last);
+        *untold += count;
+        !self.has_untold.swap(true, Ordering::AcqRel)
+    }
+
+    pub(super) fn total(&self) -> CastDrops {
+        self.lock().total
+    }
+
+    pub(super) fn has_untold(&self) -> bool {
+        self.has_untold.load(Ordering::Acquire)
+    }
+
+    /// One event for each reason for which casts were dropped since the last call.
+    pub(super) fn take_events(&self) -> impl Iterator<Item = Event> + use<> {
+        let mut state = self.lock();
+        self.has_untold.store(false, Ordering::Release);
+        std::mem::take(&mut state.untold).into_iter().map(|(why, (to, count))| Event::CastsDropped { to, why, count })
+    }
+
+    /// A poisoned lock is safe to use: no change is left incomplete.
+    fn lock(&self) -> MutexGuard<'_, CastLedger> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
