@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use unisono::discovery::LookupError;
 use unisono::{
-    Config,
+    config::Settings,
     config::{Plumbing, keep_connected},
 };
 
@@ -56,11 +56,11 @@ impl Plumbing for Answered {
 async fn main() -> Result<(), Box<dyn Error>> {
     // A lookup that fails logs a warning that says what to do.
     tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_target(false).init();
-    let config = match std::env::args().nth(1) {
-        Some(path) => Config::from_toml_file(path)?,
-        None => Config::default(),
+    let settings = match std::env::args().nth(1) {
+        Some(path) => Settings::from_toml_file(path)?,
+        None => Settings::default(),
     };
-    let config = config.with_env(std::env::vars_os())?;
+    let config = settings.with_env(std::env::vars_os())?.config;
     let strategies = config.strategies()?;
     if strategies.is_empty() {
         return Err("there is nothing to look for: set `peers` or `discovery`".into());

@@ -47,6 +47,8 @@ rules! {
     ReuseId = "reuse-id", "testkit/host.rs";
     /// A node founds a cluster without waiting for its lookups, or for members to find it.
     HastyFounding = "hasty-founding", "engine/founding.rs";
+    /// A newcomer merges and writes rows by the clock of its host.
+    UncalibratedClock = "uncalibrated-clock", "engine/replication/gossip.rs";
     /// The last holder of rows leaves without looking for another cluster.
     LastHolderGoes = "last-holder-goes", "engine/lifecycle/leave.rs";
     /// A node keeps a replica id that another process uses, too.

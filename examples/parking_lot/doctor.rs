@@ -1,7 +1,7 @@
 //! The doctor: of a running node, and before the start.
 
 use unisono::doctor::Severity;
-use unisono::{Cluster, Config};
+use unisono::{Cluster, Config, config::Settings};
 
 use crate::line::Line;
 use crate::options::Options;
@@ -16,7 +16,7 @@ pub(crate) async fn of_node(cluster: &Cluster) -> Line {
 /// Prints the findings, and fails if one of them is an error.
 pub(crate) async fn before_start(name: &str, options: &Options) -> Result<(), String> {
     let config = Config { cluster: "parking".to_owned(), ..Config::default() };
-    let mut config = config.with_env(std::env::vars_os()).map_err(|why| why.to_string())?;
+    let mut config = Settings::from(config).with_env(std::env::vars_os()).map_err(|why| why.to_string())?.config;
     config.node = Some(name.to_owned());
     config.cluster = options.cluster.clone().unwrap_or(config.cluster);
     config.net = options.net.clone().unwrap_or(config.net);

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::sync::mpsc;
 use unisono::security::{Key, Mode};
-use unisono::{Cluster, Config, Event, NodeId, error::LeaveError, role::WhatIf, table::Change};
+use unisono::{Cluster, Config, Event, NodeId, config::Settings, error::LeaveError, role::WhatIf, table::Change};
 
 use crate::command::{Command, HELP};
 use crate::gate::{self, Here};
@@ -24,8 +24,8 @@ const AFTER_DRAIN: Duration = Duration::from_secs(3);
 pub(crate) async fn start(name: &str, options: &Options) -> Result<Lot, Box<dyn Error>> {
     let rules = Rules { gates: options.gates, spaces: options.spaces, partition: options.partition };
     let here = Here::default();
-    let config = Config { cluster: "parking".to_owned(), ..Config::default() }.with_env(std::env::vars_os())?;
-    let mut builder = Cluster::builder().config(config).node(name);
+    let settings = Settings::from(Config { cluster: "parking".to_owned(), ..Config::default() });
+    let mut builder = Cluster::builder().settings(settings.with_env(std::env::vars_os())?).node(name);
     if let Some(cluster) = &options.cluster {
         builder = builder.name(cluster);
     }

@@ -10,7 +10,7 @@
 
 use std::time::Duration;
 
-use crate::engine::{EngineConfig, FoundingConfig, LookupProgress, NotReady};
+use crate::engine::{Blocker, EngineConfig, FoundingConfig, LookupProgress, NotReady};
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 
@@ -62,8 +62,12 @@ impl FoundingState {
         }
     }
 
-    /// [`Self::unanswered`] as the reason for which a caller waits.
-    pub(in crate::engine) fn awaited_lookup(&self) -> Option<NotReady> {
+    /// The lookup for which this node is unconfirmed, as the reason for which a caller waits.
+    pub(in crate::engine) fn unconfirmed_blocker(&self) -> Option<Blocker> {
+        self.awaited_lookup().filter(|_| self.is_unconfirmed).map(|why| Blocker::NotReady { why })
+    }
+
+    fn awaited_lookup(&self) -> Option<NotReady> {
         self.unanswered().map(|(strategy, error)| NotReady::Lookup { strategy: strategy.clone(), error: error.clone() })
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::CommandFactory;
 use serde_json::{Map, Value, json};
 use unisono::security::Key;
-use unisono::{Config, recorder};
+use unisono::{Config, config::Settings, recorder};
 
 use super::arguments::{Arguments, LocalVerb, SettingsArgs};
 use super::output::{CliError, Done, Printer};
@@ -46,8 +46,11 @@ pub(crate) async fn run(verb: LocalVerb, out: Printer) -> Done {
 
 /// The settings as a node reads them: the file, the environment, and then the arguments.
 pub(crate) fn config(SettingsArgs { config, cluster, net, peers }: SettingsArgs) -> Result<Config, CliError> {
-    let file = config.map(Config::from_toml_file).transpose()?;
-    let mut config = file.unwrap_or_default().with_env(std::env::vars_os())?;
+    let file = config.map(Settings::from_toml_file).transpose()?;
+    let mut settings = file.unwrap_or_default().with_env(std::env::vars_os())?;
+    let mut config = std::mem::take(&mut settings.config);
+    // The callers check the `Config`, and know nothing of the other settings.
+    settings.check()?;
     config.cluster = cluster.unwrap_or(config.cluster);
     config.net = net.unwrap_or(config.net);
     config.peers.extend(peers);

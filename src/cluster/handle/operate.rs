@@ -42,10 +42,10 @@ impl Cluster {
     ///
     /// ```no_run
     /// # fn f(cluster: unisono::Cluster) -> Result<(), Box<dyn std::error::Error>> {
-    /// use unisono::Config;
+    /// use unisono::config::Settings;
     ///
     /// // The file was edited.
-    /// cluster.set_discovery(Config::from_toml_file("unisono.toml")?.strategies()?);
+    /// cluster.set_discovery(Settings::from_toml_file("unisono.toml")?.config.strategies()?);
     /// # Ok(())
     /// # }
     /// ```

@@ -159,6 +159,7 @@ mod tests {
             agreed: true,
             roles: Vec::new(),
             name_taken_by: None,
+            unconfirmed: false,
         };
         let (mut port, _orders, parts) = EnginePort::new("parking", Arc::new(status), clock.clone());
         let driver = parts.driver(Arc::default(), Arc::default(), ());

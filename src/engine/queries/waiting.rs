@@ -36,6 +36,14 @@ struct ConvergenceWaiter {
     told: Option<Blocker>,
 }
 
+/// Why a node that belongs to no cluster is not ready yet.
+pub(in crate::engine) fn not_ready(cx: &Context, members: &Members, transport: &Transport, names: &Names) -> Blocker {
+    let known = members.alive.len();
+    let why = names.kept_out(cx, transport).or_else(|| transport.refused_for_key(cx, members));
+    let why = why.or_else(|| cx.founding.obstacle(cx.now.instant, known));
+    Blocker::NotReady { why: why.unwrap_or(NotReady::NotAdmitted { known }) }
+}
+
 impl Queries {
     pub(in crate::engine) fn await_converged(&mut self, cx: &mut Context, request: RequestId, roles: bool) {
         self.waiting.waiters.push(ConvergenceWaiter { request, roles, told: None });
@@ -111,8 +119,7 @@ impl Queries {
         let blocker = self.blocker(cx, members, transport, roles, replication, messaging, names);
         let role = if blocker.is_none() { roles.unsettled_role() } else { None };
         // An unconfirmed node holds roles back, so its lookup is the cause.
-        let lookup = || cx.founding.awaited_lookup().filter(|_| cx.founding.is_unconfirmed);
-        let role = role.map(|role| lookup().map_or(role, |why| Blocker::NotReady { why }));
+        let role = role.map(|role| cx.founding.unconfirmed_blocker().unwrap_or(role));
         let mut waiters = std::mem::take(&mut self.waiting.waiters);
         waiters.retain_mut(|ConvergenceWaiter { request, roles, told }| {
             match blocker.as_ref().or(role.as_ref().filter(|_| *roles)) {
@@ -149,10 +156,7 @@ impl Queries {
             return Some(Blocker::NameTaken { node: node.clone(), address: *address });
         }
         if !cx.formed() {
-            let why = names.kept_out(cx, transport).or_else(|| transport.refused_for_key(cx, members));
-            let why = why.or_else(|| cx.founding.obstacle(cx.now.instant, members.alive.len()));
-            let why = why.unwrap_or(NotReady::NotAdmitted { known: members.alive.len() });
-            return Some(Blocker::NotReady { why });
+            return Some(not_ready(cx, members, transport, names));
         }
         if let Some(blocker) = roles.lag() {
             return Some(blocker);

@@ -303,7 +303,7 @@ impl Replication {
     /// Takes the time of the cluster from the roster of a sponsor, which sends it before the first row. If the roster
     /// has no admission of this node yet, the request for it is about to be sent.
     pub(in crate::engine) fn take_sponsors_time(&mut self, cx: &Context, roster: &Roster) {
-        if cx.formed() {
+        if cx.formed() || is_broken(Rule::UncalibratedClock) {
             return;
         }
         match roster.get(cx.own) {

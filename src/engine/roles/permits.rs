@@ -6,6 +6,7 @@
 //! | the permit that it waits for | all members approve its step, see [`proposals`](super::proposals) |
 //! | `Move`, to stop | its spec was removed, or Down members have cost it the majority for `settle` |
 //! | none, to start | this node lacks writes of the previous host, see [`predecessors`](super::predecessors) |
+//! | none, to start | it needs a majority, and this node is unconfirmed: an older cluster may run it |
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -70,7 +71,7 @@ impl RoleManager {
         due.extend(approved.keys().cloned());
         let mut groups: BTreeMap<Permit, BTreeSet<String>> = BTreeMap::new();
         for role in due {
-            let permit = if !self.supervisor.has(&role) && self.predecessors.delays(&role) {
+            let permit = if !self.supervisor.has(&role) && self.delays_start(cx, &role) {
                 Permit::Wait
             } else if common < Permit::Move && self.stops_without_agreement(cx, &role) {
                 Permit::Move
@@ -102,6 +103,13 @@ impl RoleManager {
         let Self { input, system, supervisor, predecessors, .. } = self;
         let awaited = input.with_scene(system, Permit::Wait, &Affected::All, |scene| supervisor.awaited(role, scene));
         awaited.filter(|permit| *permit != Permit::Start || !predecessors.delays(role))
+    }
+
+    /// Whether a role must not start here yet, whatever the other members know.
+    fn delays_start(&self, cx: &Context, role: &str) -> bool {
+        let needs_majority =
+            || self.input.picture().spec(role).is_some_and(|spec| spec.partition == PartitionPolicy::Majority);
+        self.predecessors.delays(role) || (cx.founding.is_unconfirmed && needs_majority())
     }
 
     /// Whether a role must stop here, whatever the other members know.

@@ -1,7 +1,8 @@
 //! Collects the measurements of all parts.
 
 use crate::engine::message::MemberInfo;
-use crate::engine::{Blocker, Engine, MemberVitals, NotReady, Vitals};
+use crate::engine::queries::waiting::not_ready;
+use crate::engine::{Engine, MemberVitals, Vitals};
 use crate::membership::Identity;
 
 impl Engine {
@@ -9,10 +10,9 @@ impl Engine {
         let Self { cx, members, transport, replication, names, .. } = self;
         let all = members.swim.members().map(|(identity, _)| identity).chain([members.swim.identity()]);
         let blocker = if cx.formed() {
-            self.roles.lag()
+            cx.founding.unconfirmed_blocker().or_else(|| self.roles.lag())
         } else {
-            let why = names.kept_out(cx, transport).or_else(|| transport.refused_for_key(cx, members));
-            Some(Blocker::NotReady { why: why.unwrap_or(NotReady::NotAdmitted { known: members.alive.len() }) })
+            Some(not_ready(cx, members, transport, names))
         };
         Vitals {
             cluster: cx.config.cluster.clone(),
