@@ -231,6 +231,7 @@ impl Item {
     }
 }
 
+#[expect(clippy::result_large_err, reason = "a box would cost an allocation for each refused message")]
 impl Inbox {
     pub(super) fn new() -> Arc<Self> {
         let state = InboxState { items: VecDeque::new(), bytes: 0, most: MESSAGES, open: true };

@@ -278,6 +278,7 @@ impl Router {
         }
     }
 
+    #[expect(clippy::result_large_err, reason = "a box would cost an allocation for each refused message")]
     fn take(&self, to: MessageTarget<'_>, item: Item) -> Result<(), (NotBegun, Item)> {
         match self.inbox(to) {
             Some(inbox) => inbox.push(item),

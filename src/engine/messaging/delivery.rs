@@ -86,7 +86,7 @@ impl Messaging {
         }
         // A member that leaves still gets answers: it passes its casts on after its goodbye, too.
         let answers_leaver =
-            || message.number == 0 && members.leavers.contains_key(&to) && self.queues.links.contains_key(&to);
+            || message.number == 0 && members.may_send_messages(to) && self.queues.links.contains_key(&to);
         if cx.is_gone() || !(members.live().contains(&to) || answers_leaver()) {
             return Err(Unsent::NoMember);
         }
