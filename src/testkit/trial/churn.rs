@@ -8,10 +8,12 @@ use std::time::Duration;
 use super::super::rng::Rng;
 use super::Course;
 use crate::roles::{Restarts, RoleSpec};
-use crate::time::span::millis;
 
-/// Percentage of trials with churn.
-const PERCENT: usize = 20;
+/// Percentage of trials with churn, of those whose settle time is longer than [`PAUSE`].
+const PERCENT: usize = 30;
+
+/// The time between two changes. Each costs a report of every member, so faster churn would make trials slow.
+const PAUSE: Duration = Duration::from_millis(80);
 
 /// How long the churn goes on after all faults have ended.
 pub(super) const OUTLASTS: Duration = Duration::from_secs(6);
@@ -28,7 +30,6 @@ pub(super) struct RoleChurn {
     rng: Rng,
     /// Whether a task keeps failing. If not, jobs are added and removed.
     fails: bool,
-    pause: Duration,
     changes: u64,
     /// The time of the next change.
     pub(super) next: Duration,
@@ -39,7 +40,7 @@ impl RoleChurn {
     pub(super) fn draw(seed: u64, settle: Duration) -> Option<Self> {
         let mut rng = Rng::new(seed ^ 0x0063_6875_726e);
         let (has_churn, fails) = (rng.percent(PERCENT), rng.percent(40));
-        has_churn.then_some(Self { rng, fails, pause: settle * 3 / 4, changes: 0, next: Duration::ZERO })
+        (has_churn && PAUSE < settle).then_some(Self { rng, fails, changes: 0, next: Duration::ZERO })
     }
 }
 
@@ -48,7 +49,7 @@ impl Course {
     pub(super) fn churn_roles(&mut self) {
         let now = self.simulation.elapsed();
         let Some(mut churn) = self.churn.take_if(|churn| churn.next <= now) else { return };
-        churn.next = now + churn.pause;
+        churn.next = now + PAUSE;
         churn.changes += 1;
         let mut nodes = self.staying();
         nodes.retain(|node| !self.simulation.is_paused(*node));
@@ -58,7 +59,7 @@ impl Course {
             let knows_failing = self.simulation.engine(node).is_some_and(|its| its.picture().spec(FAILING).is_some());
             let spec = if churn.fails {
                 self.simulation.running(FAILING).into_iter().for_each(|host| self.simulation.fail_role(host, FAILING));
-                let pause = Duration::from_millis(millis(churn.pause) / 2);
+                let pause = PAUSE / 2;
                 let restarts = Restarts {
                     max_failures: u32::MAX,
                     backoff_first: pause,
