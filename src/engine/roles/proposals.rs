@@ -37,9 +37,6 @@ const MAX_STEPS: usize = 2_048;
 /// Maximum length of all names in a proposal, in bytes. With the hashes, they fit into a row.
 const MAX_NAME_BYTES: usize = 32 << 10;
 
-/// A start waits for the fingerprint of all roles for the settle time divided by this.
-const START_SHARE: u32 = 4;
-
 /// The steps of this node that wait for a permit, its proposal, and its votes.
 #[derive(Debug, Default)]
 pub(super) struct Proposals {
@@ -257,17 +254,16 @@ impl WaitingStep {
     }
 }
 
-/// How long the input of a step must stand still before it is proposed. In a large cluster, this covers a few rounds
-/// of reports: a proposal costs a vote of each member.
+/// How long the input of a step must stand still before it is proposed. A start waits only for a round of
+/// reports, which takes longer in a large cluster: a proposal costs a vote of each member.
 fn patience(cx: &Context, members: &Members, permit: Permit) -> Duration {
     let settle = cx.config.timing.settle;
-    if members.live().len() > LARGE_CLUSTER {
-        cx.coalescer.at_least(settle, 4 * FOR_EACH_MEMBER)
-    } else if permit == Permit::Start {
-        settle / START_SHARE
-    } else {
-        settle
-    }
+    let patience = match permit {
+        Permit::Start if members.live().len() > LARGE_CLUSTER => settle / 2,
+        Permit::Start => settle / 4,
+        _ => settle,
+    };
+    cx.coalescer.at_least(patience, 4 * FOR_EACH_MEMBER)
 }
 
 #[cfg(test)]
