@@ -45,8 +45,8 @@
 //!   counting a node when it evicts it; if it has regained the majority, after `evict_after`.
 //!
 //! Each side counts the nodes that it knows. So two sides can both have a majority if you add nodes to a minority, call
-//! `forget` there for nodes that still run, or restart all of its nodes at once. They also can if a majority has evicted
-//! the others, and then loses some of its own nodes to them.
+//! `forget` there for nodes that still run, or restart all of its nodes at once. They also can if a majority has
+//! evicted the others, and then loses some of its own nodes to them.
 //!
 //! While a node of the first release is in the view, starts and moves wait until no role changes, and evicted nodes do
 //! not count. Such a node keeps none of these promises for the roles that it hosts.

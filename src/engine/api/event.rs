@@ -461,18 +461,18 @@ pub enum Event {
         count: u64,
     },
     /// This side of the cluster has no majority, and has evicted members that still count for
-    /// [`PartitionPolicy::Majority`](crate::role::PartitionPolicy::Majority). So roles with that policy do not run here.
+    /// [`PartitionPolicy::Majority`](crate::role::PartitionPolicy::Majority). So such roles do not run here.
     ///
     /// If the nodes are gone permanently, call [`Cluster::forget`](crate::Cluster::forget) for each. If they may be
-    /// running behind a split, do not. Reported when a node is added to the list, and only if a role has that policy.
+    /// running behind a split, do not. Reported when a node is added to the list, and only if a role has this policy.
     EvictedStillCount {
         /// All evicted nodes that count.
         nodes: Vec<NodeId>,
     },
     /// A role starts on this node, although writes of its previous host may be missing here.
     ///
-    /// The start has waited for 60 times [`TimingConfig::gap_timeout`](crate::config::TimingConfig::gap_timeout): 3 s in
-    /// the preset `lan`. The new instance may read older rows than the old one wrote.
+    /// The start has waited for 60 times [`TimingConfig::gap_timeout`](crate::config::TimingConfig::gap_timeout):
+    /// 3 s in the preset `lan`. The new instance may read older rows than the old one wrote.
     HandoverIncomplete {
         /// The role.
         role: String,

@@ -7,7 +7,8 @@
 //!
 //! This rule is a total order. So nodes with the same rows agree on the row that stands, in whatever
 //! order the rows arrived. Rows of different revision or origin never overwrite each other. Outranked
-//! rows are removed once all members hold the row that stands. If a node that was away brings one back, nothing changes.
+//! rows are removed once all members hold the row that stands. If a node that was away brings one back,
+//! nothing changes.
 //!
 //! A removal is an ordinary row and not a tombstone, because tombstones are collected: a node that starts
 //! later and declares its configuration has to find it. The number of removals is limited, and the oldest are

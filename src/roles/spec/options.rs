@@ -28,8 +28,8 @@ pub enum PartitionPolicy {
     /// Only the side that sees more than half of the nodes in the roster runs the role. Nodes that are Down count until
     /// they are evicted: after an hour, or by a call of [`Cluster::forget`](crate::Cluster::forget). On a side without
     /// a majority they count beyond that hour, until they return or are forgotten; see
-    /// [`guide`](crate::guide#what-is-promised-of-roles). A newcomer that has never answered this side counts only for a
-    /// minute.
+    /// [`guide`](crate::guide#what-is-promised-of-roles). A newcomer that has never answered this side counts only for
+    /// a minute.
     Majority,
     /// Only a side that sees at least this number of nodes runs the role. If the number is more than half of all nodes,
     /// at most one side runs it; if it is lower, several sides may.
