@@ -63,4 +63,4 @@ pub use table::{
 };
 #[cfg(feature = "testkit")]
 #[doc(hidden)]
-pub use {messaging::recode_packet, server::read_creations};
+pub use {messaging::recode_offer, messaging::recode_packet, server::read_creations};

@@ -62,7 +62,7 @@
 //!   [`MakeBeforeBreak`](Handover::MakeBeforeBreak).
 //! - **A call that failed may have been carried out**, but never twice. If [`MessageError::is_safe_to_retry`] is true,
 //!   it certainly was not. A call fails after 5 seconds without an answer; `call_within` takes another time. A cast may
-//!   be lost.
+//!   be lost. The node that drops it counts it ([`Event::CastsDropped`]).
 //! - **A state that one instance hands to the next may be lost** with the node that was to take it. Put what must not
 //!   be lost into a table.
 //! - **A write is not on all nodes when it returns.** [`Cluster::wait_replicated`] waits for that.
@@ -71,10 +71,13 @@
 //! - **A removed [`Counter`] can come back.** If another node counts at the same time, the counter returns with all
 //!   that this node ever counted. The same holds for the other values that are made of a share for each node.
 //! - **Nothing is on disk.** A row is safe when another node holds it. [`Cluster::leave`] waits for that, a crash does
-//!   not. The last node that leaves takes the tables with it, and returns how many rows that were.
-//! - **Clocks matter a little.** Of two writes the later one wins. Each node reads its host's clock once, at its start,
-//!   and corrects it towards the median of all. A wrong clock is reported ([`Event::ClockAhead`]), and its writes do
-//!   not win permanently. Setting a clock while the node runs changes nothing.
+//!   not. The last node that leaves takes the tables with it, unless it finds another cluster at an address that it
+//!   knows. It returns how many rows that were.
+//! - **Clocks matter a little.** Of two writes the later one wins. The time of a cluster begins as the clock of its
+//!   founder, and a node that joins takes it over before it reads or writes a row. That time moves slowly towards the
+//!   median of the hosts' clocks, so a wrong clock changes a ttl by at most 1 %. If two clusters with different times
+//!   meet, the smaller one takes the time of the larger one, and its rows may expire early. Setting a clock while the
+//!   node runs changes nothing.
 //! - **Without a key, nothing is encrypted or authenticated.** With one, all of its holders are trusted: see
 //!   [`security`](crate::security).
 //!

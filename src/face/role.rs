@@ -84,6 +84,9 @@
 //! - **A role that moves ends before it starts elsewhere**, so there is a short gap. With [`Handover::MakeBeforeBreak`]
 //!   it starts first, and two instances run for a moment. The new node first fetches what the old one wrote; see
 //!   [`guide`](crate::guide#what-is-promised-of-roles).
+//! - **A cast that returned `Ok` can be dropped**, for example at a full mailbox on another node.
+//!   [`Event::CastsDropped`] reports that, and [`RoleRef::cast_within`] waits for room. When a role moves, its queued
+//!   casts go to the successor, and may arrive there after later ones.
 //! - **The first node runs everything at first.** Ten seconds after the last node joined or left, roles move until the
 //!   nodes host similar numbers. [`Balance`] changes that.
 //! - **Code that blocks belongs in `spawn_blocking`**, see [`Builder::role_kind`].

@@ -48,7 +48,7 @@ pub use mailbox::{Mailbox, Message, Responder};
 pub use node_ref::NodeRef;
 #[cfg(feature = "testkit")]
 #[doc(hidden)]
-pub use packet::recode_packet;
+pub use {offer::recode_offer, packet::recode_packet};
 pub use protocol::RoleProtocol;
 pub use role_ref::RoleRef;
 pub(super) use router::{Here, Router};

@@ -41,3 +41,10 @@ impl CastOffer {
         Ok(self.casts.len())
     }
 }
+
+/// Decodes an offer and encodes it again, for the fuzzer. `None` if the bytes are no offer.
+#[cfg(feature = "testkit")]
+#[doc(hidden)]
+pub fn recode_offer(bytes: &[u8]) -> Option<Bytes> {
+    super::packet::encode(&super::packet::decode::<CastOffer>(bytes).ok()?).ok()
+}

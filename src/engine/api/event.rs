@@ -475,7 +475,7 @@ pub enum Event {
     },
     /// Casts that had returned `Ok` were dropped on this node. Reported at most once a second for each reason.
     CastsDropped {
-        /// The role or handler that the last of them was for.
+        /// The role, or the table of the server, that the last of them was for. Empty if that is unknown.
         to: String,
         /// The reason.
         why: CastDropReason,

@@ -254,8 +254,11 @@ pub(super) fn pushed(seed: u64) -> Result<(), String> {
 pub(super) fn wrong_clock(seed: u64) -> Result<(), String> {
     let mut simulation = Simulation::new(seed);
     let wrong = simulation.add(options("n0").skew(Skew::from_millis(60_000)));
-    simulation.run_for(SECOND);
     let others = ["n1", "n2"].map(|name| simulation.add(options(name)));
+    // The others found a cluster of their own, because a newcomer takes the time of its sponsor.
+    let cut = simulation.network().cut(&[wrong], &others);
+    simulation.run_for(2 * SECOND);
+    cut.heal();
     simulation.run_until(20 * SECOND, Simulation::all_converged).unwrap();
     let table = TableName::new("lot").unwrap();
     simulation.store(wrong).put(simulation.now_at(wrong), &table, b"k", b"v").unwrap();
