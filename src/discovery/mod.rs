@@ -39,6 +39,7 @@ mod interfaces;
 mod kubernetes;
 mod local;
 mod lookup;
+mod lookup_loop;
 mod multicast;
 mod notes;
 mod options;

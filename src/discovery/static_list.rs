@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-use super::lookup::{AT_ONCE, WHILE_ALONE};
+use super::lookup_loop::{AT_ONCE, WHILE_ALONE};
 use super::target::answer_of;
 use super::{Lookup, LookupAnswer, LookupError, LookupResult, StrategyContext, Target};
 

@@ -41,8 +41,8 @@
 //!   tasks have ended, both sides may run the role.
 //! - **A minority does not become a majority by waiting.** It evicts the other side after
 //!   [`evict_after`](TimingConfig::evict_after), but keeps counting these nodes until they return, other processes take
-//!   their names, or you call [`Cluster::forget`]. [`Event::EvictedStillCount`] names them. A side with a majority stops
-//!   counting a node when it evicts it; if it has regained the majority, after `evict_after`.
+//!   their names, or you call [`Cluster::forget`]. [`Event::EvictedStillCount`] names them. A side with a majority
+//!   stops counting a node when it evicts it; if it has regained the majority, after `evict_after`.
 //!
 //! Each side counts the nodes that it knows. So two sides can both have a majority if you add nodes to a minority, call
 //! `forget` there for nodes that still run, or restart all of its nodes at once. They also can if a majority has

@@ -1,4 +1,5 @@
-//! The settings of a node: [`Settings`] and the [`Config`] in them, from code, a file or the environment, and its checks.
+//! The settings of a node: [`Settings`] and the [`Config`] in them, from code, a file or the environment, and its
+//! checks.
 //!
 //! ```text
 //!   source: TOML, UNISONO_* ─▶ Config ── check ──▶ CheckedConfig, or the first ConfigError

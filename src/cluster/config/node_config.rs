@@ -1,8 +1,8 @@
 //! [`Config`]: the settings of a node, with a default for each, and their check.
 //!
-//! Fields come in, set by code, a file or the environment (see `source`). [`CheckedConfig`] goes out, in which every text is
-//! parsed, or the first [`ConfigError`]. Nothing here touches the network: a subnet in which the host has no address is
-//! found when the node binds.
+//! Fields come in, set by code, a file or the environment (see `source`). [`CheckedConfig`] goes out, in which every
+//! text is parsed, or the first [`ConfigError`]. Nothing here touches the network: a subnet in which the host has no
+//! address is found when the node binds.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

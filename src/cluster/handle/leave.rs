@@ -29,9 +29,9 @@ impl Cluster {
     /// Ends the servers of this node and lets its roles move to other nodes. Returns when another member holds every
     /// row that this node wrote. The last member first tries the addresses that discovery named and those of former
     /// members, for about half a second, and hands its rows to any cluster that it finds there. The result names the
-    /// rows that are lost with it all the same, and is empty otherwise. It does not wait for the restart of members that were already
-    /// Down because their hosts refused connections. A silent member may only be cut off: if there are rows to save,
-    /// the node waits for it for at most [`Config::leave_timeout`](crate::Config::leave_timeout).
+    /// rows that are lost with it all the same, and is empty otherwise. It does not wait for the restart of members
+    /// that were already Down because their hosts refused connections. A silent member may only be cut off: if there
+    /// are rows to save, the node waits for it for at most [`Config::leave_timeout`](crate::Config::leave_timeout).
     ///
     /// **Work is not cut off.** Each role's task and each server has its own stop grace
     /// ([`RoleSpec::stop_grace`](field@crate::RoleSpec::stop_grace),

@@ -15,8 +15,8 @@ impl Cluster {
     /// Waits until this node has joined and may write: it has pulled the tables from another node, or found that it is
     /// the first. Cancel safe.
     ///
-    /// It also returns `Ok` on a node that is [unconfirmed](Status::unconfirmed) because a lookup fails. Before you stop
-    /// another node, wait for [`Cluster::is_ready`].
+    /// It also returns `Ok` on a node that is [unconfirmed](Status::unconfirmed) because a lookup fails. Before you
+    /// stop another node, wait for [`Cluster::is_ready`].
     ///
     /// By then one other member knows this node, and the others learn of it within milliseconds. If all members must
     /// know it, await [`Cluster::converged`] as well, for example before other nodes [call](Cluster::on_node) this

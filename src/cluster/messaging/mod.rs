@@ -46,9 +46,9 @@ pub(super) use handler::{Handler, serve, untyped};
 pub(super) use inbox::Inbox;
 pub use mailbox::{Mailbox, Message, Responder};
 pub use node_ref::NodeRef;
-#[cfg(feature = "testkit")]
-#[doc(hidden)]
-pub use {offer::recode_offer, packet::recode_packet};
 pub use protocol::RoleProtocol;
 pub use role_ref::RoleRef;
 pub(super) use router::{Here, Router};
+#[cfg(feature = "testkit")]
+#[doc(hidden)]
+pub use {offer::recode_offer, packet::recode_packet};

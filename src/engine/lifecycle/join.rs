@@ -11,8 +11,8 @@
 //!
 //! A member that does not answer at once is not waited for: the next one is asked meanwhile, and the first welcome is
 //! taken. A node founds no cluster while it knows a member that it has not asked, or that says that it has a cluster, or
-//! that has one and no room for the streams of this node. Nor does it while its lookups or its settings forbid that, see
-//! `engine/founding.rs`.
+//! that has one and no room for the streams of this node. Nor does it while its lookups or its settings forbid that,
+//! see `engine/founding.rs`.
 //!
 //! Several nodes that start at once would otherwise wait for each other permanently, so one of them has to be first. If
 //! two found a cluster, because they did not discover each other in time, they are islands, and islands merge.

@@ -20,8 +20,8 @@ pub enum Plan {
     Lossy,
     /// The nodes start as two islands, which write independently before they meet. Members are evicted as in `Evicted`.
     Islands,
-    /// No faults but a little loss. An operator restarts and replaces the nodes by the manual, without broadcast. Lookups
-    /// are slow, fail or lead in one direction only, and the clock of one host may be wrong by an hour.
+    /// No faults but a little loss. An operator restarts and replaces the nodes by the manual, without broadcast.
+    /// Lookups are slow, fail or lead in one direction only, and the clock of one host may be wrong by an hour.
     Deploy,
 }
 

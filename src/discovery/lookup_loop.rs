@@ -1,0 +1,307 @@
+//! The loop that all lookups share: look up addresses, report them, pause.
+//!
+//! ```text
+//!   look_up ─┬─ addresses ─▶ report at most 32, in turn ─▶ pause: the interval, or until something changed ─▶ again
+//!            │                                                    1 s while alone, or while a seed is missing
+//!            └─ error ─────▶ report it, and the former addresses ─▶ pause: doubles up to 10 s ─────────────▶ again
+//! ```
+//!
+//! A failed lookup is an error, not an empty result. A member stays connected when its address is no longer found.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::seeds::Seeds;
+use super::{Lookup, LookupAnswer, LookupError, Strategy, StrategyContext, StrategyRun};
+
+/// The pause between lookups while the node is alone, unless its interval is shorter.
+pub(super) const WHILE_ALONE: Duration = Duration::from_secs(1);
+
+/// The longest pause after a lookup that failed.
+const LONGEST_PAUSE: Duration = Duration::from_secs(10);
+
+/// The pauses between a change and the next lookup: while the node is alone, and otherwise.
+/// More changes often follow soon.
+const AFTER_CHANGE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(1));
+
+/// The pause after a change is longer by up to this time. Each node has its own part of it.
+const SPREAD: Duration = Duration::from_secs(1);
+
+/// Maximum number of addresses that are tried after each lookup. The next ones follow after the next lookup. One member
+/// is enough to find all others, and a new node should not contact every member of a large cluster.
+pub(super) const AT_ONCE: usize = 32;
+
+impl<L: Lookup> Strategy for L {
+    fn name(&self) -> &str {
+        self.kind()
+    }
+
+    fn needs_port(&self) -> bool {
+        Lookup::needs_port(self)
+    }
+
+    fn is_lookup(&self) -> bool {
+        true
+    }
+
+    fn run(&mut self, context: StrategyContext) -> StrategyRun<'_> {
+        Box::pin(keep_looking(&*self, context))
+    }
+}
+
+async fn keep_looking(lookup: &impl Lookup, context: StrategyContext) {
+    let mut state =
+        LookupLoop { context: &context, named: Vec::new(), seeds: Seeds::default(), turn: 0, unreported: None };
+    let mut failures = 0_u32;
+    let mut has_answered = false;
+    loop {
+        let began = Instant::now();
+        let outcome = state.look_up(lookup).await;
+        let mut answer = context.notes.take_worst_name(context.page);
+        match outcome {
+            Ok(found) => {
+                if found.is_empty() {
+                    answer = answer.min(LookupAnswer::Empty);
+                }
+                let found = state.take(found);
+                failures = 0;
+                if lookup.logs_results() {
+                    tracing::info!(strategy = lookup.kind(), ?found, "looked for other nodes");
+                } else {
+                    tracing::debug!(strategy = lookup.kind(), ?found, "looked for other nodes");
+                }
+                context.looked(began.elapsed(), Ok(&found));
+            }
+            Err(why) => {
+                // A lookup of names has noted itself whether the error is an answer.
+                if answer == LookupAnswer::Complete {
+                    answer = LookupAnswer::Failing(why.to_string());
+                }
+                failures = failures.saturating_add(1);
+                context.looked(began.elapsed(), Err(why.to_string()));
+            }
+        }
+        state.report().await;
+        if answer > LookupAnswer::Pending && state.unreported.is_some_and(|addresses| addresses > 0) {
+            answer = LookupAnswer::Pending;
+        }
+        if answer > LookupAnswer::Pending || !has_answered {
+            has_answered = answer > LookupAnswer::Pending;
+            context.notes.set_answer(context.page, answer.clone());
+            context.notes.answered().notify_one();
+        }
+        let interval = lookup.interval();
+        if failures == 0 {
+            tokio::select! {
+                () = state.pause(interval.min(WHILE_ALONE), interval) => {}
+                // All nodes learn of a change at the same time, but must not ask at the same time.
+                () = lookup.changed() => context.pause(AFTER_CHANGE.0, AFTER_CHANGE.1 + context.own_share(SPREAD)).await,
+            }
+        } else if answer == LookupAnswer::Empty {
+            // The name server works, and the name of a seed that restarts may be back at any moment.
+            state.pause(WHILE_ALONE, interval.max(WHILE_ALONE)).await;
+        } else {
+            let pause = (WHILE_ALONE * 2_u32.pow((failures - 1).min(8))).min(LONGEST_PAUSE);
+            let pause = context.pause(pause.min(interval.max(WHILE_ALONE)), pause.max(interval));
+            state.seek_seeds_during(pause).await;
+        }
+    }
+}
+
+/// What the loop of one lookup keeps between two answers.
+struct LookupLoop<'a> {
+    context: &'a StrategyContext,
+    /// The addresses of the last answer, sorted. That of this node is among them if it was named.
+    named: Vec<SocketAddr>,
+    seeds: Seeds,
+    /// The index of the address that is reported next.
+    turn: usize,
+    /// How many addresses of the first answer were not reported yet.
+    unreported: Option<usize>,
+}
+
+impl LookupLoop<'_> {
+    async fn look_up(&mut self, lookup: &impl Lookup) -> Result<Vec<SocketAddr>, LookupError> {
+        let timeout = lookup.timeout();
+        let answer = self.seek_seeds_during(tokio::time::timeout(timeout, lookup.look_up(self.context))).await;
+        answer.unwrap_or_else(|_| {
+            let why = format!("no answer within {timeout:?}");
+            self.context.note_name(LookupAnswer::Failing(why.clone()));
+            Err(why.into())
+        })
+    }
+
+    /// Takes a new answer. Returns the addresses of other nodes in it.
+    fn take(&mut self, found: Vec<SocketAddr>) -> Vec<SocketAddr> {
+        self.named = found;
+        self.named.sort_unstable();
+        self.named.dedup();
+        let others = self.others();
+        self.unreported.get_or_insert(others.len());
+        others
+    }
+
+    fn others(&self) -> Vec<SocketAddr> {
+        let own = self.context.own();
+        self.named.iter().copied().filter(|address| *address != own).collect()
+    }
+
+    /// Reports the next addresses of the last answer.
+    async fn report(&mut self) {
+        let others = self.others();
+        for at in 0..others.len().min(AT_ONCE) {
+            self.context.found(others[(self.turn + at) % others.len()]).await;
+        }
+        self.turn = if others.len() > AT_ONCE { self.turn.wrapping_add(AT_ONCE) } else { 0 };
+        self.unreported = self.unreported.map(|addresses| addresses.saturating_sub(AT_ONCE));
+    }
+
+    /// Returns when a seed is missing.
+    async fn seed_departure(&mut self) {
+        let mut members = self.context.notes.watch_members();
+        // The context owns the sender, so the wait does not fail.
+        let _ = members.wait_for(|members| self.seeds.is_missing(&self.named, members)).await;
+    }
+
+    /// Waits for `short` while this node is alone or misses a seed, and otherwise for `long`.
+    async fn pause(&mut self, short: Duration, long: Duration) {
+        let context = self.context;
+        let hurry = async {
+            self.seed_departure().await;
+            tokio::time::sleep(short).await;
+        };
+        tokio::select! {
+            biased;
+            () = context.pause(short, long) => {}
+            () = hurry => {}
+        }
+    }
+
+    /// Awaits a slow lookup or a long pause. Meanwhile, the addresses that are known are reported every second while a
+    /// seed is missing: one silent name server must not hide the other seeds.
+    async fn seek_seeds_during<T>(&mut self, wait: impl Future<Output = T>) -> T {
+        let seek = async {
+            loop {
+                self.seed_departure().await;
+                tokio::time::sleep(WHILE_ALONE).await;
+                self.report().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            outcome = wait => outcome,
+            never = seek => never,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicU16, Ordering};
+
+    use tokio::sync::{mpsc, watch};
+
+    use super::*;
+    use crate::discovery::ask;
+
+    fn context() -> (StrategyContext, mpsc::Receiver<SocketAddr>, watch::Sender<bool>) {
+        let (found, receiver) = mpsc::channel(1_024);
+        let (alone, is_alone) = watch::channel(true);
+        (StrategyContext::new(SocketAddr::from(([127, 0, 0, 1], 1)), found, is_alone), receiver, alone)
+    }
+
+    fn run(mut strategy: impl Strategy, context: &StrategyContext) -> tokio::task::JoinHandle<()> {
+        let context = context.named(strategy.name());
+        tokio::spawn(async move { strategy.run(context).await })
+    }
+
+    fn port(port: u16) -> SocketAddr {
+        SocketAddr::from(([127, 0, 0, 1], port))
+    }
+
+    /// libcluster's pull request 82: an error counted as an empty list, and all nodes were disconnected.
+    #[tokio::test(start_paused = true)]
+    async fn former_addresses_are_tried_again_when_a_lookup_fails() {
+        let (context, mut found, _alone) = context();
+        let asked = AtomicU16::new(0);
+        let lookup = ask("inventory", move || {
+            let first = asked.fetch_add(1, Ordering::Relaxed) == 0;
+            async move { if first { Ok(vec![port(2), port(1), port(2)]) } else { Err("the inventory is closed") } }
+        });
+        let task = run(lookup, &context);
+        let began = Instant::now();
+        for after in [0, 1, 2, 4, 8, 13] {
+            assert_eq!(found.recv().await, Some(port(2)), "neither its own address nor one twice");
+            assert_eq!(began.elapsed().as_secs(), after);
+        }
+        let [status] = &context.statuses()[..] else { panic!("one strategy") };
+        assert_eq!((status.name.as_str(), &status.found[..], status.failures), ("inventory", &[port(2)][..], 5));
+        assert_eq!(status.error.as_deref(), Some("the inventory is closed"));
+        task.abort();
+    }
+
+    /// loki's pull request 9723: each new node contacted thousands of others.
+    #[tokio::test(start_paused = true)]
+    async fn a_long_list_is_tried_in_parts() {
+        let (context, mut found, alone) = context();
+        alone.send_replace(false);
+        let task = run(ask("many", || async { Ok::<_, LookupError>((2..=101).map(port).collect()) }), &context);
+        let (mut seen, began) = (std::collections::BTreeSet::new(), Instant::now());
+        while seen.len() < 100 {
+            seen.insert(found.recv().await.unwrap());
+            assert!(seen.len() as u64 <= (began.elapsed().as_secs() / 5 + 1) * AT_ONCE as u64);
+        }
+        assert_eq!(began.elapsed().as_secs(), 15);
+        task.abort();
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_lookup_that_hangs_is_cancelled_and_repeated() {
+        let (context, _found, _alone) = context();
+        let task = run(ask("frozen", std::future::pending::<Result<Vec<SocketAddr>, LookupError>>), &context);
+        tokio::time::sleep(Duration::from_secs(30)).await;
+        let status = context.statuses().remove(0);
+        assert_eq!((status.failures, status.error.as_deref()), (1, Some("no answer within 15s")));
+        task.abort();
+    }
+
+    /// The answer of a strategy after each of its first lookups.
+    async fn answers<const N: usize>(mut strategy: impl Strategy) -> [LookupAnswer; N] {
+        let (context, _found, _alone) = context();
+        let (notes, context) = (context.notes.clone(), context.of_strategy(&strategy));
+        let task = tokio::spawn(async move { strategy.run(context).await });
+        let mut answers = Vec::new();
+        for _ in 0..N {
+            notes.answered().notified().await;
+            answers.push(notes.least_answer().unwrap().1);
+        }
+        task.abort();
+        answers.try_into().unwrap()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_lookup_has_answered_when_all_its_addresses_were_reported() {
+        let many = ask("many", || async { Ok::<_, LookupError>((2..=70).map(port).collect()) });
+        assert_eq!(answers(many).await, [LookupAnswer::Pending, LookupAnswer::Pending, LookupAnswer::Complete]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_failure_counts_only_before_the_first_answer() {
+        let asked = AtomicU16::new(0);
+        let results = [Err("closed"), Ok(vec![]), Err("closed"), Ok(vec![port(1)])];
+        let lookup = ask("inventory", move || {
+            std::future::ready(results[usize::from(asked.fetch_add(1, Ordering::Relaxed))].clone())
+        });
+        let failing = LookupAnswer::Failing("closed".to_owned());
+        assert_eq!(answers(lookup).await, [failing, LookupAnswer::Empty, LookupAnswer::Complete]);
+    }
+
+    #[tokio::test]
+    async fn one_name_without_an_answer_keeps_its_list_unanswered() {
+        // The second host has no port, and the context knows none.
+        let list = crate::discovery::StaticList::new(["127.0.0.1:2", "127.0.0.2"].map(|text| text.parse().unwrap()));
+        assert!(matches!(answers(list).await, [LookupAnswer::Failing(why)] if why.contains("127.0.0.2")));
+    }
+}
