@@ -97,7 +97,9 @@ async fn keep_looking(lookup: &impl Lookup, context: StrategyContext) {
             tokio::select! {
                 () = state.pause(interval.min(WHILE_ALONE), interval) => {}
                 // All nodes learn of a change at the same time, but must not ask at the same time.
-                () = lookup.changed() => context.pause(AFTER_CHANGE.0, AFTER_CHANGE.1 + context.own_share(SPREAD)).await,
+                () = lookup.changed() => {
+                    context.pause(AFTER_CHANGE.0, AFTER_CHANGE.1 + context.own_share(SPREAD)).await;
+                }
             }
         } else if answer == LookupAnswer::Empty {
             // The name server works, and the name of a seed that restarts may be back at any moment.

@@ -47,11 +47,12 @@ fn the_script_of_the_example_succeeds_and_tells_every_step() {
 }
 
 /// The script starts five processes and kills two of them. The others leave. That takes about 65 lines: their number
-/// depends on where the roles are. No line is written for a car or a datagram, and none needs a person.
+/// depends on where the roles are. No line is written for a car or a datagram. The only warning is that the last
+/// node takes the cars with it.
 fn check_the_log(log: &str) {
     let count = |text: &str| log.lines().filter(|line| line.contains(text)).count();
-    let counted = ["this node is ready", "this node is leaving", "WARN", "ERROR"].map(count);
-    assert_eq!(counted, [5, 3, 0, 0], "{log}");
+    let counted = ["this node is ready", "this node is leaving", "has left with", "WARN", "ERROR"].map(count);
+    assert_eq!(counted, [5, 3, 1, 1, 0], "{log}");
     assert!(count("went down") >= 4 && log.lines().count() <= 100, "{log}");
 }
 

@@ -256,16 +256,17 @@ fn a_late_hello_of_a_dead_process_does_not_replace_the_living_one() {
 /// their tombstones collected. The late rows must not count as new.
 #[test]
 fn rows_removed_while_islands_compare_stay_removed() {
-    // Which node compares first decides when rows are in flight to only one node. So the test tries several delays.
-    let mut waits = (2..20).map(|wait| wait * Duration::from_millis(10));
-    assert!(waits.any(removed_while_comparing), "rows were never under way to the one alone");
+    // Which node compares first decides when rows are in flight to only one node. So the test tries several seeds and
+    // delays.
+    let mut runs = (2..20).flat_map(|wait| (1..=6).map(move |seed| (seed, wait * Duration::from_millis(10))));
+    assert!(runs.any(|(seed, wait)| removed_while_comparing(seed, wait)), "rows were never under way to the one alone");
 }
 
 /// Returns whether rows were in flight to only one of three nodes, this long after it began to compare.
-fn removed_while_comparing(wait: Duration) -> bool {
+fn removed_while_comparing(seed: u64, wait: Duration) -> bool {
     let mut timing = Timing::lan();
     timing.evict_after = 3 * SECOND;
-    let mut simulation = Simulation::new(1);
+    let mut simulation = Simulation::new(seed);
     let options = |name: &str| NodeOptions::named(name).timing(timing.clone()).packing(1_400, 1);
     let nodes = ["n0", "n1", "n2"].map(|name| simulation.add(options(name)));
     simulation.run_until(10 * SECOND, Simulation::all_converged).unwrap();

@@ -1,9 +1,9 @@
 //! Confirmation of a node that became ready before its lookups had answered.
 //!
 //! ```text
-//!   founds while a lookup has no answer ─┬─▶ unconfirmed ─┬─ pulls from a member that is not unconfirmed ─┬─▶ confirmed
-//!   joins an unconfirmed sponsor ────────┘                ├─ lookups answered, addresses were tried ──────┤
-//!                                                         └─ 60 s among unconfirmed members ──────────────┘
+//!   founds without an answer ─────┬─▶ unconfirmed ─┬─ pulls from a confirmed member ──────────┬─▶ confirmed
+//!   joins an unconfirmed sponsor ─┘                ├─ lookups answered, addresses were tried ─┤
+//!                                                  └─ 60 s among unconfirmed members ─────────┘
 //! ```
 //!
 //! An unconfirmed node has an owner row that says so. A node without that row counts as confirmed, so nodes of releases
