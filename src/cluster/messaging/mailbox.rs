@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::marker::PhantomData;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use serde::Serialize;
@@ -22,7 +23,8 @@ use crate::id::ReplicaId;
 /// that a predecessor passes on may fill it to twice that. Messages that arrive before the task asks for its mailbox
 /// wait too.
 pub struct Mailbox<P: RoleProtocol> {
-    router: Arc<Router>,
+    /// A panic leaves nothing half done in the router, and programs may rely on a mailbox being unwind safe.
+    router: AssertUnwindSafe<Arc<Router>>,
     role: String,
     inbox: Arc<Inbox>,
     line: RoleControl,
@@ -47,7 +49,7 @@ pub struct Responder<R> {
 
 impl<P: RoleProtocol> Mailbox<P> {
     pub(in crate::cluster) fn new(router: Arc<Router>, role: String, inbox: Arc<Inbox>, line: RoleControl) -> Self {
-        Self { router, role, inbox, line, protocol: PhantomData }
+        Self { router: AssertUnwindSafe(router), role, inbox, line, protocol: PhantomData }
     }
 
     /// Passes on a cast that waited for this instance outside the mailbox, if the instance was asked to end.
