@@ -20,7 +20,10 @@ const CARS: usize = 1_000;
 /// A node without broadcast at the port of this number, with a role that needs a majority.
 fn node(cluster: &str, number: u16) -> Builder {
     let builder = Cluster::builder().name(cluster).node(format!("n{number}")).broadcast(false);
-    let till = |context: RoleContext| async move { Ok(context.stopped().await) };
+    let till = |context: RoleContext| async move {
+        context.stopped().await;
+        Ok(())
+    };
     let builder = builder.role_kind("till", till).role(RoleSpec::new("till").partition(PartitionPolicy::Majority));
     builder.port(reserved(0)).own_port(reserved(number))
 }
@@ -84,7 +87,7 @@ async fn obstacle(cluster: &Cluster) -> NotReady {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolling_restart_with_one_seed_keeps_all_rows() {
     let node = |number| node("rolling", number).peer(address(200));
-    let mut nodes = vec![car_park(node(200)).await, ready(node(201)).await, ready(node(202)).await];
+    let mut nodes = [car_park(node(200)).await, ready(node(201)).await, ready(node(202)).await];
     for (at, number) in (200..=202).enumerate() {
         assert!(nodes[at].leave().await.unwrap().is_empty());
         nodes[at] = ready(node(number)).await;

@@ -76,7 +76,7 @@ const CANARIES: &[Canary] = &[
     // Each of these two rules saves the rows that an error in the other would lose.
     Canary { with: &[Rule::LastHolderGoes], ..canary(Rule::HastyFounding, DEPLOY, "no node holds") },
     Canary { with: &[Rule::HastyFounding], ..canary(Rule::LastHolderGoes, DEPLOY, "no node holds") },
-    canary(Rule::UncalibratedClock, DEPLOY, "hold"),
+    canary(Rule::UncalibratedClock, DEPLOY, "know the same and hold"),
     canary(Rule::WindowBeforeTag, Workload::Story(keys::forged_counter), "refused genuine datagrams"),
     canary(Rule::IntroductionUnasked, Workload::Story(keys::moved_introduction), "for another process"),
     canary(Rule::CounterRepeats, Workload::Engines(Plan::Lossy), "with a counter that it had used"),
