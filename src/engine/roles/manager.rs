@@ -231,9 +231,10 @@ impl RoleManager {
         self.agreement.converged()
     }
 
+    /// Whether this node acts on an agreement. While changes wait for a pause, it checks the agreement again first.
     #[cfg(feature = "testkit")]
     pub(in crate::engine) fn agrees(&self) -> bool {
-        self.agreement.agreed()
+        self.agreement.agreed() && self.stale < StaleParts::Agreement
     }
 
     pub(in crate::engine) fn view(&self) -> impl Iterator<Item = ReplicaId> {
