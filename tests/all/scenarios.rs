@@ -297,8 +297,8 @@ fn removed_while_comparing(seed: u64, wait: Duration) -> bool {
         let stats = simulation.store(nodes[node]).stats();
         (stats.holds, stats.tombstones)
     };
-    // Rows are in flight to node 1, and none to node 2.
-    let met = kept(&simulation, 1) == (1, 2_000) && kept(&simulation, 2) == (0, 0);
+    // Rows are in flight to node 1, and none to node 2. Node 1 may also keep the removals of its absent nodes.
+    let met = matches!(kept(&simulation, 1), (1, 2_000..)) && kept(&simulation, 2) == (0, 0);
     simulation.run_for(8 * SECOND);
     assert!(simulation.all_converged(), "{wait:?}");
     for (number, node) in nodes.iter().enumerate() {
