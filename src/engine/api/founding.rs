@@ -32,8 +32,8 @@ pub struct FoundingConfig {
     ///
     /// A node that may found, and starts together with nodes that only join, may take 6 s more (preset `wan`: 40 s).
     pub join_only: bool,
-    /// This node founds a cluster only when it knows so many new nodes, itself included: 1 to 4,096. Default: 1. It
-    /// joins a running cluster of any size.
+    /// The minimum number of new nodes, this node included, that this node must know before it founds a cluster: 1 to
+    /// 4,096. Default: 1. The node joins a running cluster of any size.
     pub min_nodes: usize,
     /// Whether an unconfirmed node also confirms itself after 60 s if it is alone. Default: false, so that a rollout
     /// stops at the first node whose lookups fail.
