@@ -3,14 +3,14 @@
 use crate::listing::Listing;
 
 /// The maximum number of names at the root of the crate, without its modules.
-const MOST_ROOT_NAMES: usize = 20;
+const MAX_ROOT_NAMES: usize = 20;
 
 pub(crate) fn problems(tree: &Listing) -> Vec<String> {
     let with_unit = tree.paths.iter().filter(|path| path.ends_with("_ms"));
     let mut problems: Vec<String> = with_unit.map(|path| format!("{path}: let the type carry the unit")).collect();
     let root: Vec<&String> = tree.paths.iter().filter(|path| path.matches("::").count() == 1).collect();
-    if root.len() > MOST_ROOT_NAMES {
-        problems.push(format!("{} names at the root, {MOST_ROOT_NAMES} at most: {root:?}", root.len()));
+    if root.len() > MAX_ROOT_NAMES {
+        problems.push(format!("{} names at the root, {MAX_ROOT_NAMES} at most: {root:?}", root.len()));
     }
     problems
 }
