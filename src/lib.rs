@@ -61,6 +61,7 @@
 //! | [`storage`] | durable tables, which outlast a stop of all nodes (feature `storage`) |
 //! | [`role`] | work that runs on a given number of nodes, and calls to it |
 //! | [`server`] | servers that keep their state in a table |
+//! | [`presence`] | who is online: entries that live as long as their guard and their node |
 //! | [`load`] | how busy the nodes are, and which one gets the next piece of work |
 //! | [`discovery`] | how nodes find each other where broadcast does not reach |
 //! | [`security`] | keys that keep other processes out, and their rotation |
@@ -86,7 +87,6 @@
 //! | `distr_server` | a server that keeps its state in a table |
 //! | `signals` | which node gets the next piece of work |
 //! | `job_runner` | a service that loses no job while its processes are killed |
-//! | `presence` | which users are online in which room of a chat |
 //! | `flags` | feature flags, with two versions of the program side by side |
 //! | `inspect --features inspector` | a node with the web page of the inspector |
 //! | `discover -- unisono.toml` | which nodes a configuration finds, without starting a node |
@@ -126,7 +126,9 @@ mod time;
 mod typed;
 mod wire;
 
-pub use facade::{config, doctor, error, guide, load, member, recorder, role, security, server, storage, table};
+pub use facade::{
+    config, doctor, error, guide, load, member, presence, recorder, role, security, server, storage, table,
+};
 
 #[cfg(feature = "inspector")]
 pub use facade::inspector;

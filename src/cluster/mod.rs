@@ -19,8 +19,8 @@
 //! of servers that are not roles are also decided here, by each node alone.
 //!
 //! The parts, from the ground up; each imports only those before it: `config`, `table`, `messaging`, `load`, `node`
-//! (what all handles to one node share), `handle` (`Cluster`), `role`, `server`, `start` (`Builder`), `metrics`,
-//! `inspector`. `plumbing` and `doctor` stand alone.
+//! (what all handles to one node share), `handle` (`Cluster`), `presence`, `role`, `server`, `start` (`Builder`),
+//! `metrics`, `inspector`. `plumbing` and `doctor` stand alone.
 
 mod config;
 mod doctor;
@@ -33,6 +33,7 @@ mod messaging;
 pub(crate) mod metrics;
 mod node;
 mod plumbing;
+mod presence;
 mod role;
 mod server;
 pub(crate) mod start;
@@ -55,6 +56,7 @@ pub use messaging::{
 };
 pub use node::Aborted;
 pub use plumbing::{Plumbing, keep_connected};
+pub use presence::{Presence, PresenceConfig, PresenceError, PresenceId, Tracked};
 pub use role::{ArgumentsError, HandOverError, HandlerContext, ReadinessGuard, RoleContext, RoleError, RoleResult};
 pub use server::{
     CallError, CastError, DistrServer, LocalServer, ServeError, ServerConfig, ServerContext, ServerError,

@@ -11,6 +11,7 @@ pub mod load;
 pub mod member;
 #[cfg(feature = "metrics-data")]
 pub mod metrics;
+pub mod presence;
 pub mod recorder;
 pub mod role;
 pub mod security;

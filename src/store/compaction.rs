@@ -83,8 +83,8 @@ impl Store {
         let _core = self.lock();
         let mut tables = self.tables.write().unwrap_or_else(PoisonError::into_inner);
         let is_used = |table: &Arc<StoredTable>| Arc::strong_count(table) > 1 || !table.is_empty_and_unwatched();
-        let are_few = tables.keys().filter(|name| name.is_reserved()).count() <= MAX_EMPTY_RESERVED_TABLES;
-        tables.retain(|name, table| (are_few && name.is_reserved()) || is_used(table));
+        let are_few = tables.keys().filter(|name| name.is_system()).count() <= MAX_EMPTY_RESERVED_TABLES;
+        tables.retain(|name, table| (are_few && name.is_system()) || is_used(table));
     }
 
     /// Whether obsolete rows wait for stable time to be removed.

@@ -67,7 +67,7 @@ impl Store {
         if !table_exists && !self.has_capacity_for_table(&row.table) {
             return Some(ExceededEagerRowLimit::Table);
         }
-        if row.table.is_reserved() && core.stats.live >= MAX_SYSTEM_TABLE_ROWS as u64 {
+        if core.stats.live >= MAX_SYSTEM_TABLE_ROWS as u64 && row.table.is_system() {
             let tables = self.tables.read().unwrap_or_else(PoisonError::into_inner);
             if tables
                 .get(&row.table)

@@ -62,6 +62,9 @@ impl TableName {
     /// The longest name, in bytes of UTF-8.
     pub const MAX_BYTES: usize = 128;
 
+    /// Follows the name of a presence in the names of its owner tables.
+    pub(crate) const PRESENCE_SUFFIX: &str = "|live";
+
     /// Creates a name from a text, after checking its length.
     pub fn new(name: impl AsRef<str>) -> Result<Self, TableNameError> {
         let name = name.as_ref();
@@ -90,6 +93,12 @@ impl TableName {
     /// Whether applications must not use this name.
     pub fn is_reserved(&self) -> bool {
         self.0.starts_with(['@', '_'])
+    }
+
+    /// Whether the library decides how many rows the table has. The tables of a presence have reserved names, but the
+    /// application fills them, and the engine does not read them.
+    pub(super) fn is_system(&self) -> bool {
+        self.is_reserved() && !(self.is_owner() && self.0.contains(Self::PRESENCE_SUFFIX))
     }
 }
 

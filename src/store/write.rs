@@ -194,7 +194,7 @@ impl StoreState {
     /// tables are queued, because the engine reads those.
     fn queue_in_outbox(&mut self, now: Now, rows: impl IntoIterator<Item = Row>) -> bool {
         let is_alone = self.is_alone;
-        let wanted = rows.into_iter().filter(|row| !is_alone || row.table.is_reserved());
+        let wanted = rows.into_iter().filter(|row| !is_alone || row.table.is_system());
         self.is_replicated && self.outbox.push_and_should_wake_engine(now.instant, wanted)
     }
 

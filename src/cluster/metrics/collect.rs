@@ -38,6 +38,7 @@ impl Cluster {
             .with_driver_counters(|counts| all.add_traffic_metrics(&vitals, counts))
             .ok_or_else(|| OperateError::Gone(self.node.context.node_end_reason()))?;
         all.add_table_metrics(self, &vitals);
+        all.add_presence_metrics(self);
         self.storage().iter().for_each(|storage| all.add_storage_metrics(storage));
         all.add_discovery_metrics(self);
         all.add_call_and_load_metrics(self, &vitals.stats);

@@ -11,6 +11,7 @@ mod collect;
 mod data;
 #[cfg(feature = "metrics-facade")]
 mod facade;
+mod presence;
 #[cfg(feature = "metrics")]
 mod text;
 

@@ -12,6 +12,8 @@ mod creation_record;
 mod servers;
 mod weak_map;
 
+use std::any::Any;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -53,6 +55,10 @@ pub(in crate::cluster) struct Node {
     pub(in crate::cluster) commander: CommandSender,
     pub(in crate::cluster) discovery_tasks: DiscoveryTasks,
     pub(in crate::cluster) servers: DistrServerRegistry,
+    /// The open presences, by name. Each is an `OpenPresence`.
+    pub(in crate::cluster) presences: Mutex<BTreeMap<String, Arc<dyn Any + Send + Sync>>>,
+    /// The runtime on which the application started the node.
+    pub(in crate::cluster) runtime: tokio::runtime::Handle,
     pub(in crate::cluster) router: Arc<MessageRouter>,
     pub(in crate::cluster) keys: watch::Sender<KeySet>,
     /// For the doctor: the subnets, if this host had an address in them at the start.
@@ -103,6 +109,8 @@ impl Node {
             commander: driver.command_sender(),
             discovery_tasks: driver.discovery_tasks(),
             servers: DistrServerRegistry::new(),
+            presences: Mutex::default(),
+            runtime: tokio::runtime::Handle::current(),
             router,
             keys,
             nets: OnceLock::new(),

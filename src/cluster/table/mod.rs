@@ -47,13 +47,15 @@ pub(super) use context::TableContext;
 pub use error::{TableError, WaitError, WriteError};
 pub use lagged::Lagged;
 pub(super) use open_tables::split_table_name_and_crdt_suffix;
+pub(super) use queue::{LossyReceiver, LossySender, lossy_channel};
 pub use rows::Rows;
+pub(super) use skipped_rows::SkippedRowCounters;
 pub use snapshot::TableSnapshot;
 pub use sorted::{Index, Ordered};
+pub(super) use watch::WatchSink;
 pub use watch::{Change, Watch};
 
 use self::open_tables::OpenTable;
-use self::skipped_rows::SkippedRowCounters;
 use crate::typed::{RowError, TableValue, check_key_round_trip, is_always_decodable};
 
 /// A table with a full copy on every node of the cluster.

@@ -35,17 +35,20 @@ struct LossyQueueState<T> {
 type NodeGoneFuture = Pin<Box<dyn Future<Output = Option<bool>> + Send + Sync>>;
 
 /// The end that the store holds.
-pub(super) struct LossySender<T>(Arc<LossyQueue<T>>);
+pub(in crate::cluster) struct LossySender<T>(Arc<LossyQueue<T>>);
 
 /// The end that the reader holds.
-pub(super) struct LossyReceiver<T> {
+pub(in crate::cluster) struct LossyReceiver<T> {
     queue: Arc<LossyQueue<T>>,
     /// `None` after it completed.
     gone: Option<NodeGoneFuture>,
 }
 
 /// A queue that holds up to `capacity` unread items. It also ends when `gone` turns true.
-pub(super) fn lossy_channel<T>(capacity: usize, gone: WatchReceiver<bool>) -> (LossySender<T>, LossyReceiver<T>) {
+pub(in crate::cluster) fn lossy_channel<T>(
+    capacity: usize,
+    gone: WatchReceiver<bool>,
+) -> (LossySender<T>, LossyReceiver<T>) {
     let state = LossyQueueState { items: VecDeque::new(), capacity, missed: 0, open: true, reader: None };
     let queue = Arc::new(LossyQueue { state: Mutex::new(state) });
     let gone: NodeGoneFuture = Box::pin(async move { gone.wait_for(|gone| *gone).await });
@@ -80,7 +83,7 @@ impl<T> LossyQueueState<T> {
 
 impl<T> LossySender<T> {
     /// Adds an item; returns whether there is still a reader.
-    pub(super) fn push(&self, item: T) -> bool {
+    pub(in crate::cluster) fn push(&self, item: T) -> bool {
         let (oldest, reader) = {
             let mut state = self.0.lock();
             if !state.open {
@@ -105,7 +108,7 @@ impl<T> LossySender<T> {
 impl<T> LossyReceiver<T> {
     /// The next item, or how many were dropped before it; `None` after the last item, when no more can arrive. Wakes
     /// the task that polled last.
-    pub(super) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<T, Lagged>>> {
+    pub(in crate::cluster) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<T, Lagged>>> {
         let former = {
             let mut state = self.queue.lock();
             if let Some(next) = state.pop_next() {

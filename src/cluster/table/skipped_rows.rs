@@ -8,19 +8,19 @@ use crate::typed::RowError;
 
 /// Counters that all handles and watches of a table share.
 #[derive(Clone, Debug)]
-pub(super) struct SkippedRowCounters {
+pub(in crate::cluster) struct SkippedRowCounters {
     table: Arc<str>,
     rows: Arc<AtomicU64>,
     panics: Arc<AtomicU64>,
 }
 
 impl SkippedRowCounters {
-    pub(super) fn new(table: &str) -> Self {
+    pub(in crate::cluster) fn new(table: &str) -> Self {
         Self { table: table.into(), rows: Arc::default(), panics: Arc::default() }
     }
 
     /// Returns the decoded item. Counts a failure and returns `None` for it.
-    pub(super) fn ok_or_count_decode_error<T>(&self, decoded: Result<T, RowError>) -> Option<T> {
+    pub(in crate::cluster) fn ok_or_count_decode_error<T>(&self, decoded: Result<T, RowError>) -> Option<T> {
         match decoded {
             Ok(item) => Some(item),
             Err(error) => {
@@ -55,7 +55,7 @@ impl SkippedRowCounters {
         self.panics.load(Ordering::Relaxed)
     }
 
-    pub(super) fn undecodable_row_count(&self) -> u64 {
+    pub(in crate::cluster) fn undecodable_row_count(&self) -> u64 {
         self.rows.load(Ordering::Relaxed)
     }
 }

@@ -124,8 +124,16 @@ impl<K: DeserializeOwned, V> Watch<K, V> {
         )
     }
 
+    /// A watch of plain rows in the compact encoding, and its sink.
+    pub(in crate::cluster) fn of_rows(gone: WatchReceiver<bool>, skipped: SkippedRowCounters) -> (Self, WatchSink)
+    where
+        V: serde::Serialize + DeserializeOwned + 'static,
+    {
+        Self::new(gone, skipped, None, decode_table_change::<K, crate::typed::Lww<V>>)
+    }
+
     /// Sets the function that removes the sink when the watch is dropped.
-    pub(super) fn with_unsubscribe(mut self, unhook: impl Fn() + Send + Sync + 'static) -> Self {
+    pub(in crate::cluster) fn with_unsubscribe(mut self, unhook: impl Fn() + Send + Sync + 'static) -> Self {
         self.unsubscribe = Some(Box::new(unhook));
         self
     }
@@ -235,7 +243,7 @@ impl<K, V> Drop for Watch<K, V> {
 }
 
 /// The end of a watch that the store holds.
-pub(super) struct WatchSink {
+pub(in crate::cluster) struct WatchSink {
     sender: LossySender<UndecodedTableChange>,
     key_filter: Option<KeyFilter>,
     pub(super) detail: WatchDetail,

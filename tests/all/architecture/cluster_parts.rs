@@ -17,6 +17,7 @@ const ORDER: &[&str] = &[
     "load",
     "node",
     "handle",
+    "presence",
     "role",
     "server",
     "start",

@@ -1,0 +1,48 @@
+//! Why a presence cannot be opened.
+
+use super::row::MAX_PRESENCE_NAME_BYTES;
+
+/// Maximum number of presences that the application opens on a node. Each has a task, and stays until the node ends.
+pub(super) const MAX_PRESENCES: usize = 64;
+
+/// Why a presence cannot be opened.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum PresenceError {
+    /// The name is empty, too long or reserved.
+    #[error(
+        "{name:?} cannot name a presence; use 1 to {MAX_PRESENCE_NAME_BYTES} bytes without '|', and do not begin with \
+         '_' or '@'"
+    )]
+    #[non_exhaustive]
+    Name {
+        /// The name.
+        name: String,
+    },
+    /// This node has opened 64 presences, the maximum.
+    #[error("a node opens at most {MAX_PRESENCES} presences; use one presence with more groups")]
+    TooMany,
+    /// The presence was opened by code that runs within a write to a table, such as a closure of `update`.
+    #[error("the presence {name:?} was opened during a write, for example in a closure of `update`; open it first")]
+    #[non_exhaustive]
+    Nested {
+        /// The name.
+        name: String,
+    },
+    /// The presence is open on this node with other types or settings.
+    #[error(
+        "the presence {name:?} is in use here with another {what}: {first}, not {second}; use one setting everywhere, \
+         or another name"
+    )]
+    #[non_exhaustive]
+    Differs {
+        /// The name.
+        name: String,
+        /// What differs: `schema`, `linger` or `quota`.
+        what: &'static str,
+        /// The value when the presence was first opened.
+        first: String,
+        /// The value in this call.
+        second: String,
+    },
+}
