@@ -29,6 +29,7 @@ mod no_agreement;
 mod parking;
 #[path = "../support/ports.rs"]
 mod ports;
+mod presence;
 mod process_harness;
 mod processes;
 mod pushes;

@@ -21,6 +21,7 @@ mod engines;
 mod folds;
 mod hostile_links;
 mod overload;
+mod presence;
 mod role_cost;
 mod scenarios;
 mod schedule;

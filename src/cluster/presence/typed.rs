@@ -106,7 +106,7 @@ impl<G, V: Serialize + DeserializeOwned + 'static> Presence<G, V> {
         G: BorrowKey<Q>,
         Q: Serialize + ?Sized,
     {
-        let (watch, sink) = Watch::of_rows(self.shared.context.node_gone_signal(), self.shared.skipped.clone());
+        let (watch, sink) = Watch::of_rows(self.shared.context.membership_end_signal(), self.shared.skipped.clone());
         let Ok(group) = encode_group(group) else { return (Vec::new(), watch) };
         self.shared.catch_up();
         let index = Arc::clone(&self.shared.index);
