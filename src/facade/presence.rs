@@ -52,8 +52,8 @@
 //! any number of groups. A change costs only the watchers of its group.
 //!
 //! A removed entry leaves a tombstone, which is kept while a member is Down. At 250,000 tombstones that member is
-//! evicted: with 1,000 removals a second, after four minutes. It can still return. An eviction visits all entries, and
-//! writes wait meanwhile.
+//! evicted: with 1,000 removals a second, after four minutes. It can still return. When a member leaves or is evicted,
+//! writes wait for about as long as it takes to insert one row for each of its entries, and to visit all other entries.
 //!
 //! Nodes that use other types for a name report [`Event::SchemaDiffers`](crate::Event::SchemaDiffers) for the table
 //! `@NAME`, and leave out the entries that they cannot decode. Nodes of a release without presence hold and pass on the

@@ -20,6 +20,8 @@ mod visibility;
 pub use config::PresenceConfig;
 pub use error::PresenceError;
 pub(super) use index::{GroupOwner, OwnerChange};
-pub(super) use open::{OpenPresence, PresenceEntryGuard, PresenceSummary};
+#[cfg(feature = "metrics-data")]
+pub(super) use open::PresenceSummary;
+pub(super) use open::{OpenPresence, PresenceEntryGuard};
 pub use row::PresenceId;
 pub use typed::{Presence, Tracked};

@@ -51,6 +51,7 @@ impl Cluster {
     }
 
     /// The presences that the application has opened on this node, ordered by name.
+    #[cfg_attr(not(feature = "metrics-data"), allow(dead_code, reason = "for the metrics and the inspector"))]
     pub(in crate::cluster) fn presence_summaries(&self) -> Vec<PresenceSummary> {
         let all: Vec<_> = lock_ignoring_poison(&self.node.presences).values().cloned().collect();
         let all = all.iter().filter_map(|presence| presence.downcast_ref::<OpenPresence>());
