@@ -76,7 +76,7 @@ fn watches_that_begin_during_changes_have_no_gap() {
         for user in 0..60 {
             entries.push(online(&larry).track("lobby", &user).unwrap());
             if user % 3 == 2 {
-                entries.remove(0);
+                drop(entries.remove(0));
                 entries[0].update(&(1_000 + user)).unwrap();
             }
             watches.push(WatchedLobby::new(&gary));
