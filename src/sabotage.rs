@@ -159,6 +159,14 @@ rules! {
     ///
     /// Breaks rule 25 of `docs/replicated-map.md`.
     DiskRemovalsLost = "disk-removals-lost", "store/restore.rs";
+    /// A disk judges no row of a sponsor that knows all of its writes.
+    ///
+    /// Breaks rule 25 of `docs/replicated-map.md`.
+    KnownDiskIgnored = "known-disk-ignored", "store/restore.rs";
+    /// An author is recorded as forgotten although a disk has brought rows of it.
+    ///
+    /// Breaks rule 26 of `docs/replicated-map.md`.
+    ForgottenWithRows = "forgotten-with-rows", "store/durable_rows.rs";
     /// A removed row of a durable table comes back from an island.
     ///
     /// Breaks rule 25 of `docs/replicated-map.md`.

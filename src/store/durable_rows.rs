@@ -1,5 +1,7 @@
 //! Applies what a store knows of [durability](super::durable) to rows, and writes the system tables that hold it.
 
+use std::collections::BTreeSet;
+
 use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -10,6 +12,7 @@ use super::row::{Row, TableName};
 use super::{Store, StoreWriteError};
 use crate::crdt::{CausalContext, RowKey};
 use crate::id::ReplicaId;
+use crate::sabotage::{Rule, is_broken};
 use crate::time::{Now, Stamp};
 
 impl StoreState {
@@ -76,7 +79,13 @@ impl Store {
     }
 
     /// Notes that a context comes from a disk with these tables and this highest stamp.
-    pub(super) fn record_restored_context(&self, core: &mut StoreState, now: Now, stamp: Stamp, tables: &[RowKey]) {
+    pub(super) fn record_restored_context(
+        &self,
+        core: &mut StoreState,
+        now: Now,
+        stamp: Stamp,
+        tables: &BTreeSet<RowKey>,
+    ) {
         let restored = RestoredContext { stamp, tables: tables.iter().map(|name| xxh3_64(name)).collect() };
         let (table, key) = (self.table(&TableName::system(RESTORED_CONTEXTS)), core.replica.0.to_be_bytes());
         core.put_for_grace(now, HashedTableKey::new(&table, &key), &restored);
@@ -88,7 +97,7 @@ impl Store {
         for author in core.authors_being_forgotten.clone() {
             // A disk may have brought rows of the author since it was marked. A member that gets this record before
             // such a row would take the row for removed.
-            let has_no_rows = !core.entries_per_author.contains_key(&author);
+            let has_no_rows = !core.entries_per_author.contains_key(&author) || is_broken(Rule::ForgottenWithRows);
             if let Some(writes) = core.unrecorded_writes(author).filter(|_| has_no_rows) {
                 let key = [author.0, writes.replica_hash(author)].map(u64::to_be_bytes).concat();
                 let table = self.table(&TableName::system(FORGOTTEN_AUTHORS));

@@ -9,12 +9,14 @@
 //! disk also covers tables in memory, whose rows are lost here. It joins the store's context only when no member can
 //! hold such a row. Until then it only judges the durable rows that arrive.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::Store;
 use super::changes::Origin;
 use super::core::{HashedTableKey, StoreState};
 use super::disk_log::Checkpoint;
+use super::durable::application_table;
 use super::merge::MergeOutcome;
 use super::row::{Row, TableName};
 use super::shard::Shard;
@@ -36,6 +38,8 @@ pub struct Restore {
     /// The rows that say how the others are judged.
     first_rows: Vec<Row>,
     rows: Vec<Row>,
+    /// The names of the durable tables on the disk.
+    tables: BTreeSet<RowKey>,
     /// The rows of the sponsor that are not compared yet; `None` before the first step.
     pulled: Option<Vec<(TableName, Arc<Shard>)>>,
     /// The dots of the rows that both sides hold.
@@ -48,8 +52,19 @@ impl Restore {
     /// Adds rows of the disk.
     pub fn add_rows(&mut self, rows: Vec<Row>) {
         for row in rows {
+            self.tables.extend(row.declared_durable_table().map(RowKey::from));
             if row.is_about_durability() { &mut self.first_rows } else { &mut self.rows }.push(row);
         }
+    }
+
+    /// Whether the disk has stored this row or its removal.
+    ///
+    /// A sponsor may know all writes of the disk and still hold a row that the disk has removed: an island learns the
+    /// context of another before a bucket repair removes such rows.
+    fn has_stored(&self, row: &Row) -> bool {
+        self.checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.context.contains(row.entry.dot))
+            && application_table(&row.table, &row.key).is_none_or(|name| self.tables.contains(name))
+            && !is_broken(Rule::KnownDiskIgnored)
     }
 }
 
@@ -77,7 +92,7 @@ impl Store {
                 return true;
             };
             budget = budget.saturating_sub(shard.len());
-            self.compare_pulled_rows(&mut core, now, (&table, &shard), &disk.shared);
+            self.compare_pulled_rows(&mut core, now, (&table, &shard), disk);
         }
         false
     }
@@ -132,8 +147,7 @@ impl Store {
         };
         if !checkpoint.context.replicas().all(is_known) {
             disk.news = checkpoint.context.clone();
-            let names = disk.first_rows.iter().filter_map(Row::declared_durable_table);
-            self.record_restored_context(core, now, checkpoint.stamp, &names.map(RowKey::from).collect::<Vec<_>>());
+            self.record_restored_context(core, now, checkpoint.stamp, &disk.tables);
         }
         self.merge_disk_rows(core, now, std::mem::take(&mut disk.first_rows), &mut disk.shared);
     }
@@ -175,11 +189,11 @@ impl Store {
         core: &mut StoreState,
         now: Now,
         (name, shard): (&TableName, &Shard),
-        shared: &[Dot],
+        disk: &Restore,
     ) {
         let table = self.table(name);
         let is_pulled_only = |record: &&Record| {
-            core.durability.is_durable(name, record.key()) && shared.binary_search(&record.meta().dot).is_err()
+            core.durability.is_durable(name, record.key()) && disk.shared.binary_search(&record.meta().dot).is_err()
         };
         let mut records: Vec<_> = shard.iter().filter(is_pulled_only).collect();
         records.sort_unstable_by_key(|record| record.meta().dot);
@@ -188,7 +202,8 @@ impl Store {
             if slot.meta() != Some(record.meta()) {
                 continue;
             }
-            let is_removed = core.durability.remembers(row.entry.dot) && core.was_collected(&row);
+            let is_known = disk.has_stored(&row) || core.durability.remembers(row.entry.dot);
+            let is_removed = is_known && core.was_collected(&row);
             if is_removed && !is_broken(Rule::DiskRemovalsLost) {
                 core.remove_again(now, slot, &row);
             } else {

@@ -64,8 +64,16 @@ fn a_removed_row_stays_away_however_the_disks_meet() {
         durable::old_disk_founds,
         durable::author_is_forgotten,
         durable::disks_meet_as_islands,
+        durable::all_stop_while_islands_merge,
     ] {
         assert_eq!(scenario(1), Ok(()));
+    }
+}
+
+#[test]
+fn rows_of_an_author_that_is_being_forgotten_are_not_taken_for_removed() {
+    for seed in 0..8 {
+        assert_eq!(durable::disk_brings_a_row_of_a_marked_author(seed), Ok(()));
     }
 }
 

@@ -1,5 +1,8 @@
 //! Disks that meet after a row was removed and its tombstone collected. Each scenario panics if a row is wrong.
 
+use std::sync::Arc;
+
+use unisono::internal::store::Store;
 use unisono::testkit::{NodeOptions, TestCluster};
 use unisono::{Builder, Cluster, Lww, Table, TableConfig};
 
@@ -29,9 +32,13 @@ pub(crate) async fn flush_and_unplug(cluster: &TestCluster, names: &[&str]) {
     names.iter().for_each(|name| cluster.unplug(name));
 }
 
-fn tombstones(cluster: &TestCluster, name: &str) -> u64 {
+fn store_of(cluster: &TestCluster, name: &str) -> Arc<Store> {
     let index = cluster.index(name);
-    cluster.with_simulation(|simulation| simulation.store(index).stats().tombstones)
+    cluster.with_simulation(|simulation| simulation.store(index).clone())
+}
+
+fn tombstones(cluster: &TestCluster, name: &str) -> u64 {
+    store_of(cluster, name).stats().tombstones
 }
 
 /// Leaves two nodes off. Both disks have the row 1. `old` has the row 0, of which `new` has not even a tombstone.
@@ -116,6 +123,51 @@ pub(crate) fn disks_meet_as_islands(seed: u64) -> Result<(), String> {
         split.heal();
         cluster.assert_converged().await;
         nodes.iter().for_each(assert_row_is_removed);
+    })
+}
+
+/// As [`disks_meet_as_islands`]. All stop when `old` has the context of `new`, and has not removed the row yet.
+pub(crate) fn all_stop_while_islands_merge(seed: u64) -> Result<(), String> {
+    checked(seed, |cluster| async move {
+        remove_a_row_that_an_old_disk_has(&cluster).await;
+        let split = cluster.partition(&[&["old"], &["new"]]);
+        let (old, new) = (start(&cluster, "old").await, start(&cluster, "new").await);
+        new.wait_durable(LONG).await.unwrap();
+        let (disk, context) = (cluster.disk("new").copy(), store_of(&cluster, "new").context());
+        split.heal();
+        while !store_of(&cluster, "old").context().includes(&context) {
+            cluster.advance(SECOND / 10_000).await;
+        }
+        cluster.unplug("new");
+        settings(&old).insert(&1, &1).unwrap();
+        flush_and_unplug(&cluster, &["old"]).await;
+        cluster.disk("new").put_back(&disk);
+        start(&cluster, "old").await;
+        assert_row_is_removed(&start(&cluster, "new").await);
+    })
+}
+
+/// The cluster has begun to forget an author, when a disk joins with a row of it that no member has seen.
+pub(crate) fn disk_brings_a_row_of_a_marked_author(seed: u64) -> Result<(), String> {
+    checked(seed, |cluster| async move {
+        cluster.set_engine_options("first", NodeOptions::named("first").departed_authors(0));
+        settings(&start(&cluster, "first").await).insert(&1, &1).unwrap();
+        let author = start(&cluster, "author").await;
+        cluster.assert_converged().await;
+        flush_and_unplug(&cluster, &["first"]).await;
+        settings(&author).insert(&0, &0).unwrap();
+        flush_and_unplug(&cluster, &["author"]).await;
+        let first = start(&cluster, "first").await;
+        // The row is older than a tombstone that was collected.
+        settings(&first).remove(&1).unwrap();
+        cluster.advance(20 * SECOND).await;
+        start(&cluster, "author").await;
+        // The housekeeping of `author` comes before the repair that brings the row to `first`.
+        let split = cluster.partition(&[&["first"], &["author"]]);
+        cluster.advance(2 * SECOND).await;
+        split.heal();
+        cluster.assert_converged().await;
+        assert_eq!(settings(&first).get(&0), Some(0), "the row is lost");
     })
 }
 

@@ -152,7 +152,7 @@ fn rows_are_compacted_after_their_last_author_has_left() {
     });
 }
 
-/// Gary holds both rows, and his own is the newer one. Mary removes it without having seen the older row of larry.
+/// `gary` holds both rows, and its own is newer. `mary` removes it without having seen the older row of `larry`.
 #[test]
 fn an_older_row_survives_a_removal_that_saw_only_the_newer_one() {
     TestCluster::run_seeds(0..5, |cluster| async move {

@@ -60,14 +60,6 @@ fn nothing_acknowledged_is_lost_and_nothing_removed_comes_back() {
     assert!(seeds < 100 || (collected > seeds / 2 && forgotten > seeds / 4), "the trials are too tame");
 }
 
-/// In these, a disk brings rows of an author that the cluster has begun to forget.
-#[test]
-fn rows_of_an_author_that_is_being_forgotten_are_not_taken_for_removed() {
-    for seed in [41_000_695, 41_000_890, 41_001_185] {
-        run_trial(seed);
-    }
-}
-
 #[test]
 fn a_seed_repeats_its_trial() {
     for seed in 0..4 {
