@@ -44,6 +44,8 @@ pub struct Restore {
     pulled: Option<Vec<(TableName, Arc<Shard>)>>,
     /// The dots of the rows that both sides hold.
     shared: Vec<Dot>,
+    /// The dots of the other merged rows. They join the context in order: the order of the keys would fragment it.
+    merged: Vec<Dot>,
     /// The context of the disk, if it has writes that the store did not know.
     news: CausalContext,
 }
@@ -78,12 +80,16 @@ impl Store {
         }
         let rows = disk.rows.split_off(disk.rows.len().saturating_sub(RESTORE_BATCH_ROWS));
         let mut budget = RESTORE_BATCH_ROWS - rows.len();
-        self.merge_disk_rows(&mut core, now, rows, &mut disk.shared);
+        self.merge_disk_rows(&mut core, now, rows, disk);
         self.update_earliest_expiry(&core);
         if !disk.rows.is_empty() {
             return false;
         }
         disk.shared.sort_unstable();
+        disk.merged.sort_unstable();
+        for dot in std::mem::take(&mut disk.merged) {
+            core.add_dot(dot);
+        }
         core.gc_floor = core.gc_floor.max(disk.checkpoint.as_ref().map(|it| it.floor).unwrap_or_default());
         core.durability.past_context.join(&std::mem::take(&mut disk.news));
         while budget > 0 {
@@ -149,10 +155,10 @@ impl Store {
             disk.news = checkpoint.context.clone();
             self.record_restored_context(core, now, checkpoint.stamp, &disk.tables);
         }
-        self.merge_disk_rows(core, now, std::mem::take(&mut disk.first_rows), &mut disk.shared);
+        self.merge_disk_rows(core, now, std::mem::take(&mut disk.first_rows), disk);
     }
 
-    fn merge_disk_rows(&self, core: &mut StoreState, now: Now, rows: Vec<Row>, shared: &mut Vec<Dot>) {
+    fn merge_disk_rows(&self, core: &mut StoreState, now: Now, rows: Vec<Row>, disk: &mut Restore) {
         // The disk has these rows, so only those that do not stay as they are go into the log.
         let log = core.disk_log.take();
         let mut outdated = Vec::new();
@@ -162,12 +168,12 @@ impl Store {
                 let slot = HashedTableKey::new(&table, &row.key);
                 let is_known = core.context.contains(row.entry.dot) || core.durability.remembers(row.entry.dot);
                 if is_known && slot.meta() == Some(row.entry.meta()) {
-                    shared.push(row.entry.dot);
+                    disk.shared.push(row.entry.dot);
                     continue;
                 }
                 let is_removed = is_known && core.was_collected(row) && !is_broken(Rule::DiskRowsReturn);
                 if !is_removed {
-                    core.add_dot(row.entry.dot);
+                    disk.merged.push(row.entry.dot);
                     core.merge_by_rank(now, slot, row, &mut MergeOutcome::default());
                 }
                 if slot.meta() != Some(row.entry.meta()) {
