@@ -8,6 +8,7 @@
 //! cargo run --release --bin memory -- 10000    # at 10,000 keys
 //! cargo run --release --bin floods             # heap and suspicions under floods of datagrams and streams
 //! cargo run --release --bin durable            # durable tables: puts, commits, rows a second, the start
+//! cargo run --release --bin patterns           # presence, topics and entities on three processes
 //! cargo run --release --bin ratios             # how the cost of each operation grows with ten times the size
 //! ```
 //!

@@ -4,10 +4,12 @@ use std::ops::Deref;
 use std::time::Duration;
 
 use tokio::task::JoinSet;
+use unisono::entity::{EntityContext, EntitySpec};
 use unisono::role::{Message, RoleResult};
 use unisono::server::{ServerConfig, ServerContext, ServerResult};
 use unisono::table::TableValue;
 use unisono::testkit::TestCluster;
+use unisono::timer::Every;
 use unisono::{Builder, Cluster, DistrServer, Lww, RoleContext, RoleSpec, Table};
 
 pub const SECOND: Duration = Duration::from_secs(1);
@@ -82,7 +84,20 @@ async fn start_ready(cluster: &TestCluster, name: &str, setup: fn(Builder) -> Bu
 }
 
 fn with_kinds(builder: Builder) -> Builder {
-    builder.role_kind("echo", echo).reachable_server_kind("server", |_| Echo("cars".to_owned()))
+    builder
+        .role_kind("echo", echo)
+        .role_kind("timer", timer)
+        .reachable_server_kind("server", |_| Echo("cars".to_owned()))
+}
+
+pub fn with_entities(builder: Builder) -> Builder {
+    builder.entity_kind(EntitySpec::new("echo").shards(4), |context: EntityContext<u32>| async move {
+        let mut mailbox = context.mailbox::<Echo>();
+        while let Some(Message::Call(number, responder)) = mailbox.next().await {
+            responder.reply(number);
+        }
+        Ok(())
+    })
 }
 
 /// A name of the same length for each number.
@@ -128,6 +143,14 @@ async fn echo(context: RoleContext) -> RoleResult {
         if let Message::Call(number, responder) = message {
             responder.reply(number);
         }
+    }
+    Ok(())
+}
+
+async fn timer(context: RoleContext) -> RoleResult {
+    let mut ticks = context.ticks("each second", Every::new(SECOND))?;
+    while let Some(tick) = ticks.next().await {
+        tick.done()?;
     }
     Ok(())
 }

@@ -27,6 +27,7 @@ mod lab;
 mod messages;
 mod meter;
 mod node;
+mod patterns;
 mod roles;
 mod rows;
 mod servers;
@@ -67,6 +68,7 @@ fn main() -> ExitCode {
     suite.subject("servers", servers::cases);
     suite.subject("node", node::cases);
     suite.subject("roles", roles::cases);
+    suite.subject("patterns", patterns::cases);
     suite.subject("history", history::cases);
     suite.finish()
 }
