@@ -24,6 +24,9 @@ function multiply(state) {
     roles: many(1000, (at) => ({ ...role, name: long('role', at), kind: long('kind', 0), ...hosts(at) })),
     moves: many(200, (at) => ({ at_ms: state.at_ms, ...move(at) })),
     tables: many(100, (at) => ({ ...table, name: long('table', at), rows: at * 12345, bytes: at * 1234567 })),
+    presences: many(64, (at) => ({
+      name: long('presence', at), visible: 1e5, hidden: at, tracked: 3e4, groups: 900, watchers: 5, bytes: 1e7, quota: 1e8,
+    })),
     load: many(100, (at) => ({ ...load, node: node(at) })),
     discovery: [{ ...state.discovery[0], found: [address], failures: 3, error: long('error', 0) }],
   };

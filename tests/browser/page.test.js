@@ -55,6 +55,10 @@ const VIEWS = {
     await page.getByRole('link', { name: 'orders' }).click();
     await see(page, 'tr', /gary\/1.*coffee/);
   },
+  async application(page) {
+    await visit(page, 'Application');
+    await see(page, '.empty', 'This node uses none');
+  },
   async load(page) {
     await visit(page, 'Load');
     await see(page, '.legend', /cpu.*queue.*roles/);
@@ -258,7 +262,7 @@ test('100 members and 1,000 roles with long names fit, under a nested path', asy
   const isFull = (state) => state.tables.length && state.discovery.length && state.roles[0]?.running.length;
   const { link, send } = await startLarge(t, larry, await until(larry, isFull));
   await withPage(browser, link, async (page) => {
-    for (const view of ['Overview', 'Members', 'Tables', 'Load', 'Discovery', 'Doctor', 'Roles']) {
+    for (const view of ['Overview', 'Members', 'Tables', 'Application', 'Load', 'Discovery', 'Doctor', 'Roles']) {
       await visit(page, view);
       if (view === 'Doctor') {
         await press(page, 'Run the checks');

@@ -129,7 +129,7 @@ impl Node {
             status.members.len() == 3 && own.abs_diff(status.roles.len() / 3) <= 1
         };
         self.cluster.wait_until(is_balanced, TIMEOUT).await?;
-        Ok(self.cluster.wait_converged(TIMEOUT).await.map(drop)?)
+        Ok(self.cluster.wait_converged(TIMEOUT).await?)
     }
 
     /// `channel` is `table`, `presence`, `topic`, or the port of Valkey.

@@ -3,14 +3,16 @@
 //! A view is `{ title, draw(state), open?() }`. `open` runs once when the view is shown, to ask for more data.
 
 import { h, patch } from './dom.js';
-import { discovery, doctor, events, members, recorder, tables } from './lists.js';
+import { application, discovery, doctor, events, members, recorder, tables } from './lists.js';
 import { load } from './load.js';
 import { overview } from './overview.js';
 import { badge, button, card, clock, count, empty, to } from './parts.js';
 import { roles } from './roles.js';
 import { connect, disconnect, set, store, useToken } from './store.js';
 
-const VIEWS = new Map(Object.entries({ overview, members, roles, tables, load, discovery, events, doctor, recorder }));
+const VIEWS = new Map(Object.entries({
+  overview, members, roles, tables, application, load, discovery, events, doctor, recorder,
+}));
 
 const focusTitle = () => document.querySelector('h1').focus({ preventScroll: true });
 

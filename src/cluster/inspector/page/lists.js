@@ -1,4 +1,4 @@
-//! The views that are lists: members, tables, discovery, events, the doctor and the recorder.
+//! The views that are lists: members, tables, the application, discovery, events, the doctor and the recorder.
 
 import { h } from './dom.js';
 import {
@@ -69,6 +69,47 @@ export const tables = {
       }),
       disk(state),
       !state.shows_rows && h('p.muted', 'To see rows, start the inspector with ', h('code', 'show_rows'), '.'));
+  },
+};
+
+export const application = {
+  title: 'Application',
+  draw({ presences, topics, entities, timers }) {
+    const list = (title, items, note, columns) =>
+      items.length > 0 && card(title, null, h('p.muted', note),
+        table(title.toLowerCase(), items, (it) => JSON.stringify([it.name, it.role, it.node]), columns));
+    const cards = [
+      list('Presences', presences, 'Those that this node has opened. Entries are hidden while their node is down.', {
+        Presence: (it) => it.name,
+        Entries: (it) => [number(it.visible), it.hidden > 0 && [' ', badge(`${number(it.hidden)} hidden`, 'warn')]],
+        'Tracked here': (it) => number(it.tracked),
+        Groups: (it) => number(it.groups),
+        Watchers: (it) => number(it.watchers),
+        Size: (it) => `${bytes(it.bytes)} of ${bytes(it.quota)}`,
+      }),
+      list('Topics', topics, 'Up to 200 on which this node publishes or has subscribers.', {
+        Topic: (it) => it.name,
+        'Subscribers here': (it) => number(it.subscribers),
+        Unread: (it) => number(it.unread),
+        'Nodes sent to': (it) => number(it.peers),
+        Unsent: (it) => bytes(it.backlog_bytes),
+      }),
+      list('Entity types', entities, 'Entities, starts and failures are those of this node.', {
+        Type: (it) => it.name,
+        Shards: ({ shards, shards_running: running }) =>
+          badge(`${number(running)} of ${number(shards)}`, running < shards ? 'warn' : 'good'),
+        'Shards here': (it) => number(it.shards_here),
+        Entities: (it) => [number(it.active), it.starting > 0 && h('p.muted', `${number(it.starting)} starting`)],
+        Starts: (it) => number(it.starts),
+        Failures: (it) => number(it.failures),
+      }),
+      list('Timers', timers, 'Up to 200 that the cluster remembers.', {
+        Timer: (it) => [it.name, it.node && h('p.muted', `on ${it.node}`)],
+        Role: ({ role }) => h('a', { href: to('roles', { role }) }, role),
+        'Last slot done': (it) => (it.last_slot_at_ms == null ? null : clock(it.last_slot_at_ms)),
+      }),
+    ].filter(Boolean);
+    return cards.length ? cards : card('Presences, topics, entities and timers', null, empty('This node uses none.'));
   },
 };
 
