@@ -35,7 +35,6 @@ mod process;
 mod scheduler;
 
 use std::error::Error;
-use std::process::Command;
 use std::sync::LazyLock;
 use std::time::Duration;
 
@@ -112,9 +111,9 @@ impl Runner {
         log(&format!("{} {}", node.name, ["is paused", "is killed", "leaves"][fault]));
         match fault {
             0 => {
-                node.signal("-STOP")?;
+                node.process.signal("-STOP")?;
                 let next = self.wait_for_scheduler().await;
-                node.signal("-CONT")?;
+                node.process.signal("-CONT")?;
                 log(&format!("{} resumes, and there are two schedulers", node.name));
                 self.nodes.push(node);
                 return next.map(drop);
@@ -170,11 +169,5 @@ impl NodeProcess {
     fn leave(mut self) -> Result<(), Box<dyn Error>> {
         let status = self.process.child.wait()?;
         if status.success() { Ok(()) } else { Err(format!("{} has not left cleanly: {status}", self.name).into()) }
-    }
-
-    /// Sends a signal, as in `kill -STOP`.
-    fn signal(&self, signal: &str) -> Result<(), Box<dyn Error>> {
-        let sent = Command::new("sh").args(["-c", &format!("kill {signal} {}", self.process.child.id())]).status()?;
-        if sent.success() { Ok(()) } else { Err(format!("kill {signal}: {sent}").into()) }
     }
 }

@@ -35,6 +35,10 @@
 
 mod attendant;
 mod command;
+#[cfg(feature = "inspector")]
+#[path = "../support/cross_site.rs"]
+mod cross_site;
+#[path = "../support/data_dirs.rs"]
 mod data_dirs;
 mod doctor;
 mod event_log;
@@ -52,6 +56,8 @@ mod options;
 mod output_compat;
 mod rush;
 mod script;
+#[path = "../support/shutdown.rs"]
+mod shutdown;
 mod traffic;
 mod upgrade;
 #[cfg(feature = "inspector")]

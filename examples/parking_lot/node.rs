@@ -15,6 +15,7 @@ use crate::lot::{ATTENDANT, Car, Lot, Refusal, Rules, gate_role_name};
 use crate::options::Options;
 use crate::output_compat;
 use crate::rush::{RushResult, send_rush};
+use crate::shutdown::shutdown_signal;
 
 /// How long a drained process waits for SIGTERM. The caller still needs its answer, and a preStop hook must end before
 /// the process does, or it is killed with the container.
@@ -48,20 +49,6 @@ pub(crate) async fn start(name: &str, options: &Options) -> Result<Lot, Box<dyn 
     let cluster = builder.start().await?;
     let lot = Lot::open(cluster, rules)?;
     Ok(here.get_or_init(|| lot).clone())
-}
-
-/// Waits for Ctrl-C, or for SIGTERM, which orchestrators send to end a process.
-pub(crate) async fn shutdown_signal() -> std::io::Result<()> {
-    #[cfg(unix)]
-    {
-        let mut terminate = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
-        tokio::select! {
-            result = tokio::signal::ctrl_c() => result,
-            _ = terminate.recv() => Ok(()),
-        }
-    }
-    #[cfg(not(unix))]
-    tokio::signal::ctrl_c().await
 }
 
 /// Runs a node until the command `leave`, the end of its input, Ctrl-C or SIGTERM. In each case its gates finish their

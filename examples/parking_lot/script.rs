@@ -93,7 +93,8 @@ impl ScriptRun {
         let shared = shared_options(options, run)?;
         let (stage, began) = (ProcessHarness::new(), Instant::now());
         let (gates, spaces, other) = (options.gates, options.spaces, options.other_version.clone());
-        Ok(Self { stage, began, gates, spaces, shared, other, larry_ran: false, data_dirs: DataDirs::create()? })
+        let data_dirs = cfg!(feature = "storage").then(|| DataDirs::create("parking")).transpose()?;
+        Ok(Self { stage, began, gates, spaces, shared, other, larry_ran: false, data_dirs })
     }
 
     async fn run(mut self) -> Result<Measurements, Failure> {

@@ -4,7 +4,7 @@
 
 #![allow(dead_code, reason = "no example uses all of it")]
 
-use std::io::{BufRead, BufReader, ErrorKind, Lines, Result, Write};
+use std::io::{BufRead, BufReader, Error, ErrorKind, Lines, Result, Write};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
 /// A child process. It is killed when this is dropped.
@@ -28,6 +28,12 @@ impl Process {
     /// The next line; `None` at the end of the output.
     pub(crate) fn read_line(&mut self) -> Result<Option<String>> {
         self.output.next().transpose()
+    }
+
+    /// Sends a signal, as in `kill -STOP`.
+    pub(crate) fn signal(&self, signal: &str) -> Result<()> {
+        let sent = Command::new("sh").args(["-c", &format!("kill {signal} {}", self.child.id())]).status()?;
+        if sent.success() { Ok(()) } else { Err(Error::other(format!("kill {signal}: {sent}"))) }
     }
 }
 

@@ -11,19 +11,20 @@ mod page_state;
 mod supervisor;
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use axum::extract::{Path, Request};
-use axum::http::{HeaderValue, Method, StatusCode, header, uri::Authority};
-use axum::middleware::{self, Next};
-use axum::response::{Html, Response};
+use axum::extract::Path;
+use axum::http::{StatusCode, header};
+use axum::middleware;
+use axum::response::Html;
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
+use crate::cross_site::reject_cross_site;
 use crate::harness::Failure;
 use crate::options::Options;
 use crate::script::{ALL_NODES, current_executable, shared_options};
@@ -32,8 +33,6 @@ use supervisor::{ProcessSupervisor, SupervisorCommand};
 
 /// How long a node may take to start.
 const START_TIMEOUT: Duration = Duration::from_secs(40);
-
-const CSP_HEADER_VALUE: &str = "default-src 'self'; img-src 'self' data:; base-uri 'none'; frame-ancestors 'none'";
 
 type SupervisorSenders = BTreeMap<&'static str, mpsc::Sender<SupervisorCommand>>;
 type HttpError = (StatusCode, &'static str);
@@ -62,7 +61,7 @@ pub(crate) async fn serve_demo_page(options: &Options) -> Result<(), Failure> {
     };
     let result = tokio::select! {
         biased;
-        result = crate::node::shutdown_signal() => result.map_err(failed),
+        result = crate::shutdown::shutdown_signal() => result.map_err(failed),
         result = serve => result,
     };
     for order in orders.values() {
@@ -107,30 +106,4 @@ fn on_node_action(orders: &SupervisorSenders, node: &str, verb: &str) -> Result<
     };
     keeper.try_send(order).map_err(|_| (StatusCode::SERVICE_UNAVAILABLE, "earlier orders still wait; try again"))?;
     Ok(StatusCode::ACCEPTED)
-}
-
-/// Keeps other sites out. They can let their own name resolve to loopback, so the `Host` must be local. They can send
-/// forms, so a change needs a content type that no form has. They can frame the page, so the policy forbids that.
-async fn reject_cross_site(request: Request, next: Next) -> Result<Response, HttpError> {
-    let headers = request.headers();
-    let given = |name| headers.get(name).and_then(|value| value.to_str().ok());
-    if !given(header::HOST).is_some_and(is_local) {
-        return Err((StatusCode::FORBIDDEN, "only localhost is answered"));
-    }
-    if request.method() == Method::POST && given(header::CONTENT_TYPE) != Some("application/json") {
-        return Err((StatusCode::FORBIDDEN, "a change needs the header `Content-Type: application/json`"));
-    }
-    let mut response = next.run(request).await;
-    response.headers_mut().extend([
-        (header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(CSP_HEADER_VALUE)),
-        (header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff")),
-        (header::CACHE_CONTROL, HeaderValue::from_static("no-store")),
-    ]);
-    Ok(response)
-}
-
-fn is_local(host: &str) -> bool {
-    let Ok(authority) = host.parse::<Authority>() else { return false };
-    let host = authority.host().trim_matches(['[', ']']);
-    host.eq_ignore_ascii_case("localhost") || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }

@@ -1,22 +1,18 @@
-//! The data directories of the nodes in one run of the script.
+//! The data directories of the nodes in one run of an example.
 
 use std::path::PathBuf;
-
-use crate::harness::Failure;
-use crate::node::now_us;
+use std::time::UNIX_EPOCH;
 
 /// A new temporary directory, which is removed when this is dropped.
 pub(crate) struct DataDirs(PathBuf);
 
 impl DataDirs {
-    /// `None` in a build without the feature `storage`.
-    pub(crate) fn create() -> Result<Option<Self>, Failure> {
-        if cfg!(not(feature = "storage")) {
-            return Ok(None);
-        }
-        let path = std::env::temp_dir().join(format!("parking-{}-{}", std::process::id(), now_us()));
+    /// The name of the directory begins with `prefix`.
+    pub(crate) fn create(prefix: &str) -> Result<Self, String> {
+        let micros = UNIX_EPOCH.elapsed().unwrap_or_default().as_micros();
+        let path = std::env::temp_dir().join(format!("{prefix}-{}-{micros}", std::process::id()));
         std::fs::create_dir(&path).map_err(|why| format!("{} cannot be created: {why}", path.display()))?;
-        Ok(Some(Self(path)))
+        Ok(Self(path))
     }
 
     /// The directory of a node.
