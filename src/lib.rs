@@ -82,6 +82,8 @@
 //! | `parking_lot` | three processes that run a car park, while two of them are killed and then all restart |
 //! | `parking_lot -- --web` | that car park in a browser |
 //! | `parking_lot -- node larry` | one node of it; start others in further terminals, and type `help`; `--data-dir DIR` keeps the cars |
+//! | `shop` | a web service with chat rooms, carts, a rate limit and a report, while its processes fail and are replaced |
+//! | `shop -- --web` | that shop in a browser |
 //! | `tables` | rows, counters, sets, indexes, and rows that expire |
 //! | `distr_server` | a server that keeps its state in a table |
 //! | `signals` | which node gets the next piece of work |

@@ -1,4 +1,5 @@
 //! Chromium, and the checks that every view must pass.
+// @ts-nocheck: it has no type annotations, and checked files import it.
 
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';

@@ -1,4 +1,5 @@
 //! Processes of the example `inspect`, on loopback or in two network namespaces, and the demo of `parking_lot`.
+// @ts-nocheck: it has no type annotations, and checked files import it.
 
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -6,13 +7,13 @@ import { createServer } from 'node:net';
 import { resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 
-const EXAMPLES = process.env.UNISONO_EXAMPLES ?? resolve(import.meta.dirname, '../../target/debug/examples');
+export const EXAMPLES = process.env.UNISONO_EXAMPLES ?? resolve(import.meta.dirname, '../../target/debug/examples');
 const PARKING_LOT = process.env.UNISONO_PARKING_LOT ?? resolve(EXAMPLES, 'parking_lot');
 
 /** It has characters with a meaning in addresses, as tokens in base64 have. */
 export const TOKEN = 'a+token/of-the-test=';
 
-async function kill(child, signal = 'SIGKILL') {
+export async function kill(child, signal = 'SIGKILL') {
   if (child.kill(signal)) await once(child, 'exit');
 }
 

@@ -1,0 +1,115 @@
+//! Shows a web service of three processes: chat rooms, carts, a rate limit, a report and settings.
+//!
+//! ```text
+//! cargo run --example shop             # kills, pauses, replaces and stops the nodes, and checks each promise
+//! cargo run --example shop -- --web    # keeps the nodes running; each serves a page
+//! ```
+//!
+//! | The shop has | made of |
+//! |---|---|
+//! | who is online in a room | presence |
+//! | the lines of a room | a topic |
+//! | a cart for each user | an entity, and a durable table |
+//! | a rate limit | counters that expire |
+//! | a report every two seconds | a timer in a role |
+//! | the figures of each node | a role on every node |
+//! | settings | a durable table |
+//!
+//! Read `service.rs`: it is the whole service, and the only file that uses the library. The rest starts its processes
+//! ([`fleet`]), and uses them from outside as a browser does ([`client`], [`script`]).
+
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program for a terminal")]
+
+mod client;
+#[cfg(feature = "inspector")]
+#[path = "../support/cross_site.rs"]
+mod cross_site;
+#[path = "../support/data_dirs.rs"]
+mod data_dirs;
+mod fleet;
+#[cfg(feature = "inspector")]
+mod page;
+#[path = "../support/process.rs"]
+mod process;
+mod script;
+#[cfg(feature = "inspector")]
+mod service;
+#[path = "../support/shutdown.rs"]
+mod shutdown;
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use fleet::Fleet;
+use shutdown::shutdown_signal;
+
+type Result<T = (), E = Box<dyn std::error::Error + Send + Sync>> = std::result::Result<T, E>;
+
+/// The limit of every wait. Most take milliseconds, or seconds on a busy host.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+const REPORT_PERIOD: Duration = Duration::from_secs(2);
+
+/// How long `--web` leaves a node dead, so that the pages of the others show it.
+const RESTART_DELAY: Duration = Duration::from_secs(4);
+
+#[tokio::main]
+async fn main() -> ExitCode {
+    let args: Vec<_> = std::env::args().skip(1).collect();
+    let result = match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+        _ if cfg!(not(all(feature = "inspector", feature = "storage"))) => {
+            Err("give cargo `--features inspector,storage`".into())
+        }
+        // A signal drops the other future, and with it the processes and their directories.
+        [] => tokio::select! {
+            biased;
+            _ = shutdown_signal() => Err("the script was interrupted".into()),
+            result = script::run() => result,
+        },
+        ["--web"] => tokio::select! {
+            biased;
+            result = shutdown_signal() => result.map_err(Into::into),
+            result = keep_running() => result,
+        },
+        #[cfg(feature = "inspector")]
+        ["node", cluster, name, data_dir, port, ref peers @ ..] => {
+            let result = service::run(cluster, name, data_dir, port, peers, input_end_or_signal()).await;
+            // Returning would wait for the thread that still reads the input.
+            std::process::exit(result.inspect_err(|why| eprintln!("{name}: {why}")).is_err().into());
+        }
+        _ => {
+            eprintln!("usage: shop [--web]");
+            return ExitCode::from(2);
+        }
+    };
+    result.inspect_err(|why| eprintln!("FAILED: {why}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+}
+
+/// The input of a node ends when its parent closes it or dies.
+#[cfg(feature = "inspector")]
+async fn input_end_or_signal() {
+    let (mut input, mut sink) = (tokio::io::stdin(), tokio::io::sink());
+    tokio::select! {
+        _ = tokio::io::copy(&mut input, &mut sink) => {}
+        _ = shutdown_signal() => {}
+    }
+}
+
+/// Runs three nodes. A node that ends starts again at the same address.
+async fn keep_running() -> Result {
+    let mut fleet = Fleet::new()?;
+    println!("Three nodes run the shop. Open two of them, as different users:\n");
+    for name in fleet::NAMES {
+        println!("    {name:5}  http://{}/", fleet.start(name, 0)?.web);
+    }
+    println!("\nThe page shows their process ids. Kill one; it starts again after {RESTART_DELAY:?}. Ctrl-C ends all.");
+    loop {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        if let Some(node) = fleet.take_ended() {
+            println!("{} has ended", node.name);
+            tokio::time::sleep(RESTART_DELAY).await;
+            fleet.start(node.name, node.web.port())?;
+            println!("{} runs again", node.name);
+        }
+    }
+}

@@ -1,0 +1,182 @@
+// The page of the shop. The chat is a WebSocket; the rest is read twice a second. Users' text is only set as text.
+
+/**
+ * @typedef {{ banner: string, limit: number, window_seconds: number }} Settings
+ * @typedef {{ items: Record<string, number>, node: string }} Cart
+ * @typedef {{ online?: string[], line?: { user: string, text: string }, missed?: string }} ChatEvent
+ * @typedef {object} State
+ * @property {string} node
+ * @property {Settings} settings
+ * @property {number} changes
+ * @property {Record<string, { port: number, pid: number, changes: number }>} meters
+ * @property {Record<string, { missed: number, items: number, node: string }>} reports
+ */
+
+const [POLL_MS, RECONNECT_MS, MAX_LINES, MAX_REPORTS] = [500, 1000, 200, 6];
+
+/** @param {string} id */
+const element = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
+/** @param {string} id */
+const input = (id) => /** @type {HTMLInputElement} */ (element(id));
+
+/**
+ * @param {string} tag
+ * @param {Record<string, string>} properties
+ * @param {...(Node | string)} children
+ */
+function make(tag, properties, ...children) {
+  const made = Object.assign(document.createElement(tag), properties);
+  made.append(...children);
+  return made;
+}
+
+/**
+ * Leaves an equal text alone, so that it stays selected and is not read aloud again.
+ * @param {string} id
+ * @param {string} text
+ */
+function show(id, text, failed = false) {
+  if (element(id).textContent !== text) element(id).textContent = text;
+  element(id).classList.toggle('failed', failed);
+}
+
+/**
+ * Replaces only the cells that differ, so that a link keeps the focus.
+ * @param {string} id
+ * @param {(Node | string)[][]} rows
+ */
+function showRows(id, rows) {
+  const body = /** @type {HTMLTableSectionElement} */ (element(id));
+  while (body.rows.length > rows.length) body.deleteRow(-1);
+  for (const [index, cells] of rows.entries()) {
+    const row = body.rows[index] ?? body.insertRow();
+    for (const [column, content] of cells.entries()) {
+      const [old, cell] = [row.cells[column] ?? row.insertCell(), make('td', {}, content)];
+      if (!old.isEqualNode(cell)) old.replaceWith(cell);
+    }
+  }
+}
+
+const query = new URLSearchParams(location.search);
+/** @param {string} field */
+const given = (field) => [...(query.get(field) ?? '')].slice(0, 24).join('');
+const user = given('user') || `guest-${Math.floor(Math.random() * 1000)}`;
+const room = given('room') || 'lobby';
+history.replaceState(null, '', `?${new URLSearchParams({ user, room })}`);
+[input('user').value, input('room').value] = [user, room];
+
+/**
+ * @param {string} path
+ * @param {unknown} [body] makes it a POST
+ * @returns {Promise<unknown>}
+ */
+async function request(path, body) {
+  const post = { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) };
+  const answer = await fetch(`api/${path}?${new URLSearchParams({ user })}`, body === undefined ? {} : post).catch(() => {
+    throw new Error('The node does not answer.');
+  });
+  if (!answer.ok) throw new Error(await answer.text());
+  return answer.json();
+}
+
+/**
+ * Runs what the user asked for, and shows how it ended.
+ * @param {string} id
+ * @param {Promise<unknown>} action
+ */
+function report(id, action, success = '') {
+  action.then(() => show(id, success), (/** @type {Error} */ error) => show(id, error.message, true));
+}
+
+/** @param {HTMLElement} line */
+function addLine(line) {
+  const lines = element('lines');
+  const isAtEnd = lines.scrollHeight - lines.scrollTop - lines.clientHeight < 20;
+  lines.append(line);
+  if (lines.childElementCount > MAX_LINES) lines.firstElementChild?.remove();
+  if (isAtEnd) lines.scrollTop = lines.scrollHeight;
+}
+
+/** @type {WebSocket} */
+let socket;
+
+function connect() {
+  socket = new WebSocket(`ws://${location.host}/api/chat?${new URLSearchParams({ user, room })}`);
+  socket.onmessage = ({ data }) => {
+    const { online, line, missed } = /** @type {ChatEvent} */ (JSON.parse(data));
+    if (online) element('online').replaceChildren(...online.map((name) => make('li', {}, name)));
+    if (line) addLine(make('p', {}, make('bdi', {}, line.user), ' ', line.text));
+    if (missed) addLine(make('p', { className: 'note', title: missed }, 'Lines may be missing here.'));
+    input('send').disabled = false;
+  };
+  socket.onclose = () => {
+    if (!input('send').disabled) addLine(make('p', { className: 'note' }, 'The connection broke here.'));
+    input('send').disabled = true;
+    element('online').replaceChildren();
+    setTimeout(connect, RECONNECT_MS);
+  };
+}
+
+let [callsSent, callShown] = [0, 0];
+
+/** @param {'Look' | 'Empty' | { Add: string | undefined }} call */
+async function callCart(call) {
+  const number = ++callsSent;
+  const { items, node } = /** @type {Cart} */ (await request('cart', call));
+  if (number < callShown) return;
+  callShown = number;
+  for (const count of element('cart').querySelectorAll('b')) {
+    count.textContent = String(items[count.dataset.count ?? ''] ?? 0);
+  }
+  show('cart-host', `Your cart runs on ${node}.`);
+}
+
+/** @param {State} state */
+function showState({ node, settings, changes, meters, reports }) {
+  show('connection', `Served by ${node}`);
+  show('banner', settings.banner);
+  show('changes', `${Math.min(changes, settings.limit)} of ${settings.limit} changes used.`);
+  // An input whose user has typed no longer follows its default value.
+  input('new-banner').defaultValue = settings.banner;
+  input('limit').defaultValue = String(settings.limit);
+  input('window').defaultValue = String(settings.window_seconds);
+  showRows('nodes', Object.entries(meters).map(([name, { port, pid, changes }]) => {
+    const site = `http://${location.hostname}:${port}/`;
+    const inspector = { href: `${site}inspector`, target: '_blank', ariaLabel: `Inspector of ${name}` };
+    return [make('a', { href: site + location.search }, name), `${pid}`, `${changes}`, make('a', inspector, 'Inspector')];
+  }));
+  showRows('reports', Object.entries(reports).slice(-MAX_REPORTS).reverse().map(([slot, { node, items, missed }]) =>
+    [new Date(Number(slot)).toLocaleTimeString('en-GB'), node, `${items}`, `${missed}`]));
+}
+
+/**
+ * Repeats `read`, with a pause after each end.
+ * @param {() => Promise<void>} read
+ * @param {() => void} onFailure
+ */
+function poll(read, onFailure) {
+  read().catch(onFailure).finally(() => setTimeout(poll, POLL_MS, read, onFailure));
+}
+
+element('say').onsubmit = (event) => {
+  event.preventDefault();
+  socket.send(input('text').value);
+  input('text').value = '';
+};
+element('settings').onsubmit = (event) => {
+  event.preventDefault();
+  const [limit, window_seconds] = [input('limit').valueAsNumber, input('window').valueAsNumber];
+  const saved = request('settings', { banner: input('new-banner').value, limit, window_seconds });
+  report('settings-answer', saved.then(() => /** @type {HTMLFormElement} */ (event.target).reset()), 'Saved.');
+};
+element('empty').onclick = () => report('cart-answer', callCart('Empty'));
+for (const button of element('cart').querySelectorAll('button')) {
+  button.onclick = () => report('cart-answer', callCart({ Add: button.dataset.add }));
+}
+
+connect();
+poll(() => callCart('Look'), () => show('cart-host', 'Your cart does not answer.', true));
+poll(
+  async () => showState(/** @type {State} */ (await request('state'))),
+  () => show('connection', 'No connection. Trying again…', true),
+);

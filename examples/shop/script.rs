@@ -1,0 +1,435 @@
+//! Hurts the cluster, and checks each promise from outside. It prints a line for each, and ends at the first failure.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::UNIX_EPOCH;
+
+use serde_json::{Value, json};
+use tokio::sync::{RwLock, watch};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+use crate::client::{HttpError, Visitor, get, post, until};
+use crate::fleet::{Fleet, NAMES, Node};
+use crate::{REPORT_PERIOD, Result};
+
+/// The nodes that replace the first three. Their disks begin empty.
+const SUCCESSORS: [&str; 3] = ["mary", "barry", "carrie"];
+/// The users of the chat, in the order of the alphabet. Each is on a node of its own.
+const USERS: [&str; 3] = ["ann", "bob", "cleo"];
+/// The number of carts that are called at the same time.
+const CARTS: usize = 12;
+const BURST: usize = 5_000;
+
+/// Fails with a message unless the condition holds.
+macro_rules! ensure {
+    ($holds:expr, $($message:tt)+) => {
+        if !$holds {
+            return Err(format!($($message)+).into());
+        }
+    };
+}
+
+pub(crate) async fn run() -> Result {
+    let mut script = Script { fleet: Fleet::new()?, visitors: Vec::new(), began: Instant::now() };
+    script.start().await?;
+    script.chat().await?;
+    script.limit_rate().await?;
+    let settings = script.save_settings("Cheese week", u32::MAX, 60).await?;
+    script.kill_one().await?;
+    script.pause_one().await?;
+    let counts = script.replace_all().await?;
+    script.stop_all(&settings, &counts).await?;
+    println!("all promises hold");
+    Ok(())
+}
+
+struct Script {
+    fleet: Fleet,
+    visitors: Vec<Visitor>,
+    began: Instant,
+}
+
+/// The steps.
+impl Script {
+    async fn start(&mut self) -> Result {
+        self.step("larry, gary and harry start");
+        for name in NAMES {
+            self.fleet.start(name, 0)?;
+        }
+        self.check_meters().await?;
+        self.join_missing_users().await
+    }
+
+    async fn chat(&mut self) -> Result {
+        self.step("all three users talk at once; then ann sends a burst");
+        let elsewhere = Visitor::join("dan", "kitchen", self.fleet.nodes()[0]).await?;
+        self.talk(3, 100).await?;
+        self.passed("chat: each user has the 100 lines of each user, in order");
+        self.talk(1, BURST).await?;
+        self.passed(&format!("chat: each user has all {BURST} lines of the burst, in order"));
+        ensure!(elsewhere.received.borrow().lines.is_empty(), "lines reached another room");
+        Ok(())
+    }
+
+    /// The limit can be exceeded by changes in flight, so each change waits until its node has counted the others.
+    async fn limit_rate(&self) -> Result {
+        self.step("eve changes her cart on one node after the other");
+        let nodes = self.fleet.nodes();
+        self.save_settings("Slowly", 5, 3_600).await?;
+        for (before, node) in (0..8).zip(nodes.iter().cycle()) {
+            wait_for_state(*node, "changes", &json!(before)).await?;
+            let refused = is_refused(*node, "eve").await?;
+            ensure!(refused == (before >= 5), "change {} of 5 allowed: refused is {refused}", before + 1);
+        }
+        self.passed("rate limit: the three nodes allow 5 changes together, and each refuses the next");
+
+        self.save_settings("Slowly", 1, 2).await?;
+        for (node, wanted) in [(nodes[0], true), (nodes[1], false)] {
+            until(async || {
+                ensure!(is_refused(node, "fay").await? == wanted, "on {}, refused is never {wanted}", node.name);
+                Ok(())
+            })
+            .await?;
+        }
+        self.passed("rate limit: a user who was refused is allowed when the window has ended");
+        Ok(())
+    }
+
+    /// After `kill -9`, the last writes of the node may be lost. So a cart may have less than was added, but not more.
+    async fn kill_one(&mut self) -> Result {
+        let victim = self.report_host().await?;
+        let survivor = self.fleet.nodes().into_iter().find(|node| node.name != victim.name).ok_or("no other node")?;
+        let users: Vec<_> = (0..CARTS).map(|cart| format!("early-{cart}")).collect();
+        for user in &users {
+            add_apple(victim, user).await?;
+        }
+        self.step(&format!("{}, which runs the report, is killed", victim.name));
+        self.fleet.kill(victim.name)?;
+        self.visitors.retain(|visitor| visitor.node != victim.name);
+        self.check_online(None).await?;
+        for user in &users {
+            let apples = until(async || count_apples(survivor, user).await).await?;
+            ensure!(apples <= 1, "{user} has {apples} apples, and added one");
+        }
+        self.passed(&format!("carts: all {CARTS} answer again"));
+        self.check_reports(survivor).await?;
+
+        self.step(&format!("{} starts again, and its user returns", victim.name));
+        self.fleet.start(victim.name, 0)?;
+        self.check_meters().await?;
+        self.join_missing_users().await
+    }
+
+    async fn pause_one(&mut self) -> Result {
+        let victim = self.report_host().await?;
+        let others: Vec<_> = self.fleet.nodes().into_iter().filter(|node| node.name != victim.name).collect();
+        self.step(&format!("{}, which runs the report, is paused until it is Down", victim.name));
+        self.fleet.signal(victim.name, "-STOP")?;
+        until(async || expect_view(&others).await).await?;
+        self.check_online(Some(victim.name)).await?;
+        self.check_reports(others[0]).await?;
+
+        self.step(&format!("{} resumes; its user has kept the connection", victim.name));
+        self.fleet.signal(victim.name, "-CONT")?;
+        self.check_online(None).await?;
+        self.check_meters().await?;
+        self.check_reports(victim).await.map(drop)
+    }
+
+    /// Returns the number of apples in each cart.
+    async fn replace_all(&mut self) -> Result<Vec<u64>> {
+        self.step(&format!("all nodes are replaced in turn, while {CARTS} carts are called"));
+        let mut shoppers = Shoppers::start(self.fleet.nodes());
+        for (old, new) in NAMES.into_iter().zip(SUCCESSORS) {
+            shoppers.wait_for_calls().await?;
+            self.fleet.start(new, 0)?;
+            until(async || expect_view(&self.fleet.nodes()).await).await?;
+            *shoppers.nodes.write().await = self.fleet.nodes().into_iter().filter(|node| node.name != old).collect();
+            self.fleet.stop(old).await?;
+            self.step(&format!("{new} has replaced {old}"));
+            self.visitors.retain(|visitor| visitor.node != old);
+            self.join_missing_users().await?;
+        }
+        shoppers.wait_for_calls().await?;
+        let counts = shoppers.stop().await?;
+        let calls: u64 = counts.iter().sum();
+        self.passed(&format!("carts: of {calls} calls none failed, none ran twice, and none saw a stale cart"));
+        self.check_meters().await?;
+        self.talk(3, 100).await?;
+        self.passed("chat: on the new nodes, each user has the 100 lines of each user, in order");
+        self.check_reports(self.fleet.nodes()[0]).await?;
+        Ok(counts)
+    }
+
+    async fn stop_all(&mut self, settings: &Value, counts: &[u64]) -> Result {
+        self.step("all nodes stop, stay off for two slots of the report, and start again");
+        self.visitors.clear();
+        for name in SUCCESSORS {
+            self.fleet.stop(name).await?;
+        }
+        let outage = now_millis()? + period_millis()?;
+        sleep(2 * REPORT_PERIOD).await;
+        // The first node shows its own disk until others have joined, so the newest disk comes first.
+        for name in SUCCESSORS.into_iter().rev() {
+            self.fleet.start(name, 0)?;
+        }
+        self.check_meters().await?;
+        let nodes = self.fleet.nodes();
+        for node in &nodes {
+            wait_for_state(*node, "settings", settings).await?;
+        }
+        self.passed("settings: each node has those that were saved before the first fault");
+        for (cart, added) in counts.iter().enumerate() {
+            let apples = count_apples(nodes[0], &shopper(cart)).await?;
+            ensure!(apples == *added, "cart {cart} has {apples} of {added} apples");
+        }
+        self.passed("carts: each has all its items");
+
+        let reports = self.check_reports(nodes[0]).await?;
+        let (last, _) = reports.range(..outage).next_back().ok_or("the earlier reports are lost")?;
+        let (first, missed) = reports.range(outage..).next().ok_or("there is no later report")?;
+        let skipped = (first - last) / period_millis()? - 1;
+        ensure!(skipped > 0 && *missed == skipped, "the stop skipped {skipped} slots; the report counts {missed}");
+        self.passed(&format!("report: the last slot was kept; the next report counts the {missed} missed since"));
+        self.join_missing_users().await
+    }
+}
+
+/// What the steps share.
+impl Script {
+    fn step(&self, what: &str) {
+        println!("{:5.1} s  {what}", self.began.elapsed().as_secs_f32());
+    }
+
+    fn passed(&self, promise: &str) {
+        self.step(&format!("  ok  {promise}"));
+    }
+
+    /// Connects each user who has no connection to a node that has no user.
+    async fn join_missing_users(&mut self) -> Result {
+        for user in USERS {
+            if self.visitors.iter().all(|visitor| visitor.user != user) {
+                let is_free = |node: &Node| self.visitors.iter().all(|visitor| visitor.node != node.name);
+                let node = self.fleet.nodes().into_iter().find(is_free).ok_or("no node is free")?;
+                self.visitors.push(Visitor::join(user, "lobby", node).await?);
+            }
+        }
+        self.visitors.sort_by_key(|visitor| visitor.user);
+        self.check_online(None).await
+    }
+
+    /// The connected users see exactly each other, except for the user of a paused node.
+    async fn check_online(&self, paused: Option<&str>) -> Result {
+        let present: Vec<_> = self.visitors.iter().filter(|visitor| Some(visitor.node) != paused).collect();
+        let users: Vec<_> = present.iter().map(|visitor| visitor.user).collect();
+        until(async || {
+            for Visitor { user, received, .. } in &present {
+                let online = received.borrow().online.clone().unwrap_or_default();
+                ensure!(online == users, "{user} sees {online:?} online, and not {users:?}");
+            }
+            Ok(())
+        })
+        .await?;
+        self.passed(&format!("online: {}", users.join(", ")));
+        Ok(())
+    }
+
+    /// The first `speakers` users send `count` lines each. All users get all of them, in the order of each speaker.
+    async fn talk(&mut self, speakers: usize, count: usize) -> Result {
+        let before: Vec<_> = self.visitors.iter().map(|visitor| visitor.received.borrow().lines.len()).collect();
+        let numbers = || (0..count).map(|number| number.to_string());
+        let sends = self.visitors[..speakers].iter_mut().map(|visitor| visitor.say(numbers()));
+        futures_util::future::try_join_all(sends).await?;
+        for (Visitor { user, received, .. }, before) in self.visitors.iter().zip(before) {
+            let lines = until(async || {
+                let received = received.borrow();
+                let (lines, sent, gaps) = (&received.lines[before..], speakers * count, received.gaps);
+                ensure!(lines.len() == sent, "{user} has {} of {sent} lines, and {gaps} reported gaps", lines.len());
+                Ok(lines.to_vec())
+            })
+            .await?;
+            for speaker in &USERS[..speakers] {
+                let texts = lines.iter().filter(|(author, _)| author == speaker).map(|(_, text)| text.clone());
+                ensure!(texts.eq(numbers()), "{user} has the lines of {speaker} out of order");
+            }
+        }
+        Ok(())
+    }
+
+    /// Saves settings on one node, and waits until all nodes have them.
+    async fn save_settings(&self, banner: &str, limit: u32, window_seconds: u32) -> Result<Value> {
+        let settings = json!({ "banner": banner, "limit": limit, "window_seconds": window_seconds });
+        post(self.fleet.nodes()[0].web, "/api/settings", &settings).await?;
+        for node in self.fleet.nodes() {
+            wait_for_state(node, "settings", &settings).await?;
+        }
+        Ok(settings)
+    }
+
+    /// The nodes agree, and the meter runs on each of them and is wanted on no more.
+    async fn check_meters(&self) -> Result {
+        let nodes = self.fleet.nodes();
+        until(async || {
+            expect_view(&nodes).await?;
+            let (meter, state) = (role(nodes[0], "meter").await?, state(nodes[0]).await?);
+            let running = meter["running"].as_array().map(Vec::len);
+            ensure!(meter["wanted"] == nodes.len() && running == Some(nodes.len()), "the meter is {meter}");
+            for node in &nodes {
+                ensure!(state["meters"][node.name]["port"] == node.web.port(), "{} has no figures", node.name);
+            }
+            Ok(())
+        })
+        .await?;
+        self.passed(&format!("meter: runs on {0} of {0} nodes", nodes.len()));
+        Ok(())
+    }
+
+    /// The node that runs the report. It has made one, so the timer has a last slot.
+    async fn report_host(&self) -> Result<Node> {
+        let nodes = self.fleet.nodes();
+        until(async || {
+            ensure!(!reports(nodes[0]).await?.is_empty(), "there is no report");
+            let report = role(nodes[0], "report").await?;
+            let host = nodes.iter().find(|node| report["running"] == json!([node.name]));
+            Ok(*host.ok_or_else(|| format!("the report is {report}"))?)
+        })
+        .await
+    }
+
+    /// Waits for a new report. Each slot since the first has a report, or a later report counts it as missed.
+    async fn check_reports(&self, node: Node) -> Result<BTreeMap<u64, u64>> {
+        let (now, period) = (now_millis()?, period_millis()?);
+        let reports = until(async || {
+            let reports = reports(node).await?;
+            ensure!(reports.range(now..).next().is_some(), "{} has no new report", node.name);
+            for (earlier, (slot, missed)) in reports.keys().zip(reports.iter().skip(1)) {
+                ensure!((slot - earlier) / period <= missed + 1, "slots before {slot} are not counted: {reports:?}");
+            }
+            Ok(reports)
+        })
+        .await?;
+        let (made, missed) = (reports.len(), reports.values().sum::<u64>());
+        self.passed(&format!("report: no slot is lost uncounted ({made} made, {missed} counted as missed)"));
+        Ok(reports)
+    }
+}
+
+/// Users who add apples without a pause, each on one node after the other.
+struct Shoppers {
+    /// The nodes that get calls. A call holds the lock, so a writer waits for open calls, as a load balancer does.
+    nodes: Arc<RwLock<Vec<Node>>>,
+    /// The number of answered calls of each user.
+    counts: watch::Receiver<[u64; CARTS]>,
+    tasks: JoinSet<Result>,
+}
+
+impl Shoppers {
+    fn start(nodes: Vec<Node>) -> Self {
+        let (nodes, (sender, counts)) = (Arc::new(RwLock::new(nodes)), watch::channel([0; CARTS]));
+        let tasks = (0..CARTS).map(|cart| Self::shop(cart, Arc::clone(&nodes), sender.clone())).collect();
+        Self { nodes, counts, tasks }
+    }
+
+    /// The answer to call n must be n apples. A call that ran twice gives more, and a stale cart fewer.
+    async fn shop(cart: usize, nodes: Arc<RwLock<Vec<Node>>>, counts: watch::Sender<[u64; CARTS]>) -> Result {
+        for (call, turn) in (1..).zip(cart..) {
+            let nodes = nodes.read().await;
+            let Some(index) = turn.checked_rem(nodes.len()) else { break };
+            let added = add_apple(nodes[index], &shopper(cart)).await;
+            let apples = added.map_err(|why| format!("call {call} to cart {cart} failed: {why}"))?;
+            ensure!(apples == call, "cart {cart} has {apples} apples after call {call}");
+            counts.send_modify(|counts| counts[cart] = call);
+        }
+        Ok(())
+    }
+
+    /// Waits until each user has ten more answers.
+    async fn wait_for_calls(&mut self) -> Result {
+        let before = *self.counts.borrow();
+        tokio::select! {
+            Some(ended) = self.tasks.join_next() => ended?,
+            _ = self.counts.wait_for(|now| now.iter().zip(before).all(|(now, before)| *now >= before + 10)) => Ok(()),
+        }
+    }
+
+    async fn stop(self) -> Result<Vec<u64>> {
+        self.nodes.write().await.clear();
+        self.tasks.join_all().await.into_iter().collect::<Result>()?;
+        Ok(self.counts.borrow().to_vec())
+    }
+}
+
+fn shopper(cart: usize) -> String {
+    format!("shopper-{cart}")
+}
+
+async fn add_apple(node: Node, user: &str) -> Result<u64> {
+    call_cart(node, user, &json!({ "Add": "Apples" })).await
+}
+
+async fn count_apples(node: Node, user: &str) -> Result<u64> {
+    call_cart(node, user, &json!("Look")).await
+}
+
+async fn call_cart(node: Node, user: &str, call: &Value) -> Result<u64> {
+    Ok(post(node.web, &format!("/api/cart?user={user}"), call).await?["items"]["Apples"].as_u64().unwrap_or(0))
+}
+
+/// Whether the rate limit refuses a change.
+async fn is_refused(node: Node, user: &str) -> Result<bool> {
+    match add_apple(node, user).await {
+        Err(why) if why.downcast_ref::<HttpError>().is_some_and(|why| why.status == 429) => Ok(true),
+        result => result.map(|_| false),
+    }
+}
+
+/// What the page of eve shows.
+async fn state(node: Node) -> Result<Value> {
+    get(node.web, "/api/state?user=eve").await
+}
+
+async fn wait_for_state(node: Node, field: &str, wanted: &Value) -> Result {
+    until(async || {
+        let found = &state(node).await?[field];
+        ensure!(found == wanted, "{} has the {field} {found}, and not {wanted}", node.name);
+        Ok(())
+    })
+    .await
+}
+
+/// The slot of each report, and how many slots it counts as missed.
+async fn reports(node: Node) -> Result<BTreeMap<u64, u64>> {
+    let reports: BTreeMap<u64, Value> = serde_json::from_value(state(node).await?["reports"].take())?;
+    reports.into_iter().map(|(slot, report)| Ok((slot, report["missed"].as_u64().ok_or("no count")?))).collect()
+}
+
+/// A role, as the inspector of a node shows it.
+async fn role(node: Node, name: &str) -> Result<Value> {
+    let roles = get(node.inspector, "/api/roles").await?;
+    let role = roles.as_array().into_iter().flatten().find(|role| role["name"] == name);
+    Ok(role.ok_or_else(|| format!("{} has no role {name}", node.name))?.clone())
+}
+
+/// Each of the nodes has exactly these nodes in its view, and knows that they agree.
+async fn expect_view(nodes: &[Node]) -> Result {
+    let mut names: Vec<_> = nodes.iter().map(|node| Some(node.name)).collect();
+    names.sort_unstable();
+    for node in nodes {
+        let state = get(node.inspector, "/api/state").await?;
+        let members = state["members"].as_array().into_iter().flatten();
+        let mut view: Vec<_> = members.filter(|it| it["in_view"] == true).map(|it| it["node"].as_str()).collect();
+        view.sort_unstable();
+        ensure!(view == names, "the view of {} is {view:?}, and not {names:?}", node.name);
+        ensure!(state["agreed"] == true, "{} sees no agreement", node.name);
+    }
+    Ok(())
+}
+
+fn now_millis() -> Result<u64> {
+    Ok(UNIX_EPOCH.elapsed()?.as_millis().try_into()?)
+}
+
+fn period_millis() -> Result<u64> {
+    Ok(REPORT_PERIOD.as_millis().try_into()?)
+}

@@ -1,0 +1,303 @@
+//! One node of the shop. Every node runs this code, and answers every request.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+use axum::extract::ws::{Message as Frame, WebSocket, WebSocketUpgrade};
+use axum::extract::{Query, State};
+use axum::http::StatusCode;
+use axum::response::{Redirect, Response};
+use axum::routing::{get, post};
+use axum::{Json, Router, middleware};
+use futures_util::{SinkExt as _, StreamExt as _};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tokio::{net::TcpListener, time::timeout};
+use unisono::entity::{EntityContext, EntitySpec};
+use unisono::presence::{Presence, PresenceConfig};
+use unisono::role::{Message, RoleProtocol};
+use unisono::{Builder, Cluster, Counter, Lww, RoleContext, RoleSpec, Table, TableConfig};
+use unisono::{config::Preset, inspector::Inspector, member::ReplicateTo, timer::Every};
+
+use crate::{REPORT_PERIOD, Result, TIMEOUT, cross_site::reject_cross_site};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Serves until `stop` completes. Then it answers the open requests, and hands its carts and roles to the other nodes.
+pub(crate) async fn run(
+    cluster: &str,
+    node: &str,
+    data_dir: &str,
+    port: &str,
+    peers: &[&str],
+    stop: impl Future<Output = ()> + Send + 'static,
+) -> Result {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port.parse()?)).await?;
+    let web = listener.local_addr()?;
+    let builder = Cluster::builder().name(cluster).node(node).port(0).preset(Preset::Lan).data_dir(data_dir);
+    let builder = builder
+        .entity_kind(EntitySpec::new("cart").shards(16).idle(120 * SECOND), run_cart)
+        .role_kind("report", run_report)
+        .role_kind("meter", move |context| run_meter(context, web.port()))
+        .role(RoleSpec::new("report"))
+        .role(RoleSpec::new("meter").on_every_node());
+    let cluster = peers.iter().fold(builder, Builder::peer).start().await?;
+    cluster.wait_ready(TIMEOUT).await?;
+    let inspector = Inspector::new(&cluster).show_rows().serve((Ipv4Addr::LOCALHOST, 0).into())?;
+
+    let routes = Router::new()
+        .route("/api/chat", get(open_chat))
+        .route("/api/cart", post(call_cart))
+        .route("/api/settings", post(save_settings))
+        .route("/api/state", get(show_state))
+        .with_state(Shop::open(&cluster)?)
+        .route("/inspector", get(Redirect::temporary(inspector.at())))
+        .merge(crate::page::routes())
+        .layer(middleware::from_fn(reject_cross_site));
+    println!("{web} {} {}", inspector.at(), cluster.address());
+    axum::serve(listener, routes).with_graceful_shutdown(stop).await?;
+    cluster.leave_within(TIMEOUT).await?;
+    Ok(())
+}
+
+/// What the nodes share. Each node reads all of it from its own memory.
+#[derive(Clone)]
+struct Shop {
+    cluster: Cluster,
+    /// The users of each room.
+    online: Presence<Name, Name>,
+    carts: Table<Name, Lww<Cart>>,
+    /// How often each user has changed the cart in the present window.
+    changes: Table<Name, Counter>,
+    settings: Table<(), Lww<Settings>>,
+    reports: Table<u64, Lww<Report>>,
+    meters: Table<String, Lww<Meter>>,
+}
+
+impl Shop {
+    fn open(cluster: &Cluster) -> Result<Self> {
+        Ok(Self {
+            cluster: cluster.clone(),
+            online: cluster.presence(PresenceConfig::new("online"))?,
+            carts: cluster.table(TableConfig::new("carts").durable())?,
+            changes: cluster.table("changes")?,
+            settings: cluster.table(TableConfig::new("settings").durable())?,
+            reports: cluster.table(TableConfig::new("reports").durable().ttl(900 * SECOND))?,
+            meters: cluster.table(TableConfig::new("meters").ttl(3 * SECOND))?,
+        })
+    }
+
+    fn node(&self) -> String {
+        self.cluster.node().to_string()
+    }
+
+    fn settings(&self) -> Settings {
+        let default = || Settings { banner: "Fresh every day".to_owned(), limit: 10, window_seconds: 10 };
+        self.settings.get(&()).unwrap_or_else(default)
+    }
+}
+
+// Chat: a topic for the lines of a room, and presence for its users.
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Line {
+    user: Name,
+    text: String,
+}
+
+#[derive(Deserialize)]
+struct Visit {
+    room: Name,
+    user: Name,
+}
+
+async fn open_chat(State(shop): State<Shop>, Query(visit): Query<Visit>, upgrade: WebSocketUpgrade) -> Response {
+    // An error closes the socket, and the page connects again.
+    upgrade.max_message_size(4_096).on_upgrade(async |socket| _ = chat(shop, visit, socket).await)
+}
+
+async fn chat(shop: Shop, Visit { room, user }: Visit, socket: WebSocket) -> Result {
+    let topic = shop.cluster.topic::<Line>(&format!("room:{}", room.0))?;
+    let mut lines = topic.subscribe()?.with_capacity(8_192);
+    lines.ready(TIMEOUT).await?; // from here on, each line arrives or is reported as missed
+    let (_, mut joins_and_leaves) = shop.online.watch(&room);
+    let _entry = shop.online.track(&room, &user)?; // online until this is dropped, or the node is Down
+
+    let (mut to_user, mut from_user) = socket.split();
+    let listen = async {
+        loop {
+            let event = tokio::select! {
+                Some(line) = lines.next() => match line {
+                    Ok(line) => json!({ "line": line }),
+                    Err(missed) => json!({ "missed": missed.to_string() }),
+                },
+                Some(_) = joins_and_leaves.next() => json!({ "online": BTreeSet::from_iter(shop.online.list(&room)) }),
+                else => return Ok(()),
+            };
+            to_user.send(Frame::text(event.to_string())).await?;
+        }
+    };
+    let speak = async {
+        while let Some(frame) = from_user.next().await {
+            let Frame::Text(text) = frame? else { continue };
+            topic.publish_within(&Line { user: user.clone(), text: text.to_string() }, TIMEOUT).await?;
+        }
+        Ok(())
+    };
+    tokio::select! {
+        result = listen => result,
+        result = speak => result,
+    }
+}
+
+// Carts: an entity for each user, behind a rate limit.
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Cart(BTreeMap<Item, u32>);
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+enum Item {
+    Apples,
+    Bread,
+    Cheese,
+}
+
+#[derive(Serialize, Deserialize)]
+enum CartCall {
+    Look,
+    Add(Item),
+    Empty,
+}
+
+impl RoleProtocol for Cart {
+    type Call = CartCall;
+    /// The cart after the call, and the node that runs it.
+    type Reply = (Cart, String);
+    type Cast = ();
+}
+
+/// Starts with the first call for a user, on one node. It takes one call at a time, so no change overwrites another.
+async fn run_cart(context: EntityContext<Name>) -> Result {
+    let (shop, user, mut mailbox) = (Shop::open(context.cluster())?, context.key(), context.mailbox::<Cart>());
+    let mut cart = shop.carts.get(user).unwrap_or_default();
+    while let Some(Message::Call(call, caller)) = mailbox.next().await {
+        match call {
+            CartCall::Look => {}
+            CartCall::Add(item) => *cart.0.entry(item).or_default() += 1,
+            CartCall::Empty => cart.0.clear(),
+        }
+        if !matches!(call, CartCall::Look) {
+            shop.carts.insert(user, &cart)?;
+        }
+        caller.reply((cart.clone(), shop.node()));
+    }
+    Ok(())
+}
+
+async fn call_cart(State(shop): State<Shop>, Query(User { user }): Query<User>, Json(call): Json<CartCall>) -> Answer {
+    if !matches!(call, CartCall::Look) {
+        let Settings { limit, window_seconds, .. } = shop.settings();
+        if shop.changes.add_for(&user, 1, window_seconds * SECOND).map_err(unavailable)? > limit.into() {
+            return Err((StatusCode::TOO_MANY_REQUESTS, format!("At most {limit} changes in {window_seconds} s.")));
+        }
+        CHANGES_SERVED.fetch_add(1, Relaxed);
+    }
+    let entity = shop.cluster.entity::<Cart>("cart", &user).map_err(unavailable)?;
+    let (cart, node) = entity.call_within(call, TIMEOUT).await.map_err(unavailable)?;
+    Ok(Json(json!({ "items": cart, "node": node })))
+}
+
+// The report: a timer in a role that runs on one node.
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Report {
+    /// The slots before this one that had no report.
+    missed: u64,
+    items: u32,
+    node: String,
+}
+
+async fn run_report(context: RoleContext) -> Result {
+    let (shop, mut ticks) = (Shop::open(context.cluster())?, context.ticks("report", Every::new(REPORT_PERIOD))?);
+    while let Some(tick) = ticks.next().await {
+        let items = shop.carts.iter().flat_map(|(_, cart)| cart.0.into_values()).sum();
+        // The slot is the key, so a slot that runs again after a crash makes no second report.
+        shop.reports.insert(&tick.slot().as_millis(), &Report { missed: tick.missed(), items, node: shop.node() })?;
+        shop.cluster.wait_replicated(ReplicateTo::All, TIMEOUT).await?;
+        tick.done()?;
+    }
+    Ok(())
+}
+
+// Meters: a role on every node, which shares the figures of its process.
+
+static CHANGES_SERVED: AtomicU64 = AtomicU64::new(0);
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Meter {
+    port: u16,
+    pid: u32,
+    changes: u64,
+}
+
+async fn run_meter(context: RoleContext, port: u16) -> Result {
+    let (shop, pid) = (Shop::open(context.cluster())?, std::process::id());
+    while timeout(SECOND / 2, context.stopped()).await.is_err() {
+        shop.meters.insert(&shop.node(), &Meter { port, pid, changes: CHANGES_SERVED.load(Relaxed) })?;
+    }
+    Ok(())
+}
+
+// Settings: one row of a durable table.
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Settings {
+    banner: String,
+    /// How often a user may change the cart in one window.
+    limit: u32,
+    window_seconds: u32,
+}
+
+async fn save_settings(State(shop): State<Shop>, Json(settings): Json<Settings>) -> Answer {
+    if settings.banner.chars().count() > 80 || !(1..=3_600).contains(&settings.window_seconds) {
+        return Err((StatusCode::BAD_REQUEST, "A banner has at most 80 characters, a window 1 to 3600 s.".to_owned()));
+    }
+    shop.settings.insert(&(), &settings).map_err(unavailable)?;
+    shop.cluster.wait_durable(TIMEOUT).await.map_err(unavailable)?;
+    Ok(Json(json!(settings)))
+}
+
+async fn show_state(State(shop): State<Shop>, Query(User { user }): Query<User>) -> Json<Value> {
+    let (meters, reports) = (BTreeMap::from_iter(shop.meters.iter()), BTreeMap::from_iter(shop.reports.iter()));
+    let changes = shop.changes.get(&user).unwrap_or(0);
+    let (node, settings) = (shop.node(), shop.settings());
+    Json(json!({ "node": node, "settings": settings, "changes": changes, "meters": meters, "reports": reports }))
+}
+
+// Requests and answers.
+
+/// The name of a user or a room. The shop has no login: it believes each request.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(try_from = "String")]
+struct Name(String);
+
+impl TryFrom<String> for Name {
+    type Error = &'static str;
+
+    fn try_from(name: String) -> Result<Self, Self::Error> {
+        if (1..=24).contains(&name.chars().count()) { Ok(Self(name)) } else { Err("a name has 1 to 24 characters") }
+    }
+}
+
+#[derive(Deserialize)]
+struct User {
+    user: Name,
+}
+
+type Answer = Result<Json<Value>, (StatusCode, String)>;
+
+fn unavailable(why: impl ToString) -> (StatusCode, String) {
+    (StatusCode::SERVICE_UNAVAILABLE, why.to_string())
+}
