@@ -12,7 +12,7 @@
 //! | a cart for each user | an entity, and a durable table |
 //! | a rate limit | counters that expire |
 //! | a report every two seconds | a timer in a role |
-//! | the figures of each node | a role on every node |
+//! | a directory of its nodes | a role on every node, and presence |
 //! | settings | a durable table |
 //!
 //! Read `service.rs`: it is the whole service, and the only file that uses the library. The rest starts its processes

@@ -57,7 +57,7 @@ impl Script {
         for name in NAMES {
             self.fleet.start(name, 0)?;
         }
-        self.check_meters().await?;
+        self.check_directory().await?;
         self.join_missing_users().await
     }
 
@@ -72,22 +72,22 @@ impl Script {
         Ok(())
     }
 
-    /// The limit can be exceeded by changes in flight, so each change waits until its node has counted the others.
+    /// The limit can be exceeded by changes in flight, so each change waits until all nodes have counted the last.
     async fn limit_rate(&self) -> Result {
         self.step("eve changes her cart on one node after the other");
         let nodes = self.fleet.nodes();
         self.save_settings("Slowly", 5, 3_600).await?;
         for (before, node) in (0..8).zip(nodes.iter().cycle()) {
-            wait_for_state(*node, "changes", &json!(before)).await?;
             let refused = is_refused(*node, "eve").await?;
             ensure!(refused == (before >= 5), "change {} of 5 allowed: refused is {refused}", before + 1);
+            until(async || expect_equal_counters(&nodes).await).await?;
         }
         self.passed("rate limit: the three nodes allow 5 changes together, and each refuses the next");
 
         self.save_settings("Slowly", 1, 2).await?;
-        for (node, wanted) in [(nodes[0], true), (nodes[1], false)] {
+        for wanted in [true, false] {
             until(async || {
-                ensure!(is_refused(node, "fay").await? == wanted, "on {}, refused is never {wanted}", node.name);
+                ensure!(is_refused(nodes[0], "fay").await? == wanted, "refused is never {wanted}");
                 Ok(())
             })
             .await?;
@@ -117,7 +117,7 @@ impl Script {
 
         self.step(&format!("{} starts again, and its user returns", victim.name));
         self.fleet.start(victim.name, 0)?;
-        self.check_meters().await?;
+        self.check_directory().await?;
         self.join_missing_users().await
     }
 
@@ -133,7 +133,7 @@ impl Script {
         self.step(&format!("{} resumes; its user has kept the connection", victim.name));
         self.fleet.signal(victim.name, "-CONT")?;
         self.check_online(None).await?;
-        self.check_meters().await?;
+        self.check_directory().await?;
         self.check_reports(victim).await.map(drop)
     }
 
@@ -155,7 +155,7 @@ impl Script {
         let counts = shoppers.stop().await?;
         let calls: u64 = counts.iter().sum();
         self.passed(&format!("carts: of {calls} calls none failed, none ran twice, and none saw a stale cart"));
-        self.check_meters().await?;
+        self.check_directory().await?;
         self.talk(3, 100).await?;
         self.passed("chat: on the new nodes, each user has the 100 lines of each user, in order");
         self.check_reports(self.fleet.nodes()[0]).await?;
@@ -174,10 +174,10 @@ impl Script {
         for name in SUCCESSORS.into_iter().rev() {
             self.fleet.start(name, 0)?;
         }
-        self.check_meters().await?;
+        self.check_directory().await?;
         let nodes = self.fleet.nodes();
         for node in &nodes {
-            wait_for_state(*node, "settings", settings).await?;
+            wait_for_settings(*node, settings).await?;
         }
         self.passed("settings: each node has those that were saved before the first fault");
         for (cart, added) in counts.iter().enumerate() {
@@ -262,26 +262,26 @@ impl Script {
         let settings = json!({ "banner": banner, "limit": limit, "window_seconds": window_seconds });
         post(self.fleet.nodes()[0].web, "/api/settings", &settings).await?;
         for node in self.fleet.nodes() {
-            wait_for_state(node, "settings", &settings).await?;
+            wait_for_settings(node, &settings).await?;
         }
         Ok(settings)
     }
 
-    /// The nodes agree, and the meter runs on each of them and is wanted on no more.
-    async fn check_meters(&self) -> Result {
-        let nodes = self.fleet.nodes();
+    /// The nodes agree, and the registrar runs on each of them and is wanted on no more.
+    async fn check_directory(&self) -> Result {
+        let mut nodes = self.fleet.nodes();
+        nodes.sort_by_key(|node| node.name);
         until(async || {
             expect_view(&nodes).await?;
-            let (meter, state) = (role(nodes[0], "meter").await?, state(nodes[0]).await?);
-            let running = meter["running"].as_array().map(Vec::len);
-            ensure!(meter["wanted"] == nodes.len() && running == Some(nodes.len()), "the meter is {meter}");
-            for node in &nodes {
-                ensure!(state["meters"][node.name]["port"] == node.web.port(), "{} has no figures", node.name);
-            }
+            let (role, state) = (inspect(nodes[0], "roles", "registrar").await?, state(nodes[0]).await?);
+            let running = role["running"].as_array().map(Vec::len);
+            ensure!(role["wanted"] == nodes.len() && running == Some(nodes.len()), "the registrar is {role}");
+            let ports = state["nodes"].as_array().into_iter().flatten().map(|listing| listing["port"].clone());
+            ensure!(ports.eq(nodes.iter().map(|node| node.web.port())), "the directory is {}", state["nodes"]);
             Ok(())
         })
         .await?;
-        self.passed(&format!("meter: runs on {0} of {0} nodes", nodes.len()));
+        self.passed(&format!("directory: its role runs on {0} of {0} nodes, and lists them", nodes.len()));
         Ok(())
     }
 
@@ -290,7 +290,7 @@ impl Script {
         let nodes = self.fleet.nodes();
         until(async || {
             ensure!(!reports(nodes[0]).await?.is_empty(), "there is no report");
-            let report = role(nodes[0], "report").await?;
+            let report = inspect(nodes[0], "roles", "report").await?;
             let host = nodes.iter().find(|node| report["running"] == json!([node.name]));
             Ok(*host.ok_or_else(|| format!("the report is {report}"))?)
         })
@@ -384,15 +384,14 @@ async fn is_refused(node: Node, user: &str) -> Result<bool> {
     }
 }
 
-/// What the page of eve shows.
 async fn state(node: Node) -> Result<Value> {
-    get(node.web, "/api/state?user=eve").await
+    get(node.web, "/api/state").await
 }
 
-async fn wait_for_state(node: Node, field: &str, wanted: &Value) -> Result {
+async fn wait_for_settings(node: Node, wanted: &Value) -> Result {
     until(async || {
-        let found = &state(node).await?[field];
-        ensure!(found == wanted, "{} has the {field} {found}, and not {wanted}", node.name);
+        let found = &state(node).await?["settings"];
+        ensure!(found == wanted, "{} has the settings {found}, and not {wanted}", node.name);
         Ok(())
     })
     .await
@@ -404,11 +403,21 @@ async fn reports(node: Node) -> Result<BTreeMap<u64, u64>> {
     reports.into_iter().map(|(slot, report)| Ok((slot, report["missed"].as_u64().ok_or("no count")?))).collect()
 }
 
-/// A role, as the inspector of a node shows it.
-async fn role(node: Node, name: &str) -> Result<Value> {
-    let roles = get(node.inspector, "/api/roles").await?;
-    let role = roles.as_array().into_iter().flatten().find(|role| role["name"] == name);
-    Ok(role.ok_or_else(|| format!("{} has no role {name}", node.name))?.clone())
+/// One of the `roles` or `tables`, as the inspector of a node shows it.
+async fn inspect(node: Node, list: &str, name: &str) -> Result<Value> {
+    let all = get(node.inspector, &format!("/api/{list}")).await?;
+    let found = all.as_array().into_iter().flatten().find(|it| it["name"] == name);
+    Ok(found.ok_or_else(|| format!("{name} is not among the {list} of {}", node.name))?.clone())
+}
+
+/// The nodes have the same counters of the rate limit.
+async fn expect_equal_counters(nodes: &[Node]) -> Result {
+    let digest = async |node| Result::<_>::Ok(inspect(node, "tables", "changes").await?["digest"].take());
+    let first = digest(nodes[0]).await?;
+    for node in nodes {
+        ensure!(!first.is_null() && digest(*node).await? == first, "the counters of {} differ", node.name);
+    }
+    Ok(())
 }
 
 /// Each of the nodes has exactly these nodes in its view, and knows that they agree.

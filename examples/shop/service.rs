@@ -2,13 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use axum::extract::ws::{Message as Frame, WebSocket, WebSocketUpgrade};
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
-use axum::response::{Redirect, Response};
+use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router, middleware};
 use futures_util::{SinkExt as _, StreamExt as _};
@@ -16,9 +15,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::{net::TcpListener, time::timeout};
 use unisono::entity::{EntityContext, EntitySpec};
-use unisono::presence::{Presence, PresenceConfig};
+use unisono::presence::Presence;
 use unisono::role::{Message, RoleProtocol};
-use unisono::{Builder, Cluster, Counter, Lww, RoleContext, RoleSpec, Table, TableConfig};
+use unisono::{Builder, Cluster, Counter, Lww, NodeId, RoleContext, RoleSpec, Table, TableConfig};
 use unisono::{config::Preset, inspector::Inspector, member::ReplicateTo, timer::Every};
 
 use crate::{REPORT_PERIOD, Result, TIMEOUT, cross_site::reject_cross_site};
@@ -36,16 +35,17 @@ pub(crate) async fn run(
 ) -> Result {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port.parse()?)).await?;
     let web = listener.local_addr()?;
+    let listing = Listing { node: node.to_owned(), port: web.port(), pid: std::process::id() };
+    let registrar = move |context| run_registrar(context, listing.clone());
+
     let builder = Cluster::builder().name(cluster).node(node).port(0).preset(Preset::Lan).data_dir(data_dir);
-    let builder = builder
-        .entity_kind(EntitySpec::new("cart").shards(16).idle(120 * SECOND), run_cart)
-        .role_kind("report", run_report)
-        .role_kind("meter", move |context| run_meter(context, web.port()))
-        .role(RoleSpec::new("report"))
-        .role(RoleSpec::new("meter").on_every_node());
+    let builder = builder.entity_kind(EntitySpec::new("cart").shards(16), run_cart);
+    let builder = builder.role_kind("report", run_report).role_kind("registrar", registrar);
+    let builder = builder.role(RoleSpec::new("report")).role(RoleSpec::new("registrar").on_every_node());
     let cluster = peers.iter().fold(builder, Builder::peer).start().await?;
     cluster.wait_ready(TIMEOUT).await?;
     let inspector = Inspector::new(&cluster).show_rows().serve((Ipv4Addr::LOCALHOST, 0).into())?;
+    let (inspector_url, address) = (inspector.at(), cluster.address());
 
     let routes = Router::new()
         .route("/api/chat", get(open_chat))
@@ -53,10 +53,10 @@ pub(crate) async fn run(
         .route("/api/settings", post(save_settings))
         .route("/api/state", get(show_state))
         .with_state(Shop::open(&cluster)?)
-        .route("/inspector", get(Redirect::temporary(inspector.at())))
+        .route("/inspector", get(Redirect::temporary(inspector_url)))
         .merge(crate::page::routes())
         .layer(middleware::from_fn(reject_cross_site));
-    println!("{web} {} {}", inspector.at(), cluster.address());
+    println!("{web} {inspector_url} {address}");
     axum::serve(listener, routes).with_graceful_shutdown(stop).await?;
     cluster.leave_within(TIMEOUT).await?;
     Ok(())
@@ -69,28 +69,22 @@ struct Shop {
     /// The users of each room.
     online: Presence<Name, Name>,
     carts: Table<Name, Lww<Cart>>,
-    /// How often each user has changed the cart in the present window.
-    changes: Table<Name, Counter>,
     settings: Table<(), Lww<Settings>>,
     reports: Table<u64, Lww<Report>>,
-    meters: Table<String, Lww<Meter>>,
+    /// The nodes that are in service.
+    directory: Presence<(), Listing>,
 }
 
 impl Shop {
     fn open(cluster: &Cluster) -> Result<Self> {
         Ok(Self {
             cluster: cluster.clone(),
-            online: cluster.presence(PresenceConfig::new("online"))?,
+            online: cluster.presence("online")?,
             carts: cluster.table(TableConfig::new("carts").durable())?,
-            changes: cluster.table("changes")?,
             settings: cluster.table(TableConfig::new("settings").durable())?,
             reports: cluster.table(TableConfig::new("reports").durable().ttl(900 * SECOND))?,
-            meters: cluster.table(TableConfig::new("meters").ttl(3 * SECOND))?,
+            directory: cluster.presence("directory")?,
         })
-    }
-
-    fn node(&self) -> String {
-        self.cluster.node().to_string()
     }
 
     fn settings(&self) -> Settings {
@@ -120,7 +114,7 @@ async fn open_chat(State(shop): State<Shop>, Query(visit): Query<Visit>, upgrade
 
 async fn chat(shop: Shop, Visit { room, user }: Visit, socket: WebSocket) -> Result {
     let topic = shop.cluster.topic::<Line>(&format!("room:{}", room.0))?;
-    let mut lines = topic.subscribe()?.with_capacity(8_192);
+    let mut lines = topic.subscribe()?;
     lines.ready(TIMEOUT).await?; // from here on, each line arrives or is reported as missed
     let (_, mut joins_and_leaves) = shop.online.watch(&room);
     let _entry = shop.online.track(&room, &user)?; // online until this is dropped, or the node is Down
@@ -133,10 +127,11 @@ async fn chat(shop: Shop, Visit { room, user }: Visit, socket: WebSocket) -> Res
                     Ok(line) => json!({ "line": line }),
                     Err(missed) => json!({ "missed": missed.to_string() }),
                 },
-                Some(_) = joins_and_leaves.next() => json!({ "online": BTreeSet::from_iter(shop.online.list(&room)) }),
+                Some(_) = joins_and_leaves.next() => json!({ "online": values(shop.online.list(&room)) }),
                 else => return Ok(()),
             };
-            to_user.send(Frame::text(event.to_string())).await?;
+            // Speakers wait for the slowest reader, so a user who does not read is disconnected.
+            timeout(TIMEOUT / 2, to_user.send(Frame::text(event.to_string()))).await??;
         }
     };
     let speak = async {
@@ -174,7 +169,7 @@ enum CartCall {
 impl RoleProtocol for Cart {
     type Call = CartCall;
     /// The cart after the call, and the node that runs it.
-    type Reply = (Cart, String);
+    type Reply = (Cart, NodeId);
     type Cast = ();
 }
 
@@ -191,7 +186,7 @@ async fn run_cart(context: EntityContext<Name>) -> Result {
         if !matches!(call, CartCall::Look) {
             shop.carts.insert(user, &cart)?;
         }
-        caller.reply((cart.clone(), shop.node()));
+        caller.reply((cart.clone(), shop.cluster.node().clone()));
     }
     Ok(())
 }
@@ -199,13 +194,12 @@ async fn run_cart(context: EntityContext<Name>) -> Result {
 async fn call_cart(State(shop): State<Shop>, Query(User { user }): Query<User>, Json(call): Json<CartCall>) -> Answer {
     if !matches!(call, CartCall::Look) {
         let Settings { limit, window_seconds, .. } = shop.settings();
-        if shop.changes.add_for(&user, 1, window_seconds * SECOND).map_err(unavailable)? > limit.into() {
-            return Err((StatusCode::TOO_MANY_REQUESTS, format!("At most {limit} changes in {window_seconds} s.")));
+        let window = window_seconds * SECOND;
+        if shop.cluster.table::<Name, Counter>("changes")?.add_for(&user, 1, window)? > limit.into() {
+            return Err(Refusal(StatusCode::TOO_MANY_REQUESTS, format!("At most {limit} changes in {window:?}.")));
         }
-        CHANGES_SERVED.fetch_add(1, Relaxed);
     }
-    let entity = shop.cluster.entity::<Cart>("cart", &user).map_err(unavailable)?;
-    let (cart, node) = entity.call_within(call, TIMEOUT).await.map_err(unavailable)?;
+    let (cart, node) = shop.cluster.entity::<Cart>("cart", &user)?.call_within(call, TIMEOUT).await?;
     Ok(Json(json!({ "items": cart, "node": node })))
 }
 
@@ -215,38 +209,34 @@ async fn call_cart(State(shop): State<Shop>, Query(User { user }): Query<User>, 
 struct Report {
     /// The slots before this one that had no report.
     missed: u64,
-    items: u32,
-    node: String,
+    carts: usize,
+    node: NodeId,
 }
 
 async fn run_report(context: RoleContext) -> Result {
     let (shop, mut ticks) = (Shop::open(context.cluster())?, context.ticks("report", Every::new(REPORT_PERIOD))?);
     while let Some(tick) = ticks.next().await {
-        let items = shop.carts.iter().flat_map(|(_, cart)| cart.0.into_values()).sum();
+        let report = Report { missed: tick.missed(), carts: shop.carts.len(), node: shop.cluster.node().clone() };
         // The slot is the key, so a slot that runs again after a crash makes no second report.
-        shop.reports.insert(&tick.slot().as_millis(), &Report { missed: tick.missed(), items, node: shop.node() })?;
+        shop.reports.insert(&tick.slot().as_millis(), &report)?;
         shop.cluster.wait_replicated(ReplicateTo::All, TIMEOUT).await?;
         tick.done()?;
     }
     Ok(())
 }
 
-// Meters: a role on every node, which shares the figures of its process.
+// The directory: a role on every node lists that node, until it leaves or its application hangs.
 
-static CHANGES_SERVED: AtomicU64 = AtomicU64::new(0);
-
-#[derive(Clone, Serialize, Deserialize)]
-struct Meter {
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+struct Listing {
+    node: String,
     port: u16,
     pid: u32,
-    changes: u64,
 }
 
-async fn run_meter(context: RoleContext, port: u16) -> Result {
-    let (shop, pid) = (Shop::open(context.cluster())?, std::process::id());
-    while timeout(SECOND / 2, context.stopped()).await.is_err() {
-        shop.meters.insert(&shop.node(), &Meter { port, pid, changes: CHANGES_SERVED.load(Relaxed) })?;
-    }
+async fn run_registrar(context: RoleContext, listing: Listing) -> Result {
+    let _entry = Shop::open(context.cluster())?.directory.track(&(), &listing)?;
+    context.stopped().await;
     Ok(())
 }
 
@@ -262,21 +252,26 @@ struct Settings {
 
 async fn save_settings(State(shop): State<Shop>, Json(settings): Json<Settings>) -> Answer {
     if settings.banner.chars().count() > 80 || !(1..=3_600).contains(&settings.window_seconds) {
-        return Err((StatusCode::BAD_REQUEST, "A banner has at most 80 characters, a window 1 to 3600 s.".to_owned()));
+        let why = "A banner has at most 80 characters, and a window 1 to 3600 seconds.";
+        return Err(Refusal(StatusCode::BAD_REQUEST, why.to_owned()));
     }
-    shop.settings.insert(&(), &settings).map_err(unavailable)?;
-    shop.cluster.wait_durable(TIMEOUT).await.map_err(unavailable)?;
+    shop.settings.insert(&(), &settings)?;
+    shop.cluster.wait_durable(TIMEOUT).await?;
     Ok(Json(json!(settings)))
 }
 
-async fn show_state(State(shop): State<Shop>, Query(User { user }): Query<User>) -> Json<Value> {
-    let (meters, reports) = (BTreeMap::from_iter(shop.meters.iter()), BTreeMap::from_iter(shop.reports.iter()));
-    let changes = shop.changes.get(&user).unwrap_or(0);
-    let (node, settings) = (shop.node(), shop.settings());
-    Json(json!({ "node": node, "settings": settings, "changes": changes, "meters": meters, "reports": reports }))
+// Requests and answers.
+
+async fn show_state(State(shop): State<Shop>) -> Json<Value> {
+    let (node, nodes, reports) = (shop.cluster.node(), shop.directory.list(&()), shop.reports.iter());
+    let (nodes, reports) = (values(nodes), BTreeMap::from_iter(reports));
+    Json(json!({ "node": node, "nodes": nodes, "reports": reports, "settings": shop.settings() }))
 }
 
-// Requests and answers.
+/// In order, and each once: a user may have several connections.
+fn values<K, V: Ord>(entries: Vec<(K, V)>) -> BTreeSet<V> {
+    entries.into_iter().map(|(_, value)| value).collect()
+}
 
 /// The name of a user or a room. The shop has no login: it believes each request.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -296,8 +291,18 @@ struct User {
     user: Name,
 }
 
-type Answer = Result<Json<Value>, (StatusCode, String)>;
+type Answer = Result<Json<Value>, Refusal>;
 
-fn unavailable(why: impl ToString) -> (StatusCode, String) {
-    (StatusCode::SERVICE_UNAVAILABLE, why.to_string())
+struct Refusal(StatusCode, String);
+
+impl<E: std::error::Error> From<E> for Refusal {
+    fn from(why: E) -> Self {
+        Self(StatusCode::SERVICE_UNAVAILABLE, why.to_string())
+    }
+}
+
+impl IntoResponse for Refusal {
+    fn into_response(self) -> Response {
+        (self.0, self.1).into_response()
+    }
 }

@@ -130,7 +130,7 @@ test('the shop', async (t) => {
       await see(other, '[data-count=Bread]', count);
     }
     await press(other, 'Empty the cart');
-    await see(other, '#cart-answer', 'At most 2 changes in 3600 s.');
+    await see(other, '#cart-answer', 'At most 2 changes in 3600s.');
     assert.equal(await other.textContent('[data-count=Bread]'), '2');
   }, /status of 429/));
 

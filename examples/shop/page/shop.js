@@ -7,9 +7,8 @@
  * @typedef {object} State
  * @property {string} node
  * @property {Settings} settings
- * @property {number} changes
- * @property {Record<string, { port: number, pid: number, changes: number }>} meters
- * @property {Record<string, { missed: number, items: number, node: string }>} reports
+ * @property {{ node: string, port: number, pid: number }[]} nodes
+ * @property {Record<string, { missed: number, carts: number, node: string }>} reports
  */
 
 const [POLL_MS, RECONNECT_MS, MAX_LINES, MAX_REPORTS] = [500, 1000, 200, 6];
@@ -72,9 +71,9 @@ history.replaceState(null, '', `?${new URLSearchParams({ user, room })}`);
  */
 async function request(path, body) {
   const post = { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) };
-  const answer = await fetch(`api/${path}?${new URLSearchParams({ user })}`, body === undefined ? {} : post).catch(() => {
-    throw new Error('The node does not answer.');
-  });
+  const url = `api/${path}?${new URLSearchParams({ user })}`;
+  const answer = await fetch(url, body === undefined ? {} : post).catch(() => undefined);
+  if (!answer) throw new Error('The node does not answer.');
   if (!answer.ok) throw new Error(await answer.text());
   return answer.json();
 }
@@ -132,21 +131,20 @@ async function callCart(call) {
 }
 
 /** @param {State} state */
-function showState({ node, settings, changes, meters, reports }) {
+function showState({ node, settings, nodes, reports }) {
   show('connection', `Served by ${node}`);
   show('banner', settings.banner);
-  show('changes', `${Math.min(changes, settings.limit)} of ${settings.limit} changes used.`);
   // An input whose user has typed no longer follows its default value.
   input('new-banner').defaultValue = settings.banner;
   input('limit').defaultValue = String(settings.limit);
   input('window').defaultValue = String(settings.window_seconds);
-  showRows('nodes', Object.entries(meters).map(([name, { port, pid, changes }]) => {
+  showRows('nodes', nodes.map(({ node: name, port, pid }) => {
     const site = `http://${location.hostname}:${port}/`;
     const inspector = { href: `${site}inspector`, target: '_blank', ariaLabel: `Inspector of ${name}` };
-    return [make('a', { href: site + location.search }, name), `${pid}`, `${changes}`, make('a', inspector, 'Inspector')];
+    return [make('a', { href: site + location.search }, name), `${pid}`, make('a', inspector, 'Inspector')];
   }));
-  showRows('reports', Object.entries(reports).slice(-MAX_REPORTS).reverse().map(([slot, { node, items, missed }]) =>
-    [new Date(Number(slot)).toLocaleTimeString('en-GB'), node, `${items}`, `${missed}`]));
+  showRows('reports', Object.entries(reports).slice(-MAX_REPORTS).reverse().map(([slot, { node, carts, missed }]) =>
+    [new Date(Number(slot)).toLocaleTimeString('en-GB'), node, `${carts}`, `${missed}`]));
 }
 
 /**
