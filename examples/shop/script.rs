@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
+use futures_util::future::try_join_all;
 use serde_json::{Value, json};
 use tokio::sync::{RwLock, watch};
 use tokio::task::JoinSet;
@@ -240,7 +241,7 @@ impl Script {
         let before: Vec<_> = self.visitors.iter().map(|visitor| visitor.received.borrow().lines.len()).collect();
         let numbers = || (0..count).map(|number| number.to_string());
         let sends = self.visitors[..speakers].iter_mut().map(|visitor| visitor.say(numbers()));
-        futures_util::future::try_join_all(sends).await?;
+        try_join_all(sends).await?;
         for (Visitor { user, received, .. }, before) in self.visitors.iter().zip(before) {
             let lines = until(async || {
                 let received = received.borrow();
@@ -273,7 +274,7 @@ impl Script {
         nodes.sort_by_key(|node| node.name);
         until(async || {
             expect_view(&nodes).await?;
-            let (role, state) = (inspect(nodes[0], "roles", "registrar").await?, state(nodes[0]).await?);
+            let (role, state) = (role(nodes[0], "registrar").await?, state(nodes[0]).await?);
             let running = role["running"].as_array().map(Vec::len);
             ensure!(role["wanted"] == nodes.len() && running == Some(nodes.len()), "the registrar is {role}");
             let ports = state["nodes"].as_array().into_iter().flatten().map(|listing| listing["port"].clone());
@@ -290,7 +291,7 @@ impl Script {
         let nodes = self.fleet.nodes();
         until(async || {
             ensure!(!reports(nodes[0]).await?.is_empty(), "there is no report");
-            let report = inspect(nodes[0], "roles", "report").await?;
+            let report = role(nodes[0], "report").await?;
             let host = nodes.iter().find(|node| report["running"] == json!([node.name]));
             Ok(*host.ok_or_else(|| format!("the report is {report}"))?)
         })
@@ -403,20 +404,17 @@ async fn reports(node: Node) -> Result<BTreeMap<u64, u64>> {
     reports.into_iter().map(|(slot, report)| Ok((slot, report["missed"].as_u64().ok_or("no count")?))).collect()
 }
 
-/// One of the `roles` or `tables`, as the inspector of a node shows it.
-async fn inspect(node: Node, list: &str, name: &str) -> Result<Value> {
-    let all = get(node.inspector, &format!("/api/{list}")).await?;
-    let found = all.as_array().into_iter().flatten().find(|it| it["name"] == name);
-    Ok(found.ok_or_else(|| format!("{name} is not among the {list} of {}", node.name))?.clone())
+/// A role, as the inspector of a node shows it.
+async fn role(node: Node, name: &str) -> Result<Value> {
+    let roles = get(node.inspector, "/api/roles").await?;
+    let role = roles.as_array().into_iter().flatten().find(|role| role["name"] == name);
+    Ok(role.ok_or_else(|| format!("{} has no role {name}", node.name))?.clone())
 }
 
 /// The nodes have the same counters of the rate limit.
 async fn expect_equal_counters(nodes: &[Node]) -> Result {
-    let digest = async |node| Result::<_>::Ok(inspect(node, "tables", "changes").await?["digest"].take());
-    let first = digest(nodes[0]).await?;
-    for node in nodes {
-        ensure!(!first.is_null() && digest(*node).await? == first, "the counters of {} differ", node.name);
-    }
+    let counters = try_join_all(nodes.iter().map(|node| get(node.inspector, "/api/rows?table=changes"))).await?;
+    ensure!(counters.iter().all(|rows| *rows == counters[0]), "the counters differ: {counters:?}");
     Ok(())
 }
 
