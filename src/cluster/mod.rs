@@ -39,6 +39,7 @@ pub(crate) mod start;
 mod table;
 #[cfg(test)]
 mod tests;
+mod timer;
 
 pub use config::{
     Config, ConfigError, DiscoveryConfig, DiscoveryKind, MonitorConfig, Preset, SecurityConfig, Settings, TimingConfig,
@@ -65,6 +66,7 @@ pub use table::{
     Change, Conflict, Conflicts, Index, Lagged, Ordered, Rows, Scope, Table, TableConfig, TableError, TableSnapshot,
     WaitError, Watch, WriteError,
 };
+pub use timer::{Every, Schedule, Tick, Ticks, TimerError, TimerStatus};
 #[cfg(feature = "testkit")]
 #[doc(hidden)]
 pub use {messaging::recode_offer, messaging::recode_packet, server::read_creations};

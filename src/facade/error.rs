@@ -46,6 +46,7 @@ pub use crate::cluster::{
     HandlerError, KeyringError, LeaveError, MessageError, OperateError, RemoveRoleError, RoundTripError, ServeError,
     ServerLookupError, StartError, StopError, TableError, WaitError, WriteError,
 };
+pub use crate::cluster::TimerError;
 pub use crate::engine::{Blocker, Denial, MemberLag, NotReady, RoleLag};
 pub use crate::id::NodeIdError;
 pub use crate::persistence::StorageError;

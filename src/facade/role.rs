@@ -73,6 +73,48 @@
 //! A [`DistrServer`] that is a role is called in the same way if it was registered with
 //! [`Builder::reachable_server_kind`]. To call a named function on a certain node, see [`Cluster::on_node`].
 //!
+//! # A role on every node
+//!
+//! [`RoleSpec::on_every_node`] runs one instance on each node that registered the kind and has the required labels,
+//! like a `DaemonSet` of Kubernetes. In TOML and in `UNISONO_ROLES`, write `count = "all"`.
+//!
+//! ```
+//! # use unisono::{Cluster, RoleContext, RoleSpec};
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! # let builder = Cluster::builder().name("doc-every-node").port(0).label("disk", "ssd");
+//! let shipper = |context: RoleContext| async move {
+//!     println!("shipping the logs of {}", context.cluster().node());
+//!     context.stopped().await;
+//!     Ok(())
+//! };
+//! let spec = RoleSpec::new("shipper").on_every_node().only_on("disk", "ssd");
+//! let cluster = builder.role_kind("shipper", shipper).role(spec).start().await?;
+//! # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+//! cluster.converged().await?;
+//! assert_eq!(cluster.roles()[0].wanted, 1); // rises and falls with the number of such nodes
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! **When the members have converged, each such node runs exactly one instance, unless the role failed there.** An
+//! instance starts after its node has joined, is asked to end when its node leaves, and never moves. A task that fails
+//! is started again on its node without end, with the pauses of [`Restarts`]. [`RoleRef::broadcast`] reaches all
+//! instances.
+//!
+//! - **[`RoleStatus::wanted`] and the metric `unisono_role_wanted` count the nodes that should run it.** A node on
+//!   which it keeps failing counts, so the failure shows as a missing instance. A node that is Down, is leaving, or
+//!   hosts a role that this one is [apart from](field@RoleSpec::apart_from) does not count. If no node suits, 0
+//!   instances are wanted, and [`Event::RoleUnplaced`] reports that.
+//! - **An instance can pause.** A start waits until the members agree, for up to 10 s. A node that was found Down too
+//!   often, or whose application hangs, ends its instance until it has recovered; it still counts as wanted. Work that
+//!   must never pause belongs in [`Cluster::serve`].
+//! - **A new kind or new arguments restart all instances at once.** To roll a change out node by node, deploy it.
+//! - **Its fencing tokens protect nothing**, because all instances run at the same time. They are not raised when
+//!   another instance ends, unless a node of the first release (2f093dc) is in the view.
+//! - Nodes of that release place and run the role in the same way, but report 4,294,967,295 wanted instances, and
+//!   cannot read `"all"` in their own configuration.
+//!
 //! # Rules that surprise
 //!
 //! - **A role is not exclusive across a network split.** Each side runs it. With [`PartitionPolicy::Majority`], at most
@@ -96,6 +138,7 @@
 //! | To | Use |
 //! |---|---|
 //! | run several instances, one per node | [`RoleSpec::count`](method@RoleSpec::count) |
+//! | run an instance on each node | [`RoleSpec::on_every_node`] |
 //! | choose nodes by label | [`RoleSpec::only_on`] |
 //! | spread the instances over zones | [`RoleSpec::spread_over`](method@RoleSpec::spread_over) |
 //! | keep two roles on different nodes | [`RoleSpec::apart_from`](method@RoleSpec::apart_from) |

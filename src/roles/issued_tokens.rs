@@ -32,6 +32,14 @@ pub(crate) fn is_plausible_fencing_token(now: Now, token: FencingToken, started:
     token.stamp.max(started.stamp).as_millis() <= now.wall_ms.saturating_add(MAX_FENCING_TOKEN_STAMP.as_millis() / 2)
 }
 
+/// Whether the instances of a role get higher tokens when another instance ends.
+///
+/// Tokens of a role on every node fence nothing, and each departure would make all nodes write to all. But a node of
+/// the first release waits for the raise before it counts the cluster as converged.
+pub(crate) fn raises_fencing_tokens(input: &PlacementInput<'_>, role: &str, has_first_release: bool) -> bool {
+    has_first_release || !input.spec(role).is_some_and(super::RoleSpec::is_on_every_node)
+}
+
 /// Marks the row of a token that replaces removed lower rows. It is stored instead of the start of the instance.
 pub(crate) const ENDED_INSTANCE_MARKER: Stamp = Stamp(0);
 

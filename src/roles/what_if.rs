@@ -150,7 +150,7 @@ impl WhatIf {
         self.with_change(WhatIfChange::WithNode(node))
     }
 
-    /// Assumes another count for a role.
+    /// Assumes another count for a role; [`RoleSpec::EVERY_NODE`] for one instance on every node.
     pub fn count(self, role: impl Into<String>, count: u32) -> Self {
         self.with_change(WhatIfChange::Count(role.into(), count))
     }
@@ -315,8 +315,11 @@ pub(crate) fn predict_role_moves(
     for role in roles {
         let (now, then) = (now.remove(&role).unwrap_or_default(), then.remove(&role).unwrap_or_default());
         let (mut from, mut to) = (now.difference(&then).cloned(), then.difference(&now).cloned());
+        // An instance on every node never moves: one ends, and another starts.
+        let can_move = !hypothetical.as_input().spec(&role).is_some_and(RoleSpec::is_on_every_node);
         loop {
-            let (from, to) = (from.next(), to.next());
+            let from = from.next();
+            let to = if can_move || from.is_none() { to.next() } else { None };
             if from.is_none() && to.is_none() {
                 break;
             }

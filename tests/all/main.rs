@@ -42,5 +42,6 @@ mod servers;
 mod support;
 mod tables;
 mod test_cluster;
+mod timers;
 #[path = "../workloads/mod.rs"]
 mod workloads;

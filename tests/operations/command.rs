@@ -49,6 +49,7 @@ async fn each_verb_answers_in_words_and_as_json() {
         ("explain gate", "gary"),
         ("what-if --without gary", "gate gary larry"),
         ("what-if --count gate=3 --with harry", "gate - harry"),
+        ("what-if --count gate=all --with harry", "gate - harry"),
         ("tables", "cars lww 1"),
         ("tables cars", "ABC 123"),
         ("load", "roles 1.00"),

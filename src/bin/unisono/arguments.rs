@@ -170,7 +170,7 @@ pub(crate) struct WhatIfArgs {
     /// A member of this name joins, and can run all roles that need no label
     #[arg(long, value_name = "NODE")]
     pub(crate) with: Vec<String>,
-    /// A role gets another number of instances
+    /// A role gets another number of instances; `all` for one on every node
     #[arg(long, value_name = "ROLE=NUMBER")]
     pub(crate) count: Vec<String>,
 }

@@ -131,7 +131,7 @@ async fn get_placement_explanation(shared: InspectorStateExtractor, parameters: 
 async fn get_placement_what_if(shared: InspectorStateExtractor, parameters: UrlQueryPairs) -> JsonResult {
     let (status, mut change) = (shared.cluster.status(), WhatIf::new());
     for (name, value) in parameters.iter() {
-        let count = value.rsplit_once('=').and_then(|(role, count)| Some((role, count.parse().ok()?)));
+        let count = value.rsplit_once('=').and_then(|(role, count)| Some((role, crate::roles::parse_role_count(count)?)));
         change = match (name.as_str(), count) {
             ("without", _) => change.without_node(parse_node_id(value)?),
             ("with", _) => {
@@ -140,7 +140,7 @@ async fn get_placement_what_if(shared: InspectorStateExtractor, parameters: UrlQ
             ("count", Some((role, count))) => change.count(role, count),
             _ => {
                 return Err(InspectorApiError::bad_request(format!(
-                    "{name} {value}: give without=NODE, with=NODE or count=ROLE=NUMBER"
+                    "{name} {value}: give without=NODE, with=NODE, count=ROLE=NUMBER or count=ROLE=all"
                 )));
             }
         };

@@ -71,7 +71,9 @@ impl RoleMoveTracker {
         let mut vacated = self.vacated.remove(&role.spec.name).unwrap_or_default();
         vacated.extend(former.iter().flat_map(|it| &it.hosts).filter(runs).filter(|host| !has(role, host)).cloned());
         for host in role.hosts.iter().filter(runs).filter(|host| former.is_none_or(|former| !has(former, host))) {
-            let from = vacated.pop();
+            // An instance on every node replaces only one of its own node.
+            let replaces = |former: &RoleHost| !role.spec.is_on_every_node() || former.node == host.node;
+            let from = vacated.iter().rposition(replaces).map(|at| vacated.remove(at));
             let claim = from.as_ref().and_then(|from| role.hosts.iter().find(|it| it.replica == from.replica));
             let why = match (&from, claim.map(|claim| &claim.state)) {
                 (None, _) if role.running().count() > role.wanted as usize => "it also ran across a split".to_owned(),

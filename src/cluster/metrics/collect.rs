@@ -34,6 +34,7 @@ impl Cluster {
         let (mut all, status) = (Metrics::default(), self.status());
         all.add_member_metrics(&status, &vitals);
         all.add_role_metrics(&status, &vitals.tally);
+        all.add_timer_metrics(&self.node);
         self.node
             .with_driver_counters(|counts| all.add_traffic_metrics(&vitals, counts))
             .ok_or_else(|| OperateError::Gone(self.node.context.node_end_reason()))?;
@@ -60,7 +61,7 @@ impl Metrics {
     }
 
     /// Adds several metrics with one label of the application's choice. Equal values of the label are summed up.
-    fn add_with_bounded_label<'a, const N: usize>(
+    pub(super) fn add_with_bounded_label<'a, const N: usize>(
         &mut self,
         metrics: [MetricNameAndHelp; N],
         label: &'static str,
@@ -113,10 +114,13 @@ impl Metrics {
             ("unisono_role_running", "Instances that run, on all members."),
         ];
         let rows = status.roles.iter().map(|role| {
-            (
-                role.spec.name.as_str(),
-                [role.spec.count.into(), role.assigned.len() as f64, role.running().count() as f64],
-            )
+            // A role that its partition policy holds back is still asked for.
+            let wanted = match (role.spec.is_on_every_node(), role.unplaced) {
+                (false, _) => role.spec.count.into(),
+                (true, Some(crate::engine::Unplaced::Partition)) => role.candidates as f64,
+                (true, _) => role.wanted.into(),
+            };
+            (role.spec.name.as_str(), [wanted, role.assigned.len() as f64, role.running().count() as f64])
         });
         self.add_with_bounded_label(metrics, "role", rows);
         self.add("unisono_role_moves_total", "Instances that this node handed over.", tally.role_moves as f64);

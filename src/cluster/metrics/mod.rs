@@ -13,5 +13,6 @@ mod data;
 mod facade;
 #[cfg(feature = "metrics")]
 mod text;
+mod timers;
 
 pub use data::{Metric, MetricKind, Metrics, Sample};

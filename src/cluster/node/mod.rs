@@ -10,6 +10,7 @@
 mod aborted;
 mod creation_record;
 mod servers;
+mod timers;
 mod weak_map;
 
 use std::net::SocketAddr;
@@ -33,6 +34,7 @@ use crate::id::{NodeId, ReplicaId};
 use crate::persistence::Disk;
 use crate::recording::{EventLogBuffer, RecordingWriter};
 use crate::seal::KeySet;
+use crate::time::WallTime;
 use crate::time::span::saturating_millis;
 
 /// How long the calls of a handle wait.
@@ -53,6 +55,7 @@ pub(in crate::cluster) struct Node {
     pub(in crate::cluster) commander: CommandSender,
     pub(in crate::cluster) discovery_tasks: DiscoveryTasks,
     pub(in crate::cluster) servers: DistrServerRegistry,
+    pub(in crate::cluster) timers: timers::OpenTimers,
     pub(in crate::cluster) router: Arc<MessageRouter>,
     pub(in crate::cluster) keys: watch::Sender<KeySet>,
     /// For the doctor: the subnets, if this host had an address in them at the start.
@@ -103,6 +106,7 @@ impl Node {
             commander: driver.command_sender(),
             discovery_tasks: driver.discovery_tasks(),
             servers: DistrServerRegistry::new(),
+            timers: timers::OpenTimers::default(),
             router,
             keys,
             nets: OnceLock::new(),
@@ -124,6 +128,11 @@ impl Node {
     /// The present replica id of this node.
     pub(in crate::cluster) fn replica(&self) -> ReplicaId {
         self.context.store.replica()
+    }
+
+    /// The time of the cluster, as this node estimates it.
+    pub(in crate::cluster) fn cluster_time(&self) -> WallTime {
+        WallTime::from_millis(self.context.store.estimated(self.context.now()).as_millis())
     }
 
     pub(in crate::cluster) fn events(&self) -> broadcast::Receiver<Event> {

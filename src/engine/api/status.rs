@@ -107,11 +107,12 @@ pub struct RoleStatus {
     #[serde(default)]
     pub origin: RoleOrigin,
     /// Number of members of the view that could host it: they registered its kind and have the labels that it requires.
-    /// Below `spec.count`, the role runs on fewer nodes than it asks for, and at 0 on none, until more such nodes join.
+    /// Below `wanted`, the role runs on fewer nodes than it asks for, and at 0 on none, until more such nodes join.
     #[serde(default)]
     pub candidates: usize,
     /// Number of instances that should run on this side of the network: the count of the spec, or 0 if the
-    /// partition policy of the role holds it back here.
+    /// partition policy of the role holds it back here. For a role [on every node](crate::role#a-role-on-every-node),
+    /// the number of nodes that should run it, including those on which it has failed.
     #[serde(default)]
     pub wanted: u32,
     /// The nodes that should host it, ordered. Fewer than `wanted` if there is no place for more. Provisional during

@@ -322,7 +322,8 @@ impl RoleManager {
             role,
         )?;
         let mut claims = input.claims_of(role).iter();
-        if let Some(low) = claims.find(|holding| ended > holding.claim.token && running.contains(&holding.holder))
+        if crate::roles::raises_fencing_tokens(&input.placement_input(), role, !input.has_role_agreement)
+            && let Some(low) = claims.find(|holding| ended > holding.claim.token && running.contains(&holding.holder))
             && let Some(node) = input.node_name_of(low.holder)
         {
             return Some(RoleLag::TokenRise { node: node.clone() });

@@ -61,6 +61,7 @@ impl RoleAssignmentInput {
             outside,
             assignment,
             issued_tokens: given,
+            has_first_release: !self.has_role_agreement,
         })
     }
 }

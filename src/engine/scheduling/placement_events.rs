@@ -24,8 +24,7 @@ pub(in crate::engine) struct PlacementNotifier {
 
 /// Whether a member can host a role at all: it can build it and has the labels that it asks for.
 fn is_eligible_to_host_role(candidate: &Candidate, spec: &RoleSpec) -> bool {
-    let has = |(label, value): (&String, &String)| candidate.labels.get(label) == Some(value);
-    candidate.kinds.contains(&spec.kind) && spec.requires.iter().all(has)
+    candidate.kinds.contains(&spec.kind) && spec.accepts_labels(&candidate.labels)
 }
 
 impl RoleAssignmentInput {

@@ -262,7 +262,7 @@ pub(crate) fn describe_spec_differences(standing: &RoleSpec, declared: &RoleSpec
     };
     compare("revision", standing.revision.to_string(), declared.revision.to_string());
     compare("kind", format!("{:?}", standing.kind), format!("{:?}", declared.kind));
-    compare("count", standing.count.to_string(), declared.count.to_string());
+    compare("count", crate::roles::format_role_count(standing.count), crate::roles::format_role_count(declared.count));
     compare("requires", format!("{:?}", standing.requires), format!("{:?}", declared.requires));
     compare("apart_from", format!("{:?}", standing.apart_from), format!("{:?}", declared.apart_from));
     compare("spread_over", format!("{:?}", standing.spread_over), format!("{:?}", declared.spread_over));

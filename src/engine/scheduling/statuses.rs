@@ -1,20 +1,21 @@
 //! The published status of each role.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::engine::context::Context;
 use crate::engine::scheduling::RoleManager;
 use crate::engine::scheduling::assignment_input::RoleAssignmentInput;
-use crate::engine::scheduling::role_rows::RoleSpecRows;
+use crate::engine::scheduling::system_table_cache::SystemTableCache;
 use crate::engine::{RoleHost, RoleStatus, Unplaced};
+use crate::id::NodeId;
 use crate::roles::{self, AffectedRoles, Balance, ClaimWithHolder, RoleAssignmentCache, RoleSpec};
 
 impl RoleManager {
     /// Updates the published status of the affected roles: their specs, and where they run.
     pub(in crate::engine) fn update_statuses(&mut self, affected: &AffectedRoles) {
-        rebuild_statuses(&mut self.statuses, &self.input, self.system.role_rows(), affected);
+        rebuild_statuses(&mut self.statuses, &self.input, &self.system, affected);
     }
 
     /// Shows the new spec of a role, or its removal, while the assignment waits for the end of a pause. Until then, the
@@ -38,7 +39,7 @@ impl RoleManager {
         let mut assignment = RoleAssignmentCache::default();
         assignment.update(&alone.placement_input(), &AffectedRoles::All, &AffectedRoles::All);
         alone.cached_assignment = assignment;
-        rebuild_statuses(&mut self.statuses, &alone, rows, &AffectedRoles::Roles([role.to_owned()].into()));
+        rebuild_statuses(&mut self.statuses, &alone, &self.system, &AffectedRoles::Roles([role.to_owned()].into()));
         cx.status.mark_urgent();
     }
 }
@@ -46,9 +47,10 @@ impl RoleManager {
 fn rebuild_statuses(
     statuses: &mut Vec<Arc<RoleStatus>>,
     input: &RoleAssignmentInput,
-    rows: &RoleSpecRows,
+    system: &SystemTableCache,
     affected: &AffectedRoles,
 ) {
+    let rows = system.role_rows();
     let host = |holding: &ClaimWithHolder| {
         let (replica, claim) = (holding.holder, &holding.claim);
         let node = input.node_name_of(replica)?.clone();
@@ -73,7 +75,7 @@ fn rebuild_statuses(
             spec: spec.clone(),
             origin: rows.effective_row(&spec.name).map(|((_, origin), _)| origin).unwrap_or_default(),
             candidates: input.eligible_host_count(spec),
-            wanted: if input.is_blocked_by_partition_policy(spec) { 0 } else { spec.count },
+            wanted: wanted_instances(input, system, spec),
             assigned: assigned.iter().filter_map(|replica| input.node_name_of(*replica).cloned()).collect(),
             unplaced,
             meant: unplaced.filter(|why| *why == Unplaced::NoKind).and_then(|_| meant(&spec.kind)),
@@ -83,4 +85,26 @@ fn rebuild_statuses(
     let one = |role: &str| input.placement_input().spec(role).map(status).into_iter().collect();
     let all = || input.roles.iter().map(status).collect();
     roles::rebuild_affected_role_entries(statuses, affected, |status| &status.spec.name, one, all);
+}
+
+/// See [`RoleStatus::wanted`].
+fn wanted_instances(input: &RoleAssignmentInput, system: &SystemTableCache, spec: &RoleSpec) -> u32 {
+    if input.is_blocked_by_partition_policy(spec) {
+        return 0;
+    }
+    if !spec.is_on_every_node() {
+        return spec.count;
+    }
+    // A member that is unready or late offers no kinds for a while. Its instance is missing, unlike that of a leaver.
+    let (mut withholding, mut offering) = (BTreeSet::<&NodeId>::new(), BTreeSet::new());
+    for candidate in input.candidates.iter().filter(|candidate| spec.accepts_labels(&candidate.labels)) {
+        let info = || system.members().get(&candidate.replica);
+        if candidate.kinds.contains(&spec.kind) {
+            offering.insert(&candidate.node);
+        } else if info().is_some_and(|info| !info.is_leaving && info.kinds.contains(&spec.kind)) {
+            withholding.insert(&candidate.node);
+        }
+    }
+    let nodes = input.assignment().hosts(&spec.name).len() + withholding.difference(&offering).count();
+    u32::try_from(nodes).unwrap_or(u32::MAX).saturating_add(input.assignment().missing_of(&spec.name))
 }

@@ -93,11 +93,8 @@ impl fmt::Display for Explanation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { spec, fingerprint, view, roster, wanted, assigned, cap, balance, uneven, .. } = self;
         let state = if self.converged { "converged" } else { "not converged" };
-        writeln!(
-            f,
-            "role {} ({}): {} asked for, {wanted} can run, {assigned} assigned",
-            spec.name, spec.kind, spec.count
-        )?;
+        let asked = if spec.is_on_every_node() { "one on every node".to_owned() } else { spec.count.to_string() };
+        writeln!(f, "role {} ({}): {asked} asked for, {wanted} can run, {assigned} assigned", spec.name, spec.kind)?;
         if let Some(policy_block) = &self.policy_block {
             writeln!(f, "held back: {policy_block}")?;
         }

@@ -109,6 +109,11 @@ impl Assignment {
         self.missing.iter().map(|(role, missing)| (role.as_str(), *missing))
     }
 
+    /// How many instances of one role are [missing](Self::missing).
+    pub(crate) fn missing_of(&self, role: &str) -> u32 {
+        self.missing.get(role).copied().unwrap_or_default()
+    }
+
     /// The roles that do not run on this side of a partition, because the side is too small for their policy.
     pub fn policy_block(&self) -> impl Iterator<Item = &str> {
         self.policy_block.iter().map(String::as_str)

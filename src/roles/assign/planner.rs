@@ -124,6 +124,8 @@ pub(super) struct RolePlacementPlan<'a> {
     pub(super) lowest_load: u8,
     /// The number of instances that can run: at most one per eligible node.
     pub(super) wanted: usize,
+    /// The number of suitable nodes that are not eligible, because they gave the role up.
+    excluded_nodes: usize,
     /// Whether the partition policy prevents it from running on this side.
     pub(super) policy_block: bool,
     pub(super) hosts: BTreeMap<CandidateIndex, PlacedInstance>,
@@ -133,6 +135,19 @@ pub(super) struct RolePlacementPlan<'a> {
     pub(super) given_up: BTreeMap<CandidateIndex, RemovalReason>,
     /// The index of its label in [`PlacementPlanner::zones`], if the role is spread.
     pub(super) spread_label: Option<usize>,
+}
+
+impl RolePlacementPlan<'_> {
+    /// How many instances are asked for and have no node. A role on every node does not ask for the nodes that it is
+    /// kept apart from.
+    fn missing_instances(&self) -> u32 {
+        let saturate = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
+        if self.spec.is_on_every_node() {
+            saturate(self.excluded_nodes + self.waits.len())
+        } else {
+            self.spec.count.saturating_sub(saturate(self.hosts.len()))
+        }
+    }
 }
 
 /// The working state while an [`Assignment`] is computed. The sibling modules add the steps of the algorithm.
@@ -334,7 +349,7 @@ impl<'a> PlacementPlanner<'a> {
         let mut all = Vec::with_capacity(self.rows.len());
         for row in self.rows {
             let name = &row.spec.name;
-            let short = row.spec.count.saturating_sub(u32::try_from(row.hosts.len()).unwrap_or(u32::MAX));
+            let short = row.missing_instances();
             if row.policy_block {
                 assignment.policy_block.insert(name.clone());
             } else if short > 0 {
@@ -384,9 +399,11 @@ fn role_plan_from_claims<'a>(
         .iter()
         .filter_map(|holder| seat_of.get(holder).copied())
         .collect();
+    let suited_nodes = if excluded.is_empty() { 0 } else { count_distinct_nodes(&suited, node_of) };
     let able: Vec<CandidateIndex> =
         suited.into_iter().filter(|candidate_index| !excluded.contains(candidate_index)).collect();
-    let wanted = if policy_block { 0 } else { count_distinct_nodes(&able, node_of).min(spec.count as usize) };
+    let able_nodes = count_distinct_nodes(&able, node_of);
+    let wanted = if policy_block { 0 } else { able_nodes.min(spec.count as usize) };
     let candidate_index = |replica: &ReplicaId| {
         seat_of.get(replica).copied().filter(|candidate_index| able.binary_search(candidate_index).is_ok())
     };
@@ -420,6 +437,7 @@ fn role_plan_from_claims<'a>(
         eligible: able,
         lowest_load: 0,
         wanted,
+        excluded_nodes: suited_nodes.saturating_sub(able_nodes),
         policy_block,
         hosts,
         waits,

@@ -2,6 +2,7 @@
 //! fails or moves, or when the network is partitioned.
 
 mod arguments;
+mod count;
 mod error;
 mod options;
 
@@ -10,6 +11,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use count::{format_role_count, parse_role_count};
 pub use error::RoleSpecError;
 pub use options::{Handover, PartitionPolicy, Restarts};
 
@@ -35,8 +37,8 @@ pub struct RoleSpec {
     /// `arguments = { deck = 2 }`, which [`RoleContext::arguments_as`](crate::RoleContext::arguments_as) reads.
     #[serde(default, deserialize_with = "arguments::read")]
     pub arguments: String,
-    /// How many instances, at least 1.
-    #[serde(default = "one")]
+    /// How many instances, at least 1; or [`EVERY_NODE`](Self::EVERY_NODE), which is `"all"` in a configuration.
+    #[serde(default = "one", with = "count")]
     pub count: u32,
     /// The revision of this spec: if two specs have the same name, the one with the higher revision wins. If the
     /// revisions are equal, a change at run time ([`Cluster::add_role`](crate::Cluster::add_role),
@@ -92,6 +94,8 @@ impl RoleSpec {
     pub const MAX_ARGUMENTS: usize = 16 * 1024;
     /// The maximum number of required labels, and of roles to keep apart from.
     pub const MAX_CONSTRAINTS: usize = 64;
+    /// The [count](field@Self::count) of a role that runs [on every node](Self::on_every_node).
+    pub const EVERY_NODE: u32 = count::EVERY_NODE;
 
     /// One instance of a role whose kind is its name.
     pub fn new(name: impl Into<String>) -> Self {
@@ -146,6 +150,19 @@ impl RoleSpec {
     pub fn count(mut self, count: u32) -> Self {
         self.count = count;
         self
+    }
+
+    /// Runs one instance on each node that registered the kind and has the required labels. Replaces the count. See
+    /// [A role on every node](crate::role#a-role-on-every-node).
+    #[must_use]
+    #[doc(alias("daemon_set", "DaemonSet"))]
+    pub fn on_every_node(self) -> Self {
+        self.count(Self::EVERY_NODE)
+    }
+
+    /// Whether the role runs [on every node](Self::on_every_node).
+    pub fn is_on_every_node(&self) -> bool {
+        self.count == Self::EVERY_NODE
     }
 
     /// Sets the revision, see [`RoleSpec::revision`](field@Self::revision).
@@ -222,6 +239,11 @@ impl RoleSpec {
     /// Whether two specs build the same task. A running task need not restart for other differences.
     pub(crate) fn builds_same_task(&self, other: &Self) -> bool {
         (&self.kind, &self.arguments) == (&other.kind, &other.arguments)
+    }
+
+    /// Whether these labels of a node include all that the role requires.
+    pub(crate) fn accepts_labels(&self, labels: &BTreeMap<String, String>) -> bool {
+        self.requires.iter().all(|(label, value)| labels.get(label) == Some(value))
     }
 
     /// Whether a text can be a name or a kind.

@@ -362,8 +362,7 @@ impl RoleSupervisor {
         let stays = runs
             && supervisor_input.permit == AllowedRoleActions::Move
             && supervisor_input.assignment.wants(role, self.own);
-        let SupervisorInput { placement: input, outside, assignment, issued_tokens: given, .. } = *supervisor_input;
-        let ended = if stays { given.highest_token_of_ended_instance(input, outside, assignment, role) } else { None };
+        let ended = if stays { supervisor_input.token_to_exceed(role) } else { None };
         let Some(ended) = ended.filter(|ended| *ended > token && !is_broken(Rule::SurvivorNotRaised)) else {
             return;
         };

@@ -11,7 +11,7 @@ impl RoleSupervisor {
         role: &str,
         placement_input: &SupervisorInput<'_>,
     ) -> Option<AllowedRoleActions> {
-        let SupervisorInput { placement: input, outside, assignment, issued_tokens: given, .. } = *placement_input;
+        let SupervisorInput { placement: input, assignment, .. } = *placement_input;
         let Some(instance) = self.instances.get(role) else {
             return self.should_start(role, placement_input).map(|_| AllowedRoleActions::Start);
         };
@@ -26,7 +26,7 @@ impl RoleSupervisor {
             RoleInstancePhase::Backoff { .. } | RoleInstancePhase::Restarting => is_misplaced(),
             RoleInstancePhase::Starting | RoleInstancePhase::Running => {
                 is_misplaced()
-                    || given.highest_token_of_ended_instance(input, outside, assignment, role) > Some(instance.token)
+                    || placement_input.token_to_exceed(role) > Some(instance.token)
             }
         };
         is_due.then_some(AllowedRoleActions::Move)

@@ -95,7 +95,7 @@ fn check_count_across_partitions(cluster: ObservedCluster<'_>) -> InvariantResul
         let yields = |state: &ClaimState| matches!(state, ClaimState::Yielding { .. });
         let yielding = claims.filter(|holding| holding.role == spec.name && yields(&holding.claim.state)).count();
         let running = cluster.simulation.running(&spec.name);
-        if alike && running.len() > spec.count as usize + yielding {
+        if alike && running.len() > (spec.count as usize).saturating_add(yielding) {
             let sides: Vec<_> = components.iter().map(|component| &component.nodes).collect();
             return Err(format!("{:?}, which needs a majority, runs on {running:?} of {sides:?}", spec.name));
         }

@@ -7,7 +7,7 @@
 //!
 //! The check covers only components whose members hold the same tokens. Rows need streams, which may
 //! fail while all members agree. An instance on a live node outside the view does not count as ended,
-//! because the other nodes cannot know that.
+//! because the other nodes cannot know that. The tokens of a role on every node are not raised.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -97,7 +97,7 @@ impl SurvivorHasHighestToken {
         let statuses: Vec<_> = component.nodes.iter().filter_map(|node| cluster.simulation.status(*node)).collect();
         let members = statuses.iter().flat_map(|status| &status.members);
         let outside: BTreeSet<_> = members.filter(lives_outside).map(|member| member.replica).collect();
-        for spec in oracle.input.roles {
+        for spec in oracle.input.roles.iter().filter(|spec| !spec.is_on_every_node()) {
             for node in &component.nodes {
                 let Some((started, token)) = cluster.simulation.task_instance_and_token(*node, &spec.name) else {
                     continue;

@@ -18,6 +18,7 @@ const ORDER: &[&str] = &[
     "node",
     "handle",
     "role",
+    "timer",
     "server",
     "start",
     "metrics",

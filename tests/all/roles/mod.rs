@@ -2,6 +2,7 @@
 
 mod availability;
 mod changes;
+mod every_node;
 mod majority;
 mod panics;
 mod registry;

@@ -29,8 +29,9 @@ function list(state) {
 }
 
 function explanation() {
+  const asked = (spec) => (spec.count === 'all' ? 'One instance on every node' : count(spec.count, 'instance'));
   const summary = ({ data }) =>
-    `${count(data.spec.count, 'instance')} asked for, ${data.wanted} can run, ${data.assigned} assigned. ` +
+    `${asked(data.spec)} asked for, ${data.wanted} can run, ${data.assigned} assigned. ` +
     `The members have ${data.converged ? '' : 'not yet '}agreed on this.`;
   const draw = ({ data, reasons, held_back, text }) => {
     const busiest = Math.max(...data.candidates.map((one) => one.busy));
@@ -71,7 +72,8 @@ function whatIf(state) {
       field('A node goes', 'without', 'select', {}, h('option', { value: '' }, 'none'), inView),
       field('A new node joins', 'with', 'input', { placeholder: 'its name' }),
       field('A role changes', 'role', 'input', { placeholder: 'its name', list: 'names' }),
-      field('To this count', 'instances', 'input', { type: 'number', min: 0, value: 2, required: true }),
+      field('To this count', 'instances', 'input',
+        { pattern: '[0-9]+|all', title: 'a number, or all', placeholder: 'a number, or all', value: 2, required: true }),
       h('button.primary', 'Show moves'),
       h('datalist', { id: 'names' }, state.roles.slice(0, 200).map((role) => option(role.name)))),
     answer('outcome', summary, (moves) => moves.length > 0 && paged('moves', moves, 30, arrows)));

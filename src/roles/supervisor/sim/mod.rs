@@ -150,6 +150,7 @@ impl SupervisorSim {
             agreed_on: None,
             tasks: BTreeMap::new(),
             issued_tokens: given,
+            has_first_release: false,
             yielding: BTreeSet::new(),
             leaving: None,
         };

@@ -28,6 +28,7 @@ struct SupervisorHarness {
     specs: Vec<RoleSpec>,
     claims: BTreeMap<(String, ReplicaId), Claim>,
     issued_tokens: IssuedFencingTokens,
+            has_first_release: false,
     /// The replicas that cannot build any role.
     ineligible: Vec<ReplicaId>,
 }

@@ -1,0 +1,22 @@
+//! The metrics of the timers that run on this node.
+
+use std::sync::atomic::Ordering;
+
+use super::data::Metrics;
+use crate::cluster::node::{Node, lock_ignoring_poison};
+use crate::time::WallTime;
+
+impl Metrics {
+    pub(super) fn add_timer_metrics(&mut self, node: &Node) {
+        let (timers, now) = (&node.timers, node.cluster_time());
+        let [ticks, missed] = [&timers.ticks, &timers.missed].map(|count| count.load(Ordering::Relaxed) as f64);
+        self.add("unisono_timer_ticks_total", "Ticks that were done on this node.", ticks);
+        self.add("unisono_timer_missed_total", "Slots that these ticks skipped.", missed);
+        let overdue = |((role, name), owed): (&(String, String), &Option<WallTime>)| {
+            (format!("{role}/{name}"), owed.map_or(0.0, |slot| now.since(slot).as_secs_f64()))
+        };
+        let overdue: Vec<_> = lock_ignoring_poison(&timers.owed).iter().map(overdue).collect();
+        let metric = ("unisono_timer_overdue_seconds", "Age of the oldest slot that is due and not done.");
+        self.add_with_bounded_label([metric], "timer", overdue.iter().map(|(timer, age)| (timer.as_str(), [*age])));
+    }
+}

@@ -1,0 +1,95 @@
+//! Schedules: when the slots of a timer are, and which of them is the newest after a pause.
+
+use std::time::Duration;
+
+use crate::time::WallTime;
+use crate::time::span::saturating_millis;
+
+/// How many missed slots of a calendar are counted one by one.
+const MAX_COUNTED_SLOTS: u64 = 10_000;
+
+/// The times at which a timer ticks: [`Every`], or any `Fn(WallTime) -> Option<WallTime>`.
+///
+/// It must be quick, and give the same answers on all nodes.
+#[doc(alias("cron", "calendar"))]
+pub trait Schedule: Send + Sync + 'static {
+    /// The first slot that is later than `time`; `None` if there is none.
+    fn next_after(&self, time: WallTime) -> Option<WallTime>;
+
+    /// The newest slot up to `now`, and how many slots before it are not earlier than the slot `oldest`.
+    ///
+    /// The default counts up to 10,000 slots, and then finds the newest one by bisection. So it calls
+    /// [`next_after`](Self::next_after) at most 10,064 times.
+    fn catch_up(&self, oldest: WallTime, now: WallTime) -> (WallTime, u64) {
+        let due_after = |time| self.next_after(time).filter(|slot| time < *slot && *slot <= now);
+        let mut newest = oldest;
+        for missed in 0..MAX_COUNTED_SLOTS {
+            match due_after(newest) {
+                Some(slot) => newest = slot,
+                None => return (newest, missed),
+            }
+        }
+        // No due slot is later than `limit`.
+        let mut limit = now;
+        while newest < limit {
+            let middle = WallTime::from_millis(newest.as_millis().midpoint(limit.as_millis()));
+            match due_after(middle) {
+                Some(slot) => newest = slot,
+                None => limit = middle,
+            }
+        }
+        (newest, MAX_COUNTED_SLOTS)
+    }
+}
+
+impl<F: Fn(WallTime) -> Option<WallTime> + Send + Sync + 'static> Schedule for F {
+    fn next_after(&self, time: WallTime) -> Option<WallTime> {
+        self(time)
+    }
+}
+
+/// A fixed period. The slots are its multiples since the Unix epoch, so an hourly timer ticks at each full hour of UTC.
+///
+/// ```
+/// use std::time::Duration;
+/// use unisono::{member::WallTime, timer::{Every, Schedule}};
+///
+/// let hour = Duration::from_secs(3_600);
+/// let nightly = Every::new(24 * hour).offset(3 * hour);
+/// let slot = nightly.next_after(WallTime::from_millis(1_700_000_000_000)).unwrap();
+/// assert_eq!(slot.to_string(), "2023-11-15T03:00:00Z");
+/// ```
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[doc(alias("interval", "periodic"))]
+pub struct Every {
+    period_ms: u64,
+    offset_ms: u64,
+}
+
+impl Every {
+    /// One slot in each `period`, rounded down to whole milliseconds. A timer refuses a period below 1 ms.
+    pub fn new(period: Duration) -> Self {
+        Self { period_ms: saturating_millis(period), offset_ms: 0 }
+    }
+
+    /// Moves all slots later by this time.
+    #[must_use]
+    pub fn offset(self, offset: Duration) -> Self {
+        Self { offset_ms: saturating_millis(offset).checked_rem(self.period_ms).unwrap_or_default(), ..self }
+    }
+}
+
+impl Schedule for Every {
+    fn next_after(&self, time: WallTime) -> Option<WallTime> {
+        let Some(since_first) = time.as_millis().checked_sub(self.offset_ms) else {
+            return Some(WallTime::from_millis(self.offset_ms));
+        };
+        let rest = since_first.checked_rem(self.period_ms).map_or(0, |passed| self.period_ms - passed);
+        time.as_millis().checked_add(rest).map(WallTime::from_millis)
+    }
+
+    fn catch_up(&self, oldest: WallTime, now: WallTime) -> (WallTime, u64) {
+        let missed = now.as_millis().saturating_sub(oldest.as_millis()).checked_div(self.period_ms).unwrap_or_default();
+        (WallTime::from_millis(oldest.as_millis() + missed * self.period_ms), missed)
+    }
+}
