@@ -41,12 +41,12 @@
 #[cfg(doc)]
 use crate::{cluster::*, discovery, engine::*, id::*, roles::*, signals::*, typed::*};
 
+pub use crate::cluster::TimerError;
 pub use crate::cluster::{
     AddRoleError, ArgumentsError, CallError, CastError, ConfigError, EntropyError, ExplainError, HandOverError,
     HandlerError, KeyringError, LeaveError, MessageError, OperateError, RemoveRoleError, RoundTripError, ServeError,
     ServerLookupError, StartError, StopError, TableError, WaitError, WriteError,
 };
-pub use crate::cluster::TimerError;
 pub use crate::engine::{Blocker, Denial, MemberLag, NotReady, RoleLag};
 pub use crate::id::NodeIdError;
 pub use crate::persistence::StorageError;

@@ -39,15 +39,18 @@ pub use balance::Balance;
 pub use change::{Outranked, RoleChange, RoleOrigin};
 pub use claim::{Claim, ClaimState, FencingToken, InstanceId};
 pub use issued_tokens::IssuedFencingTokens;
-pub(crate) use issued_tokens::{raises_fencing_tokens, 
+pub(crate) use issued_tokens::{
     ENDED_INSTANCE_MARKER, fencing_token_row_key, is_plausible_fencing_token, parse_fencing_token_row_key,
+    raises_fencing_tokens,
 };
 pub(crate) use placement_input::claims_for_role;
 pub use placement_input::{Candidate, ClaimWithHolder, PlacementInput};
 #[cfg(feature = "sabotage")]
 pub(crate) use sabotaged_assignment::assign_roles_with_injected_bug;
+pub(crate) use spec::format_role_count;
+#[cfg(feature = "inspector")]
+pub(crate) use spec::parse_role_count;
 pub use spec::{Handover, PartitionPolicy, Restarts, RoleSpec, RoleSpecError};
-pub(crate) use spec::{format_role_count, parse_role_count};
 pub(crate) use supervisor::FENCING_TOKEN_RETENTION;
 pub use supervisor::{AllowedRoleActions, RoleReport, RoleStart, RoleSupervisor, SupervisorInput, SupervisorOutput};
 pub(crate) use what_if::predict_role_moves;

@@ -131,7 +131,8 @@ async fn get_placement_explanation(shared: InspectorStateExtractor, parameters: 
 async fn get_placement_what_if(shared: InspectorStateExtractor, parameters: UrlQueryPairs) -> JsonResult {
     let (status, mut change) = (shared.cluster.status(), WhatIf::new());
     for (name, value) in parameters.iter() {
-        let count = value.rsplit_once('=').and_then(|(role, count)| Some((role, crate::roles::parse_role_count(count)?)));
+        let count =
+            value.rsplit_once('=').and_then(|(role, count)| Some((role, crate::roles::parse_role_count(count)?)));
         change = match (name.as_str(), count) {
             ("without", _) => change.without_node(parse_node_id(value)?),
             ("with", _) => {

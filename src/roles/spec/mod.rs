@@ -11,7 +11,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use count::{format_role_count, parse_role_count};
+pub(crate) use count::format_role_count;
+#[cfg(feature = "inspector")]
+pub(crate) use count::parse_role_count;
 pub use error::RoleSpecError;
 pub use options::{Handover, PartitionPolicy, Restarts};
 

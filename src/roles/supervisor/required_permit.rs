@@ -25,8 +25,7 @@ impl RoleSupervisor {
             RoleInstancePhase::Excluded { .. } => has_other_spec(),
             RoleInstancePhase::Backoff { .. } | RoleInstancePhase::Restarting => is_misplaced(),
             RoleInstancePhase::Starting | RoleInstancePhase::Running => {
-                is_misplaced()
-                    || placement_input.token_to_exceed(role) > Some(instance.token)
+                is_misplaced() || placement_input.token_to_exceed(role) > Some(instance.token)
             }
         };
         is_due.then_some(AllowedRoleActions::Move)

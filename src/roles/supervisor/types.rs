@@ -8,7 +8,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::super::{
-    AffectedRoles, Assignment, Claim, FencingToken, InstanceId, IssuedFencingTokens, PlacementInput, RoleSpec, raises_fencing_tokens,
+    AffectedRoles, Assignment, Claim, FencingToken, InstanceId, IssuedFencingTokens, PlacementInput, RoleSpec,
+    raises_fencing_tokens,
 };
 use crate::id::ReplicaId;
 

@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use unisono::internal::engine::Features;
-use unisono::role::{FencingToken, NewNode, Obstacle, PartitionPolicy, Restarts, Unplaced, WhatIf};
+use unisono::role::{FencingToken, NewNode, Obstacle, Restarts, Unplaced, WhatIf};
 use unisono::testkit::{NodeOptions, TestCluster};
 use unisono::{Builder, Cluster, Config, Event, RoleContext, RoleSpec};
 
@@ -127,7 +126,7 @@ fn a_node_that_it_is_kept_apart_from_is_not_wanted() {
 #[test]
 fn the_metric_still_asks_for_instances_that_a_partition_policy_holds_back() {
     TestCluster::run(1, |cluster| async move {
-        let setup = with_role(shipper().partition(PartitionPolicy::Quorum(3)));
+        let setup = with_role(shipper().partition(unisono::role::PartitionPolicy::Quorum(3)));
         let [n1, _] = cluster.start_all(["n1", "n2"], setup).await.unwrap();
         cluster.assert_converged().await;
         assert_eq!(n1.roles()[0].wanted, 0);
@@ -196,7 +195,7 @@ fn the_count_is_all_in_a_file_in_the_environment_and_in_json() {
     }
     let variables = [("UNISONO_ROLES", "[{ name = 'shipper', count = 'all' }]")];
     assert_eq!(Config::default().with_env(variables).unwrap().roles, [shipper()]);
-    let json = serde_json::to_value(shipper().stop_grace(Duration::ZERO)).unwrap();
+    let json = serde_json::to_value(shipper()).unwrap();
     assert_eq!(json["count"], "all");
     assert!(serde_json::from_value::<RoleSpec>(json).unwrap().is_on_every_node());
 }

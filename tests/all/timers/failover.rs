@@ -69,11 +69,10 @@ fn a_slot_that_meets_an_outage_runs_late_also_if_only_a_released_node_remembers(
         cluster.advance(SECOND).await;
         cluster.crash("n1");
         cluster.advance(32 * SECOND).await;
-        let before = cluster.elapsed();
         cluster.start("n2", reporter.setup()).await.unwrap();
         cluster.advance(3 * SECOND).await;
         let late = reporter.runs()[1].clone();
-        assert_eq!((late.slot.since(first.slot), late.missed), (30 * SECOND, 2), "{before:?}");
+        assert_eq!((late.slot.since(first.slot), late.missed), (30 * SECOND, 2));
     });
 }
 

@@ -28,7 +28,6 @@ struct SupervisorHarness {
     specs: Vec<RoleSpec>,
     claims: BTreeMap<(String, ReplicaId), Claim>,
     issued_tokens: IssuedFencingTokens,
-            has_first_release: false,
     /// The replicas that cannot build any role.
     ineligible: Vec<ReplicaId>,
 }
@@ -98,6 +97,7 @@ impl SupervisorHarness {
             outside: &BTreeSet::new(),
             assignment: &assign_roles(&input),
             issued_tokens: &self.issued_tokens,
+            has_first_release: false,
         };
         self.supervisor.reconcile(now, &placement_input, &mut draw);
         self.drain_outputs()
