@@ -39,6 +39,9 @@ fn a_rolling_restart_during_the_work_repeats_no_slot_and_loses_none() {
         let runs = reporter.runs();
         reporter.assert_accounted(&runs);
         assert!(runs.iter().all(|run| run.missed == 0), "{runs:?}");
+        cluster.advance(10 * SECOND).await;
+        let tables = cluster.node("n1").snapshot().tables;
+        assert!(tables[0].rows <= NAMES.len(), "the rows of ended processes stay: {tables:?}");
     });
 }
 

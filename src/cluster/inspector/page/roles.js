@@ -73,7 +73,7 @@ function whatIf(state) {
       field('A new node joins', 'with', 'input', { placeholder: 'its name' }),
       field('A role changes', 'role', 'input', { placeholder: 'its name', list: 'names' }),
       field('To this count', 'instances', 'input',
-        { pattern: '[0-9]+|all', title: 'a number, or all', placeholder: 'a number, or all', value: 2, required: true }),
+        { pattern: '[0-9]+|all', title: 'a number, or all', value: 2, required: true }),
       h('button.primary', 'Show moves'),
       h('datalist', { id: 'names' }, state.roles.slice(0, 200).map((role) => option(role.name)))),
     answer('outcome', summary, (moves) => moves.length > 0 && paged('moves', moves, 30, arrows)));

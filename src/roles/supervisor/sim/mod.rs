@@ -150,7 +150,6 @@ impl SupervisorSim {
             agreed_on: None,
             tasks: BTreeMap::new(),
             issued_tokens: given,
-            has_first_release: false,
             yielding: BTreeSet::new(),
             leaving: None,
         };
@@ -353,6 +352,7 @@ impl SupervisorSim {
             outside: &BTreeSet::new(),
             assignment: &assignment,
             issued_tokens: &node.issued_tokens,
+            has_first_release: false,
         };
         node.supervisor.reconcile(now, &placement_input, &mut || node.clock.tick(now));
         self.apply_outputs(id)?;
