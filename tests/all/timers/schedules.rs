@@ -46,18 +46,19 @@ fn a_calendar_finds_its_newest_slot_after_any_outage_in_bounded_steps() {
 #[test]
 fn a_closure_ticks_at_its_slots_and_never_early() {
     TestCluster::run(1, |cluster| async move {
-        let (_, context) = lone_context(&cluster, |builder| builder).await;
+        let (node, context) = lone_context(&cluster, |builder| builder).await;
+        // The end of a ttl shows the time of the cluster.
+        let rows = node.table::<u8, unisono::Lww<u8>>("clock").unwrap();
+        let now = || rows.insert_for(&0, &0, SECOND).map(|()| rows.expires_at(&0).unwrap() - SECOND).unwrap();
         let mut ticks = context.ticks("report", uneven).unwrap();
-        let mut seen = Vec::new();
+        let mut slots = Vec::new();
         for _ in 0..4 {
             let tick = ticks.next().await.unwrap();
-            seen.push((tick.slot(), tokio::time::Instant::now()));
+            assert!(now().duration_since(tick.slot().into()).unwrap() <= Duration::from_millis(2));
+            slots.push(tick.slot());
             tick.done().unwrap();
         }
-        for pair in seen.windows(2) {
-            assert_eq!(uneven(pair[0].0), Some(pair[1].0));
-            assert!((pair[1].1 - pair[0].1).abs_diff(pair[1].0.since(pair[0].0)) <= Duration::from_millis(2));
-        }
+        assert!(slots.windows(2).all(|pair| uneven(pair[0]) == Some(pair[1])), "{slots:?}");
     });
 }
 
