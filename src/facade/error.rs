@@ -41,6 +41,7 @@
 #[cfg(doc)]
 use crate::{cluster::*, discovery, engine::*, id::*, roles::*, signals::*, typed::*};
 
+pub use crate::cluster::TimerError;
 pub use crate::cluster::{
     AddRoleError, ArgumentsError, CallError, CastError, ConfigError, EntropyError, ExplainError, HandOverError,
     HandlerError, KeyringError, LeaveError, MessageError, OperateError, RemoveRoleError, RoundTripError, ServeError,
