@@ -1,0 +1,70 @@
+//! What a topic reports: refusals to publishers, and losses to subscribers.
+
+use std::time::Duration;
+
+use crate::driver::Ended;
+
+/// Why a topic refused an operation. A publish that returns an error has sent its message to no subscriber.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum TopicError {
+    /// The name is empty, or too long.
+    #[error("the name of a topic has 1 to {limit} bytes, and this one has {bytes}")]
+    #[non_exhaustive]
+    Name {
+        /// Its length in bytes.
+        bytes: usize,
+        /// The maximum length in bytes.
+        limit: usize,
+    },
+    /// The encoded message is too large.
+    #[error("the message has {bytes} bytes, and no more than {limit} fit; put it into a table, and publish its key")]
+    #[non_exhaustive]
+    TooLarge {
+        /// Its size in bytes.
+        bytes: usize,
+        /// The maximum size in bytes.
+        limit: usize,
+    },
+    /// The message cannot be encoded; see the [limits of the encoding](crate::role::RoleProtocol#limits).
+    #[error("{why}")]
+    #[non_exhaustive]
+    Encode {
+        /// The type, and what is wrong with it.
+        why: String,
+    },
+    /// [`Topic::publish_within`](crate::topic::Topic::publish_within) found no room in time.
+    #[error(
+        "no room for the message within {after:?}: a subscriber on {} does not read, or that node is not reached; \
+         wait longer, or use `publish`",
+        nodes.join(", ")
+    )]
+    #[non_exhaustive]
+    Full {
+        /// The nodes that had no room, by name or by replica.
+        nodes: Vec<String>,
+        /// The timeout.
+        after: Duration,
+    },
+    /// The node has ended.
+    #[error("this node does not run any more: {0}; start a new one")]
+    Gone(Ended),
+}
+
+/// A subscriber has missed messages. It continues with the next message.
+///
+/// State that was built from the messages is now incomplete: read it again, for example from a table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+#[doc(alias = "Lagged")]
+pub enum Missed {
+    /// Exactly this number of messages was dropped: the subscriber was too slow, or a publisher refused them.
+    #[error("{0} messages were dropped; read the state afresh and go on")]
+    Count(u64),
+    /// Any number of messages may be lost, or none: a member went Down, or was cut off from this node.
+    #[error("messages may be lost, because a member was not reached; read the state afresh and go on")]
+    Unknown,
+    /// One message arrived that cannot be decoded as the type of this subscriber.
+    #[error("a message cannot be decoded; use one type for a topic on all nodes")]
+    Undecodable,
+}
