@@ -127,7 +127,7 @@ mod typed;
 mod wire;
 
 pub use facade::{
-    config, doctor, error, guide, load, member, presence, recorder, role, security, server, storage, table,
+    config, doctor, error, guide, load, member, presence, recorder, role, security, server, storage, table, topic,
 };
 
 #[cfg(feature = "inspector")]

@@ -40,6 +40,7 @@ pub(crate) mod start;
 mod table;
 #[cfg(test)]
 mod tests;
+mod topic;
 
 pub use config::{
     Config, ConfigError, DiscoveryConfig, DiscoveryKind, MonitorConfig, Preset, SecurityConfig, Settings, TimingConfig,
@@ -67,6 +68,7 @@ pub use table::{
     Change, Conflict, Conflicts, Index, Lagged, Ordered, Rows, Scope, Table, TableConfig, TableError, TableSnapshot,
     WaitError, Watch, WriteError,
 };
+pub use topic::{Missed, Sent, Subscription, Topic, TopicError};
 #[cfg(feature = "testkit")]
 #[doc(hidden)]
 pub use {messaging::recode_offer, messaging::recode_packet, server::read_creations};

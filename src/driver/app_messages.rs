@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   AppMessages::send ─▶ queue (bounded) ─▶ poll_take_outgoing, all at once ─▶ engine
+//!   IncomingMessageHandler::pull_outgoing ─────────┘ after `request_pull`
 //!   IncomingMessageHandler ◀─────────────── deliver ◀───────────────────────── engine
 //! ```
 //!
@@ -22,6 +23,8 @@ const MAX_QUEUED_APP_MESSAGE_BYTES: usize = 8 << 20;
 pub trait IncomingMessageHandler: Send + Sync {
     /// Messages arrived, or were not sent.
     fn on_message(self: Arc<Self>, event: MessageEvent);
+    /// Adds messages that have no place in the queue, because their sender bounds them itself.
+    fn pull_outgoing(&self, messages: &mut Vec<AppMessage>);
     /// The node is gone: no more messages arrive or leave.
     fn on_closed(self: Arc<Self>);
 }
@@ -48,11 +51,13 @@ struct OutgoingMessages {
     bytes: usize,
     waker: Option<Waker>,
     open: bool,
+    is_pull_requested: bool,
 }
 
 impl AppMessages {
     pub(super) fn new() -> Self {
-        let bag = OutgoingMessages { messages: Vec::new(), bytes: 0, waker: None, open: true };
+        let bag =
+            OutgoingMessages { messages: Vec::new(), bytes: 0, waker: None, open: true, is_pull_requested: false };
         Self { outgoing: Mutex::new(bag), recipient: OnceLock::new(), dropped: DroppedCasts::default() }
     }
 
@@ -86,6 +91,16 @@ impl AppMessages {
         Ok(())
     }
 
+    /// Has the event loop call [`IncomingMessageHandler::pull_outgoing`] in its next turn.
+    pub fn request_pull(&self) {
+        let waker = {
+            let mut bag = self.lock();
+            bag.is_pull_requested = true;
+            bag.waker.take()
+        };
+        waker.into_iter().for_each(Waker::wake);
+    }
+
     /// Counts casts for this receiver that had been accepted and were dropped, and has them reported.
     pub fn count_dropped_casts(&self, to: &str, why: CastDropReason, count: u64) {
         if count > 0 && self.dropped.add(to, why, count) {
@@ -96,15 +111,18 @@ impl AppMessages {
 
     /// Takes all queued messages; pending while there are none. Only one task may poll this.
     pub(crate) fn poll_take_outgoing(&self, context: &mut Context<'_>) -> Poll<Vec<AppMessage>> {
-        let mut bag = self.lock();
-        if bag.messages.is_empty() {
-            if !bag.waker.as_ref().is_some_and(|waker| waker.will_wake(context.waker())) {
+        let (mut messages, pulls) = {
+            let mut bag = self.lock();
+            if bag.messages.is_empty() && !bag.waker.as_ref().is_some_and(|waker| waker.will_wake(context.waker())) {
                 bag.waker = Some(context.waker().clone());
             }
-            return Poll::Pending;
+            bag.bytes = 0;
+            (std::mem::take(&mut bag.messages), std::mem::take(&mut bag.is_pull_requested))
+        };
+        if pulls && let Some(recipient) = self.recipient.get().and_then(Weak::upgrade) {
+            recipient.pull_outgoing(&mut messages);
         }
-        bag.bytes = 0;
-        Poll::Ready(std::mem::take(&mut bag.messages))
+        if messages.is_empty() { Poll::Pending } else { Poll::Ready(messages) }
     }
 
     pub(super) fn deliver(&self, event: MessageEvent) {

@@ -44,7 +44,7 @@ use crate::{cluster::*, discovery, engine::*, id::*, roles::*, signals::*, typed
 pub use crate::cluster::{
     AddRoleError, ArgumentsError, CallError, CastError, ConfigError, EntropyError, ExplainError, HandOverError,
     HandlerError, KeyringError, LeaveError, MessageError, OperateError, PresenceError, RemoveRoleError, RoundTripError,
-    ServeError, ServerLookupError, StartError, StopError, TableError, WaitError, WriteError,
+    ServeError, ServerLookupError, StartError, StopError, TableError, TopicError, WaitError, WriteError,
 };
 pub use crate::engine::{Blocker, Denial, MemberLag, NotReady, RoleLag};
 pub use crate::id::NodeIdError;

@@ -18,3 +18,4 @@ pub mod security;
 pub mod server;
 pub mod storage;
 pub mod table;
+pub mod topic;

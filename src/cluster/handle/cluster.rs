@@ -36,9 +36,13 @@ impl Cluster {
         Self { stop_guard: Some(Arc::new(StopNodeOnDrop(Arc::clone(&node)))), node }
     }
 
+    pub(in crate::cluster) fn new_non_owning_handle(node: Arc<Node>) -> Self {
+        Self { node, stop_guard: None }
+    }
+
     /// A handle that does not keep the node alive.
     pub(crate) fn clone_non_owning(&self) -> Self {
-        Self { node: Arc::clone(&self.node), stop_guard: None }
+        Self::new_non_owning_handle(Arc::clone(&self.node))
     }
 
     /// Stops the node for all handles.

@@ -6,6 +6,7 @@
 //!   leave_within: a third of it at most          three quarters of the rest         all of it: the call returns
 //! ```
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -22,6 +23,9 @@ const LEAVE_TIMEOUT_MARGIN: Duration = Duration::from_secs(5);
 
 /// Maximum part of a deadline that is kept for closing streams and sockets.
 const MAX_TIME_TO_CLOSE_SOCKETS: Duration = Duration::from_secs(1);
+
+/// Maximum time to wait until other nodes have the messages of topics. At most an eighth of a deadline.
+const MAX_TIME_TO_FLUSH_TOPICS: Duration = Duration::from_secs(2);
 
 impl Cluster {
     /// Leaves the cluster cleanly.
@@ -44,7 +48,8 @@ impl Cluster {
     /// [`Config::leave_timeout`](crate::Config::leave_timeout) limits the rest. After half of it, roles that have not
     /// moved yet are asked to end. After the last task has ended, the other half is for handing over the rows. So
     /// leaving takes at most the stop grace of the servers, the longest stop grace of a role that runs here, the leave
-    /// timeout, and a second. If the machine is taken away earlier than that, use [`Cluster::leave_within`].
+    /// timeout, and a second; two more if a subscriber of a [topic](crate::topic) does not answer. If the machine is
+    /// taken away earlier than that, use [`Cluster::leave_within`].
     ///
     /// With up to 256 roles in the cluster, the node acts at once on each task that ends, so that no successor waits.
     /// Each time it plans all roles that lack an instance, so the work grows with the square of the number of roles
@@ -122,6 +127,11 @@ impl Cluster {
         // The servers end first, because they may write to tables when they end.
         let third = deadline.map_or(timeouts.stop_grace, |deadline| timeouts.stop_grace.min(deadline / 3));
         let servers = self.node.servers.stop_all(third).await;
+        if let Some(topics) = self.node.router.topics.get() {
+            let limit = MAX_TIME_TO_FLUSH_TOPICS.min(deadline.unwrap_or(Duration::MAX) / 8);
+            // After a timeout, the subscribers that lack messages get a report of that.
+            let _ = tokio::time::timeout(limit, Arc::clone(topics).flush()).await;
+        }
         let rest = deadline.map(|deadline| deadline.saturating_sub(began.elapsed()));
         // The engine answers within this time. If it does not, the application must still be able to end.
         let limit = rest.unwrap_or_else(|| timeouts.leave + self.node.max_role_stop_grace() + LEAVE_TIMEOUT_MARGIN);

@@ -39,6 +39,7 @@ mod pending_casts;
 mod protocol;
 mod role_ref;
 mod router;
+mod topic_transport;
 
 pub use all_nodes::AllNodes;
 pub use error::{HandlerError, MessageError};
@@ -46,9 +47,11 @@ pub(super) use handler::{ErasedHandler, erase_handler_types, spawn_handler};
 pub(super) use inbox::Inbox;
 pub use mailbox::{Mailbox, Message, Responder};
 pub use node_ref::NodeRef;
+pub(super) use packet::{begin_topic_message, decode_message_body, encode_message_to_vec};
 pub use protocol::RoleProtocol;
 pub use role_ref::RoleRef;
 pub(super) use router::{LocalNodeView, MessageRouter};
+pub(super) use topic_transport::TopicTransport;
 #[cfg(feature = "testkit")]
 #[doc(hidden)]
 pub use {cast_offer::recode_offer, packet::recode_packet};

@@ -55,6 +55,8 @@ pub(super) enum AppMessageHeader<'a> {
         /// The reason.
         why: UndeliveredReason,
     },
+    /// A packet of topics follows. It is sent only to nodes that have declared an interest, or have sent one.
+    Topic,
 }
 
 /// The receiver of a message.
@@ -103,8 +105,12 @@ const ENCODING_LIMITS_ERROR_HINT: &str = "messages have no field names, so they 
 
 /// Encodes a value. The error says why that is not possible.
 pub(super) fn encode_message_body<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, String> {
+    encode_message_to_vec(value).map(Bytes::from)
+}
+
+/// As [`encode_message_body`], for bytes that may never be shared.
+pub(in crate::cluster) fn encode_message_to_vec<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, String> {
     encode_postcard(value)
-        .map(Bytes::from)
         .map_err(|why| format!("a {} cannot be encoded ({why}); {ENCODING_LIMITS_ERROR_HINT}", type_name::<T>()))
 }
 
@@ -116,7 +122,7 @@ pub(super) fn encode_and_verify_body<T: Serialize + DeserializeOwned>(value: &T)
 }
 
 /// Decodes a value.
-pub(super) fn decode_message_body<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+pub(in crate::cluster) fn decode_message_body<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     decode_postcard(bytes).map_err(|why| {
         // postcard returns this error for a type that needs a self-describing format (`deserialize_any`).
         if why == postcard::Error::WontImplement.to_string() {
@@ -132,6 +138,11 @@ pub(super) fn encode_app_message(head: &AppMessageHeader<'_>, body: &[u8]) -> By
     let mut bytes = wire::encode_append(Vec::with_capacity(body.len() + 64), head);
     bytes.extend_from_slice(body);
     bytes.into()
+}
+
+/// The header of an application message that carries a packet of topics, with memory for `capacity` bytes.
+pub(in crate::cluster) fn begin_topic_message(capacity: usize) -> Vec<u8> {
+    wire::encode_append(Vec::with_capacity(capacity), &AppMessageHeader::Topic)
 }
 
 /// Splits an application message into its header and the encoded value.
@@ -159,6 +170,7 @@ mod tests {
             AppMessageHeader::Cancel { call: 1, to: MessageTarget::Role("") },
             AppMessageHeader::Reply { call: u64::MAX },
             AppMessageHeader::Refused { call: 0 },
+            AppMessageHeader::Topic,
             AppMessageHeader::NotBegun { call: 1, why: UndeliveredReason::NotUnderstood("no".to_owned()) },
         ];
         for head in heads {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,6 +16,7 @@ use super::error::{HandlerError, MessageError};
 use super::inbox::{CallOutcome, CallReplyGuard, Inbox, InboxItem, MessageBody, RemoteReplySender};
 use super::packet::{self, AppMessageHeader, MAX_BODY_BYTES, MessageTarget, UndeliveredReason};
 use super::pending_casts::PendingCasts;
+use super::topic_transport::TopicTransport;
 use crate::driver::end_state::NodeShutdownState;
 use crate::driver::{AppMessages, Clock, Ended, EnqueueError, IncomingMessageHandler, RoleTaskControl, WatchReceiver};
 use crate::engine::{AppMessage, Arrived, CastDropReason, MessageEvent, Status, Unsent};
@@ -61,7 +62,9 @@ impl LocalNodeView {
 /// Sends and receives the application messages of a node.
 pub(in crate::cluster) struct MessageRouter {
     pub(super) local_node: LocalNodeView,
-    messaging: Arc<AppMessages>,
+    pub(in crate::cluster) messaging: Arc<AppMessages>,
+    /// Set at the start.
+    pub(in crate::cluster) topics: OnceLock<Arc<dyn TopicTransport>>,
     clock: Clock,
     calls: Mutex<PendingCalls>,
     pub(in crate::cluster) call_metrics: Mutex<CallMetrics>,
@@ -124,6 +127,7 @@ impl MessageRouter {
         let router = Arc::new(Self {
             local_node: here,
             messaging,
+            topics: OnceLock::new(),
             clock,
             calls,
             call_metrics: measured,
@@ -303,6 +307,7 @@ impl MessageRouter {
             AppMessageHeader::NotBegun { call, why } => {
                 self.complete_call(from, call, CallOutcome::NotBegun(why, None));
             }
+            AppMessageHeader::Topic => self.topics.get().into_iter().for_each(|topics| topics.on_packet(from, &body)),
         }
     }
 
@@ -375,7 +380,14 @@ impl IncomingMessageHandler for MessageRouter {
         }
     }
 
+    fn pull_outgoing(&self, messages: &mut Vec<AppMessage>) {
+        let Some(topics) = self.topics.get() else { return };
+        let until = Some(self.clock.now().instant + REPLY_SEND_TIMEOUT);
+        topics.send_packets(&mut |to, bytes| messages.push(AppMessage { number: 0, to, until, bytes }));
+    }
+
     fn on_closed(self: Arc<Self>) {
+        self.topics.get().into_iter().for_each(|topics| topics.close());
         let waiting = {
             let mut calls = lock_ignoring_poison(&self.calls);
             calls.closed = true;

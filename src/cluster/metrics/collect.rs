@@ -42,6 +42,7 @@ impl Cluster {
         self.storage().iter().for_each(|storage| all.add_storage_metrics(storage));
         all.add_discovery_metrics(self);
         all.add_call_and_load_metrics(self, &vitals.stats);
+        all.add_topic_metrics(self);
         Ok(all)
     }
 }

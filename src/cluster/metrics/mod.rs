@@ -14,5 +14,6 @@ mod facade;
 mod presence;
 #[cfg(feature = "metrics")]
 mod text;
+mod topics;
 
 pub use data::{Metric, MetricKind, Metrics, Sample};

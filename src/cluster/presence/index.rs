@@ -46,7 +46,7 @@ type GroupWatchers = BTreeMap<u64, WatchSink>;
 pub(super) struct PresenceIndexState {
     pub(super) visibility: OwnerVisibility,
     /// All entries, also hidden ones. No group is empty.
-    groups: BTreeMap<Box<[u8]>, GroupEntries>,
+    pub(super) groups: BTreeMap<Box<[u8]>, GroupEntries>,
     entries_per_owner: BTreeMap<ReplicaId, usize>,
     watchers: BTreeMap<Box<[u8]>, GroupWatchers>,
     last_watcher: u64,

@@ -161,6 +161,11 @@ impl OpenPresence {
         self.read().owners(group).for_each(visit);
     }
 
+    /// The groups that have an entry, visible or not.
+    pub(in crate::cluster) fn groups(&self) -> Vec<Box<[u8]>> {
+        self.index.read().groups.keys().cloned().collect()
+    }
+
     /// The changes of the owners of all groups, from now on.
     pub(in crate::cluster) fn owner_changes(&self) -> LossyReceiver<OwnerChange> {
         let (sender, receiver) = lossy_channel(MAX_UNREAD_OWNER_CHANGES, self.context.node_gone_signal());

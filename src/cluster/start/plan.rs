@@ -198,6 +198,7 @@ impl ClusterHandleParts {
             recording_writer: self.recording_writer,
         };
         let cluster = Cluster::new_owning_handle(Arc::new(Node::new(parts, driver)));
+        crate::cluster::topic::install_topic_hub(&cluster);
         // An error does no harm: the names were checked before, and a node that is gone answers no calls.
         let _ = self.handlers.spawn_all(&cluster);
         if let Some(path) = self.key_file {

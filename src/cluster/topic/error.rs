@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::cluster::table::WriteError;
 use crate::driver::Ended;
 
 /// Why a topic refused an operation. A publish that returns an error has sent its message to no subscriber.
@@ -46,6 +47,12 @@ pub enum TopicError {
         /// The timeout.
         after: Duration,
     },
+    /// The node cannot declare its interest, which is a row: it has not joined yet, or it has too many topics.
+    #[error("cannot subscribe: {0}")]
+    Interest(WriteError),
+    /// The first topic of a node was asked for within a write to a table, such as a closure of `update`.
+    #[error("a topic cannot be opened within a write to a table; call `Cluster::topic` before the write")]
+    Nested,
     /// The node has ended.
     #[error("this node does not run any more: {0}; start a new one")]
     Gone(Ended),

@@ -25,8 +25,6 @@ pub(super) fn credit_for(bytes: usize) -> usize {
 /// One topic, from this node to one peer. Methods with `total` keep the sum of the backlogs of all flows in it.
 #[derive(Default)]
 pub(super) struct TopicFlow {
-    /// The number of entries by which the peer declares its interest. Two may overlap for a moment.
-    pub(super) interests: usize,
     pub(super) used_credit: usize,
     /// Whether the topic waits for its turn on the link.
     pub(super) has_turn: bool,

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::record::TopicPacket;
+use super::record::{TopicPacket, TopicRecord};
 use crate::cluster::messaging::begin_topic_message;
 use crate::wire;
 
@@ -31,6 +31,8 @@ pub(super) struct TopicLink {
     /// The packets from number `base` on, each with its topic.
     unacked: VecDeque<(Arc<str>, Bytes)>,
     base: u64,
+    /// The number after that of the goodbye, once that was sent.
+    goodbye_end: u64,
     in_flight: usize,
     sent_since_ack_request: usize,
     round: u64,
@@ -62,9 +64,15 @@ impl TopicLink {
         self.in_flight < window
     }
 
-    /// Whether the peer has acknowledged everything, and nothing waits for it.
-    pub(super) fn is_drained(&self) -> bool {
-        self.is_suspended || (self.unacked.is_empty() && self.turns.is_empty() && !self.owes_goodbye)
+    /// Whether a node that leaves still has to wait for this peer.
+    pub(super) fn awaits_ack_of_goodbye(&self) -> bool {
+        !self.is_suspended && (self.owes_goodbye || self.base < self.goodbye_end)
+    }
+
+    pub(super) fn send_goodbye(&mut self, window: usize) -> Bytes {
+        let packet = self.send("".into(), &TopicRecord::Goodbye.encode(), window);
+        (self.owes_goodbye, self.goodbye_end) = (false, self.next_number());
+        packet
     }
 
     /// Makes the next packet, and keeps it until it is acknowledged.
@@ -96,7 +104,10 @@ impl TopicLink {
         let resent = if std::mem::take(&mut self.is_resend_due) { self.unacked.len() } else { 0 };
         self.unacked.iter().take(resent).for_each(|(_, packet)| send(packet.clone()));
         if std::mem::take(&mut self.is_probe_due) {
-            send(encode_packet(&TopicPacket::Probe { base: self.base, next: self.next_number(), round: self.round }, &[]));
+            send(encode_packet(
+                &TopicPacket::Probe { base: self.base, next: self.next_number(), round: self.round },
+                &[],
+            ));
         }
         resent as u64
     }

@@ -101,6 +101,7 @@ impl TopicLog {
         self.subscribers
     }
 
+    #[cfg(feature = "metrics-data")]
     pub(super) fn unread(&self) -> usize {
         self.entries.len()
     }
@@ -145,9 +146,9 @@ impl TopicLog {
         std::mem::take(&mut self.wakers)
     }
 
-    /// Makes all free credit due, however little it is.
-    pub(super) fn release_credit(&mut self) {
-        self.due.extend(std::mem::take(&mut self.freed));
+    /// Takes all free credit, however little it is.
+    pub(super) fn take_all_free_credit(&mut self) -> Vec<(Creditor, usize)> {
+        self.due.drain(..).chain(std::mem::take(&mut self.freed)).collect()
     }
 
     /// The next item of a subscriber; `None` after the last item of a closed log.
@@ -213,7 +214,7 @@ impl TopicLog {
         }
     }
 
-    /// Forgets the remainders of credit of peers that are no members any more.
+    /// Makes the free credit of former members due, so that none of it stays here.
     pub(super) fn retain_creditors(&mut self, is_member: impl Fn(ReplicaId) -> bool) {
         let due = &mut self.due;
         self.freed.retain(|creditor, freed| {

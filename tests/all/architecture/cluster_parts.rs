@@ -18,6 +18,7 @@ const ORDER: &[&str] = &[
     "node",
     "handle",
     "presence",
+    "topic",
     "role",
     "server",
     "start",
