@@ -19,8 +19,8 @@
 //! of servers that are not roles are also decided here, by each node alone.
 //!
 //! The parts, from the ground up; each imports only those before it: `config`, `table`, `messaging`, `load`, `node`
-//! (what all handles to one node share), `handle` (`Cluster`), `role`, `server`, `start` (`Builder`), `metrics`,
-//! `inspector`. `plumbing` and `doctor` stand alone.
+//! (what all handles to one node share), `handle` (`Cluster`), `presence`, `role`, `server`, `start` (`Builder`),
+//! `metrics`, `inspector`. `plumbing` and `doctor` stand alone.
 
 mod config;
 mod doctor;
@@ -33,6 +33,7 @@ mod messaging;
 pub(crate) mod metrics;
 mod node;
 mod plumbing;
+mod presence;
 mod role;
 mod server;
 pub(crate) mod start;
@@ -40,6 +41,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 mod timer;
+mod topic;
 
 pub use config::{
     Config, ConfigError, DiscoveryConfig, DiscoveryKind, MonitorConfig, Preset, SecurityConfig, Settings, TimingConfig,
@@ -56,6 +58,7 @@ pub use messaging::{
 };
 pub use node::Aborted;
 pub use plumbing::{Plumbing, keep_connected};
+pub use presence::{Presence, PresenceConfig, PresenceError, PresenceId, Tracked};
 pub use role::{ArgumentsError, HandOverError, HandlerContext, ReadinessGuard, RoleContext, RoleError, RoleResult};
 pub use server::{
     CallError, CastError, DistrServer, LocalServer, ServeError, ServerConfig, ServerContext, ServerError,
@@ -67,6 +70,7 @@ pub use table::{
     WaitError, Watch, WriteError,
 };
 pub use timer::{Every, Schedule, Tick, Ticks, TimerError, TimerStatus};
+pub use topic::{Missed, Sent, Subscription, Topic, TopicError};
 #[cfg(feature = "testkit")]
 #[doc(hidden)]
 pub use {messaging::recode_offer, messaging::recode_packet, server::read_creations};

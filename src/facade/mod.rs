@@ -11,6 +11,7 @@ pub mod load;
 pub mod member;
 #[cfg(feature = "metrics-data")]
 pub mod metrics;
+pub mod presence;
 pub mod recorder;
 pub mod role;
 pub mod security;
@@ -18,3 +19,4 @@ pub mod server;
 pub mod storage;
 pub mod table;
 pub mod timer;
+pub mod topic;

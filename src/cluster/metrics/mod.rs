@@ -11,8 +11,10 @@ mod collect;
 mod data;
 #[cfg(feature = "metrics-facade")]
 mod facade;
+mod presence;
 #[cfg(feature = "metrics")]
 mod text;
 mod timers;
+mod topics;
 
 pub use data::{Metric, MetricKind, Metrics, Sample};

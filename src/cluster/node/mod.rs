@@ -13,6 +13,8 @@ mod servers;
 mod timers;
 mod weak_map;
 
+use std::any::Any;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -56,6 +58,10 @@ pub(in crate::cluster) struct Node {
     pub(in crate::cluster) discovery_tasks: DiscoveryTasks,
     pub(in crate::cluster) servers: DistrServerRegistry,
     pub(in crate::cluster) timers: timers::OpenTimers,
+    /// The open presences, by name. Each is an `OpenPresence`.
+    pub(in crate::cluster) presences: Mutex<BTreeMap<String, Arc<dyn Any + Send + Sync>>>,
+    /// The runtime on which the application started the node.
+    pub(in crate::cluster) runtime: tokio::runtime::Handle,
     pub(in crate::cluster) router: Arc<MessageRouter>,
     pub(in crate::cluster) keys: watch::Sender<KeySet>,
     /// For the doctor: the subnets, if this host had an address in them at the start.
@@ -107,6 +113,8 @@ impl Node {
             discovery_tasks: driver.discovery_tasks(),
             servers: DistrServerRegistry::new(),
             timers: timers::OpenTimers::default(),
+            presences: Mutex::default(),
+            runtime: tokio::runtime::Handle::current(),
             router,
             keys,
             nets: OnceLock::new(),

@@ -17,6 +17,8 @@ const ORDER: &[&str] = &[
     "load",
     "node",
     "handle",
+    "presence",
+    "topic",
     "role",
     "timer",
     "server",
