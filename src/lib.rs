@@ -60,6 +60,7 @@
 //! | [`table`] | replicated tables: reads, writes, watches, indexes, concurrent writes |
 //! | [`storage`] | durable tables, which outlast a stop of all nodes (feature `storage`) |
 //! | [`role`] | work that runs on a given number of nodes, and calls to it |
+//! | [`entity`] | one task for each key, started by its first call |
 //! | [`server`] | servers that keep their state in a table |
 //! | [`load`] | how busy the nodes are, and which one gets the next piece of work |
 //! | [`discovery`] | how nodes find each other where broadcast does not reach |
@@ -126,6 +127,7 @@ mod time;
 mod typed;
 mod wire;
 
+pub use facade::entity;
 pub use facade::{config, doctor, error, guide, load, member, recorder, role, security, server, storage, table};
 
 #[cfg(feature = "inspector")]

@@ -19,11 +19,12 @@
 //! of servers that are not roles are also decided here, by each node alone.
 //!
 //! The parts, from the ground up; each imports only those before it: `config`, `table`, `messaging`, `load`, `node`
-//! (what all handles to one node share), `handle` (`Cluster`), `role`, `server`, `start` (`Builder`), `metrics`,
-//! `inspector`. `plumbing` and `doctor` stand alone.
+//! (what all handles to one node share), `handle` (`Cluster`), `role`, `entity`, `server`, `start` (`Builder`),
+//! `metrics`, `inspector`. `plumbing` and `doctor` stand alone.
 
 mod config;
 mod doctor;
+mod entity;
 mod handle;
 #[cfg(feature = "inspector")]
 pub(crate) mod inspector;
@@ -44,6 +45,7 @@ pub use config::{
     Config, ConfigError, DiscoveryConfig, DiscoveryKind, MonitorConfig, Preset, SecurityConfig, Settings, TimingConfig,
 };
 pub use doctor::{Check, Finding, Severity};
+pub use entity::{EntityContext, EntityMailbox, EntityRef, EntitySpec};
 pub use handle::{
     AddRoleError, Cluster, ClusterSnapshot, Digests, Events, ExplainError, Keyring, KeyringError, LeaveError,
     OperateError, RemoveRoleError, RoundTripError, StatusWatch, StoreCounters, TableSummary,

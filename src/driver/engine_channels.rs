@@ -151,8 +151,7 @@ impl EngineChannels {
     }
 
     pub(crate) fn emit_event(&self, event: Event) {
-        log_event(&self.span, &self.status.get(), &event);
-        self.event_log.log_event(&event);
+        log_event(&self.span, &self.status.get(), &self.event_log, &event);
         // An error means that there is no receiver.
         let _ = self.events.send(event);
     }
@@ -212,10 +211,13 @@ impl Drop for EngineChannels {
     }
 }
 
-/// Logs an event as a line of the node with this span and status.
+/// Logs an event in the story, and as a line of the node with this span and status. An event of a shard for which an
+/// earlier line stands is only logged at the level `debug`.
 ///
 /// Every event passes here once, except [`Event::LookedUp`]: discovery logs lookups, also those without a node.
-pub(super) fn log_event(span: &Span, status: &Status, event: &Event) {
+pub(super) fn log_event(span: &Span, status: &Status, story: &EventLogBuffer, event: &Event) {
+    let (level, line) =
+        story.log_event(event).map_or_else(|| (Level::DEBUG, event.to_string()), |line| (event.log_level(), line));
     macro_rules! write_line {
         ($level:ident) => {
             tracing::$level!(
@@ -226,11 +228,11 @@ pub(super) fn log_event(span: &Span, status: &Status, event: &Event) {
                 role = event.role(),
                 cause = event.down_cause(),
                 differences = spec_differences(event),
-                "{event}"
+                "{line}"
             )
         };
     }
-    match event.log_level() {
+    match level {
         Level::WARN => write_line!(warn),
         Level::INFO => write_line!(info),
         _ => write_line!(debug),

@@ -139,8 +139,7 @@ impl Driver {
     /// Sends an event that does not come from the engine.
     pub(crate) fn emit_event(&self, event: Event) {
         if let Some(events) = self.events.upgrade() {
-            engine_channels::log_event(&self.span, &self.status.get(), &event);
-            self.event_log.log_event(&event);
+            engine_channels::log_event(&self.span, &self.status.get(), &self.event_log, &event);
             // An error means that there is no receiver.
             let _ = events.send(event);
         }

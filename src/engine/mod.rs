@@ -61,6 +61,7 @@ pub use api::import::ImportBatch;
 pub use api::input::{Command, Input, Pulse, ReplicateTo, RequestId, StreamId};
 pub use api::output::{Denial, Output, Reply, Unsaved};
 pub use api::reasons::{EvictionReason, JoinObstacle, StopReason};
+pub(crate) use api::shard_events::EventLines;
 pub use api::stats::EngineStats;
 pub use api::status::{Liveness, Member, MemberKeys, Phase, RoleHost, RoleStatus, Status, Unplaced};
 pub use api::vitals::{DatagramCounts, MemberVitals, Tally, Vitals};

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError, Weak};
 
 use super::file::{create_private_file, expand_node_placeholder};
 use super::story::{Story, StoryEntry};
-use crate::engine::{Command, Event};
+use crate::engine::{Command, Event, EventLines};
 use crate::id::{NodeId, ReplicaId};
 use crate::time::WallTime;
 
@@ -35,6 +35,7 @@ pub(crate) struct EventLogBuffer {
 struct EventLogState {
     entries: VecDeque<StoryEntry>,
     dropped: u64,
+    lines: EventLines,
     /// The last change of members or roles, with its time.
     last_change: Option<(u64, String)>,
 }
@@ -44,10 +45,12 @@ impl EventLogBuffer {
         Self { node, wall_ms, state: Mutex::default(), path: Mutex::default() }
     }
 
-    pub(crate) fn log_event(&self, event: &Event) {
-        let text = event.to_string();
+    /// Logs an event, and returns its line; `None` if the line of an earlier event stands for it.
+    pub(crate) fn log_event(&self, event: &Event) -> Option<String> {
+        let now_ms = (self.wall_ms)();
+        let text = lock_ignoring_poison(&self.state).lines.line(now_ms, event)?;
         let parts = match event {
-            Event::LookedUp { error: None, .. } => return,
+            Event::LookedUp { error: None, .. } => return Some(text),
             Event::Down { .. }
             | Event::Evicted { .. }
             | Event::MachineTaken { .. }
@@ -74,6 +77,7 @@ impl EventLogBuffer {
             | Event::RoleGaveUp { .. } => self.log_cluster_change(what, cause),
             _ => self.push_entry(what, cause),
         }
+        Some(text)
     }
 
     /// Logs a command if it changes something.

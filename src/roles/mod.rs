@@ -22,6 +22,7 @@ mod issued_tokens;
 mod placement_input;
 #[cfg(feature = "sabotage")]
 mod sabotaged_assignment;
+mod shard_names;
 mod spec;
 mod supervisor;
 mod what_if;
@@ -46,6 +47,7 @@ pub(crate) use placement_input::claims_for_role;
 pub use placement_input::{Candidate, ClaimWithHolder, PlacementInput};
 #[cfg(feature = "sabotage")]
 pub(crate) use sabotaged_assignment::assign_roles_with_injected_bug;
+pub(crate) use shard_names::{ShardName, entity_role_kind, first_shard_role_name, shard_count_of, shard_role_name};
 pub use spec::{Handover, PartitionPolicy, Restarts, RoleSpec, RoleSpecError};
 pub(crate) use supervisor::FENCING_TOKEN_RETENTION;
 pub use supervisor::{AllowedRoleActions, RoleReport, RoleStart, RoleSupervisor, SupervisorInput, SupervisorOutput};

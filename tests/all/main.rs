@@ -20,6 +20,7 @@ mod driver;
 #[cfg(feature = "storage")]
 mod durable;
 mod engines;
+mod entities;
 mod golden;
 mod joining;
 mod keys;

@@ -4,6 +4,7 @@
 
 mod backup;
 mod command;
+mod entities;
 mod guide;
 mod metrics;
 mod routes;

@@ -18,6 +18,7 @@ mod duplicate_replica_ids;
 #[cfg(feature = "storage")]
 mod durable;
 mod engines;
+mod entities;
 mod folds;
 mod hostile_links;
 mod overload;

@@ -6,6 +6,7 @@ pub(crate) mod clocks;
 pub(crate) mod doctor;
 pub(crate) mod durable;
 pub(crate) mod engines;
+pub(crate) mod entities;
 pub(crate) mod folds;
 pub(crate) mod joining;
 pub(crate) mod keys;

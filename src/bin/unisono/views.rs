@@ -1,5 +1,6 @@
 //! The JSON of an inspector as lines and columns, for the commands and for `top`.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -49,6 +50,14 @@ pub(crate) fn json_array_items(list: &Value) -> impl DoubleEndedIterator<Item = 
 
 fn join_or_dash(parts: impl Iterator<Item = String>) -> String {
     Some(parts.collect::<Vec<_>>().join(", ")).filter(|text| !text.is_empty()).unwrap_or_else(|| "-".to_owned())
+}
+
+/// Each text once, in order, and how often it occurs if that is more than once. A node hosts many shards of an entity
+/// type.
+fn count_repeats(texts: impl Iterator<Item = String>) -> impl Iterator<Item = String> {
+    let mut counts = BTreeMap::<String, usize>::new();
+    texts.for_each(|text| *counts.entry(text).or_default() += 1);
+    counts.into_iter().map(|(text, count)| if count == 1 { text } else { format!("{text} ({count})") })
 }
 
 /// Any value on one line.
@@ -108,9 +117,11 @@ pub(crate) fn roles_table(list: &Value) -> TextTable {
     TextTable::new(["role", "kind", "running", "on", "note"], list, |it| {
         let others = json_array_items(&it["hosts"]).filter(|host| host["state"] != "running");
         let others = others.map(|host| format!("{} on {}", format_cell(&host["state"]), format_cell(&host["node"])));
-        let note = join_or_dash(it["unplaced"].as_str().map(sanitize_for_terminal).into_iter().chain(others));
+        let note =
+            join_or_dash(it["unplaced"].as_str().map(sanitize_for_terminal).into_iter().chain(count_repeats(others)));
         let running = format!("{}/{}", json_array_items(&it["running"]).count(), it["wanted"]);
-        [format_cell(&it["name"]), format_cell(&it["kind"]), running, format_cell(&it["running"]), note]
+        let nodes = join_or_dash(count_repeats(json_array_items(&it["running"]).map(format_cell)));
+        [format_cell(&it["name"]), format_cell(&it["kind"]), running, nodes, note]
     })
 }
 
@@ -118,7 +129,7 @@ pub(crate) fn role_moves_table(list: &Value) -> TextTable {
     let row = |it: &Value| {
         [
             format_timestamp(it),
-            format_cell(&it["role"]),
+            format_cell(&it["role"]) + &it["shards"].as_u64().map(|count| format!(" ({count})")).unwrap_or_default(),
             format_cell(&it["from"]),
             format_cell(&it["to"]),
             format_cell(&it["why"]),

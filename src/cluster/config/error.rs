@@ -260,6 +260,15 @@ pub enum ConfigError {
         /// What is wrong, and what to do.
         why: String,
     },
+    /// A setting of an [entity type](crate::entity::EntitySpec) is out of range.
+    #[error("entity_kind: {entity:?}: {why}")]
+    #[non_exhaustive]
+    Entity {
+        /// The entity type.
+        entity: String,
+        /// What is wrong, and what to do.
+        why: String,
+    },
 }
 
 // With `#[from]`, a report of the chain of errors would repeat the message.
@@ -287,6 +296,7 @@ impl ConfigError {
             Self::Role(_) => "roles",
             Self::Label { .. } | Self::Labels { .. } => "labels",
             Self::Kind { .. } | Self::KindTwice { .. } => "role_kind",
+            Self::Entity { .. } => "entity_kind",
             Self::HandlerName { .. } | Self::HandlerTwice { .. } => "handler",
             Self::DiscoveryFeature { .. } => "discovery",
             Self::LastPort | Self::PortZero => "port",

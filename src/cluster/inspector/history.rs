@@ -11,7 +11,7 @@ use super::role_moves::RoleMoveTracker;
 use crate::cluster::handle::Cluster;
 use crate::cluster::node::lock_ignoring_poison;
 use crate::cluster::table::Lagged;
-use crate::engine::{Event, Status};
+use crate::engine::{Event, EventLines, Status};
 use crate::id::ReplicaId;
 use crate::signals::AllocationList;
 
@@ -25,6 +25,7 @@ const LOAD_SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 #[derive(Default)]
 pub(super) struct InspectorHistory {
     events: VecDeque<Value>,
+    lines: EventLines,
     /// The number of events so far, which is the id of the last one.
     count: u64,
     /// The last event of each member that is down, gone or stalled.
@@ -76,10 +77,11 @@ impl InspectorHistory {
                 | Event::RoleUnplaced { .. }
                 | Event::RoleRemoved { .. }
                 | Event::BalanceDiffers { .. }),
-            ) => ("warn".to_owned(), event.to_string()),
-            Ok(event) => (event.log_level().as_str().to_lowercase(), event.to_string()),
-            Err(Lagged { missed }) => ("warn".to_owned(), format!("the inspector missed {missed} events")),
+            ) => ("warn".to_owned(), self.lines.line(at_ms, event)),
+            Ok(event) => (event.log_level().as_str().to_lowercase(), self.lines.line(at_ms, event)),
+            Err(Lagged { missed }) => ("warn".to_owned(), Some(format!("the inspector missed {missed} events"))),
         };
+        let Some(text) = text else { return };
         self.count += 1;
         let (id, event) = (self.count, event.ok());
         self.events.drain(..self.events.len().saturating_sub(MAX_INSPECTOR_HISTORY_EVENTS - 1));

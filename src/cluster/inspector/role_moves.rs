@@ -7,13 +7,16 @@ use serde::Serialize;
 
 use crate::engine::{RoleHost, RoleStatus, Status};
 use crate::id::{NodeId, ReplicaId};
-use crate::roles::ClaimState;
+use crate::roles::{ClaimState, ShardName};
 
 /// Maximum number of moves that are kept.
 const MAX_RECENT_ROLE_MOVES: usize = 200;
 
 /// A planned move counts as caused by a member that leaves within this many milliseconds after it.
 const MOVE_CAUSED_BY_LEAVE_WINDOW_MS: u64 = 10_000;
+
+/// Moves of the shards of one entity type within this many milliseconds are one entry, if they are alike.
+const SHARD_MOVES_WINDOW_MS: u64 = 10_000;
 
 const PLANNED_ROLE_MOVE_REASON_TEXT: &str = "planned, for balance or because the role or its node changed";
 
@@ -25,6 +28,9 @@ pub(super) struct RoleMove {
     from: Option<NodeId>,
     to: NodeId,
     why: String,
+    /// The number of shards that moved, if `role` is the kind of an entity type.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    shards: Option<u32>,
 }
 
 #[derive(Default)]
@@ -82,12 +88,26 @@ impl RoleMoveTracker {
                 (Some(from), _) => fate(from.replica).unwrap_or_else(|| PLANNED_ROLE_MOVE_REASON_TEXT.to_owned()),
             };
             let (role, from) = (role.spec.name.clone(), from.map(|from| from.node));
-            self.recent.push_back(RoleMove { at_ms, role, from, to: host.node.clone(), why });
+            self.push(RoleMove { at_ms, role, from, to: host.node.clone(), why, shards: None });
         }
         vacated.truncate((role.wanted as usize).saturating_sub(role.hosts.iter().filter(runs).count()));
         if !vacated.is_empty() {
             self.vacated.insert(role.spec.name.clone(), vacated);
         }
+    }
+
+    fn push(&mut self, mut new: RoleMove) {
+        if let Some(shard) = ShardName::parse(&new.role) {
+            (new.role, new.shards) = (shard.kind.to_owned(), Some(1));
+            let lately = self.recent.iter_mut().rev().take_while(|it| it.at_ms + SHARD_MOVES_WINDOW_MS >= new.at_ms);
+            let mut alike =
+                lately.filter(|it| (&it.role, &it.from, &it.to, &it.why) == (&new.role, &new.from, &new.to, &new.why));
+            if let Some(shards) = alike.find_map(|it| it.shards.as_mut()) {
+                *shards += 1;
+                return;
+            }
+        }
+        self.recent.push_back(new);
     }
 
     /// Attributes the recent planned moves from `node` to its leave: a member hands its roles over before it announces

@@ -1,5 +1,6 @@
 //! The present state as JSON. Times are milliseconds: since 1970 if the name is `at_ms` or `since_ms`.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ use crate::engine::{Event, Liveness, Member, MemberKeys, Phase, RoleHost, RoleSt
 use crate::membership::DownCause;
 use crate::persistence::StorageStatus;
 use crate::recording::Recording;
+use crate::roles::ShardName;
 use crate::store::StoredTable;
 
 /// How many bytes of a key or value are shown.
@@ -62,7 +64,7 @@ impl InspectorState {
             "storage": cluster.storage().map(storage_json),
             "split": self.network_partition_json(&status),
             "members": members,
-            "roles": status.roles.iter().map(|it| role_json(it)).collect::<Vec<_>>(),
+            "roles": roles_json(&status),
             "moves": moves,
             "tables": self.user_tables().map(|(it, is_local)| self.table_json(&it, is_local)).collect::<Vec<_>>(),
             "load": cluster.allocation_list(),
@@ -151,6 +153,38 @@ impl InspectorState {
             InspectorApiError::bad_request(format!("this node has no table {name:?}; `unisono tables` lists them"))
         })
     }
+}
+
+/// The roles, and then one entry for each entity type.
+fn roles_json(status: &Status) -> Vec<Value> {
+    let (mut all, mut types) = (Vec::new(), BTreeMap::<_, Vec<&RoleStatus>>::new());
+    for role in &status.roles {
+        match ShardName::parse(&role.spec.name) {
+            Some(shard) => types.entry((shard.kind, shard.entity)).or_default().push(role),
+            None => all.push(role_json(role)),
+        }
+    }
+    all.extend(types.iter().map(|((kind, entity), shards)| entity_type_json(kind, entity, shards)));
+    all
+}
+
+/// An entity type in the form of a role that has one instance for each shard.
+fn entity_type_json(kind: &str, entity: &str, shards: &[&RoleStatus]) -> Value {
+    let list = |field: &str, parts: &mut [Value]| -> Vec<Value> {
+        parts.iter_mut().filter_map(|shard| shard[field].as_array_mut().map(std::mem::take)).flatten().collect()
+    };
+    let mut parts: Vec<Value> = shards.iter().map(|shard| role_json(shard)).collect();
+    json!({
+        "name": kind,
+        "kind": kind,
+        "entity": entity,
+        "shards": shards.len(),
+        "wanted": shards.iter().map(|shard| u64::from(shard.wanted)).sum::<u64>(),
+        "assigned": list("assigned", &mut parts),
+        "running": list("running", &mut parts),
+        "hosts": list("hosts", &mut parts),
+        "unplaced": shards.iter().find_map(|shard| shard.unplaced).map(|why| why.to_string()),
+    })
 }
 
 fn role_json(role: &RoleStatus) -> Value {

@@ -5,6 +5,8 @@
 //!     └ full: given back        └ closed: the calls that wait go back to their callers
 //! ```
 
+mod dispatch;
+
 use std::any::Any;
 use std::collections::VecDeque;
 use std::pin::pin;
@@ -16,6 +18,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
+use super::message_key::MessageKey;
 use super::packet::{self, UndeliveredReason};
 use crate::driver::panic_guard::catch_panic;
 use crate::id::ReplicaId;
@@ -23,7 +26,7 @@ use crate::id::ReplicaId;
 /// Maximum number of messages in an inbox, unless its role sets another one.
 pub(super) const DEFAULT_INBOX_CAPACITY: usize = 1_024;
 /// Maximum size of the encoded messages in an inbox, in bytes.
-const MAX_INBOX_BYTES: usize = 16 << 20;
+pub(super) const MAX_INBOX_BYTES: usize = 16 << 20;
 
 /// A value of the application: as it is within a node, encoded between nodes.
 pub(super) enum MessageBody {
@@ -69,6 +72,13 @@ pub(super) struct InboxItem {
     pub(super) forwardable: Option<Bytes>,
 }
 
+/// Takes the calls to a role that have a key, in place of the queue of its inbox.
+pub(super) trait CallDispatcher: Send + Sync {
+    /// Takes the call, or returns it with the reason. This may run on the event loop.
+    #[expect(clippy::result_large_err, reason = "a box would cost an allocation for each refused message")]
+    fn dispatch(&self, key: &MessageKey, call: InboxItem) -> Result<(), (UndeliveredReason, InboxItem)>;
+}
+
 /// The queue in front of a role or a handler.
 pub(in crate::cluster) struct Inbox {
     state: Mutex<InboxState>,
@@ -80,10 +90,11 @@ struct InboxState {
     bytes: usize,
     capacity: usize,
     open: bool,
+    dispatcher: Option<Arc<dyn CallDispatcher>>,
 }
 
 impl MessageBody {
-    fn encoded_len(&self) -> usize {
+    pub(super) fn encoded_len(&self) -> usize {
         if let Self::Bytes(bytes) = self { bytes.len() } else { 0 }
     }
 
@@ -223,12 +234,20 @@ impl InboxItem {
     }
 
     /// Whether the message should still be processed: its timeout has not passed, and its caller is not gone.
-    fn should_process(&self, now: Instant) -> bool {
+    pub(super) fn should_process(&self, now: Instant) -> bool {
         self.deadline.is_none_or(|until| until > now)
             && !self.caller.as_ref().is_some_and(CallReplyGuard::is_caller_gone)
     }
 
-    fn reject_as_undelivered(self, why: UndeliveredReason) {
+    pub(super) fn drop_without_reply(self) {
+        self.caller.into_iter().for_each(CallReplyGuard::drop_without_reply);
+    }
+
+    pub(super) fn refuse(self, why: &str) {
+        self.caller.into_iter().for_each(|caller| caller.refuse(why));
+    }
+
+    pub(super) fn reject_as_undelivered(self, why: UndeliveredReason) {
         if let Some(caller) = self.caller {
             caller.reply_undelivered(why, Some(self.body));
         }
@@ -238,7 +257,13 @@ impl InboxItem {
 #[expect(clippy::result_large_err, reason = "a box would cost an allocation for each refused message")]
 impl Inbox {
     pub(super) fn new() -> Arc<Self> {
-        let state = InboxState { items: VecDeque::new(), bytes: 0, capacity: DEFAULT_INBOX_CAPACITY, open: true };
+        let state = InboxState {
+            items: VecDeque::new(),
+            bytes: 0,
+            capacity: DEFAULT_INBOX_CAPACITY,
+            open: true,
+            dispatcher: None,
+        };
         Arc::new(Self { state: Mutex::new(state), filled: Notify::new() })
     }
 
@@ -261,10 +286,25 @@ impl Inbox {
         self.push_with_scaled_capacity(item, 2)
     }
 
-    fn push_with_scaled_capacity(&self, item: InboxItem, times: usize) -> Result<(), (UndeliveredReason, InboxItem)> {
+    fn push_with_scaled_capacity(
+        &self,
+        mut item: InboxItem,
+        times: usize,
+    ) -> Result<(), (UndeliveredReason, InboxItem)> {
         let mut state = self.lock();
         if !state.open {
             return Err((UndeliveredReason::Ended, item));
+        }
+        if let Some(dispatcher) = state.dispatcher.clone() {
+            drop(state);
+            let key = match (&mut item.body, &item.caller) {
+                (MessageBody::Bytes(body), Some(_)) => MessageKey::split_from(body),
+                _ => None,
+            };
+            return match key {
+                Some(key) => dispatcher.dispatch(&key, item),
+                None => Err((UndeliveredReason::NotUnderstood("a shard takes only calls with a key".to_owned()), item)),
+            };
         }
         let bytes = item.body.encoded_len();
         if state.items.len() >= state.capacity.saturating_mul(times) || state.bytes + bytes > MAX_INBOX_BYTES * times {
@@ -294,9 +334,7 @@ impl Inbox {
                         }
                         return Some(item);
                     }
-                    if let Some(caller) = item.caller {
-                        caller.drop_without_reply();
-                    }
+                    item.drop_without_reply();
                 }
                 if !state.open {
                     return None;
@@ -349,75 +387,4 @@ impl Inbox {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use super::*;
-
-    fn call_item(number: u32) -> (InboxItem, oneshot::Receiver<CallOutcome>) {
-        let (caller, outcome) = CallReplyGuard::for_local_caller();
-        let body = MessageBody::Value(Box::new(number));
-        (InboxItem::call(body, caller, ReplicaId(1), None), outcome)
-    }
-
-    fn body_as_u32(body: MessageBody) -> u32 {
-        body.into_value().unwrap()
-    }
-
-    #[tokio::test]
-    async fn a_full_inbox_gives_messages_back() {
-        let inbox = Inbox::new();
-        inbox.set_capacity(2);
-        let kept: Vec<_> = (0..2).map(call_item).collect();
-        let (items, _outcomes): (Vec<_>, Vec<_>) = kept.into_iter().unzip();
-        items.into_iter().for_each(|item| assert!(inbox.push(item).is_ok()));
-        let (third, outcome) = call_item(2);
-        let (why, third) = inbox.push(third).err().unwrap();
-        assert_eq!(why, UndeliveredReason::Full);
-        third.reject_as_undelivered(why);
-        let Ok(CallOutcome::NotBegun(UndeliveredReason::Full, Some(body))) = outcome.await else {
-            panic!("it is given back")
-        };
-        assert_eq!(body_as_u32(body), 2);
-        let first = inbox.next().await.unwrap();
-        assert_eq!(body_as_u32(first.body), 0);
-        assert!(inbox.push(call_item(3).0).is_ok());
-        let body = MessageBody::Bytes(vec![0; MAX_INBOX_BYTES + 1].into());
-        let _ = inbox.next().await;
-        assert!(inbox.push(InboxItem { body, ..call_item(0).0 }).is_err(), "bytes count, too");
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_call_whose_caller_is_gone_is_not_begun() {
-        let inbox = Inbox::new();
-        let (late, late_outcome) = call_item(1);
-        inbox.push(InboxItem { deadline: Some(Instant::now() + Duration::from_secs(1)), ..late }).ok().unwrap();
-        let (dropped, outcome) = call_item(2);
-        inbox.push(dropped).ok().unwrap();
-        drop(outcome);
-        let (wanted, _outcome) = call_item(3);
-        inbox.push(wanted).ok().unwrap();
-        tokio::time::advance(Duration::from_secs(1)).await;
-        assert_eq!(body_as_u32(inbox.next().await.unwrap().body), 3);
-        assert!(late_outcome.await.is_err(), "a caller that is gone gets no answer");
-    }
-
-    #[tokio::test]
-    async fn closing_gives_back_the_calls_that_were_not_begun() {
-        let inbox = Inbox::new();
-        let (first, begun) = call_item(1);
-        let (second, waits) = call_item(2);
-        inbox.push(first).ok().unwrap();
-        inbox.push(second).ok().unwrap();
-        let in_hand = inbox.next().await.unwrap();
-        inbox.close(&UndeliveredReason::Ended);
-        assert!(inbox.next().await.is_none());
-        let Ok(CallOutcome::NotBegun(UndeliveredReason::Ended, Some(body))) = waits.await else {
-            panic!("it is given back")
-        };
-        assert_eq!(body_as_u32(body), 2);
-        drop(in_hand);
-        assert!(matches!(begun.await, Ok(CallOutcome::Refused(_))));
-        assert!(matches!(inbox.push(call_item(3).0), Err((UndeliveredReason::Ended, _))));
-    }
-}
+mod tests;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use super::inbox::{CallReplyGuard, Inbox, InboxItem};
+use super::inbox::{CallReplyGuard, Inbox, InboxItem, MessageBody};
 use super::packet::{self, UndeliveredReason};
 use super::protocol::RoleProtocol;
 use super::router::MessageRouter;
@@ -97,10 +97,7 @@ impl<P: RoleProtocol> Mailbox<P> {
     fn decode_item(&self, item: InboxItem) -> Option<Message<P>> {
         let InboxItem { body, caller, from, .. } = item;
         match caller {
-            Some(caller) => match body.into_value() {
-                Ok(call) => return Some(Message::Call(call, Responder { caller, from, reply: PhantomData })),
-                Err(why) => caller.reply_undelivered(UndeliveredReason::NotUnderstood(why), None),
-            },
+            Some(caller) => return Message::decode_call(body, caller, from),
             None => match body.into_value() {
                 Ok(cast) => return Some(Message::Cast(cast)),
                 Err(why) => {
@@ -108,6 +105,17 @@ impl<P: RoleProtocol> Mailbox<P> {
                     self.router.count_dropped_casts(&self.role, CastDropReason::NotUnderstood, 1);
                 }
             },
+        }
+        None
+    }
+}
+
+impl<P: RoleProtocol> Message<P> {
+    /// The call in a body. If it has another type, the caller is told so.
+    pub(super) fn decode_call(body: MessageBody, caller: CallReplyGuard, from: ReplicaId) -> Option<Self> {
+        match body.into_value() {
+            Ok(call) => return Some(Self::Call(call, Responder { caller, from, reply: PhantomData })),
+            Err(why) => caller.reply_undelivered(UndeliveredReason::NotUnderstood(why), None),
         }
         None
     }

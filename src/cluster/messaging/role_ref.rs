@@ -1,5 +1,8 @@
 //! [`RoleRef`]: calls and casts to a role, on whatever node it runs.
 
+mod keyed;
+mod retry_state;
+
 use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -9,14 +12,17 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::Instant;
 
+use self::retry_state::DeliveryRetryState;
 use super::backoff::{DeliveryBackoff, role_hosts};
 use super::cast_offer::CastHandoverBatch;
 use super::error::undelivered_message_error;
 use super::inbox::{CallOutcome, CallReplyGuard, Inbox, InboxItem, MessageBody};
+use super::message_key::MessageKey;
 use super::packet::{self, MessageTarget, UndeliveredReason};
 use super::router::{MAX_CALL_TIMEOUT, MessageRouter};
 use super::{MessageError, RoleProtocol};
 use crate::engine::{CastDropReason, Phase, RoleHost, Status};
+use crate::id::ReplicaId;
 use crate::roles::ClaimState;
 
 /// A handle that sends messages to a role from any node; from [`Cluster::role`](crate::Cluster::role). Cloning is
@@ -45,15 +51,6 @@ impl<P: RoleProtocol> RoleRef<P> {
     }
 }
 
-/// The state of a call, or of a cast that waits, between attempts.
-struct DeliveryRetryState {
-    body: Option<MessageBody>,
-    /// Whether a receiver has the call and may begin it.
-    sent: bool,
-    /// Why the last receiver did not begin it, and its node.
-    last: Option<(UndeliveredReason, String)>,
-}
-
 impl<P: RoleProtocol> RoleRef<P> {
     /// How long [`RoleRef::call`] waits.
     pub const CALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -76,8 +73,7 @@ impl<P: RoleProtocol> RoleRef<P> {
 
     /// [`RoleRef::call`] with this timeout.
     pub async fn call_within(&self, call: P::Call, timeout: Duration) -> Result<P::Reply, MessageError> {
-        let mut attempt =
-            DeliveryRetryState { body: Some(MessageBody::Value(Box::new(call))), sent: false, last: None };
+        let mut attempt = DeliveryRetryState::new(call);
         let until = Instant::now() + timeout.min(MAX_CALL_TIMEOUT);
         let call = async {
             let outcome = tokio::time::timeout_at(until, self.call_with_retries(&mut attempt, until)).await;
@@ -133,8 +129,7 @@ impl<P: RoleProtocol> RoleRef<P> {
     /// Cancel safe: if the future is dropped, the message arrives once or not at all.
     pub async fn cast_within(&self, cast: P::Cast, timeout: Duration) -> Result<(), MessageError> {
         let bytes = packet::encode_and_verify_body(&cast).map_err(|why| MessageError::NotUnderstood { why })?;
-        let mut attempt =
-            DeliveryRetryState { body: Some(MessageBody::Value(Box::new(cast))), sent: false, last: None };
+        let mut attempt = DeliveryRetryState::new(cast);
         let until = Instant::now() + timeout.min(MAX_CALL_TIMEOUT);
         let outcome = tokio::time::timeout_at(until, self.cast_with_retries(&mut attempt, bytes, until)).await;
         outcome.unwrap_or_else(|_| Err(self.timeout_error(&attempt, timeout)))
@@ -230,9 +225,17 @@ impl<P: RoleProtocol> RoleRef<P> {
     ) -> Result<P::Reply, MessageError> {
         let mut retries = DeliveryBackoff::default();
         loop {
-            match self.try_call_once(attempt, until).await? {
-                Ok(reply) => return Ok(reply),
-                Err(status) => self.wait_before_retry(&mut retries, &status).await?,
+            let status = self.status_if_role_known()?;
+            let reply = if let Some(inbox) = self.local_inbox(&status) {
+                self.call_local(&inbox, status.replica, None, attempt, until).await?
+            } else if let Some(host) = self.next_remote_instance(&status) {
+                self.call_remote(host, None, attempt, until).await?
+            } else {
+                None
+            };
+            match reply {
+                Some(reply) => return Ok(reply),
+                None => self.wait_before_retry(&mut retries, &status).await?,
             }
         }
     }
@@ -280,42 +283,52 @@ impl<P: RoleProtocol> RoleRef<P> {
         }
     }
 
-    /// Sends the call once. If it was not begun and may be sent again, returns the status that was used.
-    async fn try_call_once(
+    /// Sends the call to the instance on this node. `None` means that it may be sent again.
+    async fn call_local(
         &self,
+        inbox: &Inbox,
+        from: ReplicaId,
+        key: Option<&MessageKey>,
         attempt: &mut DeliveryRetryState,
         until: Instant,
-    ) -> Result<Result<P::Reply, Arc<Status>>, MessageError> {
-        let router = &self.router;
-        let target = MessageTarget::Role(&self.role);
-        let status = self.status_if_role_known()?;
-        if let Some(inbox) = self.local_inbox(&status) {
-            let (caller, outcome) = CallReplyGuard::for_local_caller();
-            let body = attempt.body.take().ok_or_else(|| self.router.local_node.node_stopped_error())?;
-            body.check_encodable::<P::Call>().map_err(|why| MessageError::NotUnderstood { why })?;
-            let item = InboxItem::call(body, caller, self.router.local_node.replica(), Some(until));
-            let outcome = match inbox.push(item) {
-                Ok(()) => {
-                    attempt.sent = true;
-                    outcome.await.ok()
-                }
-                Err((why, item)) => Some(CallOutcome::NotBegun(why, Some(item.body))),
-            };
-            let reply = self.outcome_to_reply_or_retry(attempt, outcome, self.router.local_node.node.as_str())?;
-            return Ok(reply.ok_or(status));
-        }
-        let Some(host) = self.next_remote_instance(&status) else { return Ok(Err(status)) };
+    ) -> Result<Option<P::Reply>, MessageError> {
+        let (caller, outcome) = CallReplyGuard::for_local_caller();
+        let body = attempt.body.take().ok_or_else(|| self.router.local_node.node_stopped_error())?;
+        body.check_encodable::<P::Call>().map_err(|why| MessageError::NotUnderstood { why })?;
+        let item = InboxItem::call(body, caller, from, Some(until));
+        let pushed = match key {
+            Some(key) => inbox.push_with_key(key, item),
+            None => inbox.push(item),
+        };
+        let outcome = match pushed {
+            Ok(()) => {
+                attempt.sent = true;
+                outcome.await.ok()
+            }
+            Err((why, item)) => Some(CallOutcome::NotBegun(why, Some(item.body))),
+        };
+        self.outcome_to_reply_or_retry(attempt, outcome, self.router.local_node.node.as_str())
+    }
+
+    /// Sends the call to an instance on another node. `None` means that it may be sent again.
+    async fn call_remote(
+        &self,
+        host: &RoleHost,
+        key: Option<&MessageKey>,
+        attempt: &mut DeliveryRetryState,
+        until: Instant,
+    ) -> Result<Option<P::Reply>, MessageError> {
         let body = attempt.body.as_mut().ok_or_else(|| self.router.local_node.node_stopped_error())?;
-        let bytes = body.encode_in_place::<P::Call>().map_err(|why| MessageError::NotUnderstood { why })?;
-        let outcome = match router.send_call(host.replica, target, &bytes, until) {
+        let value = body.encode_in_place::<P::Call>().map_err(|why| MessageError::NotUnderstood { why })?;
+        let bytes = key.map(|key| key.prepend_to(&value)).unwrap_or(value);
+        let outcome = match self.router.send_call(host.replica, MessageTarget::Role(&self.role), &bytes, until) {
             Ok(mut pending) => {
                 attempt.sent = true;
                 pending.outcome().await
             }
             Err(why) => Some(CallOutcome::NotBegun(why, None)),
         };
-        let reply = self.outcome_to_reply_or_retry(attempt, outcome, host.node.as_str())?;
-        Ok(reply.ok_or(status))
+        self.outcome_to_reply_or_retry(attempt, outcome, host.node.as_str())
     }
 
     /// Turns an outcome into an answer or an error. `None` means that the call may be sent again.

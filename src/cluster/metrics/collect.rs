@@ -10,6 +10,7 @@ use crate::cluster::table::split_table_name_and_crdt_suffix;
 use crate::driver::DriverCounters;
 use crate::engine::{DatagramCounts, EngineStats, Liveness, Phase, Status, Tally, Vitals};
 use crate::persistence::StorageStatus;
+use crate::roles::ShardName;
 use crate::wire::MAX_PROTOCOL_VERSION;
 
 /// Maximum number of values of a label that the application chooses. The rest is summed up under
@@ -39,6 +40,7 @@ impl Cluster {
             .ok_or_else(|| OperateError::Gone(self.node.context.node_end_reason()))?;
         all.add_table_metrics(self, &vitals);
         self.storage().iter().for_each(|storage| all.add_storage_metrics(storage));
+        all.add_entity_metrics(self);
         all.add_discovery_metrics(self);
         all.add_call_and_load_metrics(self, &vitals.stats);
         Ok(all)
@@ -114,7 +116,7 @@ impl Metrics {
         ];
         let rows = status.roles.iter().map(|role| {
             (
-                role.spec.name.as_str(),
+                ShardName::parse(&role.spec.name).map_or(role.spec.name.as_str(), |shard| shard.kind),
                 [role.spec.count.into(), role.assigned.len() as f64, role.running().count() as f64],
             )
         });

@@ -9,6 +9,7 @@
 
 mod collect;
 mod data;
+mod entities;
 #[cfg(feature = "metrics-facade")]
 mod facade;
 #[cfg(feature = "metrics")]

@@ -9,9 +9,11 @@
 
 mod aborted;
 mod creation_record;
+mod entity_types;
 mod servers;
 mod weak_map;
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -21,6 +23,7 @@ use tokio::sync::{broadcast, watch};
 
 pub use aborted::Aborted;
 pub(super) use creation_record::TableCreationRecord;
+pub(super) use entity_types::HostedEntityType;
 pub(super) use servers::{DistrServerRegistry, lock_ignoring_poison};
 pub(super) use weak_map::WeakMap;
 
@@ -53,6 +56,7 @@ pub(in crate::cluster) struct Node {
     pub(in crate::cluster) commander: CommandSender,
     pub(in crate::cluster) discovery_tasks: DiscoveryTasks,
     pub(in crate::cluster) servers: DistrServerRegistry,
+    pub(in crate::cluster) entity_types: Mutex<BTreeMap<String, Arc<HostedEntityType>>>,
     pub(in crate::cluster) router: Arc<MessageRouter>,
     pub(in crate::cluster) keys: watch::Sender<KeySet>,
     /// For the doctor: the subnets, if this host had an address in them at the start.
@@ -103,6 +107,7 @@ impl Node {
             commander: driver.command_sender(),
             discovery_tasks: driver.discovery_tasks(),
             servers: DistrServerRegistry::new(),
+            entity_types: Mutex::default(),
             router,
             keys,
             nets: OnceLock::new(),

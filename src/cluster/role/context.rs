@@ -166,6 +166,10 @@ impl RoleContext {
         Mailbox::new(router, self.spec.name.clone(), Arc::clone(&self.inbox), self.control.clone())
     }
 
+    pub(in crate::cluster) fn inbox(&self) -> &Inbox {
+        &self.inbox
+    }
+
     /// Waits until the task is asked to end.
     ///
     /// From then on, the task has its stop grace ([`RoleSpec::stop_grace`](field@RoleSpec::stop_grace)) to clean up and

@@ -11,9 +11,10 @@ use std::task::Poll;
 use super::context::{RoleContext, RoleResult};
 use super::handler::CallHandlerFactories;
 use crate::cluster::Cluster;
+use crate::cluster::config::ConfigError;
 use crate::driver::panic_guard::drop_catching_panics;
 use crate::driver::{self, RoleRunner, RoleTaskControl, WatchReceiver};
-use crate::roles::RoleStart;
+use crate::roles::{RoleSpec, RoleStart};
 
 type BoxedRoleFuture = Pin<Box<dyn Future<Output = RoleResult> + Send>>;
 type RoleFactory = Arc<dyn Fn(RoleContext) -> BoxedRoleFuture + Send + Sync>;
@@ -25,6 +26,10 @@ pub(in crate::cluster) struct RoleFactories {
     pub(in crate::cluster) handlers: CallHandlerFactories,
     /// The first kind that was registered a second time; an error when the node starts.
     pub(in crate::cluster) duplicate_kind: Option<String>,
+    /// The shards of the entity types. They stay when the configuration is replaced, as their factories do.
+    pub(in crate::cluster) shards: Vec<RoleSpec>,
+    /// The error of the first entity type that is not valid; the start of the node returns it.
+    pub(in crate::cluster) entity_error: Option<ConfigError>,
 }
 
 impl RoleFactories {

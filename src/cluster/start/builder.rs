@@ -9,6 +9,7 @@
 //! With the feature `testkit` a builder may come from a simulated host. It checks its settings as usual, and then gives
 //! its [`NodeStartupPlan`] to that host instead of binding ports.
 
+mod entities;
 mod recorder;
 mod storage;
 
@@ -399,8 +400,11 @@ impl Builder {
         if let Some(kind) = self.factories.kinds().into_iter().find(|kind| !RoleSpec::is_valid_name(kind)) {
             return Err(ConfigError::Kind { kind });
         }
-        if let Some(error) = &self.factories.handlers.first_error {
+        if let Some(error) = self.factories.handlers.first_error.as_ref().or(self.factories.entity_error.as_ref()) {
             return Err(error.clone());
+        }
+        if !self.factories.shards.is_empty() {
+            RoleSpec::validate_all(&[&self.config.roles[..], &self.factories.shards[..]].concat())?;
         }
         for role in self.config.roles.iter().filter(|role| !self.factories.has_kind(&role.kind)) {
             tracing::info!(role = role.name, kind = role.kind, "this role has to run on another node");

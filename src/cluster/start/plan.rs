@@ -116,7 +116,7 @@ impl NodeStartupPlan {
             kinds: factories.kinds(),
             labels: config.labels.clone(),
             balance: config.balance,
-            roles: config.roles.clone(),
+            roles: config.roles.iter().chain(&factories.shards).cloned().collect(),
             runner: Box::new(factories.into_runner(made.subscribe())),
             stop_grace: settings.stop_grace,
             #[cfg(feature = "storage")]

@@ -537,4 +537,16 @@ pub enum Event {
         /// The reason.
         reason: crate::engine::SetAsideReason,
     },
+    /// The cluster has another number of shards of an [entity type](crate::entity) than this node.
+    ///
+    /// With two numbers, a key would have two entities. So this node does not declare its shards, and hosts and calls
+    /// those of the cluster. To change the number, stop all nodes.
+    EntityShardsDiffer {
+        /// The entity type.
+        entity: String,
+        /// The number in force.
+        standing: u32,
+        /// The number of this node.
+        declared: u32,
+    },
 }

@@ -197,6 +197,10 @@ fn fmt_conflict_event(f: &mut fmt::Formatter<'_>, event: &Event) -> fmt::Result 
         Event::NameTaken { node, address, .. } => {
             write!(f, "{node} at {address} has the name or the address of this node; give this node its own")
         }
+        Event::EntityShardsDiffer { entity, standing, declared } => {
+            write!(f, "entity type {entity} keeps its {standing} shards, although this node has {declared}; ")?;
+            f.write_str("correct this node, or stop all nodes to change the number")
+        }
         Event::SchemaDiffers { table, node, ours, theirs, .. } => {
             write!(f, "{node} uses the types {theirs} for table {table}, not {ours}; neither reads the other's rows")
         }
@@ -260,6 +264,7 @@ impl Event {
             | Self::AddressLost { .. }
             | Self::NameTaken { .. }
             | Self::SchemaDiffers { .. }
+            | Self::EntityShardsDiffer { .. }
             | Self::NoCommonProtocol { .. }
             | Self::NotAuthentic { .. }
             | Self::KeyRefused { .. }

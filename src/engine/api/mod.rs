@@ -15,6 +15,7 @@ pub(super) mod input;
 mod key_text;
 pub(super) mod output;
 pub(super) mod reasons;
+pub(super) mod shard_events;
 pub(super) mod stats;
 pub(super) mod status;
 pub(super) mod vitals;

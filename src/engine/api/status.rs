@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::id::{NodeId, ReplicaId};
-use crate::roles::{ClaimState, FencingToken, InstanceId, RoleOrigin, RoleSpec};
+use crate::roles::{ClaimState, FencingToken, InstanceId, RoleOrigin, RoleSpec, first_shard_role_name, shard_count_of};
 use crate::seal::{KeyId, Protection};
 use crate::time::WallTime;
 
@@ -253,6 +253,11 @@ impl Status {
     pub fn role(&self, role: &str) -> Option<&RoleStatus> {
         let place = self.roles.binary_search_by(|entry| entry.spec.name.as_str().cmp(role)).ok()?;
         Some(&self.roles[place])
+    }
+
+    /// The number of shards of an entity type that is in force.
+    pub(crate) fn shard_count(&self, entity: &str) -> Option<u32> {
+        shard_count_of(&self.role(&first_shard_role_name(entity))?.spec)
     }
 
     /// Whether all other known members are Down.

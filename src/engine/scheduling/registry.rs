@@ -12,7 +12,10 @@ use crate::engine::scheduling::RoleManager;
 use crate::engine::scheduling::permits::uses_per_role_agreement;
 use crate::engine::scheduling::role_rows::{RoleSpecPrecedence, RoleSpecRow, RoleSpecRows, role_row_key};
 use crate::engine::{Denial, Event};
-use crate::roles::{AffectedRoles, Outranked, RoleChange, RoleOrigin, RoleSpec, RoleSpecError};
+use crate::roles::{
+    AffectedRoles, Outranked, RoleChange, RoleOrigin, RoleSpec, RoleSpecError, ShardName, first_shard_role_name,
+    shard_count_of,
+};
 use crate::sabotage::{Rule, is_broken};
 use crate::store::RowKey;
 use crate::time::Stamp;
@@ -68,6 +71,13 @@ enum RoleSpecDifference {
     Removed { revision: u64, declared: Box<RoleSpec> },
 }
 
+impl RoleSpecDifference {
+    fn is_of_shard_count(&self) -> bool {
+        matches!(self, Self::Differs { standing, declared, .. }
+            if ShardName::parse(&standing.name).is_some() && standing.arguments != declared.arguments)
+    }
+}
+
 impl DeclaredRoles {
     pub(in crate::engine) fn new(specs: &[RoleSpec]) -> Self {
         let mut registry = Self::default();
@@ -78,6 +88,21 @@ impl DeclaredRoles {
     fn declare(&mut self, spec: RoleSpec) {
         let seen = self.declared.remove(&spec.name).and_then(|former| former.last_effective_spec);
         self.declared.insert(spec.name.clone(), DeclaredRole { spec, last_effective_spec: seen });
+    }
+
+    /// Stops declaring the shards of entity types that have another number of shards in the cluster, and reports each
+    /// such type.
+    fn withdraw_shards_with_other_count(&mut self, cx: &mut Context, rows: &RoleSpecRows) {
+        self.declared.retain(|role, declared| {
+            let Some(ShardName { entity, index, .. }) = ShardName::parse(role) else { return true };
+            let first = rows.effective_row(&first_shard_role_name(entity)).and_then(|(_, row)| row.spec.as_ref());
+            let counts = first.and_then(shard_count_of).zip(shard_count_of(&declared.spec));
+            let Some((standing, declared)) = counts.filter(|(standing, own)| standing != own) else { return true };
+            if index == 0 {
+                cx.emit_event(Event::EntityShardsDiffer { entity: entity.to_owned(), standing, declared });
+            }
+            false
+        });
     }
 
     /// Compares the declared roles with their effective rows. Finds each change once. A removed role is no longer
@@ -108,6 +133,7 @@ impl RoleManager {
     pub(in crate::engine) fn publish_configured_roles(&mut self, cx: &mut Context) {
         self.refresh_system_tables(cx);
         let rows = self.system.role_rows();
+        self.registry.withdraw_shards_with_other_count(cx, rows);
         let rank = |spec: &RoleSpec| (spec.revision, RoleOrigin::Configuration);
         let is_due = |spec: &&RoleSpec| {
             rows.effective_row(&spec.name).is_none_or(|(standing, row)| {
@@ -125,7 +151,13 @@ impl RoleManager {
         if cx.is_leaving() {
             return;
         }
-        for finding in self.registry.find_differences(self.system.role_rows(), affected) {
+        let mut findings = self.registry.find_differences(self.system.role_rows(), affected);
+        // Nodes that start together, or in separate clusters, may have declared different numbers of shards.
+        if findings.iter().any(RoleSpecDifference::is_of_shard_count) {
+            self.registry.withdraw_shards_with_other_count(cx, self.system.role_rows());
+            findings.retain(|finding| !finding.is_of_shard_count());
+        }
+        for finding in findings {
             cx.emit_event(match finding {
                 RoleSpecDifference::Differs { standing, origin, declared } => {
                     Event::RoleSpecDiffers { role: standing.name.clone(), standing, origin, declared }

@@ -18,6 +18,7 @@ const ORDER: &[&str] = &[
     "node",
     "handle",
     "role",
+    "entity",
     "server",
     "start",
     "metrics",

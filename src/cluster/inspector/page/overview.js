@@ -2,7 +2,8 @@
 
 import { h } from './dom.js';
 import {
-  arrows, badge, bar, card, clock, condition, count, disk, empty, groupBy, number, paged, roleChip, timeline, to,
+  arrows, badge, bar, card, clock, condition, count, disk, empty, groupBy, instancesOf, number, paged, roleChip,
+  timeline, to,
 } from './parts.js';
 import { store } from './store.js';
 
@@ -68,15 +69,16 @@ function hosts(state) {
 }
 
 function memberBox(state) {
-  const instances = state.roles.flatMap((role) => role.hosts.map((host) => ({ ...host, role: role.name })));
+  const instances = state.roles.flatMap((role) => instancesOf(role).map((host) => ({ ...host, role: role.name })));
   const hosted = groupBy(instances, (instance) => instance.node);
   const recent = state.moves.filter((it) => it.from && it.from !== it.to && state.at_ms - it.at_ms < MOVED_MS);
   const moved = new Set(recent.map((move) => `${move.to} ${move.role}`));
   const scores = new Map(state.load.map((load) => [load.node, load.score]));
   const highest = Math.max(...scores.values());
-  const chip = ({ node, role, state }) => {
-    if (state !== 'running') return roleChip(role, state === 'failed' ? 'bad' : 'warn', state);
-    return moved.has(`${node} ${role}`) ? roleChip(role, 'accent', 'moved') : roleChip(role);
+  const chip = ({ node, role, state, shards }) => {
+    if (state !== 'running') return roleChip(role, state === 'failed' ? 'bad' : 'warn', state, shards);
+    const [tone, note] = moved.has(`${node} ${role}`) ? ['accent', 'moved'] : [];
+    return roleChip(role, tone, note, shards);
   };
   return (member) => {
     const { node, in_view } = member;

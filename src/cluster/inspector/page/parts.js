@@ -14,8 +14,19 @@ export const badge = (text, tone) => h('span.badge', { class: tone }, text);
 export const empty = (...text) => h('p.empty', text);
 export const button = (text, onclick) => h('button', { type: 'button', onclick }, text);
 export const bar = (share) => h('span.bar', h('span', { style: `width: ${(100 * share || 0).toFixed(1)}%` }));
-export const roleChip = (role, tone, note) =>
-  h('a.chip', { key: role, class: tone, href: to('roles', { role }) }, role, note && h('small', ` ${note}`));
+/** An entity type is no role that could be explained, so it leads to its line in the list. */
+export function roleChip(role, tone, note, shards) {
+  const href = to('roles', shards ? { filter: role } : { role });
+  const notes = [shards && count(shards, 'shard'), note].filter(Boolean).join(' ');
+  return h('a.chip', { key: shards ? `${role} ${note}` : role, class: tone, href }, role,
+    notes !== '' && h('small', ` ${notes}`));
+}
+
+/** The instances of a role. The shards of an entity type with the same node and state are one, with their number. */
+export const instancesOf = ({ entity, hosts }) => !entity ? hosts :
+  [...groupBy(hosts, ({ node, state }) => `${node} ${state}`).values()]
+    .map((all) => ({ ...all[0], shards: all.length }))
+    .sort((a, b) => a.node.localeCompare(b.node));
 
 /** Local time, with the day unless it is today. */
 export function clock(ms) {
@@ -116,7 +127,8 @@ export function arrows(moves) {
   const arrow = ([key, all]) =>
     h('li', { key },
       h('span.unseen', 'From '), end(all[0].from, 'new'),
-      h('span.arrow', all.map((move) => roleChip(move.role))),
+      h('span.arrow', [...groupBy(all, (move) => move.role)].map(([role, moves]) =>
+        roleChip(role, undefined, undefined, moves.reduce((sum, move) => sum + (move.shards ?? 0), 0)))),
       h('span.unseen', ' to '), end(all[0].to, 'stopped'));
   return h('ul.arrows', [...groupBy(moves, (move) => `${move.from ?? ''} ${move.to ?? ''}`)].map(arrow));
 }

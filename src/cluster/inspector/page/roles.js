@@ -1,7 +1,9 @@
 //! The roles, why each runs where it does, and what would move after a change.
 
 import { h } from './dom.js';
-import { answer, arrows, badge, bar, button, card, count, filter, matching, paged, table, to } from './parts.js';
+import {
+  answer, arrows, badge, bar, button, card, count, filter, instancesOf, matching, paged, table, to,
+} from './parts.js';
 import { ask, store } from './store.js';
 
 const explain = () => ask('explanation', 'explain', { role: store.route.role });
@@ -15,16 +17,20 @@ export const roles = {
 function list(state) {
   const isOff = (role) => Boolean(role.unplaced) || role.running.length !== role.wanted;
   const found = matching(state.roles, (role) => [role.name, role.kind, ...role.hosts.map((host) => host.node)]);
-  const host = ({ node, state }) =>
-    state === 'running' ? h('span.chip', node) : h('span.chip.warn', node, h('small', ` ${state}`));
+  const host = ({ node, state, shards }) =>
+    h(state === 'running' ? 'span.chip' : 'span.chip.warn', node,
+      shards && h('small', ` ${count(shards, 'shard')}`), state !== 'running' && h('small', ` ${state}`));
   return card(count(state.roles.length, 'role'), filter('Filter by role or node'),
     h('p.muted', 'Open a role to see why it runs where it does.'),
     table('roles', [...found].sort((a, b) => isOff(b) - isOff(a)), (role) => role.name, {
-      Role: (role) => h('a', { href: to('roles', { role: role.name }) }, role.name),
-      Kind: (role) => role.kind,
+      Role: (role) => h('a', { href: to('roles', { role: role.entity ? `${role.name}/0` : role.name }) }, role.name),
+      Kind: (role) => (role.entity ? `entities in ${count(role.shards, 'shard')}` : role.kind),
       Running: (role) => badge(`${role.running.length} of ${role.wanted}`, isOff(role) ? 'warn' : 'good'),
-      Hosts: ({ hosts, unplaced }) =>
-        h('div.chips', hosts.slice(0, 6).map(host), hosts.length > 6 && `+${hosts.length - 6} more`, unplaced),
+      Hosts: (role) => {
+        const hosts = instancesOf(role);
+        const more = hosts.length > 6 && `+${hosts.length - 6} more`;
+        return h('div.chips', hosts.slice(0, 6).map(host), more, role.unplaced);
+      },
     }));
 }
 
@@ -73,6 +79,6 @@ function whatIf(state) {
       field('A role changes', 'role', 'input', { placeholder: 'its name', list: 'names' }),
       field('To this count', 'instances', 'input', { type: 'number', min: 0, value: 2, required: true }),
       h('button.primary', 'Show moves'),
-      h('datalist', { id: 'names' }, state.roles.slice(0, 200).map((role) => option(role.name)))),
+      h('datalist', { id: 'names' }, state.roles.filter((it) => !it.entity).slice(0, 200).map((it) => option(it.name)))),
     answer('outcome', summary, (moves) => moves.length > 0 && paged('moves', moves, 30, arrows)));
 }

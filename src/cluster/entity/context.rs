@@ -1,0 +1,75 @@
+//! [`EntityContext`] and [`EntityMailbox`]: what the task of an entity knows and can use.
+
+use std::fmt;
+use std::future::poll_fn;
+use std::marker::PhantomData;
+
+use crate::cluster::handle::Cluster;
+use crate::cluster::messaging::{KeyReceiver, Message, RoleProtocol};
+use crate::roles::FencingToken;
+
+/// What the task of an entity knows and can use. `K` is the type of its key.
+#[non_exhaustive]
+pub struct EntityContext<K> {
+    pub(super) key: K,
+    pub(super) token: FencingToken,
+    pub(super) cluster: Cluster,
+    pub(super) receiver: KeyReceiver,
+}
+
+/// The calls to an entity, one after the other; from [`EntityContext::mailbox`].
+#[non_exhaustive]
+pub struct EntityMailbox<P: RoleProtocol> {
+    receiver: KeyReceiver,
+    protocol: PhantomData<fn() -> P>,
+}
+
+impl<K> EntityContext<K> {
+    /// The key of this entity.
+    pub fn key(&self) -> &K {
+        &self.key
+    }
+
+    /// The fencing token of the shard when this entity started. It does not change: if the token of the shard is
+    /// raised, its entities end.
+    ///
+    /// A successor on another node has a higher token. One in the same instance of the shard has the same token, and
+    /// starts only after this task has ended.
+    #[doc(alias = "fencing_token")]
+    pub fn token(&self) -> FencingToken {
+        self.token
+    }
+
+    /// The node that this entity runs on. This handle and its clones do not keep the node alive.
+    pub fn cluster(&self) -> &Cluster {
+        &self.cluster
+    }
+
+    /// The calls to this entity. Use one mailbox at a time: of several that wait, only the last is woken.
+    pub fn mailbox<P: RoleProtocol>(&self) -> EntityMailbox<P> {
+        EntityMailbox { receiver: self.receiver.clone(), protocol: PhantomData }
+    }
+}
+
+impl<P: RoleProtocol> EntityMailbox<P> {
+    /// The next call; `None` once the entity is asked to end, because it is idle, its shard moves, or its state may be
+    /// stale. The task should then return: its successor waits for that. Cancel safe.
+    ///
+    /// A call that is returned here counts as begun: its caller does not send it again. Calls that still wait go to
+    /// the successor. A call with other types than those of `P` is refused. No [`Message::Cast`] is returned.
+    pub async fn next(&mut self) -> Option<Message<P>> {
+        poll_fn(|context| self.receiver.poll_next(context)).await
+    }
+}
+
+impl<K: fmt::Debug> fmt::Debug for EntityContext<K> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("EntityContext").field("key", &self.key).field("token", &self.token).finish_non_exhaustive()
+    }
+}
+
+impl<P: RoleProtocol> fmt::Debug for EntityMailbox<P> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("EntityMailbox").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,33 @@
+//! The inbox of a shard, which passes its calls to a [`CallDispatcher`].
+
+use std::sync::Arc;
+
+use super::{CallDispatcher, Inbox, InboxItem};
+use crate::cluster::messaging::message_key::MessageKey;
+use crate::cluster::messaging::packet::UndeliveredReason;
+
+impl Inbox {
+    /// Passes all further calls to the dispatcher. Calls that wait go back to their callers, which send them again.
+    pub(in crate::cluster::messaging) fn set_dispatcher(&self, dispatcher: Arc<dyn CallDispatcher>) {
+        let early = {
+            let mut state = self.lock();
+            (state.dispatcher, state.bytes) = (Some(dispatcher), 0);
+            std::mem::take(&mut state.items)
+        };
+        early.into_iter().for_each(|item| item.reject_as_undelivered(UndeliveredReason::Ended));
+    }
+
+    /// As [`push`](Self::push), for a call from this node whose key is not part of its body.
+    #[expect(clippy::result_large_err, reason = "a box would cost an allocation for each refused message")]
+    pub(in crate::cluster::messaging) fn push_with_key(
+        &self,
+        key: &MessageKey,
+        call: InboxItem,
+    ) -> Result<(), (UndeliveredReason, InboxItem)> {
+        let dispatcher = self.lock().dispatcher.clone();
+        match dispatcher {
+            Some(dispatcher) => dispatcher.dispatch(key, call),
+            None => Err((UndeliveredReason::Ended, call)),
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! [`MessageKey`]: the encoded key of an entity, and its place in a call between nodes.
+//!
+//! ```text
+//!   body of a call to a shard:  length of the key (2 bytes, little endian) │ key │ value
+//! ```
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::error::MessageError;
+use super::packet;
+
+/// Maximum length of an encoded key, in bytes.
+const MAX_ENTITY_KEY_BYTES: u16 = 1_024;
+
+/// An encoded key. The hash comes first, so that most comparisons do not read the bytes.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::cluster) struct MessageKey {
+    hash: u64,
+    bytes: Bytes,
+}
+
+impl MessageKey {
+    pub(in crate::cluster) fn encode<K: Serialize + ?Sized>(key: &K) -> Result<Self, MessageError> {
+        let bytes = packet::encode_message_body(key).map_err(|why| MessageError::NotUnderstood { why })?;
+        if bytes.len() > MAX_ENTITY_KEY_BYTES.into() {
+            return Err(MessageError::TooLarge { bytes: bytes.len(), limit: MAX_ENTITY_KEY_BYTES.into() });
+        }
+        Ok(Self { hash: xxh3_64(&bytes), bytes })
+    }
+
+    /// The value. Other bytes than those that the value encodes to are refused: they would give it a second entity.
+    pub(in crate::cluster) fn decode<K: Serialize + DeserializeOwned>(&self) -> Result<K, String> {
+        let key = packet::decode_message_body(&self.bytes).map_err(|why| format!("the key has {why}"))?;
+        if packet::encode_message_body(&key)? != self.bytes {
+            return Err(format!("the key is not encoded as a {} is", std::any::type_name::<K>()));
+        }
+        Ok(key)
+    }
+
+    /// The index of its shard. All nodes and all versions must compute the same.
+    pub(in crate::cluster) fn shard(&self, shards: u32) -> u32 {
+        self.hash.checked_rem(shards.into()).and_then(|index| index.try_into().ok()).unwrap_or(0)
+    }
+
+    /// A copy that does not keep the frame alive in which the key arrived.
+    pub(super) fn detached(&self) -> Self {
+        Self { hash: self.hash, bytes: Bytes::copy_from_slice(&self.bytes) }
+    }
+
+    /// The body of a call with this key.
+    pub(super) fn prepend_to(&self, value: &[u8]) -> Bytes {
+        let length = u16::try_from(self.bytes.len()).unwrap_or(u16::MAX);
+        [&length.to_le_bytes()[..], &self.bytes[..], value].concat().into()
+    }
+
+    /// Takes the key from the beginning of a body.
+    pub(super) fn split_from(body: &mut Bytes) -> Option<Self> {
+        let (length, rest) = body.split_first_chunk()?;
+        let length = Some(u16::from_le_bytes(*length)).filter(|length| *length <= MAX_ENTITY_KEY_BYTES)?;
+        let hash = xxh3_64(rest.get(..length.into())?);
+        let mut bytes = body.split_to(2 + usize::from(length));
+        bytes::Buf::advance(&mut bytes, 2);
+        Some(Self { hash, bytes })
+    }
+}

@@ -1,0 +1,64 @@
+//! [`EventLines`]: the text of events for people, with one line for all shards of an entity type.
+
+use std::collections::VecDeque;
+use std::mem::{Discriminant, discriminant};
+
+use tracing::Level;
+
+use super::event::Event;
+use crate::roles::ShardName;
+
+/// How long a line also stands for like events of other shards, in milliseconds.
+const SHARD_LINE_WINDOW_MS: u64 = 10_000;
+/// Maximum number of lines that are remembered.
+const MAX_REMEMBERED_SHARD_LINES: usize = 256;
+
+/// Turns events into lines. Like events of the shards of one entity type share the line of the first.
+#[derive(Debug, Default)]
+pub(crate) struct EventLines {
+    /// With the time of each, oldest first.
+    recent: VecDeque<(u64, ShardLineTopic)>,
+}
+
+/// Events with the same topic share a line.
+#[derive(PartialEq, Debug)]
+struct ShardLineTopic {
+    variant: Discriminant<Event>,
+    level: Level,
+    /// The line, or the entity type if the line has measurements or tokens.
+    text: String,
+}
+
+impl EventLines {
+    /// The line of an event; `None` if an earlier line stands for it.
+    pub(crate) fn line(&mut self, now_ms: u64, event: &Event) -> Option<String> {
+        let Some((role, shard)) = event.role().and_then(|role| Some((role, ShardName::parse(role)?))) else {
+            // Shards that move after a change of members move for a new reason.
+            if matches!(event, Event::Joined { .. } | Event::Down { .. } | Event::Left { .. } | Event::Rejoined { .. })
+            {
+                self.recent.clear();
+            }
+            return Some(event.to_string());
+        };
+        let line =
+            event.to_string().replacen(&format!("role {role}"), &format!("part of entity type {}", shard.entity), 1);
+        let text = match event {
+            Event::RoleTokenRaised { .. }
+            | Event::RoleAborted { .. }
+            | Event::HandoverIncomplete { .. }
+            | Event::RoleOverlap { .. }
+            | Event::RoleGap { .. } => shard.entity,
+            _ => &line,
+        };
+        let topic = ShardLineTopic { variant: discriminant(event), level: event.log_level(), text: text.to_owned() };
+        self.recent.retain(|(at_ms, _)| now_ms.abs_diff(*at_ms) < SHARD_LINE_WINDOW_MS);
+        if self.recent.iter().any(|(_, known)| *known == topic) {
+            return None;
+        }
+        if self.recent.len() == MAX_REMEMBERED_SHARD_LINES {
+            self.recent.pop_front();
+        }
+        self.recent.push_back((now_ms, topic));
+        Some(line)
+    }
+}

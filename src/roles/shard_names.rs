@@ -1,0 +1,45 @@
+//! The names of the roles that are the shards of an entity type.
+//!
+//! The type `cart` has the kind `entity:cart`, and the roles `entity:cart/0` and following. The name alone tells a
+//! shard from another role, so that each node can group shards, also before it knows their specs.
+
+use super::RoleSpec;
+
+const ENTITY_KIND_PREFIX: &str = "entity:";
+
+/// The kind of the shards of an entity type.
+pub(crate) fn entity_role_kind(entity: &str) -> String {
+    [ENTITY_KIND_PREFIX, entity].concat()
+}
+
+/// The name of the role of a shard.
+pub(crate) fn shard_role_name(entity: &str, index: u32) -> String {
+    [ENTITY_KIND_PREFIX, entity, "/", &index.to_string()].concat()
+}
+
+/// The name of the role whose spec has the number of shards that is in force.
+pub(crate) fn first_shard_role_name(entity: &str) -> String {
+    [ENTITY_KIND_PREFIX, entity, "/0"].concat()
+}
+
+/// The parts of the name of a shard's role.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct ShardName<'a> {
+    /// The kind, under which reports show all shards of the type.
+    pub(crate) kind: &'a str,
+    pub(crate) entity: &'a str,
+    pub(crate) index: u32,
+}
+
+impl<'a> ShardName<'a> {
+    /// `None` if the role is not a shard.
+    pub(crate) fn parse(role: &'a str) -> Option<Self> {
+        let (kind, index) = role.rsplit_once('/')?;
+        Some(Self { kind, entity: kind.strip_prefix(ENTITY_KIND_PREFIX)?, index: index.parse().ok()? })
+    }
+}
+
+/// The number of shards that the spec of a shard names in its arguments.
+pub(crate) fn shard_count_of(spec: &RoleSpec) -> Option<u32> {
+    spec.arguments.parse().ok().filter(|count| *count > 0)
+}

@@ -1,0 +1,35 @@
+//! The inspector and the command show an entity type as one line, also on a node that does not host it.
+
+use unisono::entity::{EntityContext, EntitySpec};
+
+use super::command::{assert_output, json};
+use super::*;
+
+#[tokio::test]
+async fn an_entity_type_is_one_line() {
+    let node = |name| Cluster::builder().node(name).port(0).preset(Preset::Lan);
+    let larry = with_gate(node("larry")).start().await.unwrap();
+    larry.wait_converged(TIMEOUT).await.unwrap();
+    let server = serve(Inspector::new(&larry));
+    let (spec, cart) = (EntitySpec::new("cart").shards(32), |_: EntityContext<String>| async { Ok(()) });
+    let gary = node("gary").peer(larry.address()).entity_kind(spec, cart).start().await.unwrap();
+    let all_run = |status: &unisono::Status| status.roles.iter().flat_map(|role| role.running()).count() == 33;
+    larry.wait_until(all_run, TIMEOUT).await.unwrap();
+    larry.wait_converged(TIMEOUT).await.unwrap();
+    assert_output(server.at(), "roles", 0, "gate gate 1/1 larry - entity:cart entity:cart 32/32 gary (32) -").await;
+    assert_output(server.at(), "moves", 0, "entity:cart (32) - gary a new instance").await;
+    let roles = json(server.at(), "roles").await;
+    assert_eq!(
+        (roles.as_array().unwrap().len(), &roles[1]["entity"], &roles[1]["shards"]),
+        (2, &"cart".into(), &32.into())
+    );
+    assert_eq!(roles[1]["hosts"][31]["state"], "running");
+
+    drop(gary);
+    let is_unplaced = |status: &unisono::Status| status.roles.iter().filter(|it| it.unplaced.is_some()).count() == 32;
+    larry.wait_until(is_unplaced, TIMEOUT).await.unwrap();
+    assert_output(server.at(), "roles", 0, "entity:cart 0/32 - no member registered this kind").await;
+    let events = json(server.at(), "events").await;
+    let unplaced = events.as_array().unwrap().iter().filter(|event| event["data"]["event"] == "role_unplaced");
+    assert_eq!(unplaced.count(), 1);
+}
