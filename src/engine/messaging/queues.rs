@@ -155,9 +155,12 @@ impl MessageQueues {
             for way in link.streams_mut().filter(|way| way.open) {
                 let Some(since) = way.silent_since else { continue };
                 let (silent, bytes) = (now.since(since), u32::try_from(way.silent_bytes).unwrap_or(u32::MAX));
-                if silent >= silence + SILENCE_TIMEOUT_PER_BYTE.saturating_mul(bytes) {
+                if way.pinged && silent >= silence + SILENCE_TIMEOUT_PER_BYTE.saturating_mul(bytes) {
                     give_up.push((*peer, way.stream));
                 } else if silent >= silence / 4 && !std::mem::replace(&mut way.pinged, true) {
+                    // A notice such as a pong has no answer and schedules no check, so its silence may be old. The
+                    // peer still gets half of the timeout to answer the ping.
+                    way.silent_since = Some(since + silent.saturating_sub(silence / 2));
                     ask.push((*peer, way.stream));
                 }
             }

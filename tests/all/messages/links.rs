@@ -164,3 +164,16 @@ fn a_failed_wait_for_convergence_names_the_missing_link() {
         larry.wait_converged(10 * SECOND).await.unwrap();
     });
 }
+
+/// The last frame of the caller is its answer to a ping. Nothing is due after that, so the pause is no silence.
+#[test]
+fn a_slow_call_after_a_pause_is_not_interrupted() {
+    TestCluster::run(1, |cluster| async move {
+        let (_, others) = start_three(&cluster, &Log::default(), 8).await;
+        for (number, pause) in (0..).zip([1, 2, 5, 20, 0]) {
+            let answer = gate_of(&others[0]).call((number, Ask::Slowly(1))).await;
+            assert!(answer.is_ok(), "call {number}: {answer:?}");
+            cluster.advance(pause * SECOND).await;
+        }
+    });
+}
