@@ -15,6 +15,8 @@ use tracing_subscriber::registry::LookupSpan;
 use unisono::testkit::TestCluster;
 use unisono::{RoleContext, RoleSpec};
 
+use crate::workloads::entities;
+
 /// Collects the lines of this thread as text: "INFO larry: gary joined". If a line has the field `cause`, that word
 /// replaces the explanation after the colon: "INFO larry: gary went down (refused)".
 #[derive(Clone, Default)]
@@ -133,5 +135,31 @@ fn an_orderly_run_logs_each_change_once_and_no_warning() {
     let mut lines = std::mem::take(&mut *log.0.lock().unwrap());
     expected.sort();
     lines.sort();
+    assert_eq!(lines, expected);
+}
+
+#[test]
+fn the_shards_of_an_entity_type_share_their_lines() {
+    let log = Log::default();
+    let _second = Dispatch::new(NoSubscriber::new());
+    let subscriber = tracing_subscriber::registry().with(LevelFilter::INFO).with(log.clone());
+    let scenario = async |cluster: TestCluster| {
+        let setup = entities::Counters::default().setup(entities::spec());
+        let larry = cluster.start("larry", setup.clone()).await.unwrap();
+        cluster.settle().await.unwrap();
+        cluster.start("gary", setup).await.unwrap();
+        cluster.settle().await.unwrap();
+        larry.leave().await.unwrap();
+        cluster.settle().await.unwrap();
+    };
+    tracing::subscriber::with_default(subscriber, || TestCluster::run(1, scenario));
+    let mut lines = std::mem::take(&mut *log.0.lock().unwrap());
+    lines.retain(|line| line.contains("count"));
+    let expected = [
+        "INFO larry: part of entity type count started on this node",
+        "INFO larry: part of entity type count moves from this node to gary",
+        "INFO larry: part of entity type count stopped on this node: it was asked to",
+        "INFO gary: part of entity type count started on this node",
+    ];
     assert_eq!(lines, expected);
 }

@@ -27,6 +27,7 @@ fn the_entities_of_a_crashed_node_answer_again_with_higher_tokens() {
         let counters = Counters::default();
         let [larry, ..] = cluster.start_all(["larry", "gary", "mary"], counters.setup(spec())).await.unwrap();
         cluster.settle().await.unwrap();
+        cluster.advance(20 * SECOND).await;
         call_together(&larry, (0..30).map(|key| (key, Step::Add))).await;
         cluster.settle().await.unwrap();
         let lost: Vec<u32> = (0..30).filter(|key| counters.hosts(*key) == ["gary"]).collect();
