@@ -61,6 +61,7 @@
 //! | [`storage`] | durable tables, which outlast a stop of all nodes (feature `storage`) |
 //! | [`role`] | work that runs on a given number of nodes, and calls to it |
 //! | [`timer`] | work that a role does at scheduled times |
+//! | [`entity`] | one task for each key, started by its first call |
 //! | [`server`] | servers that keep their state in a table |
 //! | [`presence`] | who is online: entries that live as long as their guard and their node |
 //! | [`load`] | how busy the nodes are, and which one gets the next piece of work |
@@ -130,8 +131,8 @@ mod typed;
 mod wire;
 
 pub use facade::{
-    config, doctor, error, guide, load, member, presence, recorder, role, security, server, storage, table, timer,
-    topic,
+    config, doctor, entity, error, guide, load, member, presence, recorder, role, security, server, storage, table,
+    timer, topic,
 };
 
 #[cfg(feature = "inspector")]

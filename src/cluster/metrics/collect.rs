@@ -10,6 +10,7 @@ use crate::cluster::table::split_table_name_and_crdt_suffix;
 use crate::driver::DriverCounters;
 use crate::engine::{DatagramCounts, EngineStats, Liveness, Phase, Status, Tally, Vitals};
 use crate::persistence::StorageStatus;
+use crate::roles::ShardName;
 use crate::wire::MAX_PROTOCOL_VERSION;
 
 /// Maximum number of values of a label that the application chooses. The rest is summed up under
@@ -41,6 +42,7 @@ impl Cluster {
         all.add_table_metrics(self, &vitals);
         all.add_presence_metrics(self);
         self.storage().iter().for_each(|storage| all.add_storage_metrics(storage));
+        all.add_entity_metrics(self);
         all.add_discovery_metrics(self);
         all.add_call_and_load_metrics(self, &vitals.stats);
         all.add_topic_metrics(self);
@@ -122,7 +124,8 @@ impl Metrics {
                 (true, Some(crate::engine::Unplaced::Partition)) => role.candidates as f64,
                 (true, _) => role.wanted.into(),
             };
-            (role.spec.name.as_str(), [wanted, role.assigned.len() as f64, role.running().count() as f64])
+            let name = ShardName::parse(&role.spec.name).map_or(role.spec.name.as_str(), |shard| shard.kind);
+            (name, [wanted, role.assigned.len() as f64, role.running().count() as f64])
         });
         self.add_with_bounded_label(metrics, "role", rows);
         self.add("unisono_role_moves_total", "Instances that this node handed over.", tally.role_moves as f64);

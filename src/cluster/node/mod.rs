@@ -9,6 +9,7 @@
 
 mod aborted;
 mod creation_record;
+mod entity_types;
 mod servers;
 mod timers;
 mod weak_map;
@@ -24,6 +25,7 @@ use tokio::sync::{broadcast, watch};
 
 pub use aborted::Aborted;
 pub(super) use creation_record::TableCreationRecord;
+pub(super) use entity_types::HostedEntityType;
 pub(super) use servers::{DistrServerRegistry, lock_ignoring_poison};
 pub(super) use weak_map::WeakMap;
 
@@ -62,6 +64,7 @@ pub(in crate::cluster) struct Node {
     pub(in crate::cluster) presences: Mutex<BTreeMap<String, Arc<dyn Any + Send + Sync>>>,
     /// The runtime on which the application started the node.
     pub(in crate::cluster) runtime: tokio::runtime::Handle,
+    pub(in crate::cluster) entity_types: Mutex<BTreeMap<String, Arc<HostedEntityType>>>,
     pub(in crate::cluster) router: Arc<MessageRouter>,
     pub(in crate::cluster) keys: watch::Sender<KeySet>,
     /// For the doctor: the subnets, if this host had an address in them at the start.
@@ -115,6 +118,7 @@ impl Node {
             timers: timers::OpenTimers::default(),
             presences: Mutex::default(),
             runtime: tokio::runtime::Handle::current(),
+            entity_types: Mutex::default(),
             router,
             keys,
             nets: OnceLock::new(),

@@ -21,6 +21,7 @@ const ORDER: &[&str] = &[
     "topic",
     "role",
     "timer",
+    "entity",
     "server",
     "start",
     "metrics",
