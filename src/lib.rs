@@ -60,6 +60,8 @@
 //! | [`table`] | replicated tables: reads, writes, watches, indexes, concurrent writes |
 //! | [`storage`] | durable tables, which outlast a stop of all nodes (feature `storage`) |
 //! | [`role`] | work that runs on a given number of nodes, and calls to it |
+//! | [`timer`] | work that a role does at scheduled times |
+//! | [`entity`] | one task for each key, started by its first call |
 //! | [`server`] | servers that keep their state in a table |
 //! | [`presence`] | who is online: entries that live as long as their guard and their node |
 //! | [`load`] | how busy the nodes are, and which one gets the next piece of work |
@@ -83,6 +85,8 @@
 //! | `parking_lot` | three processes that run a car park, while two of them are killed and then all restart |
 //! | `parking_lot -- --web` | that car park in a browser |
 //! | `parking_lot -- node larry` | one node of it; start others in further terminals, and type `help`; `--data-dir DIR` keeps the cars |
+//! | `shop` | a web service with chat rooms, carts, a rate limit and a report, while its processes fail and are replaced |
+//! | `shop -- --web` | that shop in a browser |
 //! | `tables` | rows, counters, sets, indexes, and rows that expire |
 //! | `distr_server` | a server that keeps its state in a table |
 //! | `signals` | which node gets the next piece of work |
@@ -127,7 +131,8 @@ mod typed;
 mod wire;
 
 pub use facade::{
-    config, doctor, error, guide, load, member, presence, recorder, role, security, server, storage, table,
+    config, doctor, entity, error, guide, load, member, presence, recorder, role, security, server, storage, table,
+    timer, topic,
 };
 
 #[cfg(feature = "inspector")]

@@ -2,6 +2,7 @@
 
 pub mod config;
 pub mod doctor;
+pub mod entity;
 pub mod error;
 pub mod guide;
 #[cfg(feature = "inspector")]
@@ -18,3 +19,5 @@ pub mod security;
 pub mod server;
 pub mod storage;
 pub mod table;
+pub mod timer;
+pub mod topic;

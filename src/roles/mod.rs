@@ -22,6 +22,7 @@ mod issued_tokens;
 mod placement_input;
 #[cfg(feature = "sabotage")]
 mod sabotaged_assignment;
+mod shard_names;
 mod spec;
 mod supervisor;
 mod what_if;
@@ -41,11 +42,16 @@ pub use claim::{Claim, ClaimState, FencingToken, InstanceId};
 pub use issued_tokens::IssuedFencingTokens;
 pub(crate) use issued_tokens::{
     ENDED_INSTANCE_MARKER, fencing_token_row_key, is_plausible_fencing_token, parse_fencing_token_row_key,
+    raises_fencing_tokens,
 };
 pub(crate) use placement_input::claims_for_role;
 pub use placement_input::{Candidate, ClaimWithHolder, PlacementInput};
 #[cfg(feature = "sabotage")]
 pub(crate) use sabotaged_assignment::assign_roles_with_injected_bug;
+pub(crate) use shard_names::{ShardName, entity_role_kind, first_shard_role_name, shard_count_of, shard_role_name};
+pub(crate) use spec::format_role_count;
+#[cfg(feature = "inspector")]
+pub(crate) use spec::parse_role_count;
 pub use spec::{Handover, PartitionPolicy, Restarts, RoleSpec, RoleSpecError};
 pub(crate) use supervisor::FENCING_TOKEN_RETENTION;
 pub use supervisor::{AllowedRoleActions, RoleReport, RoleStart, RoleSupervisor, SupervisorInput, SupervisorOutput};

@@ -20,6 +20,7 @@ mod driver;
 #[cfg(feature = "storage")]
 mod durable;
 mod engines;
+mod entities;
 mod golden;
 mod joining;
 mod keys;
@@ -43,5 +44,6 @@ mod servers;
 mod support;
 mod tables;
 mod test_cluster;
+mod timers;
 #[path = "../workloads/mod.rs"]
 mod workloads;

@@ -9,10 +9,13 @@
 
 mod collect;
 mod data;
+mod entities;
 #[cfg(feature = "metrics-facade")]
 mod facade;
 mod presence;
 #[cfg(feature = "metrics")]
 mod text;
+mod timers;
+mod topics;
 
 pub use data::{Metric, MetricKind, Metrics, Sample};

@@ -9,7 +9,9 @@
 
 mod aborted;
 mod creation_record;
+mod entity_types;
 mod servers;
+mod timers;
 mod weak_map;
 
 use std::any::Any;
@@ -23,6 +25,7 @@ use tokio::sync::{broadcast, watch};
 
 pub use aborted::Aborted;
 pub(super) use creation_record::TableCreationRecord;
+pub(super) use entity_types::HostedEntityType;
 pub(super) use servers::{DistrServerRegistry, lock_ignoring_poison};
 pub(super) use weak_map::WeakMap;
 
@@ -35,6 +38,7 @@ use crate::id::{NodeId, ReplicaId};
 use crate::persistence::Disk;
 use crate::recording::{EventLogBuffer, RecordingWriter};
 use crate::seal::KeySet;
+use crate::time::WallTime;
 use crate::time::span::saturating_millis;
 
 /// How long the calls of a handle wait.
@@ -55,10 +59,12 @@ pub(in crate::cluster) struct Node {
     pub(in crate::cluster) commander: CommandSender,
     pub(in crate::cluster) discovery_tasks: DiscoveryTasks,
     pub(in crate::cluster) servers: DistrServerRegistry,
+    pub(in crate::cluster) timers: timers::OpenTimers,
     /// The open presences, by name. Each is an `OpenPresence`.
     pub(in crate::cluster) presences: Mutex<BTreeMap<String, Arc<dyn Any + Send + Sync>>>,
     /// The runtime on which the application started the node.
     pub(in crate::cluster) runtime: tokio::runtime::Handle,
+    pub(in crate::cluster) entity_types: Mutex<BTreeMap<String, Arc<HostedEntityType>>>,
     pub(in crate::cluster) router: Arc<MessageRouter>,
     pub(in crate::cluster) keys: watch::Sender<KeySet>,
     /// For the doctor: the subnets, if this host had an address in them at the start.
@@ -109,8 +115,10 @@ impl Node {
             commander: driver.command_sender(),
             discovery_tasks: driver.discovery_tasks(),
             servers: DistrServerRegistry::new(),
+            timers: timers::OpenTimers::default(),
             presences: Mutex::default(),
             runtime: tokio::runtime::Handle::current(),
+            entity_types: Mutex::default(),
             router,
             keys,
             nets: OnceLock::new(),
@@ -132,6 +140,11 @@ impl Node {
     /// The present replica id of this node.
     pub(in crate::cluster) fn replica(&self) -> ReplicaId {
         self.context.store.replica()
+    }
+
+    /// The time of the cluster, as this node estimates it.
+    pub(in crate::cluster) fn cluster_time(&self) -> WallTime {
+        WallTime::from_millis(self.context.store.estimated(self.context.now()).as_millis())
     }
 
     pub(in crate::cluster) fn events(&self) -> broadcast::Receiver<Event> {

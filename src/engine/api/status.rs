@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::id::{NodeId, ReplicaId};
-use crate::roles::{ClaimState, FencingToken, InstanceId, RoleOrigin, RoleSpec};
+use crate::roles::{ClaimState, FencingToken, InstanceId, RoleOrigin, RoleSpec, first_shard_role_name, shard_count_of};
 use crate::seal::{KeyId, Protection};
 use crate::time::WallTime;
 
@@ -107,11 +107,12 @@ pub struct RoleStatus {
     #[serde(default)]
     pub origin: RoleOrigin,
     /// Number of members of the view that could host it: they registered its kind and have the labels that it requires.
-    /// Below `spec.count`, the role runs on fewer nodes than it asks for, and at 0 on none, until more such nodes join.
+    /// Below `wanted`, the role runs on fewer nodes than it asks for, and at 0 on none, until more such nodes join.
     #[serde(default)]
     pub candidates: usize,
     /// Number of instances that should run on this side of the network: the count of the spec, or 0 if the
-    /// partition policy of the role holds it back here.
+    /// partition policy of the role holds it back here. For a role [on every node](crate::role#a-role-on-every-node),
+    /// the number of nodes that should run it, including those on which it has failed.
     #[serde(default)]
     pub wanted: u32,
     /// The nodes that should host it, ordered. Fewer than `wanted` if there is no place for more. Provisional during
@@ -253,6 +254,11 @@ impl Status {
     pub fn role(&self, role: &str) -> Option<&RoleStatus> {
         let place = self.roles.binary_search_by(|entry| entry.spec.name.as_str().cmp(role)).ok()?;
         Some(&self.roles[place])
+    }
+
+    /// The number of shards of an entity type that is in force.
+    pub(crate) fn shard_count(&self, entity: &str) -> Option<u32> {
+        shard_count_of(&self.role(&first_shard_role_name(entity))?.spec)
     }
 
     /// Whether all other known members are Down.

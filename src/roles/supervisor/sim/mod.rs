@@ -352,6 +352,7 @@ impl SupervisorSim {
             outside: &BTreeSet::new(),
             assignment: &assignment,
             issued_tokens: &node.issued_tokens,
+            has_first_release: false,
         };
         node.supervisor.reconcile(now, &placement_input, &mut || node.clock.tick(now));
         self.apply_outputs(id)?;

@@ -97,6 +97,7 @@ impl SupervisorHarness {
             outside: &BTreeSet::new(),
             assignment: &assign_roles(&input),
             issued_tokens: &self.issued_tokens,
+            has_first_release: false,
         };
         self.supervisor.reconcile(now, &placement_input, &mut draw);
         self.drain_outputs()
