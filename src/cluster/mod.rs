@@ -68,7 +68,7 @@ pub use table::{
     Change, Conflict, Conflicts, Index, Lagged, Ordered, Rows, Scope, Table, TableConfig, TableError, TableSnapshot,
     WaitError, Watch, WriteError,
 };
-pub use topic::{Missed, Sent, Subscription, Topic, TopicError};
+pub use topic::{Missed, PublishOutcome, Subscription, Topic, TopicError};
 #[cfg(feature = "testkit")]
 #[doc(hidden)]
 pub use {messaging::recode_offer, messaging::recode_packet, server::read_creations};

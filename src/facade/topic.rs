@@ -63,4 +63,4 @@
 #[cfg(doc)]
 use crate::Cluster;
 
-pub use crate::cluster::{Missed, Sent, Subscription, Topic, TopicError};
+pub use crate::cluster::{Missed, PublishOutcome as Sent, Subscription, Topic, TopicError};

@@ -25,6 +25,8 @@ pub(super) struct TopicLink {
     pub(super) credits: BTreeMap<Arc<str>, usize>,
     /// Whether the peer is Down or gone. It is sent nothing then.
     pub(super) is_suspended: bool,
+    /// How often the peer was probed while it was not among the members.
+    pub(super) probes_as_stranger: u32,
     pub(super) owes_reset: bool,
     pub(super) owes_goodbye: bool,
     pub(super) has_heard_goodbye: bool,

@@ -13,6 +13,9 @@ use crate::id::ReplicaId;
 /// With more links to former members than this, those links are forgotten.
 const MAX_LINKS_TO_FORMER_MEMBERS: usize = 4_096;
 
+/// The interest of a newcomer may be known before the newcomer is. After this many probes it counts as gone.
+const MAX_PROBES_OF_STRANGER: u32 = 50;
+
 impl TopicHubState {
     /// Suspends the links to members that are Down or gone, and resumes the links to those that are back.
     pub(super) fn on_status(&mut self, status: &Status) {
@@ -62,7 +65,7 @@ impl TopicHubState {
     /// Suspends or resumes a link. Suspending drops what waits for the peer: messages are not replayed later.
     fn reset_link(&mut self, peer: ReplicaId, suspends: bool) {
         let Some(link) = self.links.by_peer.get_mut(&peer).filter(|link| link.is_suspended != suspends) else { return };
-        link.is_suspended = suspends;
+        (link.is_suspended, link.probes_as_stranger) = (suspends, 0);
         let unacked: BTreeSet<_> = if suspends { link.reset().collect() } else { BTreeSet::new() };
         for (topic, entry) in &mut self.topics {
             let Some(flow) = entry.flows.get_mut(&peer) else { continue };
@@ -80,13 +83,16 @@ impl TopicHubState {
     /// Probes the links, and ends the interests that have lingered. The caller drops these after it has released the
     /// lock.
     pub(super) fn on_tick(&mut self) -> Vec<LocalTopic> {
-        let mut awaits_ack = false;
+        let (mut awaits_ack, mut strangers) = (false, Vec::new());
         for (peer, link) in &mut self.links.by_peer {
             if link.probe() {
                 awaits_ack = true;
                 self.links.due.insert(*peer);
+                link.probes_as_stranger += u32::from(!self.links.members.contains_key(peer));
+                strangers.extend((link.probes_as_stranger > MAX_PROBES_OF_STRANGER).then_some(*peer));
             }
         }
+        strangers.into_iter().for_each(|peer| self.reset_link(peer, true));
         let mut ended = Vec::new();
         for topic in std::mem::take(&mut self.lingering) {
             let Some(entry) = self.topics.get_mut(&topic) else { continue };

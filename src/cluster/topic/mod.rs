@@ -39,6 +39,6 @@ mod summary;
 
 pub use error::{Missed, TopicError};
 pub(super) use hub::install_topic_hub;
-pub use outbound::Sent;
+pub use outbound::PublishOutcome;
 pub use publisher::Topic;
 pub use subscription::Subscription;

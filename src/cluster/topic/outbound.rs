@@ -27,7 +27,7 @@ const PUBLISHED_TOPICS_WORDS: usize = 1 << 10;
 /// A node stays interested for five seconds after its last subscriber has ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
-pub struct Sent {
+pub struct PublishOutcome {
     /// The interested nodes for which a copy was queued.
     pub taken: usize,
     /// The interested nodes that get no copy: they are Down, or too much waits for them. Their subscribers get
@@ -90,12 +90,12 @@ impl TopicHubState {
     }
 
     /// Gives each interested node a copy of a message.
-    pub(super) fn publish(&mut self, topic: &str, message: Vec<u8>, takes_credit: bool) -> Sent {
+    pub(super) fn publish(&mut self, topic: &str, message: Vec<u8>, takes_credit: bool) -> PublishOutcome {
         let (word, bit) = published_bit(topic);
         self.published_topics.resize(PUBLISHED_TOPICS_WORDS, 0);
         self.published_topics[word] |= bit;
         self.counters.published += 1;
-        let mut sent = Sent::default();
+        let mut sent = PublishOutcome::default();
         let Some((name, entry)) = find_entry(&mut self.topics, topic) else { return sent };
         for (peer, flow) in &mut entry.flows {
             let is_taken = flow.offer(&message, takes_credit, &mut self.counters.backlog_bytes);

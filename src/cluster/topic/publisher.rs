@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::error::TopicError;
 use super::hub::TopicHub;
 use super::log::Creditor;
-use super::outbound::Sent;
+use super::outbound::PublishOutcome;
 use super::record::{MAX_TOPIC_MESSAGE_BYTES, MAX_TOPIC_NAME_BYTES};
 use super::state::TopicHubState;
 use super::subscription::Subscription;
@@ -112,7 +112,7 @@ impl<T: Serialize> Topic<T> {
     ///
     /// # Errors
     /// [`TopicError::TooLarge`] above 64 KiB, [`TopicError::Encode`] and [`TopicError::Gone`].
-    pub fn publish(&self, message: &T) -> Result<Sent, TopicError> {
+    pub fn publish(&self, message: &T) -> Result<PublishOutcome, TopicError> {
         let message = encode(message)?;
         self.with_flows(|state| state.publish(&self.name, message, false))
     }
@@ -122,7 +122,7 @@ impl<T: Serialize> Topic<T> {
     ///
     /// Each subscriber has room for 1,024 such messages or 1 MiB from each node, in addition to its
     /// [capacity](Subscription::with_capacity). Room returns in steps of a quarter of that. The call does not wait for
-    /// the message to arrive, nor for a node that is Down: [`Sent::refused`] counts those.
+    /// the message to arrive, nor for a node that is Down: [`Sent::refused`](PublishOutcome::refused) counts those.
     ///
     /// **A subscriber that never reads** makes each further call on this topic fail after its timeout, until it reads
     /// or is dropped, or its node is Down. It affects neither [`Topic::publish`] nor other topics.
@@ -131,7 +131,7 @@ impl<T: Serialize> Topic<T> {
     ///
     /// # Errors
     /// [`TopicError::Full`] names the nodes that had no room. Otherwise as [`Topic::publish`].
-    pub async fn publish_within(&self, message: &T, timeout: Duration) -> Result<Sent, TopicError> {
+    pub async fn publish_within(&self, message: &T, timeout: Duration) -> Result<PublishOutcome, TopicError> {
         let (mut message, mut began) = (encode(message)?, None);
         // A loop that always finds room must still let other tasks run.
         tokio::task::coop::consume_budget().await;

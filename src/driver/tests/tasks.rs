@@ -286,6 +286,8 @@ impl IncomingMessageHandler for RecordingRecipient {
         self.0.lock().unwrap().0.push(event);
     }
 
+    fn pull_outgoing(&self, _: &mut Vec<AppMessage>) {}
+
     fn on_closed(self: Arc<Self>) {
         self.0.lock().unwrap().1 = true;
     }
