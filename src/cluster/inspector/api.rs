@@ -39,7 +39,8 @@ pub fn probes(cluster: &Cluster) -> Router {
 
 pub(super) fn inspector_api_router(shared: Arc<InspectorState>) -> Router {
     let mut api = Router::new();
-    for part in ["members", "roles", "moves", "tables", "load", "discovery"] {
+    let application = ["presences", "topics", "entities", "timers"];
+    for part in ["members", "roles", "moves", "tables", "load", "discovery"].into_iter().chain(application) {
         let view = move |shared: InspectorStateExtractor| async move { Json(shared.state_json().await[part].take()) };
         api = api.route(&format!("/api/{part}"), get(view));
     }

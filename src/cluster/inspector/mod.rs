@@ -7,6 +7,7 @@
 
 mod access;
 mod api;
+mod application;
 mod backup;
 mod history;
 mod page;

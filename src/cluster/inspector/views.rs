@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::application::application_lists;
 use super::state::{InspectorApiError, InspectorState};
 use crate::cluster::node::lock_ignoring_poison;
 use crate::cluster::table::split_table_name_and_crdt_suffix;
@@ -46,7 +47,7 @@ impl InspectorState {
         // At the end of a leave, the event loop closes its sockets and takes no more requests.
         let is_closing = vitals.is_none() && status.phase == Phase::Left;
         let ended = cluster.ended().or(is_closing.then_some(Ended::Left)).map(|why| why.to_string());
-        json!({
+        let mut state = json!({
             "at_ms": cluster.node.context.wall_ms(),
             "cluster": vitals.map(|vitals| &vitals.cluster),
             "node": status.node,
@@ -69,7 +70,9 @@ impl InspectorState {
             "tables": self.user_tables().map(|(it, is_local)| self.table_json(&it, is_local)).collect::<Vec<_>>(),
             "load": cluster.allocation_list(),
             "discovery": cluster.discovery().iter().map(discovery_strategy_json).collect::<Vec<_>>(),
-        })
+        });
+        application_lists(cluster).into_iter().for_each(|(name, list)| state[name] = list);
+        state
     }
 
     fn member_json(&self, status: &Status, member: &Member, vitals: Option<&Vitals>, keys: &[MemberKeys]) -> Value {
