@@ -163,6 +163,10 @@ rules! {
     ///
     /// Breaks rule 25 of `docs/replicated-map.md`.
     KnownDiskIgnored = "known-disk-ignored", "store/restore.rs";
+    /// The removals of a disk are sent before its newer rows.
+    ///
+    /// Breaks rule 25 of `docs/replicated-map.md`.
+    DiskRemovalsFirst = "disk-removals-first", "store/restore.rs";
     /// An author is recorded as forgotten although a disk has brought rows of it.
     ///
     /// Breaks rule 26 of `docs/replicated-map.md`.

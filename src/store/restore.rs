@@ -211,7 +211,12 @@ impl Store {
             let is_known = disk.has_stored(&row) || core.durability.remembers(row.entry.dot);
             let is_removed = is_known && core.was_collected(&row);
             if is_removed && !is_broken(Rule::DiskRemovalsLost) {
-                core.remove_again(now, slot, &row);
+                // Repair brings this tombstone together with the newer rows of the disk. Alone, it could remove a share
+                // that hides an older one.
+                let tombstone = core.write_tombstone(now, slot, row.entry.meta());
+                if is_broken(Rule::DiskRemovalsFirst) {
+                    core.outbox.push(tombstone);
+                }
             } else {
                 core.log_for_disk(name, record.key(), Some(record));
             }

@@ -64,6 +64,7 @@ fn a_removed_row_stays_away_however_the_disks_meet() {
         durable::old_disk_founds,
         durable::author_is_forgotten,
         durable::disks_meet_as_islands,
+        durable::old_disk_hides_a_value,
         durable::all_stop_while_islands_merge,
     ] {
         assert_eq!(scenario(1), Ok(()));

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use unisono::internal::store::Store;
+use unisono::member::ReplicateTo;
+use unisono::table::MultiValue;
 use unisono::testkit::{NodeOptions, TestCluster};
 use unisono::{Builder, Cluster, Lww, Table, TableConfig};
 
@@ -32,7 +34,7 @@ pub(crate) async fn flush_and_unplug(cluster: &TestCluster, names: &[&str]) {
     names.iter().for_each(|name| cluster.unplug(name));
 }
 
-fn store_of(cluster: &TestCluster, name: &str) -> Arc<Store> {
+pub(crate) fn store_of(cluster: &TestCluster, name: &str) -> Arc<Store> {
     let index = cluster.index(name);
     cluster.with_simulation(|simulation| simulation.store(index).clone())
 }
@@ -144,6 +146,30 @@ pub(crate) fn all_stop_while_islands_merge(seed: u64) -> Result<(), String> {
         cluster.disk("new").put_back(&disk);
         start(&cluster, "old").await;
         assert_row_is_removed(&start(&cluster, "new").await);
+    })
+}
+
+/// The old disk has a share and the marker that hides it. The new one has no marker, and a newer share.
+pub(crate) fn old_disk_hides_a_value(seed: u64) -> Result<(), String> {
+    checked(seed, |cluster| async move {
+        let values = |node: &Cluster| node.table::<u32, MultiValue<u32>>(TableConfig::new("values").durable()).unwrap();
+        let (new, old) = (start(&cluster, "new").await, start(&cluster, "old").await);
+        values(&new).insert(&0, &1).unwrap();
+        cluster.assert_converged().await;
+        values(&old).remove(&0).unwrap();
+        old.wait_replicated(ReplicateTo::All, LONG).await.unwrap();
+        flush_and_unplug(&cluster, &["old"]).await;
+        values(&new).insert(&0, &2).unwrap();
+        cluster.advance(20 * SECOND).await;
+        new.forget(old.node()).await.unwrap();
+        cluster.advance(20 * SECOND).await;
+        flush_and_unplug(&cluster, &["new"]).await;
+        let shown = values(&start(&cluster, "old").await);
+        start(&cluster, "new").await;
+        while shown.get(&0).is_none() {
+            cluster.advance(SECOND / 1_000).await;
+        }
+        assert_eq!(shown.get(&0), Some(vec![2]), "the value came back");
     })
 }
 

@@ -1,8 +1,11 @@
-//! The oracle: what the application wrote and was told, and what must follow from that. It never looks into a store.
+//! The oracle: what the application wrote and was told, and what must follow from that. Of a store it knows only the
+//! causal context at each call.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use unisono::ReplicaId;
+use unisono::internal::crdt::CausalContext;
 use unisono::role::FencingToken;
 
 use super::tables::{Item, Kind, lifetime};
@@ -18,6 +21,9 @@ pub(super) struct Write {
     pub(super) added: Option<Item>,
     /// The items that the caller saw, and has replaced or removed.
     pub(super) removed: BTreeSet<Item>,
+    /// The causal context of the caller's node after the call.
+    pub(super) context: CausalContext,
+    pub(super) author: ReplicaId,
 }
 
 /// What `wait_durable` has promised about one disk. It is copied, moved and destroyed with that disk.
@@ -57,9 +63,16 @@ impl History {
     fn is_final(&self, removal: &Write, item: Item) -> bool {
         let kind = removal.kind;
         let mut of_key =
-            self.of_kind(kind).filter_map(|it| it.added).filter(|it| kind.key_of(*it) == kind.key_of(item));
+            self.of_kind(kind).filter(|it| it.added.is_some_and(|it| kind.key_of(it) == kind.key_of(item)));
+        let was_seen = |write: &Write| write.added.is_some_and(|other| removal.removed.contains(&other));
+        // A merged value also contains the items of other shares. The caller may have seen an item only in that way.
+        let had_share = |write: &Write| {
+            let is_copied = self.of_kind(kind).any(|other| other.added > write.added && was_seen(other));
+            !is_copied || removal.context.includes(&write.context.of_replica(write.author))
+        };
         match kind {
-            Kind::Counter | Kind::Merge => of_key.all(|other| removal.removed.contains(&other)),
+            Kind::Counter => of_key.all(was_seen),
+            Kind::Merge => of_key.all(|write| was_seen(write) && had_share(write)),
             // An old disk cannot tell whether such a row was removed, or lost with the memory.
             Kind::Late => !self.early_items.contains(&item),
             _ => true,

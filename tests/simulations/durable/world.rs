@@ -11,6 +11,7 @@ use unisono::{Builder, Lww, RoleContext, RoleSpec};
 use super::history::{History, Promises, Write};
 use super::tables::{ITEMS_PER_COUNTER, Item, Kind, Tables, open_durable};
 use crate::workloads::SECOND;
+use crate::workloads::durable::store_of;
 
 /// The index of a node, and the token with which a role has started there.
 type SeenToken = (usize, FencingToken);
@@ -160,8 +161,7 @@ impl World {
                 assert!(self.history.may_be_removed(*kind, *item), "{kind:?}: {name} has dropped {item}");
             }
             process.held = held;
-            let index = self.cluster.index(name);
-            let store = self.cluster.with_simulation(|simulation| simulation.store(index).clone());
+            let store = store_of(&self.cluster, name);
             let forgotten = TableName::new("_forgotten").unwrap();
             self.coverage.has_collected |= store.stats().collected > 0;
             self.coverage.has_forgotten |= store.tables().contains(&forgotten) && !store.table(&forgotten).is_empty();
@@ -188,7 +188,7 @@ impl World {
             self.history.early_items.insert(item);
         }
         let removed = process.tables.add(kind, item).await;
-        self.record(host, Write { kind, at: self.cluster.elapsed(), added: Some(item), removed }).await;
+        self.record(host, kind, Some(item), removed).await;
     }
 
     async fn remove(&mut self, host: usize, kind: Kind, item: Item) {
@@ -198,7 +198,7 @@ impl World {
             // Later items go to another key, so this removal can be final.
             self.last_item = self.last_item.next_multiple_of(ITEMS_PER_COUNTER);
         }
-        self.record(host, Write { kind, at: self.cluster.elapsed(), added: None, removed }).await;
+        self.record(host, kind, None, removed).await;
     }
 
     /// Removes all items that a node holds.
@@ -210,8 +210,10 @@ impl World {
         }
     }
 
-    async fn record(&mut self, host: usize, write: Write) {
-        self.log(format_args!("n{host} {:?} adds {:?}, removes {:?}", write.kind, write.added, write.removed));
+    async fn record(&mut self, host: usize, kind: Kind, added: Option<Item>, removed: BTreeSet<Item>) {
+        self.log(format_args!("n{host} {kind:?} adds {added:?}, removes {removed:?}"));
+        let (store, at) = (store_of(&self.cluster, NAMES[host]), self.cluster.elapsed());
+        let write = Write { kind, at, added, removed, context: store.context(), author: store.replica() };
         self.hosts[host].process.iter_mut().for_each(|it| it.unacknowledged.push(self.history.writes.len()));
         self.history.writes.push(write);
         // So that the order of the stamps is that of the calls.
