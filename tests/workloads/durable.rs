@@ -149,27 +149,27 @@ pub(crate) fn all_stop_while_islands_merge(seed: u64) -> Result<(), String> {
     })
 }
 
-/// The old disk has a share and the marker that hides it. The new one has no marker, and a newer share.
+/// The old disk has a share and another that hides it. The new one has only a later version of the first.
 pub(crate) fn old_disk_hides_a_value(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         let values = |node: &Cluster| node.table::<u32, MultiValue<u32>>(TableConfig::new("values").durable()).unwrap();
         let (new, old) = (start(&cluster, "new").await, start(&cluster, "old").await);
         values(&new).insert(&0, &1).unwrap();
         cluster.assert_converged().await;
-        values(&old).remove(&0).unwrap();
+        values(&old).insert(&0, &2).unwrap();
         old.wait_replicated(ReplicateTo::All, LONG).await.unwrap();
         flush_and_unplug(&cluster, &["old"]).await;
-        values(&new).insert(&0, &2).unwrap();
+        values(&new).insert(&0, &3).unwrap();
         cluster.advance(20 * SECOND).await;
         new.forget(old.node()).await.unwrap();
         cluster.advance(20 * SECOND).await;
         flush_and_unplug(&cluster, &["new"]).await;
         let shown = values(&start(&cluster, "old").await);
         start(&cluster, "new").await;
-        while shown.get(&0).is_none() {
+        while shown.get(&0) == Some(vec![2]) {
             cluster.advance(SECOND / 1_000).await;
         }
-        assert_eq!(shown.get(&0), Some(vec![2]), "the value came back");
+        assert_eq!(shown.get(&0), Some(vec![3]), "the value came back");
     })
 }
 
