@@ -119,7 +119,7 @@ impl RoleContext {
     /// It is above the tokens of all other instances of the role that have ended, as far as the members of a converged
     /// view know them. Pass it to resources that two instances must not use at once, and let them refuse lower tokens.
     /// It may be raised while the task runs, so read it once for each read-modify-write; see [`FencingToken`]. The
-    /// token of a role [on every node](crate::role#a-role-on-every-node) is only above those that ended before its start.
+    /// token of a role [on every node](crate::role#a-role-on-every-node) is not raised when another instance ends.
     #[doc(alias = "fencing_token")]
     pub fn token(&self) -> FencingToken {
         self.control.fencing_token()
