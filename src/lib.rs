@@ -62,6 +62,7 @@
 //! | [`role`] | work that runs on a given number of nodes, and calls to it |
 //! | [`server`] | servers that keep their state in a table |
 //! | [`presence`] | who is online: entries that live as long as their guard and their node |
+//! | [`topic`] | publish and subscribe by name, with a report of every loss |
 //! | [`load`] | how busy the nodes are, and which one gets the next piece of work |
 //! | [`discovery`] | how nodes find each other where broadcast does not reach |
 //! | [`security`] | keys that keep other processes out, and their rotation |

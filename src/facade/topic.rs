@@ -58,6 +58,7 @@
 //!   the only one, and later subscribers get none.
 //! - **The promise ends when `leave` is called**, for publishers and subscribers on that node. What a role publishes
 //!   while it ends is still sent, but the loss of the last of these messages is not reported.
+//! - **A relay passes on 8 MiB a second.** If a link is broken and topics need more, calls over that relay wait too.
 //! - **Messages have the [limits](crate::role::RoleProtocol#limits) of calls**, and at most 64 KiB.
 
 #[cfg(doc)]

@@ -29,6 +29,7 @@ mod recorder;
 mod stalled;
 #[path = "../support/mod.rs"]
 mod support;
+mod topics;
 #[path = "../support/views.rs"]
 mod views;
 #[path = "../workloads/mod.rs"]

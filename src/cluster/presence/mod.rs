@@ -19,7 +19,7 @@ mod visibility;
 
 pub use config::PresenceConfig;
 pub use error::PresenceError;
-pub(super) use index::{GroupOwner, OwnerChange};
+pub(super) use index::OwnerChange;
 #[cfg(feature = "metrics-data")]
 pub(super) use open::PresenceSummary;
 pub(super) use open::{OpenPresence, PresenceEntryGuard};

@@ -145,10 +145,10 @@ impl TopicLink {
         None
     }
 
-    /// Gives up the packets that are not acknowledged. Returns their topics.
+    /// Gives up all that waits, and the packets that are not acknowledged. Returns the topics of those packets.
     pub(super) fn reset(&mut self) -> impl Iterator<Item = Arc<str>> + use<> {
         (self.base, self.in_flight, self.owes_reset) = (self.next_number(), 0, true);
-        self.credits.clear();
+        (self.credits, self.turns) = Default::default();
         std::mem::take(&mut self.unacked).into_iter().map(|(topic, _)| topic)
     }
 }

@@ -69,7 +69,7 @@ impl TopicHubState {
         let unacked: BTreeSet<_> = if suspends { link.reset().collect() } else { BTreeSet::new() };
         for (topic, entry) in &mut self.topics {
             let Some(flow) = entry.flows.get_mut(&peer) else { continue };
-            (flow.is_suspended, flow.used_credit) = (suspends, 0);
+            (flow.is_suspended, flow.has_turn, flow.used_credit) = (suspends, false, 0);
             if suspends && (flow.has_records() || unacked.contains(topic)) {
                 flow.mark_lost(&mut self.counters.backlog_bytes);
             }

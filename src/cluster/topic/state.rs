@@ -73,14 +73,18 @@ impl TopicLinks {
 
     /// Gives a flow that has records a turn on its link, unless it has one.
     pub(super) fn give_turn(&mut self, peer: ReplicaId, topic: &Arc<str>, flow: &mut TopicFlow) {
-        if flow.has_records() && !std::mem::replace(&mut flow.has_turn, true) {
+        if flow.has_records() && !flow.is_suspended && !std::mem::replace(&mut flow.has_turn, true) {
             self.schedule(peer).turns.push_back(Arc::clone(topic));
         }
     }
 
+    /// A suspended link keeps no credit: the reset that it sends later returns all of it.
     pub(super) fn owe_credit(&mut self, peer: ReplicaId, topic: &str, credit: usize) {
-        if credit > 0 {
-            *self.schedule(peer).credits.entry(topic.into()).or_default() += credit;
+        let link = self.schedule(peer);
+        if link.is_suspended {
+            link.owes_reset = true;
+        } else if credit > 0 {
+            *link.credits.entry(topic.into()).or_default() += credit;
         }
     }
 }

@@ -8,7 +8,7 @@ fn a_burst_through_the_waiting_publish_loses_nothing_to_slow_subscribers() {
         let nodes = start_three(&cluster, |builder| builder).await;
         let topic = |node: &Cluster| node.topic::<(usize, u32)>("burst").unwrap();
         let mut readers = Vec::new();
-        for (node, pause) in nodes.iter().zip([1, 3, 2]) {
+        for (node, pause) in nodes.iter().zip([1, 2, 3]) {
             let mut subscription = subscribed(&topic(node)).await;
             readers.push(tokio::spawn(async move {
                 let mut next = [0, 0];
@@ -29,7 +29,7 @@ fn a_burst_through_the_waiting_publish_loses_nothing_to_slow_subscribers() {
             }
         };
         let before = nodes[0].stats().await.unwrap().stream_bytes;
-        tokio::join!(burst(0), burst(2));
+        tokio::join!(burst(0), burst(1));
         for reader in readers {
             reader.await.unwrap();
         }
