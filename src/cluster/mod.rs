@@ -19,8 +19,8 @@
 //! of servers that are not roles are also decided here, by each node alone.
 //!
 //! The parts, from the ground up; each imports only those before it: `config`, `table`, `messaging`, `load`, `node`
-//! (what all handles to one node share), `handle` (`Cluster`), `presence`, `topic`, `role`, `server`, `start` (`Builder`),
-//! `metrics`, `inspector`. `plumbing` and `doctor` stand alone.
+//! (what all handles to one node share), `handle` (`Cluster`), `presence`, `topic`, `role`, `server`, `start`
+//! (`Builder`), `metrics`, `inspector`. `plumbing` and `doctor` stand alone.
 
 mod config;
 mod doctor;

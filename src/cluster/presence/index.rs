@@ -15,14 +15,6 @@ use crate::id::ReplicaId;
 use crate::store::{ChangeSink, Origin, RowChange, Store};
 use crate::typed::encode_key_inline;
 
-/// A replica that has an entry in a group.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::cluster) struct GroupOwner {
-    pub(in crate::cluster) replica: ReplicaId,
-    /// Whether the status lists it as Down. A newcomer that is not in the view yet is not Down.
-    pub(in crate::cluster) is_down: bool,
-}
-
 /// The first entry of a replica in a group has arrived, or its last one was removed. Liveness is no such change.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(in crate::cluster) struct OwnerChange {
@@ -165,11 +157,10 @@ impl PresenceIndexState {
     }
 
     /// The replicas that have an entry in a group, visible or not, in order.
-    pub(super) fn owners(&self, group: &[u8]) -> impl Iterator<Item = GroupOwner> {
+    pub(super) fn owners(&self, group: &[u8]) -> impl Iterator<Item = ReplicaId> {
         let mut last = None;
         let owners = self.groups.get(group).into_iter().flat_map(BTreeMap::keys).map(|id| id.replica);
-        let distinct = owners.filter(move |replica| last.replace(*replica) != Some(*replica));
-        distinct.map(|replica| GroupOwner { replica, is_down: self.visibility.is_down(replica) })
+        owners.filter(move |replica| last.replace(*replica) != Some(*replica))
     }
 
     /// Adds a watcher of a group; returns its number.

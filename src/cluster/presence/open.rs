@@ -8,12 +8,13 @@ use serde::Serialize;
 use tokio::runtime::Handle;
 
 use super::config::PresenceConfig;
-use super::index::{GroupOwner, OwnerChange, PresenceIndex, PresenceIndexState};
+use super::index::{OwnerChange, PresenceIndex, PresenceIndexState};
 use super::row::{MAX_GROUP_BYTES, PresenceId, encode_row_name, table_for_new_entry};
 use crate::cluster::node::Node;
 use crate::cluster::table::{LossyReceiver, SkippedRowCounters, TableContext, WriteError, lossy_channel};
 use crate::driver::WatchReceiver;
 use crate::engine::Status;
+use crate::id::ReplicaId;
 use crate::store::{StoreWriteError, StoredTable, TableName, encode_owner_row_key, thread_holds_store_lock};
 use crate::typed::RowError;
 
@@ -157,8 +158,8 @@ impl OpenPresence {
     ///
     /// `visit` runs under a read lock for which the store waits: it must not block, and must use neither a table nor
     /// this presence.
-    pub(in crate::cluster) fn for_each_owner(&self, group: &[u8], visit: impl FnMut(GroupOwner)) {
-        self.read().owners(group).for_each(visit);
+    pub(in crate::cluster) fn for_each_owner(&self, group: &[u8], visit: impl FnMut(ReplicaId)) {
+        self.index.read().owners(group).for_each(visit);
     }
 
     /// The groups that have an entry, visible or not.

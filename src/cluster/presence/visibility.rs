@@ -1,6 +1,6 @@
 //! Which owners' entries a node shows: its own, those of the view, and those of members that linger.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,20 +14,15 @@ pub(super) struct OwnerVisibility {
     status: Option<Arc<Status>>,
     /// Each with the time at which it left the view, if it lingers.
     visible: BTreeMap<ReplicaId, Option<Instant>>,
-    down: BTreeSet<ReplicaId>,
 }
 
 impl OwnerVisibility {
     pub(super) fn new(linger: Duration) -> Self {
-        Self { linger, status: None, visible: BTreeMap::new(), down: BTreeSet::new() }
+        Self { linger, status: None, visible: BTreeMap::new() }
     }
 
     pub(super) fn is_visible(&self, owner: ReplicaId) -> bool {
         self.visible.contains_key(&owner)
-    }
-
-    pub(super) fn is_down(&self, owner: ReplicaId) -> bool {
-        self.down.contains(&owner)
     }
 
     pub(super) fn is_as_of(&self, status: &Arc<Status>) -> bool {
@@ -42,7 +37,6 @@ impl OwnerVisibility {
     /// Follows a status and the time. Returns the owners that became visible or hidden.
     pub(super) fn update(&mut self, status: Arc<Status>, own: ReplicaId, now: Instant) -> Vec<ReplicaId> {
         let members = status.members.iter();
-        self.down = members.clone().filter(|it| it.liveness == Liveness::Down).map(|it| it.replica).collect();
         let view = members.filter(|it| it.in_view && it.liveness != Liveness::Down).map(|it| it.replica);
         let before = std::mem::replace(&mut self.visible, view.chain([own]).map(|owner| (owner, None)).collect());
         for (owner, since) in &before {

@@ -115,7 +115,7 @@ impl TopicHub {
     pub(super) fn update_flows(&self, state: &mut TopicHubState, interests: &OpenPresence, topic: &str) {
         let (own, mut peers) = (self.context.store.replica(), std::mem::take(&mut state.peers_buffer));
         peers.clear();
-        interests.for_each_owner(topic.as_bytes(), |owner| peers.extend(Some(owner.replica).filter(|it| *it != own)));
+        interests.for_each_owner(topic.as_bytes(), |owner| peers.extend(Some(owner).filter(|it| *it != own)));
         state.set_interested_peers(topic, &peers);
         state.peers_buffer = peers;
     }
@@ -181,7 +181,7 @@ impl TopicHub {
         self.on_any_interest_changed(&interests);
         let (own, mut peers) = (self.context.store.replica(), BTreeSet::new());
         for group in interests.groups() {
-            interests.for_each_owner(&group, |owner| peers.extend(Some(owner.replica).filter(|it| *it != own)));
+            interests.for_each_owner(&group, |owner| peers.extend(Some(owner).filter(|it| *it != own)));
         }
         self.with_state(|state| peers.iter().for_each(|peer| state.links.schedule(*peer).owes_goodbye = true));
         while let Some(progress) = self.with_state(|state| {

@@ -71,7 +71,7 @@ fn a_subscriber_that_never_reads_holds_up_only_the_waiting_publish_of_its_topic(
     }
 }
 
-/// One side drops credit that it owes, and the other side does not notice anything.
+/// The subscriber reads while it takes the publisher for Down, and the publisher notices nothing of that.
 #[test]
 fn room_returns_after_a_publisher_was_falsely_down() {
     TestCluster::run_seeds(0..3, |cluster| async move {
@@ -81,11 +81,9 @@ fn room_returns_after_a_publisher_was_falsely_down() {
             topic.publish_within(&number, LONG).await.unwrap();
         }
         cluster.advance(SECOND).await;
-        let blocked = cluster.network().add(NetworkRule::no_streams().to(&[cluster.index("larry")]));
         cluster.pause("larry");
-        assert!(drain(&mut subscription).await.starts_with(&all_ok(0..1_024)));
         cluster.advance(20 * SECOND).await;
-        drop(blocked);
+        assert_eq!(drain(&mut subscription).await, [all_ok(0..1_024), vec![Err(Missed::Unknown)]].concat());
         cluster.resume("larry");
         assert_eq!(topic.publish_within(&1_024, LONG).await.unwrap().taken, 1);
         assert_eq!(drain(&mut subscription).await.last(), Some(&Ok(1_024)));
