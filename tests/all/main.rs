@@ -43,5 +43,6 @@ mod servers;
 mod support;
 mod tables;
 mod test_cluster;
+mod topics;
 #[path = "../workloads/mod.rs"]
 mod workloads;
