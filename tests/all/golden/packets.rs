@@ -18,6 +18,7 @@ use unisono::internal::engine::{AppMessage, Engine, EngineConfig, MessageEvent, 
 use unisono::internal::membership::Identity;
 use unisono::internal::roles::RoleStart;
 use unisono::internal::store::{Store, StoreConfig};
+use unisono::topic::Missed;
 use unisono::{Cluster, ReplicaId, Status, internal::wire};
 
 use super::Sample;
@@ -76,6 +77,8 @@ impl IncomingMessageHandler for Inbox {
             }
         }
     }
+
+    fn pull_outgoing(&self, _: &mut Vec<AppMessage>) {}
 
     fn on_closed(self: Arc<Self>) {}
 }
@@ -157,5 +160,38 @@ async fn nodes_send_and_answer_the_pinned_packets() {
     for [question, answer] in exchanges() {
         gary.send(larry.replica(), question.bytes);
         assert_eq!(gary.receive().await, answer.bytes, "{}", answer.name);
+    }
+}
+
+/// gary has no topics, like a node of an earlier version, until the test speaks for it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_without_topics_is_sent_none_and_packets_of_topics_keep_their_bytes() {
+    const TOPIC: u32 = 6;
+    let mut gary = RawNode::start().await;
+    let larry = Cluster::builder().name(CLUSTER).node("larry").net(NET).port(0).peer(&gary.address);
+    let larry = larry.start().await.unwrap();
+    let both = |status: &Status| status.members.iter().filter(|member| member.in_view).count() == 2;
+    larry.wait_until(both, TIMEOUT).await.unwrap();
+    let topic = larry.topic::<u8>("t").unwrap();
+    let mut subscription = topic.subscribe().unwrap();
+    subscription.ready(TIMEOUT).await.unwrap();
+    assert_eq!(topic.publish(&1).unwrap().taken, 1);
+
+    let data = |number: u64| (TOPIC, 0_u32, 0_u64, number, true, "t");
+    let ack = |next: u64, gap_in_round: Option<u64>| wire::encode(&(TOPIC, 2_u32, next, gap_in_round));
+    let (message, refused, cut_short) = ((0_u32, 1_u64, false, 7_u8), (1_u32, 3_u64), (0_u32, 9_u64, false));
+    let exchanges = [
+        (wire::encode(&(data(0), message, refused)), ack(1, None)),
+        (wire::encode(&(data(0), message)), ack(1, None)),
+        (wire::encode(&(data(2), message)), ack(1, None)),
+        (wire::encode(&(TOPIC, 1_u32, 0_u64, 3_u64, 5_u64)), ack(1, Some(5))),
+        (wire::encode(&(data(1), cut_short)), ack(2, None)),
+    ];
+    for (packet, answer) in exchanges {
+        gary.send(larry.replica(), packet);
+        assert_eq!(gary.receive().await, answer);
+    }
+    for item in [Ok(1), Ok(7), Err(Missed::Count(3)), Err(Missed::Unknown)] {
+        assert_eq!(subscription.next().await, Some(item));
     }
 }
