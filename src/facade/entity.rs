@@ -34,9 +34,9 @@
 //!
 //! - **One entity for each key** on each converged side of a partition. It takes one call at a time. Its successor
 //!   starts only after its task has ended, or after its node is found Down.
-//! - **Each call is carried out at most once.** Calls wait while an entity starts, ends or moves. If its node dies, the
-//!   calls that were sent to it fail with [`MessageError::Interrupted`](crate::error::MessageError::Interrupted). Only
-//!   calls that await each other have an order.
+//! - **Each call is carried out at most once.** Calls wait while an entity starts, ends or moves. If its node dies, or
+//!   the connection to it breaks, the calls that were sent to it fail as
+//!   [interrupted](crate::error::MessageError::Interrupted). Only calls that await each other have an order.
 //! - **A successor reads what its predecessor wrote to tables**, after an idle end, a move for balance and a
 //!   [leave](crate::Cluster::leave). [`Event::HandoverIncomplete`](crate::Event::HandoverIncomplete) reports the
 //!   exception. If a node dies, writes that had not left it are lost; to prevent that, await

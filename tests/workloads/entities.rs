@@ -34,6 +34,8 @@ impl RoleProtocol for Count {
 /// The entity with this key fails before it takes a call.
 pub(crate) const BROKEN_KEY: u32 = u32::MAX;
 
+const MAX_DATAGRAM_DELAY: Duration = Duration::from_millis(100);
+
 /// How the counters behave, and what they did on all nodes.
 #[derive(Clone, Default)]
 pub(crate) struct Counters {
@@ -212,10 +214,10 @@ async fn start_counters<const N: usize>(
     (counters, setup, Callers::start(&nodes, 20, Duration::from_millis(10)))
 }
 
-/// Replaces three nodes in turn under calls, while this share of the datagrams is lost.
-pub(crate) async fn replace_all_nodes(cluster: TestCluster, shards: u32, loss: f64) -> Result<(), String> {
+/// Replaces three nodes in turn under calls, while this share of the datagrams is late, so that claims overtake rows.
+pub(crate) async fn replace_all_nodes(cluster: TestCluster, shards: u32, late: f64) -> Result<(), String> {
     let (counters, setup, callers) = start_counters(&cluster, ["old-1", "old-2", "old-3"], shards).await;
-    let _lossy = cluster.network().add(NetworkRule::loss(loss));
+    let _late = cluster.network().add(NetworkRule::reordering(late, MAX_DATAGRAM_DELAY));
     for name in ["new-1", "new-2", "new-3"] {
         let node = cluster.start(name, setup.clone()).await.unwrap();
         node.wait_ready(Duration::from_secs(30)).await.unwrap();
@@ -228,9 +230,9 @@ pub(crate) async fn replace_all_nodes(cluster: TestCluster, shards: u32, loss: f
 }
 
 /// Two nodes join one that hosts all shards, under calls, until each has a third of them.
-pub(crate) async fn move_shards_for_balance(cluster: TestCluster, loss: f64) -> Result<(), String> {
+pub(crate) async fn move_shards_for_balance(cluster: TestCluster, late: f64) -> Result<(), String> {
     let (counters, setup, callers) = start_counters(&cluster, ["larry"], 12).await;
-    let _lossy = cluster.network().add(NetworkRule::loss(loss));
+    let _late = cluster.network().add(NetworkRule::reordering(late, MAX_DATAGRAM_DELAY));
     let [gary, mary] = cluster.start_all(["gary", "mary"], setup).await.unwrap();
     let is_even = |status: &unisono::Status| {
         let hosts = || status.roles.iter().flat_map(|role| role.running());

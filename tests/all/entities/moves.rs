@@ -1,6 +1,7 @@
 //! Entities whose shards move, run twice or lose their node. The suite `simulations` has more seeds.
 
 use unisono::role::PartitionPolicy;
+use unisono::testkit::NetworkRule;
 use unisono::{Event, Lww};
 
 use super::*;
@@ -8,12 +9,12 @@ use crate::workloads::entities::{move_shards_for_balance, replace_all_nodes, spl
 
 #[test]
 fn no_call_fails_runs_twice_or_meets_stale_state_while_all_nodes_are_replaced() {
-    TestCluster::run_seeds(0..4, |cluster| async { replace_all_nodes(cluster, 12, 0.05).await.unwrap() });
+    TestCluster::run_seeds(0..4, |cluster| async { replace_all_nodes(cluster, 12, 0.2).await.unwrap() });
 }
 
 #[test]
 fn no_call_fails_runs_twice_or_meets_stale_state_while_shards_move_for_balance() {
-    TestCluster::run_seeds(0..2, |cluster| async { move_shards_for_balance(cluster, 0.05).await.unwrap() });
+    TestCluster::run_seeds(0..2, |cluster| async { move_shards_for_balance(cluster, 0.2).await.unwrap() });
 }
 
 #[test]
@@ -43,8 +44,9 @@ fn the_entities_of_a_crashed_node_answer_again_with_higher_tokens() {
 
 /// A node that hosts the only shard and an entity with the count 1, a node that could host it, and one that only calls.
 async fn host_spare_and_caller(cluster: &TestCluster, counters: &Counters) -> [Cluster; 3] {
-    let [host, caller] = host_and_caller(cluster, counters, spec().shards(1)).await;
-    let spare = cluster.start("spare", counters.setup(spec().shards(1))).await.unwrap();
+    let spec = spec().shards(1).stop_grace(60 * SECOND);
+    let [host, caller] = host_and_caller(cluster, counters, spec.clone()).await;
+    let spare = cluster.start("spare", counters.setup(spec)).await.unwrap();
     counter(&caller, 1).call(Step::Add).await.unwrap();
     cluster.settle().await.unwrap();
     [host, spare, caller]
@@ -71,6 +73,31 @@ fn an_entity_is_not_stale_after_a_heal_if_the_other_instance_has_died() {
             assert_eq!(counter(caller, 1).call(Step::Add).await, Ok(3));
         });
     }
+}
+
+/// The other instance finishes a call long after the heal, and the release of its claim overtakes that write.
+#[test]
+fn calls_wait_after_a_heal_until_the_other_instance_has_ended_and_its_writes_have_arrived() {
+    TestCluster::run(1, |cluster| async move {
+        let [host, spare, _] = host_spare_and_caller(&cluster, &Counters::default()).await;
+        let split = cluster.partition(&[&["host"], &["spare", "caller"]]);
+        cluster.advance(10 * SECOND).await;
+        call_together(&spare, [(1, Step::Get), (2, Step::Get)]).await;
+        let (long, moment) = (20 * SECOND, Duration::from_millis(5));
+        let add = async |node, key, step| counter(node, key).call_within(step, 2 * long).await;
+        let lose_write = async {
+            cluster.advance(long - moment).await;
+            let _lost = cluster.network().add(NetworkRule::no_datagrams().to(&[cluster.index("host")]));
+            cluster.advance(2 * moment).await;
+        };
+        let after_heal = async {
+            split.heal();
+            host.wait_until(|status| status.roles[0].hosts.len() == 2, long / 2).await.unwrap();
+            add(&host, 1, Step::Add).await
+        };
+        let (slow, slower) = (add(&spare, 1, Step::AddAfter(long)), add(&spare, 2, Step::AddAfter(long + 2 * moment)));
+        assert_eq!(tokio::join!(slow, slower, lose_write, after_heal), (Ok(2), Ok(1), (), Ok(3)));
+    });
 }
 
 #[test]
@@ -154,7 +181,8 @@ fn a_node_with_another_number_of_shards_does_not_declare_and_says_so() {
             let other = cluster.start("other", counters.setup(spec().shards(declared))).await.unwrap();
             let mut events = other.events();
             let differs = Event::EntityShardsDiffer { entity: "count".to_owned(), standing: 12, declared };
-            while events.next().await.unwrap().unwrap() != differs {}
+            let reported = async { while events.next().await.unwrap().unwrap() != differs {} };
+            tokio::time::timeout(10 * SECOND, reported).await.unwrap();
             cluster.settle().await.unwrap();
             assert_eq!(specs(&host), before);
             host.leave().await.unwrap();
@@ -169,7 +197,7 @@ fn clusters_with_different_numbers_of_shards_agree_on_one_when_they_merge() {
     for shards in [[5, 12], [12, 5]] {
         TestCluster::run(1, |cluster| async move {
             let counters = Counters::default();
-            let split = cluster.network().add(unisono::testkit::NetworkRule::cut());
+            let split = cluster.network().add(NetworkRule::cut());
             let (mut nodes, mut handles) = (Vec::new(), Vec::new());
             for (name, shards) in ["larry", "gary"].into_iter().zip(shards) {
                 let node = cluster.start(name, counters.setup(spec().shards(shards))).await.unwrap();
