@@ -49,6 +49,8 @@ mod histogram;
 mod inspect;
 mod line;
 mod load;
+#[path = "../support/logging.rs"]
+mod logging;
 mod lot;
 mod measurements;
 mod node;
@@ -66,13 +68,10 @@ mod web;
 use std::process::ExitCode;
 
 use options::{Options, RunMode};
-use tracing_subscriber::filter::{LevelFilter, Targets};
-use tracing_subscriber::layer::SubscriberExt as _;
-use tracing_subscriber::util::SubscriberInitExt as _;
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    init_logging();
+    logging::init_logging();
     let options = match Options::parse(std::env::args().skip(1)) {
         Ok(options) => options,
         Err(why) => {
@@ -107,13 +106,4 @@ async fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
-}
-
-/// Logs errors to standard error. `RUST_LOG` changes the level, as in `debug` or `unisono=trace`.
-fn init_logging() {
-    let wanted = std::env::var("RUST_LOG").ok().filter(|wanted| !wanted.is_empty());
-    let wanted = wanted.and_then(|wanted| wanted.parse().ok());
-    let wanted = wanted.unwrap_or_else(|| Targets::new().with_default(LevelFilter::ERROR));
-    let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
-    tracing_subscriber::registry().with(lines).with(wanted).init();
 }

@@ -27,6 +27,8 @@ mod cross_site;
 #[path = "../support/data_dirs.rs"]
 mod data_dirs;
 mod fleet;
+#[path = "../support/logging.rs"]
+mod logging;
 #[cfg(feature = "inspector")]
 mod page;
 #[path = "../support/process.rs"]
@@ -55,6 +57,7 @@ const RESTART_DELAY: Duration = Duration::from_secs(4);
 
 #[tokio::main]
 async fn main() -> ExitCode {
+    logging::init_logging();
     let args: Vec<_> = std::env::args().skip(1).collect();
     let result = match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         _ if cfg!(not(all(feature = "inspector", feature = "storage"))) => {

@@ -69,7 +69,7 @@ struct Shop {
     /// The users of each room.
     online: Presence<Name, Name>,
     carts: Table<Name, Lww<Cart>>,
-    settings: Table<(), Lww<Settings>>,
+    settings: Table<String, Lww<Settings>>,
     reports: Table<u64, Lww<Report>>,
     /// The nodes that are in service.
     directory: Presence<(), Listing>,
@@ -89,7 +89,7 @@ impl Shop {
 
     fn settings(&self) -> Settings {
         let default = || Settings { banner: "Fresh every day".to_owned(), limit: 10, window_seconds: 10 };
-        self.settings.get(&()).unwrap_or_else(default)
+        self.settings.get("shop").unwrap_or_else(default)
     }
 }
 
@@ -255,7 +255,7 @@ async fn save_settings(State(shop): State<Shop>, Json(settings): Json<Settings>)
         let why = "A banner has at most 80 characters, and a window 1 to 3600 seconds.";
         return Err(Refusal(StatusCode::BAD_REQUEST, why.to_owned()));
     }
-    shop.settings.insert(&(), &settings)?;
+    shop.settings.insert("shop", &settings)?;
     shop.cluster.wait_durable(TIMEOUT).await?;
     Ok(Json(json!(settings)))
 }
