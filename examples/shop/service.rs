@@ -39,10 +39,9 @@ pub(crate) async fn run(
     let registrar = move |context| run_registrar(context, listing.clone());
 
     let builder = Cluster::builder().name(cluster).node(node).port(0).preset(Preset::Lan).data_dir(data_dir);
-    let builder = builder.entity_kind(EntitySpec::new("cart").shards(16), run_cart);
-    let builder = builder.role_kind("report", run_report).role_kind("registrar", registrar);
-    let builder = builder.role(RoleSpec::new("report")).role(RoleSpec::new("registrar").on_every_node());
-    let cluster = peers.iter().fold(builder, Builder::peer).start().await?;
+    let builder = peers.iter().fold(builder, Builder::peer).entity_kind(EntitySpec::new("cart").shards(16), run_cart);
+    let builder = builder.role_kind("registrar", registrar).role(RoleSpec::new("registrar").on_every_node());
+    let cluster = builder.role_kind("report", run_report).role(RoleSpec::new("report")).start().await?;
     cluster.wait_ready(TIMEOUT).await?;
     let inspector = Inspector::new(&cluster).show_rows().serve((Ipv4Addr::LOCALHOST, 0).into())?;
     let (inspector_url, address) = (inspector.at(), cluster.address());
@@ -69,6 +68,8 @@ struct Shop {
     /// The users of each room.
     online: Presence<Name, Name>,
     carts: Table<Name, Lww<Cart>>,
+    /// How often each user has changed the cart in the present window.
+    changes: Table<Name, Counter>,
     settings: Table<String, Lww<Settings>>,
     reports: Table<u64, Lww<Report>>,
     /// The nodes that are in service.
@@ -81,6 +82,7 @@ impl Shop {
             cluster: cluster.clone(),
             online: cluster.presence("online")?,
             carts: cluster.table(TableConfig::new("carts").durable())?,
+            changes: cluster.table("changes")?,
             settings: cluster.table(TableConfig::new("settings").durable())?,
             reports: cluster.table(TableConfig::new("reports").durable().ttl(900 * SECOND))?,
             directory: cluster.presence("directory")?,
@@ -195,7 +197,7 @@ async fn call_cart(State(shop): State<Shop>, Query(User { user }): Query<User>, 
     if !matches!(call, CartCall::Look) {
         let Settings { limit, window_seconds, .. } = shop.settings();
         let window = window_seconds * SECOND;
-        if shop.cluster.table::<Name, Counter>("changes")?.add_for(&user, 1, window)? > limit.into() {
+        if shop.changes.add_for(&user, 1, window)? > limit.into() {
             return Err(Refusal(StatusCode::TOO_MANY_REQUESTS, format!("At most {limit} changes in {window:?}.")));
         }
     }
@@ -210,15 +212,13 @@ struct Report {
     /// The slots before this one that had no report.
     missed: u64,
     carts: usize,
-    node: NodeId,
 }
 
 async fn run_report(context: RoleContext) -> Result {
     let (shop, mut ticks) = (Shop::open(context.cluster())?, context.ticks("report", Every::new(REPORT_PERIOD))?);
     while let Some(tick) = ticks.next().await {
-        let report = Report { missed: tick.missed(), carts: shop.carts.len(), node: shop.cluster.node().clone() };
         // The slot is the key, so a slot that runs again after a crash makes no second report.
-        shop.reports.insert(&tick.slot().as_millis(), &report)?;
+        shop.reports.insert(&tick.slot().as_millis(), &Report { missed: tick.missed(), carts: shop.carts.len() })?;
         // The report must not die with this node once the slot is done. A node that leaves meanwhile gives an error.
         let _ = shop.cluster.wait_replicated(ReplicateTo::All, TIMEOUT).await;
         tick.done()?;

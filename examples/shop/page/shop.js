@@ -8,7 +8,7 @@
  * @property {string} node
  * @property {Settings} settings
  * @property {{ node: string, port: number, pid: number }[]} nodes
- * @property {Record<string, { missed: number, carts: number, node: string }>} reports
+ * @property {Record<string, { missed: number, carts: number }>} reports
  */
 
 const [POLL_MS, RECONNECT_MS, MAX_LINES, MAX_REPORTS] = [500, 1000, 200, 6];
@@ -143,8 +143,8 @@ function showState({ node, settings, nodes, reports }) {
     const inspector = { href: `${site}inspector`, target: '_blank', ariaLabel: `Inspector of ${name}` };
     return [make('a', { href: site + location.search }, name), `${pid}`, make('a', inspector, 'Inspector')];
   }));
-  showRows('reports', Object.entries(reports).slice(-MAX_REPORTS).reverse().map(([slot, { node, carts, missed }]) =>
-    [new Date(Number(slot)).toLocaleTimeString('en-GB'), node, `${carts}`, `${missed}`]));
+  showRows('reports', Object.entries(reports).slice(-MAX_REPORTS).reverse().map(([slot, { carts, missed }]) =>
+    [new Date(Number(slot)).toLocaleTimeString('en-GB'), `${carts}`, `${missed}`]));
 }
 
 /**
