@@ -15,6 +15,16 @@ use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, connect_async, tungsten
 use crate::fleet::Node;
 use crate::{Result, TIMEOUT};
 
+/// Fails with a message unless the condition holds.
+macro_rules! ensure {
+    ($holds:expr, $($message:tt)+) => {
+        if !$holds {
+            return Err(format!($($message)+).into());
+        }
+    };
+}
+pub(crate) use ensure;
+
 /// Repeats `attempt` until it succeeds. After [`TIMEOUT`], returns its last error.
 pub(crate) async fn until<T>(mut attempt: impl AsyncFnMut() -> Result<T>) -> Result<T> {
     let deadline = Instant::now() + TIMEOUT;

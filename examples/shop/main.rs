@@ -16,7 +16,7 @@
 //! | settings | a durable table |
 //!
 //! Read `service.rs`: it is the whole service, and the only file that uses the library. The rest starts its processes
-//! ([`fleet`]), and uses them from outside as a browser does ([`client`], [`script`]).
+//! ([`fleet`]), and uses them from outside as a browser does ([`script`]).
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program for a terminal")]
 
@@ -33,9 +33,11 @@ mod logging;
 mod page;
 #[path = "../support/process.rs"]
 mod process;
+mod requests;
 mod script;
 #[cfg(feature = "inspector")]
 mod service;
+mod shoppers;
 #[path = "../support/shutdown.rs"]
 mod shutdown;
 

@@ -1,35 +1,25 @@
 //! Hurts the cluster, and checks each promise from outside. It prints a line for each, and ends at the first failure.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
 use futures_util::future::try_join_all;
 use serde_json::{Value, json};
-use tokio::sync::{RwLock, watch};
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use crate::client::{HttpError, Visitor, get, post, until};
+use crate::client::{Visitor, ensure, post, until};
 use crate::fleet::{Fleet, NAMES, Node};
+use crate::requests::{
+    add_apple, count_apples, expect_equal_counters, expect_view, is_refused, reports, role, state, wait_for_settings,
+};
+use crate::shoppers::{CARTS, Shoppers, shopper};
 use crate::{REPORT_PERIOD, Result};
 
 /// The nodes that replace the first three. Their disks begin empty.
 const SUCCESSORS: [&str; 3] = ["mary", "barry", "carrie"];
 /// The users of the chat, in the order of the alphabet. Each is on a node of its own.
 const USERS: [&str; 3] = ["ann", "bob", "cleo"];
-/// The number of carts that are called at the same time.
-const CARTS: usize = 12;
 const BURST: usize = 5_000;
-
-/// Fails with a message unless the condition holds.
-macro_rules! ensure {
-    ($holds:expr, $($message:tt)+) => {
-        if !$holds {
-            return Err(format!($($message)+).into());
-        }
-    };
-}
 
 pub(crate) async fn run() -> Result {
     let mut script = Script { fleet: Fleet::new()?, visitors: Vec::new(), began: Instant::now() };
@@ -314,123 +304,6 @@ impl Script {
         self.passed(&format!("report: no slot is lost uncounted ({made} made, {missed} counted as missed)"));
         Ok(reports)
     }
-}
-
-/// Users who add apples without a pause, each on one node after the other.
-struct Shoppers {
-    /// The nodes that get calls. A call holds the lock, so a writer waits for open calls, as a load balancer does.
-    nodes: Arc<RwLock<Vec<Node>>>,
-    /// The number of answered calls of each user.
-    counts: watch::Receiver<[u64; CARTS]>,
-    tasks: JoinSet<Result>,
-}
-
-impl Shoppers {
-    fn start(nodes: Vec<Node>) -> Self {
-        let (nodes, (sender, counts)) = (Arc::new(RwLock::new(nodes)), watch::channel([0; CARTS]));
-        let tasks = (0..CARTS).map(|cart| Self::shop(cart, Arc::clone(&nodes), sender.clone())).collect();
-        Self { nodes, counts, tasks }
-    }
-
-    /// The answer to call n must be n apples. A call that ran twice gives more, and a stale cart fewer.
-    async fn shop(cart: usize, nodes: Arc<RwLock<Vec<Node>>>, counts: watch::Sender<[u64; CARTS]>) -> Result {
-        for (call, turn) in (1..).zip(cart..) {
-            let nodes = nodes.read().await;
-            let Some(index) = turn.checked_rem(nodes.len()) else { break };
-            let added = add_apple(nodes[index], &shopper(cart)).await;
-            let apples = added.map_err(|why| format!("call {call} to cart {cart} failed: {why}"))?;
-            ensure!(apples == call, "cart {cart} has {apples} apples after call {call}");
-            counts.send_modify(|counts| counts[cart] = call);
-        }
-        Ok(())
-    }
-
-    /// Waits until each user has ten more answers.
-    async fn wait_for_calls(&mut self) -> Result {
-        let before = *self.counts.borrow();
-        tokio::select! {
-            Some(ended) = self.tasks.join_next() => ended?,
-            _ = self.counts.wait_for(|now| now.iter().zip(before).all(|(now, before)| *now >= before + 10)) => Ok(()),
-        }
-    }
-
-    async fn stop(self) -> Result<Vec<u64>> {
-        self.nodes.write().await.clear();
-        self.tasks.join_all().await.into_iter().collect::<Result>()?;
-        Ok(self.counts.borrow().to_vec())
-    }
-}
-
-fn shopper(cart: usize) -> String {
-    format!("shopper-{cart}")
-}
-
-async fn add_apple(node: Node, user: &str) -> Result<u64> {
-    call_cart(node, user, &json!({ "Add": "Apples" })).await
-}
-
-async fn count_apples(node: Node, user: &str) -> Result<u64> {
-    call_cart(node, user, &json!("Look")).await
-}
-
-async fn call_cart(node: Node, user: &str, call: &Value) -> Result<u64> {
-    Ok(post(node.web, &format!("/api/cart?user={user}"), call).await?["items"]["Apples"].as_u64().unwrap_or(0))
-}
-
-/// Whether the rate limit refuses a change.
-async fn is_refused(node: Node, user: &str) -> Result<bool> {
-    match add_apple(node, user).await {
-        Err(why) if why.downcast_ref::<HttpError>().is_some_and(|why| why.status == 429) => Ok(true),
-        result => result.map(|_| false),
-    }
-}
-
-async fn state(node: Node) -> Result<Value> {
-    get(node.web, "/api/state").await
-}
-
-async fn wait_for_settings(node: Node, wanted: &Value) -> Result {
-    until(async || {
-        let found = &state(node).await?["settings"];
-        ensure!(found == wanted, "{} has the settings {found}, and not {wanted}", node.name);
-        Ok(())
-    })
-    .await
-}
-
-/// The slot of each report, and how many slots it counts as missed.
-async fn reports(node: Node) -> Result<BTreeMap<u64, u64>> {
-    let reports: BTreeMap<u64, Value> = serde_json::from_value(state(node).await?["reports"].take())?;
-    reports.into_iter().map(|(slot, report)| Ok((slot, report["missed"].as_u64().ok_or("no count")?))).collect()
-}
-
-/// A role, as the inspector of a node shows it.
-async fn role(node: Node, name: &str) -> Result<Value> {
-    let roles = get(node.inspector, "/api/roles").await?;
-    let role = roles.as_array().into_iter().flatten().find(|role| role["name"] == name);
-    Ok(role.ok_or_else(|| format!("{} has no role {name}", node.name))?.clone())
-}
-
-/// The nodes have the same counters of the rate limit.
-async fn expect_equal_counters(nodes: &[Node]) -> Result {
-    let counters = try_join_all(nodes.iter().map(|node| get(node.inspector, "/api/rows?table=changes"))).await?;
-    ensure!(counters.iter().all(|rows| *rows == counters[0]), "the counters differ: {counters:?}");
-    Ok(())
-}
-
-/// Each of the nodes has exactly these nodes in its view, and knows that they agree.
-async fn expect_view(nodes: &[Node]) -> Result {
-    let mut names: Vec<_> = nodes.iter().map(|node| Some(node.name)).collect();
-    names.sort_unstable();
-    for node in nodes {
-        let state = get(node.inspector, "/api/state").await?;
-        let members = state["members"].as_array().into_iter().flatten();
-        let mut view: Vec<_> = members.filter(|it| it["in_view"] == true).map(|it| it["node"].as_str()).collect();
-        view.sort_unstable();
-        ensure!(view == names, "the view of {} is {view:?}, and not {names:?}", node.name);
-        ensure!(state["agreed"] == true, "{} sees no agreement", node.name);
-    }
-    Ok(())
 }
 
 fn now_millis() -> Result<u64> {
