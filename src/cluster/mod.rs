@@ -72,7 +72,7 @@ pub use table::{
     WaitError, Watch, WriteError,
 };
 pub use timer::{Every, Schedule, Tick, Ticks, TimerError, TimerStatus};
-pub use topic::{Missed, Sent, Subscription, Topic, TopicError};
+pub use topic::{Missed, PublishOutcome, Subscription, Topic, TopicError};
 #[cfg(feature = "testkit")]
 #[doc(hidden)]
 pub use {messaging::recode_offer, messaging::recode_packet, server::read_creations};

@@ -45,5 +45,6 @@ mod support;
 mod tables;
 mod test_cluster;
 mod timers;
+mod topics;
 #[path = "../workloads/mod.rs"]
 mod workloads;
