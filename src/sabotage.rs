@@ -167,6 +167,10 @@ rules! {
     ///
     /// Breaks rule 25 of `docs/replicated-map.md`.
     DiskRemovalsFirst = "disk-removals-first", "store/restore.rs";
+    /// A share stays at a restart although another share on the disk replaces it.
+    ///
+    /// Breaks rule 25 of `docs/replicated-map.md`.
+    DiskKeepsReplacedShares = "disk-keeps-replaced-shares", "store/restore.rs";
     /// An author is recorded as forgotten although a disk has brought rows of it.
     ///
     /// Breaks rule 26 of `docs/replicated-map.md`.

@@ -38,6 +38,8 @@ pub struct Restore {
     /// The rows that say how the others are judged.
     first_rows: Vec<Row>,
     rows: Vec<Row>,
+    /// The rows that other rows of the disk have made obsolete.
+    obsolete: Vec<Row>,
     /// The names of the durable tables on the disk.
     tables: BTreeSet<RowKey>,
     /// The rows of the sponsor that are not compared yet; `None` before the first step.
@@ -56,6 +58,13 @@ impl Restore {
         for row in rows {
             self.tables.extend(row.declared_durable_table().map(RowKey::from));
             if row.is_about_durability() { &mut self.first_rows } else { &mut self.rows }.push(row);
+        }
+    }
+
+    /// Selects the rows that are to be removed after the merge. `select` gets all rows, in the order of the disk.
+    pub fn mark_obsolete(&mut self, select: impl FnOnce(&[Row]) -> Vec<Row>) {
+        if !is_broken(Rule::DiskKeepsReplacedShares) {
+            self.obsolete = select(&self.rows);
         }
     }
 
@@ -94,6 +103,7 @@ impl Store {
         core.durability.past_context.join(&std::mem::take(&mut disk.news));
         while budget > 0 {
             let Some((table, shard)) = disk.pulled.as_mut().and_then(Vec::pop) else {
+                self.remove_obsolete_rows(&mut core, now, &disk.obsolete);
                 self.finish_restore(&mut core);
                 return true;
             };
@@ -219,6 +229,17 @@ impl Store {
                 }
             } else {
                 core.log_for_disk(name, record.key(), Some(record));
+            }
+        }
+    }
+
+    /// These tombstones also travel by repair, with the rows that made them necessary.
+    fn remove_obsolete_rows(&self, core: &mut StoreState, now: Now, rows: &[Row]) {
+        for row in rows {
+            let table = self.table(&row.table);
+            let slot = HashedTableKey::new(&table, &row.key);
+            if slot.meta() == Some(row.entry.meta()) {
+                core.write_tombstone(now, slot, row.entry.meta());
             }
         }
     }

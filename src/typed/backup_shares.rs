@@ -1,4 +1,4 @@
-//! Which shares of a key go into a backup, and which of them an import takes.
+//! Which shares of a key go into a backup, and which of them an import or a restart takes.
 //!
 //! A share names the shares that it replaces only for a while, and a backup lasts longer. So a backup holds no replaced
 //! share, and an import compares the shares of a key with those that the node holds.
@@ -59,6 +59,24 @@ pub(crate) fn without_obsolete_shares(held: &[Row], rows: &[Row]) -> Vec<Row> {
     } else {
         rows.to_vec()
     }
+}
+
+/// The shares among the ordered rows of a disk that others of these rows replace.
+///
+/// The cluster may have dropped the replacing share without ever having seen the replaced one, which would then count
+/// again. Counters have [removal records](super::removal_record) for that.
+pub(crate) fn replaced_shares(rows: &[Row]) -> Vec<Row> {
+    let mut replaced = Vec::new();
+    let keys = rows.chunk_by(are_shares_of_one_key).filter(|rows| rows.len() > 1 && !holds::<Counter>(&rows[0].table));
+    for rows in keys {
+        let shares = merged(rows);
+        let is_replaced = |row: &&Row| {
+            let lineage = shares.obsolete.get(&row.key).and_then(|value| decode_replica_share_lineage(&row.key, value));
+            lineage.is_some_and(|(_, lineage)| !lineage.is_removal_marker())
+        };
+        replaced.extend(rows.iter().filter(is_replaced).cloned());
+    }
+    replaced
 }
 
 /// Takes the removal records out of the held rows of a counter that has no value. They would hide the imported shares.

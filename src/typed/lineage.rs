@@ -109,6 +109,10 @@ impl ReplicaShareLineage {
         self.replaced.iter().map(|(author, said)| (*author, said.up_to, said.since))
     }
 
+    pub(super) fn is_removal_marker(&self) -> bool {
+        self.gone
+    }
+
     pub(super) fn version(&self) -> Stamp {
         self.version
     }

@@ -65,6 +65,7 @@ fn a_removed_row_stays_away_however_the_disks_meet() {
         durable::author_is_forgotten,
         durable::disks_meet_as_islands,
         durable::old_disk_hides_a_value,
+        durable::only_a_disk_has_a_removed_share,
         durable::all_stop_while_islands_merge,
     ] {
         assert_eq!(scenario(1), Ok(()));

@@ -19,6 +19,10 @@ pub(crate) fn settings(node: &Cluster) -> Table<u32, Lww<u32>> {
     node.table(TableConfig::new("settings").durable()).unwrap()
 }
 
+fn values(node: &Cluster) -> Table<u32, MultiValue<u32>> {
+    node.table(TableConfig::new("values").durable()).unwrap()
+}
+
 /// Starts a node with a disk, and waits until it is ready.
 pub(crate) async fn start(cluster: &TestCluster, name: &str) -> Cluster {
     let node = cluster.start(name, with_disk).await.unwrap();
@@ -152,7 +156,6 @@ pub(crate) fn all_stop_while_islands_merge(seed: u64) -> Result<(), String> {
 /// The old disk has a share and another that hides it. The new one has only a later version of the first.
 pub(crate) fn old_disk_hides_a_value(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
-        let values = |node: &Cluster| node.table::<u32, MultiValue<u32>>(TableConfig::new("values").durable()).unwrap();
         let (new, old) = (start(&cluster, "new").await, start(&cluster, "old").await);
         values(&new).insert(&0, &1).unwrap();
         cluster.assert_converged().await;
@@ -170,6 +173,27 @@ pub(crate) fn old_disk_hides_a_value(seed: u64) -> Result<(), String> {
             cluster.advance(SECOND / 1_000).await;
         }
         assert_eq!(shown.get(&0), Some(vec![3]), "the value came back");
+    })
+}
+
+/// The cluster gets a share without the one that it replaces, and removes it. Then the disk that has both returns.
+pub(crate) fn only_a_disk_has_a_removed_share(seed: u64) -> Result<(), String> {
+    checked(seed, |cluster| async move {
+        values(&start(&cluster, "old").await).insert(&0, &1).unwrap();
+        flush_and_unplug(&cluster, &["old"]).await;
+        let (new, old) = (start(&cluster, "new").await, start(&cluster, "old").await);
+        values(&old).insert(&0, &2).unwrap();
+        while values(&new).get(&0).is_none() {
+            cluster.advance(SECOND / 10_000).await;
+        }
+        let split = cluster.partition(&[&["old"], &["new"]]);
+        flush_and_unplug(&cluster, &["old"]).await;
+        split.heal();
+        cluster.advance(20 * SECOND).await;
+        new.forget(old.node()).await.unwrap();
+        values(&new).remove(&0).unwrap();
+        cluster.advance(20 * SECOND).await;
+        assert_eq!(values(&start(&cluster, "old").await).get(&0), None, "the value came back");
     })
 }
 

@@ -6,6 +6,7 @@ use crate::engine::api::disk::{DiskInput, DiskSummary};
 use crate::engine::lifecycle::past::Past;
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Engine, Event};
+use crate::typed::backup_shares::replaced_shares;
 
 /// The pause between two steps of a restore, in which other inputs are handled.
 const RESTORE_STEP_PAUSE: Duration = Duration::from_micros(100);
@@ -38,6 +39,7 @@ impl Engine {
         }
         transport.ping_known_addresses(cx, members);
         past.replicated.checkpoint = summary.checkpoint;
+        past.replicated.mark_obsolete(replaced_shares);
     }
 
     /// Makes this node ready once its store has the rows of its disk: it has pulled everything, or has no sponsor.

@@ -111,6 +111,7 @@ const CANARIES: &[Canary] = &[
     canary(Rule::DiskRemovalsLost, Workload::Scenario(durable::old_disk_founds), "came back"),
     canary(Rule::KnownDiskIgnored, Workload::Scenario(durable::all_stop_while_islands_merge), "came back"),
     canary(Rule::DiskRemovalsFirst, Workload::Scenario(durable::old_disk_hides_a_value), "came back"),
+    canary(Rule::DiskKeepsReplacedShares, Workload::Scenario(durable::only_a_disk_has_a_removed_share), "came back"),
     canary(Rule::ForgottenWithRows, Workload::Scenario(durable::disk_brings_a_row_of_a_marked_author), "is lost"),
     canary(Rule::DurableRowsReturn, Workload::Scenario(durable::disks_meet_as_islands), "came back"),
     canary(Rule::ForgottenIsUnknown, Workload::Scenario(durable::author_is_forgotten), "came back"),
