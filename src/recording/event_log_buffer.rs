@@ -1,4 +1,7 @@
 //! [`EventLogBuffer`]: the bounded memory behind a [`Story`], and its dumps.
+//!
+//! It is bounded by count and not by age, so that a quiet node still shows its last trouble. It is always on, and takes
+//! events and commands, not datagrams or rows.
 
 use std::collections::VecDeque;
 use std::io::{self, Write};
