@@ -24,7 +24,7 @@
 //! | `/alive`, `/ready` | 200 or 503; they need no token |
 //! | `/metrics` | the [metrics](crate::metrics) |
 //! | `/api/state` | the node, its [recording](crate::Cluster::recording), and all lists of the next line |
-//! | `/api/members`, `roles`, `moves`, `tables`, `load`, `discovery` | one list each; an entity type is one role, with `entity` and `shards` |
+//! | `/api/members`, `roles`, `moves`, `tables`, `load`, `discovery` | one list each; an entity type is one role |
 //! | `/api/events`, `/api/load/history?after=AT_MS&limit=100` | what is kept |
 //! | `/api/live`, `/api/events/live` | server-sent events: `state` and `event`, or only `event` |
 //! | `/api/explain?role=ROLE` | why a role runs where it does |

@@ -77,7 +77,7 @@ function memberBox(state) {
   const highest = Math.max(...scores.values());
   const chip = ({ node, role, state, shards }) => {
     if (state !== 'running') return roleChip(role, state === 'failed' ? 'bad' : 'warn', state, shards);
-    const [tone, note] = moved.has(`${node} ${role}`) ? ['accent', 'moved'] : [];
+    const [tone, note] = moved.has(`${node} ${role}`) ? ['accent', !shards && 'moved'] : [];
     return roleChip(role, tone, note, shards);
   };
   return (member) => {

@@ -79,6 +79,7 @@ function whatIf(state) {
       field('A role changes', 'role', 'input', { placeholder: 'its name', list: 'names' }),
       field('To this count', 'instances', 'input', { type: 'number', min: 0, value: 2, required: true }),
       h('button.primary', 'Show moves'),
-      h('datalist', { id: 'names' }, state.roles.filter((it) => !it.entity).slice(0, 200).map((it) => option(it.name)))),
+      h('datalist', { id: 'names' },
+        state.roles.filter((it) => !it.entity).slice(0, 200).map((it) => option(it.name)))),
     answer('outcome', summary, (moves) => moves.length > 0 && paged('moves', moves, 30, arrows)));
 }
