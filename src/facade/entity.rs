@@ -40,7 +40,7 @@
 //! - **A successor reads what its predecessor wrote to tables**, after an idle end, a move for balance and a
 //!   [leave](crate::Cluster::leave). [`Event::HandoverIncomplete`](crate::Event::HandoverIncomplete) reports the
 //!   exception. If a node dies, writes that had not left it are lost; to prevent that, await
-//!   [`wait_replicated`](crate::Cluster::wait_replicated) before the answer. State in memory never moves.
+//!   [`wait_replicated`](crate::Cluster::wait_replicated) with `Count(1)` before the answer. Memory never moves.
 //! - **No entity outlives a heal** if its shard may have run on the other side. Calls wait until the other instance has
 //!   ended, and then up to 3 s for its writes. Tables do not check tokens: of the two sides, the later write to an
 //!   [`Lww`](crate::Lww) row wins. Write with each call and not at the end, or a stale entity makes that write. To lose

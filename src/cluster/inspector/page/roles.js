@@ -81,6 +81,7 @@ function whatIf(state) {
       field('To this count', 'instances', 'input',
         { pattern: '[0-9]+|all', title: 'a number, or all', value: 2, required: true }),
       h('button.primary', 'Show moves'),
-      h('datalist', { id: 'names' }, state.roles.filter((it) => !it.entity).slice(0, 200).map((it) => option(it.name)))),
+      h('datalist', { id: 'names' },
+        state.roles.filter((it) => !it.entity).slice(0, 200).map((it) => option(it.name)))),
     answer('outcome', summary, (moves) => moves.length > 0 && paged('moves', moves, 30, arrows)));
 }
