@@ -11,6 +11,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use tokio::sync::{OwnedRwLockReadGuard, RwLock};
 
 use super::ordered_watch::{WatchReceiver, WatchSender};
 use crate::roles::FencingToken;
@@ -22,6 +23,8 @@ pub struct RoleTaskControl {
     token: WatchReceiver<FencingToken>,
     inherited_state: Option<Bytes>,
     output: Arc<RoleReadinessAndHandoverState>,
+    /// Each child task holds a read lock.
+    children: Arc<RwLock<()>>,
 }
 
 /// The values that the task sets.
@@ -44,7 +47,7 @@ impl RoleTaskControl {
             not_ready: Mutex::new(0),
             up: WatchSender::new(true),
         };
-        Self { stop, token, inherited_state: handed, output: Arc::new(output) }
+        Self { stop, token, inherited_state: handed, output: Arc::new(output), children: Arc::default() }
     }
 
     /// Waits until the role is asked to end. Cancel safe.
@@ -87,6 +90,16 @@ impl RoleTaskControl {
         *lock(&self.output.not_ready) += 1;
         self.output.up.set(false);
         RoleNotReadyGuard(Arc::clone(&self.output))
+    }
+
+    /// For a task that the role spawns: the role has not ended while this exists. `None` if it has ended already.
+    pub fn child_guard(&self) -> Option<OwnedRwLockReadGuard<()>> {
+        Arc::clone(&self.children).try_read_owned().ok()
+    }
+
+    /// Waits until all [child guards](Self::child_guard) are dropped.
+    pub(super) async fn wait_for_children(&self) {
+        drop(self.children.write().await);
     }
 
     /// Waits until the role is up. Cancel safe.

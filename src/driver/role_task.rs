@@ -229,6 +229,8 @@ impl RunningRoleTask {
             }
         };
         let Self { role, started, control: line, .. } = self;
+        // An aborted child runs until its next await.
+        line.wait_for_children().await;
         if line.is_stop_requested() {
             return RoleReport::Stopped { role, started, handed: line.take_handover_state(), aborted_after };
         }

@@ -41,8 +41,10 @@
 //!   [leave](crate::Cluster::leave). [`Event::HandoverIncomplete`](crate::Event::HandoverIncomplete) reports the
 //!   exception. If a node dies, writes that had not left it are lost; to prevent that, await
 //!   [`wait_replicated`](crate::Cluster::wait_replicated) with `Count(1)` before the answer. Memory never moves.
-//! - **No entity outlives a heal** if its shard may have run on the other side. Calls wait until the other instance has
-//!   ended, and then up to 3 s for its writes. Tables do not check tokens: of the two sides, the later write to an
+//! - **No entity outlives a heal** if its shard may have run on the other side. The exception: the shard started here
+//!   after the other side was evicted, and its older instance there ended before the heal. Calls wait until the other
+//!   instance has ended, and then up to 3 s for its writes.
+//! - **A split can lose updates.** Tables do not check tokens: of the two sides, the later write to an
 //!   [`Lww`](crate::Lww) row wins. Write with each call and not at the end, or a stale entity makes that write. To lose
 //!   no update, pass the [token](EntityContext::token) to a store that checks it.
 //! - **A failure costs one entity.** After an error or a panic, the call in hand is

@@ -52,8 +52,10 @@
 //! # Rules that surprise
 //!
 //! - **[`Missed::Unknown`] does not prove a loss.** A member that crashes may have published its first message just
-//!   before, so all subscribers are told. A member that leaves cleanly causes no report, unless its version has no
-//!   topics. Such members neither publish nor subscribe, but they relay.
+//!   before, so all subscribers are told. A member that leaves cleanly causes a report only on nodes that had no
+//!   subscriber when it began to leave, or if its version has no topics. Such members neither publish nor subscribe,
+//!   but they relay. A member that has published on tens of thousands of topics may, after it was Down, also cause
+//!   reports on others.
 //! - **A member that is Down reports its losses when it returns.** If it never returns, the report of its going Down is
 //!   the only one, and later subscribers get none.
 //! - **The promise ends when `leave` is called**, for publishers and subscribers on that node. What a role publishes

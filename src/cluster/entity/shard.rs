@@ -79,7 +79,9 @@ where
             _ = sweeps.tick(), if !entities.is_empty() => shard.inbox.sweep(SWEEPS_PER_IDLE_TIME),
             // Each task catches the panics of its entity.
             Some(ended) = entities.join_next() => ended?,
-            key = shard.inbox.next_due() => drop(entities.spawn(Arc::clone(&shard).serve_key(key).in_current_span())),
+            key = shard.inbox.next_due() => {
+                entities.spawn(Arc::clone(&shard).serve_key(key, shard.context.child_guard()).in_current_span());
+            }
         }
     }
     drop(close);
@@ -89,14 +91,19 @@ where
 
 impl<F> RunningShard<F> {
     /// The task of an entity. The key is released only after the future of the application is dropped.
-    async fn serve_key<K, R>(self: Arc<Self>, key: MessageKey)
+    async fn serve_key<K, R>(self: Arc<Self>, key: MessageKey, _child_guard: impl Sized)
     where
         K: Serialize + DeserializeOwned,
         F: Fn(EntityContext<K>) -> R,
         R: Future<Output = RoleResult>,
     {
         let entity = {
-            let permit = Arc::clone(&self.hosted.starting.0).acquire_owned().await.ok();
+            let permit = tokio::select! {
+                biased;
+                permit = Arc::clone(&self.hosted.starting.0).acquire_owned() => permit.ok(),
+                // A shard that moves does not wait behind the starts of other shards.
+                () = self.context.stopped() => return self.inbox.close(),
+            };
             let receiver = permit.and_then(|permit| self.inbox.begin(&key, permit));
             receiver.map(|receiver| catch_future_panic(self.run_entity(receiver)))
         };

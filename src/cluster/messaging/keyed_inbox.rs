@@ -129,6 +129,10 @@ impl CallDispatcher for KeyedInbox {
         if state.is_closed {
             return Err((UndeliveredReason::Ended, call));
         }
+        // An entity that hangs must not fill the shard with calls for which no caller waits.
+        if let Some(queue) = state.queues.get_mut(key) {
+            state.bytes -= queue.drop_abandoned_calls();
+        }
         if state.bytes + bytes > MAX_INBOX_BYTES {
             return Err((UndeliveredReason::Full, call));
         }

@@ -58,6 +58,11 @@ pub struct HandOverError {
 }
 
 impl RoleContext {
+    /// While a spawned task holds this, the role has not ended.
+    pub(in crate::cluster) fn child_guard(&self) -> impl Send + use<> {
+        self.control.child_guard()
+    }
+
     /// Maximum size of a state that can be handed over, in bytes.
     pub const MAX_HANDED_OVER: usize = 48 * 1024;
 

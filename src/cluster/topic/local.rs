@@ -13,7 +13,7 @@ use crate::id::ReplicaId;
 use crate::time::WallTime;
 
 /// How long an interest stays after its last subscriber. That spares tombstones when subscribers come and go.
-const INTEREST_LINGER: Duration = Duration::from_secs(5);
+pub(super) const INTEREST_LINGER: Duration = Duration::from_secs(5);
 
 /// An interest that is older than this has reached all members that stayed in the view.
 const MAX_INTEREST_DELAY: Duration = Duration::from_secs(10);
@@ -65,6 +65,6 @@ impl LocalTopic {
 
     /// Whether an interest without subscribers has to end.
     pub(super) fn has_lingered(&self) -> bool {
-        self.interest.is_none() || self.last_unsubscribed_at.elapsed() >= INTEREST_LINGER
+        self.last_unsubscribed_at.elapsed() >= INTEREST_LINGER
     }
 }

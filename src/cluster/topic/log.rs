@@ -21,6 +21,9 @@ const CREDIT_STEP: usize = CREDIT_WINDOW / 4;
 /// Maximum credit of the unread messages of all publishers. Above it, the oldest messages are dropped.
 const MAX_UNREAD_CREDIT: usize = 256 * CREDIT_WINDOW;
 
+/// Maximum number of unread reports of losses. Above it, the oldest entries are dropped.
+const MAX_UNREAD_REPORTS: u64 = 4_096;
+
 /// Once it is empty, a log with memory for more entries than this frees it.
 const MAX_EMPTY_LOG_CAPACITY: usize = 64;
 
@@ -41,8 +44,9 @@ struct TopicLogEntry {
 #[derive(Clone, Copy, Default)]
 struct TopicLogPosition {
     entries: u64,
-    /// The entries that count against the capacity of a subscriber.
+    /// The messages that count against the capacity of a subscriber.
     without_credit: u64,
+    reports: u64,
     /// The messages, and the counts of reported losses. The sum wraps, because peers choose these counts.
     messages: u64,
     unknown_losses: u64,
@@ -51,7 +55,8 @@ struct TopicLogPosition {
 impl TopicLogPosition {
     fn pass(&mut self, entry: &TopicLogEntry) {
         self.entries += 1;
-        self.without_credit += u64::from(entry.creditor.is_none());
+        self.without_credit += u64::from(entry.creditor.is_none() && entry.item.is_ok());
+        self.reports += u64::from(entry.item.is_err());
         match entry.item {
             Err(Missed::Unknown) => self.unknown_losses += 1,
             Err(Missed::Count(count)) => self.messages = self.messages.wrapping_add(count),
@@ -198,6 +203,7 @@ impl TopicLog {
         while let Some(oldest) = self.entries.front()
             && (oldest.unread_by == 0
                 || self.tail.without_credit - self.head.without_credit > self.capacity
+                || self.tail.reports - self.head.reports > MAX_UNREAD_REPORTS
                 || self.unread_credit > MAX_UNREAD_CREDIT)
         {
             self.head.pass(oldest);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::error::Missed;
-use super::local::LocalTopic;
+use super::local::{INTEREST_LINGER, LocalTopic};
 use super::log::TopicLog;
 use super::state::TopicHubState;
 use crate::engine::{Liveness, Status};
@@ -94,15 +94,14 @@ impl TopicHubState {
         }
         strangers.into_iter().for_each(|peer| self.reset_link(peer, true));
         let mut ended = Vec::new();
-        for topic in std::mem::take(&mut self.lingering) {
+        while self.lingering.front().is_some_and(|(since, _)| since.elapsed() >= INTEREST_LINGER)
+            && let Some((_, topic)) = self.lingering.pop_front()
+        {
             let Some(entry) = self.topics.get_mut(&topic) else { continue };
             if entry.local.as_ref().is_none_or(|local| local.log.lock().subscribers() > 0) {
                 continue;
             }
-            let Some(local) = entry.local.take_if(|local| local.has_lingered()) else {
-                self.lingering.insert(topic);
-                continue;
-            };
+            let Some(local) = entry.local.take_if(|local| local.has_lingered()) else { continue };
             let due = local.log.lock().take_all_free_credit();
             self.return_credit(&topic, due);
             self.release_topic(&topic);

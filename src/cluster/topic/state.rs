@@ -1,10 +1,11 @@
 //! The state of all topics of a node. It lies under one lock, and wakes no task while that is held.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::task::Waker;
 
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use super::flow::TopicFlow;
 use super::link::TopicLink;
@@ -98,8 +99,8 @@ pub(super) struct TopicHubState {
     pub(super) published_topics: Vec<u64>,
     /// Memory that each publish uses again.
     pub(super) peers_buffer: Vec<ReplicaId>,
-    /// The topics whose last subscriber may have ended.
-    pub(super) lingering: BTreeSet<Arc<str>>,
+    /// The topics whose last subscriber has ended, with the time of that, oldest first.
+    pub(super) lingering: VecDeque<(Instant, Arc<str>)>,
     /// The number of interests that this node has declared.
     pub(super) declarations: u64,
     /// What `leave` waits for.

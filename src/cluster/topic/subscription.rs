@@ -163,7 +163,7 @@ impl<T> Drop for Subscription<T> {
             state.return_credit(&self.topic, due);
             if was_last && let Some(local) = state.topics.get_mut(&self.topic).and_then(|entry| entry.local.as_mut()) {
                 local.last_unsubscribed_at = Instant::now();
-                state.lingering.insert(Arc::clone(&self.topic));
+                state.lingering.push_back((local.last_unsubscribed_at, Arc::clone(&self.topic)));
                 state.start_ticking();
             }
         });

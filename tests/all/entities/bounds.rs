@@ -1,5 +1,6 @@
 //! The bounds of an entity type, and what idle entities cost.
 
+use unisono::Event;
 use unisono::error::{ConfigError, RoleSpecError, StartError};
 
 use super::*;
@@ -108,5 +109,37 @@ fn settings_out_of_range_fail_the_start() {
         assert!(matches!(refusal(vec![spec(), spec()]).await, ConfigError::KindTwice { .. }));
         let many = ["a", "b", "c"].map(|name| EntitySpec::new(name).shards(4_096));
         assert_eq!(refusal(many.into()).await, ConfigError::Role(RoleSpecError::TooMany));
+    });
+}
+
+#[test]
+fn calls_whose_callers_have_given_up_leave_room_in_a_mailbox() {
+    TestCluster::run(1, |cluster| async move {
+        let [_, caller] = host_and_caller(&cluster, &Counters::default(), spec().mailbox_capacity(1)).await;
+        let hung = counter(&caller, 1);
+        for step in [Step::AddAfter(60 * SECOND), Step::Add, Step::Add] {
+            assert_eq!(hung.call_within(step, SECOND).await, Err(MessageError::Timeout { after: SECOND }));
+            cluster.advance(SECOND).await;
+        }
+    });
+}
+
+#[test]
+fn a_shard_that_stops_does_not_wait_behind_the_starts_of_other_shards() {
+    TestCluster::run(1, |cluster| async move {
+        let counters = Counters { load: 4 * SECOND, ..Counters::default() };
+        let [host, caller] = host_and_caller(&cluster, &counters, spec().max_starting(1)).await;
+        let shard_of = |key| counter(&caller, key).shard().unwrap().to_owned();
+        let other = (1..).find(|key| shard_of(*key) != shard_of(0)).unwrap();
+        let stop = async {
+            cluster.advance(SECOND).await;
+            assert_eq!(metric(&host, "unisono_entities_active").await, 2.0);
+            let mut events = host.events();
+            host.remove_role(&shard_of(other)).await.unwrap();
+            let stopped = async { while !matches!(events.next().await, Some(Ok(Event::RoleStopped { .. }))) {} };
+            tokio::time::timeout(2 * SECOND, stopped).await
+        };
+        let (_, stopped) = tokio::join!(call_together(&caller, [(0, Step::Add), (other, Step::Add)]), stop);
+        assert!(stopped.is_ok());
     });
 }

@@ -119,3 +119,19 @@ fn a_flood_delays_neither_calls_nor_a_quiet_topic_by_more_than_a_window() {
         }
     });
 }
+
+#[test]
+fn reports_of_losses_do_not_displace_the_messages_of_a_waiting_publish() {
+    TestCluster::run(1, |cluster| async move {
+        let [larry, ..] = start_three(&cluster, |builder| builder).await;
+        let mut subscription = subscribed(&numbers(&larry)).await.with_capacity(1);
+        for number in 0..100 {
+            numbers(&larry).publish_within(&number, LONG).await.unwrap();
+        }
+        for name in ["gary", "mary"] {
+            cluster.crash(name);
+            cluster.advance(10 * SECOND).await;
+        }
+        assert_eq!(drain(&mut subscription).await, [all_ok(0..100), vec![Err(Missed::Unknown); 2]].concat());
+    });
+}
