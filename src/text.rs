@@ -1,5 +1,7 @@
 //! Text that people write: files as editors save them, lists with any separator, and excerpts for messages.
+//! [`Escaped`] keeps such text from controlling a log, a terminal or a page.
 
+use std::fmt::{self, Write as _};
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
@@ -109,6 +111,47 @@ pub(crate) fn elide_middle(text: &str, max_bytes: usize) -> String {
     let start = (0..=half).rev().find_map(|end| text.get(..end)).unwrap_or_default();
     let end = (text.len() - half..=text.len()).find_map(|start| text.get(start..)).unwrap_or_default();
     [start, ELLIPSIS, end].concat()
+}
+
+/// Displays a value on one line, with control and direction characters as Rust writes them: `\n`, `\u{202e}`.
+///
+/// All other characters stay, also right-to-left letters and the joiners of emoji. So does the backslash: a text may
+/// pass several times, and is escaped once.
+#[derive(Clone, Copy, Debug)]
+pub struct Escaped<T>(pub T);
+
+impl<T: fmt::Display> fmt::Display for Escaped<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let escape = |letter: char| {
+            if is_control_or_direction(letter) {
+                write!(f, "{}", letter.escape_default())
+            } else {
+                f.write_char(letter)
+            }
+        };
+        self.0.to_string().chars().try_for_each(escape)
+    }
+}
+
+/// Writes what `write` writes, [`Escaped`].
+pub(crate) fn fmt_escaped(
+    f: &mut fmt::Formatter<'_>,
+    write: impl Fn(&mut fmt::Formatter<'_>) -> fmt::Result,
+) -> fmt::Result {
+    struct WrittenText<F>(F);
+    impl<F: Fn(&mut fmt::Formatter<'_>) -> fmt::Result> fmt::Display for WrittenText<F> {
+        fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            self.0(f)
+        }
+    }
+    write!(f, "{}", Escaped(WrittenText(write)))
+}
+
+/// Whether a character ends a line, controls a terminal, or reorders text (`Bidi_Control` in Unicode). `page/dom.js` of
+/// the inspector has the same list.
+pub fn is_control_or_direction(letter: char) -> bool {
+    letter.is_control()
+        || matches!(letter, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 #[cfg(test)]

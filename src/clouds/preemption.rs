@@ -8,6 +8,7 @@ use super::http::{CloudMetadataClient, MetadataError};
 use super::notice::Notice;
 use super::scheduled_events::ScheduledEventTracker;
 use super::{aws, gcp};
+use crate::text::Escaped;
 
 /// The interval between two requests to AWS, which gives two minutes of notice.
 const AWS_POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -128,7 +129,7 @@ impl Preemption {
                 Err(why) if matches!(self.provider, CloudProvider::Gcp(_)) && gcp::is_notice_hidden(&why) => {
                     if !std::mem::replace(&mut has_reported_hidden, true) {
                         tracing::warn!(
-                            %why,
+                            why = %Escaped(&why),
                             "no notice of preemption will come: the metadata service hides `instance/preempted`, as \
                              GKE does with Workload Identity; call `leave` on SIGTERM instead"
                         );
@@ -138,7 +139,7 @@ impl Preemption {
                 Err(why) => {
                     failures = failures.saturating_add(1);
                     if failures == FAILURES_UNTIL_WARNING {
-                        tracing::warn!(%why, "the provider does not say whether it will take this machine away");
+                        tracing::warn!(why = %Escaped(&why), "the provider does not say whether it will take this machine away");
                     }
                     jittered_pause(failures)
                 }

@@ -63,7 +63,7 @@ pub use plumbing::{Plumbing, keep_connected};
 pub use presence::{Presence, PresenceConfig, PresenceError, PresenceId, Tracked};
 pub use role::{ArgumentsError, HandOverError, HandlerContext, ReadinessGuard, RoleContext, RoleError, RoleResult};
 pub use server::{
-    CallError, CastError, DistrServer, LocalServer, ServeError, ServerConfig, ServerContext, ServerError,
+    CallError, CastError, DistrServer, LocalServer, Refusal, ServeError, ServerConfig, ServerContext, ServerError,
     ServerLookupError, ServerResult, ServerState, StopError,
 };
 pub use start::{Builder, EntropyError, StartError};

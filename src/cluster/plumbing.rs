@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use crate::discovery::{LookupError, Strategy, StrategyContext};
 use crate::driver::{DiscoveryTasks, run_discovery_strategies};
+use crate::text::Escaped;
 
 /// Maximum number of concurrent connection attempts. An attempt that hangs does not delay the others.
 const MAX_CONCURRENT_CONNECTS: usize = 32;
@@ -33,7 +34,7 @@ pub trait Plumbing: Send + Sync + 'static {
     fn tried(&self, address: SocketAddr, took: Duration, outcome: Result<(), LookupError>) {
         match outcome {
             Ok(()) => tracing::info!(%address, ?took, "connected"),
-            Err(why) => tracing::warn!(%address, ?took, %why, "not connected"),
+            Err(why) => tracing::warn!(%address, ?took, why = %Escaped(why), "not connected"),
         }
     }
 }

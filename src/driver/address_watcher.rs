@@ -30,6 +30,8 @@ const MISSED_CHECKS_UNTIL_ADDRESS_LOST: u32 = 2;
 pub(super) enum OwnAddressChange {
     /// The host has lost the address, and has no other one that fits.
     Lost,
+    /// The host has the lost address again.
+    Back,
     /// Others reach the node at this address from now on. If the node had to leave its former
     /// sockets, the new ones are here.
     MovedTo(SocketAddr, Option<UdpAndTcpSockets>),
@@ -96,10 +98,8 @@ impl OwnAddressWatcher {
             tokio::time::sleep(OWN_ADDRESS_CHECK_INTERVAL).await;
             let Ok(links) = tokio::task::spawn_blocking(list_interface_addresses).await else { continue };
             let news = match self.check_address(&links) {
-                AddressCheckResult::Present => {
-                    is_lost &= self.missing > 0;
-                    continue;
-                }
+                AddressCheckResult::Present if is_lost && self.missing == 0 => OwnAddressChange::Back,
+                AddressCheckResult::Present => continue,
                 AddressCheckResult::Lost if is_lost => continue,
                 AddressCheckResult::Lost => OwnAddressChange::Lost,
                 AddressCheckResult::Replacement(ip) => match self.rebind_to(ip, &links) {

@@ -34,6 +34,7 @@ use super::ordered_watch::WatchSender;
 use crate::discovery::{BeaconCounts, DiscoveryStatus, FinishedDiscoveryLookup};
 use crate::engine::{Command, Event, Input, MessageEvent, Phase, Reply, RequestId, Status, describe_spec_differences};
 use crate::recording::EventLogBuffer;
+use crate::text::Escaped;
 
 /// How many events a receiver may be behind before it misses some.
 const EVENT_CHANNEL_CAPACITY: usize = 1_024;
@@ -80,7 +81,7 @@ impl EngineChannels {
     /// handle.
     pub(crate) fn new(cluster: &str, status: Arc<Status>, clock: Clock) -> (Self, EngineRequestReceiver, DriverParts) {
         // A filter for warnings would drop a span of a lower level, and warnings would not name their node.
-        let span = tracing::error_span!("unisono", node = %status.node, %cluster);
+        let span = tracing::error_span!("unisono", node = %Escaped(&status.node), cluster = %Escaped(cluster));
         let (commander, orders, waiting) = CommandSender::channel();
         let ring = Arc::new(EventLogBuffer::new(status.node.clone(), Box::new(move || clock.now().wall_ms)));
         let status = WatchSender::new(status);
@@ -228,7 +229,8 @@ pub(super) fn log_event(span: &Span, status: &Status, story: &EventLogBuffer, ev
                 role = event.role(),
                 cause = event.down_cause(),
                 differences = spec_differences(event),
-                "{line}"
+                "{}",
+                Escaped(&line)
             )
         };
     }

@@ -283,9 +283,11 @@ impl<M: StateMachine> EventLoop<M> {
         self.machine.handle(self.clock.now(), input);
     }
 
-    /// The host has lost the address at which the node listened.
+    /// The host has lost the address at which the node listened, or has it again.
     fn on_address_change(&mut self, news: OwnAddressChange) {
+        self.channels.event_log.end_problem(|event| matches!(event, Event::AddressLost { .. }));
         let (told, sockets) = match news {
+            OwnAddressChange::Back => return,
             OwnAddressChange::MovedTo(told, sockets) => (told, sockets),
             OwnAddressChange::Lost => {
                 return self.channels.emit_event(Event::AddressLost { address: self.address.own });

@@ -90,7 +90,7 @@ impl RoleTaskControl {
     }
 
     /// Waits until the role is up. Cancel safe.
-    pub(super) async fn wait_until_ready(&self) {
+    pub(crate) async fn wait_until_ready(&self) {
         let _ = self.output.up.subscribe().wait_for(|up| *up).await;
     }
 

@@ -2,6 +2,7 @@
 //!
 //! [`Cluster::doctor`](crate::Cluster::doctor) examines a running node, and [`Config::doctor`](crate::Config::doctor)
 //! one that has not started. [`Check`] lists what they look for. A healthy cluster has no findings.
+//! A finding lasts as long as its cause. The shards of an entity type share one finding of each check.
 //!
 //! ```
 //! # #[tokio::main(flavor = "current_thread")]
@@ -21,6 +22,7 @@
 //! # Limits
 //!
 //! - Only the paths between this node and others are probed. For a path between two other nodes, ask one of them.
+//! - Members and roles are judged for the whole view; settings, schemas, timers and entities only for this node.
 //! - Only the data directory of this node is checked, and only while the node runs.
 //! - One call examines at most 32 members, and 64 addresses in all.
 //! - A probe counts as blocked only if ten rounds of other probes were answered within 4 s. With a slow node, or a

@@ -27,3 +27,8 @@ export_with_testkit! {
 pub mod sabotage {
     pub use crate::sabotage::*;
 }
+
+/// For the command `unisono`.
+pub mod text {
+    pub use crate::text::{Escaped, is_control_or_direction};
+}

@@ -45,6 +45,39 @@
 //! # }
 //! ```
 //!
+//! # Fail one call
+//!
+//! An error restarts the server. A bad request must not do that, so answer it with a [`Refusal`]. If callers have to
+//! tell several errors apart, let `Reply` be a `Result` instead.
+//!
+//! ```
+//! use unisono::server::{Refusal, ServerConfig, ServerContext, ServerResult};
+//! use unisono::{Cluster, DistrServer, Lww, error::CallError};
+//!
+//! struct Prices;
+//!
+//! impl DistrServer for Prices {
+//! #   type Call = String; type Reply = (); type Cast = (); type Key = String; type Value = Lww<u32>;
+//! #   fn config(&self) -> ServerConfig { ServerConfig::new("prices") }
+//!     async fn handle_call(&mut self, cents: String, context: &ServerContext<Self>) -> ServerResult {
+//!         let cents: u32 = cents.parse().map_err(Refusal::new)?; // fails this call
+//!         context.table().insert("hour", &cents)?; // an error here restarts the server
+//!         Ok(())
+//!     }
+//! }
+//!
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! # let cluster = Cluster::builder().name("doc-refusal").port(0).start().await?;
+//! # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+//! let prices = cluster.serve(|| Prices)?;
+//! assert!(matches!(prices.call("free".into()).await, Err(CallError::Refused { .. })));
+//! prices.call("250".into()).await?;
+//! assert_eq!(prices.starts(), 1);
+//! # Ok(())
+//! # }
+//! ```
+//!
 //! # Where it runs
 //!
 //! | Start it with | It runs | Call it with |
@@ -56,7 +89,7 @@
 //! # Rules that surprise
 //!
 //! - **If a method returns an error, the server is started again** after a pause, with new fields and the same table.
-//!   For an answer that is an error for the caller only, let `Reply` be a `Result`.
+//!   The pause grows with each failure, and no call is answered in it. To fail one call only, return a [`Refusal`].
 //! - **Two servers with one table do not wait for each other.** Each node updates its own copy. For a number to which
 //!   several nodes add, use a [`Counter`]; for one server in the whole cluster, use a role.
 //! - **A server that is a role goes on from its last row after a move or a leave**, but perhaps not after a crash: the
@@ -70,5 +103,5 @@
 use crate::{cluster::*, discovery, engine::*, id::*, roles::*, signals::*, typed::*};
 
 pub use crate::cluster::{
-    DistrServer, LocalServer, ServerConfig, ServerContext, ServerError, ServerResult, ServerState,
+    DistrServer, LocalServer, Refusal, ServerConfig, ServerContext, ServerError, ServerResult, ServerState,
 };

@@ -38,7 +38,8 @@ pub enum DownCause {
     },
     /// Another process listens at its address, so its process has ended.
     Replaced,
-    /// It said itself that it leaves. [`Event::Left`](crate::Event::Left) reports that, unless the goodbye was lost.
+    /// It said itself that it leaves. [`Event::Left`](crate::Event::Left) reports that, so only events of earlier
+    /// versions have this cause.
     Left,
     /// Another member says so, and this node has no evidence of its own.
     ///

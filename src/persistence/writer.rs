@@ -14,6 +14,7 @@ use super::volume::Volume;
 use crate::engine::{DiskInput, DiskSummary, Event, SetAsideReason};
 use crate::id::ReplicaId;
 use crate::store::{Checkpoint, GRACE, Row, Store};
+use crate::text::Escaped;
 use crate::time::Now;
 
 /// How long changes are collected for one commit, unless a caller waits.
@@ -75,7 +76,7 @@ impl OpenedVolume {
             let label = if matches!(reason, SetAsideReason::Stale { .. }) { "stale" } else { "damaged" };
             let kept = volume.set_aside(label).map(as_unicode).map_err(io_error)?;
             // The event follows when the node is ready, but its start may still fail.
-            tracing::warn!("the data file is renamed to {kept:?}, because {reason}");
+            tracing::warn!("the data file is renamed to {kept:?}, because {}", Escaped(&reason));
             set_aside = Some((kept, reason));
         }
     }

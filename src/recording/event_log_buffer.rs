@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::io::{self, Write};
+use std::mem::discriminant;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError, Weak};
 
@@ -9,6 +10,7 @@ use super::file::{create_private_file, expand_node_placeholder};
 use super::story::{Story, StoryEntry};
 use crate::engine::{Command, Event, EventLines};
 use crate::id::{NodeId, ReplicaId};
+use crate::text::Escaped;
 use crate::time::WallTime;
 
 /// Maximum number of entries.
@@ -38,6 +40,8 @@ struct EventLogState {
     lines: EventLines,
     /// The last change of members or roles, with its time.
     last_change: Option<(u64, String)>,
+    /// The last event of each problem that lasts, and that no other state shows. The doctor reads them.
+    problems: Vec<Event>,
 }
 
 impl EventLogBuffer {
@@ -47,6 +51,7 @@ impl EventLogBuffer {
 
     /// Logs an event, and returns its line; `None` if the line of an earlier event stands for it.
     pub(crate) fn log_event(&self, event: &Event) -> Option<String> {
+        self.track_problem(event);
         let now_ms = (self.wall_ms)();
         let text = lock_ignoring_poison(&self.state).lines.line(now_ms, event)?;
         let parts = match event {
@@ -78,6 +83,27 @@ impl EventLogBuffer {
             _ => self.push_entry(what, cause),
         }
         Some(text)
+    }
+
+    fn track_problem(&self, event: &Event) {
+        match event {
+            Event::AddressLost { .. } | Event::KeyFileIgnored { .. } | Event::FoundedAfterEmptyLookup { .. } => {
+                self.end_problem(|former| discriminant(former) == discriminant(event));
+                lock_ignoring_poison(&self.state).problems.push(event.clone());
+            }
+            Event::Joined { .. } => self.end_problem(|it| matches!(it, Event::FoundedAfterEmptyLookup { .. })),
+            _ => {}
+        }
+    }
+
+    /// Notes the end of the problems whose events match.
+    pub(crate) fn end_problem(&self, is_over: impl Fn(&Event) -> bool) {
+        lock_ignoring_poison(&self.state).problems.retain(|event| !is_over(event));
+    }
+
+    /// The events of the problems that last, and that no other state shows.
+    pub(crate) fn problems(&self) -> Vec<Event> {
+        lock_ignoring_poison(&self.state).problems.clone()
     }
 
     /// Logs a command if it changes something.
@@ -164,8 +190,9 @@ impl std::fmt::Debug for EventLogBuffer {
 
 /// The beginning of a text, on one line.
 fn truncate_to_line(text: &str) -> String {
+    let text = Escaped(text).to_string();
     let start = (0..=text.len().min(MAX_EVENT_LOG_TEXT_BYTES)).rev().find_map(|end| text.get(..end));
-    start.unwrap_or_default().replace(char::is_control, " ")
+    start.unwrap_or_default().to_owned()
 }
 
 fn lock_ignoring_poison<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

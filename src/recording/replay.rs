@@ -18,6 +18,7 @@ use super::step::{
 use crate::engine::Engine;
 use crate::id::NodeId;
 use crate::store::{Store, StoreConfig};
+use crate::text::Escaped;
 use crate::time::Now;
 use crate::time::WallTime;
 
@@ -241,17 +242,17 @@ impl ReplayState {
 /// One line, and one more for each output.
 impl fmt::Display for ReplayedStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:>7} {} {}", self.number, format_wall_time(self.at.as_millis()), self.what)?;
+        write!(f, "{:>7} {} {}", self.number, format_wall_time(self.at.as_millis()), Escaped(&self.what))?;
         if self.after_divergence {
             f.write_str(" (not repeated)")?;
         }
-        self.outputs.iter().try_for_each(|output| write!(f, "\n{:>35}{output}", "└ "))
+        self.outputs.iter().try_for_each(|output| write!(f, "\n{:>35}{}", "└ ", Escaped(output)))
     }
 }
 
 impl fmt::Display for Replayed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let node = self.node.as_ref().map_or("a node", NodeId::as_str);
+        let node = Escaped(self.node.as_ref().map_or("a node", NodeId::as_str));
         write!(f, "{} steps of {node} repeated to the same trace hash {:016x}; ", self.steps, self.trace_hash)?;
         match &self.end {
             Some(why) => write!(f, "the recording ends because {why}"),

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::describe::format_wall_time;
 use crate::id::NodeId;
+use crate::text::Escaped;
 use crate::time::WallTime;
 
 /// The last 2,048 events and commands of a node, from [`Cluster::story`](crate::Cluster::story). It holds no rows.
@@ -39,7 +40,7 @@ pub struct StoryEntry {
 /// A heading, and one line for each entry.
 impl fmt::Display for Story {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the story of {}", self.node)?;
+        write!(f, "the story of {}", Escaped(&self.node))?;
         if self.dropped > 0 {
             write!(f, ", without its first {} entries", self.dropped)?;
         }
@@ -49,7 +50,7 @@ impl fmt::Display for Story {
 
 impl fmt::Display for StoryEntry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}  {}", format_wall_time(self.at.as_millis()), self.what)?;
-        self.cause.iter().try_for_each(|cause| write!(f, " ({cause})"))
+        write!(f, "{}  {}", format_wall_time(self.at.as_millis()), Escaped(&self.what))?;
+        self.cause.iter().try_for_each(|cause| write!(f, " ({})", Escaped(cause)))
     }
 }

@@ -16,6 +16,7 @@ use super::config::RecorderConfig;
 use super::file::{MAX_RECORDING_BACKLOG_BYTES, append_recording_entry};
 use super::header::RECORDING_HEADER_LINE;
 use super::step::{RecordedEntry, RecordedStep, RecordingEnd, extend_trace_hash};
+use crate::text::Escaped;
 use crate::time::Now;
 
 /// Steps are written this often. A process that is killed loses those since then.
@@ -150,7 +151,7 @@ impl RecordingWriter {
         let Recording { path, end, .. } = state.recording.clone();
         drop(state);
         if let Some(why) = end.filter(|why| *why != RecordingEnd::Stopped) {
-            tracing::warn!(target: "unisono", path = %path.display(), "the recording has ended: {why}");
+            tracing::warn!(target: "unisono", path = %Escaped(path.display()), "the recording has ended: {}", Escaped(&why));
         }
         self.changed.notify_all();
     }

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::publish;
 use super::score::{Part, total_load_score};
 use crate::id::{NodeId, ReplicaId};
+use crate::text::Escaped;
 
 /// How busy a member is, as far as it has published this.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
@@ -51,9 +52,9 @@ impl NodeLoad {
 
 impl fmt::Display for NodeLoad {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.node, format_load_score(self.score))?;
+        write!(f, "{} {}", Escaped(&self.node), format_load_score(self.score))?;
         if !self.parts.is_empty() {
-            write!(f, " ({})", format_load_components(self))?;
+            write!(f, " ({})", Escaped(format_load_components(self)))?;
         }
         Ok(())
     }
@@ -135,7 +136,7 @@ impl fmt::Display for AllocationList {
                 format_load_score(load.score),
                 format_load_components(load)
             );
-            writeln!(f, "{}", line.trim_end())?;
+            writeln!(f, "{}", Escaped(line.trim_end()))?;
         }
         Ok(())
     }

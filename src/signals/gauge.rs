@@ -5,25 +5,35 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::spec::{SignalKind, SignalSpec};
+use crate::text::Escaped;
 
 /// Why a sample was refused. The previous sample still counts.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SampleError {
     /// Not a number.
-    #[error("{signal}: not a number is no sample; leave it out while there is nothing to measure (0 divided by 0?)")]
+    #[error(
+        "{signal}: not a number is no sample; leave it out while there is nothing to measure (0 divided by 0?)",
+        signal = Escaped(.signal)
+    )]
     NotANumber {
         /// The signal.
         signal: &'static str,
     },
     /// Infinite.
-    #[error("{signal}: an infinite sample would shut this node out; give the largest value that makes sense instead")]
+    #[error(
+        "{signal}: an infinite sample would shut this node out; give the largest value that makes sense instead",
+        signal = Escaped(.signal)
+    )]
     Infinite {
         /// The signal.
         signal: &'static str,
     },
     /// Below 0.
-    #[error("{signal}: {value} is negative; give 0 or more, a signal says how busy a node is, not how free")]
+    #[error(
+        "{signal}: {value} is negative; give 0 or more, a signal says how busy a node is, not how free",
+        signal = Escaped(.signal)
+    )]
     Negative {
         /// The signal.
         signal: &'static str,
@@ -31,7 +41,10 @@ pub enum SampleError {
         value: f64,
     },
     /// A percentage above 100.
-    #[error("{signal}: {value} is no percentage; give 0 to 100, or declare the signal as an amount")]
+    #[error(
+        "{signal}: {value} is no percentage; give 0 to 100, or declare the signal as an amount",
+        signal = Escaped(.signal)
+    )]
     Percent {
         /// The signal.
         signal: &'static str,

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use super::gauge::Gauge;
 use super::score::Part;
 use super::spec::SignalSpec;
+use crate::text::Escaped;
 
 /// Why signals could not be registered. None of them was added.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
@@ -14,7 +15,8 @@ use super::spec::SignalSpec;
 pub enum SignalsError {
     /// A signal with this name exists already, with another kind or weight.
     #[error(
-        "the signal {name} is a {there} on this node and not a {wanted}; rename one of them, or declare both alike"
+        "the signal {name} is a {there} on this node and not a {wanted}; rename one of them, or declare both alike",
+        name = Escaped(.name)
     )]
     Conflict {
         /// The name.

@@ -1,6 +1,7 @@
 //! Why a write is refused.
 
 use super::row::{MAX_KEY, MAX_VALUE, TableName};
+use crate::text::Escaped;
 
 /// Why a write was refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -35,7 +36,8 @@ pub enum StoreWriteError {
     /// The table is full.
     #[error(
         "the table {table} has no room for {needed} more bytes: it holds {bytes} and may hold {quota}; remove rows, or \
-         open it with a larger quota"
+         open it with a larger quota",
+        table = Escaped(.table)
     )]
     Quota {
         /// The table.
@@ -48,7 +50,7 @@ pub enum StoreWriteError {
         quota: u64,
     },
     /// Only `put_own` and `remove_own` write to owner tables, and they write to no other table.
-    #[error("the table {table} is reserved; choose a name that does not start with '@'")]
+    #[error("the table {table} is reserved; choose a name that does not start with '@'", table = Escaped(.table))]
     Reserved {
         /// The table.
         table: TableName,

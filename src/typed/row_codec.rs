@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 use super::bounded_decode::too_deep_message;
 use super::bounded_encode::EncodeGuard;
 use crate::store::{MAX_KEY, MAX_VALUE};
+use crate::text::Escaped;
 
 /// Why a key or a value does not fit into a row, or a row does not fit the types of this table.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -35,7 +36,10 @@ pub enum RowError {
         bytes: usize,
     },
     /// The `Serialize` of the key or value failed.
-    #[error("the {what} cannot be encoded ({why}); use types that serde can write without knowing their names")]
+    #[error(
+        "the {what} cannot be encoded ({why}); use types that serde can write without knowing their names",
+        why = Escaped(.why)
+    )]
     Encode {
         /// `key` or `value`.
         what: &'static str,
@@ -43,7 +47,7 @@ pub enum RowError {
         why: String,
     },
     /// The encoded bytes do not decode to the same key or value, see [`Compact`](crate::table::Compact).
-    #[error("the {what} could not be read again ({why}); {}", round_trip_error_hint(what, why))]
+    #[error("the {what} could not be read again ({why}); {}", round_trip_error_hint(what, why), why = Escaped(.why))]
     #[doc(alias = "NoRoundTrip")]
     OneWay {
         /// `key` or `value`.
@@ -61,7 +65,8 @@ pub enum RowError {
     /// The bytes are not a key or a value of this type.
     #[error(
         "the {what} is not of this table's type ({why}); some node writes another schema under this table's name: \
-         give the new schema a table of its own"
+         give the new schema a table of its own",
+        why = Escaped(.why)
     )]
     Decode {
         /// `key` or `value`.

@@ -7,6 +7,7 @@ mod calls;
 mod circles;
 mod cluster_parts;
 mod hooks;
+mod log_lines;
 mod names;
 mod parts;
 
@@ -42,7 +43,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("backup", &["replication", "store", "time", "typed"]),
     // What cloud providers report about the machine.
     ("clouds", &["blocking"]),
-    ("discovery", &["blocking", "clouds", "id", "seal", "text", "time", "wire"]),
+    ("discovery", &["blocking", "clouds", "id", "seal", "time", "wire"]),
     ("driver", DRIVER),
     ("cluster", CLUSTER),
     ("testkit", TESTKIT),
@@ -88,7 +89,6 @@ const CLUSTER: &[&str] = &[
     "backup",
     "blocking",
     "suggest",
-    "text",
     "clouds",
     "convergence",
     "crdt",
@@ -219,6 +219,8 @@ fn is_allowed(edge: &Edge) -> bool {
     edge.from.is_empty()
         || edge.from == edge.to
         || whole
+        // Each layer that words a message escapes the names in it.
+        || edge.to == "text"
         || below.is_some_and(|below| below.contains(&edge.to.as_str()))
 }
 

@@ -67,7 +67,10 @@ fn loss_delay_and_a_pause_cause_no_false_finding() {
         }
         cluster.settle().await.unwrap();
         cluster.pause("gary");
-        assert_finds(&larry.doctor().await.unwrap(), &[(Check::Incomplete, "gary")]);
+        assert_finds(
+            &larry.doctor().await.unwrap(),
+            &[(Check::Unreachable, "gary is Down"), (Check::Incomplete, "gary")],
+        );
     });
 }
 

@@ -1,5 +1,5 @@
-//! The log at the level `info`: one line for each change that an operator cares about, and no warning in an orderly
-//! run.
+//! The log at the level `info`: one line for each change that an operator cares about, and a warning only for what
+//! needs a person.
 
 use std::fmt::Debug;
 use std::sync::{Arc, Mutex};
@@ -101,7 +101,7 @@ async fn run_orderly_scenario(cluster: TestCluster) -> (String, String) {
 }
 
 #[test]
-fn an_orderly_run_logs_each_change_once_and_no_warning() {
+fn each_change_is_logged_once_and_only_a_crash_is_a_warning() {
     let log = Log::default();
     // With a single subscriber, `tracing` disables a line for all threads if a thread without one logs it first.
     let _second = Dispatch::new(NoSubscriber::new());
@@ -118,8 +118,8 @@ fn an_orderly_run_logs_each_change_once_and_no_warning() {
         "INFO harry: this node is ready",
         "INFO harry: larry joined",
         "INFO harry: gary joined",
-        "INFO gary: larry went down (refused)",
-        "INFO harry: larry went down (refused)",
+        "WARN gary: larry went down (refused)",
+        "WARN harry: larry went down (refused)",
         "INFO SUCCESSOR: role gate started on this node",
         "INFO SUCCESSOR: this node is leaving the cluster",
         "INFO SUCCESSOR: role gate moves from this node to LAST",
@@ -162,4 +162,54 @@ fn the_shards_of_an_entity_type_share_their_lines() {
         "INFO gary: part of entity type count started on this node",
     ];
     assert_eq!(lines, expected);
+}
+
+#[test]
+fn failures_of_roles_and_settings_that_are_not_in_force_are_warnings() {
+    let log = Log::default();
+    let _second = Dispatch::new(NoSubscriber::new());
+    let subscriber = tracing_subscriber::registry().with(LevelFilter::INFO).with(log.clone());
+    let scenario = async |cluster: TestCluster| {
+        let setup = |builder: unisono::Builder| {
+            builder.role_kind("gate", |_| async { Err("stuck".into()) }).role(RoleSpec::new("gate"))
+        };
+        cluster.start("larry", setup).await.unwrap();
+        cluster.advance(Duration::from_secs(20)).await;
+        let gary = cluster.start("gary", |builder| builder.balance(unisono::role::Balance::Off)).await.unwrap();
+        cluster.advance(Duration::from_secs(5)).await;
+        gary.remove_role("gate").await.unwrap();
+        cluster.advance(Duration::from_secs(5)).await;
+    };
+    tracing::subscriber::with_default(subscriber, || TestCluster::run(1, scenario));
+    let lines = log.0.lock().unwrap();
+    for start in
+        ["role gate stopped on this node: stuck", "larry gave up", "the cluster uses", "role gate does not run"]
+    {
+        assert!(lines.iter().any(|line| line.starts_with(&format!("WARN larry: {start}"))), "{start}: {lines:#?}");
+    }
+}
+
+#[test]
+fn members_that_leave_together_log_a_leave_for_each_other() {
+    for (seed, count) in (0..24).zip((2..=5).cycle()) {
+        let log = Log::default();
+        let _second = Dispatch::new(NoSubscriber::new());
+        let subscriber = tracing_subscriber::registry().with(LevelFilter::INFO).with(log.clone());
+        let scenario = async |cluster: TestCluster| {
+            let nodes = cluster.start_all(["n0", "n1", "n2", "n3", "n4"], |builder| builder).await.unwrap();
+            cluster.settle().await.unwrap();
+            let mut leaves = tokio::task::JoinSet::new();
+            for node in nodes.iter().take(count).cloned() {
+                leaves.spawn(async move { node.leave().await.unwrap() });
+            }
+            leaves.join_all().await;
+            cluster.advance(Duration::from_secs(10)).await;
+        };
+        tracing::subscriber::with_default(subscriber, || TestCluster::run(seed, scenario));
+        let lines = log.0.lock().unwrap();
+        let left: Vec<_> = lines.iter().filter(|line| line.ends_with(" left")).collect();
+        let distinct: std::collections::BTreeSet<_> = left.iter().collect();
+        assert!(!lines.iter().any(|line| line.contains("went down")), "seed {seed}: {lines:#?}");
+        assert!(left.len() == distinct.len() && left.len() >= count * (5 - count), "seed {seed}: {lines:#?}");
+    }
 }

@@ -21,6 +21,7 @@ mod driver;
 mod durable;
 mod engines;
 mod entities;
+mod findings;
 mod golden;
 mod joining;
 mod keys;

@@ -1,6 +1,9 @@
 //! Networks: subnets that match no interface, IPv6, multicast, a small MTU, and addresses that
 //! change while a node runs.
 
+use unisono::doctor::Check;
+
+use super::support::line::Line;
 use super::*;
 
 /// Three of the five nodes are enough here.
@@ -113,6 +116,12 @@ fn nodes_meet_on_a_path_that_takes_no_more_than_1280_bytes() {
     });
 }
 
+async fn finds_lost_address(stage: &mut ProcessHarness) -> Result<bool, Failure> {
+    let line = stage.query("cora", "doctor").await?;
+    let Line::Findings { findings } = &line else { return Err(line.to_string()) };
+    Ok(findings.iter().any(|it| it.check == Check::Subnet && it.problem.contains("this host lost")))
+}
+
 /// As with DHCP, or with an interface that is removed and returns: the process keeps running, with all its state.
 #[test]
 fn a_node_goes_on_at_another_address_of_its_host() {
@@ -135,10 +144,14 @@ fn a_node_goes_on_at_another_address_of_its_host() {
         // The address is gone for a while, and then returns.
         lab.ip(3, "address del 10.77.0.23/24 dev eth0")?;
         stage.wait_until("it says so", TIMEOUT, |seen| seen["cora"].address.is_none()).await?;
+        assert!(finds_lost_address(&mut stage).await?);
         lab.ip(3, "address add 10.77.0.23/24 broadcast 10.77.0.255 dev eth0")?;
         let back = Instant::now();
         let settled = stage.wait_settled("it is back", LONG, &THREE_NODES, GATES).await?;
         print_uncaptured(&format_durations("the address is back → all agree, each gate runs once", &[settled - back]));
+        while finds_lost_address(&mut stage).await? {
+            assert!(back.elapsed() < LONG, "the finding stays");
+        }
         for node in THREE_NODES {
             let cars = stage.parked_cars(node).await?;
             if cars.len() != 3 {

@@ -8,7 +8,7 @@ use tokio::process::Command;
 
 use super::*;
 
-fn command(at: &str, words: &str) -> Command {
+pub(super) fn command(at: &str, words: &str) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_unisono"));
     command.args(words.split(' ')).env_clear().env("UNISONO_AT", at).env("UNISONO_TOKEN", TOKEN).kill_on_drop(true);
     command
@@ -96,7 +96,7 @@ async fn a_death_is_shown_with_its_cause_and_can_be_forgotten() {
     wait_for_line(server.at(), "events --follow", "gary went down").await;
     wait_for_line(server.at(), "top --json", "\"from\":\"gary\"").await;
     assert_output(server.at(), "moves", 0, "gate gary larry gary went down").await;
-    assert_output(server.at(), "events", 0, "info gary went down").await;
+    assert_output(server.at(), "events", 0, "warn gary went down").await;
     assert_output(server.at(), "forget gary", 0, "gary is forgotten").await;
     assert_eq!(json(server.at(), "members").await.as_array().unwrap().len(), 1);
 }

@@ -6,6 +6,7 @@ mod backup;
 mod command;
 mod entities;
 mod guide;
+mod hostile_text;
 mod metrics;
 mod routes;
 #[allow(dead_code, clippy::disallowed_methods, reason = "a part of it is not used here")]

@@ -15,7 +15,7 @@ mod top;
 mod views;
 mod warnings;
 
-use std::io::{self, Write};
+use std::io;
 use std::process::ExitCode;
 
 use clap::Parser;
@@ -46,9 +46,7 @@ async fn run() -> ExitCode {
         // As in `unisono events | head`.
         Err(why) if is_broken_pipe(&why) => ExitCode::SUCCESS,
         Err(why) => {
-            let why = why.to_string();
-            let line = if json { serde_json::json!({ "error": why }).to_string() } else { format!("unisono: {why}") };
-            let _ = writeln!(io::stderr(), "{}", output::sanitize_for_terminal(&line));
+            printer.print_error(&why);
             ExitCode::FAILURE
         }
     }

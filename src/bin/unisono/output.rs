@@ -3,6 +3,7 @@
 use std::io::{self, Write};
 
 use serde_json::Value;
+use unisono::internal::text::{Escaped, is_control_or_direction};
 
 pub(crate) type CliError = Box<dyn std::error::Error + Send + Sync>;
 pub(crate) type CliResult = Result<(), CliError>;
@@ -14,31 +15,47 @@ pub(crate) struct CliOutputPrinter {
 
 impl CliOutputPrinter {
     pub(crate) fn print<T: ToString>(self, value: &Value, in_words: impl FnOnce(&Value) -> T) -> CliResult {
-        let line =
-            if self.json { json_for_terminal(value) } else { sanitize_for_terminal(&in_words(value).to_string()) };
+        let line = if self.json { json_for_terminal(value) } else { sanitize_lines(&in_words(value).to_string()) };
         Ok(writeln!(io::stdout(), "{}", line.trim_end())?)
     }
 
     /// Writes to standard error, so that the output stays what scripts expect.
     pub(crate) fn print_warning(self, text: &str) {
+        self.print_to_stderr("warning", text, &format!("warning: {}", sanitize_for_terminal(text)));
+    }
+
+    /// Only an error in the settings has several lines: it quotes the file.
+    pub(crate) fn print_error(self, why: &CliError) {
+        let sanitize = if why.is::<unisono::error::ConfigError>() { sanitize_lines } else { sanitize_for_terminal };
+        let text = why.to_string();
+        self.print_to_stderr("error", &text, &sanitize(&text));
+    }
+
+    fn print_to_stderr(self, field: &str, exact: &str, in_words: &str) {
         let line = if self.json {
-            serde_json::json!({ "warning": text }).to_string()
+            json_for_terminal(&serde_json::json!({ field: exact }))
         } else {
-            format!("unisono: warning: {text}")
+            format!("unisono: {in_words}")
         };
-        let _ = writeln!(io::stderr(), "{}", sanitize_for_terminal(&line));
+        let _ = writeln!(io::stderr(), "{line}");
     }
 }
 
-/// Names and messages come from other nodes, and must not control the terminal.
+/// A text on one line. Names and messages come from other nodes, and must not control the terminal.
 pub(crate) fn sanitize_for_terminal(text: &str) -> String {
-    text.replace(|letter: char| letter.is_control() && letter != '\n', "\u{fffd}")
+    Escaped(text).to_string()
+}
+
+/// For a text whose line ends are its own: the names in it are on one line already.
+fn sanitize_lines(text: &str) -> String {
+    text.split('\n').map(sanitize_for_terminal).collect::<Vec<_>>().join("\n")
 }
 
 /// JSON escapes only the control characters of ASCII by itself.
 fn json_for_terminal(value: &Value) -> String {
-    let escaped =
-        |letter: char| if letter.is_control() { format!("\\u{:04x}", u32::from(letter)) } else { letter.into() };
+    let escaped = |letter: char| {
+        if is_control_or_direction(letter) { format!("\\u{:04x}", u32::from(letter)) } else { letter.into() }
+    };
     value.to_string().chars().map(escaped).collect()
 }
 

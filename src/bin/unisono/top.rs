@@ -13,7 +13,7 @@ use serde_json::Value;
 use tokio::sync::mpsc;
 
 use super::client::InspectorClient;
-use super::output::{CliError, CliResult};
+use super::output::{CliError, CliResult, sanitize_for_terminal};
 use super::views::{self, TextTable};
 
 const DASHBOARD_TAB_TITLES: [&str; 7] = ["Overview", "Members", "Roles", "Moves", "Load", "Tables", "Events"];
@@ -98,7 +98,9 @@ impl TerminalDashboard {
                 self.events.insert(0, event);
                 self.events.truncate(MAX_DASHBOARD_EVENTS);
             }
-            Err(why) => self.connection_error = Some(format!("this is the last known state: {why}")),
+            Err(why) => {
+                self.connection_error = Some(sanitize_for_terminal(&format!("this is the last known state: {why}")))
+            }
         }
     }
 
@@ -193,7 +195,7 @@ mod tests {
         let mut screen = TerminalDashboard::default();
         screen.on_update(Ok(("state".to_owned(), json!({ "roles": roles, "split": { "silent": ["harry"] } }))));
         let first = render_to_string(&mut screen, 80, 24);
-        assert!(first.contains("no answer from harry") && first.contains("gate-0\u{fffd}"), "{first}");
+        assert!(first.contains("no answer from harry") && first.contains(r"gate-0\u{1b}"), "{first}");
         assert!(
             [KeyCode::Char('3')].into_iter().chain([KeyCode::PageDown; 9]).all(|key| screen.on_key_press(key.into()))
         );

@@ -67,7 +67,7 @@ pub(crate) fn format_cell(value: &Value) -> String {
         Value::Bool(yes) => if *yes { "yes" } else { "no" }.to_owned(),
         Value::Number(number) if number.is_f64() => format!("{:.2}", number.as_f64().unwrap_or_default()),
         Value::Number(number) => number.to_string(),
-        Value::String(text) => sanitize_for_terminal(text).replace('\n', " "),
+        Value::String(text) => sanitize_for_terminal(text),
         Value::Array(list) => join_or_dash(list.iter().map(format_cell)),
         Value::Object(map) => join_or_dash(
             map.iter().map(|(name, value)| format!("{}={}", sanitize_for_terminal(name), format_cell(value))),

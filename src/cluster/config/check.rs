@@ -18,7 +18,7 @@ pub(super) const MAX_CONFIG_DURATION: Duration = Duration::from_secs(24 * 60 * 6
 const MAX_HOST_NAME_BYTES: usize = 253;
 const MAX_HOST_NAME_LABEL_BYTES: usize = 63;
 
-pub(super) fn check_duration(field: &'static str, value: Duration) -> Result<Duration, ConfigError> {
+pub(in crate::cluster) fn check_duration(field: &'static str, value: Duration) -> Result<Duration, ConfigError> {
     check_duration_up_to(MAX_CONFIG_DURATION, field, value)
 }
 

@@ -21,6 +21,7 @@ mod settings;
 mod source;
 mod timing;
 
+pub(super) use check::check_duration;
 pub use discovery::{DiscoveryConfig, DiscoveryKind};
 pub use error::ConfigError;
 pub(super) use error::MAX_HANDLER_NAME;

@@ -4,6 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::text::Escaped;
+
 /// A problem that the [doctor](crate::doctor) has found. The texts are for people, and may change in any version.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -28,7 +30,7 @@ pub enum Severity {
     Note,
     /// The cluster can work, but not as well or as safely as it should.
     Warning,
-    /// Nodes cannot start, meet, exchange data or store it.
+    /// Nodes cannot start, meet, exchange data or store it, or a role runs nowhere.
     Error,
 }
 
@@ -81,6 +83,36 @@ pub enum Check {
     DataSetAside,
     /// This node holds durable tables, and has no data directory.
     NoDataDir,
+    /// The application of a member is blocked.
+    Stalled,
+    /// This node takes no roles for a while, because it was found Down repeatedly.
+    Unready,
+    /// This node may have missed a running cluster.
+    Unconfirmed,
+    /// This node founded a cluster because a lookup named no node, and no node has joined since.
+    EmptyLookup,
+    /// A role has no place.
+    RoleUnplaced,
+    /// A role has failed on a member, which waits to restart it or has given it up.
+    RoleFails,
+    /// A role has been starting on a member for 30 s.
+    RoleStartSlow,
+    /// A role has had too few or too many instances for 10 s.
+    RoleCount,
+    /// Evicted nodes keep this side from having a majority.
+    EvictedStillCount,
+    /// A role, a number of shards or the balance in the configuration of this node is not in force.
+    SettingDiffers,
+    /// A live member uses other types for a table.
+    SchemaDiffers,
+    /// A node that was met in the last 150 s has no protocol version in common with this one.
+    NoCommonProtocol,
+    /// The key file cannot be used.
+    KeyFile,
+    /// A timer on this node has not finished a slot, and the next one has been due for 10 s.
+    TimerOverdue,
+    /// This node hosts as many entities of a type as it may.
+    EntitiesFull,
 }
 
 impl Check {
@@ -90,7 +122,8 @@ impl Check {
         problem: impl Into<String>,
         remedy: impl Into<String>,
     ) -> Finding {
-        Finding { check: self, severity, problem: problem.into(), remedy: remedy.into() }
+        let [problem, remedy] = [problem.into(), remedy.into()].map(|text| Escaped(text).to_string());
+        Finding { check: self, severity, problem, remedy }
     }
 
     /// A finding from the text of an error or an event, which says what to do after its last semicolon.

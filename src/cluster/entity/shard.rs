@@ -19,6 +19,7 @@ use crate::cluster::node::{HostedEntityType, lock_ignoring_poison};
 use crate::cluster::role::{RoleContext, RoleResult, format_error_chain};
 use crate::driver::panic_guard::catch_future_panic;
 use crate::roles::ShardName;
+use crate::text::Escaped;
 
 /// The number of sweeps for idle entities within the idle time.
 const SWEEPS_PER_IDLE_TIME: u32 = 4;
@@ -147,9 +148,9 @@ impl<F> RunningShard<F> {
         let mut warned_at = lock_ignoring_poison(&self.hosted.warned_at);
         if warned_at.is_none_or(|at| now >= at + FAILURE_WARNING_INTERVAL) {
             *warned_at = Some(now);
-            tracing::warn!(target: "unisono", role, "an entity of type {entity} failed: {why}");
+            tracing::warn!(target: "unisono", role, "an entity of type {} failed: {}", Escaped(entity), Escaped(why));
         } else {
-            tracing::debug!(target: "unisono", role, "an entity of type {entity} failed: {why}");
+            tracing::debug!(target: "unisono", role, "an entity of type {} failed: {}", Escaped(entity), Escaped(why));
         }
     }
 }

@@ -6,10 +6,12 @@ use super::Cluster;
 use super::engine_request::EngineRequestError;
 use super::error::OperateError;
 use crate::cluster::doctor::{self, Check, DoctorLocalNode, Finding, Severity};
+use crate::cluster::node::lock_ignoring_poison;
 use crate::cluster::table::split_table_name_and_crdt_suffix;
 use crate::driver::{DiscoveryTasks, Ended};
-use crate::engine::{Command, Liveness, Reply};
+use crate::engine::{Command, Event, Liveness, Reply};
 use crate::id::NodeId;
+use crate::text::Escaped;
 
 /// How long to wait for the engine, which probes for 4 s.
 const DOCTOR_TIMEOUT: Duration = Duration::from_secs(5);
@@ -19,13 +21,16 @@ const DOCTOR_TIMEOUT: Duration = Duration::from_secs(5);
 #[non_exhaustive]
 pub enum RoundTripError {
     /// No member has this name.
-    #[error("no node {0} belongs to the cluster; take a name from the list of members")]
+    #[error("no node {} belongs to the cluster; take a name from the list of members", Escaped(.0))]
     Unknown(NodeId),
     /// This member is Down.
-    #[error("node {0} is Down; start it, or run the doctor to see why it does not answer")]
+    #[error("node {} is Down; start it, or run the doctor to see why it does not answer", Escaped(.0))]
     Down(NodeId),
     /// Datagrams are lost between the two nodes, or between this node and `from`.
-    #[error("no round trip from {from} to {to} was reported within 4 s; run the doctor on {from}")]
+    #[error(
+        "no round trip from {from} to {to} was reported within 4 s; run the doctor on {from}",
+        from = Escaped(.from), to = Escaped(.to)
+    )]
     NoAnswer {
         /// The node that was to measure.
         from: NodeId,
@@ -38,8 +43,8 @@ pub enum RoundTripError {
 }
 
 impl Cluster {
-    /// Checks this node and its paths to other nodes, and returns the problems, the most severe one first. See
-    /// [`doctor`](crate::doctor) for an example.
+    /// Checks this node, its paths to other nodes, the members and the roles. Returns the problems that last, the most
+    /// severe one first. See [`doctor`](crate::doctor) for an example.
     ///
     /// It takes half a second if all probes pass, and at most 5 s. The node does not have to be ready. Calls at the
     /// same time share their probes.
@@ -49,15 +54,17 @@ impl Cluster {
     /// [`OperateError::Gone`], unless the node has ended because its name is taken: that is a finding. Cancel safe.
     #[doc(alias = "diagnose")]
     pub async fn doctor(&self) -> Result<Vec<Finding>, OperateError> {
-        let examined = tokio::time::timeout(DOCTOR_TIMEOUT, self.diagnose_network());
+        let examined = tokio::time::timeout(DOCTOR_TIMEOUT, async {
+            Some((self.diagnose_network().await?, self.problems_of_engine().await?))
+        });
         #[cfg(feature = "clouds")]
         let (examined, provider) = tokio::join!(examined, self.diagnose_cloud_metadata());
         #[cfg(not(feature = "clouds"))]
         let (examined, provider) = (examined.await, None);
         let taken =
             self.status().name_taken_by.map(|other| doctor::duplicate_name_finding(self.node(), self.address(), other));
-        let mut findings = match examined {
-            Ok(Some(findings)) => findings,
+        let (mut findings, problems) = match examined {
+            Ok(Some(found)) => found,
             Ok(None) => {
                 return taken
                     .map(|taken| vec![taken])
@@ -65,7 +72,10 @@ impl Cluster {
             }
             Err(_) => {
                 let problem = "this node has not completed its probes within 5 s";
-                vec![Check::Incomplete.finding(Severity::Warning, problem, "look at the load of this host")]
+                (
+                    vec![Check::Incomplete.finding(Severity::Warning, problem, "look at the load of this host")],
+                    Vec::new(),
+                )
             }
         };
         findings.extend([taken, provider].into_iter().flatten());
@@ -75,7 +85,31 @@ impl Cluster {
         }
         findings.extend(self.node.ambiguous_address.get().map(doctor::ambiguous_address_finding));
         findings.extend(self.diagnose_storage());
+        findings.extend(self.diagnose_state(problems, &findings));
         Ok(doctor::sort_by_severity(findings))
+    }
+
+    /// `None` if the node is gone.
+    async fn problems_of_engine(&self) -> Option<Vec<Event>> {
+        let answer = |reply| if let Reply::Problems(problems) = reply { Some(problems) } else { None };
+        self.query_engine(Duration::MAX, |request| Command::Problems { request }, answer).await.ok()
+    }
+
+    /// What this node knows without probes.
+    fn diagnose_state(&self, mut problems: Vec<Event>, probed: &[Finding]) -> Vec<Finding> {
+        let (node, status, now) = (&self.node, self.status(), self.node.cluster_time());
+        problems.extend(node.event_log.problems());
+        let mut findings = doctor::diagnose_members(&status, &problems, probed);
+        findings.extend(doctor::diagnose_roles(&status, &problems, now));
+        findings.extend(problems.iter().filter_map(doctor::problem_finding));
+        for (timer, owed) in lock_ignoring_poison(&node.timers.owed).iter() {
+            findings.extend(doctor::overdue_timer_finding(timer, *owed, now));
+        }
+        for (entity, hosted) in lock_ignoring_poison(&node.entity_types).iter() {
+            let (permits, limit) = &hosted.active;
+            findings.extend((permits.available_permits() == 0).then(|| doctor::entities_full_finding(entity, *limit)));
+        }
+        findings
     }
 
     fn diagnose_storage(&self) -> Vec<Finding> {

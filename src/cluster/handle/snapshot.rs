@@ -10,6 +10,7 @@ use crate::engine::{RoleHost, RoleStatus, Status};
 use crate::persistence::StorageStatus;
 use crate::roles::ClaimState;
 use crate::store::{Store, StoreStats, TableName};
+use crate::text::Escaped;
 
 /// The data and the view of a node at one moment.
 ///
@@ -181,7 +182,13 @@ impl fmt::Display for ClusterSnapshot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let status = &self.status;
         let agreed = if status.agreed { "agreed" } else { "not agreed" };
-        writeln!(f, "node {} ({}): {}, {agreed}", status.node, status.replica, lowercase_debug(&status.phase))?;
+        writeln!(
+            f,
+            "node {} ({}): {}, {agreed}",
+            Escaped(&status.node),
+            status.replica,
+            lowercase_debug(&status.phase)
+        )?;
         writeln!(f, "view of {}, fingerprint {}", self.view().len(), status.fingerprint)?;
         write_aligned_columns(
             f,
@@ -217,7 +224,7 @@ impl fmt::Display for ClusterSnapshot {
         )?;
         for table in self.tables.iter().chain(&self.local_tables) {
             for (key, value) in table.content.iter().flatten() {
-                writeln!(f, "{} {key} = {value}", table.name)?;
+                writeln!(f, "{} {key} = {value}", Escaped(&table.name))?;
             }
         }
         let Digests { context, root, owners, departed } = &self.digest;
@@ -274,7 +281,7 @@ fn write_aligned_columns<const N: usize>(
     rows: impl Iterator<Item = [String; N]>,
 ) -> fmt::Result {
     let mut lines = vec![heading.map(str::to_owned)];
-    lines.extend(rows);
+    lines.extend(rows.map(|cells| cells.map(|cell| Escaped(cell).to_string())));
     if lines.len() == 1 {
         return Ok(());
     }

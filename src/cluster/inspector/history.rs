@@ -71,13 +71,8 @@ impl InspectorHistory {
         let (level, text) = match &event {
             // Lookups would push all other events out. `/api/discovery` has the last result.
             Ok(Event::LookedUp { .. }) => return,
-            // The log keeps these at `info`, but an operator who looks for problems must see them.
-            Ok(
-                event @ (Event::RoleGaveUp { .. }
-                | Event::RoleUnplaced { .. }
-                | Event::RoleRemoved { .. }
-                | Event::BalanceDiffers { .. }),
-            ) => ("warn".to_owned(), self.lines.line(at_ms, event)),
+            // The log keeps one reason at `info`, but an operator who looks for problems must see it.
+            Ok(event @ Event::RoleUnplaced { .. }) => ("warn".to_owned(), self.lines.line(at_ms, event)),
             Ok(event) => (event.log_level().as_str().to_lowercase(), self.lines.line(at_ms, event)),
             Err(Lagged { missed }) => ("warn".to_owned(), Some(format!("the inspector missed {missed} events"))),
         };

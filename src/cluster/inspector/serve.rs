@@ -21,6 +21,7 @@ use super::{api, sse};
 use crate::cluster::handle::Cluster;
 use crate::cluster::metrics::Metrics;
 use crate::driver::NodeThread;
+use crate::text::is_control_or_direction;
 
 /// Maximum number of connections, so that they cannot use up the file descriptors of the node. Beyond it, a new
 /// connection closes an old one. If the new one waited instead, idle connections would fail the probes, and have the
@@ -65,6 +66,14 @@ pub enum InspectorError {
     /// There is no tokio runtime.
     #[error("no tokio runtime is running here; make the router from within one")]
     NoRuntime,
+    /// The address of a [link](Inspector::link) is neither http, https nor relative.
+    #[error("the link {name:?} leads to {url:?}; give it an address with http:// or https://, or a path such as /shop")]
+    Link {
+        /// The name of the link.
+        name: String,
+        /// Its address.
+        url: String,
+    },
 }
 
 /// A running inspector. It stops when this is dropped, and does not keep its node alive.
@@ -119,6 +128,10 @@ impl Inspector {
     }
 
     /// Adds a link to the page, for example to a page of the application.
+    ///
+    /// The address begins with `http://` or `https://`, or is relative to the host of the page, as `/shop` is. It has
+    /// no backslash, no control character and no leading blank. Otherwise the inspector does not start, and returns
+    /// [`InspectorError::Link`].
     pub fn link(mut self, name: impl Into<String>, url: impl Into<String>) -> Self {
         self.options.links.push((name.into(), url.into()));
         self
@@ -129,7 +142,8 @@ impl Inspector {
     ///
     /// # Errors
     ///
-    /// [`InspectorError::RouterNeedsToken`], [`InspectorError::Token`], [`InspectorError::NoRuntime`].
+    /// [`InspectorError::RouterNeedsToken`], [`InspectorError::Token`], [`InspectorError::Link`],
+    /// [`InspectorError::NoRuntime`].
     pub fn router(self) -> Result<Router, InspectorError> {
         if self.options.token.is_none() {
             return Err(InspectorError::RouterNeedsToken);
@@ -144,12 +158,15 @@ impl Inspector {
     ///
     /// # Errors
     ///
-    /// [`InspectorError::Token`], [`InspectorError::NoRuntime`].
+    /// [`InspectorError::Token`], [`InspectorError::Link`], [`InspectorError::NoRuntime`].
     pub fn router_without_token(self) -> Result<Router, InspectorError> {
         let Self { cluster, options } = self;
         let is_good = |token: &String| token.len() >= MIN_TOKEN_BYTES && token.bytes().all(|it| it.is_ascii_graphic());
         if !options.token.iter().all(is_good) {
             return Err(InspectorError::Token);
+        }
+        if let Some((name, url)) = options.links.iter().find(|(_, url)| !is_http_or_relative(url)).cloned() {
+            return Err(InspectorError::Link { name, url });
         }
         let (history, fill) = InspectorHistory::new_with_collector_task(cluster.clone());
         tokio::runtime::Handle::try_current().map_err(|_| InspectorError::NoRuntime)?.spawn(fill);
@@ -211,6 +228,17 @@ impl Inspector {
         let (at, listener) = bind().map_err(error)?;
         runtime.spawn(accept_http_connections(listener, router));
         Ok(InspectorServer { at, _thread: thread })
+    }
+}
+
+/// Browsers drop leading blanks, tabs and line ends, read a backslash as a slash, and `//name` as another host.
+fn is_http_or_relative(url: &str) -> bool {
+    if url.starts_with(char::is_whitespace) || url.contains(|it| it == '\\' || is_control_or_direction(it)) {
+        return false;
+    }
+    match url.split_once(':').filter(|(scheme, _)| !scheme.contains(['/', '?', '#'])) {
+        Some((scheme, rest)) => matches!(&*scheme.to_ascii_lowercase(), "http" | "https") && rest.starts_with("//"),
+        None => !url.starts_with("//"),
     }
 }
 

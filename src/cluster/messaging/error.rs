@@ -6,6 +6,7 @@ use super::packet::{MAX_BODY_BYTES, UndeliveredReason};
 use crate::cluster::config::MAX_HANDLER_NAME;
 use crate::driver::Ended;
 use crate::id::NodeId;
+use crate::text::Escaped;
 
 /// Why a message was not answered, or not sent.
 ///
@@ -29,14 +30,18 @@ pub enum MessageError {
         after: Duration,
     },
     /// No living member has this name. Not begun.
-    #[error("no node \"{node}\" takes part in the cluster now; `Cluster::members` has the names")]
+    #[error(
+        "no node \"{node}\" takes part in the cluster now; `Cluster::members` has the names",
+        node = Escaped(.node)
+    )]
     NoSuchNode {
         /// The name.
         node: NodeId,
     },
     /// The node has no handler with this name. Not begun.
     #[error(
-        "node {node} has no handler {handler:?}; register it there with `Builder::handler` or `Cluster::add_handler`"
+        "node {node} has no handler {handler:?}; register it there with `Builder::handler` or `Cluster::add_handler`",
+        node = Escaped(.node)
     )]
     NoSuchHandler {
         /// The node.
@@ -46,14 +51,15 @@ pub enum MessageError {
     },
     /// The node cannot be reached, neither directly nor over another member. Not begun.
     #[error(
-        "{node} cannot be reached, nor does another member reach it; try again, or check that its TCP port is open"
+        "{node} cannot be reached, nor does another member reach it; try again, or check that its TCP port is open",
+        node = Escaped(.node)
     )]
     NotReachable {
         /// The node, by name or by replica.
         node: String,
     },
     /// Too many messages wait already: in the mailbox of the role or handler, or on the way to its node. Not begun.
-    #[error("too many messages wait for {to} already; send fewer at once, or try again later")]
+    #[error("too many messages wait for {to} already; send fewer at once, or try again later", to = Escaped(.to))]
     Full {
         /// The receiver.
         to: String,
@@ -68,20 +74,26 @@ pub enum MessageError {
     },
     /// The message has another type than the receiver expects, or it exceeds the
     /// [limits of the encoding](super::RoleProtocol#limits). Not begun.
-    #[error("not understood: {why}; use the same types on both ends, within the limits that `RoleProtocol` states")]
+    #[error(
+        "not understood: {why}; use the same types on both ends, within the limits that `RoleProtocol` states",
+        why = Escaped(.why)
+    )]
     NotUnderstood {
         /// What is wrong, in words.
         why: String,
     },
     /// The receiver refused to answer, or dropped the call without an answer. The call was begun.
-    #[error("refused: {why}")]
+    #[error("refused: {why}", why = Escaped(.why))]
     Refused {
         /// The reason that it gave.
         why: String,
     },
     /// The connection, the node or the relaying member failed after the message was sent. The message may have been
     /// processed.
-    #[error("the connection to {node} broke before the answer came, and the call may have been carried out")]
+    #[error(
+        "the connection to {node} broke before the answer came, and the call may have been carried out",
+        node = Escaped(.node)
+    )]
     Interrupted {
         /// The node, by name or by replica.
         node: String,

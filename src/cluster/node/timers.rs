@@ -10,8 +10,8 @@ use crate::time::WallTime;
 /// Keeps a timer from being opened twice, and holds what the metrics read.
 #[derive(Default)]
 pub(in crate::cluster) struct OpenTimers {
-    /// The first slot that is not done, by role and name.
-    pub(in crate::cluster) owed: Mutex<BTreeMap<(String, String), Option<WallTime>>>,
+    /// The first two slots that are not done, by role and name.
+    pub(in crate::cluster) owed: Mutex<BTreeMap<(String, String), [Option<WallTime>; 2]>>,
     pub(in crate::cluster) ticks: AtomicU64,
     pub(in crate::cluster) missed: AtomicU64,
 }
@@ -20,15 +20,15 @@ impl OpenTimers {
     /// Returns whether the timer was closed before.
     pub(in crate::cluster) fn open(&self, role: &str, name: &str) -> bool {
         let (mut owed, key) = (lock_ignoring_poison(&self.owed), (role.to_owned(), name.to_owned()));
-        !owed.contains_key(&key) && owed.insert(key, None).is_none()
+        !owed.contains_key(&key) && owed.insert(key, [None; 2]).is_none()
     }
 
     pub(in crate::cluster) fn close(&self, role: &str, name: &str) {
         lock_ignoring_poison(&self.owed).remove(&(role.to_owned(), name.to_owned()));
     }
 
-    pub(in crate::cluster) fn set_owed_slot(&self, role: &str, name: &str, slot: Option<WallTime>) {
-        lock_ignoring_poison(&self.owed).insert((role.to_owned(), name.to_owned()), slot);
+    pub(in crate::cluster) fn set_owed_slots(&self, role: &str, name: &str, slots: [Option<WallTime>; 2]) {
+        lock_ignoring_poison(&self.owed).insert((role.to_owned(), name.to_owned()), slots);
     }
 
     /// Counts a finished tick, and the slots that it skipped.

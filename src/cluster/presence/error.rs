@@ -1,6 +1,7 @@
 //! Why a presence cannot be opened.
 
 use super::row::MAX_PRESENCE_NAME_BYTES;
+use crate::text::Escaped;
 
 /// Maximum number of presences that the application opens on a node. Each has a task, and stays until the node ends.
 pub(super) const MAX_PRESENCES: usize = 64;
@@ -32,7 +33,8 @@ pub enum PresenceError {
     /// The presence is open on this node with other types or settings.
     #[error(
         "the presence {name:?} is in use here with another {what}: {first}, not {second}; use one setting everywhere, \
-         or another name"
+         or another name",
+        first = Escaped(.first), second = Escaped(.second)
     )]
     #[non_exhaustive]
     Differs {

@@ -11,6 +11,7 @@ use crate::cluster::Cluster;
 use crate::cluster::messaging::{Inbox, Mailbox, RoleProtocol};
 use crate::driver::{RoleNotReadyGuard, RoleTaskControl};
 use crate::roles::{FencingToken, RoleSpec};
+use crate::text::Escaped;
 
 /// Why a role's task failed. Any error and any text converts to it with `?` or `.into()`.
 pub type RoleError = Box<dyn Error + Send + Sync>;
@@ -36,7 +37,10 @@ pub struct ReadinessGuard {
 
 /// The arguments of a role have another type than its task expects.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the arguments of the role {role:?} are not understood: {why}; correct them where the role is declared")]
+#[error(
+    "the arguments of the role {role:?} are not understood: {why}; correct them where the role is declared",
+    why = Escaped(.why)
+)]
 #[non_exhaustive]
 pub struct ArgumentsError {
     /// The role.
@@ -185,7 +189,8 @@ impl RoleContext {
     ///
     /// Take the guard before the task's first `await`. Without a guard, the role is running as soon as its task runs.
     /// Calls to the role wait until it is running, and so does its predecessor, if the role [makes before it
-    /// breaks](crate::role::Handover::MakeBeforeBreak).
+    /// breaks](crate::role::Handover::MakeBeforeBreak). A start that takes 30 s is
+    /// [reported](crate::Event::RoleStartSlow), and it may have a [deadline](crate::Builder::role_start_deadline).
     ///
     /// ```no_run
     /// # async fn listen() {}

@@ -7,9 +7,11 @@ use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 
 use super::context::{RoleContext, RoleResult};
 use super::handler::CallHandlerFactories;
+use super::slow_start::watch_role_start;
 use crate::cluster::Cluster;
 use crate::cluster::config::ConfigError;
 use crate::driver::panic_guard::drop_catching_panics;
@@ -30,6 +32,8 @@ pub(in crate::cluster) struct RoleFactories {
     pub(in crate::cluster) shards: Vec<RoleSpec>,
     /// The error of the first entity type that is not valid; the start of the node returns it.
     pub(in crate::cluster) entity_error: Option<ConfigError>,
+    /// How long a role may be starting.
+    pub(in crate::cluster) start_deadline: Option<Duration>,
 }
 
 impl RoleFactories {
@@ -55,7 +59,7 @@ impl RoleFactories {
     /// The [`RoleRunner`] for the driver. `cluster` is set later, because a `Cluster` can only be built once the driver
     /// runs.
     pub(in crate::cluster) fn into_runner(self, cluster: WatchReceiver<Option<Cluster>>) -> FactoryRoleRunner {
-        FactoryRoleRunner { factories: self.by_kind, cluster }
+        FactoryRoleRunner { factories: self.by_kind, cluster, start_deadline: self.start_deadline }
     }
 }
 
@@ -69,6 +73,7 @@ impl fmt::Debug for RoleFactories {
 pub(in crate::cluster) struct FactoryRoleRunner {
     factories: BTreeMap<String, RoleFactory>,
     cluster: WatchReceiver<Option<Cluster>>,
+    start_deadline: Option<Duration>,
 }
 
 impl Drop for FactoryRoleRunner {
@@ -82,7 +87,7 @@ impl RoleRunner for FactoryRoleRunner {
     fn build(&mut self, start: &RoleStart, line: RoleTaskControl) -> driver::RoleFuture {
         let spec = Arc::clone(&start.spec);
         let factory = self.factories.get(&spec.kind).cloned();
-        let cluster = self.cluster.clone();
+        let (cluster, deadline) = (self.cluster.clone(), self.start_deadline);
         // The role counts as starting until its task was polled once, so that the task can take a guard of its own.
         let not_ready = line.defer_readiness();
         Box::pin(async move {
@@ -94,14 +99,19 @@ impl RoleRunner for FactoryRoleRunner {
             // The inbox is closed when the task ends for any reason.
             let opened = cluster.node.router.open_role_inbox(&spec.name, line.clone());
             let inbox = Arc::clone(opened.inbox());
-            let context = RoleContext { spec, control: line, cluster, inbox };
+            let context =
+                RoleContext { spec: Arc::clone(&spec), control: line.clone(), cluster: cluster.clone(), inbox };
             // The factory is called within the task, so that its panic fails the task and not the driver.
             let mut task = factory(context);
             let polled = poll_fn(|context| Poll::Ready(task.as_mut().poll(context))).await;
             drop(not_ready);
             let ended = match polled {
                 Poll::Ready(ended) => ended,
-                Poll::Pending => task.await,
+                Poll::Pending => tokio::select! {
+                    biased;
+                    ended = task => ended,
+                    why = watch_role_start(&cluster.node, &spec.name, &line, deadline) => Err(why.into()),
+                },
             };
             ended.map_err(|error| format_error_chain(error.as_ref()))
         })

@@ -11,6 +11,7 @@
 mod context;
 mod factories;
 mod handler;
+mod slow_start;
 
 pub use context::{ArgumentsError, HandOverError, ReadinessGuard, RoleContext, RoleError, RoleResult};
 pub(super) use factories::{RoleFactories, format_error_chain};

@@ -15,7 +15,8 @@ use crate::typed::TableValue;
 pub type ServerError = Box<dyn Error + Send + Sync>;
 
 /// The result of the methods of a server. An error ends this start of the server, and the server is started again. For
-/// errors that only concern the caller, let [`DistrServer::Reply`] be a `Result`.
+/// errors that only concern the caller, return a [`Refusal`](super::Refusal), or let [`DistrServer::Reply`] be a
+/// `Result`.
 pub type ServerResult<T = ()> = Result<T, ServerError>;
 
 #[doc = include_str!("tutorial.md")]
@@ -54,7 +55,8 @@ pub trait DistrServer: Sized + Send + 'static {
         ready(Ok(()))
     }
 
-    /// Answers a call. If this returns an error or panics, the caller gets [`CallError::Failed`](super::CallError).
+    /// Answers a call. If this returns an error or panics, the caller gets [`CallError::Failed`](super::CallError),
+    /// and the server is started again. A [`Refusal`](super::Refusal) fails only this call.
     fn handle_call(
         &mut self,
         call: Self::Call,

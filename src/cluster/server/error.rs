@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::cluster::TableError;
 use crate::driver::Ended;
+use crate::text::Escaped;
 
 /// Why a call has no answer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -19,13 +20,13 @@ pub enum CallError {
     },
     /// The server failed while it processed this call, or was dropped with its node or after its stop grace. The call
     /// may have been carried out in part.
-    #[error("the server failed at this call: {why}; look at what it wrote before you ask again")]
+    #[error("the server failed at this call: {why}; look at what it wrote before you ask again", why = Escaped(.why))]
     Failed {
         /// The failure.
         why: String,
     },
     /// The server failed before it began this call, and is started again.
-    #[error("the server failed before it came to this ({why}); ask again in a moment")]
+    #[error("the server failed before it came to this ({why}); ask again in a moment", why = Escaped(.why))]
     Restarting {
         /// The failure.
         why: String,
@@ -40,13 +41,43 @@ pub enum CallError {
     #[error("the server has ended here; if it is a role, `Cluster::lookup` tells where it runs")]
     Stopped,
     /// The server failed so often that it is not started any more.
-    #[error("the server gave up after {failures} failures, the last being: {why}; fix that and call `serve` again")]
+    #[error(
+        "the server gave up after {failures} failures, the last being: {why}; fix that and call `serve` again",
+        why = Escaped(.why)
+    )]
     GaveUp {
         /// How often it failed.
         failures: usize,
         /// The last failure.
         why: String,
     },
+    /// The server answered this call with a [`Refusal`], and runs on. What it wrote before that stays.
+    #[error("refused: {why}", why = Escaped(.why))]
+    Refused {
+        /// The reason that it gave.
+        why: String,
+    },
+}
+
+/// The error of [`handle_call`](super::DistrServer::handle_call) that fails one call. The server is not restarted.
+///
+/// A caller with a [`LocalServer`](super::LocalServer) gets [`CallError::Refused`]. A caller of the role, on any node
+/// and of any version, gets [`MessageError::Refused`](crate::error::MessageError::Refused).
+///
+/// Return it as it is, with `?` or `.into()`. As the source of another error, or from another method, it is a failure
+/// of the server like any other error.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{}", Escaped(.why))]
+#[doc(alias("reject", "bad_request"))]
+pub struct Refusal {
+    pub(super) why: String,
+}
+
+impl Refusal {
+    /// A refusal with this reason: a text, or an error as in `.map_err(Refusal::new)?`.
+    pub fn new(why: impl std::fmt::Display) -> Self {
+        Self { why: why.to_string() }
+    }
 }
 
 /// Why a cast was not taken. The server will not see it.
@@ -54,7 +85,7 @@ pub enum CallError {
 #[non_exhaustive]
 pub enum CastError {
     /// The server failed and is started again.
-    #[error("the server failed ({why}) and is being restarted; tell it again in a moment")]
+    #[error("the server failed ({why}) and is being restarted; tell it again in a moment", why = Escaped(.why))]
     Restarting {
         /// The failure.
         why: String,
@@ -69,7 +100,10 @@ pub enum CastError {
     #[error("the server has ended here; if it is a role, `Cluster::lookup` tells where it runs")]
     Stopped,
     /// The server failed so often that it is not started any more.
-    #[error("the server gave up after {failures} failures, the last being: {why}; fix that and call `serve` again")]
+    #[error(
+        "the server gave up after {failures} failures, the last being: {why}; fix that and call `serve` again",
+        why = Escaped(.why)
+    )]
     GaveUp {
         /// How often it failed.
         failures: usize,
@@ -130,7 +164,10 @@ pub enum StopError {
         after: Duration,
     },
     /// The server had already given up.
-    #[error("the server had given up before, after {failures} failures, the last of which was: {why}")]
+    #[error(
+        "the server had given up before, after {failures} failures, the last of which was: {why}",
+        why = Escaped(.why)
+    )]
     GaveUp {
         /// How often it failed.
         failures: usize,

@@ -38,7 +38,7 @@ pub use context::ServerContext;
 #[cfg(feature = "testkit")]
 #[doc(hidden)]
 pub use creation_records::read_creations;
-pub use error::{CallError, CastError, ServeError, ServerLookupError, StopError};
+pub use error::{CallError, CastError, Refusal, ServeError, ServerLookupError, StopError};
 pub use handle::LocalServer;
 pub(super) use role::{role_message_source_factory, run_server_as_role};
 pub use state::ServerState;

@@ -95,9 +95,9 @@ impl<S: DistrServer> DistrServerMailbox<S> {
     }
 
     /// Answers the call that is being processed.
-    pub(super) fn reply_to_current_call(&mut self, reply: S::Reply) {
+    pub(super) fn reply_to_current_call(&mut self, reply: Result<S::Reply, CallError>) {
         if let Some(answer) = self.current_caller.take() {
-            answer.send(Ok(reply));
+            answer.send(reply);
         }
     }
 

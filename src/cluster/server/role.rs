@@ -72,6 +72,7 @@ impl<R: Serialize + Send + 'static> RoleCallResponder<R> for Responder<R> {
     fn answer(self: Box<Self>, answer: Result<R, CallError>) {
         match answer {
             Ok(reply) => self.reply(reply),
+            Err(CallError::Refused { why }) => self.refuse(why),
             Err(error) => self.refuse(error.to_string()),
         }
     }

@@ -10,7 +10,7 @@ use super::context::DistrServerStopSignal;
 use super::endpoint::DistrServerMailboxMessage;
 use super::receiver::DistrServerMailbox;
 use super::table_creation::{self, TableCreationLock};
-use super::{DistrServer, ServerContext, ServerState};
+use super::{CallError, DistrServer, Refusal, ServerContext, ServerState};
 use crate::cluster::role::format_error_chain;
 use crate::cluster::{Change, Lagged, Scope, Watch};
 use crate::driver::panic_guard::catch_future_panic;
@@ -97,7 +97,11 @@ async fn run_distr_server_message_loop<S: DistrServer>(
             DistrServerInput::Stop => return Ok(()),
             DistrServerInput::Message(DistrServerMailboxMessage::Call(call, answer)) => {
                 receiver.set_current_caller(answer);
-                server.handle_call(call, context).await.map(|reply| receiver.reply_to_current_call(reply))
+                let reply = match server.handle_call(call, context).await {
+                    Ok(reply) => Ok(Ok(reply)),
+                    Err(error) => error.downcast::<Refusal>().map(|it| Err(CallError::Refused { why: it.why })),
+                };
+                reply.map(|reply| receiver.reply_to_current_call(reply))
             }
             DistrServerInput::Message(DistrServerMailboxMessage::Cast(cast)) => server.handle_cast(cast, context).await,
             DistrServerInput::Change(change) => server.handle_change(change, context).await,

@@ -11,6 +11,7 @@
 
 mod entities;
 mod recorder;
+mod role_start;
 mod storage;
 
 use std::fmt;
@@ -29,7 +30,7 @@ use super::plan::SimulatedNodeStarter;
 use super::run::{DiscoverySetup, NodeRuntime, start_node};
 use crate::cluster::Cluster;
 use crate::cluster::config::{
-    Config, ConfigError, MonitorConfig, Preset, Settings, TimingConfig, check_founding_config,
+    Config, ConfigError, MonitorConfig, Preset, Settings, TimingConfig, check_duration, check_founding_config,
 };
 use crate::cluster::role::{HandlerContext, RoleContext, RoleFactories, RoleResult};
 use crate::cluster::server::{DistrServer, role_message_source_factory, run_server_as_role};
@@ -394,6 +395,7 @@ impl Builder {
     }
 
     fn check_role_factories(&self) -> Result<(), ConfigError> {
+        self.factories.start_deadline.map(|deadline| check_duration("role_start_deadline", deadline)).transpose()?;
         if let Some(kind) = &self.factories.duplicate_kind {
             return Err(ConfigError::KindTwice { kind: kind.clone() });
         }

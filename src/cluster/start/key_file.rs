@@ -23,6 +23,9 @@ pub(super) fn spawn_key_file_reloader(cluster: &Cluster, path: PathBuf) {
             let read = tokio::task::spawn_blocking(move || read_key_file(&path)).await;
             let (Ok(read), Some(node)) = (read, node.upgrade()) else { return };
             let before = std::mem::replace(&mut told, read.clone().err());
+            if read.is_ok() {
+                node.event_log.end_problem(|event| matches!(event, Event::KeyFileIgnored { .. }));
+            }
             match read {
                 Ok(keys) if keys != applied => {
                     applied.clone_from(&keys);

@@ -22,6 +22,7 @@ use crate::membership::Identity;
 use crate::recording::{EngineWithRecorder, Recorder};
 use crate::signals::GaugeBoard;
 use crate::store::{Store, StoreConfig};
+use crate::text::Escaped;
 
 /// How a node finds others.
 pub(super) struct DiscoverySetup {
@@ -121,7 +122,7 @@ pub(super) fn start_node(
         cluster.node.nets.get_or_init(|| nets);
     }
     if let Some(ambiguity) = ambiguity {
-        span.in_scope(|| tracing::warn!("{ambiguity}"));
+        span.in_scope(|| tracing::warn!("{}", Escaped(&ambiguity)));
         cluster.node.ambiguous_address.get_or_init(|| ambiguity);
     }
     let monitor = Arc::clone(&cluster.node.load.monitor);

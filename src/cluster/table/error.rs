@@ -8,6 +8,7 @@ use crate::driver::Ended;
 use crate::engine::Blocker;
 use crate::id::NodeId;
 use crate::store;
+use crate::text::Escaped;
 use crate::typed::RowError;
 
 /// Maximum number of tables on a node. Each table takes memory, and nodes whose copies differ compare it separately.
@@ -56,7 +57,8 @@ pub enum TableError {
     /// The table is already in use on this node with another schema or setting.
     #[error(
         "the table {name:?} is in use here with another {what}: {first}, not {second}; use one setting everywhere, or \
-         another name"
+         another name",
+        first = Escaped(.first), second = Escaped(.second)
     )]
     Differs {
         /// The name.
@@ -117,7 +119,8 @@ pub enum WaitError {
     /// A node that was not admitted asks again once a second, and is admitted when the other node is gone. So wait
     /// before you call again. A node that had to give way has ended; start a new one.
     #[error(
-        "a live node at {address} is called {node} too, and keeps that name; stop that one, or give this node another name"
+        "a live node at {address} is called {node} too, and keeps that name; stop that one, or give this node another name",
+        node = Escaped(.node)
     )]
     NameTaken {
         /// The name.
@@ -138,7 +141,7 @@ pub enum WaitError {
     #[error("the server has stopped or given up; `LocalServer::state` has the reason; serve a new one")]
     ServerEnded,
     /// The node has ended.
-    #[error("this node does not run any more: {why}; start a new one")]
+    #[error("this node does not run any more: {why}; start a new one", why = Escaped(.why))]
     Stopped {
         /// The reason.
         why: Ended,
@@ -147,7 +150,10 @@ pub enum WaitError {
     #[error("this node has no data directory; give it one with `Builder::data_dir`")]
     NoDataDir,
     /// This node cannot write to its data directory; see [`Event::StorageFailed`](crate::Event::StorageFailed).
-    #[error("this node cannot write to its data directory: {why}; free space on that disk, or replace it")]
+    #[error(
+        "this node cannot write to its data directory: {why}; free space on that disk, or replace it",
+        why = Escaped(.why)
+    )]
     #[non_exhaustive]
     Storage {
         /// What the operating system said.

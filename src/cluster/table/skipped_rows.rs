@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::driver::panic_guard::catch_panic;
+use crate::text::Escaped;
 use crate::typed::RowError;
 
 /// Counters that all handles and watches of a table share.
@@ -25,7 +26,7 @@ impl SkippedRowCounters {
             Ok(item) => Some(item),
             Err(error) => {
                 if self.rows.fetch_add(1, Ordering::Relaxed) == 0 {
-                    tracing::warn!(table = &*self.table, %error, "a row was skipped; further rows are only counted");
+                    tracing::warn!(table = &*self.table, error = %Escaped(&error), "a row was skipped; further rows are only counted");
                 }
                 None
             }

@@ -12,6 +12,7 @@ use crate::cluster::node::Node;
 use crate::cluster::role::RoleContext;
 use crate::cluster::table::WaitError;
 use crate::roles::RoleSpec;
+use crate::text::Escaped;
 use crate::time::{Instant, WallTime};
 
 /// The longest sleep of a timer. The time of the cluster may be corrected, and rows of other instances may arrive.
@@ -101,7 +102,8 @@ impl Ticks {
                     let _ = tokio::time::timeout(span.min(MAX_TIMER_SLEEP), self.context.stopped()).await;
                 }
                 Err(why) => {
-                    tracing::warn!("the timer {:?} of the role {:?} ends: {why}", self.key.name, self.key.role);
+                    let TimerKey { name, role, .. } = &self.key;
+                    tracing::warn!("the timer {name:?} of the role {role:?} ends: {}", Escaped(why));
                     break;
                 }
             }
@@ -154,7 +156,8 @@ impl Ticks {
         if slot.is_some_and(|slot| slot <= after) {
             return Err(TimerError::NotAdvancing { name: self.key.name.clone(), after });
         }
-        self.node().timers.set_owed_slot(&self.key.role, &self.key.name, slot);
+        let slots = [slot, slot.and_then(|slot| self.schedule.next_after(slot))];
+        self.node().timers.set_owed_slots(&self.key.role, &self.key.name, slots);
         Ok(slot)
     }
 }

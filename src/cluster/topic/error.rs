@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::cluster::table::WriteError;
 use crate::driver::Ended;
+use crate::text::Escaped;
 
 /// Why a topic refused an operation. A publish that returns an error has sent its message to no subscriber.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -28,7 +29,7 @@ pub enum TopicError {
         limit: usize,
     },
     /// The message cannot be encoded; see the [limits of the encoding](crate::role::RoleProtocol#limits).
-    #[error("{why}")]
+    #[error("{why}", why = Escaped(.why))]
     #[non_exhaustive]
     Encode {
         /// The type, and what is wrong with it.

@@ -8,11 +8,12 @@ use std::net::SocketAddr;
 
 use super::blocker::{Blocker, MemberLag, NotReady, RoleLag};
 use crate::id::NodeId;
+use crate::text::fmt_escaped;
 use crate::wire::MAX_MEMBERS;
 
 impl fmt::Display for Blocker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
+        fmt_escaped(f, |f| match self {
             Self::Condition => f.write_str("the condition did not come true"),
             Self::NotReady { why } => write!(f, "this node is not ready: {why}"),
             Self::NameTaken { node, address } => {
@@ -32,13 +33,13 @@ impl fmt::Display for Blocker {
             }
             Self::NoAnswer { node } => write!(f, "{node} itself does not answer"),
             Self::TooManyCalls { node } => write!(f, "too many such calls wait on {node} already"),
-        }
+        })
     }
 }
 
 impl fmt::Display for NotReady {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
+        fmt_escaped(f, |f| match self {
             Self::NotAdmitted { known: 0 } => f.write_str("it was admitted by no member yet, and knows no other node"),
             Self::NotAdmitted { known } => {
                 let nodes = if *known == 1 { "node" } else { "nodes" };
@@ -65,7 +66,7 @@ impl fmt::Display for NotReady {
                 write!(f, "it knows {known} of the {needed} nodes that founding.min_nodes asks for; start the others")
             }
             Self::Full => write!(f, "the cluster has {MAX_MEMBERS} members, and takes no more; let others leave"),
-        }
+        })
     }
 }
 

@@ -549,4 +549,14 @@ pub enum Event {
         /// The number of this node.
         declared: u32,
     },
+    /// A role has been [starting](crate::RoleContext::starting) on this node for 30 s. Reported once for each start.
+    ///
+    /// Calls to the role wait meanwhile, and no other node takes it over, unless the node has a
+    /// [deadline](crate::Builder::role_start_deadline).
+    RoleStartSlow {
+        /// The role.
+        role: String,
+        /// How long it has been starting.
+        lasted: Duration,
+    },
 }

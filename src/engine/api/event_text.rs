@@ -13,11 +13,12 @@ use tracing::Level;
 
 use super::event::Event;
 use super::key_text;
-use super::reasons::EvictionReason;
+use super::reasons::{EvictionReason, StopReason};
 use super::status::Unplaced;
 use crate::id::{NodeId, ReplicaId};
 use crate::roles::RoleOrigin;
 use crate::seal::RekeyReason;
+use crate::text::fmt_escaped;
 
 /// Planned moves and restarts cause shorter gaps. Only longer ones are logged as information.
 const MIN_ROLE_GAP_FOR_INFO_LOG: Duration = Duration::from_secs(10);
@@ -25,7 +26,7 @@ const MIN_ROLE_GAP_FOR_INFO_LOG: Duration = Duration::from_secs(10);
 /// One sentence, without a period at its end.
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
+        fmt_escaped(f, |f| match self {
             Self::Joined { node, .. } => write!(f, "{node} joined"),
             Self::Suspected { node, .. } => write!(f, "{node} does not answer"),
             Self::Down { node, cause, .. } => write!(f, "{node} went down: {cause}"),
@@ -54,7 +55,7 @@ impl fmt::Display for Event {
                 write!(f, "the provider takes this machine away, so this node leaves: {why}")
             }
             other => fmt_founding_event(f, other),
-        }
+        })
     }
 }
 
@@ -118,6 +119,9 @@ fn fmt_role_event(f: &mut fmt::Formatter<'_>, event: &Event) -> fmt::Result {
             write!(f, "the cluster uses the balance `{standing}`, and this node is configured with `{declared}`")
         }
         Event::RoleUnplaced { role, kind, why } => write!(f, "role {role} of kind {kind} has no place: {why}"),
+        Event::RoleStartSlow { role, lasted } => {
+            write!(f, "role {role} has been starting on this node for {lasted:.0?}; look at what its task waits for")
+        }
         Event::RolePlaced { role } => write!(f, "role {role} has a place again"),
         Event::RoleGaveUp { role, node, why, .. } => {
             write!(f, "{node} gave up role {role}, because it failed too often: {why}")
@@ -236,7 +240,9 @@ impl Event {
             // `Event::Left` reports a member that left.
             Self::Evicted { why: EvictionReason::Leaves | EvictionReason::Left, .. } => Level::DEBUG,
             Self::RoleGap { lasted, .. } if *lasted < MIN_ROLE_GAP_FOR_INFO_LOG => Level::DEBUG,
-            Self::RoleOverlap { over: false, .. } => Level::WARN,
+            Self::RoleOverlap { over: false, .. }
+            | Self::RoleGap { over: false, .. }
+            | Self::RoleStopped { why: StopReason::Failed { .. }, .. } => Level::WARN,
             // Of two specs with one revision, the order of arrival decides which one is in force.
             Self::RoleSpecDiffers { standing, declared, origin: RoleOrigin::Configuration, .. }
                 if standing.revision == declared.revision =>
@@ -245,7 +251,12 @@ impl Event {
             }
             // While a cluster starts, it is smaller than the partition policy of some roles asks for.
             Self::RoleUnplaced { why: Unplaced::Partition, .. } => Level::INFO,
-            Self::Stalled { .. }
+            Self::Down { .. }
+            | Self::Stalled { .. }
+            | Self::RoleGaveUp { .. }
+            | Self::RoleStartSlow { .. }
+            | Self::RoleRemoved { .. }
+            | Self::BalanceDiffers { .. }
             | Self::Unready { .. }
             | Self::RoleAborted { .. }
             | Self::RoleUnplaced { .. }
@@ -272,7 +283,6 @@ impl Event {
             | Self::Rekeyed { why: RekeyReason::Restored }
             | Self::ReplicaChanged { .. } => Level::WARN,
             Self::Joined { .. }
-            | Self::Down { .. }
             | Self::Left { .. }
             | Self::Rejoined { .. }
             | Self::Resumed { .. }
@@ -283,10 +293,7 @@ impl Event {
             | Self::BucketsRepaired { .. }
             | Self::RoleStopped { .. }
             | Self::RoleSpecDiffers { .. }
-            | Self::RoleRemoved { .. }
-            | Self::BalanceDiffers { .. }
             | Self::RolePlaced { .. }
-            | Self::RoleGaveUp { .. }
             | Self::RoleOverlap { .. }
             | Self::RoleGap { .. }
             | Self::LinkRestored { .. }
@@ -341,6 +348,7 @@ impl Event {
             | Self::RoleMoves { role, .. }
             | Self::RoleStopped { role, .. }
             | Self::RoleAborted { role, .. }
+            | Self::RoleStartSlow { role, .. }
             | Self::RoleSpecDiffers { role, .. }
             | Self::RoleRemoved { role, .. }
             | Self::RoleUnplaced { role, .. }
@@ -376,7 +384,7 @@ mod tests {
         let (gary, replica) = (node("gary"), REPLICA);
         assert_logged(&Event::Joined { node: gary.clone(), replica }, Level::INFO, "gary joined");
         let down = Event::Down { node: gary.clone(), replica, cause: DownCause::ToldBy(node("larry")) };
-        assert_logged(&down, Level::INFO, "gary went down: larry says so");
+        assert_logged(&down, Level::WARN, "gary went down: larry says so");
         assert_eq!(down.down_cause(), Some("told_by"));
         let view = vec![gary.clone(), node("mary")];
         assert_logged(&Event::Converged { view }, Level::DEBUG, "all members agree: gary, mary");
@@ -396,11 +404,11 @@ mod tests {
     }
 
     #[test]
-    fn only_long_gaps_of_a_role_are_information() {
+    fn only_a_gap_that_lasts_is_a_warning() {
         let gap = |lasted, over| Event::RoleGap { role: "gate".to_owned(), missing: 1, lasted, over };
         let short = gap(Duration::from_millis(1_250), true);
         assert_logged(&short, Level::DEBUG, "role gate lacked 1 instance for 1.2s");
-        assert_logged(&gap(MIN_ROLE_GAP_FOR_INFO_LOG, false), Level::INFO, "role gate has lacked 1 instance for 10.0s");
+        assert_logged(&gap(MIN_ROLE_GAP_FOR_INFO_LOG, false), Level::WARN, "role gate has lacked 1 instance for 10.0s");
         assert_eq!((short.role(), short.member()), (Some("gate"), None));
     }
 

@@ -274,6 +274,11 @@ pub enum Command {
         /// The rows.
         rows: ImportBatch,
     },
+    /// Return the problems that last, and that the status does not show.
+    Problems {
+        /// The number that the reply carries.
+        request: RequestId,
+    },
 }
 
 /// Which members must hold the writes.

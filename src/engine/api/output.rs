@@ -11,6 +11,7 @@ use crate::engine::{Blocker, Event, MessageEvent, RequestId, Status, StreamId};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::TimingError;
 use crate::roles::{FencingToken, InstanceId, RoleChange, RoleSpecError, RoleStart};
+use crate::text::Escaped;
 
 /// An output of the engine, for the driver to carry out.
 ///
@@ -142,7 +143,7 @@ impl std::fmt::Display for Unsaved {
         write!(f, "{} {rows}", self.rows)?;
         if !self.names.is_empty() {
             let more = if self.names.len() > MAX_SHOWN_ROWS { ", …" } else { "" };
-            write!(f, " ({}{more})", self.names[..self.names.len().min(MAX_SHOWN_ROWS)].join(", "))?;
+            write!(f, " ({}{more})", Escaped(self.names[..self.names.len().min(MAX_SHOWN_ROWS)].join(", ")))?;
         }
         Ok(())
     }
@@ -201,6 +202,9 @@ pub enum Reply {
     RoundTrip(Option<Duration>),
     /// What became of the rows of a backup.
     Imported(crate::store::ImportCounts),
+    /// The problems that last, each as the event that reports it.
+    #[doc(hidden)]
+    Problems(Vec<Event>),
 }
 
 impl Reply {
@@ -232,10 +236,10 @@ pub enum Denial {
     #[error("this node is not ready yet; wait for `Cluster::wait_ready` first")]
     NotReady,
     /// No node of that name belongs to the cluster.
-    #[error("no node {0} belongs to the cluster; `Cluster::members` has the names")]
+    #[error("no node {} belongs to the cluster; `Cluster::members` has the names", Escaped(.0))]
     Unknown(NodeId),
     /// The node is not Down.
-    #[error("node {0} is not Down; let it leave, or stop its process first")]
+    #[error("node {} is not Down; let it leave, or stop its process first", Escaped(.0))]
     Lives(NodeId),
     /// The spec of the role is invalid, or there are too many roles.
     #[error(transparent)]

@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::text::Escaped;
+
 /// Why a role stopped on a node.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -23,10 +25,10 @@ pub enum StopReason {
 /// A clause about the role, without a period at its end.
 impl fmt::Display for StopReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Asked => "it was asked to",
-            Self::Failed { message } => message,
-        })
+        match self {
+            Self::Asked => f.write_str("it was asked to"),
+            Self::Failed { message } => Escaped(message).fmt(f),
+        }
     }
 }
 

@@ -7,6 +7,7 @@ use tracing::Level;
 
 use super::event::Event;
 use crate::roles::ShardName;
+use crate::text::Escaped;
 
 /// How long a line also stands for like events of other shards, in milliseconds.
 const SHARD_LINE_WINDOW_MS: u64 = 10_000;
@@ -40,8 +41,8 @@ impl EventLines {
             }
             return Some(event.to_string());
         };
-        let line =
-            event.to_string().replacen(&format!("role {role}"), &format!("part of entity type {}", shard.entity), 1);
+        let (one, all) = (format!("role {}", Escaped(role)), format!("part of entity type {}", Escaped(shard.entity)));
+        let line = event.to_string().replacen(&one, &all, 1);
         let text = match event {
             Event::RoleTokenRaised { .. }
             | Event::RoleAborted { .. }

@@ -30,6 +30,7 @@ impl Engine {
                 self.roles.on_explain_request(&mut self.cx, request, &role);
             }
             Command::Vitals { request } => self.cx.reply_to_command(request, Reply::Vitals(Box::new(self.vitals()))),
+            Command::Problems { request } => self.cx.reply_to_command(request, Reply::Problems(self.problems())),
             Command::WhatIf { request } => {
                 self.place_changed_roles();
                 self.roles.on_placement_what_if_request(&mut self.cx, request);

@@ -1,7 +1,7 @@
 //! Passes inputs to the doctor, also in a process that is no node.
 
 use crate::engine::doctor::DoctorIo;
-use crate::engine::{Engine, Input, Output};
+use crate::engine::{Engine, Event, Input, Output};
 use crate::time::{Instant, Now};
 
 impl Engine {
@@ -9,6 +9,18 @@ impl Engine {
     pub(in crate::engine) fn offer_input_to_doctor(&mut self, input: &Input) -> bool {
         let Self { cx, members, transport, streams, doctor, .. } = self;
         doctor.try_consume_input(&mut DoctorIo { cx, members, transport, streams }, input)
+    }
+
+    /// The problems that last and that the status does not show, each as the event that reports it.
+    pub(in crate::engine) fn problems(&self) -> Vec<Event> {
+        let Self { cx, members, transport, roles, queries, .. } = self;
+        let mut problems: Vec<_> = transport.versions.recent_mismatches(cx.now.instant).collect();
+        if cx.has_joined_or_founded_cluster() && !cx.is_leaving() {
+            problems.extend(members.down_in_roster(cx));
+            problems.extend(roles.problems(cx));
+            problems.extend(queries.schemas.differences_of_live_members(cx, members));
+        }
+        problems
     }
 }
 

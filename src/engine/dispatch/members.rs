@@ -156,7 +156,13 @@ impl Engine {
             self.roles.invalidate_system_tables();
         }
         let (node, left) = (identity.node.clone(), self.members.leavers.contains_key(&replica));
-        if self.members.roster.is_admitted(replica) && !left {
+        if !self.members.roster.is_admitted(replica) || left {
+            return;
+        }
+        if cause == DownCause::Left {
+            // Its goodbye has not arrived. Members that leave together do not wait for each other to acknowledge it.
+            self.cx.emit_event(Event::Left { node, replica });
+        } else {
             self.members.reported_down.insert(replica);
             self.cx.emit_event(Event::Down { node, replica, cause });
         }

@@ -116,7 +116,11 @@ impl Engine {
             return;
         }
         self.members.leavers.insert(replica, self.cx.now.instant);
-        self.cx.emit_event(Event::Left { node, replica });
+        // Membership may have brought the same news first.
+        let Members { roster, down_since, reported_down, .. } = &self.members;
+        if !(roster.is_admitted(replica) && down_since.contains_key(&replica)) || reported_down.contains(&replica) {
+            self.cx.emit_event(Event::Left { node, replica });
+        }
         self.evict_from_roster(replica, EvictionReason::Left);
         self.on_members_changed([replica]);
     }

@@ -86,6 +86,17 @@ impl Members {
         is_down.then_some(DepartureProof::Down)
     }
 
+    /// The members of the roster that are Down, also those that the member list has forgotten. The cause is not kept.
+    pub(in crate::engine) fn down_in_roster(&self, cx: &Context) -> impl Iterator<Item = Event> {
+        let is_down = |replica: &ReplicaId| {
+            *replica != cx.own_id && matches!(self.proof_of_departure(cx, *replica), Some(DepartureProof::Down))
+        };
+        self.roster.members().filter(is_down).filter_map(|replica| {
+            let node = self.roster.get(replica)?.node.clone();
+            Some(Event::Down { node, replica, cause: DownCause::NoAnswer { last_heard: None } })
+        })
+    }
+
     /// Whether this node has recently received a packet from a member that it holds as
     /// Down. A partitioned member was silent for a whole suspicion before it was found
     /// Down. So a partition looks like lateness for one more suspicion at the most.

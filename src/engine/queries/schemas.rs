@@ -30,10 +30,40 @@ pub(in crate::engine) struct SchemaMismatchMonitor {
     reported: BTreeSet<(ReplicaId, String)>,
 }
 
+fn schemas_table() -> TableName {
+    TableName::new(SCHEMAS_TABLE).expect("the names of system tables are well formed")
+}
+
+impl SchemaMismatchMonitor {
+    /// The member, the table, the schema of this node, and that of the member.
+    fn differences(&self, cx: &Context) -> Vec<(ReplicaId, String, String, String)> {
+        let rows = cx.store.owner_rows(&schemas_table());
+        let mut differing = Vec::new();
+        for (replica, _, row) in rows.iter().filter(|(replica, ..)| *replica != cx.own_id) {
+            let Ok(theirs) = wire::decode::<DeclaredTableSchemas>(row) else { continue };
+            for (name, theirs) in theirs {
+                if let Some(ours) = self.own.get(&name).filter(|ours| **ours != theirs) {
+                    differing.push((*replica, name, ours.clone(), theirs));
+                }
+            }
+        }
+        differing
+    }
+
+    pub(in crate::engine) fn differences_of_live_members(&self, cx: &Context, members: &Members) -> Vec<Event> {
+        let event = |(replica, table, ours, theirs)| {
+            let node =
+                members.node_id_of_replica(replica).filter(|_| members.live_roster_peers().contains(&replica))?;
+            Some(Event::SchemaDiffers { table, node, replica, ours, theirs })
+        };
+        self.differences(cx).into_iter().filter_map(event).collect()
+    }
+}
+
 impl Queries {
     /// Publishes new declarations, and reports members that use another schema for a table of the same name.
     pub(in crate::engine) fn publish_and_compare_schemas(&mut self, cx: &mut Context, members: &Members) {
-        let table = TableName::new(SCHEMAS_TABLE).expect("the names of system tables are well formed");
+        let table = schemas_table();
         let declared = cx.store.newly_declared();
         if let Some(declared) = &declared {
             let row = wire::encode(&truncate_schemas_to_row_size(declared));
@@ -53,16 +83,7 @@ impl Queries {
             return;
         }
         self.schemas.compared_digest = digest;
-        let rows = cx.store.owner_rows(&table);
-        let mut differing = Vec::new();
-        for (replica, _, row) in rows.iter().filter(|(replica, ..)| *replica != cx.own_id) {
-            let Ok(theirs) = wire::decode::<DeclaredTableSchemas>(row) else { continue };
-            for (name, theirs) in theirs {
-                if let Some(ours) = self.schemas.own.get(&name).filter(|ours| **ours != theirs) {
-                    differing.push((*replica, name, ours.clone(), theirs));
-                }
-            }
-        }
+        let differing = self.schemas.differences(cx);
         // A difference that no longer exists may be reported again if it comes back.
         let still: BTreeSet<_> = differing.iter().map(|(replica, name, ..)| (*replica, name.clone())).collect();
         self.schemas.reported.retain(|said| still.contains(said));

@@ -34,6 +34,10 @@ impl EvictedNodesInQuorum {
     pub(super) fn len(&self) -> usize {
         self.counted.len()
     }
+
+    pub(super) fn nodes(&self) -> &[NodeId] {
+        &self.counted
+    }
 }
 
 fn is_name_admitted(members: &Members, node: &NodeId) -> bool {

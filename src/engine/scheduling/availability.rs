@@ -172,6 +172,16 @@ impl RoleAvailabilityTracker {
         });
         told
     }
+
+    /// The gaps and overlaps that were reported, and are not over.
+    pub(super) fn lasting_gaps_and_overlaps(&self, now: Instant) -> impl Iterator<Item = Event> {
+        let lasts = |span: &&RoleGapOrOverlap| span.is_reported && span.ended.is_none();
+        let watched = self.with_gap_or_overlap.iter().filter_map(|role| self.roles.get_key_value(role));
+        watched.flat_map(move |(role, RoleAvailabilityState { overlap, gap, .. })| {
+            let overlap = overlap.as_ref().filter(lasts).map(|span| role_overlap_event(role, span, now, false));
+            overlap.into_iter().chain(gap.as_ref().filter(lasts).map(|span| role_gap_event(role, span, now, false)))
+        })
+    }
 }
 
 impl RoleAvailabilityState {

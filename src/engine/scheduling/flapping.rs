@@ -78,6 +78,11 @@ impl FlapDetector {
         self.unready
     }
 
+    /// How long the present time of being unready lasts in all.
+    pub(super) fn unready_wait(&self) -> Option<Duration> {
+        self.backoff.filter(|_| self.unready)
+    }
+
     /// Whether this node builds no roles because it answers too late.
     pub(in crate::engine) fn is_responding_too_slowly(&self) -> bool {
         self.late

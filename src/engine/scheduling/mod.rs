@@ -13,6 +13,7 @@ mod pending_checks;
 mod permits;
 pub(super) mod placement_events;
 mod predecessors;
+mod problems;
 mod proposals;
 pub(super) mod rebalance_delay;
 mod reconcile;

@@ -98,10 +98,19 @@ fn another_process_at_the_address_is_named() {
     assert_eq!(run_until_down(&mut met).0, DownCause::Replaced);
 }
 
-/// The goodbye was lost, so that no event reported it as left.
+/// The goodbye is late.
 #[test]
 fn a_member_that_reports_itself_has_left() {
     let mut larry = larry(false);
     report_gary_down(&mut larry, PEER);
-    assert_eq!(run_until_down(&mut larry).0, DownCause::Left);
+    let mut step = |act: fn(&mut Engine)| {
+        act(&mut larry);
+        let told = std::iter::from_fn(|| larry.poll_output()).filter_map(|output| match output {
+            Output::Event(event @ (Event::Left { .. } | Event::Down { .. })) => Some(event),
+            _ => None,
+        });
+        told.collect::<Vec<_>>()
+    };
+    assert_eq!(step(Engine::process_pending_changes), [Event::Left { node: gary().node, replica: PEER }]);
+    assert_eq!(step(|larry| larry.on_member_leaving(PEER)), []);
 }

@@ -28,6 +28,13 @@ const VERSION_REPLY_INTERVAL: Duration = Duration::from_secs(60);
 /// Minimum time before the event is repeated.
 const VERSION_MISMATCH_EVENT_INTERVAL: Duration = Duration::from_secs(3_600);
 
+/// How long the doctor reports a node without a common version. Such a node may answer only once in
+/// [`VERSION_REPLY_INTERVAL`].
+const VERSION_MISMATCH_TTL: Duration = Duration::from_secs(150);
+
+/// Maximum number of such nodes that the doctor reports.
+const MAX_VERSION_MISMATCHES: usize = 64;
+
 /// How long a node counts as kept out after it was refused for its versions.
 const VERSION_REFUSAL_TTL: Duration = Duration::from_secs(3);
 
@@ -47,6 +54,8 @@ pub(in crate::engine) struct PeerProtocolVersions {
     reported_common: Versions,
     reply_throttle: EventThrottle<SocketAddr>,
     event_throttle: EventThrottle<SocketAddr>,
+    /// The nodes without a common version, and when each was last met.
+    mismatches: BTreeMap<SocketAddr, (Versions, Instant)>,
     /// The member whose versions kept this node out of the cluster, and when.
     last_refusal: Option<(SocketAddr, Versions, Instant)>,
 }
@@ -61,6 +70,7 @@ impl PeerProtocolVersions {
             reported_common: own,
             reply_throttle: answered,
             event_throttle: throttle,
+            mismatches: BTreeMap::new(),
             last_refusal: None,
         }
     }
@@ -77,6 +87,15 @@ impl PeerProtocolVersions {
     /// The versions that the node at an address speaks, if it has sent anything.
     pub(in crate::engine) fn versions_spoken_at_address(&self, address: SocketAddr) -> Option<Versions> {
         self.by_address.get(&address).copied()
+    }
+
+    /// The nodes without a common version that were met lately, unless they were updated since.
+    pub(in crate::engine) fn recent_mismatches(&self, now: Instant) -> impl Iterator<Item = Event> {
+        self.mismatches.iter().filter_map(move |(&address, &(theirs, at))| {
+            let is_updated = self.by_address.get(&address).is_some_and(|last| self.own.shared(*last).is_some());
+            let lasts = !is_updated && now.since(at) < VERSION_MISMATCH_TTL;
+            lasts.then_some(Event::NoCommonProtocol { address, theirs, ours: self.own })
+        })
     }
 
     /// Records the versions of a node.
@@ -117,6 +136,11 @@ impl Transport {
     }
 
     fn emit_no_common_protocol(&mut self, cx: &mut Context, address: SocketAddr, theirs: Versions) {
+        let (now, mismatches) = (cx.now.instant, &mut self.versions.mismatches);
+        mismatches.retain(|known, (_, at)| *known != address && now.since(*at) < VERSION_MISMATCH_TTL);
+        if mismatches.len() < MAX_VERSION_MISMATCHES {
+            mismatches.insert(address, (theirs, now));
+        }
         if self.versions.event_throttle.try_report(cx.now.instant, address, VERSION_MISMATCH_EVENT_INTERVAL) {
             let ours = self.versions.own;
             cx.emit_event(Event::NoCommonProtocol { address, theirs, ours });

@@ -6,6 +6,7 @@ use super::eligibility::Obstacle;
 use super::explain::{Explanation, PolicyBlock, RankedCandidate};
 use super::planner::{PlacementReason, RemovalReason};
 use super::{Balance, ClaimState, PartitionPolicy};
+use crate::text::Escaped;
 
 impl fmt::Display for PlacementReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -94,12 +95,13 @@ impl fmt::Display for Explanation {
         let Self { spec, fingerprint, view, roster, wanted, assigned, cap, balance, uneven, .. } = self;
         let state = if self.converged { "converged" } else { "not converged" };
         let asked = if spec.is_on_every_node() { "one on every node".to_owned() } else { spec.count.to_string() };
-        writeln!(f, "role {} ({}): {asked} asked for, {wanted} can run, {assigned} assigned", spec.name, spec.kind)?;
+        let (name, kind) = (Escaped(&spec.name), Escaped(&spec.kind));
+        writeln!(f, "role {name} ({kind}): {asked} asked for, {wanted} can run, {assigned} assigned")?;
         if let Some(policy_block) = &self.policy_block {
             writeln!(f, "held back: {policy_block}")?;
         }
         let names: Vec<&str> = view.iter().map(|node| node.as_str()).collect();
-        writeln!(f, "view {fingerprint}, {state}, {} nodes of {roster}: {}", view.len(), names.join(" "))?;
+        writeln!(f, "view {fingerprint}, {state}, {} nodes of {roster}: {}", view.len(), Escaped(names.join(" ")))?;
         let state = match (balance, uneven) {
             (Balance::Even, true) => ", roles move once no node has come or gone for a while",
             _ => "",
@@ -112,7 +114,7 @@ impl fmt::Display for Explanation {
                 (Some(_), zone) => format!("{} ({})", zone.as_deref().unwrap_or("none"), one.in_zone),
             };
             let mark = if one.placement.is_some() { "*" } else { "" };
-            lines.push([
+            let cells = [
                 mark.to_owned(),
                 one.node.to_string(),
                 format!("{}/{cap}", one.hosted),
@@ -121,7 +123,8 @@ impl fmt::Display for Explanation {
                 zone,
                 one.claim_text(),
                 one.reason_text(assigned >= wanted),
-            ]);
+            ];
+            lines.push(cells.map(|cell| Escaped(cell).to_string()));
         }
         let wide = |column: usize| lines.iter().map(|line| line[column].chars().count()).max().unwrap_or_default();
         let widths: Vec<usize> = (0..7).map(wide).collect();

@@ -5,6 +5,7 @@ use std::time::Duration;
 use humantime::format_duration;
 
 use super::RoleSpec;
+use crate::text::Escaped;
 
 /// Why a [`RoleSpec`] is refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, serde::Serialize)]
@@ -17,7 +18,7 @@ pub enum RoleSpecError {
         name: String,
     },
     /// The kind is empty or too long.
-    #[error("roles.{role}: kind has {bytes} bytes; give it 1 to {}", RoleSpec::MAX_NAME)]
+    #[error("roles.{role}: kind has {bytes} bytes; give it 1 to {}", RoleSpec::MAX_NAME, role = Escaped(.role))]
     Kind {
         /// The role.
         role: String,
@@ -25,13 +26,16 @@ pub enum RoleSpecError {
         bytes: usize,
     },
     /// The count is 0.
-    #[error("roles.{role}: count is 0; ask for at least 1 instance, or leave the role out")]
+    #[error("roles.{role}: count is 0; ask for at least 1 instance, or leave the role out", role = Escaped(.role))]
     CountZero {
         /// The role.
         role: String,
     },
     /// The arguments are too long.
-    #[error("roles.{role}: arguments have {bytes} bytes; at most {} fit", RoleSpec::MAX_ARGUMENTS)]
+    #[error(
+        "roles.{role}: arguments have {bytes} bytes; at most {} fit",
+        RoleSpec::MAX_ARGUMENTS, role = Escaped(.role)
+    )]
     Arguments {
         /// The role.
         role: String,
@@ -39,7 +43,10 @@ pub enum RoleSpecError {
         bytes: usize,
     },
     /// The arguments cannot be written as JSON.
-    #[error("roles.{role}: the arguments cannot be written as JSON ({why}); give maps keys that are texts")]
+    #[error(
+        "roles.{role}: the arguments cannot be written as JSON ({why}); give maps keys that are texts",
+        role = Escaped(.role), why = Escaped(.why)
+    )]
     ArgumentsType {
         /// The role.
         role: String,
@@ -59,7 +66,10 @@ pub enum RoleSpecError {
         role: String,
     },
     /// A label, the value of a label, or the name of a role to keep apart from is empty or too long.
-    #[error("roles.{role}: {field}: {label:?} has {} bytes; give it 1 to {}", label.len(), RoleSpec::MAX_NAME)]
+    #[error(
+        "roles.{role}: {field}: {label:?} has {} bytes; give it 1 to {}",
+        label.len(), RoleSpec::MAX_NAME, role = Escaped(.role)
+    )]
     Label {
         /// The role.
         role: String,
@@ -69,7 +79,10 @@ pub enum RoleSpecError {
         label: String,
     },
     /// There are too many constraints.
-    #[error("roles.{role}: {field} names {count}, and at most {} may be named", RoleSpec::MAX_CONSTRAINTS)]
+    #[error(
+        "roles.{role}: {field} names {count}, and at most {} may be named",
+        RoleSpec::MAX_CONSTRAINTS, role = Escaped(.role)
+    )]
     TooManyConstraints {
         /// The role.
         role: String,
@@ -79,13 +92,19 @@ pub enum RoleSpecError {
         count: usize,
     },
     /// The role is to be kept apart from itself.
-    #[error("roles.{role}: apart_from names the role itself, which never shares a node with itself: leave that out")]
+    #[error(
+        "roles.{role}: apart_from names the role itself, which never shares a node with itself: leave that out",
+        role = Escaped(.role)
+    )]
     ApartFromItself {
         /// The role.
         role: String,
     },
     /// The quorum is 0 nodes.
-    #[error("roles.{role}: partition: a quorum of 0 nodes is none; ask for at least 1, or for `overlap`")]
+    #[error(
+        "roles.{role}: partition: a quorum of 0 nodes is none; ask for at least 1, or for `overlap`",
+        role = Escaped(.role)
+    )]
     NoQuorum {
         /// The role.
         role: String,
@@ -94,7 +113,7 @@ pub enum RoleSpecError {
     #[error(
         "roles.{role}: restarts: backoff_first = {} is above backoff_max = {}; swap them or raise the second",
         format_duration(*first),
-        format_duration(*longest)
+        format_duration(*longest), role = Escaped(.role)
     )]
     Backoff {
         /// The role.

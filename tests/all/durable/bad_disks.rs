@@ -152,8 +152,10 @@ fn a_disk_that_fails_is_reported_and_catches_up_after_its_repair() {
             next_event(&mut events, |event| matches!(event, Event::StorageFailed { .. })).await;
             cluster.advance(10 * SECOND).await;
             settings(&node).insert(&2, &2).unwrap();
+            assert_eq!(node.doctor().await.unwrap()[0].check, unisono::doctor::Check::DiskFails);
             cluster.disk("n1").repair();
             next_event(&mut events, |event| matches!(event, Event::StorageResumed)).await;
+            assert_eq!(node.doctor().await.unwrap(), []);
             cluster.unplug("n1");
             let table = settings(&start(&cluster, "n1").await);
             assert_eq!([0, 1, 2].map(|key| table.get(&key)), [None, Some(1), Some(2)]);

@@ -7,6 +7,7 @@ mod creation;
 mod failures;
 mod islands;
 mod numbers;
+mod refusals;
 mod roles;
 
 use std::sync::atomic::{AtomicUsize, Ordering};

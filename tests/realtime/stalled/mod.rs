@@ -168,6 +168,11 @@ fn an_application_that_hangs_loses_its_roles_and_is_told_so() {
     assert!(next > token, "what the former one writes when it wakes up is refused");
     let hanging = other.cluster.members().into_iter().find(|member| member.node.as_str() == name).unwrap();
     assert!(hanging.stalled && hanging.in_view);
+    let finds_stall = || {
+        let findings = other.runtime.block_on(other.cluster.doctor()).unwrap();
+        findings.iter().any(|it| it.check == unisono::doctor::Check::Stalled && it.problem.contains(&name))
+    };
+    assert!(finds_stall());
 
     // The application resumes, and has no roles.
     let back = other.cluster.wait_until(|status| status.members.iter().all(|member| !member.stalled), LONG);
@@ -175,6 +180,7 @@ fn an_application_that_hangs_loses_its_roles_and_is_told_so() {
     host.runtime.block_on(host.cluster.converged()).unwrap();
     assert_eq!(other.ask().unwrap().0, successor);
     assert_eq!(host.ask().unwrap().0, successor);
+    assert!(!finds_stall());
     let told = drain_events(other, &mut events, |event| {
         matches!(event, Event::Down { .. } | Event::Stalled { .. } | Event::Resumed { .. })
     });

@@ -16,7 +16,7 @@ use crate::cluster::config::node_config::{Config, Preset, fill_default_role_kind
 use crate::cluster::config::security::redact_secret_keys;
 use crate::cluster::config::settings::Settings;
 use crate::seal::{KeySet, Mode};
-use crate::text::{BOM, excerpt, split_list, strip_quotes};
+use crate::text::{BOM, Escaped, excerpt, split_list, strip_quotes};
 use crate::time::span;
 
 /// A variable that has the prefix.
@@ -75,8 +75,9 @@ pub(super) fn apply_to_config(config: &mut Config, variable: &EnvVariable<'_>) -
         "NODE" => config.node = Some(variable.verbatim()),
         "NET" => config.net = split_list(value).collect::<Vec<_>>().join(", "),
         "PORT" | "OWN_PORT" if variable.is_service_link() => tracing::warn!(
-            "{name}={:?} is ignored: Kubernetes sets it for a service of that name; set the variable to a port, or \
+            "{}={:?} is ignored: Kubernetes sets it for a service of that name; set the variable to a port, or \
              enableServiceLinks to false",
+            Escaped(name),
             excerpt(value)
         ),
         "PORT" => config.port = variable.parse("a port")?,
@@ -123,7 +124,7 @@ pub(super) fn apply_to_config(config: &mut Config, variable: &EnvVariable<'_>) -
         "AT" | "TOKEN" => {}
         // Kubernetes sets these for a service named `unisono` or `unisono-web`.
         _ if name.contains("_SERVICE_") || name.contains("_PORT_") || variable.is_service_link() => {}
-        _ => tracing::warn!("{} is not a setting and is ignored; check its spelling", excerpt(&name.escape_debug())),
+        _ => tracing::warn!("{} is not a setting and is ignored; check its spelling", Escaped(excerpt(name))),
     }
     Ok(())
 }
@@ -143,7 +144,8 @@ impl EnvVariable<'_> {
         if self.raw != self.value || self.has_comment() {
             let (name, raw) = (self.name, excerpt(self.raw));
             tracing::warn!(
-                "{name}: quotes and comments are part of the name {raw:?}; remove them if they are not meant"
+                "{}: quotes and comments are part of the name {raw:?}; remove them if they are not meant",
+                Escaped(name)
             );
         }
         self.raw.to_owned()
@@ -189,7 +191,7 @@ impl EnvVariable<'_> {
             }
             if let Some(several) = respell_as_several_labels(value) {
                 let (name, one, several) = (self.name, excerpt(part), excerpt(&format!("{label}={several}")));
-                tracing::warn!("{name}: {one:?} is one label; for several, write {several:?}");
+                tracing::warn!("{}: {one:?} is one label; for several, write {several:?}", Escaped(name));
             }
         }
         Ok(labels)

@@ -2,7 +2,7 @@
 //!
 //! A view is `{ title, draw(state), open?() }`. `open` runs once when the view is shown, to ask for more data.
 
-import { h, patch } from './dom.js';
+import { escaped, h, patch } from './dom.js';
 import { application, discovery, doctor, events, members, recorder, tables } from './lists.js';
 import { load } from './load.js';
 import { overview } from './overview.js';
@@ -78,7 +78,7 @@ function draw() {
   const [view, notice, focused] = [VIEWS.get(route.view) ?? overview, warning(store), document.activeElement];
   const inView = state?.members.filter((member) => member.in_view).length;
   const title = [view.title, state?.node, 'unisono'].filter(Boolean).join(' · ');
-  if (document.title !== title) document.title = title;
+  if (document.title !== escaped(title)) document.title = escaped(title);
   patch(document.getElementById('app'), [
     header(view),
     h('main',

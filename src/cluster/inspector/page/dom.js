@@ -3,6 +3,19 @@
 
 const SVG = new Set(['svg', 'path']);
 
+/** The attributes that are shown or read aloud. */
+const SHOWN = new Set(['title', 'aria-label', 'placeholder', 'data-label']);
+
+/** Characters that end a line or reorder text. `src/text.rs` has the same list. */
+const CONTROLS = /[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu;
+const SHORT_ESCAPES = { '\n': '\\n', '\r': '\\r', '\t': '\\t' };
+
+/** Writes control and direction characters as the log does. With `keepsLines`, line ends stay. */
+export function escaped(text, keepsLines = false) {
+  const escape = (letter) => SHORT_ESCAPES[letter] ?? `\\u{${letter.codePointAt(0).toString(16)}}`;
+  return String(text).replace(CONTROLS, (letter) => (keepsLines && letter === '\n' ? letter : escape(letter)));
+}
+
 /** The description that each element was last patched to. */
 const described = new WeakMap();
 
@@ -33,8 +46,9 @@ export function patch(parent, children, selected = selectedRange()) {
   let next = parent.firstChild;
   nodes.forEach((node, index) => {
     const child = wanted[index];
+    const text = child.tag ? null : escaped(child, parent.matches('pre, textarea'));
     if (child.tag) update(node, child, selected);
-    else if (node.data !== String(child) && !selected?.intersectsNode(node)) node.data = child;
+    else if (node.data !== text && !selected?.intersectsNode(node)) node.data = text;
     const isInUse = () => node.contains(document.activeElement) || selected?.intersectsNode(node);
     if (node === next || isInUse()) {
       // The nodes that are skipped here are moved behind this one when it is their turn.
@@ -66,7 +80,7 @@ function update(element, description, selected) {
     // The content security policy forbids the attribute, and allows the property.
     else if (name === 'style') element.style.cssText = value ?? '';
     else if (value == null || value === false) element.removeAttribute(name);
-    else element.setAttribute(name, value);
+    else element.setAttribute(name, SHOWN.has(name) ? escaped(value) : value);
   }
   described.set(element, description);
   patch(element, description.children, selected);

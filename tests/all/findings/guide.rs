@@ -1,0 +1,76 @@
+//! Walks the conditions that `docs/operations.md` lists as lasting and needing a person.
+
+use super::conditions::provoke;
+use super::*;
+
+const GUIDE: &str = include_str!("../../../docs/operations.md");
+
+/// The conditions that need real time, the feature `storage` or a real interface, and the source of the test that provokes each.
+const PROVOKED_ELSEWHERE: [(&str, Check, &str); 4] = [
+    ("Stalled", Check::Stalled, include_str!("../../realtime/stalled/mod.rs")),
+    ("StorageFailed", Check::DiskFails, include_str!("../durable/bad_disks.rs")),
+    ("DataSetAside", Check::DataSetAside, include_str!("../../operations/storage.rs")),
+    ("AddressLost", Check::Subnet, include_str!("../../hosts/addresses.rs")),
+];
+
+/// The rows of the first table after these words: the names in the first column, and those in the last.
+fn table_after(words: &str) -> Vec<(Vec<&str>, Vec<&str>)> {
+    let names = |cell: &'static str| cell.split('`').skip(1).step_by(2).collect();
+    let lines = GUIDE.split_once(words).unwrap().1.lines().skip_while(|line| !line.starts_with('|'));
+    let rows = lines.take_while(|line| line.starts_with('|')).skip(2).map(|row| row.trim_matches('|'));
+    rows.map(|row| (names(row.split('|').next().unwrap()), names(row.rsplit('|').next().unwrap()))).collect()
+}
+
+#[test]
+fn each_lasting_condition_of_the_guide_is_a_finding_until_it_ends() {
+    let (rows, mut wrong) = (table_after("These conditions last."), Vec::new());
+    assert!(rows.len() > 20);
+    for (conditions, checks) in &rows {
+        let is_listed = |check: Check| checks.contains(&&*check.to_string());
+        for condition in conditions {
+            if let Some((_, check, test)) = PROVOKED_ELSEWHERE.iter().find(|(name, ..)| name == condition) {
+                assert!(is_listed(*check) && test.contains(&format!("Check::{check:?}")), "{condition}");
+                continue;
+            }
+            let [during, after] = provoke(condition);
+            if !during.iter().any(|it| is_listed(it.check) && !it.remedy.is_empty()) || !after.is_empty() {
+                wrong.push(format!("{condition}: while it lasts {during:#?}, and after it {after:#?}"));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn only_events_that_are_over_when_they_are_reported_have_no_finding() {
+    let past: Vec<_> = table_after("These need a person too.").into_iter().flat_map(|(events, _)| events).collect();
+    let expected =
+        ["RowsLost", "HandoverIncomplete", "RoleAborted", "CastsDropped", "ReplicaChanged", "Rekeyed", "RoleStopped"];
+    assert_eq!(past, expected);
+}
+
+#[test]
+fn the_shards_of_an_entity_type_make_one_finding() {
+    TestCluster::run(1, |cluster| async move {
+        let carts = unisono::entity::EntitySpec::new("cart").shards(256).only_on("disk", "ssd");
+        let larry = cluster.start("larry", conditions::with_entities(carts)).await.unwrap();
+        let findings = findings_after(5, &larry).await;
+        assert_eq!(findings.len(), 1, "{findings:#?}");
+        assert!(findings[0].problem.starts_with("entity type cart, in 256 of its shards"), "{findings:#?}");
+        assert!(findings[0].remedy.ends_with("disk=ssd"), "{findings:#?}");
+    });
+}
+
+#[test]
+fn a_member_that_is_down_is_found_until_it_is_evicted() {
+    TestCluster::run(1, |cluster| async move {
+        let [larry, ..] = cluster.start_all(["larry", "gary", "harry"], plain).await.unwrap();
+        cluster.settle().await.unwrap();
+        cluster.pause("gary");
+        for seconds in [30, 1_800] {
+            let findings = findings_after(seconds, &larry).await;
+            let is_about_gary = |it: &&Finding| it.check == Check::Unreachable && it.problem.contains("gary");
+            assert_eq!(findings.iter().filter(is_about_gary).count(), 1, "{findings:#?}");
+        }
+    });
+}
