@@ -8,7 +8,7 @@ fn a_burst_through_the_waiting_publish_loses_nothing_to_slow_subscribers() {
         let nodes = start_three(&cluster, |builder| builder).await;
         let topic = |node: &Cluster| node.topic::<(usize, u32)>("burst").unwrap();
         let mut readers = Vec::new();
-        for (node, pause) in nodes.iter().zip([1, 3, 2]) {
+        for (node, pause) in nodes.iter().zip([1, 2, 3]) {
             let mut subscription = subscribed(&topic(node)).await;
             readers.push(tokio::spawn(async move {
                 let mut next = [0, 0];
@@ -29,7 +29,7 @@ fn a_burst_through_the_waiting_publish_loses_nothing_to_slow_subscribers() {
             }
         };
         let before = nodes[0].stats().await.unwrap().stream_bytes;
-        tokio::join!(burst(0), burst(2));
+        tokio::join!(burst(0), burst(1));
         for reader in readers {
             reader.await.unwrap();
         }
@@ -71,7 +71,7 @@ fn a_subscriber_that_never_reads_holds_up_only_the_waiting_publish_of_its_topic(
     }
 }
 
-/// One side drops credit that it owes, and the other side does not notice anything.
+/// The subscriber reads while it takes the publisher for Down, and the publisher notices nothing of that.
 #[test]
 fn room_returns_after_a_publisher_was_falsely_down() {
     TestCluster::run_seeds(0..3, |cluster| async move {
@@ -81,11 +81,9 @@ fn room_returns_after_a_publisher_was_falsely_down() {
             topic.publish_within(&number, LONG).await.unwrap();
         }
         cluster.advance(SECOND).await;
-        let blocked = cluster.network().add(NetworkRule::no_streams().to(&[cluster.index("larry")]));
         cluster.pause("larry");
-        assert!(drain(&mut subscription).await.starts_with(&all_ok(0..1_024)));
         cluster.advance(20 * SECOND).await;
-        drop(blocked);
+        assert_eq!(drain(&mut subscription).await, [all_ok(0..1_024), vec![Err(Missed::Unknown)]].concat());
         cluster.resume("larry");
         assert_eq!(topic.publish_within(&1_024, LONG).await.unwrap().taken, 1);
         assert_eq!(drain(&mut subscription).await.last(), Some(&Ok(1_024)));
