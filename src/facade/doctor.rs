@@ -22,7 +22,8 @@
 //! # Limits
 //!
 //! - Only the paths between this node and others are probed. For a path between two other nodes, ask one of them.
-//! - Members and roles are judged for the whole view; settings, schemas, timers and entities only for this node.
+//! - Members and roles are judged for the whole view; settings, schemas, timers, entities and presences only for this
+//!   node.
 //! - Only the data directory of this node is checked, and only while the node runs.
 //! - One call examines at most 32 members, and 64 addresses in all.
 //! - A probe counts as blocked only if ten rounds of other probes were answered within 4 s. With a slow node, or a

@@ -113,6 +113,8 @@ pub enum Check {
     TimerOverdue,
     /// This node hosts as many entities of a type as it may.
     EntitiesFull,
+    /// A presence on this node holds nine tenths of its quota.
+    PresenceFull,
 }
 
 impl Check {

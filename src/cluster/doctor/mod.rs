@@ -15,6 +15,8 @@ pub(super) use local_setup::{
 };
 pub(super) use network_paths::DoctorLocalNode;
 pub(super) use peers::{diagnose_peers, duplicate_name_finding};
-pub(super) use problems::{diagnose_members, entities_full_finding, overdue_timer_finding, problem_finding};
+pub(super) use problems::{
+    diagnose_members, entities_full_finding, overdue_timer_finding, presence_full_finding, problem_finding,
+};
 pub(super) use roles::{SLOW_ROLE_START, diagnose_roles};
 pub(super) use storage::{diagnose_disk, no_data_dir_finding};

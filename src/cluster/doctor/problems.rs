@@ -82,3 +82,11 @@ pub(in crate::cluster) fn entities_full_finding(entity: &str, limit: usize) -> F
     let problem = format!("this node hosts {limit} entities of the type {entity}, and may start no more");
     Check::EntitiesFull.finding(Severity::Warning, problem, "raise `max_active`, shorten `idle`, or add nodes")
 }
+
+pub(in crate::cluster) fn presence_full_finding(name: &str, (bytes, quota): (u64, u64)) -> Option<Finding> {
+    (bytes >= quota - quota / 10).then(|| {
+        let problem = format!("the presence {name} holds {bytes} bytes, and takes no more than {quota}");
+        let remedy = "raise its `quota`, track smaller values, or look for guards that are never dropped";
+        Check::PresenceFull.finding(Severity::Warning, problem, remedy)
+    })
+}

@@ -105,6 +105,10 @@ impl Cluster {
         for (timer, owed) in lock_ignoring_poison(&node.timers.owed).iter() {
             findings.extend(doctor::overdue_timer_finding(timer, *owed, now));
         }
+        let presences = lock_ignoring_poison(&node.presences).clone();
+        findings.extend(
+            presences.iter().filter_map(|(name, it)| doctor::presence_full_finding(name, it.bytes_and_quota())),
+        );
         for (entity, hosted) in lock_ignoring_poison(&node.entity_types).iter() {
             let (permits, limit) = &hosted.active;
             findings.extend((permits.available_permits() == 0).then(|| doctor::entities_full_finding(entity, *limit)));

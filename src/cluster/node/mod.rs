@@ -49,6 +49,12 @@ pub(in crate::cluster) struct ClusterHandleTimeouts {
     pub(in crate::cluster) stop_grace: Duration,
 }
 
+/// What the parts before `presence` know of an open presence.
+pub(in crate::cluster) trait NodePresence: Any + Send + Sync {
+    /// The bytes of its entries, and its quota.
+    fn bytes_and_quota(&self) -> (u64, u64);
+}
+
 /// A running node, or the last state of one that has ended.
 pub(in crate::cluster) struct Node {
     pub(in crate::cluster) node: NodeId,
@@ -61,7 +67,7 @@ pub(in crate::cluster) struct Node {
     pub(in crate::cluster) servers: DistrServerRegistry,
     pub(in crate::cluster) timers: timers::OpenTimers,
     /// The open presences, by name. Each is an `OpenPresence`.
-    pub(in crate::cluster) presences: Mutex<BTreeMap<String, Arc<dyn Any + Send + Sync>>>,
+    pub(in crate::cluster) presences: Mutex<BTreeMap<String, Arc<dyn NodePresence>>>,
     /// The runtime on which the application started the node.
     pub(in crate::cluster) runtime: tokio::runtime::Handle,
     pub(in crate::cluster) entity_types: Mutex<BTreeMap<String, Arc<HostedEntityType>>>,

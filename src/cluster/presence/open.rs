@@ -191,6 +191,12 @@ impl OpenPresence {
     }
 }
 
+impl crate::cluster::node::NodePresence for OpenPresence {
+    fn bytes_and_quota(&self) -> (u64, u64) {
+        (self.bytes(), self.config.quota_or_default())
+    }
+}
+
 /// An entry of this node. Dropping it removes the entry.
 pub(in crate::cluster) struct PresenceEntryGuard {
     presence: Arc<OpenPresence>,

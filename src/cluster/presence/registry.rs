@@ -1,5 +1,6 @@
 //! Opens presences. All handles to one name share one [`OpenPresence`], which stays until the node ends.
 
+use std::any::Any;
 use std::sync::Arc;
 
 use serde::Serialize;
@@ -54,7 +55,7 @@ impl Cluster {
     #[cfg_attr(not(feature = "metrics-data"), allow(dead_code, reason = "for the metrics and the inspector"))]
     pub(in crate::cluster) fn presence_summaries(&self) -> Vec<PresenceSummary> {
         let all: Vec<_> = lock_ignoring_poison(&self.node.presences).values().cloned().collect();
-        let all = all.iter().filter_map(|presence| presence.downcast_ref::<OpenPresence>());
+        let all = all.iter().filter_map(|presence| (&**presence as &dyn Any).downcast_ref::<OpenPresence>());
         all.filter(|presence| !is_system_name(&presence.config.name)).map(OpenPresence::summary).collect()
     }
 
@@ -64,7 +65,9 @@ impl Cluster {
             return Err(PresenceError::Nested { name: config.name });
         }
         let mut open = lock_ignoring_poison(&self.node.presences);
-        if let Some(first) = open.get(&config.name).and_then(|first| Arc::clone(first).downcast().ok()) {
+        if let Some(first) =
+            open.get(&config.name).and_then(|first| (Arc::clone(first) as Arc<dyn Any + Send + Sync>).downcast().ok())
+        {
             return check_same_config(&first, &config, schema).map(|()| first);
         }
         let name = config.name.clone();

@@ -59,6 +59,7 @@ async fn simulate(condition: &str, cluster: &TestCluster) -> DuringAndAfter {
         }
         "KeyFileIgnored" => bad_key_file(cluster).await,
         "entities_active" => full_entity_type(cluster).await,
+        "presence_bytes" => full_presence(cluster).await,
         other => panic!("the guide lists {other}: give it a finding, and provoke it here"),
     }
 }
@@ -280,4 +281,14 @@ async fn full_entity_type(cluster: &TestCluster) -> DuringAndAfter {
     cluster.settle().await.unwrap();
     larry.entity::<Cart>("cart", &1_u8).unwrap().call(()).await.unwrap();
     [findings_after(1, &larry).await, findings_after(60, &larry).await]
+}
+
+async fn full_presence(cluster: &TestCluster) -> DuringAndAfter {
+    let larry = cluster.start("larry", plain).await.unwrap();
+    cluster.settle().await.unwrap();
+    let online = larry.presence::<u8, u8>(unisono::presence::PresenceConfig::new("online").quota(1_000)).unwrap();
+    let entries: Vec<_> = std::iter::from_fn(|| online.track(&1, &1).ok()).collect();
+    let during = findings_after(0, &larry).await;
+    drop(entries);
+    [during, findings_after(0, &larry).await]
 }
