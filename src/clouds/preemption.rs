@@ -139,7 +139,10 @@ impl Preemption {
                 Err(why) => {
                     failures = failures.saturating_add(1);
                     if failures == FAILURES_UNTIL_WARNING {
-                        tracing::warn!(why = %Escaped(&why), "the provider does not say whether it will take this machine away");
+                        tracing::warn!(
+                            why = %Escaped(&why),
+                            "the provider does not say whether it will take this machine away"
+                        );
                     }
                     jittered_pause(failures)
                 }

@@ -151,7 +151,10 @@ impl RecordingWriter {
         let Recording { path, end, .. } = state.recording.clone();
         drop(state);
         if let Some(why) = end.filter(|why| *why != RecordingEnd::Stopped) {
-            tracing::warn!(target: "unisono", path = %Escaped(path.display()), "the recording has ended: {}", Escaped(&why));
+            tracing::warn!(
+                target: "unisono", path = %Escaped(path.display()),
+                "the recording has ended: {}", Escaped(&why)
+            );
         }
         self.changed.notify_all();
     }

@@ -112,7 +112,7 @@ async fn check_each_verb(at: &str, backup: &str) {
         ("explain", Some(&*fails), &format!("failed (error{SHOWN})")),
         ("explain", Some(&nowhere), &format!("not other{SHOWN}")),
         ("explain", Some(&unknown), "no role"),
-        ("what-if --without", Some(GARY), gary),
+        ("what-if --count", Some(&format!("{}=2", named("runs"))), SHOWN),
         ("what-if --count", Some(&unknown), SHOWN),
         ("moves", None, ""),
         ("load", None, gary),
@@ -152,7 +152,8 @@ async fn hostile_names_and_errors_stay_text_in_the_log_and_in_each_verb() {
     let larry = hostile_node("larry").peer(gary.address()).record(&recording).start().await.unwrap();
     let server = serve(Inspector::new(&larry).show_rows().allow_changes());
     larry.wait_ready(TIMEOUT).await.unwrap();
-    larry.table::<String, Lww<String>>(&*named("table")).unwrap().insert(&named("key"), &named("value")).unwrap();
+    let rows = larry.table::<String, Lww<String>>(&*named("table")).unwrap();
+    rows.insert(&named("key"), &named("value")).unwrap();
     let _other_types = gary.table::<u8, Lww<u8>>(&*named("table")).unwrap();
     let _entry = larry.presence::<String, u8>(&*named("presence")).unwrap().track(&named("group"), &1).unwrap();
     let topic = larry.topic::<u8>(&named("topic")).unwrap();
@@ -169,6 +170,17 @@ async fn hostile_names_and_errors_stay_text_in_the_log_and_in_each_verb() {
     let invalid = RoleSpec::new(named("role")).count(0).validate().unwrap_err();
     assert_harmless("an error", &invalid.to_string());
     check_each_verb(server.at(), &backup).await;
+    let writes = async {
+        for count in 0_u64.. {
+            rows.insert(&named("key"), &format!("{count}{HOSTILE}")).unwrap();
+            larry.wait_replicated(unisono::member::ReplicateTo::All, TIMEOUT).await.unwrap();
+        }
+    };
+    let table = named("table");
+    tokio::select! {
+        line = output(server.at(), "watch", Some(&table), true) => assert_harmless("watch", &line),
+        () = writes => {}
+    }
     assert_harmless("drain", &output(server.at(), "drain", None, false).await);
     let replayed = output("", "replay --steps", Some(&recording), false).await;
     assert_harmless("replay", &replayed.replace(r"\\n", ""));

@@ -72,10 +72,8 @@ impl Cluster {
             }
             Err(_) => {
                 let problem = "this node has not completed its probes within 5 s";
-                (
-                    vec![Check::Incomplete.finding(Severity::Warning, problem, "look at the load of this host")],
-                    Vec::new(),
-                )
+                let finding = Check::Incomplete.finding(Severity::Warning, problem, "look at the load of this host");
+                (vec![finding], Vec::new())
             }
         };
         findings.extend([taken, provider].into_iter().flatten());

@@ -107,7 +107,10 @@ pub(super) async fn acquire_table_creation_lock(
             () = wait_until_table_created(&records, &bell) => continue,
             converged = cluster.wait_tables(cluster.node.timeouts.converge) => match converged {
                 Err(WaitError::Stopped { .. }) => return Err(NODE_STOPPED_ERROR_TEXT.to_owned()),
-                Err(error) => tracing::info!(table, error = %Escaped(error), "a table is created before all members have converged"),
+                Err(error) => tracing::info!(
+                    table, error = %Escaped(error),
+                    "a table is created before all members have converged"
+                ),
                 Ok(()) => {}
             },
         }

@@ -26,7 +26,10 @@ impl SkippedRowCounters {
             Ok(item) => Some(item),
             Err(error) => {
                 if self.rows.fetch_add(1, Ordering::Relaxed) == 0 {
-                    tracing::warn!(table = &*self.table, error = %Escaped(&error), "a row was skipped; further rows are only counted");
+                    tracing::warn!(
+                        table = &*self.table, error = %Escaped(&error),
+                        "a row was skipped; further rows are only counted"
+                    );
                 }
                 None
             }

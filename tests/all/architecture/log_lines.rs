@@ -1,5 +1,5 @@
-//! No line of the log takes text as it is. A subscriber escapes fields of the type `&str`, and `{:?}` escapes by itself.
-//! All other text passes `Escaped`.
+//! No line of the log takes text as it is. A subscriber escapes fields of the type `&str`, and `{:?}` escapes by
+//! itself. All other text passes `Escaped`.
 
 use super::sources;
 

@@ -5,7 +5,7 @@ use super::*;
 
 const GUIDE: &str = include_str!("../../../docs/operations.md");
 
-/// The conditions that need real time, the feature `storage` or a real interface, and the source of the test that provokes each.
+/// The conditions that need real time, the feature `storage` or a real interface, and the test that provokes each.
 const PROVOKED_ELSEWHERE: [(&str, Check, &str); 4] = [
     ("Stalled", Check::Stalled, include_str!("../../realtime/stalled/mod.rs")),
     ("StorageFailed", Check::DiskFails, include_str!("../durable/bad_disks.rs")),

@@ -61,7 +61,10 @@ pub(super) mod measuring {
             let Some((cpu, memory)) = measure.sample_usage(now.instant) else { return };
             for (gauge, percent) in self.gauges.iter().zip([cpu, memory]) {
                 if let Err(why) = gauge.set(percent) {
-                    tracing::debug!(why = %crate::text::Escaped(&why), "a measurement of this host is invalid and was ignored");
+                    tracing::debug!(
+                        why = %crate::text::Escaped(&why),
+                        "a measurement of this host is invalid and was ignored"
+                    );
                     return;
                 }
             }
@@ -109,7 +112,10 @@ pub(super) mod measuring {
                 ended = measure => ended,
             };
             if let Err(why) = ended {
-                tracing::warn!(why = %crate::text::Escaped(&why), "the hardware monitor failed, so the last measurement stays in use");
+                tracing::warn!(
+                    why = %crate::text::Escaped(&why),
+                    "the hardware monitor failed, so the last measurement stays in use"
+                );
             }
         };
         tokio::spawn(task.in_current_span());
