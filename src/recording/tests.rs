@@ -197,6 +197,6 @@ fn the_event_log_keeps_the_last_entries_and_truncates_long_texts() {
     let story = ring.snapshot();
     let last = story.entries.last().unwrap();
     assert_eq!((story.entries.len(), last.what.len(), last.cause.as_ref().unwrap().len()), (2_048, 255, 256));
-    let start = "the story of larry, without its first 953 entries\n1970-01-01T00:00:01.500Z  953 (two lines)\n";
+    let start = "the story of larry, without its first 953 entries\n1970-01-01T00:00:01.500Z  953 (two\\nlines)\n";
     assert!(story.to_string().starts_with(start));
 }
