@@ -5,12 +5,12 @@ use std::sync::{Arc, Mutex};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tracing::subscriber::NoSubscriber;
 use unisono::entity::{EntityContext, EntitySpec};
-use unisono::inspector::InspectorError;
 use unisono::role::{Message, Restarts, RoleProtocol};
 use unisono::timer::Every;
 use unisono::{Config, internal::text::Escaped};
 
 use super::command::{command, json, scratch};
+use super::routes::{LOCAL_HOST_HEADER, http_request};
 use super::*;
 
 const HOSTILE: &str = "\nFORGED\r\x1b[2J\x07\u{9b}\u{202e}\u{2028}";
@@ -196,15 +196,17 @@ async fn hostile_names_and_errors_stay_text_in_the_log_and_in_each_verb() {
 #[tokio::test]
 async fn a_link_is_http_https_or_relative() {
     let node = Cluster::builder().port(0).start().await.unwrap();
-    let linked = |url: &str| Inspector::new(&node).link("shop", url).router_without_token();
+    let is_shown = |url: &str| {
+        let server = serve(Inspector::new(&node).link("shop", url));
+        let (_, answer) = http_request(&server, "GET /api/state", &[LOCAL_HOST_HEADER, "Connection: close"]);
+        !std::io::read_to_string(answer).unwrap().contains(r#""links":[]"#)
+    };
     for good in ["http://shop", "HTTPS://shop:8/a?b=c:d", "/shop", "../my shop", "shop/a:b", "?at=1:2", "#top", ""] {
-        assert!(linked(good).is_ok(), "{good:?}");
+        assert!(is_shown(good), "{good:?}");
     }
     let scripts = ["javascript:f()", "JaVaScRiPt://%0af()", " javascript:f()", "java\tscript:f()", "\0javascript:f()"];
     let others = ["data:text/html,a", "file:///a", "http:shop", "//shop", " //shop", "/\t/shop", r"/\shop", r"\\shop"];
     for bad in scripts.into_iter().chain(others) {
-        assert!(matches!(linked(bad), Err(InspectorError::Link { url, .. }) if url == bad), "{bad:?}");
+        assert!(!is_shown(bad), "{bad:?}");
     }
-    let served = Inspector::new(&node).link("shop", "javascript:f()").serve(([127, 0, 0, 1], 0).into());
-    assert!(matches!(served, Err(InspectorError::Link { .. })));
 }

@@ -66,14 +66,6 @@ pub enum InspectorError {
     /// There is no tokio runtime.
     #[error("no tokio runtime is running here; make the router from within one")]
     NoRuntime,
-    /// The address of a [link](Inspector::link) is neither http, https nor relative.
-    #[error("the link {name:?} leads to {url:?}; give it an address with http:// or https://, or a path such as /shop")]
-    Link {
-        /// The name of the link.
-        name: String,
-        /// Its address.
-        url: String,
-    },
 }
 
 /// A running inspector. It stops when this is dropped, and does not keep its node alive.
@@ -130,10 +122,14 @@ impl Inspector {
     /// Adds a link to the page, for example to a page of the application.
     ///
     /// The address begins with `http://` or `https://`, or is relative to the host of the page, as `/shop` is. It has
-    /// no backslash, no control character and no leading blank. Otherwise the inspector does not start, and returns
-    /// [`InspectorError::Link`].
+    /// no backslash, no control character and no leading blank. Any other link is left out, with a warning.
     pub fn link(mut self, name: impl Into<String>, url: impl Into<String>) -> Self {
-        self.options.links.push((name.into(), url.into()));
+        let (name, url) = (name.into(), url.into());
+        if is_http_or_relative(&url) {
+            self.options.links.push((name, url));
+        } else {
+            tracing::warn!(?name, ?url, "a link is left out of the page; begin it with http:// or https://, or a path");
+        }
         self
     }
 
@@ -142,8 +138,7 @@ impl Inspector {
     ///
     /// # Errors
     ///
-    /// [`InspectorError::RouterNeedsToken`], [`InspectorError::Token`], [`InspectorError::Link`],
-    /// [`InspectorError::NoRuntime`].
+    /// [`InspectorError::RouterNeedsToken`], [`InspectorError::Token`], [`InspectorError::NoRuntime`].
     pub fn router(self) -> Result<Router, InspectorError> {
         if self.options.token.is_none() {
             return Err(InspectorError::RouterNeedsToken);
@@ -158,15 +153,12 @@ impl Inspector {
     ///
     /// # Errors
     ///
-    /// [`InspectorError::Token`], [`InspectorError::Link`], [`InspectorError::NoRuntime`].
+    /// [`InspectorError::Token`], [`InspectorError::NoRuntime`].
     pub fn router_without_token(self) -> Result<Router, InspectorError> {
         let Self { cluster, options } = self;
         let is_good = |token: &String| token.len() >= MIN_TOKEN_BYTES && token.bytes().all(|it| it.is_ascii_graphic());
         if !options.token.iter().all(is_good) {
             return Err(InspectorError::Token);
-        }
-        if let Some((name, url)) = options.links.iter().find(|(_, url)| !is_http_or_relative(url)).cloned() {
-            return Err(InspectorError::Link { name, url });
         }
         let (history, fill) = InspectorHistory::new_with_collector_task(cluster.clone());
         tokio::runtime::Handle::try_current().map_err(|_| InspectorError::NoRuntime)?.spawn(fill);

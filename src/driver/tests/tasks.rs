@@ -12,6 +12,8 @@ use crate::engine::{Blocker, Command, Event, Reply, RoleReport, RoleStart};
 use crate::roles::InstanceId;
 use crate::time::Stamp;
 
+const CHILD_LIFETIME: Duration = Duration::from_millis(50);
+
 fn instance_id(at: u64) -> InstanceId {
     InstanceId { stamp: Stamp(at), replica: ReplicaId(1) }
 }
@@ -49,6 +51,11 @@ fn setup_with_roles(stop_grace: Duration) -> NodeSettings {
         "panics when asked" => Box::pin(async move {
             line.wait_for_stop_request().await;
             panic!("what now")
+        }),
+        "parent" => Box::pin(async move {
+            let guard = line.child_guard();
+            tokio::spawn(async move { (tokio::time::sleep(CHILD_LIFETIME).await, guard) });
+            Ok(())
         }),
         "stubborn" => Box::pin(std::future::pending()),
         _ => Box::pin(async move {
@@ -100,6 +107,15 @@ async fn a_role_that_does_not_stop_is_dropped_after_its_grace() {
     node.push_outputs([Output::StopRole { role: "stubborn".to_owned(), started: instance_id(1) }]);
     assert_eq!(next_role_report(&mut node).await, "stubborn@1 aborted");
     assert!(asked.elapsed() >= Duration::from_millis(50));
+}
+
+#[tokio::test]
+async fn a_role_ends_after_its_children() {
+    let mut node = Node::start(free_cluster_port(), setup_with_roles(TIMEOUT)).await;
+    let began = tokio::time::Instant::now();
+    node.push_outputs([start_role_output("parent", 1)]);
+    assert_eq!(next_role_report(&mut node).await, "parent@1 failed: returned without being asked to");
+    assert!(began.elapsed() >= CHILD_LIFETIME);
 }
 
 #[tokio::test]
