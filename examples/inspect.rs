@@ -7,7 +7,8 @@
 //! Start more nodes with other names, kill one, and watch its roles move. All variables of `Settings::with_env` apply.
 //! With `UNISONO_STORAGE_DATA_DIR` and the feature `storage`, the table is durable.
 //! With `UNISONO_TOKEN`, the inspector requires that token. An argument such as `127.0.0.1:4869` is the address of the
-//! inspector; the default is a free port on loopback.
+//! inspector; the default is a free port on loopback. A second argument such as `1000000` adds a table with that many
+//! articles, and small tables of other forms.
 
 #![allow(clippy::print_stdout, reason = "a program for a terminal")]
 
@@ -15,10 +16,11 @@ use std::env;
 use std::error::Error;
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use unisono::config::Settings;
 use unisono::inspector::Inspector;
-use unisono::{Cluster, Config, Lww, RoleContext, RoleSpec, TableConfig};
+use unisono::{Cluster, Config, Counter, Lww, RoleContext, RoleSpec, Set, TableConfig};
 
 unisono::signals! {
     /// What makes a node of this program busy, besides its CPU and its memory.
@@ -65,9 +67,12 @@ fn settings() -> Result<Settings, Box<dyn Error>> {
 /// Writes a row and changes the load once a second, so that there is something to see.
 async fn take_orders(cluster: &Cluster) -> Result<(), Box<dyn Error>> {
     cluster.wait_ready(Duration::from_secs(60)).await?;
+    if let Some(articles) = env::args().nth(2) {
+        fill_tables(cluster, articles.parse()?).await?;
+    }
     let table = TableConfig::new("orders");
     let table = if cluster.storage().is_some() { table.durable() } else { table };
-    let (orders, load) = (cluster.table::<String, Lww<String>>(table)?, cluster.signals::<Load>()?);
+    let (orders, load) = (cluster.table::<String, Lww<String>>(table)?.readable(), cluster.signals::<Load>()?);
     let began = Instant::now();
     for (place, item) in ["tea", "coffee", "cocoa"].into_iter().enumerate().cycle() {
         orders.insert(&format!("{}/{place}", cluster.node()), &item.to_owned())?;
@@ -75,5 +80,26 @@ async fn take_orders(cluster: &Cluster) -> Result<(), Box<dyn Error>> {
         load.percent_queue(50.0 + 40.0 * wave)?;
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
+    Ok(())
+}
+
+#[derive(Serialize, Deserialize)]
+struct Article {
+    name: String,
+    code: u64,
+}
+
+async fn fill_tables(cluster: &Cluster, count: u64) -> Result<(), Box<dyn Error>> {
+    let articles = cluster.table::<u64, Lww<Article>>("articles")?.readable();
+    for key in 0..count {
+        articles.insert(&key, &Article { name: format!("Tee aus München <u>{key}"), code: u64::MAX - key })?;
+        tokio::task::consume_budget().await;
+    }
+    let shelves = cluster.table::<String, Set<u64>>("shelves")?.readable();
+    (0..500).try_for_each(|article| shelves.insert("north", &article))?;
+    // A counter with such keys is readable by itself.
+    cluster.table::<String, Counter>("visits")?.add_for("front page", 1_200, Duration::from_secs(3_600))?;
+    // Without `readable`, the inspector shows bytes.
+    cluster.table::<String, Lww<String>>("notes")?.insert("city", &"München".into())?;
     Ok(())
 }

@@ -127,7 +127,7 @@ impl Lot {
     /// Opens the table of cars. A node with a data directory makes it durable.
     pub(crate) fn open(cluster: Cluster, rules: Rules) -> Result<Self, TableError> {
         let config = TableConfig::new("cars");
-        let cars = cluster.table(if cluster.storage().is_some() { config.durable() } else { config })?;
+        let cars = cluster.table(if cluster.storage().is_some() { config.durable() } else { config })?.readable();
         Ok(Self { cluster, cars, rules, passages: (0..rules.gates).map(|_| GateCounters::default()).collect() })
     }
 

@@ -67,9 +67,11 @@ pub use server::{
     ServerLookupError, ServerResult, ServerState, StopError,
 };
 pub use start::{Builder, EntropyError, StartError};
+#[cfg(feature = "testkit")]
+pub(crate) use table::JsonTable;
 pub use table::{
-    Change, Conflict, Conflicts, Index, Lagged, Ordered, Rows, Scope, Table, TableConfig, TableError, TableSnapshot,
-    WaitError, Watch, WriteError,
+    Change, Conflict, Conflicts, Index, Lagged, Ordered, ReadableRow, Rows, Scope, Table, TableConfig, TableError,
+    TableSnapshot, WaitError, Watch, WriteError,
 };
 pub use timer::{Every, Schedule, Tick, Ticks, TimerError, TimerStatus};
 pub use topic::{Missed, PublishOutcome, Subscription, Topic, TopicError};

@@ -31,11 +31,26 @@
 //! | `/api/explain?role=ROLE` | why a role runs where it does |
 //! | `/api/what-if?without=NODE&with=NODE&count=ROLE=3` | the moves after up to 256 such changes |
 //! | `/api/doctor`, `/api/rtt?from=NODE&to=NODE`, `/api/story` | findings, a round trip, the flight recorder |
-//! | `/api/rows?table=NAME&limit=100`, `/api/watch?table=NAME` | rows and their changes, [if allowed](Inspector::show_rows) |
+//! | `/api/entries?table=NAME&search=TEXT&limit=100&from=NEXT` | a page of [rows](#rows), [if allowed](Inspector::show_rows) like the next three lines |
+//! | `/api/get?table=NAME&key=KEY` | one row, or 404 |
+//! | `/api/watch?table=NAME&key=KEY`, `/api/watch?table=NAME&readable=true` | server-sent events: `change`, with key and value in `entry` |
+//! | `/api/rows?table=NAME&limit=100`, `/api/watch?table=NAME` | the rows of the store and their changes, as escaped bytes |
+//! | `POST /api/set?table=NAME&key=KEY`, `POST /api/remove?table=NAME&key=KEY` | [if allowed](Inspector::allow_changes); the value is the body; with `Content-Type: application/json` |
 //! | `POST /api/drain`, `POST /api/forget?node=NODE` | [if allowed](Inspector::allow_changes); with `Content-Type: application/json` |
 //! | `/api/export?table=NAME&table=NAME` | a [backup](crate::Cluster::export) of these tables or of all, [if allowed](Inspector::show_rows) |
 //! | `POST /api/import` | [imports](crate::Cluster::import) the body, [if allowed](Inspector::allow_changes); with `Content-Type: application/octet-stream` |
 //!
 //! A request that fails gets `{"error": "…"}`, which says what to do.
+//!
+//! # Rows
+//!
+//! A row has the fields of [`ReadableRow`](crate::table::ReadableRow), with its times as `at_ms` and `expires_at_ms`.
+//! [`Table::readable`](crate::Table::readable) says which tables are shown as JSON, and what `set` does. Give keys and
+//! values as JSON; a string needs no quotes. With `text=true`, keys and values come as JSON within a string, for
+//! readers that round large numbers. Each change appears in the [story](crate::Cluster::story), without its value.
+//!
+//! `search` finds the keys that contain a text, in any case; a key that equals it comes first. Each page is sorted, but
+//! the pages have no order. Pass `next` as `from` until it is null: a page can be short or empty before that. The pages
+//! are no snapshot, so while the table is written, a row can appear twice or, rarely, not at all.
 
 pub use crate::cluster::inspector::{Inspector, InspectorError, InspectorServer, probes};

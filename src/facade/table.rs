@@ -50,7 +50,7 @@
 //! let config = TableConfig::new("tickets").ttl(Duration::from_secs(30 * 60)).quota(64 << 20);
 //! let tickets = cluster.table::<u64, Lww<String>>(config)?;
 //! let by_plate = tickets.index(|_, plate| plate.clone());
-//! tickets.insert(&7, &"ABC 123".to_owned())?;
+//! tickets.insert(&7, &"ABC 123".into())?;
 //! assert_eq!(by_plate.get(&"ABC 123".to_owned()).next(), Some((7, "ABC 123".to_owned())));
 //! # Ok(())
 //! # }
@@ -66,6 +66,7 @@
 //! | follow the elements of a [`Set`] or a [`Bag`] | [`Table::watch_elements`], [`Table::watch_elements_of`] |
 //! | wait for a key or a condition | [`Table::wait_exists`], [`Table::wait_until`] |
 //! | see the writes that lost | [`Table::conflicts`] |
+//! | see rows as JSON in the inspector, the command and tests | [`Table::readable`] |
 //!
 //! # Rules that surprise
 //!
@@ -83,7 +84,8 @@
 use crate::{cluster::*, discovery, engine::*, id::*, roles::*, signals::*, typed::*};
 
 pub use crate::cluster::{
-    Change, Conflict, Conflicts, Index, Lagged, Ordered, Rows, Scope, Table, TableConfig, TableSnapshot, Watch,
+    Change, Conflict, Conflicts, Index, Lagged, Ordered, ReadableRow, Rows, Scope, Table, TableConfig, TableSnapshot,
+    Watch,
 };
 pub use crate::store::Origin;
 pub use crate::typed::{Bag, BorrowKey, Compact, Counter, Encoding, Lww, Merge, MultiValue, Named, Set, TableValue};

@@ -8,7 +8,8 @@ use super::describe::format_wall_time;
 use crate::id::NodeId;
 use crate::time::WallTime;
 
-/// The last 2,048 events and commands of a node, from [`Cluster::story`](crate::Cluster::story). It holds no rows.
+/// The last 2,048 events and commands of a node, from [`Cluster::story`](crate::Cluster::story). It holds no
+/// values of rows, and only the keys that an operator has changed through an inspector that shows rows.
 #[doc(alias = "EventLog")]
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]

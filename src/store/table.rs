@@ -252,6 +252,16 @@ impl StoredTable {
         self.with_record(place, key, Record::meta)
     }
 
+    /// The live row of a key.
+    pub(crate) fn record(&self, key: &[u8]) -> Option<Record> {
+        self.with_record(self.key_hash(key), key, Record::clone).filter(|record| !record.is_tombstone())
+    }
+
+    /// Runs `look` on a shard. Writers wait for it.
+    pub(super) fn read_shard<R>(&self, shard: usize, look: impl FnOnce(&Shard) -> R) -> R {
+        self.shards.read_shard(shard, look)
+    }
+
     fn with_record<R>(&self, place: u64, key: &[u8], found: impl FnOnce(&Record) -> R) -> Option<R> {
         self.shards.read_shard(shard_of(place), |shard| shard.get(key).map(found))
     }

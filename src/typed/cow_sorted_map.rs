@@ -83,6 +83,14 @@ impl<K, V> CowSortedMap<K, V> {
     }
 }
 
+impl<V: CpuPrefetch> CowSortedMap<Arc<[u8]>, V> {
+    /// Up to `most` keys in order, from `first` on.
+    pub(super) fn keys_from(&self, first: &[u8], most: usize) -> Vec<Vec<u8>> {
+        let from = self.partition_point(|key| **key < *first);
+        self.iter_range(from, self.end_position(), |(key, _)| Some(key.to_vec())).take(most).collect()
+    }
+}
+
 /// Every position must have been found since the last change.
 impl<K: Clone, V: Clone + CpuPrefetch> CowSortedMap<K, V> {
     /// The value at a position, for a change.

@@ -132,6 +132,11 @@ impl ElementIndex {
         self.read_lock().snapshot.key_count()
     }
 
+    /// Up to `most` encoded keys in order, from `first` on.
+    pub(crate) fn keys_from(&self, first: &[u8], most: usize) -> Vec<Vec<u8>> {
+        self.read_lock().snapshot.0.keys_from(first, most)
+    }
+
     /// A snapshot of the elements of all keys.
     pub(crate) fn snapshot(&self) -> ElementSnapshot {
         self.read_lock().snapshot.clone()

@@ -12,7 +12,7 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
 use serde::de::DeserializeOwned;
 
 use super::row_codec::{RowError, decode_value};
-use super::share::{DecodedReplicaShare, ReplicaShareLayout, decode_replica_share};
+use super::share::{DecodedReplicaShare, ReplicaShareLayout, ReplicaShareRows, decode_replica_share};
 use super::value::TableValue;
 use crate::crdt::Value;
 use crate::store::{CpuPrefetch, RowKey};
@@ -84,6 +84,20 @@ impl ElementsVersion {
         // The order of the log differs between nodes, and the value must not.
         shares.sort_unstable_by_key(|share| share.part);
         T::fold(&shares)
+    }
+
+    /// One row for each of the `most` elements that are last in the log, and how many other elements there are.
+    pub(crate) fn newest_rows(&self, most: usize) -> (ReplicaShareRows, usize) {
+        let (mut rows, mut end) = (ReplicaShareRows::new(), self.length);
+        while end > 0 && rows.len() < most {
+            let (log, start) =
+                (self.log.read().unwrap_or_else(PoisonError::into_inner), end.saturating_sub(MAX_ENTRIES_PER_LOCK));
+            let present = log[start..end].iter().rev().filter(|entry| entry.removals_before >= self.removals);
+            rows.extend(present.take(most - rows.len()).map(|entry| (entry.row.key.clone(), entry.row.value.clone())));
+            end = start;
+        }
+        let others = self.length - self.removals - rows.len();
+        (rows, others)
     }
 
     /// One row for each element.

@@ -183,7 +183,7 @@ fn encode_msgpack<V: Serialize>(value: &V) -> Result<Vec<u8>, RowError> {
     check_value_len(bytes.map_err(|error| guarded_encode_error("value", &guard, &error))?)
 }
 
-fn decode_untyped_msgpack(mut bytes: &[u8]) -> Result<Value, RowError> {
+pub(super) fn decode_untyped_msgpack(mut bytes: &[u8]) -> Result<Value, RowError> {
     rmpv::decode::read_value(&mut bytes).map_err(|error| RowError::Decode { what: "value", why: error.to_string() })
 }
 

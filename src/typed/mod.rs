@@ -23,6 +23,9 @@ mod encoding;
 mod fold;
 mod folding;
 mod folds_of_key;
+mod from_json;
+#[cfg_attr(not(feature = "inspector"), allow(dead_code, reason = "only the inspector encodes JSON"))]
+mod json_codec;
 mod key;
 mod lineage;
 mod removal_record;
@@ -32,13 +35,16 @@ mod share;
 mod share_index;
 mod shares_snapshot;
 mod sorted_view;
+mod to_json;
 mod value;
 
 pub(crate) use bounded_decode::decode_postcard;
 pub use cow_sorted_map::CowSortedMap;
 pub(crate) use element_index::{ElementIndex, ElementSnapshot, WatchedElements};
+pub(crate) use element_log::ElementsVersion;
 pub(crate) use encoding::check_key_round_trip;
 pub use encoding::{Compact, Encoding, Named, encode_compact_checked};
+pub(crate) use json_codec::{EncodedParts, EncodedValue, KeyCodec, ValueCodec, group_shares};
 pub use key::BorrowKey;
 pub use lineage::ReplicaSharesOfKey;
 pub(crate) use row_codec::encode_postcard;
@@ -47,6 +53,7 @@ pub use row_codec::{
 };
 pub use schema::describe_schema;
 pub(crate) use schema::is_always_decodable;
+pub(crate) use share::part_of_row_key;
 pub use share::{
     DecodedReplicaShare, MAX_REPLICA_SHARE_KEY_BYTES, ReplicaShareAuthor, ReplicaShareLayout, ReplicaShareRows,
     encode_key_for_layout, replica_share_row_key, replica_share_row_value,
@@ -54,4 +61,5 @@ pub use share::{
 pub use share_index::{ReplicaShareIndex, decode_replica_shares, merge_replica_shares};
 pub use shares_snapshot::ReplicaShareSnapshot;
 pub use sorted_view::{SortedView, SortedViewRow};
+pub(crate) use to_json::plain_text;
 pub use value::{Bag, Counter, Lww, Merge, MultiValue, Set, TableValue};

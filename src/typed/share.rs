@@ -123,6 +123,11 @@ pub(super) fn user_key_of_row_key(row_key: &[u8]) -> Option<&[u8]> {
     split_replica_share_key(row_key).map(|(key, ..)| key)
 }
 
+/// The element of a set, or the hash of a row of a bag; `None` if these bytes are not the row key of a share.
+pub(crate) fn part_of_row_key(row_key: &[u8]) -> Option<&[u8]> {
+    split_replica_share_key(row_key).map(|(_, part, _)| part)
+}
+
 /// The part of the row key of a share that is the same for all authors.
 pub(super) fn row_key_without_replica(row_key: &[u8]) -> &[u8] {
     &row_key[..row_key.len().saturating_sub(REPLICA_ID_BYTES)]

@@ -73,6 +73,11 @@ impl ReplicaShareIndex {
         self.len() == 0
     }
 
+    /// Up to `most` encoded keys in order, from `first` on. Some may have no value.
+    pub(crate) fn keys_from(&self, first: &[u8], most: usize) -> Vec<Vec<u8>> {
+        self.read_lock().snapshot.shares.keys_from(first, most)
+    }
+
     /// A snapshot of the shares of all keys.
     pub fn snapshot(&self) -> ReplicaShareSnapshot {
         self.read_lock().snapshot.clone()

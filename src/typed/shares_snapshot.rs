@@ -18,7 +18,7 @@ impl CpuPrefetch for Arc<ReplicaSharesOfKey> {
 /// The shares of each encoded key, in order. A clone is cheap, and later changes do not affect it.
 #[derive(Clone, Default)]
 pub struct ReplicaShareSnapshot {
-    shares: ReplicaSharesByKey,
+    pub(super) shares: ReplicaSharesByKey,
     /// How many keys have a value.
     live_keys: usize,
 }

@@ -16,9 +16,11 @@ use crdts::CvRDT;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::encoding::{Compact, Encoding};
+use super::encoding::{Compact, Encoding, encode_compact_checked};
+use super::from_json::parse_value;
 use super::row_codec::{RowError, decode_value};
 use super::share::{DecodedReplicaShare, ReplicaShareLayout};
+use super::to_json::to_json;
 
 /// One value per key: of concurrent writes, the one with the highest stamp wins on all nodes.
 ///
@@ -186,12 +188,29 @@ pub trait TableValue: sealed::SealedValue + 'static {
         let _ = shares;
         Err(RowError::Decode { what: "value", why: "it is not made of shares".to_owned() })
     }
+
+    /// The JSON of a value.
+    #[doc(hidden)]
+    fn value_to_json(value: &Self::Value) -> Result<serde_json::Value, String>;
+
+    /// Encodes a value that is given as JSON: each element of a set or a bag, and one part for the other forms.
+    #[doc(hidden)]
+    fn encode_json(text: &str) -> Result<Vec<Vec<u8>>, String>;
 }
 
 impl<V: Serialize + DeserializeOwned + 'static, E: Encoding> TableValue for Lww<V, E> {
     type Value = V;
     const SHARES: Option<ReplicaShareLayout> = None;
     const SUFFIX: Option<&'static str> = E::SUFFIX;
+
+    fn value_to_json(value: &V) -> Result<serde_json::Value, String> {
+        to_json(value)
+    }
+
+    fn encode_json(text: &str) -> Result<Vec<Vec<u8>>, String> {
+        let value = parse_value::<V>(text)?;
+        E::bytes(&value, true).map(|bytes| vec![bytes.to_vec()]).map_err(|why| why.to_string())
+    }
 
     fn read_row(row: &[u8]) -> Result<V, RowError> {
         E::value(row)
@@ -203,6 +222,14 @@ impl<T: Serialize + DeserializeOwned + Ord + 'static> TableValue for Set<T> {
     const SHARES: Option<ReplicaShareLayout> =
         Some(ReplicaShareLayout { table_suffix: "set", has_lineage: false, extra_key_bytes: 0 });
 
+    fn value_to_json(value: &BTreeSet<T>) -> Result<serde_json::Value, String> {
+        to_json(value)
+    }
+
+    fn encode_json(text: &str) -> Result<Vec<Vec<u8>>, String> {
+        encode_parts(&parse_value::<Vec<T>>(text)?)
+    }
+
     fn fold(shares: &[DecodedReplicaShare<'_>]) -> Result<BTreeSet<T>, RowError> {
         shares.chunk_by(|one, next| one.part == next.part).map(|same| decode_value(same[0].part)).collect()
     }
@@ -212,6 +239,14 @@ impl<V: Serialize + DeserializeOwned + 'static> TableValue for Bag<V> {
     type Value = Vec<V>;
     const SHARES: Option<ReplicaShareLayout> =
         Some(ReplicaShareLayout { table_suffix: "bag", has_lineage: false, extra_key_bytes: 16 });
+
+    fn value_to_json(value: &Vec<V>) -> Result<serde_json::Value, String> {
+        to_json(value)
+    }
+
+    fn encode_json(text: &str) -> Result<Vec<Vec<u8>>, String> {
+        encode_parts(&parse_value::<Vec<V>>(text)?)
+    }
 
     fn fold(shares: &[DecodedReplicaShare<'_>]) -> Result<Vec<V>, RowError> {
         decode_distinct_payloads(shares.iter().map(|share| share.payload))
@@ -223,6 +258,14 @@ impl TableValue for Counter {
     const SHARES: Option<ReplicaShareLayout> =
         Some(ReplicaShareLayout { table_suffix: "counter", has_lineage: true, extra_key_bytes: 0 });
 
+    fn value_to_json(value: &i64) -> Result<serde_json::Value, String> {
+        to_json(value)
+    }
+
+    fn encode_json(text: &str) -> Result<Vec<Vec<u8>>, String> {
+        encode_parts(&[parse_value::<i64>(text)?])
+    }
+
     fn fold(shares: &[DecodedReplicaShare<'_>]) -> Result<i64, RowError> {
         shares.iter().try_fold(0_i64, |sum, share| Ok(sum.saturating_add(decode_value(share.payload)?)))
     }
@@ -232,6 +275,15 @@ impl<V: Serialize + DeserializeOwned + 'static> TableValue for MultiValue<V> {
     type Value = Vec<V>;
     const SHARES: Option<ReplicaShareLayout> =
         Some(ReplicaShareLayout { table_suffix: "multi", has_lineage: true, extra_key_bytes: 0 });
+
+    fn value_to_json(value: &Vec<V>) -> Result<serde_json::Value, String> {
+        to_json(value)
+    }
+
+    fn encode_json(text: &str) -> Result<Vec<Vec<u8>>, String> {
+        // A read shows a list, so a list of one value is accepted too.
+        encode_parts(&parse_value(text).map(|value| [value]).or_else(|why| parse_value::<[V; 1]>(text).or(Err(why)))?)
+    }
 
     fn fold(shares: &[DecodedReplicaShare<'_>]) -> Result<Vec<V>, RowError> {
         decode_distinct_payloads(shares.iter().map(|share| share.payload))
@@ -243,6 +295,14 @@ impl<C: CvRDT + Serialize + DeserializeOwned + 'static> TableValue for Merge<C> 
     const SHARES: Option<ReplicaShareLayout> =
         Some(ReplicaShareLayout { table_suffix: "merge", has_lineage: true, extra_key_bytes: 0 });
 
+    fn value_to_json(value: &C) -> Result<serde_json::Value, String> {
+        to_json(value)
+    }
+
+    fn encode_json(text: &str) -> Result<Vec<Vec<u8>>, String> {
+        encode_parts(&[parse_value::<C>(text)?])
+    }
+
     fn fold(shares: &[DecodedReplicaShare<'_>]) -> Result<C, RowError> {
         let mut values = shares.iter().map(|share| decode_value::<C>(share.payload));
         let nothing = || RowError::Decode { what: "value", why: "it has no share".to_owned() };
@@ -252,6 +312,10 @@ impl<C: CvRDT + Serialize + DeserializeOwned + 'static> TableValue for Merge<C> 
             Ok(whole)
         })
     }
+}
+
+fn encode_parts<V: Serialize + DeserializeOwned>(parts: &[V]) -> Result<Vec<Vec<u8>>, String> {
+    parts.iter().map(|part| encode_compact_checked(part).map_err(|why| why.to_string())).collect()
 }
 
 /// Decodes the distinct payloads, in the order of their bytes.

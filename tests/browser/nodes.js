@@ -18,10 +18,10 @@ export async function kill(child, signal = 'SIGKILL') {
 }
 
 /** Starts a node that ends with the test `t`. `settings` are variables without `UNISONO_`. */
-export async function startNode(t, name, { settings, peer, host, at = '127.0.0.1:0' } = {}) {
+export async function startNode(t, name, { settings, peer, host, at = '127.0.0.1:0', articles = [] } = {}) {
   const all = { NODE: name, TOKEN, PORT: 0, PEERS: peer?.address ?? '', MONITOR_INTERVAL: '1s', ...settings };
   const env = Object.fromEntries(Object.entries(all).map(([key, value]) => [`UNISONO_${key}`, value]));
-  const [program, ...rest] = [...(host?.enter ?? []), resolve(EXAMPLES, 'inspect'), at];
+  const [program, ...rest] = [...(host?.enter ?? []), resolve(EXAMPLES, 'inspect'), at].concat(articles);
   const child = spawn(program, rest, { env: { PATH: process.env.PATH, ...env }, stdio: ['ignore', 'pipe', 'inherit'] });
   t.after(() => kill(child));
   await once(child, 'spawn');

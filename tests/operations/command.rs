@@ -8,7 +8,7 @@ use tokio::process::Command;
 
 use super::*;
 
-fn command(at: &str, words: &str) -> Command {
+pub(super) fn command(at: &str, words: &str) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_unisono"));
     command.args(words.split(' ')).env_clear().env("UNISONO_AT", at).env("UNISONO_TOKEN", TOKEN).kill_on_drop(true);
     command

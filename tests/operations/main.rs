@@ -8,6 +8,7 @@ mod entities;
 mod guide;
 mod metrics;
 mod routes;
+mod rows;
 #[allow(dead_code, clippy::disallowed_methods, reason = "a part of it is not used here")]
 #[path = "../support/scratch.rs"]
 mod scratch;

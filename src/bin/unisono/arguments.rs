@@ -63,17 +63,43 @@ pub(crate) enum InspectorCliCommand {
         /// The number of rows, at most 10000
         #[arg(long, default_value_t = 100, requires = "name")]
         limit: usize,
+        /// Only keys that contain this text, in any case
+        #[arg(long, value_name = "TEXT", requires = "name", allow_hyphen_values = true)]
+        search: Option<String>,
+        /// Go on where an earlier list ended; that list names the cursor
+        #[arg(long, value_name = "CURSOR", requires = "name")]
+        from: Option<String>,
     },
+    /// Print one row, with author, time and expiry; the inspector must allow showing rows
+    Get(RowKeyArgs),
+    /// Write one row through the types of its table; the inspector must allow changes
+    ///
+    /// A counter takes its new sum. A set or a bag takes an array of all its members.
+    #[command(
+        after_help = "Examples:\n  unisono set settings city München\n  unisono set cars 'B-AB 123' '{\"space\": 417}'"
+    )]
+    Set {
+        #[command(flatten)]
+        row: RowKeyArgs,
+        /// The value as JSON; a string needs no quotes
+        #[arg(allow_negative_numbers = true)]
+        value: String,
+    },
+    /// Remove one row; the inspector must allow changes
+    Remove(RowKeyArgs),
     /// List the last events
     Events {
         /// Go on with new events
         #[arg(short, long)]
         follow: bool,
     },
-    /// Print each change of a table; the inspector must allow that
+    /// Print each change of a table or of one key; the inspector must allow that
     Watch {
         /// The name of the table
         table: String,
+        /// Only this key, as JSON; a string needs no quotes
+        #[arg(allow_negative_numbers = true)]
+        key: Option<String>,
     },
     /// List how busy the members are
     Load,
@@ -159,6 +185,21 @@ pub(crate) enum LocalCliCommand {
         #[arg(long, value_name = "DIRECTORY")]
         to: Option<PathBuf>,
     },
+}
+
+#[derive(Args)]
+pub(crate) struct RowKeyArgs {
+    /// The name of the table
+    pub(crate) table: String,
+    /// The key as JSON; a string needs no quotes
+    #[arg(allow_negative_numbers = true)]
+    pub(crate) key: String,
+}
+
+impl RowKeyArgs {
+    pub(crate) fn query(&self) -> [(&str, &str); 2] {
+        [("table", &self.table), ("key", &self.key)]
+    }
 }
 
 #[derive(Args)]

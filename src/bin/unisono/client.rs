@@ -51,6 +51,21 @@ impl InspectorClient {
         self.read_json(self.request(Method::POST, route, query).await?).await
     }
 
+    /// Posts a short text.
+    pub(crate) async fn post_text(
+        &self,
+        route: &str,
+        query: QueryParameters<'_>,
+        text: String,
+    ) -> Result<Value, CliError> {
+        let body = http_body_util::Full::from(text).map_err(|never| match never {}).boxed();
+        let answer = async {
+            let response = self.send(Method::POST, route, query, "application/json", body).await?;
+            self.read_json(self.body_if_successful(response).await?).await
+        };
+        timeout(INSPECTOR_RESPONSE_TIMEOUT, answer).await.map_err(|_| self.no_response_error())?
+    }
+
     pub(crate) async fn open_event_stream(
         &self,
         route: &str,

@@ -11,6 +11,7 @@ mod client;
 mod local;
 mod output;
 mod remote;
+mod rows;
 mod top;
 mod views;
 mod warnings;

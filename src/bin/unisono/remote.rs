@@ -7,7 +7,7 @@ use super::arguments::{InspectorCliCommand, NodeSettingsArgs, WhatIfArgs};
 use super::client::{InspectorClient, SseStream};
 use super::output::{CliOutputPrinter, CliResult};
 use super::views::{self, TextTable};
-use super::{backup, local, top};
+use super::{backup, local, rows, top};
 
 pub(crate) async fn run_inspector_command(
     verb: InspectorCliCommand,
@@ -25,23 +25,26 @@ pub(crate) async fn run_inspector_command(
         InspectorCliCommand::Moves => list("moves", views::role_moves_table).await,
         InspectorCliCommand::Load => list("load", views::node_loads_table).await,
         InspectorCliCommand::Tables { name: None, .. } => list("tables", views::table_summaries_table).await,
-        InspectorCliCommand::Tables { name: Some(name), limit } => out.print(
-            &client.get("rows", &[("table", &name), ("limit", &limit.to_string())]).await?,
-            views::format_table_rows,
-        ),
+        InspectorCliCommand::Tables { name: Some(table), limit, search, from } => {
+            rows::run_list(rows::RowListRequest { table, limit, search, from }, client, out).await
+        }
+        InspectorCliCommand::Get(row) => out.print(&client.get("get", &row.query()).await?, rows::format_row),
+        InspectorCliCommand::Set { row, value } => {
+            let value = if value.is_empty() { json!("").to_string() } else { value };
+            out.print(&client.post_text("set", &row.query(), value).await?, views::json_text_field)
+        }
+        InspectorCliCommand::Remove(row) => {
+            out.print(&client.post("remove", &row.query()).await?, views::json_text_field)
+        }
         InspectorCliCommand::Events { follow: false } => list("events", views::events_table).await,
         InspectorCliCommand::Events { .. } => {
             print_event_stream(client.open_event_stream("events/live", &[]).await?, "event", out, views::format_event)
                 .await
         }
-        InspectorCliCommand::Watch { table } => {
-            print_event_stream(
-                client.open_event_stream("watch", &[("table", &table)]).await?,
-                "change",
-                out,
-                views::format_row_change,
-            )
-            .await
+        InspectorCliCommand::Watch { table, key } => {
+            let query = [("table", table.as_str()), key.as_deref().map_or(("readable", "true"), |key| ("key", key))];
+            print_event_stream(client.open_event_stream("watch", &query).await?, "change", out, rows::format_change)
+                .await
         }
         InspectorCliCommand::Explain { role } => {
             out.print(&client.get("explain", &[("role", &role)]).await?, views::json_text_field)

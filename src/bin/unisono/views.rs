@@ -16,7 +16,7 @@ pub(crate) struct TextTable {
 }
 
 impl TextTable {
-    fn new<const N: usize>(heading: [&str; N], list: &Value, row: impl Fn(&Value) -> [String; N]) -> Self {
+    pub(crate) fn new<const N: usize>(heading: [&str; N], list: &Value, row: impl Fn(&Value) -> [String; N]) -> Self {
         Self {
             heading: heading.map(str::to_uppercase).into(),
             rows: json_array_items(list).map(|item| row(item).into()).collect(),
@@ -80,7 +80,7 @@ pub(crate) fn json_text_field(answer: &Value) -> String {
     answer["text"].as_str().unwrap_or_default().to_owned()
 }
 
-fn format_timestamp(item: &Value) -> String {
+pub(crate) fn format_timestamp(item: &Value) -> String {
     // The format ends with the year 9999.
     let at_ms = item["at_ms"].as_u64().filter(|at_ms| *at_ms < 250_000_000_000_000).unwrap_or(0);
     humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(at_ms)).to_string()

@@ -137,9 +137,18 @@ impl Cluster {
         ClusterSnapshot::capture(&self.status(), &self.node.context, self.storage(), false)
     }
 
-    /// [`Cluster::snapshot`] with every row of every table, which may be large.
+    /// [`Cluster::snapshot`] with every row of every table, which may be large. [`ClusterSnapshot::rows`] has
+    /// those of [readable](Table::readable) tables as JSON.
     pub fn snapshot_with_rows(&self) -> ClusterSnapshot {
         ClusterSnapshot::capture(&self.status(), &self.node.context, self.storage(), true)
+    }
+
+    /// A replicated table as JSON; `None` if the store does not have it.
+    #[cfg(feature = "testkit")]
+    pub(crate) fn json_table(&self, name: &crate::store::TableName) -> Option<crate::cluster::table::JsonTable> {
+        let context = &self.node.context;
+        let stored = context.store.all_tables().into_iter().find(|table| table.name() == name)?;
+        Some(crate::cluster::table::JsonTable::new(context, &context.store, stored, self.status()))
     }
 
     /// The digests of all replicated data: nodes with equal data have equal digests. Takes constant time.

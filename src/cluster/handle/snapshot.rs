@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::table::{TableContext, split_table_name_and_crdt_suffix};
+use crate::cluster::table::{JsonTable, ReadableRow, TableContext, split_table_name_and_crdt_suffix};
 use crate::engine::{RoleHost, RoleStatus, Status};
 use crate::persistence::StorageStatus;
 use crate::roles::ClaimState;
@@ -13,8 +14,8 @@ use crate::store::{Store, StoreStats, TableName};
 
 /// The data and the view of a node at one moment.
 ///
-/// The snapshots of two converged nodes differ at most in `status.node`, `status.replica`, `store` and `storage`; their
-/// `tables`, `digest.root` and `status.fingerprint` are equal.
+/// The snapshots of two converged nodes differ at most in `status.node`, `status.replica`, `store`, `storage` and
+/// `readable`; their `tables`, `digest.root` and `status.fingerprint` are equal.
 ///
 /// The parts are read one after the other. If there are writes meanwhile, the parts may be from slightly different
 /// moments.
@@ -37,6 +38,10 @@ pub struct ClusterSnapshot {
     /// The state of this node's data directory, if it has one.
     #[serde(default)]
     pub storage: Option<StorageStatus>,
+    /// The rows of the [readable](crate::Table::readable) tables, by the name of the table and ordered by key. Only in a
+    /// [snapshot with rows](crate::Cluster::snapshot_with_rows).
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub readable: BTreeMap<String, Vec<ReadableRow>>,
 }
 
 /// One table.
@@ -95,19 +100,25 @@ pub struct StoreCounters {
 
 impl ClusterSnapshot {
     pub(super) fn capture(
-        status: &Status,
-        local: &TableContext,
+        status: &Arc<Status>,
+        local: &Arc<TableContext>,
         storage: Option<StorageStatus>,
         with_rows: bool,
     ) -> Self {
         Self {
-            status: status.clone(),
+            status: Status::clone(status),
             tables: TableSummary::all_from_store(&local.store, with_rows),
             local_tables: TableSummary::all_from_store(local.store.unsent(), with_rows),
             digest: Digests::from_store(&local.store),
             store: StoreCounters::from_store(&local.store),
             storage,
+            readable: if with_rows { readable_rows(local, status) } else { BTreeMap::new() },
         }
+    }
+
+    /// The rows of a table in [`readable`](Self::readable); empty if it is not there.
+    pub fn rows(&self, table: &str) -> &[ReadableRow] {
+        self.readable.get(table).map_or(&[], Vec::as_slice)
     }
 
     /// The table with this name, if it exists here.
@@ -119,6 +130,18 @@ impl ClusterSnapshot {
     pub fn view(&self) -> Vec<&str> {
         self.status.members.iter().filter(|member| member.in_view).map(|member| member.node.as_str()).collect()
     }
+}
+
+/// If several tables have one name, this takes the one whose types are known.
+fn readable_rows(context: &Arc<TableContext>, status: &Arc<Status>) -> BTreeMap<String, Vec<ReadableRow>> {
+    let mut tables = Vec::new();
+    for store in [&context.store, context.store.unsent()] {
+        let all = store.all_tables().into_iter().filter(|table| !table.name().is_reserved() && !table.is_empty());
+        tables.extend(all.map(|table| JsonTable::new(context, store, table, Arc::clone(status))));
+    }
+    tables.sort_by_key(JsonTable::has_types);
+    let rows = |table: &JsonTable| Some(table.all_rows()?.into_iter().map(|(_, row)| row).collect());
+    tables.iter().filter_map(|table| Some((table.name().to_owned(), rows(table)?))).collect()
 }
 
 impl Digests {
@@ -215,10 +238,13 @@ impl fmt::Display for ClusterSnapshot {
                 .map(|table| table.display_cells(table.digest.clone()))
                 .chain(self.local_tables.iter().map(|table| table.display_cells("local".to_owned()))),
         )?;
-        for table in self.tables.iter().chain(&self.local_tables) {
+        for table in self.tables.iter().chain(&self.local_tables).filter(|it| !self.readable.contains_key(&it.name)) {
             for (key, value) in table.content.iter().flatten() {
                 writeln!(f, "{} {key} = {value}", table.name)?;
             }
+        }
+        for (table, rows) in &self.readable {
+            rows.iter().try_for_each(|row| writeln!(f, "{table} {row}"))?;
         }
         let Digests { context, root, owners, departed } = &self.digest;
         writeln!(f, "digests: context {context}, root {root}, owners {owners}, departed {departed}")?;
@@ -289,8 +315,6 @@ fn write_aligned_columns<const N: usize>(
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use super::*;
     use crate::engine::{Liveness, Member, Phase, Unplaced};
     use crate::id::{NodeId, ReplicaId};
@@ -359,7 +383,15 @@ mod tests {
             departed: format_u64_as_hex(0),
         };
         let store = StoreCounters::default();
-        ClusterSnapshot { status, tables: vec![vehicles], local_tables: vec![scratch], digest, store, storage: None }
+        ClusterSnapshot {
+            status,
+            tables: vec![vehicles],
+            local_tables: vec![scratch],
+            digest,
+            store,
+            storage: None,
+            readable: BTreeMap::new(),
+        }
     }
 
     #[test]

@@ -11,17 +11,13 @@ use axum::{Json, Router, middleware};
 use serde_json::{Value, json};
 
 use super::state::{InspectorApiError, InspectorState, InspectorStateExtractor};
-use super::views::{as_millis_f64, escape_bytes};
-use super::{access, backup, page, sse};
+use super::views::as_millis_f64;
+use super::{access, backup, page, rows, sse};
 use crate::cluster::handle::{Cluster, LeaveError};
 use crate::cluster::node::lock_ignoring_poison;
 use crate::driver::Ended;
 use crate::id::NodeId;
 use crate::roles::{NewNode, WhatIf};
-
-/// The default and the maximum of the parameter `limit` of `/api/rows`.
-const DEFAULT_API_ROW_LIMIT: usize = 100;
-const MAX_API_ROW_LIMIT: usize = 10_000;
 
 type JsonResult = Result<Json<Value>, InspectorApiError>;
 type UrlQueryPairs = Query<Vec<(String, String)>>;
@@ -67,8 +63,12 @@ pub(super) fn inspector_api_router(shared: Arc<InspectorState>) -> Router {
         .route("/api/doctor", get(get_doctor_findings))
         .route("/api/rtt", get(get_peer_round_trip_time))
         .route("/api/story", get(|shared: InspectorStateExtractor| async move { Json(shared.cluster.story()) }))
-        .route("/api/rows", get(get_rows))
-        .route("/api/watch", get(get_table_changes))
+        .route("/api/rows", get(rows::get_encoded_rows))
+        .route("/api/entries", get(rows::get_entries))
+        .route("/api/get", get(rows::get_key))
+        .route("/api/set", post(rows::post_set))
+        .route("/api/remove", post(rows::post_remove))
+        .route("/api/watch", get(rows::watch_table))
         .route("/api/export", get(backup::get_export))
         .route("/api/import", post(backup::post_import))
         .route("/api/drain", post(post_drain_node))
@@ -80,7 +80,7 @@ pub(super) fn inspector_api_router(shared: Arc<InspectorState>) -> Router {
 
 fn required_query_parameter<'a>(parameters: &'a UrlQueryPairs, name: &str) -> Result<&'a str, InspectorApiError> {
     let found = parameters.iter().find(|(given, _)| given == name).map(|(_, value)| value.as_str());
-    found.ok_or_else(|| InspectorApiError::bad_request(format!("the parameter `{name}` is missing; add `?{name}=…`")))
+    found.ok_or_else(|| InspectorApiError::missing_parameter(name))
 }
 
 fn parse_node_id(name: &str) -> Result<NodeId, InspectorApiError> {
@@ -161,27 +161,6 @@ async fn get_peer_round_trip_time(shared: InspectorStateExtractor, parameters: U
     );
     let took = as_millis_f64(shared.cluster.round_trip(&from, &to).await.map_err(InspectorApiError::bad_request)?);
     Ok(Json(json!({ "round_trip_ms": took, "text": format!("from {from} to {to} and back: {took:.3} ms") })))
-}
-
-async fn get_rows(shared: InspectorStateExtractor, parameters: UrlQueryPairs) -> JsonResult {
-    let table = shared.table_named(required_query_parameter(&parameters, "table")?)?;
-    let limit: usize = required_query_parameter(&parameters, "limit")
-        .map_or(Ok(DEFAULT_API_ROW_LIMIT), str::parse)
-        .map_err(InspectorApiError::bad_request)?;
-    let all = shared.cluster.node.context.store.consistent_snapshot(&table);
-    let row = |record: &crate::store::Record| Some((escape_bytes(record.key()), escape_bytes(record.value()?)));
-    let total = all.len();
-    let mut rows: Vec<_> = all.into_filter_map(row).take(limit.min(MAX_API_ROW_LIMIT)).collect();
-    rows.sort();
-    let rows: Value = rows.iter().map(|(key, value)| json!({ "key": key, "value": value })).collect();
-    Ok(Json(json!({ "total": total, "rows": rows })))
-}
-
-async fn get_table_changes(
-    shared: InspectorStateExtractor,
-    parameters: UrlQueryPairs,
-) -> Result<impl IntoResponse, InspectorApiError> {
-    sse::stream_table_changes(&shared, shared.table_named(required_query_parameter(&parameters, "table")?)?)
 }
 
 async fn post_drain_node(shared: InspectorStateExtractor) -> JsonResult {

@@ -12,6 +12,7 @@ mod backup;
 mod history;
 mod page;
 mod role_moves;
+mod rows;
 mod serve;
 mod sse;
 mod state;

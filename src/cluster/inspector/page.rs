@@ -22,6 +22,7 @@ const INSPECTOR_WEB_ASSETS: &[(&str, &str, &str)] = &[
     ("/overview.js", JAVASCRIPT_MIME_TYPE, include_str!("page/overview.js")),
     ("/parts.js", JAVASCRIPT_MIME_TYPE, include_str!("page/parts.js")),
     ("/roles.js", JAVASCRIPT_MIME_TYPE, include_str!("page/roles.js")),
+    ("/rows.js", JAVASCRIPT_MIME_TYPE, include_str!("page/rows.js")),
     ("/store.js", JAVASCRIPT_MIME_TYPE, include_str!("page/store.js")),
 ];
 

@@ -16,7 +16,7 @@ use tokio::task::AbortHandle;
 
 use super::access::{ConnectionAuthorizedFlag, MIN_TOKEN_BYTES};
 use super::history::InspectorHistory;
-use super::state::{InspectorOptions, InspectorState};
+use super::state::{InspectorOptions, InspectorState, MAX_ROW_THREADS};
 use super::{api, sse};
 use crate::cluster::handle::Cluster;
 use crate::cluster::metrics::Metrics;
@@ -99,14 +99,16 @@ impl Inspector {
         self
     }
 
-    /// Also shows the keys and values of rows, and allows an [export](Cluster::export).
+    /// Also shows the keys and values of rows, and allows an [export](Cluster::export). They are JSON if their
+    /// table is [readable](crate::Table::readable), and encoded bytes otherwise.
     pub fn show_rows(mut self) -> Self {
         self.options.shows_rows = true;
         self
     }
 
-    /// Allows `drain`, which lets the node [leave](Cluster::leave), [`forget`](Cluster::forget) and
-    /// [`import`](Cluster::import). An import stores the backup in the temporary directory while it runs.
+    /// Allows `drain`, which lets the node [leave](Cluster::leave), [`forget`](Cluster::forget),
+    /// [`import`](Cluster::import), and `set` and `remove` of keys of [readable](crate::Table::readable) tables.
+    /// An import stores the backup in the temporary directory while it runs.
     pub fn allow_changes(mut self) -> Self {
         self.options.allows_changes = true;
         self
@@ -153,8 +155,8 @@ impl Inspector {
         }
         let (history, fill) = InspectorHistory::new_with_collector_task(cluster.clone());
         tokio::runtime::Handle::try_current().map_err(|_| InspectorError::NoRuntime)?.spawn(fill);
-        let streams = Arc::new(Semaphore::new(sse::MAX_SSE_STREAMS));
-        Ok(api::inspector_api_router(Arc::new(InspectorState { cluster, options, history, stream_slots: streams })))
+        let [stream_slots, row_slots] = [sse::MAX_SSE_STREAMS, MAX_ROW_THREADS].map(Semaphore::new).map(Arc::new);
+        Ok(api::inspector_api_router(Arc::new(InspectorState { cluster, options, history, stream_slots, row_slots })))
     }
 
     /// Listens at an address; port 0 is any free one. The server has a thread of its own, so it also answers while the

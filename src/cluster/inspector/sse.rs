@@ -2,21 +2,18 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::state::{InspectorApiError, InspectorState};
-use super::views::escape_bytes;
 use crate::cluster::node::lock_ignoring_poison;
-use crate::store::{ChangeSink, Origin, RowChange, StoredTable};
 
 /// Maximum number of live streams.
 pub(super) const MAX_SSE_STREAMS: usize = 32;
@@ -25,21 +22,18 @@ pub(super) const MAX_SSE_STREAMS: usize = 32;
 const MIN_SSE_STATE_PUSH_INTERVAL: Duration = Duration::from_millis(100);
 const MAX_SSE_STATE_PUSH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Maximum number of changes of a table that wait for a reader.
-const MAX_QUEUED_SSE_ROW_CHANGES: usize = 1_024;
-
 /// Sends named events to one reader.
-struct SseSender(mpsc::Sender<Event>);
+pub(super) struct SseSender(mpsc::Sender<Event>);
 
 impl SseSender {
-    async fn send(&self, name: &str, data: &Value) {
+    pub(super) async fn send(&self, name: &str, data: &Value) {
         // An error means that the reader has gone, which ends the stream.
         let _ = self.0.send(Event::default().event(name).data(data.to_string())).await;
     }
 }
 
 /// Runs `feed` until it ends or its reader has gone.
-fn spawn_sse_stream<F>(
+pub(super) fn spawn_sse_stream<F>(
     shared: &InspectorState,
     feed: impl FnOnce(SseSender) -> F,
 ) -> Result<Response, InspectorApiError>
@@ -89,53 +83,6 @@ pub(super) fn stream_events_over_sse(
             }
             tokio::time::sleep(pause).await;
             let _ = tokio::time::timeout(MAX_SSE_STATE_PUSH_INTERVAL, changed.changed()).await;
-        }
-    })
-}
-
-struct SseChangeSink {
-    queue: mpsc::Sender<RowChange>,
-    missed: AtomicU64,
-}
-
-impl ChangeSink for SseChangeSink {
-    fn on_change(&self, change: &RowChange) -> bool {
-        self.missed.fetch_add(self.queue.try_send(change.clone()).is_err().into(), Ordering::Relaxed);
-        self.is_alive()
-    }
-
-    fn is_alive(&self) -> bool {
-        !self.queue.is_closed()
-    }
-}
-
-/// Sends `change` for each change of a table, with the number of those that were missed.
-pub(super) fn stream_table_changes(
-    shared: &InspectorState,
-    table: Arc<StoredTable>,
-) -> Result<Response, InspectorApiError> {
-    let (cluster, (queue, mut changes)) = (shared.cluster.clone(), mpsc::channel(MAX_QUEUED_SSE_ROW_CHANGES));
-    let (sink, gone) =
-        (Arc::new(SseChangeSink { queue, missed: AtomicU64::new(0) }), cluster.node.context.node_gone_signal());
-    table.watch(sink.clone());
-    spawn_sse_stream(shared, |reader| async move {
-        let _in_use = table;
-        loop {
-            let RowChange { key, new, origin, .. } = tokio::select! {
-                Some(change) = changes.recv() => change,
-                _ = gone.wait_for(|gone| *gone) => return,
-            };
-            let status = cluster.status();
-            let by = match origin {
-                Origin::Local => Some(&status.node),
-                Origin::Remote(author) => status.members.iter().find(|it| it.replica == author).map(|it| &it.node),
-                Origin::Expired => None,
-            };
-            let (value, missed) = (new.map(|value| escape_bytes(&value)), sink.missed.swap(0, Ordering::Relaxed));
-            let at_ms = cluster.node.context.wall_ms();
-            let change =
-                json!({ "at_ms": at_ms, "key": escape_bytes(&key), "value": value, "by": by, "missed": missed });
-            reader.send("change", &change).await;
         }
     })
 }

@@ -10,6 +10,9 @@ use super::history::InspectorHistory;
 use crate::cluster::handle::Cluster;
 use crate::cluster::metrics::Metrics;
 
+/// Maximum number of threads that work on rows. Further requests wait.
+pub(super) const MAX_ROW_THREADS: usize = 2;
+
 /// Adds the metrics of the application.
 pub(super) type AppMetricsHook = Box<dyn Fn(&mut Metrics) + Send + Sync>;
 
@@ -30,6 +33,8 @@ pub(super) struct InspectorState {
     pub(super) history: Arc<Mutex<InspectorHistory>>,
     /// One permit for each stream of server-sent events that may be open.
     pub(super) stream_slots: Arc<Semaphore>,
+    /// One permit for each thread that may work on rows.
+    pub(super) row_slots: Arc<Semaphore>,
 }
 
 pub(super) type InspectorStateExtractor = axum::extract::State<Arc<InspectorState>>;
@@ -40,6 +45,10 @@ pub(super) struct InspectorApiError(pub(super) StatusCode, pub(super) String);
 impl InspectorApiError {
     pub(super) fn bad_request(why: impl ToString) -> Self {
         Self(StatusCode::BAD_REQUEST, why.to_string())
+    }
+
+    pub(super) fn missing_parameter(name: &str) -> Self {
+        Self::bad_request(format!("the parameter `{name}` is missing; add `?{name}=…`"))
     }
 
     pub(super) fn forbidden(why: &str) -> Self {

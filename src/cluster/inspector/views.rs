@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::application::application_lists;
 use super::state::{InspectorApiError, InspectorState};
 use crate::cluster::node::lock_ignoring_poison;
-use crate::cluster::table::split_table_name_and_crdt_suffix;
+use crate::cluster::table::{JsonTable, split_table_name_and_crdt_suffix};
 use crate::discovery::StrategyStatus;
 use crate::driver::Ended;
 use crate::engine::{Event, Liveness, Member, MemberKeys, Phase, RoleHost, RoleStatus, Status, Vitals};
@@ -19,20 +19,8 @@ use crate::recording::Recording;
 use crate::roles::ShardName;
 use crate::store::StoredTable;
 
-/// How many bytes of a key or value are shown.
-const MAX_KEY_OR_VALUE_PREVIEW_BYTES: usize = 256;
-
 pub(super) fn as_millis_f64(span: Duration) -> f64 {
     span.as_micros() as f64 / 1e3
-}
-
-/// Escapes encoded bytes, because the inspector does not know the types of a table. ASCII text stays readable.
-pub(super) fn escape_bytes(bytes: &[u8]) -> String {
-    format!(
-        "{}{}",
-        bytes[..bytes.len().min(MAX_KEY_OR_VALUE_PREVIEW_BYTES)].escape_ascii(),
-        if bytes.len() > MAX_KEY_OR_VALUE_PREVIEW_BYTES { "…" } else { "" }
-    )
 }
 
 impl InspectorState {
@@ -145,13 +133,15 @@ impl InspectorState {
         Ok(())
     }
 
-    /// A table whose rows may be shown.
-    pub(super) fn table_named(&self, name: &str) -> Result<Arc<StoredTable>, InspectorApiError> {
-        self.check_shows_rows()?;
-        let found = self
-            .user_tables()
-            .map(|(table, _)| table)
-            .find(|table| split_table_name_and_crdt_suffix(table.name().as_str()).0 == name);
+    /// The table of this name. If there are several, it is the one that the program of this node uses.
+    pub(super) fn table_named(&self, name: &str) -> Result<JsonTable, InspectorApiError> {
+        let context = &self.cluster.node.context;
+        let found = JsonTable::in_use(context, name, self.cluster.status()).or_else(|| {
+            let is_named = |table: &StoredTable| split_table_name_and_crdt_suffix(table.name().as_str()).0 == name;
+            let (table, is_local) = self.user_tables().find(|(table, _)| is_named(table))?;
+            let store = if is_local { context.store.unsent() } else { &context.store };
+            Some(JsonTable::new(context, store, table, self.cluster.status()))
+        });
         found.ok_or_else(|| {
             InspectorApiError::bad_request(format!("this node has no table {name:?}; `unisono tables` lists them"))
         })

@@ -92,7 +92,7 @@ where
     let server = factory(&context);
     let config = server.config();
     config.check()?;
-    let table = cluster.table(config.table().clone())?;
+    let table = cluster.table(config.table().clone())?.readable();
     let node = &cluster.node;
     let shared = node.servers.register_role_server(context.role(), config, table, node.context.node_gone_signal());
     let receiver = DistrServerMailbox::open(&shared, &node.router)

@@ -79,7 +79,7 @@ impl Cluster {
         let first = factory();
         let config = first.config();
         config.check()?;
-        let table = self.table(config.table().clone())?;
+        let table = self.table(config.table().clone())?.readable();
         let number = node.servers.next_server_id();
         let restarts = DistrServerFailureHistory::new(config.limits, node.replica().0 ^ number);
         let shared = SharedDistrServerState::new(config, table, None, node.context.node_gone_signal());

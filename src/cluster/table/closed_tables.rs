@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::config::TableConfig;
 use super::error::MAX_TABLES;
 use crate::store::TableName;
+use crate::typed::{KeyCodec, ReplicaShareLayout, ValueCodec};
 
 /// What the call that opens a table decides.
 #[derive(Clone)]
@@ -12,6 +13,17 @@ pub(super) struct TableDeclaration {
     pub(super) config: TableConfig,
     pub(super) schema: String,
     pub(super) in_store: TableName,
+    pub(super) layout: Option<ReplicaShareLayout>,
+    /// The `type_name` of the keys.
+    pub(super) key_type: &'static str,
+    pub(super) types: Option<TableTypes>,
+}
+
+/// What `Table::readable` hands over.
+#[derive(Clone, Copy)]
+pub(super) struct TableTypes {
+    pub(super) keys: KeyCodec,
+    pub(super) values: ValueCodec,
 }
 
 /// The last [`MAX_TABLES`] tables with settings that were closed, and not opened again.
@@ -23,10 +35,10 @@ pub(super) struct ClosedTables {
 }
 
 impl ClosedTables {
-    /// Keeps a declaration if it has settings. Beyond the limit, the oldest one is forgotten.
+    /// Keeps a declaration if it has settings or types. Beyond the limit, the oldest one is forgotten.
     pub(super) fn remember(&mut self, declaration: TableDeclaration) {
         let name = declaration.config.name.clone();
-        if declaration.config == TableConfig::new(name.as_str()) {
+        if declaration.config == TableConfig::new(name.as_str()) && declaration.types.is_none() {
             return;
         }
         let number = self.names_in_order.last_key_value().map_or(0, |(last, _)| last + 1);

@@ -96,7 +96,7 @@ impl<K: Serialize + DeserializeOwned> Table<K, Counter> {
         self.remove_replica_shares(key)
     }
 
-    fn add_to_own_share(
+    pub(super) fn add_to_own_share(
         &self,
         key: &(impl Serialize + ?Sized),
         amount: i64,

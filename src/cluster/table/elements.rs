@@ -16,7 +16,7 @@ use crate::typed::{
 
 impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     /// Calls `write` with the encoded key, in one step.
-    fn update_elements<R>(
+    pub(super) fn update_elements<R>(
         &self,
         key: &(impl Serialize + ?Sized),
         write: impl FnOnce(&[u8], &mut StoreTransaction<'_>) -> Result<R, WriteError>,
@@ -265,6 +265,6 @@ where
 }
 
 /// The name of a bag's row in the key of its share: a 128-bit hash, because a row may be longer than a key.
-fn multiset_element_hash(value: &[u8]) -> [u8; 16] {
+pub(super) fn multiset_element_hash(value: &[u8]) -> [u8; 16] {
     xxhash_rust::xxh3::xxh3_128(value).to_be_bytes()
 }

@@ -35,6 +35,10 @@ where
     /// assert_eq!(cars.get("B-AB 123"), Some(417));
     /// assert_eq!(cars.remove("B-AB 123")?, Some(417));
     /// assert!(cars.is_empty());
+    ///
+    /// // The value is a `&V`. For a `String`, the short form of a literal is `&"…".into()`.
+    /// let settings = cluster.table::<String, Lww<String>>("settings")?;
+    /// settings.insert("city", &"München".into())?;
     /// # Ok(())
     /// # }
     /// ```

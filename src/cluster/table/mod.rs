@@ -4,6 +4,7 @@
 //!   Table<K, T> ─┬─ reads, the same for every T     reads.rs                           on the caller's thread
 //!                ├─ writes, different for each T    lww.rs, shares.rs, elements.rs     on the caller's thread
 //!                ├─ Ordered, Index                  sorted.rs                          views that the store updates
+//!                ├─ keys and values as JSON         readable/                          for operators and tests
 //!                └─ watch, wait_until, conflicts    watch.rs, waits.rs, conflicts.rs   everything that awaits
 //! ```
 //!
@@ -22,6 +23,7 @@ mod lww;
 mod open_tables;
 mod panic_guard;
 mod queue;
+mod readable;
 mod reads;
 mod rows;
 mod shares;
@@ -48,6 +50,10 @@ pub use error::{TableError, WaitError, WriteError};
 pub use lagged::Lagged;
 pub(super) use open_tables::split_table_name_and_crdt_suffix;
 pub(super) use queue::{LossyReceiver, LossySender, lossy_channel};
+pub(crate) use readable::JsonTable;
+pub use readable::ReadableRow;
+#[cfg(feature = "inspector")]
+pub(super) use readable::{JsonEditError, PageCursor, QueuedChange, escape_bytes};
 pub use rows::Rows;
 pub(super) use skipped_rows::SkippedRowCounters;
 pub use snapshot::TableSnapshot;
@@ -55,8 +61,9 @@ pub use sorted::{Index, Ordered};
 pub(super) use watch::WatchSink;
 pub use watch::{Change, Watch};
 
+use self::closed_tables::TableTypes;
 use self::open_tables::OpenTable;
-use crate::typed::{RowError, TableValue, check_key_round_trip, is_always_decodable};
+use crate::typed::{KeyCodec, RowError, TableValue, ValueCodec, check_key_round_trip, is_always_decodable};
 
 /// A table with a full copy on every node of the cluster.
 ///
@@ -126,6 +133,46 @@ impl<K, T: TableValue> Table<K, T> {
     /// The node of this table.
     pub(super) fn context(&self) -> &TableContext {
         &self.context
+    }
+}
+
+impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
+    /// Hands the types of this table to its node, so that operators and tests see its rows as JSON.
+    ///
+    /// Call it once on each node. It costs reads and writes nothing, and exposes nothing by itself: the inspector still
+    /// needs `show_rows` to show rows, and `allow_changes` for `unisono set` and `unisono remove`. In tests, it applies
+    /// to [`Cluster::snapshot_with_rows`](crate::Cluster::snapshot_with_rows) and to `TestCluster::assert_converged`.
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let cluster = unisono::Cluster::builder().name("doc-readable").port(0).start().await?;
+    /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+    /// let cities = cluster.table::<u32, unisono::Lww<String>>("cities")?.readable();
+    /// cities.insert(&417, &"München".into())?;
+    /// assert_eq!(cluster.snapshot_with_rows().rows("cities")[0].to_string(), r#"417 = "München""#);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// The table of a [server](crate::server) needs no call on a node that runs the server. The sums of a
+    /// [`Counter`](crate::Counter) and [`Named`](crate::table::Named) values need none either, and their keys need none
+    /// if they are a `String` or a usual integer. Only `set` of a `Named` value still needs it.
+    ///
+    /// The JSON is that of `serde_json`. What JSON cannot hold is shown as a string: `"NaN"`, a number beyond 64 bits,
+    /// a tuple as the key of a map. Of these, `set` takes only the number, without quotes. A row that does not decode,
+    /// or whose serde code panics, is shown as bytes with the reason.
+    ///
+    /// | Form | What `unisono set` takes, and what it does |
+    /// |---|---|
+    /// | `Lww` | the whole value; the row keeps its expiry, or gets the ttl of the table |
+    /// | `Counter` | the new sum; it adds the difference |
+    /// | `Set`, `Bag` | an array; it adds these members and removes the others that this node knows |
+    /// | `MultiValue`, `Merge` | one value; it replaces what this node knows |
+    #[doc(alias("json", "describe", "inspect", "register_types"))]
+    pub fn readable(self) -> Self {
+        self.shared.types.get_or_init(|| TableTypes { keys: KeyCodec::of::<K>(), values: ValueCodec::of::<T>() });
+        self
     }
 }
 

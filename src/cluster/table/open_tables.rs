@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-use super::closed_tables::{ClosedTables, TableDeclaration};
+use super::closed_tables::{ClosedTables, TableDeclaration, TableTypes};
 use super::config::{Scope, TableConfig};
 use super::error::{MAX_TABLES, TableError};
 use super::key_watchers::KeyWatchers;
 use super::skipped_rows::SkippedRowCounters;
 use crate::store::{ChangeSink, Store, StoredTable, SweepSchedule, TableName, thread_holds_store_lock};
-use crate::typed::{ElementIndex, ReplicaShareIndex, ReplicaShareRows, TableValue, WatchedElements, describe_schema};
+use crate::typed::{
+    ElementIndex, ReplicaShareIndex, ReplicaShareLayout, ReplicaShareRows, TableValue, WatchedElements, describe_schema,
+};
 
 /// Separates the name of a table from the form of its values, in the store.
 const TABLE_CRDT_SUFFIX_SEPARATOR: char = '|';
@@ -26,6 +28,11 @@ pub(in crate::cluster) struct OpenTable {
     /// The name as the application gave it.
     pub(super) name: Arc<str>,
     schema: String,
+    layout: Option<ReplicaShareLayout>,
+    /// The `type_name` of the keys.
+    pub(super) key_type: &'static str,
+    /// Set by `Table::readable`.
+    pub(super) types: OnceLock<TableTypes>,
     pub(super) store: Arc<Store>,
     pub(super) stored: Arc<StoredTable>,
     /// The shares of each key, if each replica has one share of a key.
@@ -82,7 +89,8 @@ impl OpenTables {
             return Err(TableError::Nested { name: config.name });
         }
         let schema = config.schema.clone().unwrap_or_else(describe_schema::<K, T>);
-        let mut wanted = TableDeclaration { config, schema, in_store };
+        let key_type = std::any::type_name::<K>();
+        let mut wanted = TableDeclaration { config, schema, in_store, layout: T::SHARES, key_type, types: None };
         let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
         let name = wanted.config.name.clone();
         if let Some(opened) = slots.open.get(&name) {
@@ -94,15 +102,37 @@ impl OpenTables {
             slots.open.remove(&name);
         } else if let Some(first) = slots.closed.get(&name) {
             match check_same_config(&first.config, &first.schema, &first.in_store, &wanted) {
-                Ok(()) => wanted = first.clone(),
+                Ok(()) => wanted = TableDeclaration { key_type, ..first.clone() },
                 // Rows of other nodes have arrived since the table was closed, so it is in use again.
                 Err(error) if !self.store_of(&first.config).table(&first.in_store).is_empty() => return Err(error),
                 Err(_) => {}
             }
         }
+        self.open_in_free_slot(&mut slots, wanted)
+    }
+
+    /// The table of that name, if it is in use. A readable table that was closed while it was empty is opened again.
+    pub(super) fn find(&self, name: &str) -> Option<Arc<OpenTable>> {
+        if thread_holds_store_lock() {
+            return None;
+        }
+        let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(opened) = slots.open.get(name) {
+            return Some(Arc::clone(opened));
+        }
+        let closed = slots.closed.get(name).filter(|closed| closed.types.is_some())?.clone();
+        self.open_in_free_slot(&mut slots, closed).ok()
+    }
+
+    fn open_in_free_slot(
+        &self,
+        slots: &mut TableSlots,
+        wanted: TableDeclaration,
+    ) -> Result<Arc<OpenTable>, TableError> {
+        let name = wanted.config.name.clone();
         slots.make_room()?;
         slots.closed.forget(&name);
-        let opened = self.attach::<T>(wanted);
+        let opened = self.attach(wanted);
         slots.open.insert(name, Arc::clone(&opened));
         Ok(opened)
     }
@@ -115,19 +145,18 @@ impl OpenTables {
     }
 
     /// Sets a table up in its store.
-    fn attach<T: TableValue>(&self, declaration: TableDeclaration) -> Arc<OpenTable> {
-        let TableDeclaration { config, schema, in_store } = declaration;
+    fn attach(&self, declaration: TableDeclaration) -> Arc<OpenTable> {
+        let TableDeclaration { config, schema, in_store, layout, key_type, types } = declaration;
         let store = self.store_of(&config);
         let stored = store.table(&in_store);
         stored.set_quota(config.quota);
-        let groups = T::SHARES.filter(|form| form.has_lineage).map(|form| {
+        let groups = layout.filter(|form| form.has_lineage).map(|form| {
             let groups = Arc::new(ReplicaShareIndex::new(form));
             store.watch_with_existing_rows(&stored, Arc::clone(&groups) as _);
             store.register_compactor(Arc::clone(&stored), Arc::clone(&groups) as _);
             groups
         });
-        let elements =
-            T::SHARES.filter(|form| !form.has_lineage).map(|form| ElementIndex::attach(form, store, &stored));
+        let elements = layout.filter(|form| !form.has_lineage).map(|form| ElementIndex::attach(form, store, &stored));
         if config.scope.unwrap_or_default() == Scope::Replicated {
             store.declare(&config.name, &schema);
         }
@@ -135,6 +164,9 @@ impl OpenTables {
         Arc::new(OpenTable {
             name,
             schema,
+            layout,
+            key_type,
+            types: types.map_or_else(OnceLock::new, OnceLock::from),
             store: Arc::clone(store),
             stored,
             groups,
@@ -194,6 +226,9 @@ impl OpenTable {
             config: self.config.clone(),
             schema: self.schema.clone(),
             in_store: self.stored.name().clone(),
+            layout: self.layout,
+            key_type: self.key_type,
+            types: self.types.get().copied(),
         }
     }
 
@@ -241,7 +276,7 @@ fn check_same_config(
     first_in_store: &TableName,
     wanted: &TableDeclaration,
 ) -> Result<(), TableError> {
-    let TableDeclaration { config, schema, in_store } = wanted;
+    let TableDeclaration { config, schema, in_store, .. } = wanted;
     let differs = |what, first: String, second: String| {
         Err(TableError::Differs { name: config.name.clone(), what, first, second })
     };

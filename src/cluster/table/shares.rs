@@ -73,7 +73,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
 
     /// Removes the live shares of a key (`ReplicaSharesOfKey::live`). If each replica has one share per key and several
     /// rows would have to go, puts a single row that marks all of them as removed.
-    fn remove_live_replica_shares(
+    pub(super) fn remove_live_replica_shares(
         &self,
         writer: &mut StoreTransaction<'_>,
         key: &[u8],
@@ -142,7 +142,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     }
 
     /// Replaces the shares that `replaces` selects by one share of this node, in one row.
-    fn replace_replica_shares(
+    pub(super) fn replace_replica_shares(
         &self,
         writer: &mut StoreTransaction<'_>,
         key: &[u8],

@@ -74,14 +74,14 @@ fn timer_table_config() -> TableConfig {
 /// Opens the table for writing. Only a node with a data directory makes it durable.
 pub(super) fn open_timer_table(cluster: &Cluster) -> Result<TimerTable, TableError> {
     let has_disk = cluster.node.disk.get().is_some();
-    cluster.table(if has_disk { timer_table_config().durable() } else { timer_table_config() })
+    cluster.table(if has_disk { timer_table_config().durable() } else { timer_table_config() }).map(Table::readable)
 }
 
 /// Opens the table for reading, unless the cluster has no timers.
 pub(super) fn existing_timer_table(cluster: &Cluster) -> Option<TimerTable> {
     let names = cluster.node.context.store.tables();
     let exists = names.iter().any(|name| split_table_name_and_crdt_suffix(name.as_str()).0 == TIMERS_TABLE);
-    exists.then(|| cluster.table(timer_table_config()).ok())?
+    exists.then(|| cluster.table(timer_table_config()).ok().map(Table::readable))?
 }
 
 /// Makes room for another timer. Rows of removed roles and of former members go only when the table is full, because

@@ -5,6 +5,7 @@ use std::fmt;
 
 use super::TestCluster;
 use super::node_snapshot::{NodeSnapshot, convergence_blockers, format_name_list};
+use crate::cluster::JsonTable;
 use crate::crdt::Value;
 use crate::engine::RoleStatus;
 use crate::roles::ClaimState;
@@ -16,7 +17,8 @@ const MAX_DIFFERING_ROWS_SHOWN: usize = 5;
 
 /// The differences between the running nodes: views, fingerprints, roles, and tables row by row. Print it to read them.
 ///
-/// A row is shown as text if its bytes encode a text, and in hexadecimal otherwise.
+/// The rows of a table are shown as JSON if it is [readable](crate::Table::readable) on any node. Other rows are shown as
+/// text if their bytes encode a text, and in hexadecimal otherwise.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Differences {
     lines: Vec<String>,
@@ -131,30 +133,60 @@ fn describe_role_hosts(role: &RoleStatus) -> String {
     if hosts.is_empty() { "nowhere".to_owned() } else { format_name_list(&hosts) }
 }
 
-/// Describes the rows of one table that differ between nodes.
+/// Describes the rows of one table that differ between nodes. If all values are equal as JSON, the shares that make
+/// them up may still differ.
 fn describe_table_differences(looks: &[NodeSnapshot], name: &TableName) -> Vec<String> {
+    let readable = describe_rows(looks, name, &readable_rows(looks, name), |(_, key)| key.clone(), String::clone);
+    if !readable.is_empty() {
+        return readable;
+    }
     let copies: Vec<BTreeMap<RowKey, Value>> = looks.iter().map(|look| table_rows(look, name)).collect();
-    let keys: BTreeSet<&RowKey> = copies.iter().flat_map(BTreeMap::keys).collect();
-    let differs = |key: &&RowKey| copies.iter().any(|copy| copy.get(*key) != copies[0].get(*key));
-    let differ: Vec<&RowKey> = keys.into_iter().filter(differs).collect();
+    describe_rows(looks, name, &copies, |key| format_bytes(key), |value| format_bytes(value))
+}
+
+/// For each node, the JSON of the values by the bytes and the text of their keys. Uses the best types that any node has.
+fn readable_rows(looks: &[NodeSnapshot], name: &TableName) -> Vec<BTreeMap<(Vec<u8>, String), String>> {
+    let tables: Vec<_> = looks.iter().map(|look| look.node.json_table(name)).collect();
+    let Some(best) = tables.iter().flatten().max_by_key(|table| table.has_types()) else { return Vec::new() };
+    let rows_of = |table: &Option<JsonTable>| {
+        let rows = table.clone().and_then(|table| table.with_types_of(best).all_rows()).into_iter().flatten();
+        let texts = rows.map(|(key, row)| {
+            let text = if row.is_key_encoded { format_bytes(&key) } else { row.key_text() };
+            ((key, text), row.value_text())
+        });
+        texts.collect()
+    };
+    tables.iter().map(rows_of).collect()
+}
+
+fn describe_rows<K: Ord, V: Ord>(
+    looks: &[NodeSnapshot],
+    name: &TableName,
+    copies: &[BTreeMap<K, V>],
+    format_key: impl Fn(&K) -> String,
+    format_value: impl Fn(&V) -> String,
+) -> Vec<String> {
+    let keys: BTreeSet<&K> = copies.iter().flat_map(BTreeMap::keys).collect();
+    let differs = |key: &&K| copies.iter().any(|copy| copy.get(*key) != copies[0].get(*key));
+    let differ: Vec<&K> = keys.into_iter().filter(differs).collect();
     if differ.is_empty() {
         return Vec::new();
     }
     let counts: Vec<String> =
-        looks.iter().zip(&copies).map(|(look, copy)| format!("{} at {}", copy.len(), look.name)).collect();
+        looks.iter().zip(copies).map(|(look, copy)| format!("{} at {}", copy.len(), look.name)).collect();
     let is_or_are =
         if differ.len() == 1 { "1 row differs".to_owned() } else { format!("{} rows differ", differ.len()) };
     let mut lines = vec![format!("table {:?}: {is_or_are}; rows: {}", name.as_str(), format_name_list(&counts))];
     for key in differ.iter().take(MAX_DIFFERING_ROWS_SHOWN) {
-        let mut held: BTreeMap<Option<&Value>, Vec<&str>> = BTreeMap::new();
-        for (look, copy) in looks.iter().zip(&copies) {
+        let mut held: BTreeMap<Option<&V>, Vec<&str>> = BTreeMap::new();
+        for (look, copy) in looks.iter().zip(copies) {
             held.entry(copy.get(*key)).or_default().push(&look.name);
         }
         let held = held.iter().map(|(value, names)| {
-            let value = value.map_or_else(|| "nothing".to_owned(), |value| format_bytes(value));
+            let value = value.map_or_else(|| "nothing".to_owned(), &format_value);
             format!("{value} at {}", format_name_list(names))
         });
-        lines.push(format!("  {}: {}", format_bytes(key), held.collect::<Vec<_>>().join("; ")));
+        lines.push(format!("  {}: {}", format_key(key), held.collect::<Vec<_>>().join("; ")));
     }
     if differ.len() > MAX_DIFFERING_ROWS_SHOWN {
         lines.push(format!("  and {} more", differ.len() - MAX_DIFFERING_ROWS_SHOWN));

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::shared_simulation::TestClusterState;
+use crate::cluster::Cluster;
 use crate::engine::{Liveness, Phase, RoleStatus, Status};
 use crate::roles::ClaimState;
 use crate::store::{Digest, Store, TableName};
@@ -18,6 +19,7 @@ pub(super) struct NodeSnapshot {
     pub(super) status: Arc<Status>,
     pub(super) digest: Digest,
     pub(super) store: Arc<Store>,
+    pub(super) node: Cluster,
 }
 
 impl NodeSnapshot {
@@ -57,6 +59,7 @@ impl TestClusterState {
                     status: status.unwrap_or_else(|| Arc::new(engine.status())),
                     digest: store.digest(),
                     store,
+                    node: place.node.clone(),
                 })
             })
             .collect()

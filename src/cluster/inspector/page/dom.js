@@ -1,5 +1,6 @@
 //! Views describe elements, and `patch` changes only what differs. So an update keeps focus, selection and input.
 //! Strings become text nodes or attributes, never markup.
+// @ts-nocheck: it has no type annotations, and checked files import it.
 
 const SVG = new Set(['svg', 'path']);
 

@@ -5,6 +5,7 @@ import {
   answer, badge, bar, button, bytes, card, clock, condition, count, disk, empty, filter, matching, number, paged, span,
   table, timeline, to, trouble,
 } from './parts.js';
+import { drawRows, openRows } from './rows.js';
 import { ask, set, store } from './store.js';
 
 const chips = (texts) => (texts.length ? h('div.chips', texts.map((text) => h('span.chip', text))) : null);
@@ -32,31 +33,11 @@ export const members = {
   },
 };
 
-/** Escaped bytes are faint, so that the text between them stands out. */
-const encoded = (text) => h('code', text.split(/((?:\\x\w\w)+)/).map((it, at) => (at % 2 ? h('span.muted', it) : it)));
-
-const readRows = () => ask('rows', 'rows', { table: store.route.table, limit: 1000 });
-
-function rows() {
-  const summary = ({ rows, total }) =>
-    `${number(rows.length)} of ${count(total, 'row')} read. Keys and values are shown as their encoded bytes.`;
-  const draw = ({ rows }) =>
-    table('rows', matching(rows, Object.values), (row) => row.key, {
-      Key: (row) => encoded(row.key),
-      Value: (row) => encoded(row.value),
-    });
-  return [
-    h('p', h('a', { href: to('tables') }, '← All tables')),
-    card(`Rows of ${store.route.table}`, [filter('Filter these rows'), button('Refresh', readRows)],
-      answer('rows', summary, draw)),
-  ];
-}
-
 export const tables = {
   title: 'Tables',
-  open: () => store.route.table && readRows(),
+  open: () => store.route.table && openRows(),
   draw(state) {
-    if (store.route.table) return rows();
+    if (store.route.table) return drawRows();
     const largest = Math.max(...state.tables.map((it) => it.bytes));
     return card(count(state.tables.length, 'table'), filter('Filter tables'),
       table('tables', matching(state.tables, (it) => [it.name]), (it) => it.name, {

@@ -1,4 +1,5 @@
 //! The pieces that several views are made of.
+// @ts-nocheck: it has no type annotations, and checked files import it.
 
 import { h } from './dom.js';
 import { set, store } from './store.js';

@@ -1,4 +1,5 @@
 //! What the page knows, and how it asks the node. All addresses are relative, so the page works under any path.
+// @ts-nocheck: it has no type annotations, and checked files import it.
 
 const EVENTS = 1000;
 const RETRY_MS = 1000;

@@ -1,0 +1,154 @@
+//! The rows of one table, a page at a time. The node searches and pages; this view holds only what it shows.
+
+import { h } from './dom.js';
+import { badge, button, card, clock, count, number, span, table, to } from './parts.js';
+import { ask, set, store } from './store.js';
+
+/**
+ * @typedef {object} Entry A row. Key and value are JSON within a string, so that no number is rounded.
+ * @property {string} key
+ * @property {string} value
+ * @property {boolean} is_key_encoded
+ * @property {boolean} is_value_encoded
+ * @property {string | null} problem
+ * @property {number} left_out
+ * @property {string} author
+ * @property {number} at_ms
+ * @property {number | null} expires_at_ms
+ * @property {boolean} durable
+ *
+ * @typedef {{ entries: Entry[], keys: number, searched: number, next: string | null, hint: string | null }} Page
+ *
+ * @typedef {object} Listing What is shown.
+ * @property {string} search
+ * @property {string[]} cursors Where each page up to this one begins, except the first.
+ * @property {boolean} busy
+ * @property {number} searched
+ * @property {Page} [page]
+ * @property {string} [error]
+ *
+ * @typedef {{ listing?: Listing, part?: { data?: Page, error?: string }, typing?: ReturnType<typeof setTimeout> }} Local
+ */
+
+const PAGE_ROWS = 50;
+const TYPING_MS = 200;
+/** A longer value is folded. */
+const SHORT_CHARACTERS = 240;
+
+const local = () => /** @type {Local} */ (store.local);
+const route = () => /** @type {{ table: string, search?: string }} */ (store.route);
+
+/**
+ * Reads one page. The node looks at a bounded number of keys for each request, so a search may take several.
+ * @param {string} search
+ * @param {string[]} cursors
+ */
+async function read(search, cursors) {
+  /** @type {Listing} */
+  const listing = { search, cursors, busy: true, searched: 0, page: local().listing?.page };
+  set(store.local, { listing });
+  /** @type {Entry[]} */
+  const entries = [];
+  for (let from = cursors.at(-1); listing.busy; ) {
+    const limit = PAGE_ROWS - entries.length;
+    await ask('part', 'entries', { table: route().table, search, limit, text: true, ...(from && { from }) });
+    if (local().listing !== listing) return;
+    const { data, error } = local().part ?? {};
+    if (!data) return set(listing, { busy: false, page: undefined, error });
+    entries.push(...data.entries);
+    from = data.next ?? undefined;
+    const busy = Boolean(from) && entries.length < PAGE_ROWS && (search !== '' || entries.length === 0);
+    set(listing, { busy, searched: listing.searched + data.searched, page: { ...data, entries } });
+  }
+}
+
+export const openRows = () => read(route().search ?? '', []);
+
+/** @param {{ target: HTMLInputElement }} event */
+function onSearch({ target }) {
+  const own = local();
+  clearTimeout(own.typing);
+  own.typing = setTimeout(() => own === local() && read(target.value.trim(), []), TYPING_MS);
+}
+
+/**
+ * Escaped bytes are faint, so that the text between them stands out.
+ * @param {string} text
+ * @param {boolean} isEncoded
+ */
+function code(text, isEncoded) {
+  const parts = isEncoded ? text.split(/((?:\\x\w\w)+)/) : [text];
+  return h('code', parts.map((part, at) => (at % 2 ? h('span.muted', part) : part)));
+}
+
+/**
+ * @param {string} text
+ * @param {boolean} isEncoded
+ */
+function folded(text, isEncoded) {
+  if (text.length <= SHORT_CHARACTERS) return code(text, isEncoded);
+  const start = [...text.slice(0, SHORT_CHARACTERS)].slice(0, SHORT_CHARACTERS / 2).join('');
+  return h('details', h('summary', code(`${start}…`, isEncoded)), code(text, isEncoded));
+}
+
+/** @param {Entry[]} entries */
+function list(entries) {
+  const now = /** @type {{ state: { at_ms: number } | null }} */ (store).state?.at_ms ?? 0;
+  /** @type {Record<string, (entry: Entry) => unknown>} */
+  const columns = {
+    Key: (it) => folded(it.key, it.is_key_encoded),
+    Value: (it) => [
+      folded(it.value, it.is_value_encoded),
+      it.left_out > 0 && h('p.muted', `and ${count(it.left_out, 'older member')}`),
+      it.problem && h('p.muted', badge('not decoded', 'warn'), ' ', it.problem),
+    ],
+    Author: (it) => it.author,
+    Written: (it) => clock(it.at_ms),
+    Expires: ({ expires_at_ms: end }) => (end === null ? 'never' : end > now ? `in ${span(end - now)}` : 'expired'),
+  };
+  return h('div.entries', table('rows', entries, (/** @type {Entry} */ it) => it.key, columns));
+}
+
+/** @param {Listing} listing */
+function summary({ search, cursors, busy, searched, page, error }) {
+  if (error) return `Failed: ${error}`;
+  if (!page || (busy && searched === 0)) return 'Asking the node…';
+  if (busy) return `Searching: ${number(searched)} of ${count(page.keys, 'key')}…`;
+  const place = cursors.length > 0 || page.next ? `Page ${cursors.length + 1}: ` : '';
+  const shown = `${place}${number(page.entries.length)} of ${count(page.keys, 'row')}`;
+  return search ? `${shown}, with “${search}” in the key.` : `${shown}.`;
+}
+
+/**
+ * The buttons stay in place when they cannot be used, so that they keep the focus.
+ * @param {Listing} listing
+ */
+function pager({ search, cursors, busy, page }) {
+  if (cursors.length === 0 && !page?.next) return null;
+  const step = (/** @type {string} */ text, /** @type {string[] | null} */ target) =>
+    h('button', { type: 'button', 'aria-disabled': !target && 'true', onclick: () => target && !busy && read(search, target) },
+      text);
+  return h('p.more',
+    step('Previous', cursors.length > 0 ? cursors.slice(0, -1) : null),
+    step('Next', page?.next ? [...cursors, page.next] : null),
+    h('span.muted', 'Rows are sorted within each page.'));
+}
+
+export function drawRows() {
+  const listing = local().listing ?? { search: '', cursors: [], busy: true, searched: 0 };
+  const { page, busy, error } = listing;
+  const label = 'Search keys';
+  return [
+    h('p', h('a', { href: to('tables') }, '← All tables')),
+    card([`Rows of ${route().table} `, page?.entries[0]?.durable && badge('durable', 'accent')],
+      [
+        h('input', { type: 'search', 'aria-label': label, placeholder: label, value: route().search, oninput: onSearch }),
+        button('Refresh', () => read(listing.search, listing.cursors)),
+      ],
+      h('p.answer', { role: 'status', class: error && 'bad' }, summary(listing)),
+      page?.hint && h('p.banner.accent',
+        `Here ${page.hint}.`.split('`').map((part, at) => (at % 2 ? h('code', part) : part))),
+      pager(listing),
+      page && (page.entries.length > 0 || !busy) && list(page.entries)),
+  ];
+}

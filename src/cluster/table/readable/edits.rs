@@ -1,0 +1,133 @@
+//! Sets and removes keys that are given as JSON. The writes are those of [`Table`], with encoded keys.
+
+use std::collections::BTreeSet;
+use std::marker::PhantomData;
+use std::sync::Arc;
+
+use serde::ser::{Serialize, SerializeTuple, Serializer};
+
+use super::view::{JsonTable, guarded};
+use crate::cluster::table::elements::multiset_element_hash;
+use crate::cluster::table::open_tables::OpenTable;
+use crate::cluster::table::{Table, WriteError};
+use crate::store::RowUpdate;
+use crate::typed::{
+    Counter, EncodedParts, MultiValue, Set, TableValue, decode_value, merge_replica_shares, part_of_row_key,
+    replica_share_row_key,
+};
+
+/// Why a key was not set or removed.
+#[derive(Debug, thiserror::Error)]
+pub(in crate::cluster) enum JsonEditError {
+    /// The types of the table are not known, or the value does not fit them.
+    #[error("{0}")]
+    Types(String),
+    #[error(transparent)]
+    Write(#[from] WriteError),
+}
+
+/// A key that is encoded already. postcard writes a tuple of bytes as it is.
+struct VerbatimKey<'a>(&'a [u8]);
+
+impl Serialize for VerbatimKey<'_> {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        let mut tuple = to.serialize_tuple(self.0.len())?;
+        self.0.iter().try_for_each(|byte| tuple.serialize_element(byte))?;
+        tuple.end()
+    }
+}
+
+impl JsonTable {
+    /// Writes so that a read on this node returns this value.
+    pub(in crate::cluster) fn set(&self, key: &[u8], text: &str) -> Result<(), JsonEditError> {
+        let (Some(open), Some(encode)) = (&self.open, self.values.and_then(|values| values.encode)) else {
+            return Err(JsonEditError::Types(self.types_are_unknown()));
+        };
+        let wrong = |why| JsonEditError::Types(format!("the value does not fit the table: {why}"));
+        let parts = guarded(|| encode(text)).map_err(wrong)?;
+        match self.form() {
+            "set" | "bag" => self.replace_elements(open, key, &parts)?,
+            "counter" => self.set_count(open, key, &parts.concat())?,
+            "multi" | "merge" => {
+                let table = self.handle::<MultiValue<()>>(open);
+                table.update_replica_shares(&VerbatimKey(key), |key, writer, all| {
+                    table.replace_replica_shares(writer, key, all, |_| true, &parts.concat())
+                })?;
+            }
+            _ => self.update_row(open, key, RowUpdate::Put(parts.concat()))?,
+        }
+        Ok(())
+    }
+
+    /// Removes a key, also if its value does not decode. Returns whether it had a value.
+    pub(in crate::cluster) fn remove(&self, key: &[u8]) -> Result<bool, JsonEditError> {
+        let open = self.open.as_ref().ok_or_else(|| JsonEditError::Types(self.types_are_unknown()))?;
+        if self.entry(key, 1).is_none() {
+            self.context.now_if_running()?;
+            return Ok(false);
+        }
+        match self.form() {
+            "set" | "bag" => self.replace_elements(open, key, &Vec::new())?,
+            "counter" => self.remove_shares::<Counter>(open, key)?,
+            "multi" | "merge" => self.remove_shares::<MultiValue<()>>(open, key)?,
+            _ => self.update_row(open, key, RowUpdate::Remove)?,
+        }
+        Ok(true)
+    }
+
+    /// A handle for writes that decode nothing of the application. `T` only selects how shares are stored.
+    fn handle<T>(&self, open: &Arc<OpenTable>) -> Table<(), T> {
+        let (context, shared, skipped) = (Arc::clone(&self.context), Arc::clone(open), open.skipped.clone());
+        Table { context, shared, skipped, checks_keys: false, types: PhantomData }
+    }
+
+    fn remove_shares<T: TableValue>(&self, open: &Arc<OpenTable>, key: &[u8]) -> Result<(), WriteError> {
+        let table = self.handle::<T>(open);
+        table.update_replica_shares(&VerbatimKey(key), |key, writer, all| {
+            table.remove_live_replica_shares(writer, key, all)
+        })
+    }
+
+    /// As in `Table::update`, a row keeps its expiry unless the table has a ttl.
+    fn update_row(&self, open: &OpenTable, key: &[u8], update: RowUpdate) -> Result<(), WriteError> {
+        open.store.transact(self.context.now_if_running()?, |writer| {
+            writer.apply_update(&open.stored, key, update, open.config.ttl)?;
+            Ok(())
+        })
+    }
+
+    /// Adds the difference, so additions that happen at the same time still count.
+    fn set_count(&self, open: &Arc<OpenTable>, key: &[u8], count: &[u8]) -> Result<(), WriteError> {
+        let table = self.handle::<Counter>(open);
+        let present = merge_replica_shares::<Counter>(&table.replica_shares_of_key(key).live)?.unwrap_or(0);
+        let amount = decode_value::<i64>(count)?.checked_sub(present).ok_or(WriteError::Overflow)?;
+        table.add_to_own_share(&VerbatimKey(key), amount, None).map(drop)
+    }
+
+    fn replace_elements(&self, open: &Arc<OpenTable>, key: &[u8], elements: &EncodedParts) -> Result<(), WriteError> {
+        let (table, is_bag) = (self.handle::<Set<()>>(open), self.form() == "bag");
+        let share_of = |element: &Vec<u8>| {
+            if is_bag {
+                (multiset_element_hash(element).to_vec(), element.clone())
+            } else {
+                (element.clone(), Vec::new())
+            }
+        };
+        let shares: Vec<_> = elements.iter().map(share_of).collect();
+        // An element that is too long must fail before the first write.
+        for (part, _) in &shares {
+            replica_share_row_key(key, part, open.store.replica())?;
+        }
+        let parts: BTreeSet<&[u8]> = shares.iter().map(|(part, _)| part.as_slice()).collect();
+        table.update_elements(&VerbatimKey(key), |key, writer| {
+            let before = open.elements.as_ref().map(|index| index.row_keys(key, None)).unwrap_or_default();
+            for (part, payload) in &shares {
+                table.put_replica_share(writer, key, part, payload)?;
+            }
+            for row in before.iter().filter(|row| part_of_row_key(row).is_none_or(|part| !parts.contains(part))) {
+                writer.remove(&open.stored, row)?;
+            }
+            Ok(())
+        })
+    }
+}

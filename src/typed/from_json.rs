@@ -1,0 +1,31 @@
+//! Reads a key or a value from the text that an operator gives: JSON, or a string without its quotes.
+
+use serde::de::DeserializeOwned;
+
+/// Reads a key. Any text that is not the JSON of a key counts as a string.
+pub(super) fn parse_key<K: DeserializeOwned>(text: &str) -> Result<K, String> {
+    parse_json(text).or_else(|why| parse_as_string(text, why))
+}
+
+/// Reads a value. Text that begins like an object, an array or a string must be JSON, so that a forgotten bracket is an
+/// error and not a string.
+pub(super) fn parse_value<V: DeserializeOwned>(text: &str) -> Result<V, String> {
+    parse_json(text).or_else(|why| if begins_like_json(text) { Err(why) } else { parse_as_string(text, why) })
+}
+
+fn begins_like_json(text: &str) -> bool {
+    text.trim_start().starts_with(['{', '[', '"'])
+}
+
+/// If this fails too, the error is about the reading that the writer has probably meant.
+fn parse_as_string<T: DeserializeOwned>(text: &str, json_error: String) -> Result<T, String> {
+    let is_json = || begins_like_json(text) || serde_json::from_str::<serde_json::Value>(text).is_ok();
+    T::deserialize(serde_json::Value::from(text)).map_err(|why| if is_json() { json_error } else { why.to_string() })
+}
+
+/// The error begins with the path of the wrong part, unless that is the whole.
+fn parse_json<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+    let mut json = serde_json::Deserializer::from_str(text);
+    let value = serde_path_to_error::deserialize(&mut json).map_err(|why| why.to_string())?;
+    json.end().map(|()| value).map_err(|why| why.to_string())
+}

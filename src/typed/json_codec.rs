@@ -1,0 +1,116 @@
+//! Converts between the bytes of a table and JSON, for callers that do not know the types of the table.
+
+use std::any::type_name;
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value as Json;
+
+use super::encoding::{check_key_round_trip, decode_untyped_msgpack};
+use super::from_json::parse_key;
+use super::row_codec::{RowError, decode_key, encode_key};
+use super::share::{ReplicaShareLayout, ReplicaShareRows, user_key_of_row_key};
+use super::share_index::{ReplicaShareIndex, merge_replica_shares};
+use super::to_json::{msgpack_to_json, to_json};
+use super::value::TableValue;
+use crate::crdt::Value;
+use crate::store::{ChangeSink, Origin, RowChange, RowsSnapshot};
+
+/// The bytes of the value of one key.
+#[derive(Clone)]
+pub(crate) enum EncodedValue {
+    /// The value of its only row.
+    Row(Value),
+    /// The rows of its shares or elements.
+    Shares(ReplicaShareRows),
+}
+
+/// Converts keys. The functions run code of the application, which may panic.
+#[derive(Clone, Copy)]
+pub(crate) struct KeyCodec {
+    pub(crate) to_json: fn(&[u8]) -> Result<Json, String>,
+    pub(crate) encode: fn(&str) -> Result<Vec<u8>, String>,
+}
+
+impl KeyCodec {
+    pub(crate) fn of<K: Serialize + DeserializeOwned>() -> Self {
+        Self {
+            to_json: |bytes| to_json(&decode_key::<K>(bytes).map_err(decode_error_text)?),
+            encode: |text| {
+                let bytes = encode_key(&parse_key::<K>(text)?).map_err(|why| why.to_string())?;
+                check_key_round_trip::<K>(&bytes, true).map(|()| bytes).map_err(|why| why.to_string())
+            },
+        }
+    }
+
+    /// The codec for the type with this [`type_name`], if that is `String` or a usual integer.
+    pub(crate) fn of_standard_type(name: &str) -> Option<Self> {
+        macro_rules! first_of {
+            ($($type:ty),*) => { None$(.or((name == type_name::<$type>()).then(Self::of::<$type>)))* };
+        }
+        first_of!(String, u8, u16, u32, u64, usize, i32, i64)
+    }
+}
+
+/// The encoded elements of a set or a bag, or the one encoded value of any other form.
+pub(crate) type EncodedParts = Vec<Vec<u8>>;
+
+type ValueEncoder = fn(&str) -> Result<EncodedParts, String>;
+
+/// Converts values. The functions run code of the application, which may panic.
+#[derive(Clone, Copy)]
+pub(crate) struct ValueCodec {
+    pub(crate) layout: Option<ReplicaShareLayout>,
+    pub(crate) to_json: fn(&EncodedValue) -> Result<Json, String>,
+    /// `None` if the type is not known.
+    pub(crate) encode: Option<ValueEncoder>,
+}
+
+impl ValueCodec {
+    /// For `Named` values of any type.
+    pub(crate) const UNTYPED_NAMED: Self = Self {
+        layout: None,
+        to_json: |value| match value {
+            EncodedValue::Row(row) => msgpack_to_json(&decode_untyped_msgpack(row).map_err(decode_error_text)?),
+            EncodedValue::Shares(_) => Err("it is made of shares".to_owned()),
+        },
+        encode: None,
+    };
+
+    pub(crate) fn of<T: TableValue>() -> Self {
+        let to_json = |value: &EncodedValue| {
+            let decoded = match value {
+                EncodedValue::Row(row) => T::read_row(row).map(Some),
+                EncodedValue::Shares(rows) => merge_replica_shares::<T>(rows),
+            };
+            decoded.map_err(decode_error_text)?.as_ref().map_or(Ok(Json::Null), T::value_to_json)
+        };
+        Self { layout: T::SHARES, to_json, encode: Some(T::encode_json) }
+    }
+}
+
+/// Without the advice of the error, which is too long for each row of a list.
+fn decode_error_text(error: RowError) -> String {
+    match error {
+        RowError::Decode { why, .. } => format!("it is not of this table's type ({why})"),
+        other => other.to_string(),
+    }
+}
+
+/// The rows that make up the value of each encoded key, for a table that has no index or must be read at one instant.
+pub(crate) fn group_shares(layout: ReplicaShareLayout, rows: &RowsSnapshot) -> BTreeMap<Vec<u8>, ReplicaShareRows> {
+    if layout.has_lineage {
+        let put = |(key, value)| RowChange { key, old: None, new: Some(value), origin: Origin::Local };
+        let index = ReplicaShareIndex::new(layout);
+        index.on_change_batch(&rows.iter().map(put).collect::<Vec<_>>());
+        return index.snapshot().live_entries().map(|(key, shares)| (key.to_vec(), shares.live.clone())).collect();
+    }
+    let mut groups = BTreeMap::<_, ReplicaShareRows>::new();
+    for (row, value) in rows.iter() {
+        if let Some(key) = user_key_of_row_key(&row).map(<[u8]>::to_vec) {
+            groups.entry(key).or_default().insert(row, value);
+        }
+    }
+    groups
+}

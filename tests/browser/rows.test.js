@@ -1,0 +1,63 @@
+//! The rows of tables on the page of the inspector: JSON, search and pages.
+
+import assert from 'node:assert/strict';
+import { after, test } from 'node:test';
+
+import { checkLook, launch, press, see, withPage } from './browser.js';
+import { startNode, until } from './nodes.js';
+
+/** @typedef {import('playwright-core').Page} Page */
+
+/** More than the node searches for one request. */
+const ARTICLES = Number(process.env.UNISONO_ROWS ?? 120000);
+
+const browser = await launch();
+after(() => browser.close());
+
+test('rows are JSON, and a large table can be searched and paged', async (t) => {
+  const larry = await startNode(t, 'larry', /** @type {any} */ ({ articles: ARTICLES }));
+  await until(larry, (/** @type {{ tables: { name: string }[] }} */ { tables }) => tables.some((it) => it.name === 'orders'));
+  await withPage(browser, `${larry.link}&view=tables&table=articles`, async (/** @type {Page} */ page) => {
+    const keys = () => page.locator('tbody th').allTextContents();
+    const total = ARTICLES.toLocaleString('en');
+    await see(page, '.answer', `Page 1: 50 of ${total} rows.`);
+    const first = await keys();
+    await press(page, 'Next');
+    await see(page, '.answer', 'Page 2: 50 of');
+    assert.equal(new Set([...first, ...(await keys())]).size, 100);
+    await see(page, 'button:focus', 'Next');
+    await press(page, 'Previous');
+    await see(page, '.answer', 'Page 1: 50 of');
+    assert.deepEqual(await keys(), first);
+
+    await page.getByRole('searchbox').fill('417');
+    await see(page, '.answer', /Page 1: 50 of.*“417”/);
+    assert.equal((await keys())[0], '417');
+    assert((await keys()).every((key) => key.includes('417')));
+    // A number in JavaScript would end in 2000.
+    await see(page, 'tbody tr:first-child', /"code":18446744073709551198,"name":"Tee aus München <u>417".*larry.*never/);
+    assert.equal(await page.locator('u').count(), 0);
+
+    await page.getByRole('searchbox').fill('11999');
+    await see(page, '.answer', '“11999”');
+    const expected = Array.from({ length: ARTICLES }, (_, key) => `${key}`).filter((key) => key.includes('11999'));
+    assert.deepEqual((await keys()).sort(), expected.sort());
+    await checkLook(page, 'rows-search');
+    await page.getByRole('searchbox').fill('no such key');
+    await see(page, '.empty', 'No rows to show.');
+
+    /** @type {[string, RegExp][]} */
+    const others = [
+      ['visits', /"front page".*1200.*larry.*in (1.h|\d\d(\.\d)?.min)/],
+      ['shelves', /"north".*and 400 older members/],
+      ['notes', /\\x04city/],
+    ];
+    for (const [name, row] of others) {
+      await page.getByRole('link', { name: 'All tables' }).click();
+      await page.getByRole('link', { name }).click();
+      await see(page, 'tbody tr', row);
+      assert.equal(await page.locator('.banner', { hasText: 'readable()' }).count(), name === 'notes' ? 1 : 0);
+      await checkLook(page, `rows-${name}`);
+    }
+  });
+});
