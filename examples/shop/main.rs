@@ -16,7 +16,7 @@
 //! | settings | a durable table |
 //!
 //! Read `service.rs`: it is the whole service, and the only file that uses the library. The rest starts its processes
-//! ([`fleet`]), and uses them from outside as a browser does ([`client`], [`script`]).
+//! ([`fleet`]), and uses them from outside as a browser does ([`script`]).
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program for a terminal")]
 
@@ -27,13 +27,17 @@ mod cross_site;
 #[path = "../support/data_dirs.rs"]
 mod data_dirs;
 mod fleet;
+#[path = "../support/logging.rs"]
+mod logging;
 #[cfg(feature = "inspector")]
 mod page;
 #[path = "../support/process.rs"]
 mod process;
+mod requests;
 mod script;
 #[cfg(feature = "inspector")]
 mod service;
+mod shoppers;
 #[path = "../support/shutdown.rs"]
 mod shutdown;
 
@@ -55,6 +59,7 @@ const RESTART_DELAY: Duration = Duration::from_secs(4);
 
 #[tokio::main]
 async fn main() -> ExitCode {
+    logging::init_logging();
     let args: Vec<_> = std::env::args().skip(1).collect();
     let result = match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         _ if cfg!(not(all(feature = "inspector", feature = "storage"))) => {
