@@ -15,6 +15,9 @@
 //! | a directory of its nodes | a role on every node, and presence |
 //! | settings | a durable table |
 //!
+//! The inspector of each node shows the tables as JSON. Try `unisono --at ADDRESS tables carts`, or change the settings
+//! with `unisono --at ADDRESS set settings shop '{"banner": "Sale", "limit": 10, "window_seconds": 10}'`.
+//!
 //! Read `service.rs`: it is the whole service, and the only file that uses the library. The rest starts its processes
 //! ([`fleet`]), and uses them from outside as a browser does ([`script`]).
 

@@ -43,7 +43,7 @@ pub(crate) async fn run(
     let builder = builder.role_kind("registrar", registrar).role(RoleSpec::new("registrar").on_every_node());
     let cluster = builder.role_kind("report", run_report).role(RoleSpec::new("report")).start().await?;
     cluster.wait_ready(TIMEOUT).await?;
-    let inspector = Inspector::new(&cluster).show_rows().serve((Ipv4Addr::LOCALHOST, 0).into())?;
+    let inspector = Inspector::new(&cluster).show_rows().allow_changes().serve((Ipv4Addr::LOCALHOST, 0).into())?;
     let (inspector_url, address) = (inspector.at(), cluster.address());
 
     let routes = Router::new()
@@ -81,10 +81,10 @@ impl Shop {
         Ok(Self {
             cluster: cluster.clone(),
             online: cluster.presence("online")?,
-            carts: cluster.table(TableConfig::new("carts").durable())?,
-            changes: cluster.table("changes")?,
-            settings: cluster.table(TableConfig::new("settings").durable())?,
-            reports: cluster.table(TableConfig::new("reports").durable().ttl(900 * SECOND))?,
+            carts: cluster.table(TableConfig::new("carts").durable())?.readable(),
+            changes: cluster.table("changes")?.readable(),
+            settings: cluster.table(TableConfig::new("settings").durable())?.readable(),
+            reports: cluster.table(TableConfig::new("reports").durable().ttl(900 * SECOND))?.readable(),
             directory: cluster.presence("directory")?,
         })
     }

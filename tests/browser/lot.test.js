@@ -33,7 +33,10 @@ test('the gates of a node move when it is killed on the page of the parking lot'
     // The inspector has another port and no token, and still answers a link from here.
     const opened = page.waitForEvent('popup');
     await page.getByRole('link', { name: `Inspector of ${host}` }).click();
-    await see(await opened, '.node h3', host);
+    const inspector = await opened;
+    await see(inspector, '.node h3', host);
+    await inspector.goto(new URL('#view=tables&table=cars', inspector.url()).href);
+    await see(inspector, 'tbody tr', /^"[^"]+"\{.*"gate":\d/);
     assert.equal(await page.textContent('#problem'), '');
   });
 });

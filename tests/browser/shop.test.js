@@ -152,6 +152,14 @@ test('the shop', async (t) => {
     const inspector = await opened;
     await see(inspector, '.node h3', 'harry');
     assert.equal((await fetch(new URL('api/rows?table=settings', inspector.url()))).status, 200);
+
+    const body = JSON.stringify({ banner: 'Set by an operator', limit: 10, window_seconds: 10 });
+    const change = { method: 'POST', headers: { 'Content-Type': 'application/json' }, body };
+    assert.equal((await fetch(new URL('api/set?table=settings&key=shop', inspector.url()), change)).status, 200);
+    await inspector.goto(new URL('#view=tables&table=settings', inspector.url()).href);
+    await see(inspector, 'tbody tr', /"shop".*"banner":"Set by an operator".*harry/);
+    await ann.bringToFront();
+    await see(ann, 'body', 'Set by an operator');
   }));
 
   await t.test('bad requests and other sites are refused', async () => {

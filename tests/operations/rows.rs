@@ -61,7 +61,7 @@ async fn every_form_is_set_read_and_removed_through_its_types() {
         ("bag 417", "[[1,2]]", "[[1,2]]"),
         ("multi k", "180", "[180]"),
         ("multi k", "[181]", "[181]"),
-        ("merge k", "[1,2]", "[1,2]"),
+        ("merge k", r#"{"value":[2,1]}"#, r#"{"value":[1,2]}"#),
     ];
     for (key, given, shown) in rows {
         assert_output(at, &format!("set {key} {given}"), 0, &format!("= {shown}")).await;
@@ -81,7 +81,7 @@ async fn every_form_is_set_read_and_removed_through_its_types() {
     assert_eq!(json(at, "remove text city").await["removed"], false);
     let story = larry.story().to_string();
     for verb in ["set", "remove"] {
-        assert_eq!(story.matches(&format!(r#"asked to {verb} the key "city" of the table "text""#)).count(), 1);
+        assert_eq!(story.matches(&format!(r#"asked to {verb} a row of the table "text": key "city""#)).count(), 1);
     }
     assert!(!story.contains(&city()), "{story}");
 }
@@ -158,7 +158,7 @@ async fn changes_need_permission_and_refuse_other_sites() {
     }
     assert_eq!(json(blind.at(), "set cars secret 2").await["entry"], Value::Null);
     let story = larry.story().to_string();
-    assert!(story.contains(r#"set a key of the table "cars""#) && !story.contains("secret"), "{story}");
+    assert!(story.contains(r#"set a row of the table "cars""#) && !story.contains("secret"), "{story}");
 }
 
 struct Gate;
@@ -209,7 +209,8 @@ async fn a_readable_table_stays_so_after_it_was_closed_while_empty() {
     let (larry, server) = alone().await;
     drop(cars(&larry).readable());
     (0..100).for_each(|number| drop(larry.table::<u8, Counter>(format!("other-{number}")).unwrap()));
-    assert!(!json(server.at(), "tables").await.to_string().contains("cars"));
+    let dropped = async { while json(server.at(), "tables").await.to_string().contains("cars") {} };
+    tokio::time::timeout(TIMEOUT, dropped).await.unwrap();
     assert_output(server.at(), "set cars k 1", 0, r#""k" = 1"#).await;
 }
 

@@ -165,7 +165,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     ///
     /// | Form | What `unisono set` takes, and what it does |
     /// |---|---|
-    /// | `Lww` | the whole value; the row keeps its expiry, or gets the ttl of the table |
+    /// | `Lww` | the whole value, as `insert` does; the row keeps its expiry, or gets the ttl of the table |
     /// | `Counter` | the new sum; it adds the difference |
     /// | `Set`, `Bag` | an array; it adds these members and removes the others that this node knows |
     /// | `MultiValue`, `Merge` | one value; it replaces what this node knows |
