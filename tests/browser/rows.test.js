@@ -16,7 +16,8 @@ after(() => browser.close());
 
 test('rows are JSON, and a large table can be searched and paged', async (t) => {
   const larry = await startNode(t, 'larry', /** @type {any} */ ({ articles: ARTICLES }));
-  await until(larry, (/** @type {{ tables: { name: string }[] }} */ { tables }) => tables.some((it) => it.name === 'orders'));
+  // The node writes this table after all others.
+  await until(larry, (/** @type {object} */ state) => JSON.stringify(state).includes('"orders"'));
   await withPage(browser, `${larry.link}&view=tables&table=articles`, async (/** @type {Page} */ page) => {
     const keys = () => page.locator('tbody th').allTextContents();
     const total = ARTICLES.toLocaleString('en');
@@ -26,6 +27,7 @@ test('rows are JSON, and a large table can be searched and paged', async (t) => 
     await see(page, '.answer', 'Page 2: 50 of');
     assert.equal(new Set([...first, ...(await keys())]).size, 100);
     await see(page, 'button:focus', 'Next');
+    await checkLook(page, 'rows-paged', { withAxe: false });
     await press(page, 'Previous');
     await see(page, '.answer', 'Page 1: 50 of');
     assert.deepEqual(await keys(), first);
@@ -35,13 +37,13 @@ test('rows are JSON, and a large table can be searched and paged', async (t) => 
     assert.equal((await keys())[0], '417');
     assert((await keys()).every((key) => key.includes('417')));
     // A number in JavaScript would end in 2000.
-    await see(page, 'tbody tr:first-child', /"code":18446744073709551198,"name":"Tee aus München <u>417".*larry.*never/);
+    await see(page, 'tbody tr:first-child', /18446744073709551198,"name":"Tee aus München <u>417".*larry.*never/);
     assert.equal(await page.locator('u').count(), 0);
 
     await page.getByRole('searchbox').fill('11999');
     await see(page, '.answer', '“11999”');
     const expected = Array.from({ length: ARTICLES }, (_, key) => `${key}`).filter((key) => key.includes('11999'));
-    assert.deepEqual((await keys()).sort(), expected.sort());
+    assert.deepEqual(await keys(), expected);
     await checkLook(page, 'rows-search');
     await page.getByRole('searchbox').fill('no such key');
     await see(page, '.empty', 'No rows to show.');

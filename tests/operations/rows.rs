@@ -291,6 +291,18 @@ async fn pages_hold_each_key_once_and_a_search_finds_all() {
 }
 
 #[tokio::test]
+async fn large_values_end_a_page_early_and_the_command_joins_the_pages() {
+    let (larry, server) = alone().await;
+    let large = larry.table::<u8, Lww<String>>("large").unwrap().readable();
+    large.insert_many((0..20).map(|key| (key, "x".repeat(60_000)))).unwrap();
+    let request = "GET /api/entries?table=large";
+    let (_, mut page) = http_request(&server, request, &[LOCAL_HOST_HEADER, "Connection: close"]);
+    assert_eq!(std::io::read_to_string(&mut page).unwrap().matches("\"author\"").count(), 18);
+    let list = json(server.at(), "tables large").await;
+    assert_eq!(Value::from_iter((0..21).map_while(|at| list["entries"][at]["key"].as_u64())), Value::from_iter(0..20));
+}
+
+#[tokio::test]
 async fn a_table_that_grows_between_pages_loses_no_key() {
     let (larry, server) = alone().await;
     let plain = larry.table::<u32, Lww<u8>>("plain").unwrap().readable();

@@ -39,13 +39,23 @@ pub(crate) async fn run_list(request: RowListRequest, client: &InspectorClient, 
 /// Follows the pages until there are enough rows, and joins them.
 async fn read_pages(request: &RowListRequest, client: &InspectorClient) -> Result<Value, CliError> {
     let (mut entries, mut from, limit) = (Vec::new(), request.from.clone(), request.limit.min(MAX_LISTED_ROWS));
+    let mut pinned = 0;
     loop {
         let rest = (limit - entries.len()).to_string();
         let mut query = vec![("table", request.table.as_str()), ("limit", &rest)];
         query.extend(request.search.as_deref().map(|text| ("search", text)));
         query.extend(from.as_deref().map(|cursor| ("from", cursor)));
         let page = client.get("entries", &query).await?;
+        let is_joined = !entries.is_empty();
         entries.extend(json_array_items(&page["entries"]).take(limit - entries.len()).cloned());
+        pinned += usize::from(page["exact"] == true);
+        // The node sorts each page. The key that equals the search stays first.
+        if is_joined {
+            let order = |key: &Value| (key.as_number().and_then(serde_json::Number::as_i128), key.to_string());
+            if let Some(rest) = entries.get_mut(pinned..) {
+                rest.sort_by_cached_key(|entry| order(&entry["key"]));
+            }
+        }
         from = page["next"].as_str().map(str::to_owned);
         if from.is_none() || entries.len() >= limit {
             let next = from.filter(|_| limit > 0);

@@ -120,6 +120,7 @@ pub(super) async fn get_entries(shared: InspectorStateExtractor, query: RowQuery
             "form": table.form(),
             "keys": table.key_count(),
             "entries": page.rows.iter().map(|row| parameters.row_json(row)).collect::<Value>(),
+            "exact": page.has_exact_key,
             "searched": page.searched,
             "next": page.next.map(|cursor| cursor.to_string()),
             "hint": table.hint(),

@@ -17,8 +17,8 @@ const MAX_DIFFERING_ROWS_SHOWN: usize = 5;
 
 /// The differences between the running nodes: views, fingerprints, roles, and tables row by row. Print it to read them.
 ///
-/// The rows of a table are shown as JSON if it is [readable](crate::Table::readable) on any node. Other rows are shown as
-/// text if their bytes encode a text, and in hexadecimal otherwise.
+/// The rows of a table are shown as JSON if it is [readable](crate::Table::readable) on any node. Other rows are shown
+/// as text if their bytes encode a text, and in hexadecimal otherwise.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Differences {
     lines: Vec<String>,
@@ -144,7 +144,7 @@ fn describe_table_differences(looks: &[NodeSnapshot], name: &TableName) -> Vec<S
     describe_rows(looks, name, &copies, |key| format_bytes(key), |value| format_bytes(value))
 }
 
-/// For each node, the JSON of the values by the bytes and the text of their keys. Uses the best types that any node has.
+/// For each node, the JSON of the values by the bytes and the text of their keys. Uses the types of any node.
 fn readable_rows(looks: &[NodeSnapshot], name: &TableName) -> Vec<BTreeMap<(Vec<u8>, String), String>> {
     let tables: Vec<_> = looks.iter().map(|look| look.node.json_table(name)).collect();
     let Some(best) = tables.iter().flatten().max_by_key(|table| table.has_types()) else { return Vec::new() };

@@ -17,7 +17,13 @@ import { ask, set, store } from './store.js';
  * @property {number | null} expires_at_ms
  * @property {boolean} durable
  *
- * @typedef {{ entries: Entry[], keys: number, searched: number, next: string | null, hint: string | null }} Page
+ * @typedef {object} Page An answer of the node.
+ * @property {Entry[]} entries
+ * @property {boolean} exact Whether the first key equals the search.
+ * @property {number} keys
+ * @property {number} searched
+ * @property {string | null} next
+ * @property {string | null} hint
  *
  * @typedef {object} Listing What is shown.
  * @property {string} search
@@ -27,13 +33,18 @@ import { ask, set, store } from './store.js';
  * @property {Page} [page]
  * @property {string} [error]
  *
- * @typedef {{ listing?: Listing, part?: { data?: Page, error?: string }, typing?: ReturnType<typeof setTimeout> }} Local
+ * @typedef {object} Local
+ * @property {Listing} [listing]
+ * @property {{ data?: Page, error?: string }} [part]
+ * @property {ReturnType<typeof setTimeout>} [typing]
  */
 
 const PAGE_ROWS = 50;
 const TYPING_MS = 200;
 /** A longer value is folded. */
 const SHORT_CHARACTERS = 240;
+
+const KEY_ORDER = new Intl.Collator('en', { numeric: true });
 
 const local = () => /** @type {Local} */ (store.local);
 const route = () => /** @type {{ table: string, search?: string }} */ (store.route);
@@ -49,13 +60,17 @@ async function read(search, cursors) {
   set(store.local, { listing });
   /** @type {Entry[]} */
   const entries = [];
-  for (let from = cursors.at(-1); listing.busy; ) {
+  for (let from = cursors.at(-1), pinned = 0; listing.busy; ) {
     const limit = PAGE_ROWS - entries.length;
     await ask('part', 'entries', { table: route().table, search, limit, text: true, ...(from && { from }) });
     if (local().listing !== listing) return;
     const { data, error } = local().part ?? {};
     if (!data) return set(listing, { busy: false, page: undefined, error });
+    if (data.exact) pinned = 1;
+    // The node sorts each answer, so only rows of several answers need sorting here.
+    const isJoined = entries.length > 0;
     entries.push(...data.entries);
+    if (isJoined) entries.push(...entries.splice(pinned).sort((a, b) => KEY_ORDER.compare(a.key, b.key)));
     from = data.next ?? undefined;
     const busy = Boolean(from) && entries.length < PAGE_ROWS && (search !== '' || entries.length === 0);
     set(listing, { busy, searched: listing.searched + data.searched, page: { ...data, entries } });
@@ -88,7 +103,7 @@ function code(text, isEncoded) {
 function folded(text, isEncoded) {
   if (text.length <= SHORT_CHARACTERS) return code(text, isEncoded);
   const start = [...text.slice(0, SHORT_CHARACTERS)].slice(0, SHORT_CHARACTERS / 2).join('');
-  return h('details', h('summary', code(`${start}…`, isEncoded)), code(text, isEncoded));
+  return [code(`${start}…`, isEncoded), h('details', h('summary', 'Show more'), code(text, isEncoded))];
 }
 
 /** @param {Entry[]} entries */
@@ -125,9 +140,10 @@ function summary({ search, cursors, busy, searched, page, error }) {
  */
 function pager({ search, cursors, busy, page }) {
   if (cursors.length === 0 && !page?.next) return null;
-  const step = (/** @type {string} */ text, /** @type {string[] | null} */ target) =>
-    h('button', { type: 'button', 'aria-disabled': !target && 'true', onclick: () => target && !busy && read(search, target) },
-      text);
+  const step = (/** @type {string} */ text, /** @type {string[] | null} */ target) => {
+    const onclick = () => target && !busy && read(search, target);
+    return h('button', { type: 'button', 'aria-disabled': !target && 'true', onclick }, text);
+  };
   return h('p.more',
     step('Previous', cursors.length > 0 ? cursors.slice(0, -1) : null),
     step('Next', page?.next ? [...cursors, page.next] : null),
@@ -138,13 +154,11 @@ export function drawRows() {
   const listing = local().listing ?? { search: '', cursors: [], busy: true, searched: 0 };
   const { page, busy, error } = listing;
   const label = 'Search keys';
+  const field = { type: 'search', 'aria-label': label, placeholder: label, value: route().search, oninput: onSearch };
   return [
     h('p', h('a', { href: to('tables') }, '← All tables')),
     card([`Rows of ${route().table} `, page?.entries[0]?.durable && badge('durable', 'accent')],
-      [
-        h('input', { type: 'search', 'aria-label': label, placeholder: label, value: route().search, oninput: onSearch }),
-        button('Refresh', () => read(listing.search, listing.cursors)),
-      ],
+      [h('input', field), button('Refresh', () => read(listing.search, listing.cursors))],
       h('p.answer', { role: 'status', class: error && 'bad' }, summary(listing)),
       page?.hint && h('p.banner.accent',
         `Here ${page.hint}.`.split('`').map((part, at) => (at % 2 ? h('code', part) : part))),

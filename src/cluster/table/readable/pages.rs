@@ -55,6 +55,8 @@ impl FromStr for PageCursor {
 pub(in crate::cluster) struct RowsPage {
     /// Ordered by key, except that the key that equals the search comes first.
     pub(in crate::cluster) rows: Vec<ReadableRow>,
+    /// Whether the first key equals the search.
+    pub(in crate::cluster) has_exact_key: bool,
     /// `None` at the end of the table.
     pub(in crate::cluster) next: Option<PageCursor>,
     /// How many keys were looked at.
@@ -161,7 +163,7 @@ impl JsonTable {
             }
         }
         rows[usize::from(first.is_some())..].sort_by(|one, other| compare_keys(&one.key, &other.key));
-        RowsPage { rows, next, searched }
+        RowsPage { rows, has_exact_key: first.is_some(), next, searched }
     }
 
     fn key_contains(&self, key: &[u8], lowercase: &str) -> bool {
