@@ -51,7 +51,7 @@ test('rows are JSON, and a large table can be searched and paged', async (t) => 
     /** @type {[string, RegExp][]} */
     const others = [
       ['visits', /"front page".*1200.*larry.*in (1.h|\d\d(\.\d)?.min)/],
-      ['shelves', /"north".*and 400 older members/],
+      ['shelves', /"north".*and 400 more members/],
       ['notes', /\\x04city/],
     ];
     for (const [name, row] of others) {

@@ -114,7 +114,7 @@ function list(entries) {
     Key: (it) => folded(it.key, it.is_key_encoded),
     Value: (it) => [
       folded(it.value, it.is_value_encoded),
-      it.left_out > 0 && h('p.muted', `and ${count(it.left_out, 'older member')}`),
+      it.left_out > 0 && h('p.muted', `and ${count(it.left_out, 'more member')}`),
       it.problem && h('p.muted', badge('not decoded', 'warn'), ' ', it.problem),
     ],
     Author: (it) => it.author,

@@ -7,7 +7,7 @@ use tokio::sync::mpsc;
 
 use super::pages::{MAX_MEMBERS_IN_LIST, entry_of_elements};
 use super::row::ReadableRow;
-use super::view::{EncodedEntry, JsonTable};
+use super::view::{JsonTable, UndecodedEntry};
 use crate::crdt::{RowKey, Value};
 use crate::store::{ChangeSink, Origin, RowChange};
 use crate::typed::{ElementsVersion, EncodedValue, ReplicaShareRows, WatchedElements};
@@ -133,9 +133,9 @@ impl JsonTable {
     /// The key and the new value of a change, and whether there is a new value. The rest of the row means nothing.
     pub(in crate::cluster) fn decode_change(&self, change: &QueuedChange) -> (ReadableRow, bool) {
         let entry = match &change.new {
-            Some(QueuedValue::Encoded(value)) => EncodedEntry::new(&change.key, value.clone()),
+            Some(QueuedValue::Encoded(value)) => UndecodedEntry::new(&change.key, value.clone()),
             Some(QueuedValue::Elements(elements)) => entry_of_elements(&change.key, elements, MAX_MEMBERS_IN_LIST),
-            None => EncodedEntry::new(&change.key, EncodedValue::Shares(ReplicaShareRows::new())),
+            None => UndecodedEntry::new(&change.key, EncodedValue::Shares(ReplicaShareRows::new())),
         };
         (self.decode(&entry), change.new.is_some())
     }

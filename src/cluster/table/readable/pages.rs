@@ -6,7 +6,7 @@ use std::str::FromStr;
 use base64ct::{Base64UrlUnpadded, Encoding};
 
 use super::row::{ReadableRow, compare_keys, escape_bytes};
-use super::view::{EncodedEntry, JsonTable, guarded};
+use super::view::{JsonTable, UndecodedEntry, guarded};
 use crate::cluster::table::open_tables::OpenTable;
 use crate::store::ScanPosition;
 use crate::typed::{ElementsVersion, EncodedValue, plain_text};
@@ -123,16 +123,16 @@ impl JsonTable {
         Some(self.decode(&self.entry(key, MAX_MEMBERS_OF_ONE_KEY)?))
     }
 
-    pub(super) fn entry(&self, key: &[u8], max_members: usize) -> Option<EncodedEntry> {
+    pub(super) fn entry(&self, key: &[u8], max_members: usize) -> Option<UndecodedEntry> {
         match self.indexed() {
             Some(OpenTable { groups: Some(groups), .. }) => {
                 let shares = groups.live_crdt_shares_of_key(key);
-                (!shares.is_empty()).then(|| EncodedEntry::new(key, EncodedValue::Shares(shares)))
+                (!shares.is_empty()).then(|| UndecodedEntry::new(key, EncodedValue::Shares(shares)))
             }
             Some(OpenTable { elements: Some(elements), .. }) => {
                 Some(entry_of_elements(key, &elements.get(key)?, max_members))
             }
-            _ => EncodedEntry::of_record(&self.stored.record(key)?),
+            _ => UndecodedEntry::of_record(&self.stored.record(key)?),
         }
     }
 
@@ -192,8 +192,8 @@ impl JsonTable {
     }
 }
 
-/// A set or a bag with the members that were added last.
-pub(super) fn entry_of_elements(key: &[u8], elements: &ElementsVersion, max_members: usize) -> EncodedEntry {
+/// A set or a bag with at most this many members, usually those that were added last.
+pub(super) fn entry_of_elements(key: &[u8], elements: &ElementsVersion, max_members: usize) -> UndecodedEntry {
     let (rows, left_out) = elements.newest_rows(max_members);
-    EncodedEntry { left_out, ..EncodedEntry::new(key, EncodedValue::Shares(rows)) }
+    UndecodedEntry { left_out, ..UndecodedEntry::new(key, EncodedValue::Shares(rows)) }
 }

@@ -16,7 +16,7 @@ use crate::time::{Stamp, WallTime};
 use crate::typed::{Counter, EncodedValue, KeyCodec, ValueCodec, group_shares};
 
 /// A key and its value before they are decoded.
-pub(super) struct EncodedEntry {
+pub(super) struct UndecodedEntry {
     pub(super) key: Vec<u8>,
     pub(super) value: EncodedValue,
     /// That of the row, if the value is one row and was read together with it.
@@ -25,7 +25,7 @@ pub(super) struct EncodedEntry {
     pub(super) left_out: usize,
 }
 
-impl EncodedEntry {
+impl UndecodedEntry {
     pub(super) fn new(key: &[u8], value: EncodedValue) -> Self {
         Self { key: key.to_vec(), value, meta: None, left_out: 0 }
     }
@@ -116,9 +116,9 @@ impl JsonTable {
         let entries: Vec<_> = match layout {
             Some(layout) => {
                 let groups = group_shares(layout, &rows).into_iter();
-                groups.map(|(key, rows)| EncodedEntry::new(&key, EncodedValue::Shares(rows))).collect()
+                groups.map(|(key, rows)| UndecodedEntry::new(&key, EncodedValue::Shares(rows))).collect()
             }
-            None => rows.into_filter_map(EncodedEntry::of_record).collect(),
+            None => rows.into_filter_map(UndecodedEntry::of_record).collect(),
         };
         let mut rows: Vec<_> = entries.into_iter().map(|entry| (self.decode(&entry), entry.key)).collect();
         rows.sort_by(|one, other| compare_keys(&one.0.key, &other.0.key).then_with(|| one.1.cmp(&other.1)));
@@ -132,7 +132,7 @@ impl JsonTable {
     }
 
     /// Never fails: a part that does not decode is shown as bytes, with the reason.
-    pub(super) fn decode(&self, entry: &EncodedEntry) -> ReadableRow {
+    pub(super) fn decode(&self, entry: &UndecodedEntry) -> ReadableRow {
         let mut problems = Vec::new();
         let mut note = |what: &str, why: &String| problems.push(format!("the {what} cannot be shown as JSON: {why}"));
         let key = self.decode_key(&entry.key).and_then(|key| key.inspect_err(|why| note("key", why)).ok());
