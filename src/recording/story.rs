@@ -9,7 +9,8 @@ use crate::id::NodeId;
 use crate::text::Escaped;
 use crate::time::WallTime;
 
-/// The last 2,048 events and commands of a node, from [`Cluster::story`](crate::Cluster::story). It holds no rows.
+/// The last 2,048 events and commands of a node, from [`Cluster::story`](crate::Cluster::story). It holds no
+/// values of rows, and only the keys that an operator has changed through an inspector that shows rows.
 #[doc(alias = "EventLog")]
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]

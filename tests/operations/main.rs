@@ -9,6 +9,7 @@ mod guide;
 mod hostile_text;
 mod metrics;
 mod routes;
+mod rows;
 #[allow(dead_code, clippy::disallowed_methods, reason = "a part of it is not used here")]
 #[path = "../support/scratch.rs"]
 mod scratch;
