@@ -199,7 +199,8 @@ fn members_that_leave_together_log_a_leave_for_each_other() {
             let nodes = cluster.start_all(["n0", "n1", "n2", "n3", "n4"], |builder| builder).await.unwrap();
             cluster.settle().await.unwrap();
             let mut leaves = tokio::task::JoinSet::new();
-            for node in nodes.iter().take(count).cloned() {
+            for node in &nodes[..count] {
+                let node = node.clone();
                 leaves.spawn(async move { node.leave().await.unwrap() });
             }
             leaves.join_all().await;

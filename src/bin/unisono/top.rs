@@ -99,7 +99,7 @@ impl TerminalDashboard {
                 self.events.truncate(MAX_DASHBOARD_EVENTS);
             }
             Err(why) => {
-                self.connection_error = Some(sanitize_for_terminal(&format!("this is the last known state: {why}")))
+                self.connection_error = Some(sanitize_for_terminal(&format!("this is the last known state: {why}")));
             }
         }
     }

@@ -7,11 +7,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use super::servers::lock_ignoring_poison;
 use crate::time::WallTime;
 
+/// The first two slots of a timer that are not done.
+type OwedSlots = [Option<WallTime>; 2];
+
 /// Keeps a timer from being opened twice, and holds what the metrics read.
 #[derive(Default)]
 pub(in crate::cluster) struct OpenTimers {
-    /// The first two slots that are not done, by role and name.
-    pub(in crate::cluster) owed: Mutex<BTreeMap<(String, String), [Option<WallTime>; 2]>>,
+    /// By role and name.
+    pub(in crate::cluster) owed: Mutex<BTreeMap<(String, String), OwedSlots>>,
     pub(in crate::cluster) ticks: AtomicU64,
     pub(in crate::cluster) missed: AtomicU64,
 }

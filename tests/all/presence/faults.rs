@@ -17,7 +17,7 @@ fn linger(node: &Cluster, linger: Duration) {
 
 async fn nodes_that_evict_soon(cluster: &TestCluster) -> [Cluster; 3] {
     let timing = TimingConfig { evict_after: Some(5 * SECOND), ..Default::default() };
-    let all = cluster.start_all(NAMES, move |builder| builder.timing(timing.clone())).await.unwrap();
+    let all = cluster.start_all(NAMES, move |builder| builder.timing(timing)).await.unwrap();
     cluster.settle().await.unwrap();
     all
 }

@@ -60,9 +60,9 @@ fn a_subscriber_that_never_reads_holds_up_only_the_waiting_publish_of_its_topic(
             cluster.advance(SECOND).await;
             assert!(!waiting.is_finished());
             if crashes {
-                cluster.crash(name)
+                cluster.crash(name);
             } else {
-                drop(stuck)
+                drop(stuck);
             }
             waiting.await.unwrap().unwrap();
             let rest: Vec<_> = drain(&mut reader).await.into_iter().flatten().collect();

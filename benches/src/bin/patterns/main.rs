@@ -65,14 +65,15 @@ fn delays(nodes: &mut [Process; 3], channels: [&str; 2]) -> Result<[Vec<u64>; 2]
     Ok(delays)
 }
 
-/// Compares the bytes that two clusters send at rest, within the same 20 s.
+/// Compares the bytes that two clusters send at rest, within the same 20 s. Streams close a minute after their last
+/// message, so it waits for that.
 fn print_traffic(what: &str, mut clusters: [&mut [Process; 3]; 2]) -> Result<()> {
     let mut after = |seconds| -> Result<Vec<u64>> {
         std::thread::sleep(Duration::from_secs(seconds));
         let sum = |nodes: &mut &mut [Process; 3]| nodes.iter_mut().map(|it| Ok(it.ask("traffic")?[0])).sum();
         clusters.iter_mut().map(sum).collect()
     };
-    let (first, last) = (after(15)?, after(20)?);
+    let (first, last) = (after(70)?, after(20)?);
     let [with, without] = [0, 1].map(|at| (last[at] - first[at]) / 60);
     let is_met = verdict(with * 10 <= without * 11);
     println!("{what}: {with} against {without} bytes a second and node; aim within 10 %: {is_met}");
