@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize, de::DeserializeOwned, de::IgnoredAny};
 use unisono::ReplicaId;
-use unisono::internal::cluster::{read_creations, recode_offer, recode_packet};
+use unisono::internal::cluster::{read_creations, recode_offer, recode_packet, recode_topic_packet};
 use unisono::internal::signals;
 use unisono::internal::store::{ChangeSink, Origin, RowChange, Store, StoreConfig, TableName};
 use unisono::internal::time::Now;
@@ -42,6 +42,9 @@ pub(crate) fn decode_all(bytes: &[u8]) {
     }
     if let Some(again) = recode_packet(&Bytes::copy_from_slice(bytes)) {
         assert_eq!(again, bytes, "a header has one encoding");
+    }
+    if let Some(again) = recode_topic_packet(bytes) {
+        assert_eq!(recode_topic_packet(&again), Some(again));
     }
     if let Some(parts) = signals::decode_load_row(bytes) {
         assert!(!signals::total_load_score(&parts).is_nan(), "{parts:?}");

@@ -77,4 +77,4 @@ pub use timer::{Every, Schedule, Tick, Ticks, TimerError, TimerStatus};
 pub use topic::{Missed, PublishOutcome, Subscription, Topic, TopicError};
 #[cfg(feature = "testkit")]
 #[doc(hidden)]
-pub use {messaging::recode_offer, messaging::recode_packet, server::read_creations};
+pub use {messaging::recode_offer, messaging::recode_packet, server::read_creations, topic::recode_topic_packet};

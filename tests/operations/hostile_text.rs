@@ -56,8 +56,7 @@ impl RoleProtocol for Cart {
 /// One role runs with a timer, one fails, one panics, and one has no place. Entities refuse a call and fail.
 fn hostile_node(node: &str) -> Builder {
     let role = |name| {
-        let mut restarts = Restarts::default();
-        restarts.max_failures = 0;
+        let restarts = Restarts { max_failures: 0, ..Restarts::default() };
         RoleSpec::new(named(name)).kind(named("kind")).arguments(name).restarts(restarts)
     };
     let task = |context: RoleContext| async move {

@@ -41,4 +41,6 @@ pub use error::{Missed, TopicError};
 pub(super) use hub::install_topic_hub;
 pub use outbound::PublishOutcome;
 pub use publisher::Topic;
+#[cfg(feature = "testkit")]
+pub use record::recode_topic_packet;
 pub use subscription::Subscription;

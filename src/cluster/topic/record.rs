@@ -62,3 +62,16 @@ impl TopicRecord {
         Ok((record, message))
     }
 }
+
+/// Decodes a packet and encodes it again, for the fuzzer. `None` if the bytes are no packet.
+#[cfg(feature = "testkit")]
+#[doc(hidden)]
+pub fn recode_topic_packet(bytes: &[u8]) -> Option<Vec<u8>> {
+    let (header, mut records) = wire::decode_prefix::<TopicPacket<'_>>(bytes).ok()?;
+    let mut again = wire::encode(&header);
+    while !records.is_empty() {
+        let (record, message) = TopicRecord::split_off(&mut records).ok()?;
+        record.append_to(&mut again, message);
+    }
+    Some(again)
+}
