@@ -8,6 +8,7 @@
 //!         ── token ──▶ RoleTaskControl::fencing_token, RoleTaskControl::wait_for_token_change
 //! ```
 
+use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
@@ -23,8 +24,6 @@ pub struct RoleTaskControl {
     token: WatchReceiver<FencingToken>,
     inherited_state: Option<Bytes>,
     output: Arc<RoleReadinessAndHandoverState>,
-    /// Each child task holds a read lock.
-    children: Arc<RwLock<()>>,
 }
 
 /// The values that the task sets.
@@ -33,6 +32,8 @@ struct RoleReadinessAndHandoverState {
     handover_state: Mutex<Option<Bytes>>,
     not_ready: Mutex<usize>,
     up: WatchSender<bool>,
+    /// Each child task holds a read lock. It guards no data, so a panic does no harm.
+    children: AssertUnwindSafe<Arc<RwLock<()>>>,
 }
 
 /// While one of these exists, the role is still starting.
@@ -46,8 +47,9 @@ impl RoleTaskControl {
             handover_state: Mutex::new(None),
             not_ready: Mutex::new(0),
             up: WatchSender::new(true),
+            children: AssertUnwindSafe::default(),
         };
-        Self { stop, token, inherited_state: handed, output: Arc::new(output), children: Arc::default() }
+        Self { stop, token, inherited_state: handed, output: Arc::new(output) }
     }
 
     /// Waits until the role is asked to end. Cancel safe.
@@ -94,12 +96,12 @@ impl RoleTaskControl {
 
     /// For a task that the role spawns: the role has not ended while this exists. `None` if it has ended already.
     pub fn child_guard(&self) -> Option<OwnedRwLockReadGuard<()>> {
-        Arc::clone(&self.children).try_read_owned().ok()
+        Arc::clone(&self.output.children).try_read_owned().ok()
     }
 
     /// Waits until all [child guards](Self::child_guard) are dropped.
     pub(super) async fn wait_for_children(&self) {
-        drop(self.children.write().await);
+        drop(self.output.children.write().await);
     }
 
     /// Waits until the role is up. Cancel safe.

@@ -344,6 +344,9 @@ async fn a_watch_prints_values_and_can_follow_one_key() {
     let count = || _ = (visits.add(&417, 2), visits.add(&417, 3), visits.remove(&417));
     watch_until(at, "watch visits 417", "417 = 5", count).await;
     watch_until(at, "watch visits", "417 removed", count).await;
+    // Scripts get an event for each share, without `entry`.
+    let shares = watch_until(at, "watch visits --json", "}", count).await;
+    assert!(!shares.concat().contains("entry"), "{shares:?}");
     let tags = larry.table::<u32, Set<char>>("tags").unwrap().readable();
     let tag = || _ = (tags.insert(&1, &'b'), tags.insert(&1, &'a'), tags.remove_all(&1));
     watch_until(at, "watch tags 1", r#"1 = ["a","b"]"#, tag).await;
@@ -364,7 +367,9 @@ fn snapshots_and_differences_show_readable_rows() {
         let snapshot = larry.snapshot_with_rows();
         assert!(snapshot.to_string().contains("tags 9 = [\"blue\"]\ntags 10 = [\"blue\"]\nvisits \"home\" = 5\n"));
         assert_eq!(snapshot.rows("tags")[1].author, "larry");
-        assert_eq!(serde_json::from_value::<unisono::member::ClusterSnapshot>(json!(snapshot)).unwrap(), snapshot);
+        let sent: unisono::member::ClusterSnapshot =
+            postcard::from_bytes(&postcard::to_stdvec(&snapshot).unwrap()).unwrap();
+        assert_eq!(sent.tables, snapshot.tables);
         assert_eq!(snapshot.tables, gary.snapshot_with_rows().tables);
         assert!(larry.snapshot().rows("tags").is_empty());
 

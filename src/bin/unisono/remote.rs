@@ -5,7 +5,7 @@ use unisono::recorder::Story;
 
 use super::arguments::{InspectorCliCommand, NodeSettingsArgs, WhatIfArgs};
 use super::client::{InspectorClient, SseStream};
-use super::output::{CliOutputPrinter, CliResult};
+use super::output::{CliError, CliOutputPrinter, CliResult};
 use super::views::{self, TextTable};
 use super::{backup, local, rows, top};
 
@@ -41,11 +41,7 @@ pub(crate) async fn run_inspector_command(
             print_event_stream(client.open_event_stream("events/live", &[]).await?, "event", out, views::format_event)
                 .await
         }
-        InspectorCliCommand::Watch { table, key } => {
-            let query = [("table", table.as_str()), key.as_deref().map_or(("readable", "true"), |key| ("key", key))];
-            print_event_stream(client.open_event_stream("watch", &query).await?, "change", out, rows::format_change)
-                .await
-        }
+        InspectorCliCommand::Watch { table, key } => run_watch(&table, key.as_deref(), client, out).await,
         InspectorCliCommand::Explain { role } => {
             out.print(&client.get("explain", &[("role", &role)]).await?, views::json_text_field)
         }
@@ -66,6 +62,24 @@ pub(crate) async fn run_inspector_command(
         InspectorCliCommand::Export { file, table } => backup::run_export(file, &table, client, out).await,
         InspectorCliCommand::Import { file } => backup::run_import(&file, client, out).await,
     }
+}
+
+async fn run_watch(table: &str, key: Option<&str>, client: &InspectorClient, out: CliOutputPrinter) -> CliResult {
+    let mut query = vec![("table", table)];
+    if let Some(key) = key {
+        // An older inspector lacks this route, and would report the changes of all keys.
+        client.get("entries", &[("table", table), ("limit", "1")]).await?;
+        query.push(("key", key));
+    } else if !out.json || !has_shares(table, client).await? {
+        query.push(("readable", "true"));
+    }
+    print_event_stream(client.open_event_stream("watch", &query).await?, "change", out, rows::format_change).await
+}
+
+/// Scripts that watch such a table get an event for each share.
+async fn has_shares(table: &str, client: &InspectorClient) -> Result<bool, CliError> {
+    let tables = client.get("tables", &[]).await?;
+    Ok(tables.as_array().into_iter().flatten().any(|it| it["name"] == table && it["form"] != "lww"))
 }
 
 /// Prints the events of one name until the stream ends.

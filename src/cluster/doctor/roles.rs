@@ -54,8 +54,8 @@ fn diagnose_instance(role: &str, RoleHost { node, started, state, .. }: &RoleHos
         ),
         ClaimState::Starting if lasted >= SLOW_ROLE_START => (
             Check::RoleStartSlow,
-            format!("role {role} has been starting on {node} for {lasted:.0?}"),
-            "look at what its task waits for; with `role_start_deadline`, such a start fails".to_owned(),
+            format!("role {role} is starting or restarting on {node}, where it began {lasted:.0?} ago"),
+            "if it lasts, look at what its task waits for; with `role_start_deadline`, such a start fails".to_owned(),
         ),
         _ => return None,
     };

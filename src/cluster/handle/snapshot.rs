@@ -40,8 +40,9 @@ pub struct ClusterSnapshot {
     #[serde(default)]
     pub storage: Option<StorageStatus>,
     /// The rows of the [readable](crate::Table::readable) tables, by the name of the table and ordered by key. Only in
-    /// a [snapshot with rows](crate::Cluster::snapshot_with_rows).
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    /// a [snapshot with rows](crate::Cluster::snapshot_with_rows). They are not serialized with the snapshot, so that it
+    /// can be sent in a message.
+    #[serde(skip)]
     pub readable: BTreeMap<String, Vec<ReadableRow>>,
 }
 
@@ -251,7 +252,7 @@ impl fmt::Display for ClusterSnapshot {
             }
         }
         for (table, rows) in &self.readable {
-            rows.iter().try_for_each(|row| writeln!(f, "{table} {row}"))?;
+            rows.iter().try_for_each(|row| writeln!(f, "{} {row}", Escaped(table)))?;
         }
         let Digests { context, root, owners, departed } = &self.digest;
         writeln!(f, "digests: context {context}, root {root}, owners {owners}, departed {departed}")?;

@@ -15,6 +15,7 @@ use crate::cluster::table::{
     JsonEditError, JsonTable, PageCursor, QueuedChange, ReadableRow, WriteError, escape_bytes,
 };
 use crate::store::{Origin, Record};
+use crate::text::Escaped;
 
 /// The default and the maximum of the parameter `limit`.
 const DEFAULT_API_ROW_LIMIT: usize = 100;
@@ -155,7 +156,7 @@ pub(super) async fn post_set(
         table.set(&key, &value).map_err(edit_error)?;
         log_edit(shared, "set", &table, text);
         let row = table.get(&key).filter(|_| shared.options.shows_rows);
-        let text = row.as_ref().map_or_else(|| format!("{text} is set"), ToString::to_string);
+        let text = row.as_ref().map_or_else(|| format!("{} is set", Escaped(text)), ToString::to_string);
         Ok(json!({ "text": text, "entry": row.map(|row| parameters.row_json(&row)) }))
     })
     .await
@@ -168,14 +169,14 @@ pub(super) async fn post_remove(shared: InspectorStateExtractor, query: RowQuery
         if removed {
             log_edit(shared, "remove", &table, text);
         }
-        let text = if removed { format!("{text} is removed") } else { no_such_key(&table, text) };
+        let text = if removed { format!("{} is removed", Escaped(text)) } else { no_such_key(&table, text) };
         Ok(json!({ "text": text, "removed": removed }))
     })
     .await
 }
 
 fn no_such_key(table: &JsonTable, key: &str) -> String {
-    format!("the table {:?} has no key {key}", table.name())
+    format!("the table {:?} has no key {}", table.name(), Escaped(key))
 }
 
 fn edit_error(error: JsonEditError) -> InspectorApiError {

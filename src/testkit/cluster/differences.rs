@@ -10,6 +10,7 @@ use crate::crdt::Value;
 use crate::engine::RoleStatus;
 use crate::roles::ClaimState;
 use crate::store::{RowKey, TableName};
+use crate::text::Escaped;
 use crate::typed::decode_key;
 
 /// Maximum number of rows shown for each table. The others are counted.
@@ -151,8 +152,8 @@ fn readable_rows(looks: &[NodeSnapshot], name: &TableName) -> Vec<BTreeMap<(Vec<
     let rows_of = |table: &Option<JsonTable>| {
         let rows = table.clone().and_then(|table| table.with_types_of(best).all_rows()).into_iter().flatten();
         let texts = rows.map(|(key, row)| {
-            let text = if row.is_key_encoded { format_bytes(&key) } else { row.key_text() };
-            ((key, text), row.value_text())
+            let text = if row.is_key_encoded { format_bytes(&key) } else { Escaped(row.key_text()).to_string() };
+            ((key, text), Escaped(row.value_text()).to_string())
         });
         texts.collect()
     };

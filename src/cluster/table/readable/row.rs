@@ -6,6 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::text::Escaped;
 use crate::time::WallTime;
 
 /// How many bytes of a key or value are shown.
@@ -41,7 +42,7 @@ pub struct ReadableRow {
 
 impl fmt::Display for ReadableRow {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} = {}", self.key_text(), self.value_text())
+        write!(f, "{} = {}", Escaped(self.key_text()), Escaped(self.value_text()))
     }
 }
 
