@@ -152,6 +152,10 @@ test('the shop', async (t) => {
     const inspector = await opened;
     await see(inspector, '.node h3', 'harry');
     assert.equal((await fetch(new URL('api/rows?table=settings', inspector.url()))).status, 200);
+    await inspector.goto(new URL('#view=application', inspector.url()).href);
+    await see(inspector, '[aria-label="presences"] tr', /^directory3/);
+    await see(inspector, '[aria-label="entity types"] tr', /^cart16 of 16/);
+    await see(inspector, '[aria-label="timers"] tr', /^reportreport\d\d:/);
 
     const body = JSON.stringify({ banner: 'Set by an operator', limit: 10, window_seconds: 10 });
     const change = { method: 'POST', headers: { 'Content-Type': 'application/json' }, body };
