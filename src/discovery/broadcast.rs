@@ -12,7 +12,6 @@
 use std::net::{IpAddr, SocketAddr, SocketAddrV6};
 
 use bytes::Bytes;
-use socket2::SockRef;
 use tokio::sync::mpsc;
 
 pub(crate) use super::beacon::is_beacon;
@@ -77,9 +76,7 @@ impl BeaconTransport for BroadcastBeaconTransport {
         let mut failed = format!("no interface of this host has the address {} any more", bound.ip());
         let mut sent = false;
         for target in targets {
-            // Bypasses tokio, which treats a new socket as full until its first event: the first beacon must go at
-            // once. If the buffer is full or the network is down, the next beacon makes up for it.
-            match SockRef::from(&*socket).send_to(bytes, &target.into()) {
+            match socket.send_to(bytes, target) {
                 Ok(_) => sent = true,
                 Err(error) => failed = format!("no beacon can be sent to {target}: {error}"),
             }
@@ -124,7 +121,6 @@ mod tests {
     use std::sync::Arc;
     use std::sync::atomic::{AtomicU64, Ordering};
 
-    use tokio::net::UdpSocket;
     use tokio::sync::watch;
 
     use super::*;
@@ -140,7 +136,7 @@ mod tests {
 
     #[tokio::test]
     async fn only_others_of_the_own_cluster_and_subnet_are_found() {
-        let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        let socket = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
         let bound = socket.local_addr().unwrap();
         let (unicast, heard) = mpsc::channel(16);
         let subnet = BroadcastBeaconTransport {

@@ -1,9 +1,7 @@
 //! The node's own UDP socket, which also sends beacons.
 
-use std::net::SocketAddr;
+use std::net::{SocketAddr, UdpSocket};
 use std::sync::{Arc, PoisonError, RwLock};
-
-use tokio::net::UdpSocket;
 
 /// The node's own UDP socket. It is replaced when the node moves to another address. Cheap to clone.
 #[derive(Clone, Debug)]

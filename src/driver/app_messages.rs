@@ -109,11 +109,12 @@ impl AppMessages {
         }
     }
 
-    /// Takes all queued messages; pending while there are none. Only one task may poll this.
+    /// Takes all queued messages; pending while there are none. Only one task may poll this, and the next message
+    /// wakes it in either case.
     pub(crate) fn poll_take_outgoing(&self, context: &mut Context<'_>) -> Poll<Vec<AppMessage>> {
         let (mut messages, pulls) = {
             let mut bag = self.lock();
-            if bag.messages.is_empty() && !bag.waker.as_ref().is_some_and(|waker| waker.will_wake(context.waker())) {
+            if !bag.waker.as_ref().is_some_and(|waker| waker.will_wake(context.waker())) {
                 bag.waker = Some(context.waker().clone());
             }
             bag.bytes = 0;

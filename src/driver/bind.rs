@@ -2,14 +2,14 @@
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 use std::time::Duration;
 
 use socket2::{Domain, Protocol, Socket, Type};
-use tokio::net::{TcpListener, UdpSocket};
+use tokio::net::TcpListener;
 
 use super::address_choice::{AddressChoice, choose_addresses};
 use super::bind_error::BindError;
+use super::datagrams::UdpHandles;
 use crate::discovery::{AmbiguousAddress, LocalAddress, Nets};
 
 /// Where a node is to listen.
@@ -31,7 +31,7 @@ pub struct BindConfig {
 /// A node's own sockets, not served yet.
 #[derive(Debug)]
 pub struct BoundSockets {
-    pub(super) udp: Arc<UdpSocket>,
+    pub(super) udp: UdpHandles,
     pub(super) tcp: TcpListener,
     pub(super) bound: SocketAddr,
     pub(super) advertised: SocketAddr,
@@ -91,7 +91,7 @@ pub async fn bind_node_sockets(config: &BindConfig) -> Result<BoundSockets, Bind
         advertised.set_port(bound.port());
     }
     Ok(BoundSockets {
-        udp: Arc::new(udp),
+        udp,
         tcp,
         bound,
         advertised,
@@ -105,7 +105,7 @@ pub async fn bind_node_sockets(config: &BindConfig) -> Result<BoundSockets, Bind
 }
 
 /// The UDP and the TCP socket, and the address of both.
-pub(super) type UdpAndTcpSockets = (UdpSocket, TcpListener, SocketAddr);
+pub(super) type UdpAndTcpSockets = (UdpHandles, TcpListener, SocketAddr);
 
 /// Binds sockets at another address of the host. They keep the port, unless it is taken there and none was configured.
 pub(super) fn rebind_node_sockets(
@@ -187,5 +187,5 @@ fn bind_tcp_and_udp(address: SocketAddr) -> io::Result<UdpAndTcpSockets> {
     }
     udp.set_nonblocking(true)?;
     udp.bind(&address.into())?;
-    Ok((UdpSocket::from_std(udp.into())?, tcp, address))
+    Ok((UdpHandles::new(udp.into())?, tcp, address))
 }

@@ -4,20 +4,42 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use socket2::SockRef;
 use tokio::net::UdpSocket;
+use tokio::runtime::Handle;
 
 use super::counters::DriverCounters;
+use super::lendable_socket::{Deliveries, LendableSocket};
 use crate::engine::Input;
 use crate::time::Instant;
 use crate::wire::MAX_DATAGRAM_BYTES;
 
+/// Two handles of one socket.
+#[derive(Debug)]
+pub(super) struct UdpHandles {
+    /// Not of tokio, which treats a socket as full until its first event, and after a full buffer until the next
+    /// event. A send never waits, and the kernel knows whether the buffer is full.
+    pub(super) sender: Arc<std::net::UdpSocket>,
+    receiver: UdpSocket,
+}
+
+impl UdpHandles {
+    /// `socket` must not block. Must be called within the runtime that receives.
+    pub(super) fn new(socket: std::net::UdpSocket) -> io::Result<Self> {
+        Ok(Self { receiver: UdpSocket::from_std(socket.try_clone()?)?, sender: Arc::new(socket) })
+    }
+}
+
 /// Sends and receives datagrams up to the maximum size, and counts the dropped ones.
 pub(super) struct DatagramSocket {
-    socket: Arc<UdpSocket>,
+    sender: Arc<std::net::UdpSocket>,
+    receiver: LendableSocket<UdpSocket>,
+    /// Whether nothing waits for `receiver` yet.
+    is_new: bool,
+    pub(super) deliveries: Deliveries,
     counts: Arc<DriverCounters>,
     /// When it was last reported that an address cannot be reached.
     unreachable: BTreeMap<SocketAddr, Instant>,
@@ -30,29 +52,47 @@ impl DatagramSocket {
     /// Maximum number of remembered addresses.
     const MAX_UNREACHABLE_ADDRESSES: usize = 4_096;
 
-    pub(super) fn new(socket: Arc<UdpSocket>, counts: Arc<DriverCounters>) -> Self {
-        Self { socket, counts, unreachable: BTreeMap::new() }
+    /// `borrower` is the application's runtime, if the node has another one.
+    pub(super) fn new(socket: UdpHandles, counts: Arc<DriverCounters>, borrower: Option<Handle>) -> Self {
+        let deliveries = Deliveries::default();
+        let receiver = LendableSocket::new(socket.receiver, borrower, deliveries.clone());
+        Self { sender: socket.sender, receiver, is_new: false, deliveries, counts, unreachable: BTreeMap::new() }
     }
 
     /// Switches to another socket.
-    pub(super) fn replace_socket(&mut self, socket: Arc<UdpSocket>) {
-        self.socket = socket;
+    pub(super) fn replace_socket(&mut self, socket: UdpHandles) {
+        self.sender = socket.sender;
+        self.receiver.replace(socket.receiver);
+        self.is_new = true;
         self.unreachable.clear();
     }
 
-    /// Waits until there may be something to receive. Cancel safe.
-    pub(super) async fn readable(&self) {
-        if self.socket.readable().await.is_err() {
-            // The runtime is shutting down; there will be no more.
-            std::future::pending::<()>().await;
+    /// Whether the socket has changed since the last call, and must be polled anew. Replaces a receiver that was lost.
+    pub(super) fn take_is_new(&mut self) -> bool {
+        if self.receiver.get().is_none()
+            && let Ok(receiver) = self.sender.try_clone().and_then(UdpSocket::from_std)
+        {
+            self.receiver.replace(receiver);
+            return true;
+        }
+        std::mem::take(&mut self.is_new)
+    }
+
+    /// Ready when there may be something to receive.
+    pub(super) fn poll_readable(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        match self.receiver.poll_incoming(context, |socket, context| socket.poll_recv_ready(context)) {
+            Poll::Ready(Ok(())) => Poll::Ready(()),
+            // After an error, the runtime is shutting down or the receiver is lost.
+            _ => Poll::Pending,
         }
     }
 
     /// The next datagram, if there is one. Errors are only counted: they belong to an earlier
     /// datagram, and its receiver is unknown.
     pub(super) fn receive(&self) -> DatagramReceiveResult {
+        let Some(socket) = self.receiver.get() else { return DatagramReceiveResult::Nothing };
         let mut bytes = [0; MAX_DATAGRAM_BYTES + 1];
-        match self.socket.try_recv_from(&mut bytes) {
+        match socket.try_recv_from(&mut bytes) {
             Ok((length, from)) => {
                 DriverCounters::increment(&self.counts.datagrams_received);
                 if length > MAX_DATAGRAM_BYTES {
@@ -78,10 +118,7 @@ impl DatagramSocket {
             DriverCounters::increment(&self.counts.datagrams_oversized);
             return None;
         }
-        // Bypasses tokio, which treats a socket as full until its first event, and after a full buffer until the next
-        // event. This code never waits, and the kernel knows whether the buffer is full.
-        let sent = SockRef::from(&*self.socket).send_to(bytes, &to.into());
-        let counter = match sent {
+        let counter = match self.sender.send_to(bytes, to) {
             Ok(_) => &self.counts.datagrams_sent,
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => &self.counts.datagrams_blocked,
             Err(error) => {

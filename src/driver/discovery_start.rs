@@ -54,7 +54,7 @@ impl RunningDiscovery {
         notes.doctor_beacons().is_doctor_only.store(!M::IS_NODE, Ordering::Relaxed);
         let (found_sender, found) = mpsc::channel(DISCOVERY_QUEUE_CAPACITY);
         let (caller_sender, callers) = mpsc::channel(DISCOVERY_QUEUE_CAPACITY);
-        let own_socket = NodeUdpSocket::new(Arc::clone(&bound.udp), bound.bound);
+        let own_socket = NodeUdpSocket::new(Arc::clone(&bound.udp.sender), bound.bound);
         let own = BeaconIdentity {
             cluster: wire::cluster_name_hash(&run.cluster),
             replica: run.replica,

@@ -162,12 +162,22 @@ impl EngineChannels {
         self.messaging.deliver(event);
     }
 
-    /// The next input that is not a new request: a request whose caller no longer waits, or all queued application
-    /// messages.
+    /// The next input that is not a new request, for an owner that has one waker for all.
+    #[cfg(any(test, feature = "testkit"))]
     pub(crate) fn poll_input(&mut self, context: &mut Context<'_>) -> Poll<Input> {
-        if let Poll::Ready(request) = self.pending_requests.poll_abandoned(context) {
-            return Poll::Ready(Input::Command(Command::Forget { request }));
+        match self.poll_abandoned(context) {
+            Poll::Pending => self.poll_messages(context),
+            ready => ready,
         }
+    }
+
+    /// The next request whose caller no longer waits.
+    pub(super) fn poll_abandoned(&mut self, context: &mut Context<'_>) -> Poll<Input> {
+        self.pending_requests.poll_abandoned(context).map(|request| Input::Command(Command::Forget { request }))
+    }
+
+    /// All queued application messages. The next message wakes the task, also if this is ready.
+    pub(super) fn poll_messages(&mut self, context: &mut Context<'_>) -> Poll<Input> {
         // This comes first: it stores the waker that a dropped cast wakes.
         let taken = self.messaging.poll_take_outgoing(context);
         if self.messaging.dropped.has_unreported()

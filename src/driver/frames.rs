@@ -11,13 +11,17 @@
 //! Any process that reaches the node can open streams. So a peer may send only short frames until the engine expects
 //! long ones, a frame that has begun must go on, and a stream between two frames holds no memory.
 
+use std::future::poll_fn;
 use std::io;
+use std::mem::MaybeUninit;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::{Poll, ready};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio::time::error::Elapsed;
 use tokio::time::timeout;
@@ -188,7 +192,9 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         let reserved = limits.reserve_memory(length).await;
         let frame = self.read_frame_body(length).await?;
         // The bytes behind the frame share its memory, which would stay until the next frame.
-        self.buffer = BytesMut::from(&self.buffer[..]);
+        if self.buffer.is_empty() || length > MAX_CONTROL_FRAME_BYTES {
+            self.buffer = BytesMut::from(&self.buffer[..]);
+        }
         Ok(frame.map(|frame| (frame, reserved)))
     }
 
@@ -230,8 +236,21 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     async fn read_more(&mut self) -> Result<bool, FrameError> {
         match &mut self.records {
             Some(records) => records.read(&mut self.read, &mut self.buffer).await,
+            None if self.buffer.capacity() == 0 => Ok(self.read_first_bytes().await? > 0),
             None => Ok(self.read.read_buf(&mut self.buffer).await? > 0),
         }
+    }
+
+    /// Waits without a buffer, and then reads a short frame in one system call.
+    async fn read_first_bytes(&mut self) -> io::Result<usize> {
+        poll_fn(|context| {
+            let mut stack = [MaybeUninit::uninit(); MAX_CONTROL_FRAME_BYTES];
+            let mut bytes = ReadBuf::uninit(&mut stack);
+            ready!(Pin::new(&mut self.read).poll_read(context, &mut bytes))?;
+            self.buffer = BytesMut::from(bytes.filled());
+            Poll::Ready(Ok(self.buffer.len()))
+        })
+        .await
     }
 }
 

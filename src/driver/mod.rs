@@ -27,16 +27,21 @@ pub(crate) mod engine_channels;
 mod event_loop;
 mod frames;
 mod handshake;
+mod lendable_socket;
 mod ordered_watch;
 pub(crate) mod panic_guard;
 mod role_control;
 pub(crate) mod role_task;
+mod shared_task;
+mod start;
 pub(crate) mod state_machine;
 mod stream;
 mod stream_slots;
 mod streams;
 #[cfg(test)]
 mod tests;
+mod turns;
+mod wake_flag;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -56,9 +61,11 @@ pub use end_state::Ended;
 #[cfg(feature = "testkit")]
 #[doc(hidden)]
 pub use frames::{read_frames, split_frames};
+pub(crate) use lendable_socket::note_application_wakeup;
 pub use ordered_watch::{WatchReceiver, WatchSender};
 pub use role_control::{RoleNotReadyGuard, RoleTaskControl};
 pub use role_task::{RoleFuture, RoleRunner};
+pub(crate) use shared_task::{Guest, run_woken_tasks};
 use state_machine::{OutboxNotifier, StateMachine};
 
 use crate::discovery::{BeaconCounts, Strategy};

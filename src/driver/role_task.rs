@@ -87,7 +87,7 @@ impl RoleTasks {
         asked.into_iter().filter_map(|(role, started)| self.stop(role, started)).collect()
     }
 
-    /// Starts a role. [`Self::next_report`] reports what happens to the role; only a failure to build it is returned
+    /// Starts a role. [`Self::poll_report`] reports what happens to the role; only a failure to build it is returned
     /// here. Does nothing if the same start runs already.
     pub(crate) fn start(&mut self, start: &RoleStart) -> Option<RoleReport> {
         let role = start.spec.name.clone();
@@ -151,12 +151,7 @@ impl RoleTasks {
         }
     }
 
-    /// The next report that a task is up or has ended. Cancel safe.
-    pub(crate) async fn next_report(&mut self) -> RoleReport {
-        poll_fn(|context| self.poll_report(context)).await
-    }
-
-    /// [`RoleTasks::next_report`] as a poll.
+    /// The next report that a task is up or has ended.
     pub(crate) fn poll_report(&mut self, context: &mut Context<'_>) -> Poll<RoleReport> {
         while let Poll::Ready(Some(_)) = self.tasks.poll_join_next(context) {}
         loop {

@@ -27,6 +27,10 @@ pub trait StateMachine: Send + 'static {
     fn poll_timeout(&self) -> Option<Instant>;
     /// The first status, before any input is handled.
     fn status(&self) -> Arc<Status>;
+    /// Whether an input concerns only application messages, so that handling it takes no lock of the store.
+    fn is_only_messaging(&self, _input: &Input) -> bool {
+        false
+    }
 }
 
 /// A store that signals when it has something to send.
@@ -50,6 +54,10 @@ impl StateMachine for Engine {
 
     fn status(&self) -> Arc<Status> {
         Arc::new(Engine::status(self))
+    }
+
+    fn is_only_messaging(&self, input: &Input) -> bool {
+        Engine::is_only_messaging(self, input)
     }
 }
 
@@ -89,6 +97,11 @@ impl StateMachine for EngineWithRecorder {
     fn status(&self) -> Arc<Status> {
         StateMachine::status(&self.engine)
     }
+
+    /// A recorder takes the store's lock for each input.
+    fn is_only_messaging(&self, input: &Input) -> bool {
+        !self.recorder.is_recording() && self.engine.is_only_messaging(input)
+    }
 }
 
 /// A state machine whose datagrams are sealed and opened with the present keys.
@@ -126,6 +139,10 @@ impl<M: StateMachine> StateMachine for EncryptingStateMachine<M> {
 
     fn status(&self) -> Arc<Status> {
         self.machine.status()
+    }
+
+    fn is_only_messaging(&self, input: &Input) -> bool {
+        self.machine.is_only_messaging(input)
     }
 }
 

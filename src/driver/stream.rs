@@ -21,12 +21,14 @@ use std::time::Duration;
 use bytes::{Buf, Bytes};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
+use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::counters::DriverCounters;
 use super::frames::{FrameError, FrameLimits, FrameReader};
 use super::handshake::{HandshakeOutcome, StreamHandshake, StreamKeyWatcher, wait_for_key_change, with_length_prefix};
+use super::lendable_socket::{Deliveries, LendableSocket};
 use crate::engine::{Input, StreamId};
 use crate::seal::{SealedStreamError, StreamRecordEncryptor};
 
@@ -48,6 +50,9 @@ pub(super) struct StreamTaskContext {
     pub(super) counts: Arc<DriverCounters>,
     pub(super) limits: FrameLimits,
     pub(super) keys: StreamKeyWatcher,
+    /// The application's runtime, if the node has another one.
+    pub(super) application: Option<Handle>,
+    pub(super) deliveries: Deliveries,
 }
 
 impl StreamTaskContext {
@@ -124,7 +129,8 @@ pub(super) async fn serve_stream(
     if let Err(error) = tcp.set_nodelay(true) {
         tracing::debug!(%error, "TCP_NODELAY was refused");
     }
-    let (mut read, mut write) = tcp.into_split();
+    let (mut read, mut write) =
+        tokio::io::split(LendableSocket::new(tcp, wiring.application.clone(), wiring.deliveries.clone()));
     if exchange_frames(&mut read, &mut write, side, frames, &wiring).await {
         let _ = timeout(STREAM_CLOSE_LINGER_TIMEOUT, shutdown_and_drain(read, write)).await;
     } else {
@@ -274,6 +280,8 @@ mod tests {
                 keys,
                 counts: Arc::clone(&counts),
                 limits: FrameLimits::new(counts),
+                application: None,
+                deliveries: Deliveries::default(),
             },
             inputs,
         )

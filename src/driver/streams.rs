@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
@@ -15,6 +17,8 @@ use tracing::Instrument as _;
 use super::counters::DriverCounters;
 use super::frames::FrameLimits;
 use super::handshake::StreamKeyWatcher;
+use super::lendable_socket::Deliveries;
+use super::shared_task::share_if;
 use super::stream::{ConnectionSide, StreamTaskContext, connect_and_serve, serve_stream};
 use super::stream_slots::InboundStreamSlots;
 use crate::engine::{Input, StreamId};
@@ -45,6 +49,9 @@ pub(super) struct StreamTasks {
     counts: Arc<DriverCounters>,
     limits: FrameLimits,
     keys: StreamKeyWatcher,
+    /// The application's runtime, if the node has another one.
+    application: Option<Handle>,
+    has_new_tasks: bool,
 }
 
 /// What the event loop keeps of a stream.
@@ -52,6 +59,7 @@ struct OpenStream {
     frames: mpsc::Sender<Bytes>,
     limits: FrameLimits,
     keys: StreamKeyWatcher,
+    deliveries: Deliveries,
     /// Whether the engine has got `Input::Accepted` for this stream, or has opened it. With keys, an accepted stream
     /// has to finish its handshake first.
     is_known: bool,
@@ -63,6 +71,7 @@ impl StreamTasks {
         own: IpAddr,
         counts: Arc<DriverCounters>,
         keys: watch::Receiver<KeySet>,
+        application: Option<Handle>,
     ) -> (Self, mpsc::Receiver<Input>) {
         let (inbox, receiver) = mpsc::channel(MAX_QUEUED_STREAM_INPUTS);
         let streams = Self {
@@ -77,6 +86,8 @@ impl StreamTasks {
             limits: FrameLimits::new(Arc::clone(&counts)),
             keys: StreamKeyWatcher::new(keys),
             counts,
+            application,
+            has_new_tasks: false,
         };
         (streams, receiver)
     }
@@ -93,7 +104,22 @@ impl StreamTasks {
 
     pub(super) fn connect(&mut self, stream: StreamId, to: SocketAddr) {
         let (frames, wiring) = self.register_stream(stream, true);
-        self.tasks.spawn(connect_and_serve(self.own, to, frames, wiring).in_current_span());
+        self.spawn(connect_and_serve(self.own, to, frames, wiring));
+    }
+
+    fn spawn(&mut self, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
+        self.has_new_tasks = true;
+        self.tasks.spawn(share_if(self.application.is_some(), task.in_current_span()))
+    }
+
+    /// Whether a task was started since the last call. Its end wakes nobody before [`Self::reap_finished`] was called.
+    pub(super) fn take_has_new_tasks(&mut self) -> bool {
+        std::mem::take(&mut self.has_new_tasks)
+    }
+
+    /// A frame of this stream was for the application.
+    pub(super) fn note_delivery(&self, stream: StreamId) {
+        self.open.get(&stream).into_iter().for_each(|open| open.deliveries.add());
     }
 
     /// Serves a stream that another process opened. If no slot is free, another stream is evicted. Returns the inputs
@@ -109,9 +135,7 @@ impl StreamTasks {
         let closed = displaced.and_then(|displaced| self.evict(displaced));
         let is_known = self.keys.current_keys().is_empty();
         let (frames, wiring) = self.register_stream(stream, is_known);
-        let task = self
-            .tasks
-            .spawn(serve_stream(tcp, ConnectionSide::Accepted { from, is_known }, frames, wiring).in_current_span());
+        let task = self.spawn(serve_stream(tcp, ConnectionSide::Accepted { from, is_known }, frames, wiring));
         self.incoming.insert(stream, task);
         [closed, is_known.then_some(Input::Accepted { stream, from })]
     }
@@ -184,11 +208,9 @@ impl StreamTasks {
         known.then_some(input)
     }
 
-    /// Waits until a stream ends, and releases the slots of all that have ended; `None` if there are no streams.
-    /// Cancel safe.
-    pub(super) async fn reap_finished(&mut self) -> Option<()> {
-        let mut ended = Some(self.tasks.join_next_with_id().await?);
-        while let Some(result) = ended {
+    /// Releases the slots of the streams that have ended. The end of the next one wakes the task.
+    pub(super) fn reap_finished(&mut self, context: &mut Context<'_>) {
+        while let Poll::Ready(Some(result)) = self.tasks.poll_join_next_with_id(context) {
             let task = match result {
                 Ok((task, ())) => task,
                 Err(error) => error.id(),
@@ -198,9 +220,7 @@ impl StreamTasks {
                 self.incoming.remove(&stream);
                 self.slots.release(stream);
             }
-            ended = self.tasks.try_join_next_with_id();
         }
-        Some(())
     }
 
     /// Lets all streams write their queued frames for at most `timeout`, then drops them.
@@ -214,11 +234,17 @@ impl StreamTasks {
     fn register_stream(&mut self, stream: StreamId, is_known: bool) -> (mpsc::Receiver<Bytes>, StreamTaskContext) {
         let (sender, frames) = mpsc::channel(MAX_QUEUED_OUTGOING_FRAMES);
         let (limits, keys) = (self.limits.for_new_stream(), self.keys.for_new_stream());
-        self.open.insert(stream, OpenStream { frames: sender, limits: limits.clone(), keys: keys.clone(), is_known });
-        (
-            frames,
-            StreamTaskContext { stream, inbox: self.inbox.clone(), counts: Arc::clone(&self.counts), limits, keys },
-        )
+        let deliveries = Deliveries::default();
+        let open = OpenStream {
+            frames: sender,
+            limits: limits.clone(),
+            keys: keys.clone(),
+            deliveries: deliveries.clone(),
+            is_known,
+        };
+        self.open.insert(stream, open);
+        let (inbox, counts, application) = (self.inbox.clone(), Arc::clone(&self.counts), self.application.clone());
+        (frames, StreamTaskContext { stream, inbox, counts, limits, keys, application, deliveries })
     }
 }
 
@@ -258,7 +284,7 @@ mod tests {
     #[tokio::test]
     async fn inputs_of_closed_streams_are_dropped() {
         let (mut streams, _inbox) =
-            StreamTasks::new(IpAddr::from([127, 0, 0, 1]), Arc::default(), watch::channel(KeySet::default()).1);
+            StreamTasks::new(IpAddr::from([127, 0, 0, 1]), Arc::default(), watch::channel(KeySet::default()).1, None);
         let stream = StreamId(2);
         let (_frames, _wiring) = streams.register_stream(stream, true);
         let late = || {
@@ -282,7 +308,7 @@ mod tests {
     #[tokio::test]
     async fn every_stream_that_ends_releases_its_slot() {
         let (mut streams, _inbox) =
-            StreamTasks::new(IpAddr::from([127, 0, 0, 1]), Arc::default(), watch::channel(KeySet::default()).1);
+            StreamTasks::new(IpAddr::from([127, 0, 0, 1]), Arc::default(), watch::channel(KeySet::default()).1, None);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut peers = Vec::new();
         for _ in 0..3 {
@@ -295,7 +321,11 @@ mod tests {
         streams.close(StreamId(1));
         streams.incoming[&StreamId(3)].abort();
         drop(peers);
-        while streams.reap_finished().await.is_some() {}
+        std::future::poll_fn(|context| {
+            streams.reap_finished(context);
+            if streams.tasks.is_empty() { Poll::Ready(()) } else { Poll::Pending }
+        })
+        .await;
         assert_eq!((streams.incoming.len(), streams.slots.occupied_count()), (0, 0));
     }
 }

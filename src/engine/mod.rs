@@ -235,6 +235,14 @@ impl Engine {
         self.process_pending_changes();
     }
 
+    /// Whether [`Self::handle`] would only send or deliver application messages for this input.
+    pub(crate) fn is_only_messaging(&self, input: &Input) -> bool {
+        match input {
+            Input::Frame { stream, .. } | Input::Flushed { stream } => self.streams.carries_messages(*stream),
+            other => matches!(other, Input::Messaging(_)),
+        }
+    }
+
     /// Returns the next output. The driver carries out all outputs in order.
     #[doc(hidden)]
     pub fn poll_output(&mut self) -> Option<Output> {

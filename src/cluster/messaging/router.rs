@@ -18,7 +18,10 @@ use super::packet::{self, AppMessageHeader, MAX_BODY_BYTES, MessageTarget, Undel
 use super::pending_casts::PendingCasts;
 use super::topic_transport::TopicTransport;
 use crate::driver::end_state::NodeShutdownState;
-use crate::driver::{AppMessages, Clock, Ended, EnqueueError, IncomingMessageHandler, RoleTaskControl, WatchReceiver};
+use crate::driver::{
+    AppMessages, Clock, Ended, EnqueueError, Guest, IncomingMessageHandler, RoleTaskControl, WatchReceiver,
+    run_woken_tasks,
+};
 use crate::engine::{AppMessage, Arrived, CastDropReason, MessageEvent, Status, Unsent};
 use crate::id::{NodeId, ReplicaId};
 
@@ -102,7 +105,9 @@ pub(in crate::cluster) struct RoleInboxGuard {
 impl RemoteReplySender for MessageRouter {
     fn reply(&self, to: ReplicaId, call: u64, body: &Bytes) {
         match check_body_size(body) {
-            Ok(()) => self.send_response(to, &AppMessageHeader::Reply { call }, body),
+            Ok(()) => {
+                run_woken_tasks(Guest::Sender, || self.send_response(to, &AppMessageHeader::Reply { call }, body))
+            }
             Err(_) => self.refuse(to, call, &format!("the answer has {} bytes, and {MAX_BODY_BYTES} fit", body.len())),
         }
     }
@@ -217,7 +222,7 @@ impl MessageRouter {
         let pending = PendingCall { router: self, number, peer, target, outcome };
         let bytes = packet::encode_app_message(&AppMessageHeader::Call { call: number, to: target }, body);
         let left = until.saturating_duration_since(Instant::now());
-        match self.send(number, peer, Some(left), bytes) {
+        match run_woken_tasks(Guest::Sender, || self.send(number, peer, Some(left), bytes)) {
             Ok(()) => Ok(pending),
             Err(why) => {
                 lock_ignoring_poison(&self.calls).waiting.remove(&number);
@@ -237,7 +242,8 @@ impl MessageRouter {
     ) -> Result<(), UndeliveredReason> {
         check_body_size(body)?;
         let bytes = packet::encode_app_message(&AppMessageHeader::Cast { to: MessageTarget::Role(role) }, body);
-        self.send(cast_id_for_role(role), peer, (!is_portable).then_some(REPLY_SEND_TIMEOUT), bytes)
+        let left = (!is_portable).then_some(REPLY_SEND_TIMEOUT);
+        run_woken_tasks(Guest::Sender, || self.send(cast_id_for_role(role), peer, left, bytes))
             .map_err(to_undelivered_reason)
     }
 

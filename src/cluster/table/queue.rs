@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
 use super::lagged::Lagged;
-use crate::driver::WatchReceiver;
+use crate::driver::{WatchReceiver, note_application_wakeup};
 
 /// Once it is empty, a queue with a capacity above this number of items frees its memory.
 const MAX_EMPTY_QUEUE_CAPACITY: usize = 32;
@@ -95,7 +95,10 @@ impl<T> LossySender<T> {
             (oldest, state.reader.take())
         };
         drop(oldest);
-        reader.into_iter().for_each(Waker::wake);
+        if let Some(reader) = reader {
+            note_application_wakeup();
+            reader.wake();
+        }
         true
     }
 

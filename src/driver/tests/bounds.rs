@@ -104,7 +104,10 @@ async fn no_report_is_lost_when_the_queue_is_full() {
     }
     let (mut up, mut stopped) = (BTreeSet::new(), BTreeSet::new());
     while stopped.len() < usize::try_from(count).unwrap() {
-        match timeout(TIMEOUT, roles.next_report()).await.expect("a report is missing") {
+        match timeout(TIMEOUT, std::future::poll_fn(|context| roles.poll_report(context)))
+            .await
+            .expect("a report is missing")
+        {
             RoleReport::Running { started, .. } => assert!(up.insert(started)),
             RoleReport::Stopped { started, .. } => assert!(up.contains(&started) && stopped.insert(started)),
             failed @ RoleReport::Failed { .. } => panic!("{failed:?}"),

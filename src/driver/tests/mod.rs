@@ -3,6 +3,7 @@
 mod beacons;
 mod bounds;
 mod floods;
+mod guests;
 #[cfg(feature = "encryption")]
 mod keys;
 mod tasks;
@@ -10,6 +11,7 @@ mod traffic;
 
 use std::collections::VecDeque;
 use std::net::{SocketAddr, UdpSocket};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -29,6 +31,9 @@ use crate::time::{Instant, Now};
 /// How long a test waits before it fails.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
+/// The machine treats this as a row that the application watches.
+const WATCHED_DATAGRAM: &[u8] = b"watched";
+
 type RoleBuilderFn = Box<dyn FnMut(Arc<RoleSpec>, RoleTaskControl) -> RoleFuture + Send>;
 
 /// What a test and its machine share.
@@ -37,6 +42,10 @@ struct ScriptState {
     outputs: Mutex<VecDeque<Output>>,
     timeout: Mutex<Option<Instant>>,
     wake: Mutex<Option<Box<dyn Fn() + Send + Sync>>>,
+    /// For each input, the thread that has handled it.
+    threads: Mutex<VecDeque<std::thread::ThreadId>>,
+    /// Whether frames and messages need the store.
+    needs_store: AtomicBool,
 }
 
 impl OutboxNotifier for ScriptState {
@@ -59,7 +68,15 @@ impl StateMachine for ScriptedMachine {
             assert!(due <= now.instant, "called {:?} early", due.since(now.instant));
         }
         assert!(!matches!(&input, Input::Discovered { address } if address.port() == 1), "told to panic");
+        if matches!(&input, Input::Datagram { bytes, .. } if bytes == WATCHED_DATAGRAM) {
+            super::note_application_wakeup();
+        }
+        self.shared.threads.lock().unwrap().push_back(std::thread::current().id());
         let _ = self.inputs.send(input);
+    }
+
+    fn is_only_messaging(&self, input: &Input) -> bool {
+        matches!(input, Input::Messaging(_) | Input::Frame { .. }) && !self.shared.needs_store.load(Ordering::Relaxed)
     }
 
     fn poll_output(&mut self) -> Option<Output> {
@@ -100,6 +117,7 @@ struct NodeSettings {
     strategies: Vec<Box<dyn Strategy>>,
     build: RoleBuilderFn,
     stop_grace: Duration,
+    separate_runtime: Option<(super::AppRuntime, super::NodeThread)>,
 }
 
 impl Default for NodeSettings {
@@ -111,6 +129,7 @@ impl Default for NodeSettings {
             strategies: Vec::new(),
             build: Box::new(|_, _| Box::pin(std::future::pending())),
             stop_grace: Duration::from_secs(5),
+            separate_runtime: None,
         }
     }
 }
@@ -165,7 +184,7 @@ impl Node {
             broadcast: setup.beacon,
             runner: Box::new(FnRoleRunner(setup.build)),
             stop_grace: setup.stop_grace,
-            separate_runtime: None,
+            separate_runtime: setup.separate_runtime,
         });
         Self { driver, address, clock, shared, inputs }
     }

@@ -254,4 +254,10 @@ impl StreamTable {
         state.last_activity_at = now;
         state.peer
     }
+
+    pub(in crate::engine) fn carries_messages(&self, stream: StreamId) -> bool {
+        self.open
+            .get(&stream)
+            .is_some_and(|state| matches!(state.phase, StreamPhase::Messaging) && state.peer.is_some())
+    }
 }

@@ -1,0 +1,102 @@
+//! Puts the event loop, its sources and the other tasks of a node together.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
+use tracing::Instrument as _;
+
+use super::address_watcher::OwnAddressWatcher;
+use super::app_runtime::AppRuntimeWatchdog;
+use super::counters::DriverCounters;
+use super::datagrams::DatagramSocket;
+use super::discovery_start::RunningDiscovery;
+use super::engine_channels::EngineChannels;
+use super::event_loop::{AddressChangeListeners, EventLoop, MAX_INPUTS_PER_SOURCE_TURN};
+use super::role_task::RoleTasks;
+use super::state_machine::EncryptingStateMachine;
+use super::streams::{StreamTasks, accept_tcp_streams};
+use super::turns::{ControlSources, InputSources, next_lookup_progress, node_gone};
+use super::{BoundSockets, Driver, DriverConfig, StateMachine};
+use crate::discovery::BeaconCounts;
+use crate::engine::EngineEncryptionLayer;
+
+impl BoundSockets {
+    /// Starts to serve the sockets. Must be called within a tokio runtime with timers and IO.
+    pub fn start_driver<M: StateMachine>(self, mut run: DriverConfig<M>) -> Driver {
+        let counts = Arc::<DriverCounters>::default();
+        let beacons = Arc::<BeaconCounts>::default();
+        let (port, orders, ends) = EngineChannels::new(&run.cluster, run.engine.status(), run.clock.clone());
+        // All tasks of the node log in its span.
+        let _span = port.tracing_span().clone().entered();
+        let alone = watch::Sender::new(run.engine.status().is_alone());
+        let mut tasks = JoinSet::new();
+        let (application, thread) = run.separate_runtime.take().unzip();
+        let beats = AppRuntimeWatchdog::start(application.as_ref(), &port.shutdown_state(), &mut tasks);
+        let runtime = application.map(|application| application.runtime);
+        let search = RunningDiscovery::start(
+            &self,
+            &mut run,
+            port.new_discovery_status(),
+            alone.subscribe(),
+            &beacons,
+            (&mut tasks, runtime.as_ref()),
+        );
+        let finders = search.tasks.clone();
+
+        let (streams, inbox) =
+            StreamTasks::new(self.bound.ip(), Arc::clone(&counts), run.keys.clone(), runtime.clone());
+        let (accepted_sender, accepted) = mpsc::channel(MAX_INPUTS_PER_SOURCE_TURN);
+        let (moves_sender, moves) = mpsc::channel(1);
+        tasks.spawn(OwnAddressWatcher::new(&self).run(moves_sender).in_current_span());
+        let accepting = tasks.spawn(accept_tcp_streams(self.tcp, accepted_sender.clone()).in_current_span());
+        let address = AddressChangeListeners {
+            own: self.advertised,
+            context: search.context,
+            own_socket: search.own_socket,
+            accepting,
+            accepted_sender,
+        };
+
+        let gate = EngineEncryptionLayer::new(
+            run.clock.now(),
+            run.replica,
+            self.advertised,
+            run.keys.borrow_and_update().clone(),
+        );
+        let event_loop = EventLoop {
+            machine: EncryptingStateMachine { machine: run.engine, gate, keys: run.keys },
+            clock: run.clock,
+            datagrams: DatagramSocket::new(self.udp, Arc::clone(&counts), runtime.clone()),
+            streams,
+            roles: RoleTasks::new(run.runner, run.stop_grace).with_runtime(runtime),
+            channels: port,
+            pending: VecDeque::new(),
+            leave_replies: Vec::new(),
+            counts: Arc::clone(&counts),
+            os_random: run.os_random,
+            alone,
+            discovery: search.tasks,
+            broadcast_task: search.broadcast_task,
+            tasks,
+            address,
+        };
+        let sources = InputSources {
+            store: run.store,
+            inbox,
+            stream_inputs: VecDeque::new(),
+            control: ControlSources {
+                found: search.found,
+                lookup_progress: next_lookup_progress(&finders),
+                beacon_senders: search.beacon_senders,
+                accepted,
+                address_changes: moves,
+                gone: node_gone(&beats),
+                heartbeats: beats,
+                requests: orders,
+            },
+        };
+        Driver { discovery: finders, ..ends.into_driver(counts, beacons, sources.spawn(event_loop, thread)) }
+    }
+}

@@ -1,0 +1,330 @@
+//! The turns of the event loop: which sources it polls, in which order, and what it leaves to the node's own thread.
+//!
+//! One poll of the task is one turn. It polls only the sources that have woken it. If inputs remain, it wakes itself,
+//! so that the tasks of streams run in between. With a thread of its own, the event loop is a
+//! [shared task](super::shared_task), and a caller's turn only sends what the application has queued.
+
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use tokio::sync::mpsc;
+use tokio::time::Sleep;
+use tracing::Instrument as _;
+
+use super::address_watcher::OwnAddressChange;
+use super::app_runtime::AppRuntimeWatchdog;
+use super::discovery_tasks::DiscoveryTasks;
+use super::end_state::Ended;
+use super::engine_channels::EngineRequestReceiver;
+use super::event_loop::{EventLoop, MAX_INPUTS_PER_SOURCE_TURN};
+use super::panic_guard::{AbortOnDrop, catch_future_panic};
+use super::shared_task::{Guest, current_guest, share_if, wake_on_node_thread};
+use super::streams::AcceptedStream;
+use super::wake_flag::WakeFlag;
+use super::{NodeThread, OutboxNotifier, StateMachine};
+use crate::discovery::BeaconOrigin;
+use crate::engine::{Input, LookupProgress};
+use crate::time::Instant;
+
+/// Maximum number of stream inputs per turn. It is lower than [`MAX_INPUTS_PER_SOURCE_TURN`] because a frame of rows
+/// takes as long as hundreds of datagrams.
+const MAX_FRAMES_PER_LOOP_TURN: usize = 8;
+/// Maximum number of batches of datagrams that are handled before a batch of frames.
+const MAX_DATAGRAM_BATCHES_PER_TURN: usize = 8;
+
+type SourceFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
+
+/// The sources of inputs that are not part of [`EventLoop`].
+pub(super) struct InputSources {
+    pub(super) store: Arc<dyn OutboxNotifier>,
+    pub(super) inbox: mpsc::Receiver<Input>,
+    /// What was taken from `inbox`, and is not handled yet.
+    pub(super) stream_inputs: VecDeque<Input>,
+    pub(super) control: ControlSources,
+}
+
+/// The sources that are rarely ready. They share one flag.
+pub(super) struct ControlSources {
+    pub(super) found: mpsc::Receiver<SocketAddr>,
+    pub(super) lookup_progress: SourceFuture<LookupProgress>,
+    pub(super) beacon_senders: mpsc::Receiver<BeaconOrigin>,
+    pub(super) accepted: mpsc::Receiver<AcceptedStream>,
+    pub(super) address_changes: mpsc::Receiver<OwnAddressChange>,
+    pub(super) heartbeats: AppRuntimeWatchdog,
+    pub(super) gone: SourceFuture<()>,
+    pub(super) requests: EngineRequestReceiver,
+}
+
+pub(super) fn next_lookup_progress(discovery: &DiscoveryTasks) -> SourceFuture<LookupProgress> {
+    let discovery = discovery.clone();
+    Box::pin(async move { discovery.next_lookup_progress().await })
+}
+
+pub(super) fn node_gone(heartbeats: &AppRuntimeWatchdog) -> SourceFuture<()> {
+    let gone = heartbeats.gone.clone();
+    Box::pin(async move { drop(gone.wait_for(|gone| *gone).await) })
+}
+
+impl InputSources {
+    /// Runs the event loop as a task. Dropping the returned value ends the task, and with it the
+    /// node's own thread, if it has one.
+    pub(super) fn spawn<M: StateMachine>(
+        mut self,
+        mut event_loop: EventLoop<M>,
+        thread: Option<NodeThread>,
+    ) -> AbortOnDrop {
+        let run = async move {
+            let (end, ring) = (event_loop.channels.shutdown_state(), Arc::clone(&event_loop.channels.event_log));
+            let mut ended = catch_future_panic(self.take_turns(&mut event_loop)).await;
+            if ended.is_ok() {
+                drop(self);
+                ended = catch_future_panic(event_loop.shut_down()).await;
+            }
+            if let Err(why) = ended {
+                // The dump comes first: the application may end its process when it sees the end.
+                let story = ring.log_panic_and_dump("the event loop failed", &why);
+                end.mark_stopped(Ended::Panicked);
+                tracing::error!(why, ?story, "the event loop failed, so this node has stopped");
+            }
+        };
+        let run = share_if(thread.is_some(), run.in_current_span());
+        AbortOnDrop(tokio::spawn(async move {
+            let _thread = thread;
+            run.await;
+        }))
+    }
+
+    async fn take_turns<M: StateMachine>(&mut self, event_loop: &mut EventLoop<M>) {
+        let task = poll_fn(|context| Poll::Ready(context.waker().clone())).await;
+        let [outbox, messages, streams, datagrams, control] = std::array::from_fn(|_| WakeFlag::new(&task));
+        self.store.on_outbox(outbox.callback());
+        let woken = WokenSources { outbox, messages, streams, datagrams, control };
+        let timer = Box::pin(tokio::time::sleep(Duration::ZERO));
+        event_loop.process_outputs();
+        let mut turns = Turns { node: event_loop, sources: self, woken, timer, timer_deadline: None, is_gone: false };
+        poll_fn(|context| turns.poll_turn(context)).await;
+    }
+}
+
+struct WokenSources {
+    outbox: WakeFlag,
+    messages: WakeFlag,
+    streams: WakeFlag,
+    datagrams: WakeFlag,
+    control: WakeFlag,
+}
+
+struct Turns<'a, M> {
+    node: &'a mut EventLoop<M>,
+    sources: &'a mut InputSources,
+    woken: WokenSources,
+    timer: Pin<Box<Sleep>>,
+    /// The engine's deadline to which `timer` is set.
+    timer_deadline: Option<Instant>,
+    is_gone: bool,
+}
+
+impl<M: StateMachine> Turns<'_, M> {
+    /// Ready when the node has left, or is gone.
+    fn poll_turn(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        let caller = current_guest().filter(|guest| *guest != Guest::Reader);
+        match caller {
+            Some(caller) => self.take_callers_turn(caller),
+            None => self.take_whole_turn(),
+        }
+        let has_ended = self.is_gone || !self.node.leave_replies.is_empty();
+        if has_ended && current_guest().is_none() {
+            return Poll::Ready(());
+        }
+        if self.node.streams.take_has_new_tasks() {
+            self.woken.control.raise();
+        }
+        if self.poll_timer(context).is_ready() || has_ended || self.has_inputs() {
+            if has_ended || caller.is_some() {
+                wake_on_node_thread(context.waker());
+            } else {
+                context.waker().wake_by_ref();
+            }
+        }
+        Poll::Pending
+    }
+
+    fn has_inputs(&self) -> bool {
+        let WokenSources { outbox, messages, streams, datagrams, control } = &self.woken;
+        [outbox, messages, streams, datagrams, control].iter().any(|flag| flag.is_woken())
+            || !self.node.pending.is_empty()
+            || !self.sources.stream_inputs.is_empty()
+    }
+
+    fn take_whole_turn(&mut self) {
+        if self.is_gone || !self.node.leave_replies.is_empty() {
+            return;
+        }
+        for input in std::mem::take(&mut self.node.pending) {
+            self.node.on_input(input);
+        }
+        self.receive_datagrams();
+        self.node.process_outputs();
+        self.take_stream_inputs();
+        if self.sources.stream_inputs.iter().any(|input| !self.node.machine.is_only_messaging(input)) {
+            // A node that asks for admission must learn of those admitted before it, so datagrams go first.
+            let mut batches = 0..MAX_DATAGRAM_BATCHES_PER_TURN;
+            while batches.next().is_some() && self.node.receive_datagram_batch() {}
+        }
+        while let Some(input) = self.sources.stream_inputs.pop_front() {
+            self.node.on_stream_input(input);
+        }
+        self.send_rows();
+        if let Some(input) = self.take_messages() {
+            self.node.on_input(input);
+        }
+        if let Some(mut context) = self.woken.control.take() {
+            let (has_input, is_gone) = self.sources.control.poll_each(self.node, &mut context);
+            self.is_gone = is_gone;
+            if has_input {
+                self.woken.control.raise();
+            }
+        }
+        self.node.fire_deadline_if_due();
+        if self.node.datagrams.take_is_new() {
+            self.woken.datagrams.raise();
+        }
+        self.node.process_outputs();
+    }
+
+    /// Sends what the application has queued, and tells the engine of the frames of messages that are written.
+    fn take_callers_turn(&mut self, caller: Guest) {
+        if !self.node.pending.is_empty() {
+            return;
+        }
+        if caller == Guest::Writer {
+            self.send_rows();
+        } else {
+            self.take_stream_inputs();
+            while let Some(input @ Input::Flushed { .. }) = self.sources.stream_inputs.front()
+                && self.node.machine.is_only_messaging(input)
+                && let Some(input) = self.sources.stream_inputs.pop_front()
+            {
+                self.node.on_stream_input(input);
+            }
+            match self.take_messages() {
+                Some(input) if self.node.machine.is_only_messaging(&input) => self.node.on_input(input),
+                other => self.node.pending.extend(other),
+            }
+        }
+        self.node.process_outputs();
+    }
+
+    fn receive_datagrams(&mut self) {
+        let Some(mut context) = self.woken.datagrams.take() else { return };
+        if self.node.datagrams.poll_readable(&mut context).is_ready()
+            && (self.node.receive_datagram_batch() || self.node.datagrams.poll_readable(&mut context).is_ready())
+        {
+            self.woken.datagrams.raise();
+        }
+    }
+
+    fn take_stream_inputs(&mut self) {
+        let Some(mut context) = self.woken.streams.take() else { return };
+        while self.sources.stream_inputs.len() < MAX_FRAMES_PER_LOOP_TURN {
+            let Poll::Ready(Some(input)) = self.sources.inbox.poll_recv(&mut context) else { return };
+            self.sources.stream_inputs.push_back(input);
+        }
+        self.woken.streams.raise();
+    }
+
+    fn send_rows(&mut self) {
+        if self.woken.outbox.take().is_some() {
+            self.node.on_input(Input::StoreChanged);
+        }
+    }
+
+    fn take_messages(&mut self) -> Option<Input> {
+        match self.node.channels.poll_messages(&mut self.woken.messages.take()?) {
+            Poll::Ready(input) => Some(input),
+            Poll::Pending => None,
+        }
+    }
+
+    /// Ready when the engine's deadline has come.
+    fn poll_timer(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        let Some(deadline) = self.node.machine.poll_timeout() else { return Poll::Pending };
+        if self.timer_deadline.replace(deadline) != Some(deadline) {
+            self.timer.as_mut().reset(self.node.clock.to_tokio_instant(deadline));
+        }
+        self.timer.as_mut().poll(context)
+    }
+}
+
+impl ControlSources {
+    /// Handles a batch of each source. Returns whether to poll again, and whether the node is gone.
+    fn poll_each<M: StateMachine>(&mut self, node: &mut EventLoop<M>, context: &mut Context<'_>) -> (bool, bool) {
+        if self.gone.as_mut().poll(context).is_ready() {
+            return (false, true);
+        }
+        let has_input = handle_batch(
+            || self.accepted.poll_recv(context),
+            |accepted| {
+                node.streams.accept(accepted).into_iter().flatten().for_each(|input| node.on_input(input));
+            },
+        ) | handle_batch(
+            || self.address_changes.poll_recv(context),
+            |news| node.on_address_change(news),
+        ) | handle_batch(
+            || self.heartbeats.pulses.poll_recv(context),
+            |pulse| {
+                let aborted = node.roles.set_app_runtime_health(pulse);
+                node.on_input(Input::Application(pulse));
+                aborted.into_iter().for_each(|report| node.on_input(Input::Role(report)));
+            },
+        ) | self.poll_discovery(node, context)
+            | handle_batch(|| self.requests.poll_recv(context), |request| node.on_request(request));
+        node.process_outputs();
+        let others = [node.roles.poll_report(context).map(Input::Role), node.channels.poll_abandoned(context)];
+        let has_other_input = others.iter().any(Poll::is_ready);
+        for input in others {
+            let _ = input.map(|input| node.on_input(input));
+        }
+        node.streams.reap_finished(context);
+        (has_input || has_other_input, false)
+    }
+
+    fn poll_discovery<M: StateMachine>(&mut self, node: &mut EventLoop<M>, context: &mut Context<'_>) -> bool {
+        let progress = self.lookup_progress.as_mut().poll(context);
+        let has_progress = progress.is_ready();
+        if let Poll::Ready(progress) = progress {
+            self.lookup_progress = next_lookup_progress(&node.discovery);
+            // The engine must know the addresses of an answer before it learns of the answer.
+            while let Ok(address) = self.found.try_recv() {
+                node.on_input(Input::Discovered { address });
+            }
+            node.on_input(Input::Lookups(progress));
+        }
+        has_progress
+            | handle_batch(|| self.found.poll_recv(context), |address| node.on_input(Input::Discovered { address }))
+            | handle_batch(
+                || self.beacon_senders.poll_recv(context),
+                |origin| {
+                    node.on_input(match origin {
+                        BeaconOrigin::Member { address, replica } => Input::Beacon { address, replica },
+                        BeaconOrigin::OtherCluster { address, cluster } => Input::ForeignBeacon { address, cluster },
+                        BeaconOrigin::Unreadable { from, bytes } => Input::Datagram { from, bytes },
+                    });
+                },
+            )
+    }
+}
+
+/// Handles the items of a source until it has to be waited for. Returns whether it must be polled again before.
+fn handle_batch<T>(mut poll: impl FnMut() -> Poll<Option<T>>, mut handle: impl FnMut(T)) -> bool {
+    for _ in 0..MAX_INPUTS_PER_SOURCE_TURN {
+        let Poll::Ready(Some(item)) = poll() else { return false };
+        handle(item);
+    }
+    true
+}

@@ -1,0 +1,55 @@
+//! Tells a task which of its sources have woken it, so that it polls only those.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use std::task::{Context, Wake, Waker};
+
+/// The waker of one source. It begins as woken.
+pub(super) struct WakeFlag {
+    state: Arc<WakeFlagState>,
+    waker: Waker,
+}
+
+struct WakeFlagState {
+    is_woken: AtomicBool,
+    task: Waker,
+}
+
+impl WakeFlag {
+    pub(super) fn new(task: &Waker) -> Self {
+        let state = Arc::new(WakeFlagState { is_woken: AtomicBool::new(true), task: task.clone() });
+        Self { waker: Waker::from(Arc::clone(&state)), state }
+    }
+
+    /// Lowers the flag. If it was raised, returns the context with which to poll the source.
+    pub(super) fn take(&self) -> Option<Context<'_>> {
+        (self.is_woken() && self.state.is_woken.swap(false, Ordering::AcqRel)).then(|| Context::from_waker(&self.waker))
+    }
+
+    pub(super) fn is_woken(&self) -> bool {
+        self.state.is_woken.load(Ordering::Acquire)
+    }
+
+    /// Raises the flag from within the task, which looks at its flags before it waits.
+    pub(super) fn raise(&self) {
+        self.state.is_woken.store(true, Ordering::Release);
+    }
+
+    /// A function that wakes the source, and does not keep the task's memory.
+    pub(super) fn callback(&self) -> Box<dyn Fn() + Send + Sync> {
+        let state = Arc::downgrade(&self.state);
+        Box::new(move || Weak::upgrade(&state).into_iter().for_each(Wake::wake))
+    }
+}
+
+impl Wake for WakeFlagState {
+    fn wake(self: Arc<Self>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
+        if !self.is_woken.swap(true, Ordering::AcqRel) {
+            self.task.wake_by_ref();
+        }
+    }
+}
