@@ -1,0 +1,115 @@
+//! The application that calls and answers. The first node answers each number with the same number.
+
+use anyhow::{Context, Result, ensure};
+use tokio::task::JoinSet;
+use unisono::role::{Message, RoleProtocol, RoleRef, RoleResult};
+use unisono::{RoleContext, RoleSpec};
+
+use super::{Commands, answer, unknown};
+use crate::sides::multiplexer::Multiplexer;
+use crate::sides::{Side, Step, floor, unisono as node, valkey};
+use crate::{median, now};
+
+pub struct Echo;
+
+impl RoleProtocol for Echo {
+    type Call = u64;
+    type Reply = u64;
+    type Cast = ();
+}
+
+pub async fn echo(context: RoleContext) -> RoleResult {
+    let mut mailbox = context.mailbox::<Echo>();
+    while let Some(Message::Call(number, responder)) = mailbox.next().await {
+        responder.reply(number);
+    }
+    Ok(())
+}
+
+trait Caller: Clone + Send + Sync + 'static {
+    fn echo(&self, number: u64) -> impl Step<u64>;
+}
+
+impl Caller for RoleRef<Echo> {
+    async fn echo(&self, number: u64) -> Result<u64> {
+        Ok(self.call(number).await?)
+    }
+}
+
+impl Caller for Multiplexer {
+    async fn echo(&self, number: u64) -> Result<u64> {
+        self.call(number).await
+    }
+}
+
+pub async fn serve(side: Side, mut commands: Commands) -> Result<()> {
+    let ports = commands.start().await?;
+    match (side, &ports[..]) {
+        (Side::Floor, []) => {
+            answer(&[floor::serve_echo().await?.into()])?;
+            execute(None::<Multiplexer>, commands).await
+        }
+        (Side::Floor | Side::Valkey, &[port]) => {
+            let codec = if side == Side::Floor { floor::ECHO } else { valkey::ECHO };
+            let caller = Multiplexer::connect(port, codec).await?;
+            answer(&[port.into()])?;
+            execute(Some(caller), commands).await
+        }
+        _ => {
+            let mut builder = node::builder(side, &ports)?;
+            if ports.is_empty() {
+                builder = builder.role_kind("echo", echo).role(RoleSpec::new("echo"));
+            }
+            let cluster = node::start(builder).await?;
+            cluster.wait_converged(crate::TIMEOUT).await?;
+            answer(&[cluster.address().port().into()])?;
+            execute(Some(cluster.role::<Echo>("echo")), commands).await
+        }
+    }
+}
+
+async fn execute(caller: Option<impl Caller>, mut commands: Commands) -> Result<()> {
+    loop {
+        let (word, numbers) = commands.next().await?;
+        let caller = caller.clone().context("this node only answers")?;
+        let result = match (word.as_str(), &numbers[..]) {
+            ("call", &[count]) => call_in_turn(caller, count).await?,
+            ("call-at-once", &[tasks, each]) => call_at_once(caller, tasks, each).await?,
+            _ => return Err(unknown(&word)),
+        };
+        answer(&[result])?;
+    }
+}
+
+async fn call(caller: &impl Caller, number: u64) -> Result<()> {
+    let reply = caller.echo(number).await?;
+    ensure!(reply == number, "the reply to {number} is {reply}");
+    Ok(())
+}
+
+/// Returns the median time of a call.
+async fn call_in_turn(caller: impl Caller, count: u64) -> Result<u64> {
+    let mut times = Vec::with_capacity(count.try_into()?);
+    for number in 0..count {
+        let began = now();
+        call(&caller, number).await?;
+        times.push(now() - began);
+    }
+    median(times).context("no call")
+}
+
+/// Returns the time until all tasks have made their calls.
+async fn call_at_once(caller: impl Caller, tasks: u64, each: u64) -> Result<u64> {
+    let (began, mut callers) = (now(), JoinSet::new());
+    for task in 0..tasks {
+        let caller = caller.clone();
+        callers.spawn(async move {
+            for number in task * each..(task + 1) * each {
+                call(&caller, number).await?;
+            }
+            Ok(())
+        });
+    }
+    callers.join_all().await.into_iter().collect::<Result<()>>()?;
+    Ok(now() - began)
+}

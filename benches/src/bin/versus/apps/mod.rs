@@ -1,0 +1,95 @@
+//! The applications in the child processes. Each is one spawned task on the runtime that `#[tokio::main]` makes.
+//!
+//! A command is a word and numbers, and its answer is a line of numbers. Times are nanoseconds of [`crate::now`].
+
+mod allocations;
+mod calls;
+mod stream;
+mod table;
+
+use std::io::Write;
+
+use anyhow::{Context, Result, anyhow, bail};
+use tokio::sync::mpsc;
+
+use crate::sides::chitchat::{Chitchat, DEFAULT_INTERVAL, SHORT_INTERVAL};
+use crate::sides::{Side, etcd::Etcd, floor::Floor, unisono::Unisono, valkey::Valkey};
+
+/// The first argument of a child process. The application and the side follow.
+pub const FLAG: &str = "--application";
+/// The command that each application answers at any time, with [`allocations::count`].
+pub const ALLOCATIONS: &str = "allocations";
+/// Begins the last line of an application that has failed.
+pub const ERROR_PREFIX: &str = "error: ";
+
+fn answer(numbers: &[u64]) -> Result<()> {
+    let mut line = Vec::with_capacity(numbers.len() * 21 + 1);
+    numbers.iter().try_for_each(|number| write!(line, "{number} "))?;
+    line.push(b'\n');
+    Ok(std::io::stdout().write_all(&line)?)
+}
+
+fn unknown(word: &str) -> anyhow::Error {
+    anyhow!("{word:?} is no command of this application, or has other arguments")
+}
+
+fn ports(numbers: &[u64]) -> Result<Vec<u16>> {
+    numbers.iter().map(|number| Ok(u16::try_from(*number)?)).collect()
+}
+
+struct Commands(mpsc::UnboundedReceiver<String>);
+
+impl Commands {
+    /// Reads the standard input on a thread, which ends the process at the end of the input.
+    fn open() -> Self {
+        let (sender, lines) = mpsc::unbounded_channel();
+        std::thread::spawn(move || {
+            for line in std::io::stdin().lines().map_while(|line| line.ok()) {
+                if line == ALLOCATIONS {
+                    let _ = answer(&[allocations::count()]);
+                } else {
+                    let _ = sender.send(line);
+                }
+            }
+            std::process::exit(0)
+        });
+        Self(lines)
+    }
+
+    async fn next(&mut self) -> Result<(String, Vec<u64>)> {
+        let line = self.0.recv().await.context("the input has ended")?;
+        let mut words = line.split(' ');
+        let word = words.next().unwrap_or_default().to_owned();
+        Ok((word, words.map(str::parse).collect::<Result<_, _>>()?))
+    }
+
+    /// The ports of the command `start`.
+    async fn start(&mut self) -> Result<Vec<u16>> {
+        let (word, numbers) = self.next().await?;
+        if word == "start" { ports(&numbers) } else { Err(unknown(&word)) }
+    }
+}
+
+async fn serve(app: String, side: Side) -> Result<()> {
+    let commands = Commands::open();
+    answer(&[])?;
+    match (app.as_str(), side) {
+        ("calls", _) => calls::serve(side, commands).await,
+        ("table" | "members", Side::Floor) => table::serve::<Floor>(side, commands).await,
+        ("table", Side::Chitchat) => table::serve::<Chitchat<SHORT_INTERVAL>>(side, commands).await,
+        ("members", Side::Chitchat) => table::serve::<Chitchat<DEFAULT_INTERVAL>>(side, commands).await,
+        ("table", Side::Valkey) => table::serve::<Valkey>(side, commands).await,
+        ("table", Side::Etcd) => table::serve::<Etcd>(side, commands).await,
+        ("table" | "members", _) => table::serve::<Unisono>(side, commands).await,
+        _ => bail!("{app:?} is no application"),
+    }
+}
+
+pub fn run(app: &str, side: &str) -> Result<()> {
+    let runtime = tokio::runtime::Runtime::new()?;
+    if let Err(error) = runtime.block_on(runtime.spawn(serve(app.to_owned(), side.parse()?)))? {
+        println!("{ERROR_PREFIX}{}", format!("{error:#}").replace('\n', " "));
+    }
+    // Nodes that still run would delay the end of the runtime.
+    std::process::exit(1)
+}

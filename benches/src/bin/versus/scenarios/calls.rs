@@ -1,0 +1,50 @@
+//! Calls with a number, which the other side returns.
+
+use anyhow::Result;
+
+use crate::harness::{Fleet, Lab};
+use crate::row::{Aim, Figure, Scenario, Unit};
+use crate::sides::Side::{self, Floor, Keyed, NoThread, Valkey};
+
+const IN_FLIGHT: u64 = 64;
+
+pub fn all() -> Vec<Scenario> {
+    vec![
+        Scenario::new("call-remote", |lab, side| one_at_a_time(lab, side, 2))
+            .beside(&[NoThread, Keyed, Floor, Valkey])
+            .rounds(5)
+            .row("call of a role on another node", Unit::Nanoseconds, &[Aim::at_most(1.8).times(Floor)]),
+        Scenario::new("call-64", in_flight).beside(&[NoThread, Floor, Valkey]).row(
+            "calls, 64 in flight",
+            Unit::PerSecond,
+            &[Aim::at_least(0.5).times(Valkey)],
+        ),
+        Scenario::new("call-local", |lab, side| one_at_a_time(lab, side, 1)).row(
+            "call of a role on the same node",
+            Unit::Nanoseconds,
+            &[],
+        ),
+    ]
+}
+
+/// The last node is the caller, and has made its first calls. With a server, it is the only node.
+fn start(lab: &Lab, side: Side, nodes: u64) -> Result<(Fleet, usize)> {
+    let mut fleet = Fleet::launch(lab, side, "calls", if side.has_server() { 1 } else { nodes })?;
+    fleet.join_one_by_one()?;
+    let caller = fleet.nodes.len() - 1;
+    fleet.nodes[caller].ask("call 200")?;
+    Ok((fleet, caller))
+}
+
+fn one_at_a_time(lab: &Lab, side: Side, nodes: u64) -> Result<Vec<Figure>> {
+    let ((mut fleet, caller), calls) = (start(lab, side, nodes)?, lab.size(2_000));
+    let ([time], cost) = fleet.meter(calls, |fleet| fleet.nodes[caller].ask_for(&format!("call {calls}")))?;
+    Ok(vec![Figure::from(time).costing(cost)])
+}
+
+fn in_flight(lab: &Lab, side: Side) -> Result<Vec<Figure>> {
+    let ((mut fleet, caller), each) = (start(lab, side, 2)?, lab.size(1_000));
+    let command = format!("call-at-once {IN_FLIGHT} {each}");
+    let ([time], cost) = fleet.meter(IN_FLIGHT * each, |fleet| fleet.nodes[caller].ask_for(&command))?;
+    Ok(vec![Figure::rate(IN_FLIGHT * each, time).costing(cost)])
+}

@@ -1,0 +1,20 @@
+//! All rows, with their aims and with the commands that measure them.
+
+mod calls;
+mod delivery;
+mod members;
+mod writes;
+
+use crate::row::Scenario;
+
+const MILLISECOND: f64 = 1e6;
+
+/// In the order of the table.
+pub fn all() -> Vec<Scenario> {
+    [calls::all(), writes::all(), members::all()].into_iter().flatten().collect()
+}
+
+/// A number with commas between its thousands.
+pub fn grouped(number: u64) -> String {
+    if number < 1_000 { number.to_string() } else { format!("{},{:03}", grouped(number / 1_000), number % 1_000) }
+}

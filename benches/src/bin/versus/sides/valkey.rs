@@ -1,0 +1,167 @@
+//! A client of Valkey or Redis. A single write is `SET` and `PUBLISH`; a copy of the rows is a replica of the server.
+
+use anyhow::{Context, Result, ensure};
+use tokio::io::AsyncWriteExt;
+use tokio::net::tcp::OwnedWriteHalf;
+use tokio::sync::watch;
+use unisono_benches::{Bytes, Key, Value};
+
+use super::connection::{BATCH_BYTES, Inbox};
+use super::multiplexer::Codec;
+use super::resp::{Item, put_command, take_item};
+use super::{Connection, Reader, Replica, Side, Writer};
+
+const CHANNEL: &[u8] = b"t";
+
+pub const ECHO: Codec = Codec {
+    put_call: |output, number| put_command(output, &[b"ECHO", &number.to_le_bytes()]),
+    take_reply: |rest| Some(take_item(rest)?.to_array().map(u64::from_le_bytes)),
+};
+
+async fn send(connection: &mut Connection, words: &[&[u8]]) -> Result<()> {
+    let mut command = Vec::new();
+    put_command(&mut command, words);
+    connection.send(&command).await
+}
+
+/// Sends commands without a wait for their replies. As a [`Writer`], it publishes.
+pub struct Pipeline {
+    output: OwnedWriteHalf,
+    buffer: Vec<u8>,
+    sent: u64,
+    /// The number of replies. It closes at the first error.
+    replied: watch::Receiver<u64>,
+}
+
+impl Pipeline {
+    pub async fn connect(port: u16) -> Result<Self> {
+        let (Connection { inbox, output }, (count, replied)) = (Connection::open(port).await?, watch::channel(0));
+        tokio::spawn(count_replies(inbox, count));
+        Ok(Self { output, buffer: Vec::new(), sent: 0, replied })
+    }
+
+    fn push(&mut self, words: &[&[u8]]) {
+        put_command(&mut self.buffer, words);
+        self.sent += 1;
+    }
+
+    async fn send_from(&mut self, bytes: usize) -> Result<()> {
+        if self.buffer.len() >= bytes {
+            self.output.write_all(&self.buffer).await?;
+            self.buffer.clear();
+        }
+        Ok(())
+    }
+}
+
+async fn count_replies(mut inbox: Inbox, replied: watch::Sender<u64>) -> Result<()> {
+    let mut count = 0;
+    while inbox.try_fill().await? {
+        while let Some(is_error) = inbox.try_take(|rest| Some(matches!(take_item(rest)?, Item::Error(_)))) {
+            ensure!(!is_error);
+            count += 1;
+        }
+        replied.send(count)?;
+    }
+    Ok(())
+}
+
+impl Writer for Pipeline {
+    async fn write(&mut self, _: Key, value: Value) -> Result<()> {
+        self.push(&[b"PUBLISH", CHANNEL, &value.0]);
+        self.send_from(0).await
+    }
+
+    async fn write_buffered(&mut self, _: Key, value: Value) -> Result<()> {
+        self.push(&[b"PUBLISH", CHANNEL, &value.0]);
+        self.send_from(BATCH_BYTES).await
+    }
+
+    async fn flush(&mut self) -> Result<()> {
+        self.send_from(0).await?;
+        let sent = self.sent;
+        self.replied.wait_for(|replied| *replied == sent).await.map(drop).context("the server has refused a command")
+    }
+}
+
+pub struct Subscriber(Connection);
+
+impl Subscriber {
+    pub async fn connect(port: u16) -> Result<Self> {
+        let mut connection = Connection::open(port).await?;
+        send(&mut connection, &[b"SUBSCRIBE", CHANNEL]).await?;
+        ensure!(connection.inbox.take(|rest| Some(take_push(rest)? == Item::Integer(1))).await?, "not subscribed");
+        Ok(Self(connection))
+    }
+}
+
+/// Takes an array of a kind, a channel and a content. Returns the content.
+fn take_push<'a>(rest: &mut &'a [u8]) -> Option<Item<'a>> {
+    (0..3).try_for_each(|_| take_item(rest).map(drop))?;
+    take_item(rest)
+}
+
+impl Reader for Subscriber {
+    async fn next(&mut self) -> Result<Value> {
+        self.0.inbox.take(|rest| Some(take_push(rest)?.to_array().map(Bytes))).await?.context("not a message")
+    }
+}
+
+pub struct Valkey {
+    port: u16,
+    writes: Pipeline,
+    reads: Connection,
+}
+
+impl Writer for Valkey {
+    async fn write(&mut self, key: Key, value: Value) -> Result<()> {
+        self.writes.push(&[b"SET", &key.0, &value.0]);
+        self.writes.write(key, value).await
+    }
+
+    async fn write_buffered(&mut self, key: Key, value: Value) -> Result<()> {
+        self.writes.push(&[b"SET", &key.0, &value.0]);
+        self.writes.send_from(BATCH_BYTES).await
+    }
+
+    async fn flush(&mut self) -> Result<()> {
+        self.writes.flush().await
+    }
+}
+
+impl Replica for Valkey {
+    async fn start(_: Side, ports: &[u16]) -> Result<Self> {
+        let port = *ports.first().context("no server")?;
+        let (mut writes, reads) = (Pipeline::connect(port).await?, Connection::open(port).await?);
+        if let Some(primary) = ports.get(1) {
+            writes.push(&[b"REPLICAOF", b"127.0.0.1", primary.to_string().as_bytes()]);
+            writes.flush().await?;
+        }
+        Ok(Self { port, writes, reads })
+    }
+
+    fn port(&self) -> u16 {
+        self.port
+    }
+
+    async fn watch(&self) -> Result<impl Reader> {
+        Subscriber::connect(self.port).await
+    }
+
+    async fn read(&mut self, keys: &[Key]) -> Result<Vec<Option<Value>>> {
+        let words: Vec<&[u8]> = [&b"MGET"[..]].into_iter().chain(keys.iter().map(|key| &key.0[..])).collect();
+        send(&mut self.reads, &words).await?;
+        let take_values = |rest: &mut &[u8]| match take_item(rest)? {
+            Item::Array(count) => (0..count).map(|_| Some(take_item(rest)?.to_array().map(Bytes))).collect(),
+            // A replica refuses reads while it loads.
+            _ => Some(vec![None; keys.len()]),
+        };
+        self.reads.inbox.take(take_values).await
+    }
+
+    async fn count_rows(&mut self) -> Result<usize> {
+        send(&mut self.reads, &[b"DBSIZE"]).await?;
+        let take_count = |rest: &mut &[u8]| Some(if let Item::Integer(count) = take_item(rest)? { count } else { 0 });
+        Ok(self.reads.inbox.take(take_count).await?.try_into()?)
+    }
+}
