@@ -49,9 +49,9 @@ struct GuestState {
     guest: Cell<Option<Guest>>,
     steps_left: Cell<u32>,
     has_woken_tasks: Cell<bool>,
-    /// The operations since `last_wake`.
+    /// The operations as a sender or writer since `last_wake`.
     operations: Cell<u32>,
-    /// When this thread last dealt with tasks that it had woken.
+    /// When the last of such operations that woke a task has ended.
     last_wake: Cell<Option<Instant>>,
 }
 
@@ -76,7 +76,7 @@ pub(crate) fn run_woken_tasks<T>(guest: Guest, operation: impl FnOnce() -> T) ->
         state.guest.get().is_none().then(|| {
             state.guest.set(Some(guest));
             state.steps_left.set(MAX_GUEST_STEPS);
-            state.operations.set(state.operations.get().saturating_add(1));
+            state.operations.set(state.operations.get().saturating_add(u32::from(guest != Guest::Reader)));
             GuestVisit
         })
     });
@@ -110,20 +110,22 @@ impl GuestState {
 
     fn is_in_burst(&self) -> bool {
         let operations = self.operations.replace(0);
-        self.guest.get() != Some(Guest::Reader)
-            && self.last_wake.get().is_some_and(|last| last.elapsed() < MIN_LONE_OPERATION_INTERVAL * operations)
+        self.last_wake.get().is_some_and(|last| last.elapsed() < MIN_LONE_OPERATION_INTERVAL * operations)
     }
 
     #[cold]
     fn poll_woken_tasks(&self) {
         // A thread that ends may have lost the context that tokio needs.
         let is_ending = Handle::try_current().is_err_and(|error| error.is_thread_local_destroyed());
-        let polls = !is_ending && !self.is_in_burst() && !std::thread::panicking();
+        let is_caller = self.guest.get() != Some(Guest::Reader);
+        let polls = !(is_ending || std::thread::panicking() || is_caller && self.is_in_burst());
         while let Some(task) = WOKEN_TASKS.try_with(|tasks| tasks.borrow_mut().pop_front()).ok().flatten() {
             if polls { task.poll_as_guest() } else { task.wake_node_thread() }
         }
         self.has_woken_tasks.set(false);
-        self.last_wake.set((!is_ending).then(Instant::now));
+        if is_caller && !is_ending {
+            self.last_wake.set(Some(Instant::now()));
+        }
     }
 }
 

@@ -17,7 +17,7 @@ use super::event_loop::{AddressChangeListeners, EventLoop, MAX_INPUTS_PER_SOURCE
 use super::role_task::RoleTasks;
 use super::state_machine::EncryptingStateMachine;
 use super::streams::{StreamTasks, accept_tcp_streams};
-use super::turns::{ControlSources, InputSources, next_lookup_progress, node_gone};
+use super::turns::{ControlSources, InputSources, WokenSources, next_lookup_progress, node_gone};
 use super::{BoundSockets, Driver, DriverConfig, StateMachine};
 use crate::discovery::BeaconCounts;
 use crate::engine::EngineEncryptionLayer;
@@ -83,7 +83,7 @@ impl BoundSockets {
             address,
         };
         let sources = InputSources {
-            store: run.store,
+            woken: WokenSources::new(&*run.store),
             inbox,
             stream_inputs: VecDeque::new(),
             control: ControlSources {

@@ -41,7 +41,7 @@ type SourceFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
 /// The sources of inputs that are not part of [`EventLoop`].
 pub(super) struct InputSources {
-    pub(super) store: Arc<dyn OutboxNotifier>,
+    pub(super) woken: WokenSources,
     pub(super) inbox: mpsc::Receiver<Input>,
     /// What was taken from `inbox`, and is not handled yet.
     pub(super) stream_inputs: VecDeque<Input>,
@@ -67,7 +67,7 @@ pub(super) fn next_lookup_progress(discovery: &DiscoveryTasks) -> SourceFuture<L
 
 pub(super) fn node_gone(heartbeats: &AppRuntimeWatchdog) -> SourceFuture<()> {
     let gone = heartbeats.gone.clone();
-    Box::pin(async move { drop(gone.wait_for(|gone| *gone).await) })
+    Box::pin(async move { _ = gone.wait_for(|gone| *gone).await })
 }
 
 impl InputSources {
@@ -101,17 +101,17 @@ impl InputSources {
 
     async fn take_turns<M: StateMachine>(&mut self, event_loop: &mut EventLoop<M>) {
         let task = poll_fn(|context| Poll::Ready(context.waker().clone())).await;
-        let [outbox, messages, streams, datagrams, control] = std::array::from_fn(|_| WakeFlag::new(&task));
-        self.store.on_outbox(outbox.callback());
-        let woken = WokenSources { outbox, messages, streams, datagrams, control };
+        self.woken.all().into_iter().for_each(|flag| flag.set_task(&task));
         let timer = Box::pin(tokio::time::sleep(Duration::ZERO));
         event_loop.process_outputs();
-        let mut turns = Turns { node: event_loop, sources: self, woken, timer, timer_deadline: None, is_gone: false };
+        let mut turns = Turns { node: event_loop, sources: self, timer, timer_deadline: None, is_gone: false };
         poll_fn(|context| turns.poll_turn(context)).await;
     }
 }
 
-struct WokenSources {
+/// Which sources have to be polled.
+#[derive(Default)]
+pub(super) struct WokenSources {
     outbox: WakeFlag,
     messages: WakeFlag,
     streams: WakeFlag,
@@ -119,10 +119,21 @@ struct WokenSources {
     control: WakeFlag,
 }
 
+impl WokenSources {
+    pub(super) fn new(store: &dyn OutboxNotifier) -> Self {
+        let sources = Self::default();
+        store.on_outbox(sources.outbox.callback());
+        sources
+    }
+
+    fn all(&self) -> [&WakeFlag; 5] {
+        [&self.outbox, &self.messages, &self.streams, &self.datagrams, &self.control]
+    }
+}
+
 struct Turns<'a, M> {
     node: &'a mut EventLoop<M>,
     sources: &'a mut InputSources,
-    woken: WokenSources,
     timer: Pin<Box<Sleep>>,
     /// The engine's deadline to which `timer` is set.
     timer_deadline: Option<Instant>,
@@ -142,7 +153,7 @@ impl<M: StateMachine> Turns<'_, M> {
             return Poll::Ready(());
         }
         if self.node.streams.take_has_new_tasks() {
-            self.woken.control.raise();
+            self.sources.woken.control.raise();
         }
         if self.poll_timer(context).is_ready() || has_ended || self.has_inputs() {
             if has_ended || caller.is_some() {
@@ -155,8 +166,7 @@ impl<M: StateMachine> Turns<'_, M> {
     }
 
     fn has_inputs(&self) -> bool {
-        let WokenSources { outbox, messages, streams, datagrams, control } = &self.woken;
-        [outbox, messages, streams, datagrams, control].iter().any(|flag| flag.is_woken())
+        self.sources.woken.all().into_iter().any(WakeFlag::is_woken)
             || !self.node.pending.is_empty()
             || !self.sources.stream_inputs.is_empty()
     }
@@ -183,16 +193,16 @@ impl<M: StateMachine> Turns<'_, M> {
         if let Some(input) = self.take_messages() {
             self.node.on_input(input);
         }
-        if let Some(mut context) = self.woken.control.take() {
+        if let Some(mut context) = self.sources.woken.control.take() {
             let (has_input, is_gone) = self.sources.control.poll_each(self.node, &mut context);
             self.is_gone = is_gone;
             if has_input {
-                self.woken.control.raise();
+                self.sources.woken.control.raise();
             }
         }
         self.node.fire_deadline_if_due();
         if self.node.datagrams.take_is_new() {
-            self.woken.datagrams.raise();
+            self.sources.woken.datagrams.raise();
         }
         self.node.process_outputs();
     }
@@ -221,31 +231,31 @@ impl<M: StateMachine> Turns<'_, M> {
     }
 
     fn receive_datagrams(&mut self) {
-        let Some(mut context) = self.woken.datagrams.take() else { return };
+        let Some(mut context) = self.sources.woken.datagrams.take() else { return };
         if self.node.datagrams.poll_readable(&mut context).is_ready()
             && (self.node.receive_datagram_batch() || self.node.datagrams.poll_readable(&mut context).is_ready())
         {
-            self.woken.datagrams.raise();
+            self.sources.woken.datagrams.raise();
         }
     }
 
     fn take_stream_inputs(&mut self) {
-        let Some(mut context) = self.woken.streams.take() else { return };
+        let Some(mut context) = self.sources.woken.streams.take() else { return };
         while self.sources.stream_inputs.len() < MAX_FRAMES_PER_LOOP_TURN {
             let Poll::Ready(Some(input)) = self.sources.inbox.poll_recv(&mut context) else { return };
             self.sources.stream_inputs.push_back(input);
         }
-        self.woken.streams.raise();
+        self.sources.woken.streams.raise();
     }
 
     fn send_rows(&mut self) {
-        if self.woken.outbox.take().is_some() {
+        if self.sources.woken.outbox.take().is_some() {
             self.node.on_input(Input::StoreChanged);
         }
     }
 
     fn take_messages(&mut self) -> Option<Input> {
-        match self.node.channels.poll_messages(&mut self.woken.messages.take()?) {
+        match self.node.channels.poll_messages(&mut self.sources.woken.messages.take()?) {
             Poll::Ready(input) => Some(input),
             Poll::Pending => None,
         }

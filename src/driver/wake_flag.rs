@@ -1,7 +1,7 @@
 //! Tells a task which of its sources have woken it, so that it polls only those.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Wake, Waker};
 
 /// The waker of one source. It begins as woken.
@@ -12,13 +12,20 @@ pub(super) struct WakeFlag {
 
 struct WakeFlagState {
     is_woken: AtomicBool,
-    task: Waker,
+    task: OnceLock<Waker>,
+}
+
+impl Default for WakeFlag {
+    fn default() -> Self {
+        let state = Arc::new(WakeFlagState { is_woken: AtomicBool::new(true), task: OnceLock::new() });
+        Self { waker: Waker::from(Arc::clone(&state)), state }
+    }
 }
 
 impl WakeFlag {
-    pub(super) fn new(task: &Waker) -> Self {
-        let state = Arc::new(WakeFlagState { is_woken: AtomicBool::new(true), task: task.clone() });
-        Self { waker: Waker::from(Arc::clone(&state)), state }
+    /// Names the task to wake. Call this before the first [`Self::take`].
+    pub(super) fn set_task(&self, task: &Waker) {
+        self.state.task.get_or_init(|| task.clone());
     }
 
     /// Lowers the flag. If it was raised, returns the context with which to poll the source.
@@ -49,7 +56,7 @@ impl Wake for WakeFlagState {
 
     fn wake_by_ref(self: &Arc<Self>) {
         if !self.is_woken.swap(true, Ordering::AcqRel) {
-            self.task.wake_by_ref();
+            self.task.get().into_iter().for_each(Waker::wake_by_ref);
         }
     }
 }

@@ -25,6 +25,11 @@ pub fn encode_append<T: Serialize + ?Sized>(bytes: Vec<u8>, value: &T) -> Vec<u8
     postcard::to_extend(value, bytes).expect("a vector grows, and no message holds a type that postcard refuses")
 }
 
+/// The length of an encoded value, in bytes.
+pub fn encoded_len<T: Serialize + ?Sized>(value: &T) -> usize {
+    postcard::serialize_with_flavor(value, Size::default()).unwrap_or(0)
+}
+
 /// Decodes a value that uses all the bytes.
 pub fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<T, Malformed> {
     match decode_prefix(bytes)? {
@@ -55,8 +60,7 @@ fn has_only_minimal_varints<T: Serialize>(value: &T, bytes: &[u8]) -> bool {
     let pairs = bytes.iter().zip(bytes.iter().skip(1));
     // Without an early end, the compiler checks many pairs at once.
     let is_suspicious = pairs.fold(false, |found, (one, next)| found | ((*one >= 0x80) & (*next == 0)));
-    !is_suspicious
-        || postcard::serialize_with_flavor(value, Size::default()).is_ok_and(|shortest: usize| shortest == bytes.len())
+    !is_suspicious || encoded_len(value) == bytes.len()
 }
 
 #[cfg(test)]

@@ -10,8 +10,14 @@ const FRAME_HEADER_BYTES: usize = 1 + CHECKSUM_BYTES;
 
 /// Begins a frame with its header. Append the body, then call [`finish_frame`].
 pub fn begin_frame(kind: u8) -> Vec<u8> {
-    let mut frame = vec![0; FRAME_HEADER_BYTES];
-    frame[0] = kind;
+    begin_frame_with_capacity(kind, 0)
+}
+
+/// [`begin_frame`] with memory for a body of this many bytes.
+pub fn begin_frame_with_capacity(kind: u8, body_bytes: usize) -> Vec<u8> {
+    let mut frame = Vec::with_capacity(FRAME_HEADER_BYTES + body_bytes);
+    frame.push(kind);
+    frame.resize(FRAME_HEADER_BYTES, 0);
     frame
 }
 

@@ -25,14 +25,14 @@ mod frame;
 mod limits;
 mod versions;
 
-pub use codec::{Malformed, decode, decode_and_advance, decode_prefix, encode, encode_append};
+pub use codec::{Malformed, decode, decode_and_advance, decode_prefix, encode, encode_append, encoded_len};
 pub use envelope::{
     DATAGRAM_KIND_BEACON, DATAGRAM_KIND_VERSIONS, DIAGNOSTIC_BEACON_CLUSTER_HASH, Envelope, MAX_DATAGRAM_BODY_BYTES,
     MAX_PADDED_BODY_BYTES, WirePreamble, append_padded_body, begin_datagram, cluster_name_hash, datagram_kind,
     encode_preamble, finish_datagram, finish_datagram_in_version, parse_padded_body, verify_datagram,
     verify_first_frame,
 };
-pub use frame::{begin_frame, finish_frame, parse_frame};
+pub use frame::{begin_frame, begin_frame_with_capacity, finish_frame, parse_frame};
 pub use limits::{
     ENCRYPTION_OVERHEAD_BYTES, MAX_CONTROL_FRAME_BYTES, MAX_DATAGRAM_BYTES, MAX_FRAME_BYTES, MAX_MEMBERS,
     MAX_PLAINTEXT_BYTES, MIN_MTU_SAFE_DATAGRAM_BYTES,

@@ -102,7 +102,7 @@ impl MessageRouter {
         offer: &CastHandoverBatch,
         until: Instant,
     ) -> Result<Option<usize>, UndeliveredReason> {
-        offer.casts.iter().try_for_each(check_body_size)?;
+        offer.casts.iter().try_for_each(|cast| check_body_size(cast))?;
         let body = packet::encode_message_body(offer).map_err(UndeliveredReason::NotUnderstood)?;
         match self.send_call_without_size_check(peer, CAST_HANDOVER_CALL_TARGET, &body, until)?.outcome().await {
             Some(CallOutcome::Reply(body)) => {

@@ -11,6 +11,7 @@ use std::any::Any;
 use std::collections::VecDeque;
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::task::Poll;
 
 use bytes::Bytes;
 use serde::Serialize;
@@ -46,7 +47,7 @@ pub(super) enum CallOutcome {
 
 /// Sends answers to callers on other nodes.
 pub(super) trait RemoteReplySender: Send + Sync {
-    fn reply(&self, to: ReplicaId, call: u64, body: &Bytes);
+    fn reply(&self, to: ReplicaId, call: u64, body: &[u8]);
     fn refuse(&self, to: ReplicaId, call: u64, why: &str);
     fn reply_not_begun(&self, to: ReplicaId, call: u64, why: UndeliveredReason);
 }
@@ -160,7 +161,7 @@ impl CallReplyGuard {
             }
             Some(CallerLocation::Remote { router, to, call }) => {
                 if let Some(router) = router.upgrade() {
-                    match packet::encode_message_body(&reply) {
+                    match packet::encode_message_to_vec(&reply) {
                         Ok(body) => router.reply(to, call, &body),
                         Err(why) => router.refuse(to, call, &why),
                     }
@@ -322,26 +323,29 @@ impl Inbox {
     pub(super) async fn next(&self) -> Option<InboxItem> {
         loop {
             let filled = pin!(self.filled.notified());
-            {
-                let mut state = self.lock();
-                while let Some(item) = state.items.pop_front() {
-                    state.bytes -= item.body.encoded_len();
-                    if item.should_process(Instant::now()) {
-                        let more = !state.items.is_empty();
-                        drop(state);
-                        if more {
-                            self.filled.notify_one();
-                        }
-                        return Some(item);
-                    }
-                    item.drop_without_reply();
-                }
-                if !state.open {
-                    return None;
-                }
+            if let Poll::Ready(item) = self.try_next() {
+                return item;
             }
             filled.await;
         }
+    }
+
+    /// As [`next`](Self::next), but wakes nobody if it is pending.
+    pub(super) fn try_next(&self) -> Poll<Option<InboxItem>> {
+        let mut state = self.lock();
+        while let Some(item) = state.items.pop_front() {
+            state.bytes -= item.body.encoded_len();
+            if item.should_process(Instant::now()) {
+                let more = !state.items.is_empty();
+                drop(state);
+                if more {
+                    self.filled.notify_one();
+                }
+                return Poll::Ready(Some(item));
+            }
+            item.drop_without_reply();
+        }
+        if state.open { Poll::Pending } else { Poll::Ready(None) }
     }
 
     /// Removes a call whose caller no longer waits, if it was not begun yet.

@@ -4,6 +4,7 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::task::Poll;
 
 use serde::Serialize;
 
@@ -79,13 +80,17 @@ impl<P: RoleProtocol> Mailbox<P> {
     /// A message with other types than those of `P` is refused, and not returned here.
     pub async fn next(&mut self) -> Option<Message<P>> {
         loop {
-            let item = tokio::select! {
-                biased;
-                () = self.control.wait_for_stop_request() => {
-                    self.router.close_inbox(&self.role, &self.inbox, true);
-                    return None;
-                }
-                item = self.inbox.next() => item?,
+            let waiting = if self.control.is_stop_requested() { Poll::Pending } else { self.inbox.try_next() };
+            let item = match waiting {
+                Poll::Ready(item) => item?,
+                Poll::Pending => tokio::select! {
+                    biased;
+                    () = self.control.wait_for_stop_request() => {
+                        self.router.close_inbox(&self.role, &self.inbox, true);
+                        return None;
+                    }
+                    item = self.inbox.next() => item?,
+                },
             };
             if let Some(message) = self.decode_item(item) {
                 return Some(message);

@@ -135,7 +135,8 @@ pub(in crate::cluster) fn decode_message_body<T: DeserializeOwned>(bytes: &[u8])
 
 /// Puts a header and an encoded value together.
 pub(super) fn encode_app_message(head: &AppMessageHeader<'_>, body: &[u8]) -> Bytes {
-    let mut bytes = wire::encode_append(Vec::with_capacity(body.len() + 64), head);
+    // A vector without spare capacity becomes `Bytes` without a second allocation.
+    let mut bytes = wire::encode_append(Vec::with_capacity(wire::encoded_len(head) + body.len()), head);
     bytes.extend_from_slice(body);
     bytes.into()
 }

@@ -103,7 +103,7 @@ pub(in crate::cluster) struct RoleInboxGuard {
 }
 
 impl RemoteReplySender for MessageRouter {
-    fn reply(&self, to: ReplicaId, call: u64, body: &Bytes) {
+    fn reply(&self, to: ReplicaId, call: u64, body: &[u8]) {
         match check_body_size(body) {
             Ok(()) => {
                 run_woken_tasks(Guest::Sender, || self.send_response(to, &AppMessageHeader::Reply { call }, body))
@@ -450,7 +450,7 @@ impl Drop for RoleInboxGuard {
 /// Maximum length of the reason in a refusal, in bytes. A longer reason is truncated.
 const MAX_REFUSAL_REASON_BYTES: usize = 4_096;
 
-pub(super) fn check_body_size(body: &Bytes) -> Result<(), UndeliveredReason> {
+pub(super) fn check_body_size(body: &[u8]) -> Result<(), UndeliveredReason> {
     if body.len() > MAX_BODY_BYTES { Err(UndeliveredReason::TooLarge(body.len() as u64)) } else { Ok(()) }
 }
 

@@ -100,6 +100,8 @@ impl PeerMessageLink {
     /// them in `expired`.
     pub(super) fn build_frame(&mut self, now: Instant, expired: &mut CastMessageCounter) -> Option<Bytes> {
         let mut frame = None;
+        let capacity = (self.bytes + self.queue.len() * MAX_MESSAGE_OVERHEAD_BYTES).min(TARGET_FRAME_BYTES);
+        let begin_frame = || wire::begin_frame_with_capacity(kind::APP_MESSAGES, capacity);
         while let Some(QueuedMessage { message, .. }) = self.queue.front() {
             let length = frame.as_ref().map_or(0, Vec::len);
             if length >= TARGET_FRAME_BYTES
@@ -119,12 +121,7 @@ impl PeerMessageLink {
                 MessageHeader::RelayedFrom(sender) => drop(self.relay_origins.insert(sender)),
                 _ => {}
             }
-            frame = Some(encode_message(
-                frame.unwrap_or_else(|| wire::begin_frame(kind::APP_MESSAGES)),
-                now,
-                front,
-                &message,
-            ));
+            frame = Some(encode_message(frame.unwrap_or_else(begin_frame), now, front, &message));
         }
         frame.map(wire::finish_frame)
     }
