@@ -4,16 +4,25 @@
 
 mod allocations;
 mod calls;
+mod durable;
+mod entities;
+mod load;
+mod local;
+mod presence;
+mod roles;
 mod stream;
 mod table;
+mod topics;
 
 use std::io::Write;
 
 use anyhow::{Context, Result, anyhow, bail};
 use tokio::sync::mpsc;
+use unisono::{Builder, Cluster};
 
 use crate::sides::chitchat::{Chitchat, DEFAULT_INTERVAL, SHORT_INTERVAL};
-use crate::sides::{Side, etcd::Etcd, floor::Floor, unisono::Unisono, valkey::Valkey};
+use crate::sides::unisono::{self as node, Unisono};
+use crate::sides::{Side, etcd::Etcd, floor::Floor, valkey::Valkey};
 
 /// The first argument of a child process. The application and the side follow.
 pub const FLAG: &str = "--application";
@@ -68,6 +77,14 @@ impl Commands {
         let (word, numbers) = self.next().await?;
         if word == "start" { ports(&numbers) } else { Err(unknown(&word)) }
     }
+
+    /// Carries out the command `start` with a node of unisono. `configure` also gets whether it is the first.
+    async fn start_node(&mut self, configure: impl FnOnce(Builder, bool) -> Builder) -> Result<Cluster> {
+        let ports = self.start().await?;
+        let cluster = node::start(configure(node::builder(Side::Unisono, &ports)?, ports.is_empty())).await?;
+        answer(&[cluster.address().port().into()])?;
+        Ok(cluster)
+    }
 }
 
 async fn serve(app: String, side: Side) -> Result<()> {
@@ -75,6 +92,14 @@ async fn serve(app: String, side: Side) -> Result<()> {
     answer(&[])?;
     match (app.as_str(), side) {
         ("calls", _) => calls::serve(side, commands).await,
+        ("durable", _) => durable::serve(commands).await,
+        ("entities", _) => entities::serve(commands).await,
+        ("load", _) => load::serve(commands).await,
+        ("local", _) => local::serve(commands).await,
+        ("presence", _) => presence::serve(commands).await,
+        ("roles", _) => roles::serve(commands).await,
+        ("topics", _) => topics::serve(side, commands).await,
+        // These two differ only in the gossip interval of chitchat.
         ("table" | "members", Side::Floor) => table::serve::<Floor>(side, commands).await,
         ("table", Side::Chitchat) => table::serve::<Chitchat<SHORT_INTERVAL>>(side, commands).await,
         ("members", Side::Chitchat) => table::serve::<Chitchat<DEFAULT_INTERVAL>>(side, commands).await,

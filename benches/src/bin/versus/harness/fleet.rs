@@ -81,6 +81,10 @@ impl Fleet {
         self.nodes.iter().map(Node::id).chain(self.servers.iter().map(Server::id)).collect()
     }
 
+    pub fn sent_bytes(&mut self) -> Result<u64> {
+        Ok(self.ask_all("sent-bytes")?.iter().flatten().sum())
+    }
+
     pub fn resident_bytes(&self) -> Result<u64> {
         self.processes().into_iter().map(counters::resident_bytes).sum()
     }

@@ -44,13 +44,12 @@ fn idle(lab: &Lab, side: Side) -> Result<Vec<Figure>> {
         (Fleet::start(lab, side, "table", NODES)?, lab.size(if side == Chitchat { 3 } else { 10 }));
     // The news of the joins is still being repeated.
     harness::sleep(Duration::from_secs(seconds) / 3)?;
-    let sent_bytes = |fleet: &mut Fleet| anyhow::Ok(fleet.ask_all("sent-bytes")?.iter().flatten().sum::<u64>());
-    let before = sent_bytes(&mut fleet)?;
+    let before = fleet.sent_bytes()?;
     let ((), cost) = fleet.meter(NODES * seconds, |_| harness::sleep(Duration::from_secs(seconds)))?;
     let mut figures = vec![Figure::new(cost.wake_ups).costing(cost), Figure::new(cost.processor_nanoseconds)];
     // A node counts its bytes before it seals them.
     if side != Keyed {
-        figures.push(Figure::from((sent_bytes(&mut fleet)? - before) / (NODES * seconds)));
+        figures.push(Figure::from((fleet.sent_bytes()? - before) / (NODES * seconds)));
     }
     Ok(figures)
 }

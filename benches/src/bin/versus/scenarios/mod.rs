@@ -2,7 +2,12 @@
 
 mod calls;
 mod delivery;
+mod durable;
+mod local;
 mod members;
+mod patterns;
+mod roles;
+mod topics;
 mod writes;
 
 use crate::row::Scenario;
@@ -11,7 +16,9 @@ const MILLISECOND: f64 = 1e6;
 
 /// In the order of the table.
 pub fn all() -> Vec<Scenario> {
-    [calls::all(), writes::all(), members::all()].into_iter().flatten().collect()
+    let parts =
+        [calls::all, writes::all, members::all, topics::all, patterns::all, durable::all, roles::all, local::all];
+    parts.into_iter().flat_map(|part| part()).collect()
 }
 
 /// A number with commas between its thousands.

@@ -15,6 +15,14 @@ pub fn all() -> Vec<Scenario> {
         let scenario = Scenario::new(format!("visible-{nodes}"), move |lab, side| visibility(lab, side, nodes));
         scenario.row(format!("write visible on {nodes} nodes"), Unit::Nanoseconds, aims)
     };
+    let beside = |rate: u64| {
+        let name = format!("write visible on 3 nodes, beside {} other writes a second", grouped(rate));
+        Scenario::new(format!("beside-{rate}"), move |lab, side| under_load(lab, side, rate)).row(
+            name,
+            Unit::Nanoseconds,
+            &[],
+        )
+    };
     let pulled = |word, rows: u64, aims: &[Aim]| {
         let scenario = Scenario::new(word, move |lab, side| pull(lab, side, rows));
         scenario.row(format!("newcomer pulls {} rows", grouped(rows)), Unit::Nanoseconds, aims)
@@ -25,6 +33,8 @@ pub fn all() -> Vec<Scenario> {
         visible(10, &near_floor).beside(&others),
         visible(25, &near_floor).beside(&others),
         visible(100, &[]).beside(&[Floor]).rounds(1),
+        beside(30_000),
+        beside(300_000),
         Scenario::new("sustained", sustained).beside(&others).beside(&[Keyed]).row(
             "sustained writes to one peer",
             Unit::PerSecond,
@@ -48,6 +58,12 @@ fn visibility(lab: &Lab, side: Side, nodes: u64) -> Result<Vec<Figure>> {
     let pause_micros = (200 * nodes).max(1_000);
     let delivery = Delivery::run(&mut fleet, "receive", writes, &format!("send {writes} {pause_micros}"))?;
     Ok(vec![Figure::from(delivery.median_delay()?).costing(delivery.cost)])
+}
+
+fn under_load(lab: &Lab, side: Side, rate: u64) -> Result<Vec<Figure>> {
+    let (mut fleet, writes) = (Fleet::start(lab, side, "load", 3)?, lab.size(150));
+    let delivery = Delivery::run(&mut fleet, "receive", writes, &format!("send {writes} 4000 {}", lab.size(rate)))?;
+    Ok(vec![delivery.median_delay()?.into()])
 }
 
 /// Starts a first node with `rows` rows, and the processes of a second. Returns the ports that make it a copy.

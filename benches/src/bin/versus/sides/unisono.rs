@@ -36,8 +36,8 @@ pub fn view_size(status: &Status) -> usize {
 }
 
 /// Waits until `count` members are in the view and agree.
-pub async fn converge(cluster: &Cluster, count: usize) -> Result<()> {
-    cluster.wait_until(|status| view_size(status) == count, TIMEOUT).await?;
+pub async fn converge(cluster: &Cluster, count: u64) -> Result<()> {
+    cluster.wait_until(|status| view_size(status) as u64 == count, TIMEOUT).await?;
     Ok(cluster.wait_converged(TIMEOUT).await?)
 }
 
@@ -59,7 +59,7 @@ impl<K: DeserializeOwned + Send> Reader for Watch<K, Value> {
 }
 
 pub struct Unisono {
-    pub cluster: Cluster,
+    cluster: Cluster,
     table: Rows,
 }
 
