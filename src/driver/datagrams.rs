@@ -89,10 +89,13 @@ impl DatagramSocket {
 
     /// The next datagram, if there is one. Errors are only counted: they belong to an earlier
     /// datagram, and its receiver is unknown.
-    pub(super) fn receive(&self) -> DatagramReceiveResult {
-        let Some(socket) = self.receiver.get() else { return DatagramReceiveResult::Nothing };
+    pub(super) fn receive(&self, ask: AskForDatagrams) -> DatagramReceiveResult {
         let mut bytes = [0; MAX_DATAGRAM_BYTES + 1];
-        match socket.try_recv_from(&mut bytes) {
+        let received = match (ask, self.receiver.get()) {
+            (AskForDatagrams::Runtime, Some(receiver)) => receiver.try_recv_from(&mut bytes),
+            _ => self.sender.recv_from(&mut bytes),
+        };
+        match received {
             Ok((length, from)) => {
                 DriverCounters::increment(&self.counts.datagrams_received);
                 if length > MAX_DATAGRAM_BYTES {
@@ -143,6 +146,14 @@ impl DatagramSocket {
         }
         report
     }
+}
+
+/// Who is asked whether a datagram has arrived.
+#[derive(Clone, Copy)]
+pub(super) enum AskForDatagrams {
+    /// It knows late if the socket is lent to an application that is busy.
+    Runtime,
+    Kernel,
 }
 
 /// The result of an attempt to receive.

@@ -180,13 +180,18 @@ impl EngineChannels {
     pub(super) fn poll_messages(&mut self, context: &mut Context<'_>) -> Poll<Input> {
         // This comes first: it stores the waker that a dropped cast wakes.
         let taken = self.messaging.poll_take_outgoing(context);
-        if self.messaging.dropped.has_unreported()
+        if self.has_casts_to_report()
             && self.casts_pause.as_mut().is_none_or(|pause| pause.as_mut().poll(context).is_ready())
         {
             self.casts_pause = Some(Box::pin(tokio::time::sleep(DROPPED_CASTS_REPORT_INTERVAL)));
             self.report_dropped_casts();
         }
         taken.map(Input::Messaging)
+    }
+
+    /// Whether [`Self::poll_messages`] may log an event.
+    pub(super) fn has_casts_to_report(&self) -> bool {
+        self.messaging.dropped.has_unreported()
     }
 
     fn report_dropped_casts(&self) {

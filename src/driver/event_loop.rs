@@ -26,11 +26,12 @@ use tracing::Instrument as _;
 use super::address_watcher::OwnAddressChange;
 use super::command::QueuedEngineRequest;
 use super::counters::DriverCounters;
-use super::datagrams::{DatagramReceiveResult, DatagramSocket};
+use super::datagrams::{AskForDatagrams, DatagramReceiveResult, DatagramSocket};
 use super::discovery_start::BeaconBroadcastTask;
 use super::discovery_tasks::DiscoveryTasks;
 use super::engine_channels::EngineChannels;
 use super::role_task::RoleTasks;
+use super::shared_task::current_caller;
 use super::state_machine::EncryptingStateMachine;
 use super::streams::{AcceptedStream, StreamTasks, accept_tcp_streams};
 use super::{Clock, StateMachine};
@@ -51,6 +52,8 @@ pub(super) struct EventLoop<M> {
     pub(super) channels: EngineChannels,
     /// Inputs that result from outputs. They are handled in the next turn.
     pub(super) pending: VecDeque<Input>,
+    /// An output that a caller's turn has left to the node's thread. All later ones wait behind it.
+    pub(super) held_output: Option<Output>,
     /// The replies to `Command::Leave`, sent when everything is closed.
     pub(super) leave_replies: Vec<(RequestId, Reply)>,
     pub(super) counts: Arc<DriverCounters>,
@@ -137,9 +140,9 @@ impl<M: StateMachine> EventLoop<M> {
     }
 
     /// Handles a batch of datagrams. Returns whether more may be waiting.
-    pub(super) fn receive_datagram_batch(&mut self) -> bool {
+    pub(super) fn receive_datagram_batch(&mut self, ask: AskForDatagrams) -> bool {
         for _ in 0..MAX_INPUTS_PER_SOURCE_TURN {
-            match self.datagrams.receive() {
+            match self.datagrams.receive(ask) {
                 DatagramReceiveResult::Datagram(from, bytes) if is_beacon(&bytes) => {
                     let calls = self.broadcast_task.as_ref();
                     if calls.is_none_or(|calls| calls.inbox.try_send((from, bytes)).is_err()) {
@@ -157,8 +160,18 @@ impl<M: StateMachine> EventLoop<M> {
         true
     }
 
+    /// The next output that this thread may carry out. A caller logs no event: it may be the application's logger.
+    fn next_output(&mut self) -> Option<Output> {
+        let output = self.held_output.take().or_else(|| self.machine.poll_output())?;
+        if matches!(output, Output::Datagram { .. } | Output::Frame { .. }) || current_caller().is_none() {
+            return Some(output);
+        }
+        self.held_output = Some(output);
+        None
+    }
+
     pub(super) fn process_outputs(&mut self) {
-        while let Some(output) = self.machine.poll_output() {
+        while let Some(output) = self.next_output() {
             let brought_about = match output {
                 Output::Datagram { to, bytes } => self.datagrams.send(self.clock.now().instant, to, &bytes),
                 Output::Connect { stream, to } => {

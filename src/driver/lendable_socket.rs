@@ -22,13 +22,14 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::runtime::Handle;
+use tokio::task::AbortHandle;
 use tokio::time::{Instant, Sleep};
 
 use super::panic_guard::AbortOnDrop;
 use super::shared_task::{Guest, poll_guest_budget, run_woken_tasks};
 
 /// How often the node's thread checks a loan. Only deliveries that are more frequent save wake-ups.
-pub(super) const LOAN_PERIOD: Duration = Duration::from_millis(10);
+const LOAN_PERIOD: Duration = Duration::from_millis(10);
 /// After this many deliveries, each within a period of the last, a socket is offered.
 const DELIVERIES_UNTIL_LOAN: u32 = 8;
 
@@ -41,7 +42,7 @@ pub(crate) fn note_application_wakeup() {
     HAS_WOKEN_APPLICATION.set(true);
 }
 
-/// Counts the deliveries of a socket: its inputs that the application waits for. Clones share the count.
+/// Whether a socket had deliveries: inputs that the application waits for. Clones share the value.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Deliveries(Arc<AtomicBool>);
 
@@ -94,12 +95,14 @@ pub(super) struct LendableSocket<S> {
     /// The number of deliveries in quick succession, and the time of the last.
     streak: (u32, Instant),
     loan: Option<Loan>,
+    /// A runtime that hangs does not drop it, and gets no further one.
+    last_stand_in: Option<AbortHandle>,
 }
 
 struct Loan {
     /// Wakes the task on the application's runtime that stands in for the socket's task. Set when that has begun.
     stand_in_waker: Arc<OnceLock<Waker>>,
-    _stand_in: AbortOnDrop,
+    stand_in: AbortOnDrop,
     period: Pin<Box<Sleep>>,
     is_taken: bool,
 }
@@ -114,7 +117,7 @@ impl Loan {
             Poll::Pending
         }));
         let period = Box::pin(tokio::time::sleep(LOAN_PERIOD));
-        Self { stand_in_waker, _stand_in: AbortOnDrop(stand_in), period, is_taken: false }
+        Self { stand_in_waker, stand_in: AbortOnDrop(stand_in), period, is_taken: false }
     }
 }
 
@@ -123,7 +126,14 @@ impl<S: RuntimeSocket> LendableSocket<S> {
     pub(super) fn new(socket: S, borrower: Option<Handle>, deliveries: Deliveries) -> Self {
         // Whether a socket can change its runtime is tried only there.
         let borrower = borrower.filter(|_| cfg!(unix));
-        Self { socket: Some(socket), borrower, deliveries, streak: (0, Instant::now()), loan: None }
+        Self {
+            socket: Some(socket),
+            borrower,
+            deliveries,
+            streak: (0, Instant::now()),
+            loan: None,
+            last_stand_in: None,
+        }
     }
 
     /// Takes another socket of the node's runtime.
@@ -136,7 +146,7 @@ impl<S: RuntimeSocket> LendableSocket<S> {
         self.socket.as_ref()
     }
 
-    pub(super) fn is_lent(&self) -> bool {
+    fn is_lent(&self) -> bool {
         self.loan.as_ref().is_some_and(|loan| loan.is_taken)
     }
 
@@ -172,8 +182,13 @@ impl<S: RuntimeSocket> LendableSocket<S> {
         let Some(borrower) = &self.borrower else { return Ok(()) };
         if self.loan.is_none() && self.deliveries.take() {
             let (now, (count, last)) = (Instant::now(), self.streak);
-            self.streak = (if now - last < LOAN_PERIOD { count + 1 } else { 1 }, now);
-            self.loan = (self.streak.0 >= DELIVERIES_UNTIL_LOAN).then(|| Loan::offer(borrower, context.waker()));
+            self.streak = (if now - last < LOAN_PERIOD { count.saturating_add(1) } else { 1 }, now);
+            if self.streak.0 >= DELIVERIES_UNTIL_LOAN
+                && self.last_stand_in.as_ref().is_none_or(AbortHandle::is_finished)
+            {
+                let loan = self.loan.insert(Loan::offer(borrower, context.waker()));
+                self.last_stand_in = Some(loan.stand_in.0.abort_handle());
+            }
         }
         let Some(loan) = &mut self.loan else { return Ok(()) };
         while loan.period.as_mut().poll(context).is_ready() {

@@ -83,9 +83,22 @@ pub(crate) fn run_woken_tasks<T>(guest: Guest, operation: impl FnOnce() -> T) ->
     operation()
 }
 
-/// As what this thread runs; `None` if it is no guest.
-pub(super) fn current_guest() -> Option<Guest> {
-    GUEST.with(|state| state.guest.get())
+/// The sender or writer as which this thread runs, if any.
+pub(super) fn current_caller() -> Option<Guest> {
+    GUEST.with(|state| state.guest.get()).filter(|guest| *guest != Guest::Reader)
+}
+
+/// Runs a part of a shared task that no guest may poll.
+pub(super) async fn on_node_thread<T>(future: impl Future<Output = T>) -> T {
+    let mut future = pin!(future);
+    poll_fn(|context| {
+        if GUEST.with(|state| state.guest.get().is_none()) {
+            return future.as_mut().poll(context);
+        }
+        wake_on_node_thread(context.waker());
+        Poll::Pending
+    })
+    .await
 }
 
 /// Wakes a task on the node's thread, also if this thread is a guest. So are all that this guest wakes from now on.

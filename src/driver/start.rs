@@ -73,6 +73,7 @@ impl BoundSockets {
             roles: RoleTasks::new(run.runner, run.stop_grace).with_runtime(runtime),
             channels: port,
             pending: VecDeque::new(),
+            held_output: None,
             leave_replies: Vec::new(),
             counts: Arc::clone(&counts),
             os_random: run.os_random,

@@ -31,6 +31,10 @@ pub trait StateMachine: Send + 'static {
     fn is_only_messaging(&self, _input: &Input) -> bool {
         false
     }
+    /// Whether [`Input::StoreChanged`] has few members to send to, and no other work that waits.
+    fn is_sending_rows_quick(&self) -> bool {
+        true
+    }
 }
 
 /// A store that signals when it has something to send.
@@ -58,6 +62,10 @@ impl StateMachine for Engine {
 
     fn is_only_messaging(&self, input: &Input) -> bool {
         Engine::is_only_messaging(self, input)
+    }
+
+    fn is_sending_rows_quick(&self) -> bool {
+        Engine::is_sending_rows_quick(self)
     }
 }
 
@@ -102,6 +110,10 @@ impl StateMachine for EngineWithRecorder {
     fn is_only_messaging(&self, input: &Input) -> bool {
         !self.recorder.is_recording() && self.engine.is_only_messaging(input)
     }
+
+    fn is_sending_rows_quick(&self) -> bool {
+        self.engine.is_sending_rows_quick()
+    }
 }
 
 /// A state machine whose datagrams are sealed and opened with the present keys.
@@ -143,6 +155,10 @@ impl<M: StateMachine> StateMachine for EncryptingStateMachine<M> {
 
     fn is_only_messaging(&self, input: &Input) -> bool {
         self.machine.is_only_messaging(input)
+    }
+
+    fn is_sending_rows_quick(&self) -> bool {
+        self.machine.is_sending_rows_quick()
     }
 }
 

@@ -18,12 +18,13 @@ use tracing::Instrument as _;
 
 use super::address_watcher::OwnAddressChange;
 use super::app_runtime::AppRuntimeWatchdog;
+use super::datagrams::AskForDatagrams;
 use super::discovery_tasks::DiscoveryTasks;
 use super::end_state::Ended;
 use super::engine_channels::EngineRequestReceiver;
 use super::event_loop::{EventLoop, MAX_INPUTS_PER_SOURCE_TURN};
 use super::panic_guard::{AbortOnDrop, catch_future_panic};
-use super::shared_task::{Guest, current_guest, share_if, wake_on_node_thread};
+use super::shared_task::{Guest, current_caller, on_node_thread, share_if, wake_on_node_thread};
 use super::streams::AcceptedStream;
 use super::wake_flag::WakeFlag;
 use super::{NodeThread, OutboxNotifier, StateMachine};
@@ -79,24 +80,28 @@ impl InputSources {
         thread: Option<NodeThread>,
     ) -> AbortOnDrop {
         let run = async move {
-            let (end, ring) = (event_loop.channels.shutdown_state(), Arc::clone(&event_loop.channels.event_log));
-            let mut ended = catch_future_panic(self.take_turns(&mut event_loop)).await;
-            if ended.is_ok() {
-                drop(self);
-                ended = catch_future_panic(event_loop.shut_down()).await;
-            }
-            if let Err(why) = ended {
-                // The dump comes first: the application may end its process when it sees the end.
-                let story = ring.log_panic_and_dump("the event loop failed", &why);
-                end.mark_stopped(Ended::Panicked);
-                tracing::error!(why, ?story, "the event loop failed, so this node has stopped");
-            }
+            let ended = catch_future_panic(self.take_turns(&mut event_loop)).await;
+            on_node_thread(self.finish(event_loop, ended)).await;
         };
         let run = share_if(thread.is_some(), run.in_current_span());
         AbortOnDrop(tokio::spawn(async move {
             let _thread = thread;
             run.await;
         }))
+    }
+
+    async fn finish<M: StateMachine>(self, event_loop: EventLoop<M>, mut ended: Result<(), String>) {
+        let (end, ring) = (event_loop.channels.shutdown_state(), Arc::clone(&event_loop.channels.event_log));
+        if ended.is_ok() {
+            drop(self);
+            ended = catch_future_panic(event_loop.shut_down()).await;
+        }
+        if let Err(why) = ended {
+            // The dump comes first: the application may end its process when it sees the end.
+            let story = ring.log_panic_and_dump("the event loop failed", &why);
+            end.mark_stopped(Ended::Panicked);
+            tracing::error!(why, ?story, "the event loop failed, so this node has stopped");
+        }
     }
 
     async fn take_turns<M: StateMachine>(&mut self, event_loop: &mut EventLoop<M>) {
@@ -143,20 +148,19 @@ struct Turns<'a, M> {
 impl<M: StateMachine> Turns<'_, M> {
     /// Ready when the node has left, or is gone.
     fn poll_turn(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        let caller = current_guest().filter(|guest| *guest != Guest::Reader);
+        let caller = current_caller();
         match caller {
             Some(caller) => self.take_callers_turn(caller),
             None => self.take_whole_turn(),
         }
-        let has_ended = self.is_gone || !self.node.leave_replies.is_empty();
-        if has_ended && current_guest().is_none() {
+        if self.is_gone || !self.node.leave_replies.is_empty() {
             return Poll::Ready(());
         }
         if self.node.streams.take_has_new_tasks() {
             self.sources.woken.control.raise();
         }
-        if self.poll_timer(context).is_ready() || has_ended || self.has_inputs() {
-            if has_ended || caller.is_some() {
+        if self.poll_timer(context).is_ready() || self.has_inputs() {
+            if caller.is_some() {
                 wake_on_node_thread(context.waker());
             } else {
                 context.waker().wake_by_ref();
@@ -168,23 +172,27 @@ impl<M: StateMachine> Turns<'_, M> {
     fn has_inputs(&self) -> bool {
         self.sources.woken.all().into_iter().any(WakeFlag::is_woken)
             || !self.node.pending.is_empty()
+            || self.node.held_output.is_some()
             || !self.sources.stream_inputs.is_empty()
     }
 
     fn take_whole_turn(&mut self) {
-        if self.is_gone || !self.node.leave_replies.is_empty() {
-            return;
-        }
+        self.node.process_outputs();
         for input in std::mem::take(&mut self.node.pending) {
             self.node.on_input(input);
         }
         self.receive_datagrams();
         self.node.process_outputs();
         self.take_stream_inputs();
-        if self.sources.stream_inputs.iter().any(|input| !self.node.machine.is_only_messaging(input)) {
+        if self
+            .sources
+            .stream_inputs
+            .iter()
+            .any(|input| matches!(input, Input::Frame { .. }) && !self.node.machine.is_only_messaging(input))
+        {
             // A node that asks for admission must learn of those admitted before it, so datagrams go first.
             let mut batches = 0..MAX_DATAGRAM_BATCHES_PER_TURN;
-            while batches.next().is_some() && self.node.receive_datagram_batch() {}
+            while batches.next().is_some() && self.node.receive_datagram_batch(AskForDatagrams::Kernel) {}
         }
         while let Some(input) = self.sources.stream_inputs.pop_front() {
             self.node.on_stream_input(input);
@@ -209,12 +217,14 @@ impl<M: StateMachine> Turns<'_, M> {
 
     /// Sends what the application has queued, and tells the engine of the frames of messages that are written.
     fn take_callers_turn(&mut self, caller: Guest) {
-        if !self.node.pending.is_empty() {
+        if !self.node.pending.is_empty() || self.node.held_output.is_some() {
             return;
         }
         if caller == Guest::Writer {
-            self.send_rows();
-        } else {
+            if self.node.machine.is_sending_rows_quick() {
+                self.send_rows();
+            }
+        } else if !self.node.channels.has_casts_to_report() {
             self.take_stream_inputs();
             while let Some(input @ Input::Flushed { .. }) = self.sources.stream_inputs.front()
                 && self.node.machine.is_only_messaging(input)
@@ -233,7 +243,8 @@ impl<M: StateMachine> Turns<'_, M> {
     fn receive_datagrams(&mut self) {
         let Some(mut context) = self.sources.woken.datagrams.take() else { return };
         if self.node.datagrams.poll_readable(&mut context).is_ready()
-            && (self.node.receive_datagram_batch() || self.node.datagrams.poll_readable(&mut context).is_ready())
+            && (self.node.receive_datagram_batch(AskForDatagrams::Runtime)
+                || self.node.datagrams.poll_readable(&mut context).is_ready())
         {
             self.sources.woken.datagrams.raise();
         }

@@ -243,6 +243,12 @@ impl Engine {
         }
     }
 
+    /// Whether [`Input::StoreChanged`] has few members to send to, and no other work that waits.
+    pub(crate) fn is_sending_rows_quick(&self) -> bool {
+        const MAX_PEERS: usize = 32;
+        self.members.live_roster_peers().len() <= MAX_PEERS && !self.has_unprocessed_changes()
+    }
+
     /// Returns the next output. The driver carries out all outputs in order.
     #[doc(hidden)]
     pub fn poll_output(&mut self) -> Option<Output> {

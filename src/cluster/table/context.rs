@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::error::WriteError;
 use super::open_tables::OpenTables;
 use crate::driver::end_state::NodeShutdownState;
-use crate::driver::{Clock, Ended, Guest, WatchReceiver, run_woken_tasks};
+use crate::driver::{Clock, Ended, WatchReceiver};
 use crate::id::NodeId;
 use crate::store::{Store, StoreTransaction};
 use crate::time::Now;
@@ -42,15 +42,6 @@ impl TableContext {
     /// The time for a write; an error after the node has ended.
     pub(in crate::cluster) fn now_if_running(&self) -> Result<Now, WriteError> {
         self.end.membership_end_reason().map_or_else(|| Ok(self.now()), |why| Err(WriteError::Gone(why)))
-    }
-
-    /// Writes in one step, and sends the rows on this thread if the node is idle.
-    pub(super) fn transact<R>(
-        &self,
-        now: Now,
-        write: impl FnOnce(&mut StoreTransaction<'_>) -> Result<R, WriteError>,
-    ) -> Result<R, WriteError> {
-        run_woken_tasks(Guest::Writer, || self.store.transact(now, write))
     }
 
     pub(in crate::cluster) fn now(&self) -> Now {

@@ -141,7 +141,7 @@ where
         };
         let rows: Vec<_> = rows.into_iter().map(encode).collect::<Result<_, RowError>>()?;
         let now = self.context.now_if_running()?;
-        self.context.transact(now, |writer| {
+        self.shared.transact(now, |writer| {
             for (key, value) in &rows {
                 writer.put(self.stored_table(), key, value, self.shared.config.ttl)?;
             }
@@ -181,7 +181,7 @@ where
     {
         let keys: Vec<_> = keys.into_iter().map(encode_key_inline).collect::<Result<_, RowError>>()?;
         let now = self.context.now_if_running()?;
-        self.context.transact(now, |writer| {
+        self.shared.transact(now, |writer| {
             keys.iter().try_fold(0, |removed, key| {
                 Ok(removed + usize::from(writer.remove(self.stored_table(), key)?.is_some()))
             })
@@ -322,7 +322,7 @@ where
         self.check_key(&key, true)?;
         let now = self.context.now_if_running()?;
         let stored = self.stored_table();
-        self.context.transact(now, |writer| {
+        self.shared.transact(now, |writer| {
             // A row that has expired is not renewed, even if it is still present for a moment.
             let old: Option<Value> = writer.get(stored, &key).filter(|_| !(renews && writer.is_expired(stored, &key)));
             let (mut update, new) = compute_row_update::<V, E>(old.as_deref(), change)?;

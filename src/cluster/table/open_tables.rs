@@ -6,10 +6,14 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use super::closed_tables::{ClosedTables, TableDeclaration, TableTypes};
 use super::config::{Scope, TableConfig};
-use super::error::{MAX_TABLES, TableError};
+use super::error::{MAX_TABLES, TableError, WriteError};
 use super::key_watchers::KeyWatchers;
 use super::skipped_rows::SkippedRowCounters;
-use crate::store::{ChangeSink, Store, StoredTable, SweepSchedule, TableName, thread_holds_store_lock};
+use crate::driver::{Guest, run_woken_tasks};
+use crate::store::{
+    ChangeSink, Store, StoreTransaction, StoredTable, SweepSchedule, TableName, thread_holds_store_lock,
+};
+use crate::time::Now;
 use crate::typed::{
     ElementIndex, ReplicaShareIndex, ReplicaShareLayout, ReplicaShareRows, TableValue, WatchedElements, describe_schema,
 };
@@ -203,6 +207,15 @@ fn table_name_in_store<T: TableValue>(config: &TableConfig) -> Result<TableName,
 }
 
 impl OpenTable {
+    /// Writes in one step, and sends the rows on this thread if the node is idle.
+    pub(super) fn transact<R>(
+        &self,
+        now: Now,
+        write: impl FnOnce(&mut StoreTransaction<'_>) -> Result<R, WriteError>,
+    ) -> Result<R, WriteError> {
+        run_woken_tasks(Guest::Writer, || self.store.transact(now, write))
+    }
+
     /// Whether the table has no rows, no handle and no watch.
     fn is_unused(self: &Arc<Self>) -> bool {
         let keyed = self.key_watchers.get();

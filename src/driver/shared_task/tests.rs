@@ -64,13 +64,13 @@ fn a_guest_polls_the_idle_task_that_it_wakes_within_the_nodes_runtime() {
     let worker = Worker::start();
     run_woken_tasks(Guest::Sender, || {
         worker.send(|_| {
-            assert_eq!(current_guest(), Some(Guest::Sender));
+            assert_eq!(current_caller(), Some(Guest::Sender));
             assert!(Handle::try_current().is_ok());
         });
         assert!(worker.threads.try_recv().is_err(), "the caller may hold locks until its operation ends");
     });
     assert_eq!(worker.threads.try_recv(), Ok(thread::current().id()));
-    assert_eq!(current_guest(), None);
+    assert_eq!(current_caller(), None);
     worker.send(|_| {});
     assert!(!worker.ran_here());
 }
@@ -127,7 +127,7 @@ fn a_guest_that_panics_leaves_its_tasks_to_the_nodes_thread() {
     };
     assert!(catch_panic::<()>(|| run_woken_tasks(Guest::Writer, operation)).is_err());
     assert!(!worker.ran_here());
-    assert_eq!(current_guest(), None);
+    assert_eq!(current_caller(), None);
 }
 
 #[test]

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::*;
 use crate::driver::{AppRuntime, Guest, NodeThread, run_woken_tasks};
-use crate::engine::{AppMessage, StreamId};
+use crate::engine::{AppMessage, Event, StreamId};
 
 impl Node {
     async fn with_own_thread() -> Self {
@@ -40,9 +40,12 @@ impl Node {
     }
 
     /// Blocks the application's only thread until the next input that `wanted` accepts.
-    fn block_until(&mut self, wanted: fn(&Input) -> bool) {
+    fn block_until(&mut self, wanted: fn(&Input) -> bool) -> Input {
         let began = tokio::time::Instant::now();
-        while !self.inputs.try_recv().is_ok_and(|input| wanted(&input)) {
+        loop {
+            if let Some(input) = self.inputs.try_recv().ok().filter(wanted) {
+                return input;
+            }
             assert!(began.elapsed() < TIMEOUT, "the node waits for the application");
             std::thread::yield_now();
         }
@@ -99,6 +102,47 @@ async fn a_sender_leaves_the_store_alone() {
         run_woken_tasks(Guest::Sender, || node.send_message());
         assert_ne!(node.thread_of(is_message).await, current().id());
     }
+}
+
+#[tokio::test]
+async fn a_caller_leaves_events_to_the_nodes_thread() {
+    let mut node = Node::with_own_thread().await;
+    let (mut events, shared) = (node.driver.events(), Arc::clone(&node.shared));
+    let write = |node: &Node| {
+        run_woken_tasks(Guest::Writer, || {
+            node.push_outputs([Output::Event(Event::Ready), Output::RequestRandomNumber])
+        });
+    };
+    node.repeat_until_handled_here(is_write, write).await;
+    assert_eq!(events.recv().await.unwrap(), Event::Ready);
+    wait_until("all outputs are taken", || shared.outputs.lock().unwrap().is_empty()).await;
+    assert!(!ASKED_FOR_RANDOM_NUMBER.get(), "this thread went on behind the event");
+}
+
+#[cfg(unix)]
+#[tokio::test]
+async fn datagrams_go_before_frames_also_while_their_socket_is_lent() {
+    let mut node = Node::with_own_thread().await;
+    let (peer, (mut stream, _)) = (UdpSocket::bind("127.0.0.1:0").unwrap(), node.accept().await);
+    node.shared.needs_store.store(true, Ordering::Relaxed);
+    node.repeat_until_handled_here(is_datagram, |node| drop(peer.send_to(WATCHED_DATAGRAM, node.address))).await;
+    peer.send_to(b"admitted", node.address).unwrap();
+    stream.write_all(&[0, 0, 0, 1, 7]).unwrap();
+    assert!(is_datagram(&node.block_until(|input| is_datagram(input) || is_frame(input))));
+}
+
+#[cfg(unix)]
+#[tokio::test]
+async fn a_runtime_that_hangs_gets_one_offer() {
+    let mut node = Node::with_own_thread().await;
+    let (mut peer, _) = node.accept().await;
+    let runtime = tokio::runtime::Handle::current().metrics();
+    let (before, began) = (runtime.num_alive_tasks(), tokio::time::Instant::now());
+    while runtime.num_alive_tasks() == before || began.elapsed() < Duration::from_millis(100) {
+        peer.write_all(&[0, 0, 0, 1, 7]).unwrap();
+        node.block_until(is_frame);
+    }
+    assert_eq!(runtime.num_alive_tasks(), before + 1);
 }
 
 #[tokio::test]

@@ -34,6 +34,10 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 /// The machine treats this as a row that the application watches.
 const WATCHED_DATAGRAM: &[u8] = b"watched";
 
+thread_local! {
+    static ASKED_FOR_RANDOM_NUMBER: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
+}
+
 type RoleBuilderFn = Box<dyn FnMut(Arc<RoleSpec>, RoleTaskControl) -> RoleFuture + Send>;
 
 /// What a test and its machine share.
@@ -179,7 +183,10 @@ impl Node {
             cluster: setup.cluster,
             strategies: setup.strategies,
             replica,
-            os_random: || None,
+            os_random: || {
+                ASKED_FOR_RANDOM_NUMBER.set(true);
+                None
+            },
             seed: replica.0,
             broadcast: setup.beacon,
             runner: Box::new(FnRoleRunner(setup.build)),

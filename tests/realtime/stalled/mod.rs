@@ -3,6 +3,7 @@
 
 mod placement;
 mod processes;
+mod shared_work;
 mod shutdown;
 
 use std::net::SocketAddr;
