@@ -58,7 +58,7 @@ impl Samples {
             match (scenario.measure)(lab, side) {
                 Ok(figures) if !lab.is_counting => self.timed.push(figures),
                 Ok(figures) => {
-                    self.timed.extend(scenario.is_untimed.then(|| figures.clone()));
+                    self.timed.extend(scenario.counts_in_each_round.then(|| figures.clone()));
                     self.counted = figures;
                 }
                 Err(error) => self.failure = Some(error),
@@ -112,12 +112,12 @@ fn run_scenario(scenario: &Scenario, sides: &[Side], options: &Options) -> Resul
     for round in 0..options.rounds.unwrap_or(if options.is_smoke { 1 } else { scenario.rounds }) {
         for (side, samples) in &mut all {
             if round == 0 || options.rounds.is_some() || !is_brief(*side) {
-                samples.add_round(scenario, &lab(scenario.is_untimed), *side)?;
+                samples.add_round(scenario, &lab(scenario.counts_in_each_round), *side)?;
             }
         }
     }
     for (side, samples) in &mut all {
-        if !scenario.is_untimed && samples.has_costs() && !is_brief(*side) && *side != Side::Keyed {
+        if !scenario.counts_in_each_round && samples.has_costs() && !is_brief(*side) && *side != Side::Keyed {
             samples.add_round(scenario, &lab(true), *side)?;
         }
     }

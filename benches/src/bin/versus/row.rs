@@ -100,8 +100,8 @@ pub struct Scenario {
     pub rows: Vec<Row>,
     pub sides: Vec<Side>,
     pub rounds: usize,
-    /// Whether it measures no elapsed time, so that system calls and allocations need no round of their own.
-    pub is_untimed: bool,
+    /// Whether system calls and allocations are so few that they are counted without a round of their own.
+    pub counts_in_each_round: bool,
     pub measure: Box<Measure>,
 }
 
@@ -109,7 +109,7 @@ impl Scenario {
     /// A scenario with three rounds of unisono alone.
     pub fn new(word: impl Into<String>, measure: impl Fn(&Lab, Side) -> Result<Vec<Figure>> + 'static) -> Self {
         let (word, measure) = (word.into(), Box::new(measure));
-        Self { word, rows: Vec::new(), sides: vec![Side::Unisono], rounds: 3, is_untimed: false, measure }
+        Self { word, rows: Vec::new(), sides: vec![Side::Unisono], rounds: 3, counts_in_each_round: false, measure }
     }
 
     pub fn beside(mut self, sides: &[Side]) -> Self {
@@ -121,8 +121,8 @@ impl Scenario {
         Self { rounds, ..self }
     }
 
-    pub fn untimed(self) -> Self {
-        Self { is_untimed: true, ..self }
+    pub fn counting_in_each_round(self) -> Self {
+        Self { counts_in_each_round: true, ..self }
     }
 
     pub fn row(mut self, name: impl Into<String>, unit: Unit, aims: &[Aim]) -> Self {

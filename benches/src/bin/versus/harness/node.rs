@@ -2,6 +2,7 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::os::fd::AsRawFd;
+use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{ChildStdin, ChildStdout, Command, Stdio};
 use std::time::Instant;
@@ -36,6 +37,7 @@ impl Node {
         // Unlike the path of the program, this stays valid if the program is built again during a run.
         let mut command = Command::new("/proc/self/exe");
         command
+            .arg0("versus")
             .args([apps::FLAG, app, &side.to_string()])
             .current_dir(directory)
             .env(KEY_VARIABLE, key.expose_base64());

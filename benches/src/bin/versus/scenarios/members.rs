@@ -16,7 +16,7 @@ pub fn all() -> Vec<Scenario> {
     let joins = |word, place, measure: fn(&Lab, Side) -> Result<Vec<Figure>>| {
         let name = format!("{JOINING_NODES} nodes join one by one, {place}: processor time");
         let aims = [Aim::at_most(1.0).times(Chitchat)];
-        Scenario::new(word, measure).beside(&[Floor, Chitchat]).untimed().row(name, Unit::Nanoseconds, &aims)
+        Scenario::new(word, measure).beside(&[Floor, Chitchat]).row(name, Unit::Nanoseconds, &aims)
     };
     let at_once = |nodes: u64, aims: &[Aim]| {
         let scenario = Scenario::new(format!("start-{nodes}"), move |lab, side| start_at_once(lab, side, nodes));
@@ -26,7 +26,7 @@ pub fn all() -> Vec<Scenario> {
         Scenario::new("idle", idle)
             .beside(&[Keyed, Chitchat])
             .rounds(1)
-            .untimed()
+            .counting_in_each_round()
             .row("idle node: wake-ups", Unit::PerSecond, &[Aim::at_most(25.0)])
             .row("idle node: processor time", Unit::ProcessorShare, &[])
             .row("idle node: bytes sent", Unit::BytesPerSecond, &[Aim::at_most(1_200.0)]),

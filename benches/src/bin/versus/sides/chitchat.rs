@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use chitchat::transport::{RecvOutcome, SendOutcome, Socket, Transport, UdpTransport};
 use chitchat::{ChitchatConfig, ChitchatEnvelope, ChitchatHandle, ChitchatId, ProtocolVersion};
+use tokio::sync::OwnedMutexGuard;
 use unisono_benches::{Bytes, Key, Value};
 
 use super::{DATAGRAM_HEADER_BYTES, LOOPBACK, Reader, Replica, Side, Writer};
@@ -52,6 +53,9 @@ impl Transport for Opened {
 pub struct Chitchat<const INTERVAL_MILLISECONDS: u64> {
     handle: ChitchatHandle,
     state: Arc<tokio::sync::Mutex<chitchat::Chitchat>>,
+    /// Buffered writes keep the lock. Each gossip round after a write copies all rows under that lock, so a writer that
+    /// takes it for each row can fall to one row in each round. The outer mutex only makes this type `Sync`.
+    locked: Mutex<Option<OwnedMutexGuard<chitchat::Chitchat>>>,
     sent_bytes: Arc<AtomicU64>,
 }
 
@@ -61,8 +65,22 @@ fn to_value(text: &str) -> Option<Value> {
 
 impl<const INTERVAL_MILLISECONDS: u64> Writer for Chitchat<INTERVAL_MILLISECONDS> {
     async fn write(&mut self, key: Key, value: Value) -> Result<()> {
-        let (key, value) = (str::from_utf8(&key.0)?, str::from_utf8(&value.0)?);
-        self.state.lock().await.self_node_state().set(key, value);
+        self.write_buffered(key, value).await?;
+        self.flush().await
+    }
+
+    async fn write_buffered(&mut self, key: Key, value: Value) -> Result<()> {
+        let locked = self.locked.get_mut().expect("no panic");
+        if locked.is_none() {
+            *locked = Some(self.state.clone().lock_owned().await);
+        }
+        let state = locked.as_mut().expect("it is locked");
+        state.self_node_state().set(str::from_utf8(&key.0)?, str::from_utf8(&value.0)?);
+        Ok(())
+    }
+
+    async fn flush(&mut self) -> Result<()> {
+        self.locked = Mutex::default();
         Ok(())
     }
 }
@@ -90,7 +108,7 @@ impl<const INTERVAL_MILLISECONDS: u64> Replica for Chitchat<INTERVAL_MILLISECOND
         while state.lock().await.node_states().len() <= ports.len() {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
-        Ok(Self { handle, state, sent_bytes })
+        Ok(Self { handle, state, locked: Mutex::default(), sent_bytes })
     }
 
     fn port(&self) -> u16 {

@@ -31,6 +31,21 @@ fn decode_row(row: &Json) -> Result<(Key, Value)> {
     decode(&row["key"]).zip(decode(&row["value"])).with_context(|| format!("{row} is no row"))
 }
 
+/// Reads in pages, because the gateway refuses a response of more than 4 MB.
+async fn read_all(client: &mut Client) -> Result<BTreeMap<Key, Value>> {
+    let (mut rows, mut request) = (BTreeMap::new(), all_keys());
+    request["limit"] = json!(25_000);
+    loop {
+        let page = client.post("/v3/kv/range", &request).await?;
+        for row in page["kvs"].as_array().into_iter().flatten() {
+            let (key, value) = decode_row(row)?;
+            rows.insert(key, value);
+        }
+        let Some(last) = rows.keys().next_back().filter(|_| page["more"] == true) else { return Ok(rows) };
+        request["key"] = json!(Base64::encode_string(&[&last.0[..], &[0]].concat()));
+    }
+}
+
 struct Watch {
     client: Client,
     /// The part of the body that is not parsed yet. Each response is a line.
@@ -107,9 +122,8 @@ impl Replica for Etcd {
         let (mut client, mut copy) = (Client::connect(port).await?, Rows::default());
         if ports.len() > 1 {
             // The watch is older than the range, so that no write falls between them.
-            let (watch, range) = (Watch::create(port).await?, client.post("/v3/kv/range", &all_keys()).await?);
-            let rows = range["kvs"].as_array().into_iter().flatten().map(decode_row).collect::<Result<_>>()?;
-            copy = Arc::new(Mutex::new(rows));
+            let watch = Watch::create(port).await?;
+            copy = Arc::new(Mutex::new(read_all(&mut client).await?));
             tokio::spawn(watch.apply_to(copy.clone()));
         } else {
             // The server answers when it has elected itself.
