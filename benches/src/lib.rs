@@ -7,7 +7,7 @@
 //! cargo run --release --bin memory             # bytes beyond key and value, at 100,000 and 1,000,000 keys; watches
 //! cargo run --release --bin memory -- 10000    # at 10,000 keys
 //! cargo run --release --bin floods             # heap and suspicions under floods of datagrams and streams
-//! cargo run --release --bin versus             # clusters of processes, beside plain sockets, chitchat, Valkey and etcd
+//! cargo run --release --bin versus             # clusters, beside plain sockets, chitchat, Valkey and etcd
 //! cargo run --release --bin ratios             # how the cost of each operation grows with ten times the size
 //! ```
 //!
