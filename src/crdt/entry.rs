@@ -37,6 +37,7 @@ impl Entry {
     }
 
     /// This entry without its value.
+    #[inline]
     pub fn meta(&self) -> EntryMeta {
         let Self { dot, stamp, rank_time, rank_author, expires, ref value } = *self;
         EntryMeta { dot, stamp, rank_time, rank_author, expires, is_tombstone: value.is_none() }
@@ -64,6 +65,7 @@ impl EntryMeta {
 impl Record {
     /// The record of a key and its entry. If both are unchanged parts of one record, returns that
     /// record; otherwise makes a new one.
+    #[inline]
     pub fn from_key_and_entry(key: &RowKey, entry: &Entry) -> Self {
         let value_is_its = entry.value.as_ref().is_none_or(|value| value.0.ptr_eq(&key.0));
         if value_is_its && key.0.meta() == entry.meta() {
@@ -74,6 +76,7 @@ impl Record {
     }
 
     /// The entry, with a handle to the value.
+    #[inline]
     pub fn entry(&self) -> Entry {
         self.meta().with_value(self.value_handle())
     }

@@ -42,6 +42,7 @@ impl EntryMeta {
     }
 
     /// As [`Entry::beats`](super::Entry::beats).
+    #[inline]
     pub fn beats(&self, other: &Self) -> bool {
         (self.rank(), self.stamp, self.dot) > (other.rank(), other.stamp, other.dot)
     }

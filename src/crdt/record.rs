@@ -75,41 +75,46 @@ impl Record {
         flags |= if mark.is_tombstone { FLAG_TOMBSTONE } else { 0 };
         let key_bytes = u32::try_from(key.len()).expect("a key of less than 4 GiB");
         let head = RecordHeader { dot: mark.dot, stamp: mark.stamp, key_bytes, flags };
-        let rare = &rare[..rare_bytes];
-        let total = rare.len() + key.len() + value.len();
+        let total = rare_bytes + key.len() + value.len();
         if total > STACK_BUFFER_BYTES {
-            return Self(ThinArc::from_header_and_slice(head, &[rare, key, value].concat()));
+            return Self(ThinArc::from_header_and_slice(head, &[&rare[..rare_bytes], key, value].concat()));
         }
         let mut short = [0; STACK_BUFFER_BYTES];
-        let (front, rest) = short.split_at_mut(rare.len());
-        front.copy_from_slice(rare);
+        // A copy of fixed length needs no call. Key and value overwrite what is too much.
+        short[..rare.len()].copy_from_slice(&rare);
+        let rest = &mut short[rare_bytes..];
         rest[..key.len()].copy_from_slice(key);
         rest[key.len()..key.len() + value.len()].copy_from_slice(value);
         Self(ThinArc::from_header_and_slice(head, &short[..total]))
     }
 
     /// The bytes of the key.
+    #[inline]
     pub fn key(&self) -> &[u8] {
         let from = self.optional_fields_len();
         &self.0.slice[from..from + self.key_len()]
     }
 
     /// The bytes of the value; `None` for a removal.
+    #[inline]
     pub fn value(&self) -> Option<&[u8]> {
         (!self.is_tombstone()).then(|| self.value_slice())
     }
 
     /// Whether it marks a removal.
+    #[inline]
     pub fn is_tombstone(&self) -> bool {
         self.header().flags & FLAG_TOMBSTONE != 0
     }
 
     /// How many bytes key and value have.
+    #[inline]
     pub fn key_value_len(&self) -> usize {
         self.0.slice.len() - self.optional_fields_len()
     }
 
     /// The replica of its dot.
+    #[inline]
     pub fn author(&self) -> ReplicaId {
         self.header().dot.replica
     }
@@ -131,24 +136,35 @@ impl Record {
     }
 
     /// A handle to the key.
+    #[inline]
     pub fn key_handle(&self) -> RowKey {
         RowKey(self.clone())
     }
 
+    /// As [`key_handle`](Self::key_handle), without a change of the reference count.
+    #[inline]
+    pub(crate) fn into_key_handle(self) -> RowKey {
+        RowKey(self)
+    }
+
     /// A handle to the value; `None` for a removal.
+    #[inline]
     pub fn value_handle(&self) -> Option<Value> {
         (!self.is_tombstone()).then(|| Value(self.clone()))
     }
 
+    #[inline]
     fn header(&self) -> &RecordHeader {
         &self.0.header.header
     }
 
+    #[inline]
     fn key_len(&self) -> usize {
         usize::try_from(self.header().key_bytes).expect("it was a length before")
     }
 
     /// The length of the optional fields (rank and expiry), which are stored before the key.
+    #[inline]
     fn optional_fields_len(&self) -> usize {
         let flags = self.header().flags;
         let rank = if flags & FLAG_EXPLICIT_RANK != 0 { RANK_BYTES } else { 0 };
@@ -156,16 +172,19 @@ impl Record {
         rank + expires
     }
 
+    #[inline]
     fn read_optional_field(&self, from: usize) -> u64 {
         let bytes = self.0.slice[from..].first_chunk().expect("what the flags say is there");
         u64::from_le_bytes(*bytes)
     }
 
+    #[inline]
     fn value_slice(&self) -> &[u8] {
         &self.0.slice[self.optional_fields_len() + self.key_len()..]
     }
 
     /// Whether both share one allocation.
+    #[inline]
     pub(super) fn ptr_eq(&self, other: &Self) -> bool {
         std::ptr::eq(&raw const self.0.header, &raw const other.0.header)
     }
@@ -203,6 +222,7 @@ pub struct Value(pub(super) Record);
 impl Deref for RowKey {
     type Target = [u8];
 
+    #[inline]
     fn deref(&self) -> &[u8] {
         self.0.key()
     }
@@ -211,6 +231,7 @@ impl Deref for RowKey {
 impl Deref for Value {
     type Target = [u8];
 
+    #[inline]
     fn deref(&self) -> &[u8] {
         self.0.value_slice()
     }

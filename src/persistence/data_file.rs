@@ -251,7 +251,7 @@ fn decode_row(key: &[u8], value: &[u8], previous: Option<&Row>) -> Option<Row> {
     let table = same.cloned().or_else(|| TableName::new(str::from_utf8(name).ok()?).ok())?;
     let (meta, value) =
         postcard::from_bytes::<EncodedEntry<BorrowedBytes<'_>>>(value).ok()?.into_meta_and_value().ok()?;
-    Some(Row::from_record(table, &Record::new(key, meta, value.as_deref().unwrap_or_default())))
+    Some(Row::from_owned_record(table, Record::new(key, meta, value.as_deref().unwrap_or_default())))
 }
 
 fn row_hash(key: &[u8], value: &[u8]) -> u64 {

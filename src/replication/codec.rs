@@ -60,7 +60,7 @@ impl RowEncoder {
         let Entry { dot, stamp, rank_time, rank_author, expires, value } = entry;
         let last = &mut self.0;
         let flag = |flag, is_set: bool| if is_set { flag } else { 0 };
-        let flags = flag(FLAG_HAS_TABLE_NAME, last.table.as_ref() != Some(table))
+        let flags = flag(FLAG_HAS_TABLE_NAME, !last.table.as_ref().is_some_and(|last| last.is_same(table)))
             | flag(FLAG_HAS_AUTHOR, last.dot.replica != dot.replica)
             | flag(FLAG_HAS_SEQ_DELTA, last.dot.seq.wrapping_add(1) != dot.seq)
             | flag(FLAG_HAS_RANK, (rank_time, rank_author) != (stamp, &dot.replica))
@@ -111,8 +111,21 @@ impl<'a> RowDecoder<'a> {
         Self { remaining: body, last: RowDeltaBaseline::NONE }
     }
 
+    /// The next rows, at most `max_rows`; none after the last.
+    pub(crate) fn next_batch(&mut self, max_rows: usize) -> Result<Vec<Row>, Malformed> {
+        /// The size of a row for which memory is reserved, in bytes.
+        const USUAL_ROW_BYTES: usize = 64;
+        let mut rows = Vec::with_capacity(max_rows.min(self.remaining.len().div_ceil(USUAL_ROW_BYTES)));
+        while rows.len() < max_rows && !self.remaining.is_empty() {
+            rows.push(self.decode_row()?);
+        }
+        Ok(rows)
+    }
+
+    /// Decodes one row. After an error, no bytes remain.
+    #[inline]
     fn decode_row(&mut self) -> Result<Row, Malformed> {
-        let (mut from, last) = (self.remaining, &mut self.last);
+        let (mut from, last) = (std::mem::take(&mut self.remaining), &mut self.last);
         let [flags] = *read_byte_array(&mut from)?;
         let has = |flag| flags & flag != 0;
         if flags & !ALL_ROW_FLAGS != 0 {
@@ -147,7 +160,7 @@ impl<'a> RowDecoder<'a> {
         (last.dot, last.stamp, self.remaining) = (dot, stamp, from);
         let (rank_time, rank_author) = rank;
         let mark = EntryMeta { dot, stamp, rank_time, rank_author, expires, is_tombstone: has(FLAG_TOMBSTONE) };
-        Ok(Row { replaced_seqs: swallowed, ..Row::from_record(table, &Record::new(key, mark, value)) })
+        Ok(Row { replaced_seqs: swallowed, ..Row::from_owned_record(table, Record::new(key, mark, value)) })
     }
 }
 
@@ -155,17 +168,11 @@ impl Iterator for RowDecoder<'_> {
     type Item = Result<Row, Malformed>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        if self.remaining.is_empty() {
-            return None;
-        }
-        let row = self.decode_row();
-        if row.is_err() {
-            self.remaining = &[];
-        }
-        Some(row)
+        (!self.remaining.is_empty()).then(|| self.decode_row())
     }
 }
 
+#[inline]
 fn write_varint(out: &mut Vec<u8>, mut number: u64) {
     while number > 0x7f {
         out.push(number.to_le_bytes()[0] | 0x80);
@@ -175,11 +182,13 @@ fn write_varint(out: &mut Vec<u8>, mut number: u64) {
 }
 
 /// Encodes a signed distance: a small one takes few bytes in either direction.
+#[inline]
 fn write_zigzag_delta(out: &mut Vec<u8>, from: u64, to: u64) {
     let distance = to.wrapping_sub(from).cast_signed();
     write_varint(out, ((distance << 1) ^ (distance >> 63)).cast_unsigned());
 }
 
+#[inline]
 fn write_length_prefixed(out: &mut Vec<u8>, bytes: &[u8]) {
     write_varint(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
@@ -191,7 +200,16 @@ fn read_byte_array<'a, const N: usize>(from: &mut &'a [u8]) -> Result<&'a [u8; N
     Ok(taken)
 }
 
+#[inline]
 fn read_varint(from: &mut &[u8]) -> Result<u64, Malformed> {
+    if let [byte @ ..0x80, rest @ ..] = *from {
+        *from = rest;
+        return Ok(u64::from(*byte));
+    }
+    read_long_varint(from)
+}
+
+fn read_long_varint(from: &mut &[u8]) -> Result<u64, Malformed> {
     let mut number = 0;
     for shift in (0..u64::BITS).step_by(7) {
         let [byte] = *read_byte_array(from)?;
@@ -207,11 +225,13 @@ fn read_varint(from: &mut &[u8]) -> Result<u64, Malformed> {
     Err(Malformed)
 }
 
+#[inline]
 fn read_zigzag_delta(from: &mut &[u8], start: u64) -> Result<u64, Malformed> {
     let number = read_varint(from)?;
     Ok(start.wrapping_add((number >> 1) ^ (number & 1).wrapping_neg()))
 }
 
+#[inline]
 fn read_length_prefixed<'a>(from: &mut &'a [u8]) -> Result<&'a [u8], Malformed> {
     let length = usize::try_from(read_varint(from)?).map_err(|_| Malformed)?;
     let (taken, rest) = from.split_at_checked(length).ok_or(Malformed)?;

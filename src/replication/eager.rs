@@ -1,12 +1,13 @@
 //! Eager deltas: whole rows, each with its own dot, as many to a datagram as fit.
 
+use bytes::Bytes;
 use rand::RngExt;
 
 use super::codec::{RowDecoder, RowEncoder};
 use crate::crdt::Dot;
 use crate::id::ReplicaId;
-use crate::store::{Row, RowGroups};
-use crate::wire::Malformed;
+use crate::store::{Row, RowGroups, TableName};
+use crate::wire::{self, Malformed};
 
 /// Up to this many peers, the author sends each row to all of them, and no member forwards it. Each hop would
 /// delay the row: `docs/performance.md` has the time of a direct send.
@@ -95,6 +96,17 @@ pub fn pack_rows_unbounded<'a>(rows: impl IntoIterator<Item = &'a Row>, mut body
     let mut encoder = RowEncoder::new();
     rows.into_iter().for_each(|row| encoder.encode_row(row, &mut body));
     body
+}
+
+/// Encodes all rows into a frame of this kind.
+pub(crate) fn pack_rows_in_frame(kind: u8, rows: &[Row]) -> Bytes {
+    /// What a row usually takes besides key and value. Growing the frame would copy it.
+    const USUAL_ROW_OVERHEAD_BYTES: usize = 12;
+    let bytes =
+        |row: &Row| USUAL_ROW_OVERHEAD_BYTES + row.key.len() + row.entry.value.as_deref().map_or(0, <[u8]>::len);
+    let mut frame = wire::begin_frame(kind);
+    frame.reserve(TableName::MAX_BYTES + rows.iter().map(bytes).sum::<usize>());
+    wire::finish_frame(pack_rows_unbounded(rows, frame))
 }
 
 /// Decodes the rows that [`pack_rows`] put into one body.

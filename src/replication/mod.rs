@@ -27,7 +27,7 @@ pub use eager::{
     GOSSIP_FANOUT, MAX_PEERS_FOR_DIRECT_BROADCAST, MAX_PUSHERS_IN_REPAIR_REQUEST, PackedRows, gossip_targets,
     pack_rows, pack_rows_unbounded, unpack_rows,
 };
-pub(crate) use eager::{indivisible_runs, pack_row_runs};
+pub(crate) use eager::{indivisible_runs, pack_row_runs, pack_rows_in_frame};
 pub use peer_clock::PeerClockEstimator;
 pub(crate) use push::EAGER_DATAGRAM_RATE;
 pub use push::{MAX_PUSH_BACKLOG_BYTES, PushBacklog, PushCursor};

@@ -1,25 +1,20 @@
 //! The state that changes under the store's one lock: clock, counter, context, sums, outbox, promises.
-//!
-//! `StoreState::set_record` is the only place where a row changes. It keeps the row, the sums over rows, the index of
-//! tombstones, the counters and the watchers consistent.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::buckets::{Digest, RowHashSums};
-use super::changes::{Origin, RowChange};
 use super::confirmations::Confirmations;
 use super::disk_log::DiskLog;
 use super::durable::Durability;
 use super::ended::FoldSchedule;
-use super::hash;
 use super::journal_edit::JournalEdit;
 use super::outbox::OutboxQueue;
 use super::pending_changes::PendingChangeNotifications;
-use super::row::{TableName, parse_departed_author_key};
+use super::row::TableName;
 use super::stability::StableTimeTracker;
 use super::table::StoredTable;
 use super::{StoreConfig, StoreStats, StoreWriteError};
-use crate::crdt::{CausalContext, Dot, Entry, EntryMeta, Record, RowKey};
+use crate::crdt::{CausalContext, Dot, Entry, EntryMeta, RowKey};
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::{HybridClock, Now, Stamp};
@@ -33,6 +28,7 @@ pub(super) struct HashedTableKey<'a> {
 }
 
 impl<'a> HashedTableKey<'a> {
+    #[inline]
     pub(super) fn new(table: &'a StoredTable, key: &'a [u8]) -> Self {
         Self { table, key, key_hash: table.key_hash(key) }
     }
@@ -46,6 +42,7 @@ impl<'a> HashedTableKey<'a> {
     }
 
     /// Checks that the table's quota allows this value instead of the current one. A smaller value always fits.
+    #[inline]
     pub(super) fn check_quota(&self, value: &[u8]) -> Result<(), StoreWriteError> {
         let quota = self.table.quota();
         if quota == u64::MAX {
@@ -70,6 +67,8 @@ pub(super) struct StoreState {
     pub(super) clock: HybridClock,
     pub(super) seq: u64,
     pub(super) context: CausalContext,
+    /// Dots of merged rows that are not in the context yet: see `deferred_dots`.
+    pub(super) deferred_dots: Vec<Dot>,
     pub(super) roster: BTreeSet<ReplicaId>,
     pub(super) outbox: OutboxQueue,
     pub(super) stability: StableTimeTracker,
@@ -104,7 +103,7 @@ pub(super) struct StoreState {
     /// Hashes of the context, updated dot by dot: one for the roster, one for departed
     /// authors that are not being forgotten.
     members_hash: u64,
-    departed_hash: u64,
+    pub(super) departed_hash: u64,
     #[cfg(feature = "sabotage")]
     pub(super) injected_contexts: std::collections::BTreeMap<ReplicaId, CausalContext>,
 }
@@ -116,6 +115,7 @@ impl StoreState {
             clock: HybridClock::default(),
             seq: 0,
             context: CausalContext::new(),
+            deferred_dots: Vec::new(),
             roster: BTreeSet::from([config.replica]),
             outbox: OutboxQueue::new(config.outbox_bytes),
             stability: StableTimeTracker::new(config.replica),
@@ -248,115 +248,4 @@ impl StoreState {
             departed: self.departed_hash,
         }
     }
-
-    /// Replaces or removes the record of a key, and updates everything that depends on it.
-    pub(super) fn set_record(&mut self, slot: HashedTableKey<'_>, record: Option<Record>, origin: Origin) {
-        let former = slot.table.swap_record(slot.key_hash, slot.key, record.clone());
-        if let Some(record) = record.as_ref().filter(|_| !matches!(origin, Origin::Expired)) {
-            self.confirmations.lower_below(record.meta().stamp);
-        }
-        // The former first: two removals of one put can have the same entry in the index of tombstones.
-        let hash_before = former.as_ref().map_or(0, |former| self.update_indexes_and_stats(slot, former, false));
-        let hash_after = record.as_ref().map_or(0, |record| self.update_indexes_and_stats(slot, record, true));
-        let live = |record: &Record| (!record.is_tombstone()).then(|| record.key_value_len() as u64);
-        slot.table.update_size_counters(former.as_ref().and_then(live), record.as_ref().and_then(live));
-        let delta = hash_after.wrapping_sub(hash_before);
-        self.sums.add_delta(slot.table.is_owner_table(), slot.key_hash, delta);
-        slot.table.add_hash_delta(delta);
-        self.update_rows_per_author(former.as_ref().map(Record::author), record.as_ref().map(Record::author));
-        debug_assert!(
-            self.tombstones.len() as u64 == self.stats.tombstones,
-            "{}: tombstones are miscounted",
-            slot.table.name()
-        );
-        if slot.table.is_departed_authors_table() {
-            self.update_authors_being_forgotten(slot.key, record.as_ref().is_some_and(|record| !record.is_tombstone()));
-        }
-        let name = slot.table.name();
-        if name.is_reserved() && self.durability.on_system_row(name, slot.key, record.as_ref().and_then(Record::value))
-        {
-            self.disk_log.iter_mut().for_each(|log| log.add_table(slot.key));
-        }
-        self.log_for_disk(name, slot.key, record.as_ref());
-        let rank = |record: &Option<Record>| record.as_ref().map(|record| record.meta().rank());
-        let is_other_value = || former.as_ref().and_then(Record::value) != record.as_ref().and_then(Record::value);
-        if let Some(table) = slot.table.arc_if_watched()
-            && (rank(&former) != rank(&record) || is_other_value())
-        {
-            let (old, new) =
-                (former.and_then(|former| former.value_handle()), record.as_ref().and_then(Record::value_handle));
-            if old.is_some() || new.is_some() {
-                let key = record.map_or_else(|| RowKey::from(slot.key), |record| record.key_handle());
-                self.pending_changes.push(table, RowChange { key, old, new, origin });
-            }
-        }
-    }
-
-    /// Adds a record to index and counters, or removes it from them; returns its share in the sums.
-    fn update_indexes_and_stats(&mut self, slot: HashedTableKey<'_>, record: &Record, present: bool) -> u64 {
-        let bytes = record.key_value_len() as u64;
-        let by = |counter: &mut u64, amount| *counter = if present { *counter + amount } else { *counter - amount };
-        by(&mut self.stats.bytes, bytes);
-        if record.is_tombstone() {
-            by(&mut self.stats.tombstones, 1);
-            // Adding the highest number subtracts one.
-            slot.table.tombstones.fetch_add(if present { 1 } else { u64::MAX }, std::sync::atomic::Ordering::Relaxed);
-            let tombstone = tombstone_index_entry(slot, record);
-            if present {
-                self.tombstones.insert(tombstone)
-            } else {
-                self.tombstones.remove(&tombstone)
-            };
-            0
-        } else {
-            by(&mut self.stats.live, 1);
-            let meta = record.meta();
-            if let Some(end) = meta.expires {
-                self.update_expiry_index(slot, record, end, present);
-            }
-            hash::row_hash(slot.key_hash, &meta, record.value().unwrap_or_default())
-        }
-    }
-}
-
-impl StoreState {
-    /// Updates the counts when the author of a key's entry changes.
-    fn update_rows_per_author(&mut self, before: Option<ReplicaId>, after: Option<ReplicaId>) {
-        if before != after {
-            before.into_iter().for_each(|author| self.adjust_author_row_count(author, false));
-            after.into_iter().for_each(|author| self.adjust_author_row_count(author, true));
-        }
-    }
-
-    /// Counts one entry more or less with a dot of this author.
-    fn adjust_author_row_count(&mut self, author: ReplicaId, present: bool) {
-        let entries = self.entries_per_author.entry(author).or_default();
-        *entries = if present { *entries + 1 } else { entries.saturating_sub(1) };
-        if *entries == 0 {
-            self.entries_per_author.remove(&author);
-        }
-    }
-
-    /// Updates `authors_being_forgotten` after a row of the table of departed authors was added or removed.
-    fn update_authors_being_forgotten(&mut self, key: &[u8], fades: bool) {
-        let Some(author) = parse_departed_author_key(key) else { return };
-        let changed = if fades {
-            self.authors_being_forgotten.insert(author)
-        } else {
-            self.authors_being_forgotten.remove(&author)
-        };
-        if changed && !self.roster.contains(&author) {
-            let hash = self.context.replica_hash(author);
-            self.departed_hash = self.departed_hash.wrapping_add(if fades { hash.wrapping_neg() } else { hash });
-        }
-    }
-}
-
-/// When a tombstone may be collected: the latest of its stamp, its rank time and, if the row expired, its expiry time.
-/// Stamp and rank time differ only if it removed a put whose author's clock was far ahead. Then a write stamped after
-/// the tombstone may still rank below it, and would win on a replica that no longer has the tombstone.
-fn tombstone_index_entry(slot: HashedTableKey<'_>, tombstone: &Record) -> TimeIndexEntry {
-    let meta = tombstone.meta();
-    let end = meta.expires.unwrap_or_default();
-    (meta.stamp.max(meta.rank_time).max(end), slot.table.name().clone(), tombstone.key_handle())
 }

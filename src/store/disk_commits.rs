@@ -17,6 +17,7 @@ const CHECKPOINT_INTERVAL_MS: u64 = 3_600_000;
 
 impl StoreState {
     /// Notes the present record of a key for the disk, if there is one and the row is durable.
+    #[inline]
     pub(super) fn log_for_disk(&mut self, table: &TableName, key: &[u8], record: Option<&Record>) {
         if let Some(log) = self.disk_log.as_mut().filter(|_| self.durability.is_durable(table, key)) {
             let key = record.map_or_else(|| RowKey::from(key), Record::key_handle);

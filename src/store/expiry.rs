@@ -63,6 +63,7 @@ impl Store {
     }
 
     /// Updates [`Store::earliest_expiry`]. Call this under the lock after every change.
+    #[inline]
     pub(super) fn update_earliest_expiry(&self, core: &StoreState) {
         let earliest = core.expiring.first().map_or(u64::MAX, |(end, ..)| end.0);
         self.earliest_expiry.store(earliest, Ordering::Relaxed);
@@ -85,6 +86,7 @@ impl StoreState {
     }
 
     /// The record to hold for a row from another replica: the row itself, or its tombstone if it has expired.
+    #[inline]
     pub(super) fn tombstone_if_expired(&self, now: Now, record: Record) -> Record {
         let meta = record.meta();
         if !meta.is_tombstone && self.is_expired(now, meta) {

@@ -12,11 +12,13 @@ pub(super) fn table_hash(table: &TableName) -> u64 {
 }
 
 /// The hash of a key: its top bits choose shard and bucket. The same on all replicas.
+#[inline]
 pub(super) fn key_hash(table_hash: u64, key: &[u8]) -> u64 {
     xxh3_64_with_seed(key, table_hash)
 }
 
 /// The hash of one live row, over table, key (both in `place`), dot, rank and value.
+#[inline]
 pub(super) fn row_hash(place: u64, entry: &EntryMeta, value: &[u8]) -> u64 {
     let mut bytes = [0; 41];
     let words = [place, entry.dot.replica.0, entry.dot.seq, entry.rank_time.0, entry.rank_author.0];

@@ -1,17 +1,20 @@
 //! Rows from other replicas: checks them, adds their dots to the context, and merges them by rank.
 
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use super::Store;
 use super::changes::Origin;
 use super::core::{HashedTableKey, StoreState};
-use super::row::Row;
+use super::row::{Row, TableName};
 use super::table::{RowConflict, StoredTable};
-use crate::crdt::{CausalContext, Dot, Entry, EntryMeta};
+use crate::crdt::{CausalContext, Dot, Entry, EntryMeta, Record};
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Now;
+
+/// For fewer rows, preparing a table costs more than it saves.
+const MIN_ROWS_TO_PREPARE: usize = 16;
 
 /// The result of a merge.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -33,7 +36,17 @@ impl Store {
     ///
     /// Owner rows are refused while their owner is not in the roster, so set the roster first.
     pub fn merge(&self, now: Now, rows: Vec<Row>) -> MergeOutcome {
-        self.merge_unseen_rows(now, rows, |_, _, _| true)
+        self.merge_unseen_rows(now, rows, StoredTable::prefetch_held_records, |core, row, _| core.add_row_dots(row))
+    }
+
+    /// As [`merge`](Self::merge), for the first pull of a newcomer. No dot becomes known before
+    /// [`finish_first_pull`](Self::finish_first_pull), and none at all after [`start_over`](Self::start_over).
+    pub fn merge_first_pull(&self, now: Now, rows: Vec<Row>) -> MergeOutcome {
+        self.merge_unseen_rows(now, rows, StoredTable::reserve_like_previous_shard, |core, row, _| {
+            core.deferred_dots.extend(replaced_dots(row));
+            core.deferred_dots.push(row.entry.dot);
+            !core.context.contains(row.entry.dot)
+        })
     }
 
     /// Merges the rows of an eager push. Drops the rows of an author that does not belong to the cluster and of which
@@ -41,14 +54,14 @@ impl Store {
     /// tombstones that would show this are collected. If the author is new, a session brings its rows. Also drops the
     /// rows that are beyond the limits in `eager_limits.rs`.
     pub fn merge_eager(&self, now: Now, rows: Vec<Row>) -> MergeOutcome {
-        self.merge_unseen_rows(now, rows, |core, row, table_exists| {
+        self.merge_unseen_rows(now, rows, StoredTable::prefetch_held_records, |core, row, table_exists| {
             if !core.is_known_author(row.entry.dot.replica) {
                 core.stats.forgotten += 1;
                 return false;
             }
             let surplus = self.exceeded_eager_limit(now, core, row, table_exists);
             surplus.into_iter().for_each(|surplus| core.stats.count_exceeded_limit(surplus));
-            surplus.is_none()
+            surplus.is_none() && core.add_row_dots(row)
         })
     }
 
@@ -56,16 +69,13 @@ impl Store {
         &self,
         now: Now,
         rows: Vec<Row>,
-        takes: impl Fn(&mut StoreState, &Row, bool) -> bool,
+        prepare: fn(&StoredTable, &[Row]),
+        is_new: impl Fn(&mut StoreState, &Row, bool) -> bool,
     ) -> MergeOutcome {
-        let mut merged = MergeOutcome::default();
-        let is_new =
-            |core: &mut StoreState, row: &Row, table_exists| takes(core, row, table_exists) && core.add_row_dots(row);
-        self.merge_valid_rows(rows, &mut merged, is_new, |core, slot, row, merged| {
-            core.merge_row(now, slot, &row, false, merged);
-            merged.new_rows.push(row);
-        });
-        merged
+        self.merge_valid_rows(rows, prepare, is_new, |core, slot, row, merged| {
+            core.merge_row(now, slot, row, false, merged);
+            true
+        })
     }
 
     /// Merges the rows of a bucket repair. Known dots do not matter: the higher rank wins, and a
@@ -76,30 +86,28 @@ impl Store {
     /// removed. If such a row comes back, this replica removes it again, for all replicas that hold it. A row that
     /// would replace one of its own is forged, and this replica writes over it.
     pub fn merge_buckets(&self, now: Now, rows: Vec<Row>) -> MergeOutcome {
-        let mut merged = MergeOutcome::default();
         let mut wakes = false;
         let all = |_: &mut StoreState, _: &Row, _| true;
-        self.merge_valid_rows(rows, &mut merged, all, |core, slot, row, merged| {
+        let merged = self.merge_valid_rows(rows, StoredTable::prefetch_held_records, all, |core, slot, row, merged| {
             let own = row.owner() == Some(core.replica) && !is_broken(Rule::OwnerWithoutLastWord);
             let was_absent = slot.meta().is_none();
             if own && was_absent {
                 // A closed store draws no new dot, because no other replica would receive
                 // it; the row goes with its owner.
-                wakes |= !self.is_closed() && core.remove_resurrected_own_row(now, slot, row.entry);
-                return;
+                wakes |= !self.is_closed() && core.remove_resurrected_own_row(now, slot, &row.entry);
+                return false;
             }
             let held = own.then(|| slot.entry()).flatten();
-            let news = core.add_row_dots(&row);
-            core.merge_row(now, slot, &row, !news, merged);
+            let news = core.add_row_dots(row);
+            core.merge_row(now, slot, row, !news, merged);
             if let Some(held) = held.filter(|_| !self.is_closed()) {
                 wakes |= core.rewrite_overwritten_own_row(now, slot, held);
             }
-            if news {
-                merged.new_rows.push(row);
-            } else if was_absent && slot.meta().is_some_and(|meta| !meta.is_tombstone) {
+            if !news && was_absent && slot.meta().is_some_and(|meta| !meta.is_tombstone) {
                 merged.resurrected += 1;
                 core.stats.resurrected += 1;
             }
+            news
         });
         if wakes {
             self.wake_engine();
@@ -114,32 +122,45 @@ impl Store {
 
     /// Merges the rows that are valid and that `wants` selects. The table of any other row is not created: its name may
     /// be invented. The flag of `wants` is set if the table is that of the row merged before, and so exists.
+    /// `merge` returns whether a row is new. `prepare` gets each long run of rows of an existing table beforehand.
     fn merge_valid_rows(
         &self,
-        rows: Vec<Row>,
-        merged: &mut MergeOutcome,
+        mut rows: Vec<Row>,
+        prepare: fn(&StoredTable, &[Row]),
         mut wants: impl FnMut(&mut StoreState, &Row, bool) -> bool,
-        mut merge: impl FnMut(&mut StoreState, HashedTableKey<'_>, Row, &mut MergeOutcome),
-    ) {
+        mut merge: impl FnMut(&mut StoreState, HashedTableKey<'_>, &Row, &mut MergeOutcome) -> bool,
+    ) -> MergeOutcome {
+        let mut merged = MergeOutcome::default();
         let mut core = self.lock();
         // Rows mostly arrive grouped by table.
-        let mut last: Option<Arc<StoredTable>> = None;
-        for row in rows {
-            if !core.is_acceptable_row(&row) {
+        for run in rows.chunk_by(|row, next| row.table.is_same(&next.table)) {
+            let find = || self.tables.read().unwrap_or_else(PoisonError::into_inner).get(&run[0].table).cloned();
+            if let Some(table) = (run.len() >= MIN_ROWS_TO_PREPARE).then(find).flatten() {
+                prepare(&table, run);
+            }
+        }
+        let mut last: Option<(TableName, Arc<StoredTable>)> = None;
+        rows.retain(|row| {
+            if !core.is_acceptable_row(row) {
                 merged.refused += 1;
                 core.stats.refused += 1;
-                continue;
+                return false;
             }
-            last.take_if(|last| *last.name() != row.table);
-            if !wants(&mut core, &row, last.is_some()) {
-                continue;
+            last.take_if(|(name, _)| !name.is_same(&row.table));
+            if !wants(&mut core, row, last.is_some()) {
+                return false;
             }
-            let table = last.get_or_insert_with(|| self.table(&row.table));
-            let key = row.key.clone();
-            merge(&mut core, HashedTableKey::new(table, &key), row, merged);
-        }
+            let (_, table) = last.get_or_insert_with(|| (row.table.clone(), self.table(&row.table)));
+            merge(&mut core, HashedTableKey::new(table, &row.key), row, &mut merged)
+        });
         self.update_earliest_expiry(&core);
+        MergeOutcome { new_rows: rows, ..merged }
     }
+}
+
+/// The dots that become known with a row, besides its own.
+fn replaced_dots(row: &Row) -> impl Iterator<Item = Dot> {
+    row.replaced_dots().filter(|_| !is_broken(Rule::SwallowedForgotten))
 }
 
 impl StoreState {
@@ -154,8 +175,7 @@ impl StoreState {
     /// Adds the dots of a row to the context; returns whether its own dot was unknown. The replaced dots may be added
     /// too, because this row replaced their entries.
     fn add_row_dots(&mut self, row: &Row) -> bool {
-        let forgets = is_broken(Rule::SwallowedForgotten);
-        for dot in row.replaced_dots().filter(|_| !forgets) {
+        for dot in replaced_dots(row) {
             self.add_dot(dot);
         }
         self.add_dot(row.entry.dot)
@@ -163,7 +183,7 @@ impl StoreState {
 
     /// Removes an own row that another replica still held after its tombstone was collected here. Returns whether the
     /// outbox was empty before.
-    fn remove_resurrected_own_row(&mut self, now: Now, slot: HashedTableKey<'_>, entry: Entry) -> bool {
+    fn remove_resurrected_own_row(&mut self, now: Now, slot: HashedTableKey<'_>, entry: &Entry) -> bool {
         if entry.is_tombstone() {
             return false;
         }
@@ -176,7 +196,7 @@ impl StoreState {
         let Some(present) = slot.entry().filter(|present| present.value != held.value) else { return false };
         match held.value {
             Some(value) => self.put(now, slot, &value).1.is_some_and(|row| self.outbox.push(row)),
-            None => self.remove_resurrected_own_row(now, slot, present),
+            None => self.remove_resurrected_own_row(now, slot, &present),
         }
     }
 
@@ -192,22 +212,28 @@ impl StoreState {
         }
     }
 
-    pub(super) fn merge_by_rank(&mut self, now: Now, slot: HashedTableKey<'_>, row: &Row, merged: &mut MergeOutcome) {
+    /// Keeps a row if it wins against the held one. Returns whether it is held now as it came.
+    pub(super) fn merge_by_rank(
+        &mut self,
+        now: Now,
+        slot: HashedTableKey<'_>,
+        row: &Row,
+        merged: &mut MergeOutcome,
+    ) -> bool {
         let meta = row.entry.meta();
         self.observe_remote_stamps(now, meta, merged);
         let record = self.tombstone_if_expired(now, row.to_record());
-        let last = is_broken(Rule::ArrivalWins);
-        // Only a forgery or a copied process gives one write two values. The greater one wins.
-        let is_greater = || slot.entry().is_some_and(|held| record.value() > held.value.as_deref());
-        let outranks =
-            |current: EntryMeta| record.meta().beats(&current) || (!current.beats(&record.meta()) && is_greater());
-        let wins = |current: EntryMeta| {
-            self.resolve_expiry_conflict(now, record.meta(), current).unwrap_or_else(|| outranks(current))
+        let wins = |core: &Self, held: &Record| {
+            let (theirs, ours) = (record.meta(), held.meta());
+            // Only a forgery or a copied process gives one write two values. The greater one wins.
+            let outranks = || theirs.beats(&ours) || (!ours.beats(&theirs) && record.value() > held.value());
+            is_broken(Rule::ArrivalWins) || core.resolve_expiry_conflict(now, theirs, ours).unwrap_or_else(outranks)
         };
-        match slot.meta() {
-            Some(current) if !last && !wins(current) => self.report_conflict(slot, row),
-            _ => self.set_record(slot, Some(record), Origin::Remote(meta.dot.replica)),
+        let has_won = self.set_record_if(slot, &record, Origin::Remote(meta.dot.replica), wins).is_ok();
+        if !has_won {
+            self.report_conflict(slot, row);
         }
+        has_won && record.is_tombstone() == meta.is_tombstone
     }
 
     /// Reports a conflict: a write that this replica had not seen lost against one of its own.
@@ -234,7 +260,9 @@ impl StoreState {
     /// Checks rank time and stamp separately. A replica that overwrites an entry from the future sends a correct stamp
     /// and a rank time far ahead, but its clock is not the wrong one.
     fn observe_remote_stamps(&mut self, now: Now, entry: EntryMeta, merged: &mut MergeOutcome) {
-        let _ = self.clock.observe(now, entry.rank_time);
+        if entry.rank_time != entry.stamp {
+            let _ = self.clock.observe(now, entry.rank_time);
+        }
         if is_broken(Rule::AnyFuture) {
             self.clock.advance_to(entry.stamp);
         }

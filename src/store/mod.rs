@@ -23,6 +23,7 @@
 
 mod batch_lock;
 mod buckets;
+mod bulk;
 mod changes;
 mod collect;
 mod compaction;
@@ -30,6 +31,7 @@ mod confirmations;
 mod confirmed_time;
 mod consistent_reads;
 mod core;
+mod deferred_dots;
 mod departed;
 mod disk_commits;
 mod disk_log;
@@ -55,6 +57,7 @@ mod row_groups;
 mod row_iter;
 mod scan;
 mod schemas;
+mod set_record;
 mod shard;
 mod stability;
 mod sweep;

@@ -30,6 +30,7 @@ impl Store {
                 core.set_record(HashedTableKey::new(&table, &key), None, Origin::Local);
             }
         }
+        core.deferred_dots = Vec::new();
         core.replace_context(CausalContext::new());
     }
 

@@ -61,12 +61,16 @@ impl OutboxQueue {
     }
 
     /// Adds a row; returns whether the queue was empty.
-    pub(super) fn push(&mut self, row: Row) -> bool {
+    #[inline]
+    pub(super) fn push(&mut self, mut row: Row) -> bool {
         let was_empty = self.rows.is_empty();
-        let Some(row) = self.coalesce(row) else { return false };
+        let is_owner = row.table.is_owner();
+        if is_owner && self.coalesce(&mut row) {
+            return false;
+        }
         let size = row.max_encoded_bytes();
         self.make_room(size);
-        if row.table.is_owner() {
+        if is_owner {
             let number = self.first + self.rows.len() as u64;
             self.owners.insert((row.table.clone(), row.key.clone()), number);
         }
@@ -76,6 +80,7 @@ impl OutboxQueue {
     }
 
     /// Drops all waiting rows if this many more bytes exceed the limit.
+    #[inline]
     fn make_room(&mut self, bytes: usize) {
         if self.bytes + bytes > self.limit_bytes {
             self.dropped += self.rows.len() as u64;
@@ -85,6 +90,7 @@ impl OutboxQueue {
     }
 
     /// Adds the rows of one write; returns whether to wake the engine.
+    #[inline]
     pub(super) fn push_and_should_wake_engine(&mut self, now: Instant, mut rows: impl Iterator<Item = Row>) -> bool {
         let Some(first) = rows.next() else { return false };
         let was_empty = match rows.next() {
@@ -113,23 +119,20 @@ impl OutboxQueue {
         was_empty
     }
 
-    /// Replaces the waiting owner row of the same key. Returns the row if there is none, or if that one is full.
-    fn coalesce(&mut self, mut row: Row) -> Option<Row> {
-        if !row.table.is_owner() {
-            return Some(row);
-        }
-        let Some(number) = self.owners.get(&(row.table.clone(), row.key.clone())) else { return Some(row) };
+    /// Replaces the waiting row of the same key by an owner row. Returns false if there is none, or if it is full.
+    fn coalesce(&mut self, row: &mut Row) -> bool {
+        let Some(number) = self.owners.get(&(row.table.clone(), row.key.clone())) else { return false };
         let place = usize::try_from(number - self.first).expect("a place in the queue");
         let waiting = &mut self.rows[place];
         if waiting.replaced_seqs.len() == Row::MAX_REPLACED_SEQS {
-            return Some(row);
+            return false;
         }
         self.bytes -= waiting.max_encoded_bytes();
         row.replaced_seqs = std::mem::take(&mut waiting.replaced_seqs);
         row.replaced_seqs.push(waiting.entry.dot.seq);
         self.bytes += row.max_encoded_bytes();
-        *waiting = row;
-        None
+        std::mem::swap(waiting, row);
+        true
     }
 
     /// Takes the oldest rows, and more than `max_rows` only to complete a group.
@@ -154,7 +157,7 @@ impl OutboxQueue {
     /// Takes all rows without visiting them, because writers wait meanwhile.
     fn take_all(&mut self) -> Vec<Row> {
         /// Capacity for the rows that are likely to arrive before the next call.
-        const MAX_PREALLOCATED_ROWS: usize = 64;
+        const MAX_PREALLOCATED_ROWS: usize = 512;
         let count = self.rows.len();
         let rows = std::mem::replace(&mut self.rows, VecDeque::with_capacity(count.min(MAX_PREALLOCATED_ROWS)));
         self.owners.clear();

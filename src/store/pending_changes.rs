@@ -24,15 +24,19 @@ impl PendingChangeNotifications {
     }
 
     /// Sends all changes to the sinks of their tables.
+    #[inline]
     pub(super) fn notify_sinks(&mut self) {
         match &self.0[..] {
-            [] => return,
+            [] => {}
             [(table, change)] => {
                 table.notify_sinks(slice::from_ref(change));
-                return self.0.clear();
+                self.0.clear();
             }
-            _ => {}
+            _ => self.notify_sinks_in_batches(),
         }
+    }
+
+    fn notify_sinks_in_batches(&mut self) {
         let mut steps: Vec<(Arc<StoredTable>, ChangeBatch)> = Vec::new();
         let mut index_by_table = BTreeMap::new();
         for (table, change) in self.0.drain(..) {

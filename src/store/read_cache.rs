@@ -81,18 +81,16 @@ impl StripedShardCache {
 
     /// Changes a shard; copies it first if a snapshot holds it. Allows one caller at a time,
     /// which the store's lock ensures.
+    #[inline]
     pub(super) fn modify_shard<R>(&self, shard: usize, change: impl FnOnce(&mut Shard) -> R) -> R {
         let mut main = self.lock_and_invalidate_shard(shard);
-        if Arc::get_mut(&mut main).is_none() {
-            // Copying takes long, and readers need not wait for it: there is no other writer meanwhile.
-            let held = Arc::clone(&main);
-            drop(main);
-            let copy = Arc::new(Shard::clone(&held));
-            drop(held);
-            main = self.lock_and_invalidate_shard(shard);
-            *main = copy;
-        }
-        let shard = Arc::make_mut(&mut main);
+        let shard = match Arc::get_mut(&mut main) {
+            Some(unshared) => unshared,
+            None => {
+                main = self.copy_shard(shard, main);
+                Arc::make_mut(&mut main)
+            }
+        };
         let result = change(shard);
         let has_many = shard.len() >= MIN_ROWS_FOR_READ_CACHE;
         drop(main);
@@ -103,7 +101,20 @@ impl StripedShardCache {
         result
     }
 
+    /// Replaces a locked shard by a copy. Readers need not wait for the copying: there is no other writer meanwhile.
+    #[cold]
+    fn copy_shard(&self, shard: usize, main: RwLockWriteGuard<'_, Arc<Shard>>) -> RwLockWriteGuard<'_, Arc<Shard>> {
+        let held = Arc::clone(&main);
+        drop(main);
+        let copy = Arc::new(Shard::clone(&held));
+        drop(held);
+        let mut main = self.lock_and_invalidate_shard(shard);
+        *main = copy;
+        main
+    }
+
     /// Locks a shard for writing and removes it from all stripes.
+    #[inline]
     fn lock_and_invalidate_shard(&self, shard: usize) -> RwLockWriteGuard<'_, Arc<Shard>> {
         let main = write_lock(&self.main[shard]);
         let mut filled = self.cached_in_stripes[shard].load(Ordering::Relaxed);

@@ -18,6 +18,7 @@ use super::Store;
 use super::buckets::BucketHashes;
 use super::hash;
 use super::row::{Row, TableName};
+use super::row_iter::{ROW_PREFETCH_BATCH, prefetch_rows};
 use super::shard::Shard;
 use crate::crdt::{CausalContext, Dot, Record};
 
@@ -49,9 +50,9 @@ enum MissingRowFilter {
 }
 
 impl MissingRowFilter {
-    fn includes(&self, table: &TableName, table_hash: u64, record: &Record) -> bool {
+    fn includes(&self, table: &TableName, table_hash: u64, dot: Dot, record: &Record) -> bool {
         match self {
-            Self::Dots(have) => !have.contains(record.meta().dot),
+            Self::Dots(have) => !have.contains(dot),
             Self::Buckets { ours, theirs } => {
                 let (owner, place) = (table.is_owner(), hash::key_hash(table_hash, record.key()));
                 ours.get(owner, place) != theirs.get(owner, place)
@@ -122,6 +123,9 @@ impl RepairSnapshot {
         let mut rows = Vec::new();
         let mut bytes = 0;
         while let (Some(table), Some((_, record))) = (&self.table, self.rows.last()) {
+            if rows.len().is_multiple_of(ROW_PREFETCH_BATCH) {
+                prefetch_rows(self.rows.iter().rev().take(ROW_PREFETCH_BATCH));
+            }
             let row = Row::from_record(table.clone(), record);
             bytes += row.max_encoded_bytes();
             if bytes > max_bytes && !rows.is_empty() {
@@ -151,8 +155,10 @@ impl RepairSnapshot {
         while self.rows.is_empty() {
             let Some((table, shard)) = self.shards.pop_front() else { return };
             let table_hash = hash::table_hash(&table);
-            let lacking = shard.iter().filter(|record| self.filter.includes(&table, table_hash, record));
-            self.rows = lacking.map(|record| (record.meta().dot, record.clone())).collect();
+            // A loop that only reads the dots waits for many records at once.
+            let mut rows: Vec<_> = shard.iter().map(|record| (record.meta().dot, record)).collect();
+            rows.retain(|(dot, record)| self.filter.includes(&table, table_hash, *dot, record));
+            self.rows = rows.into_iter().map(|(dot, record)| (dot, record.clone())).collect();
             self.rows.sort_unstable_by(|(a, one), (b, other)| b.cmp(a).then_with(|| other.key().cmp(one.key())));
             self.table = Some(table);
         }

@@ -46,8 +46,6 @@ pub struct Restore {
     pulled: Option<Vec<(TableName, Arc<Shard>)>>,
     /// The dots of the rows that both sides hold.
     shared: Vec<Dot>,
-    /// The dots of the other merged rows. They join the context in order: the order of the keys would fragment it.
-    merged: Vec<Dot>,
     /// The context of the disk, if it has writes that the store did not know.
     news: CausalContext,
 }
@@ -95,10 +93,7 @@ impl Store {
             return false;
         }
         disk.shared.sort_unstable();
-        disk.merged.sort_unstable();
-        for dot in std::mem::take(&mut disk.merged) {
-            core.add_dot(dot);
-        }
+        core.add_deferred_dots();
         core.gc_floor = core.gc_floor.max(disk.checkpoint.as_ref().map(|it| it.floor).unwrap_or_default());
         core.durability.past_context.join(&std::mem::take(&mut disk.news));
         while budget > 0 {
@@ -155,6 +150,9 @@ impl Store {
         let shards = tables.flat_map(|table| table.snapshot_shards().map(|shard| (table.name().clone(), shard)));
         disk.pulled = Some(shards.filter(|(_, shard)| !shard.is_empty()).collect());
         core.disk_log.get_or_insert_default().begin_merging();
+        for rows in disk.rows.chunk_by(|one, next| one.table.is_same(&next.table)) {
+            self.table(&rows[0].table).reserve(rows.len());
+        }
         let Some(checkpoint) = &disk.checkpoint else { return };
         core.clock.advance_to(checkpoint.stamp.min(Self::MAX_GC_FLOOR));
         let is_known = |author| {
@@ -172,7 +170,7 @@ impl Store {
         // The disk has these rows, so only those that do not stay as they are go into the log.
         let log = core.disk_log.take();
         let mut outdated = Vec::new();
-        for rows in rows.chunk_by(|one, next| one.table == next.table) {
+        for rows in rows.chunk_by(|one, next| one.table.is_same(&next.table)) {
             let table = self.table(&rows[0].table);
             for row in rows {
                 let slot = HashedTableKey::new(&table, &row.key);
@@ -183,10 +181,10 @@ impl Store {
                 }
                 let is_removed = is_known && core.was_collected(row) && !is_broken(Rule::DiskRowsReturn);
                 if !is_removed {
-                    disk.merged.push(row.entry.dot);
-                    core.merge_by_rank(now, slot, row, &mut MergeOutcome::default());
+                    core.deferred_dots.push(row.entry.dot);
                 }
-                if slot.meta() != Some(row.entry.meta()) {
+                let is_held = !is_removed && core.merge_by_rank(now, slot, row, &mut MergeOutcome::default());
+                if !is_held && slot.meta() != Some(row.entry.meta()) {
                     outdated.push((Arc::clone(&table), row));
                 }
             }

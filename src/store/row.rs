@@ -85,18 +85,27 @@ impl TableName {
         &self.0
     }
 
+    /// As `==`, and faster for clones of one name, which adjacent rows mostly have.
+    #[inline]
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0) || self == other
+    }
+
     /// Whether each key belongs to one replica, and only that replica writes it.
+    #[inline]
     pub fn is_owner(&self) -> bool {
-        self.0.starts_with('@')
+        self.0.as_bytes().first() == Some(&b'@')
     }
 
     /// Whether applications must not use this name.
+    #[inline]
     pub fn is_reserved(&self) -> bool {
-        self.0.starts_with(['@', '_'])
+        matches!(self.0.as_bytes().first(), Some(b'@' | b'_'))
     }
 
     /// Whether the library decides how many rows the table has. The tables of a presence have reserved names, but the
     /// application fills them, and the engine does not read them.
+    #[inline]
     pub(super) fn is_system(&self) -> bool {
         self.is_reserved() && !(self.is_owner() && self.0.contains(Self::PRESENCE_SUFFIX))
     }
@@ -172,17 +181,24 @@ impl<'de> Deserialize<'de> for Row {
         let EncodedRow { table, key, entry, replaced_seqs: swallowed } = EncodedRow::deserialize(deserializer)?;
         let (meta, value) = entry.into_meta_and_value().map_err(serde::de::Error::custom)?;
         let record = Record::new(&key, meta, value.as_deref().unwrap_or_default());
-        Ok(Self { replaced_seqs: swallowed, ..Self::from_record(table, &record) })
+        Ok(Self { replaced_seqs: swallowed, ..Self::from_owned_record(table, record) })
     }
 }
 
 impl Row {
     /// A row that shares a record of the table.
     pub(crate) fn from_record(table: TableName, record: &Record) -> Self {
-        Self { table, key: record.key_handle(), entry: record.entry(), replaced_seqs: Vec::new() }
+        Self::from_owned_record(table, record.clone())
+    }
+
+    /// As [`from_record`](Self::from_record), for a caller that needs the record no more.
+    #[inline]
+    pub(crate) fn from_owned_record(table: TableName, record: Record) -> Self {
+        Self { table, entry: record.entry(), key: record.into_key_handle(), replaced_seqs: Vec::new() }
     }
 
     /// The record of this row. If the row was made from a record, returns that record and copies nothing.
+    #[inline]
     pub(super) fn to_record(&self) -> Record {
         Record::from_key_and_entry(&self.key, &self.entry)
     }
@@ -198,6 +214,7 @@ impl Row {
     pub(super) const MAX_RANK: Stamp = Stamp(1 << 63);
 
     /// The maximum size of this row on the wire, in bytes.
+    #[inline]
     pub fn max_encoded_bytes(&self) -> usize {
         const MAX_VARINT_BYTES: usize = 10;
         // Three length prefixes of at most 3 bytes, four tags, and at least three numbers of an entry.
@@ -210,11 +227,13 @@ impl Row {
     }
 
     /// The owner of a row of an owner table.
+    #[inline]
     pub fn owner(&self) -> Option<ReplicaId> {
         if self.table.is_owner() { split_owner_key(&self.key).map(|(owner, _)| owner) } else { None }
     }
 
     /// Whether a correct replica may have written this row.
+    #[inline]
     pub(super) fn is_valid(&self) -> bool {
         let Entry { dot, stamp, rank_time, expires, value, .. } = &self.entry;
         let owner_is_sound = if self.table.is_owner() {

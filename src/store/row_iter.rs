@@ -7,7 +7,7 @@ use crate::crdt::{Record, Value};
 
 /// How many slots are prefetched at once. Their rows lie scattered in memory, and many parallel reads take as long as
 /// one.
-const ROW_PREFETCH_BATCH: usize = 32;
+pub(super) const ROW_PREFETCH_BATCH: usize = 32;
 
 /// Slots that can hold rows, divided into chunks such as shards or pages.
 pub trait ChunkedRows {
@@ -37,8 +37,10 @@ pub fn prefetch_rows<'a, R: CpuPrefetch + 'a>(rows: impl Iterator<Item = &'a R>)
 }
 
 impl CpuPrefetch for Record {
+    /// Reads both ends of the value, because even a short row spans three cache lines.
+    #[inline]
     fn read_one_byte(&self) -> u8 {
-        self.value().and_then(<[u8]>::first).copied().unwrap_or_default()
+        self.value().and_then(|value| Some(value.first()? ^ value.last()?)).unwrap_or_default()
     }
 }
 

@@ -8,7 +8,7 @@ use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::crdt::Record;
+use crate::crdt::{EntryMeta, Record};
 
 /// How many bits of a key's hash choose its shard: the topmost, so that a bucket lies in one shard.
 const SHARD_BITS: u32 = 4;
@@ -60,16 +60,43 @@ impl Shard {
         self.rows.get_bucket(slot)
     }
 
+    /// A record that probably has this key. Unlike [`get`](Self::get), this does not wait for the record's memory.
+    pub(super) fn probable_record(&self, key: &[u8]) -> Option<&Record> {
+        self.rows.iter_hash(self.hash(key)).next()
+    }
+
+    /// How many rows fit before the shard has to grow.
+    pub(super) fn capacity(&self) -> usize {
+        self.rows.capacity()
+    }
+
+    /// Grows at once to hold this many rows in all. Each growth hashes all keys again.
+    pub(super) fn grow_to(&mut self, rows: usize) {
+        let seed = self.seed;
+        self.rows.reserve(rows.saturating_sub(self.len()), |record| xxh3_64_with_seed(record.key(), seed));
+    }
+
     /// Inserts a record; returns the former record of the same key.
     pub(super) fn replace(&mut self, record: Record) -> Option<Record> {
-        let seed = self.seed;
-        let hash = self.hash(record.key());
-        let is_same = |other: &Record| other.key() == record.key();
-        match self.rows.entry(hash, is_same, |other| xxh3_64_with_seed(other.key(), seed)) {
-            Entry::Occupied(mut slot) => Some(std::mem::replace(slot.get_mut(), record)),
+        self.replace_if(record, |_| true).unwrap_or_default()
+    }
+
+    /// As [`replace`](Self::replace), if the key has no record or `replaces` accepts the held one. Otherwise changes
+    /// nothing, and returns the metadata of the held one.
+    #[inline]
+    pub(super) fn replace_if(
+        &mut self,
+        record: Record,
+        replaces: impl FnOnce(&Record) -> bool,
+    ) -> Result<Option<Record>, EntryMeta> {
+        let (seed, key) = (self.seed, record.key());
+        match self.rows.entry(self.hash(key), |other| other.key() == key, |other| xxh3_64_with_seed(other.key(), seed))
+        {
+            Entry::Occupied(slot) if !replaces(slot.get()) => Err(slot.get().meta()),
+            Entry::Occupied(mut slot) => Ok(Some(std::mem::replace(slot.get_mut(), record))),
             Entry::Vacant(slot) => {
                 slot.insert(record);
-                None
+                Ok(None)
             }
         }
     }
@@ -87,6 +114,7 @@ impl Shard {
         Some(removed)
     }
 
+    #[inline]
     fn hash(&self, key: &[u8]) -> u64 {
         xxh3_64_with_seed(key, self.seed)
     }
@@ -99,7 +127,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::crdt::{Dot, EntryMeta};
+    use crate::crdt::Dot;
     use crate::id::ReplicaId;
     use crate::time::Stamp;
 

@@ -214,6 +214,7 @@ impl StoredTable {
         self.quota.load(Ordering::Relaxed)
     }
 
+    #[inline]
     pub(super) fn key_hash(&self, key: &[u8]) -> u64 {
         hash::key_hash(self.hash, key)
     }
@@ -271,16 +272,15 @@ impl StoredTable {
         self.shards.snapshot_shards()
     }
 
-    /// Replaces or removes the record of a key; returns the former. Call this only under the store's write lock.
-    pub(super) fn swap_record(&self, place: u64, key: &[u8], record: Option<Record>) -> Option<Record> {
-        self.shards.modify_shard(shard_of(place), |shard| match record {
-            Some(record) => shard.replace(record),
-            None => shard.remove(key),
-        })
+    /// Runs `change` on a shard. Readers wait for it. Call this only under the store's write lock.
+    #[inline]
+    pub(super) fn modify_shard<R>(&self, shard: usize, change: impl FnOnce(&mut Shard) -> R) -> R {
+        self.shards.modify_shard(shard, change)
     }
 
     /// Updates the counters when a row is replaced, given the bytes of the live row before and after, if there is one.
     /// Call this only under the store's write lock.
+    #[inline]
     pub(super) fn update_size_counters(&self, before: Option<u64>, after: Option<u64>) {
         // The lock excludes other writers, so load and store may be separate. But a replaced row must stay counted.
         self.bytes.store(self.bytes() + after.unwrap_or_default() - before.unwrap_or_default(), Ordering::Relaxed);
@@ -296,6 +296,7 @@ impl StoredTable {
     }
 
     /// A handle to this table, if any sink wants its changes.
+    #[inline]
     pub(super) fn arc_if_watched(&self) -> Option<Arc<Self>> {
         if self.sinks.is_empty() { None } else { self.weak_self.upgrade() }
     }

@@ -174,6 +174,7 @@ impl Store {
     }
 }
 
+#[inline]
 pub(super) fn check_table_and_key(table: &TableName, own: bool, key_bytes: usize) -> Result<(), StoreWriteError> {
     if table.is_owner() != own {
         return Err(StoreWriteError::Reserved { table: table.clone() });
@@ -189,20 +190,28 @@ pub(super) fn check_value_len(value: &[u8]) -> Result<(), StoreWriteError> {
     if value.len() > MAX_VALUE { Err(StoreWriteError::ValueTooLong { bytes: value.len() }) } else { Ok(()) }
 }
 
+/// Whether the written rows of a table are queued. Without other members, the engine reads only those of system tables.
+#[inline]
+fn is_wanted_by_engine(table: &TableName, is_alone: bool) -> bool {
+    !is_alone || table.is_system()
+}
+
 impl StoreState {
-    /// Queues the rows of one write; returns whether to wake the engine. Without other members, only the rows of system
-    /// tables are queued, because the engine reads those.
+    /// Queues the rows of one write; returns whether to wake the engine.
+    #[inline]
     fn queue_in_outbox(&mut self, now: Now, rows: impl IntoIterator<Item = Row>) -> bool {
         let is_alone = self.is_alone;
-        let wanted = rows.into_iter().filter(|row| !is_alone || row.table.is_system());
+        let wanted = rows.into_iter().filter(|row| is_wanted_by_engine(&row.table, is_alone));
         self.is_replicated && self.outbox.push_and_should_wake_engine(now.instant, wanted)
     }
 
+    /// Writes a value. Returns its dot, and its row if that is to be queued.
     pub(super) fn put(&mut self, now: Now, slot: HashedTableKey<'_>, value: &[u8]) -> (Dot, Option<Row>) {
         self.put_with_ttl(now, slot, value, None)
     }
 
     /// As [`put`](Self::put), for a row that expires after `ttl`.
+    #[inline]
     pub(super) fn put_with_ttl(
         &mut self,
         now: Now,
@@ -229,15 +238,28 @@ impl StoreState {
             expires,
         });
         let stamp = self.next_stamp(now);
-        let former = slot.meta();
-        // Above the present entry, even if that came from a far future that did not advance the clock.
-        let ahead = former.filter(|observed| observed.rank_time >= stamp && !is_broken(Rule::OwnStampPut));
-        let (rank_time, rank_author) = ahead.map_or((stamp, self.replica), |observed| self.rank_above(observed));
         let dot = self.next_dot();
-        let meta = EntryMeta { dot, stamp, rank_time, rank_author, expires, is_tombstone: false };
-        let mut row = self.apply_local_write(slot, former, Record::new(slot.key, meta, value));
+        let meta = EntryMeta { dot, stamp, rank_time: stamp, rank_author: dot.replica, expires, is_tombstone: false };
+        let mut record = Record::new(slot.key, meta, value);
+        let is_older = |_: &Self, held: &Record| held.meta().rank_time < stamp || is_broken(Rule::OwnStampPut);
+        let replaced = match self.set_record_if(slot, &record, Origin::Local, is_older) {
+            Ok(former) => former.map(|former| former.meta().dot),
+            // Above the present entry, even if that came from a far future that did not advance the clock.
+            Err(observed) => {
+                let (rank_time, rank_author) = self.rank_above(observed);
+                record = Record::new(slot.key, EntryMeta { rank_time, rank_author, ..meta }, value);
+                self.apply_local_write(slot, &record);
+                Some(observed.dot)
+            }
+        };
+        if !self.is_replicated || !is_wanted_by_engine(slot.table.name(), self.is_alone) {
+            return (dot, None);
+        }
+        let mut row = Row::from_owned_record(slot.table.name().clone(), record);
         // Also lists a row that was already sent: a replica that missed it then has no gap in its context.
-        row.replaced_seqs.extend(former.filter(|_| slot.table.is_owner_table()).map(|former| former.dot.seq));
+        if let Some(replaced) = replaced.filter(|_| slot.table.is_owner_table()) {
+            row.replaced_seqs.push(replaced.seq);
+        }
         (dot, Some(row))
     }
 
@@ -273,18 +295,18 @@ impl StoreState {
         if is_broken(Rule::OwnStampRemoval) {
             (meta.rank_time, meta.rank_author) = (stamp.max(meta.rank_time.next()), self.replica);
         }
-        self.apply_local_write(slot, slot.meta(), Record::new(slot.key, meta, &[]))
+        let record = Record::new(slot.key, meta, &[]);
+        self.apply_local_write(slot, &record);
+        Row::from_owned_record(slot.table.name().clone(), record)
     }
 
-    fn apply_local_write(&mut self, slot: HashedTableKey<'_>, former: Option<EntryMeta>, record: Record) -> Row {
+    fn apply_local_write(&mut self, slot: HashedTableKey<'_>, record: &Record) {
         let is_highest = |former: &EntryMeta| former.rank_time >= Row::MAX_RANK;
         debug_assert!(
-            former.is_none_or(|former| record.meta().beats(&former) || is_highest(&former))
+            slot.meta().is_none_or(|former| record.meta().beats(&former) || is_highest(&former))
                 || is_broken(Rule::OwnStampPut),
             "a local write wins where it is made"
         );
-        let row = Row::from_record(slot.table.name().clone(), &record);
-        self.set_record(slot, Some(record), Origin::Local);
-        row
+        self.set_record(slot, Some(record.clone()), Origin::Local);
     }
 }

@@ -18,6 +18,7 @@ impl Store {
     /// # Panics
     /// If this thread already holds the lock of any store. Writes check [`thread_holds_store_lock`]
     /// first and return an error instead.
+    #[inline]
     pub(super) fn lock(&self) -> StoreLockGuard<'_> {
         assert!(
             !thread_holds_store_lock(),

@@ -15,6 +15,7 @@ pub(super) const MAX_DECODE_NESTING_DEPTH: usize = 256;
 const ZERO_SIZED_ITEM_BUDGET: usize = 65_536;
 
 /// Decodes a value from postcard. The error says why that failed.
+#[inline]
 pub(crate) fn decode_postcard<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     let mut decoder = postcard::Deserializer::from_bytes(bytes);
     let value = decode_with_budget(&mut decoder, bytes.len())?;
@@ -28,16 +29,19 @@ pub(super) fn decode_msgpack<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Str
     reject_trailing_bytes(value, rest)
 }
 
+#[inline]
 fn decode_with_budget<'de, T: DeserializeOwned>(decoder: impl Deserializer<'de>, bytes: usize) -> Result<T, String> {
     // A byte belongs to one part on each level.
     let parts = Cell::new(bytes.saturating_mul(MAX_DECODE_NESTING_DEPTH).saturating_add(ZERO_SIZED_ITEM_BUDGET));
     let decoded =
         T::deserialize(WithDecodeBudget(decoder, DecodeBudget { levels: MAX_DECODE_NESTING_DEPTH, parts: &parts }));
     // postcard drops the text of an error, so the spent budget tells the cause.
-    decoded.map_err(|error| match parts.get() {
-        0 => too_deep_message(),
-        _ => error.to_string(),
-    })
+    decoded.map_err(|error| describe_failure(&error, parts.get()))
+}
+
+#[cold]
+fn describe_failure(error: &dyn fmt::Display, parts_left: usize) -> String {
+    if parts_left == 0 { too_deep_message() } else { error.to_string() }
 }
 
 /// Why a value beyond the bounds is refused.
@@ -45,6 +49,7 @@ pub(super) fn too_deep_message() -> String {
     format!("it is nested more than {MAX_DECODE_NESTING_DEPTH} levels deep, or has too many empty parts")
 }
 
+#[inline]
 fn reject_trailing_bytes<T>(value: T, rest: &[u8]) -> Result<T, String> {
     if rest.is_empty() { Ok(value) } else { Err(format!("{} bytes are left over", rest.len())) }
 }
@@ -71,6 +76,7 @@ struct WithDecodeBudget<'a, T>(T, DecodeBudget<'a>);
 
 macro_rules! simple {
     ($($method:ident)*) => { $(
+        #[inline]
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Self::Error> {
             self.0.$method(WithDecodeBudget(visitor, self.1))
         }

@@ -30,6 +30,7 @@ pub(super) struct EncodeGuard {
 
 impl EncodeGuard {
     /// For an encoding without field names.
+    #[inline]
     pub(super) fn positional() -> Self {
         Self { allows_skipped_fields: false, refusal: Cell::new(None) }
     }
@@ -77,6 +78,7 @@ struct GuardedValue<'a, T: ?Sized> {
 }
 
 impl<T: Serialize + ?Sized> Serialize for GuardedValue<'_, T> {
+    #[inline]
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let EncodeBudget { levels, guard } = self.budget;
         let Some(levels) = levels.checked_sub(1) else { return Err(guard.refuse(EncodeRefusal::TooDeep)) };
@@ -92,6 +94,7 @@ struct GuardedSerializer<'a, S> {
 
 macro_rules! plain {
     ($($method:ident: $type:ty),* $(,)?) => { $(
+        #[inline]
         fn $method(self, value: $type) -> Result<S::Ok, S::Error> {
             self.inner.$method(value)
         }

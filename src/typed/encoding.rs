@@ -12,9 +12,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::bounded_encode::EncodeGuard;
-use super::row_codec::{
-    EncodedBytes, RowError, decode_key, decode_value, encode_key_inline, encode_value_inline, guarded_encode_error,
-};
+use super::row_codec::{EncodedBytes, RowError, decode_key, decode_value, encode_key_inline, guarded_encode_error};
 use crate::store::MAX_VALUE;
 
 /// How a table of [`Lww`](super::Lww) rows encodes its values: [`Compact`] or [`Named`].
@@ -49,7 +47,8 @@ pub trait Encoding: sealed::SealedEncoding + 'static {
 /// A value that could not be read again is refused with [`RowError::OneWay`] when it is written. This affects types
 /// with `#[serde(tag)]`, `untagged` or `flatten`, types such as `serde_json::Value`, and fields that
 /// `skip_serializing_if` leaves out. So every written value is decoded once. The first hundred writes of a node to a
-/// table, and one in sixteen after that, are also compared with the result.
+/// table, and one in sixteen after that, are also compared with the result. `insert` needs neither for a type that
+/// consists only of numbers, `bool`, `char`, `String`, `Vec`, `Box`, `Option`, tuples and arrays.
 #[doc(alias = "postcard")]
 #[derive(Debug)]
 pub enum Compact {}
@@ -99,14 +98,10 @@ impl Encoding for Compact {
     where
         V: Serialize + DeserializeOwned,
     {
-        let bytes: EncodedBytes = encode_value_inline(value)?;
-        // The value decides: `None` comes back, and `Some` of a `serde_json::Value` does not.
-        if checked || decode_value::<V>(&bytes).is_err() {
-            check_round_trip("value", &bytes, decode_value::<V>, encode_value_inline::<V>)?;
-        }
-        Ok(bytes)
+        encode_and_check::<V, Self>(value, checked)
     }
 
+    #[inline]
     fn value<V: DeserializeOwned>(bytes: &[u8]) -> Result<V, RowError> {
         decode_value(bytes)
     }
@@ -123,11 +118,7 @@ impl Encoding for Named {
     where
         V: Serialize + DeserializeOwned,
     {
-        let bytes = encode_msgpack(value)?;
-        if checked || Self::value::<V>(&bytes).is_err() {
-            check_round_trip("value", &bytes, Self::value::<V>, encode_msgpack::<V>)?;
-        }
-        Ok(bytes)
+        encode_and_check::<V, Self>(value, checked)
     }
 
     fn value<V: DeserializeOwned>(bytes: &[u8]) -> Result<V, RowError> {
@@ -166,7 +157,40 @@ pub fn encode_compact_checked<V: Serialize + DeserializeOwned>(value: &V) -> Res
     Ok(Compact::bytes(value, true)?.to_vec())
 }
 
+fn encode_and_check<V, E>(value: &V, checked: bool) -> Result<EncodedBytes, RowError>
+where
+    V: Serialize + DeserializeOwned,
+    E: Encoding,
+{
+    let bytes = encode_unchecked::<V, E>(value)?;
+    check_value_round_trip::<V, E>(&bytes, checked)?;
+    Ok(bytes)
+}
+
+fn encode_unchecked<V: Serialize, E: Encoding>(value: &V) -> Result<EncodedBytes, RowError> {
+    let mut bytes = EncodedBytes::new();
+    E::encode_into(value, &mut bytes)?;
+    Ok(bytes)
+}
+
+/// Checks that an encoded value can be decoded and, with `checked`, that the result is the same value.
+///
+/// Only decoding shows this. A `Deserialize` may refuse what its `Serialize` has written, as `try_from` does, and the
+/// value decides: `None` comes back, and `Some` of a `serde_json::Value` does not.
+#[inline]
+pub(crate) fn check_value_round_trip<V, E>(bytes: &[u8], checked: bool) -> Result<(), RowError>
+where
+    V: Serialize + DeserializeOwned,
+    E: Encoding,
+{
+    if checked || E::value::<V>(bytes).is_err() {
+        check_round_trip("value", bytes, E::value::<V>, encode_unchecked::<V, E>)?;
+    }
+    Ok(())
+}
+
 /// Checks that an encoded key can be decoded and, with `checked`, that the result is the same key.
+#[inline]
 pub(crate) fn check_key_round_trip<K: Serialize + DeserializeOwned>(
     bytes: &[u8],
     checked: bool,
@@ -199,6 +223,7 @@ fn check_value_len(bytes: Vec<u8>) -> Result<Vec<u8>, RowError> {
 }
 
 /// Checks that encoded bytes decode to the same value.
+#[inline(never)]
 fn check_round_trip<V, B: Deref<Target = [u8]>>(
     what: &'static str,
     bytes: &[u8],
@@ -283,10 +308,26 @@ fn find_map_key(map: &[(Value, Value)], key: &Value) -> Option<usize> {
 }
 
 mod sealed {
-    pub trait SealedEncoding {}
+    use super::{EncodedBytes, RowError, Serialize};
 
-    impl SealedEncoding for super::Compact {}
-    impl SealedEncoding for super::Named {}
+    pub trait SealedEncoding {
+        /// Replaces `bytes` by the encoding of a value. Does not check that they can be decoded.
+        #[doc(hidden)]
+        fn encode_into<V: Serialize>(value: &V, bytes: &mut EncodedBytes) -> Result<(), RowError>;
+    }
+
+    impl SealedEncoding for super::Compact {
+        #[inline]
+        fn encode_into<V: Serialize>(value: &V, bytes: &mut EncodedBytes) -> Result<(), RowError> {
+            bytes.set_value(value)
+        }
+    }
+
+    impl SealedEncoding for super::Named {
+        fn encode_into<V: Serialize>(value: &V, bytes: &mut EncodedBytes) -> Result<(), RowError> {
+            super::encode_msgpack(value).map(|encoded| bytes.set_heap(encoded))
+        }
+    }
 }
 
 #[cfg(test)]

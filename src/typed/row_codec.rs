@@ -112,65 +112,90 @@ pub fn encode_value<V: Serialize + ?Sized>(value: &V) -> Result<Vec<u8>, RowErro
 }
 
 /// Decodes a key.
+#[inline]
 pub fn decode_key<K: DeserializeOwned>(bytes: &[u8]) -> Result<K, RowError> {
     decode_key_or_value("key", bytes)
 }
 
 /// Decodes a value.
+#[inline]
 pub fn decode_value<V: DeserializeOwned>(bytes: &[u8]) -> Result<V, RowError> {
     decode_key_or_value("value", bytes)
 }
 
 /// The bytes of a key or a value. Short ones are on the stack.
 #[derive(Clone, Debug)]
-pub struct EncodedBytes(InlineOrHeapBytes);
-
-#[derive(Clone, Debug)]
-enum InlineOrHeapBytes {
-    Stack([u8; EncodedBytes::INLINE_BYTES], usize),
-    Heap(Vec<u8>),
+pub struct EncodedBytes {
+    inline: [u8; Self::INLINE_BYTES],
+    /// `None` if the bytes are on the heap.
+    inline_len: Option<usize>,
+    heap: Vec<u8>,
 }
 
+// These methods write in place: moving the whole value costs as much as encoding a short one.
 impl EncodedBytes {
     const INLINE_BYTES: usize = 128;
 
-    fn new<T: Serialize + ?Sized>(what: &'static str, item: &T) -> Result<Self, RowError> {
-        let mut bytes = [0; Self::INLINE_BYTES];
-        let guard = EncodeGuard::positional();
-        match postcard::to_slice(&guard.wrap(item), &mut bytes).map(|bytes| bytes.len()) {
-            Ok(length) => Ok(Self(InlineOrHeapBytes::Stack(bytes, length))),
-            // Tries again on the heap. If the length was not the problem, this returns the actual error.
-            Err(_) => encode_key_or_value(what, item).map(|bytes| Self(InlineOrHeapBytes::Heap(bytes))),
+    /// No bytes.
+    #[inline]
+    pub(crate) fn new() -> Self {
+        Self { inline: [0; Self::INLINE_BYTES], inline_len: None, heap: Vec::new() }
+    }
+
+    /// Replaces the bytes by those of [`encode_key`].
+    #[inline]
+    pub(crate) fn set_key<K: Serialize + ?Sized>(&mut self, key: &K) -> Result<(), RowError> {
+        if !self.try_set_inline(key) || self.is_empty() {
+            self.set_heap(encode_key(key)?);
         }
+        Ok(())
+    }
+
+    /// Replaces the bytes by those of [`encode_value`].
+    #[inline]
+    pub(super) fn set_value<V: Serialize + ?Sized>(&mut self, value: &V) -> Result<(), RowError> {
+        if !self.try_set_inline(value) {
+            self.set_heap(encode_value(value)?);
+        }
+        Ok(())
+    }
+
+    pub(super) fn set_heap(&mut self, bytes: Vec<u8>) {
+        (self.inline_len, self.heap) = (None, bytes);
+    }
+
+    /// Returns false if the item is too long or cannot be encoded. The attempt on the heap then tells which.
+    #[inline]
+    fn try_set_inline<T: Serialize + ?Sized>(&mut self, item: &T) -> bool {
+        let guard = EncodeGuard::positional();
+        self.inline_len = postcard::to_slice(&guard.wrap(item), &mut self.inline).ok().map(|bytes| bytes.len());
+        self.inline_len.is_some()
     }
 }
 
 impl Deref for EncodedBytes {
     type Target = [u8];
 
+    #[inline]
     fn deref(&self) -> &[u8] {
-        match &self.0 {
-            InlineOrHeapBytes::Stack(bytes, length) => &bytes[..*length],
-            InlineOrHeapBytes::Heap(bytes) => bytes,
-        }
+        self.inline_len.map_or(&self.heap, |length| &self.inline[..length])
     }
 }
 
 /// As [`encode_key`], without an allocation for a short key.
+#[inline]
 pub fn encode_key_inline<K: Serialize + ?Sized>(key: &K) -> Result<EncodedBytes, RowError> {
-    match EncodedBytes::new("key", key)? {
-        bytes if bytes.is_empty() => Err(RowError::KeyEmpty),
-        bytes if bytes.len() > MAX_KEY => Err(RowError::KeyTooLong { bytes: bytes.len(), most: MAX_KEY }),
-        bytes => Ok(bytes),
-    }
+    let mut bytes = EncodedBytes::new();
+    bytes.set_key(key)?;
+    Ok(bytes)
 }
 
 /// As [`encode_value`], without an allocation for a short value.
+#[inline]
 pub fn encode_value_inline<V: Serialize + ?Sized>(value: &V) -> Result<EncodedBytes, RowError> {
-    match EncodedBytes::new("value", value)? {
-        bytes if bytes.len() > MAX_VALUE => Err(RowError::ValueTooLong { bytes: bytes.len() }),
-        bytes => Ok(bytes),
-    }
+    let mut bytes = EncodedBytes::new();
+    bytes.set_value(value)?;
+    Ok(bytes)
 }
 
 /// As [`encode_value`], without a maximum length. The error says why the value cannot be encoded.
@@ -194,6 +219,7 @@ pub(super) fn guarded_encode_error(what: &'static str, guard: &EncodeGuard, erro
     }
 }
 
+#[inline]
 fn decode_key_or_value<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T, RowError> {
     super::bounded_decode::decode_postcard(bytes).map_err(|why| RowError::Decode { what, why })
 }

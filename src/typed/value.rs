@@ -189,6 +189,12 @@ pub trait TableValue: sealed::SealedValue + 'static {
         Err(RowError::Decode { what: "value", why: "it is not made of shares".to_owned() })
     }
 
+    /// Whether the values are plain rows that can be decoded whatever they contain.
+    #[doc(hidden)]
+    fn is_always_decodable() -> bool {
+        false
+    }
+
     /// The JSON of a value.
     #[doc(hidden)]
     fn value_to_json(value: &Self::Value) -> Result<serde_json::Value, String>;
@@ -202,6 +208,10 @@ impl<V: Serialize + DeserializeOwned + 'static, E: Encoding> TableValue for Lww<
     type Value = V;
     const SHARES: Option<ReplicaShareLayout> = None;
     const SUFFIX: Option<&'static str> = E::SUFFIX;
+
+    fn is_always_decodable() -> bool {
+        super::is_always_decodable::<V>()
+    }
 
     fn value_to_json(value: &V) -> Result<serde_json::Value, String> {
         to_json(value)

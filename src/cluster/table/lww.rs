@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use super::{Table, WriteError};
 use crate::crdt::Value;
 use crate::store::RowUpdate;
-use crate::typed::{BorrowKey, Encoding, Lww, RowError, encode_key, encode_key_inline};
+use crate::typed::{BorrowKey, EncodedBytes, Encoding, Lww, RowError, check_value_round_trip, encode_key_inline};
 
 impl<K, V, E> Table<K, Lww<V, E>>
 where
@@ -86,13 +86,28 @@ where
     }
 
     fn put(&self, key: &(impl Serialize + ?Sized), value: &V, ttl: Option<Duration>) -> Result<(), WriteError> {
-        let key = encode_key_inline(key)?;
-        let checked = self.shared.should_verify_serde_round_trip();
-        self.check_key(&key, checked)?;
-        let value = E::bytes(value, checked)?;
+        let (mut key_bytes, mut value_bytes) = (EncodedBytes::new(), EncodedBytes::new());
+        self.encode_row(key, value, &mut key_bytes, &mut value_bytes)?;
+        let (key, value) = (&*key_bytes, &*value_bytes);
         let now = self.context.now_if_running()?;
-        self.shared.store.put_in_table(now, &self.shared.stored, &key, &value, ttl)?;
+        self.shared.store.put_in_table(now, &self.shared.stored, key, value, ttl)?;
         Ok(())
+    }
+
+    /// Encodes a key and a value, and refuses what readers could not decode.
+    #[inline]
+    fn encode_row(
+        &self,
+        key: &(impl Serialize + ?Sized),
+        value: &V,
+        key_bytes: &mut EncodedBytes,
+        value_bytes: &mut EncodedBytes,
+    ) -> Result<(), RowError> {
+        key_bytes.set_key(key)?;
+        let checked = (self.checks_keys || self.checks_values) && self.shared.should_verify_serde_round_trip();
+        self.check_key(key_bytes, checked)?;
+        E::encode_into(value, value_bytes)?;
+        if self.checks_values { check_value_round_trip::<V, E>(value_bytes, checked) } else { Ok(()) }
     }
 
     /// Puts many rows in one step, and returns their number.
@@ -133,10 +148,10 @@ where
     /// # }
     /// ```
     pub fn insert_many(&self, rows: impl IntoIterator<Item = (K, V)>) -> Result<usize, WriteError> {
+        let (mut key_bytes, mut value_bytes) = (EncodedBytes::new(), EncodedBytes::new());
         let encode = |(key, value): (K, V)| {
-            let (key, checked) = (encode_key(&key)?, self.shared.should_verify_serde_round_trip());
-            self.check_key(&key, checked)?;
-            Ok((key, E::bytes(&value, checked)?.to_vec()))
+            self.encode_row(&key, &value, &mut key_bytes, &mut value_bytes)?;
+            Ok((key_bytes.to_vec(), value_bytes.to_vec()))
         };
         let rows: Vec<_> = rows.into_iter().map(encode).collect::<Result<_, RowError>>()?;
         let now = self.context.now_if_running()?;

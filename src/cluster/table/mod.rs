@@ -116,6 +116,8 @@ pub struct Table<K, T> {
     skipped: SkippedRowCounters,
     /// Whether `K` may have values that cannot be decoded.
     checks_keys: bool,
+    /// The same for the values of plain rows.
+    checks_values: bool,
     types: PhantomData<fn() -> (K, T)>,
 }
 
@@ -126,8 +128,15 @@ impl<K, T: TableValue> Table<K, T> {
         if is_durable {
             opened.store.declare_durable(local.now(), &opened.name);
         }
-        let checks_keys = !is_always_decodable::<K>();
-        Ok(Self { skipped: opened.skipped.clone(), context: local, shared: opened, checks_keys, types: PhantomData })
+        let (checks_keys, checks_values) = (!is_always_decodable::<K>(), !T::is_always_decodable());
+        Ok(Self {
+            skipped: opened.skipped.clone(),
+            context: local,
+            shared: opened,
+            checks_keys,
+            checks_values,
+            types: PhantomData,
+        })
     }
 
     /// The node of this table.
@@ -178,6 +187,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
 
 impl<K: Serialize + DeserializeOwned, T> Table<K, T> {
     /// Refuses an encoded key that readers could not decode. With `checked`, also one that decodes to another key.
+    #[inline]
     fn check_key(&self, key: &[u8], checked: bool) -> Result<(), RowError> {
         if self.checks_keys { check_key_round_trip::<K>(key, checked) } else { Ok(()) }
     }
@@ -190,6 +200,7 @@ impl<K, T> Clone for Table<K, T> {
             shared: Arc::clone(&self.shared),
             skipped: self.skipped.clone(),
             checks_keys: self.checks_keys,
+            checks_values: self.checks_values,
             types: PhantomData,
         }
     }

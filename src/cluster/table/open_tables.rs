@@ -234,6 +234,7 @@ impl OpenTable {
 
     /// Whether to check that the next written row is read back unchanged: true for the first 100 rows, and for one in
     /// 16 after that. A check of every row would cost a third of each write.
+    #[inline]
     pub(super) fn should_verify_serde_round_trip(&self) -> bool {
         let before = self.encoded_rows.fetch_add(1, Ordering::Relaxed);
         before < 100 || before.is_multiple_of(16)

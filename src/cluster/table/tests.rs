@@ -270,3 +270,57 @@ fn a_dropped_stream_of_conflicts_is_freed_at_once() {
     drop(second);
     assert!(!table.shared.stored.has_conflict_sinks());
 }
+
+/// Writes any number, and reads only even ones.
+#[derive(serde::Serialize, serde::Deserialize)]
+#[serde(try_from = "u8")]
+struct Even(u8);
+
+impl TryFrom<u8> for Even {
+    type Error = &'static str;
+
+    fn try_from(number: u8) -> Result<Self, Self::Error> {
+        if number.is_multiple_of(2) { Ok(Self(number)) } else { Err("odd") }
+    }
+}
+
+fn is_one_way<T>(result: &Result<T, WriteError>) -> bool {
+    matches!(result, Err(WriteError::Row(RowError::OneWay { .. })))
+}
+
+#[test]
+fn every_put_of_a_type_of_the_application_is_read_back() {
+    let table = Table::<Even, Lww<Vec<Even>>>::new(table_context(), "even".into()).unwrap();
+    for _ in 0..200 {
+        table.insert(&Even(0), &vec![Even(2)]).unwrap();
+        assert!(is_one_way(&table.insert(&Even(0), &vec![Even(1)])));
+        assert!(is_one_way(&table.insert(&Even(1), &vec![])));
+        assert!(is_one_way(&table.insert_many([(Even(0), vec![Even(1)])])));
+    }
+}
+
+#[test]
+fn a_standard_type_with_too_many_empty_parts_is_refused() {
+    fn is_refused<V: Serialize + DeserializeOwned + Clone + 'static>(empty: V) -> bool {
+        let table = Table::<u8, Lww<Vec<V>>>::new(table_context(), "empty".into()).unwrap();
+        is_one_way(&table.insert(&0, &vec![empty; 70_000]))
+    }
+    assert!(is_refused(()) && is_refused([0_u8; 0]));
+}
+
+#[test]
+fn standard_types_come_back_without_a_check() {
+    type Standard = ((u128, i128, usize, f32, f64), Vec<Option<Option<char>>>, Box<str>, [bool; 2], String);
+    fn check<E: crate::typed::Encoding>() {
+        let table = Table::<String, Lww<Standard, E>>::new(table_context(), "standard".into()).unwrap();
+        assert!(!table.checks_keys && !table.checks_values);
+        for length in [0, 1_000] {
+            let numbers = (u128::MAX, i128::MIN, usize::MAX, f32::INFINITY, -0.0);
+            let value = (numbers, vec![None, Some(Some(char::MAX))], "ü".into(), [true, false], "x".repeat(length));
+            table.insert("key", &value).unwrap();
+            assert_eq!(table.get("key"), Some(value));
+        }
+    }
+    check::<Compact>();
+    check::<crate::typed::Named>();
+}

@@ -109,7 +109,10 @@ impl Engine {
                 self.cx.store.start_over();
                 self.join.on_join_failed(&mut self.cx, peer, None);
             }
-            StreamPurpose::Join => self.restore_and_become_ready(is_founding_unconfirmed(&self.cx, &self.roles, peer)),
+            StreamPurpose::Join => {
+                self.cx.store.finish_first_pull();
+                self.restore_and_become_ready(is_founding_unconfirmed(&self.cx, &self.roles, peer));
+            }
             StreamPurpose::Repair
             | StreamPurpose::Watch
             | StreamPurpose::Push

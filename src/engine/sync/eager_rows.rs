@@ -1,6 +1,5 @@
 //! Eager push: sends rows as soon as they are written, and merges such rows of other members.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::engine::context::Context;
@@ -108,7 +107,7 @@ impl Replication {
         let mut rows = replication::RowDecoder::new(body);
         let batch = if body.len() <= MAX_DATAGRAM_BODY_BYTES { usize::MAX } else { EAGER_ROW_MERGE_BATCH };
         loop {
-            let some = rows.by_ref().take(batch).collect::<Result<Vec<_>, _>>()?;
+            let some = rows.next_batch(batch)?;
             if some.is_empty() {
                 return Ok(());
             }
@@ -191,17 +190,18 @@ impl Replication {
     }
 
     pub(super) fn send_packed_rows(&mut self, net: &mut NetContext<'_>, bodies: Vec<Vec<u8>>, targets: &[ReplicaId]) {
-        let addresses: Vec<_> = targets.iter().filter_map(|target| net.members.address_of(*target)).collect();
-        for body in bodies {
+        let addresses = targets.iter().filter_map(|target| net.members.address_of(*target));
+        let mut receivers: Vec<_> = addresses.map(|to| (net.transport.versions.version_for(to), to)).collect();
+        receivers.sort_by_key(|(version, _)| *version);
+        for mut body in bodies {
             // All protocol versions share the body; only the front differs.
-            let mut finished = BTreeMap::new();
-            for to in &addresses {
-                let version = net.transport.versions.version_for(*to);
-                let bytes = finished
-                    .entry(version)
-                    .or_insert_with(|| net.transport.versions.encode_datagram_in_version(version, body.clone()))
-                    .clone();
-                net.transport.transmit(net.cx, net.members, *to, bytes, false);
+            let mut by_version = receivers.chunk_by(|one, next| one.0 == next.0).peekable();
+            while let Some(receivers) = by_version.next() {
+                let body = if by_version.peek().is_some() { body.clone() } else { std::mem::take(&mut body) };
+                let bytes = net.transport.versions.encode_datagram_in_version(receivers[0].0, body);
+                for (_, to) in receivers {
+                    net.transport.transmit(net.cx, net.members, *to, bytes.clone(), false);
+                }
             }
         }
     }

@@ -28,7 +28,7 @@ use crate::id::ReplicaId;
 use crate::replication::{self, EAGER_DATAGRAM_RATE, MAX_PUSHERS_IN_REPAIR_REQUEST, PushBacklog, PushCursor};
 use crate::store::{Row, RowGroups};
 use crate::time::{Instant, TokenBucket};
-use crate::wire::{self, Malformed};
+use crate::wire::Malformed;
 
 /// How long rows are collected for one frame. Longer saves system calls, and each row waits for half of it on average.
 const PUSH_FRAME_BATCH_DELAY: Duration = Duration::from_micros(250);
@@ -113,8 +113,7 @@ impl RowPushState {
                 bytes += more_bytes;
             }
             let (frame, rest) = rows.split_at(count);
-            self.backlog
-                .push(wire::finish_frame(replication::pack_rows_unbounded(frame, wire::begin_frame(kind::ROWS))));
+            self.backlog.push(replication::pack_rows_in_frame(kind::ROWS, frame));
             rows = rest;
         }
     }
@@ -151,8 +150,9 @@ impl Replication {
             return self.stop_pushing(net.cx, net.streams);
         }
         if self.pushing.dense {
-            let bytes: usize = rows.iter().map(Row::max_encoded_bytes).sum();
-            let all_fit = rows.iter().all(|row| row.max_encoded_bytes() <= self.packing.body);
+            let sizes = rows.iter().map(Row::max_encoded_bytes);
+            let (bytes, largest) = sizes.fold((0, 0), |(sum, largest), size| (sum + size, size.max(largest)));
+            let all_fit = largest <= self.packing.body;
             self.pushing.try_use_datagrams(net.cx.now.instant, bytes.div_ceil(self.packing.body.max(1)), all_fit);
         } else if self.try_broadcast_in_datagrams(net, rows, groups) {
             return;

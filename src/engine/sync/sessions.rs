@@ -23,7 +23,7 @@ use crate::replication::{self, RepairFrame, RepairKind, RepairRequester, RepairR
 use crate::sabotage::{Rule, is_broken};
 use crate::store::{MergeOutcome, Row};
 use crate::time::{Instant, Stamp};
-use crate::wire::{self, Malformed};
+use crate::wire::Malformed;
 
 /// The result of a session that this node requested.
 #[derive(Debug)]
@@ -72,7 +72,7 @@ impl Replication {
     ) -> Result<(), Malformed> {
         let mut rows = replication::RowDecoder::new(body);
         loop {
-            let some = rows.by_ref().take(EAGER_ROW_MERGE_BATCH).collect::<Result<Vec<_>, _>>()?;
+            let some = rows.next_batch(EAGER_ROW_MERGE_BATCH)?;
             if some.is_empty() {
                 return Ok(());
             }
@@ -87,7 +87,8 @@ impl Replication {
         stream: StreamId,
         rows: Vec<Row>,
     ) -> Result<(), Malformed> {
-        let Some(StreamPhase::Pulling(pull)) = net.streams.open.get_mut(&stream).map(|state| &mut state.phase) else {
+        let state = net.streams.open.get_mut(&stream).ok_or(Malformed)?;
+        let StreamPhase::Pulling(pull) = &mut state.phase else {
             return Err(Malformed);
         };
         pull.rows += rows.len() as u64;
@@ -95,6 +96,8 @@ impl Replication {
             // A row may win although its dot was known. `merged.news` does not contain it then.
             roles.on_rows_changed(net.cx, &rows);
             net.cx.store.merge_buckets(net.cx.now, rows)
+        } else if state.purpose == StreamPurpose::Join {
+            net.cx.store.merge_first_pull(net.cx.now, rows)
         } else {
             net.cx.store.merge(net.cx.now, rows)
         };
@@ -135,9 +138,7 @@ impl Replication {
             let claim = (claims && matches!(next, RepairFrame::Rows(_)))
                 .then(|| StreamMessage::EarlyContext(serve.context().clone()));
             let bytes: Bytes = match next {
-                RepairFrame::Rows(rows) => {
-                    wire::finish_frame(replication::pack_rows_unbounded(&rows, wire::begin_frame(kind::ROWS)))
-                }
+                RepairFrame::Rows(rows) => replication::pack_rows_in_frame(kind::ROWS, &rows),
                 RepairFrame::End(context) => {
                     encode_message_frame(&StreamMessage::End { context, floor: cx.store.floor() })
                 }

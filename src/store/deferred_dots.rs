@@ -1,0 +1,31 @@
+//! Dots that join the context after their rows, when a store that is not open yet is filled by a pull or from a disk.
+//!
+//! These rows arrive by shard or by key. Adding their dots one by one would split the context into nearly as many
+//! intervals as there are rows. It is safe to know less than is held: a row whose dot is unknown is only sent again.
+
+use super::Store;
+use super::core::StoreState;
+
+#[doc(hidden)]
+impl Store {
+    /// Adds the dots of the rows of a [first pull](Self::merge_first_pull) to the context. Call this after the sponsor's
+    /// context is joined. That usually has all of them, but it may be truncated.
+    pub fn finish_first_pull(&self) {
+        self.lock().add_deferred_dots();
+    }
+}
+
+impl StoreState {
+    pub(super) fn add_deferred_dots(&mut self) {
+        let mut dots = std::mem::take(&mut self.deferred_dots);
+        dots.retain(|dot| !self.context.contains(*dot));
+        if dots.is_empty() {
+            return;
+        }
+        dots.sort_unstable();
+        for run in dots.chunk_by(|dot, next| dot.replica == next.replica && next.seq - dot.seq <= 1) {
+            self.context.add_range(run[0].replica, run[0].seq, run[run.len() - 1].seq);
+        }
+        self.rehash_context();
+    }
+}
