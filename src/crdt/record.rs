@@ -119,8 +119,14 @@ impl Record {
         self.header().dot.replica
     }
 
-    /// The entry without its value.
+    /// The write that made it.
     #[inline]
+    pub(crate) fn dot(&self) -> Dot {
+        self.header().dot
+    }
+
+    /// The entry without its value.
+    #[inline(always)]
     pub fn meta(&self) -> EntryMeta {
         let RecordHeader { dot, stamp, flags, .. } = *self.header();
         let is_ranked = flags & FLAG_EXPLICIT_RANK != 0;

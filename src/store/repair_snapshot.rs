@@ -156,9 +156,10 @@ impl RepairSnapshot {
             let Some((table, shard)) = self.shards.pop_front() else { return };
             let table_hash = hash::table_hash(&table);
             // A loop that only reads the dots waits for many records at once.
-            let mut rows: Vec<_> = shard.iter().map(|record| (record.meta().dot, record)).collect();
+            let mut rows = Vec::with_capacity(shard.len());
+            shard.iter().for_each(|record| rows.push((record.dot(), record)));
             rows.retain(|(dot, record)| self.filter.includes(&table, table_hash, *dot, record));
-            self.rows = rows.into_iter().map(|(dot, record)| (dot, record.clone())).collect();
+            self.rows.extend(rows.into_iter().map(|(dot, record)| (dot, record.clone())));
             self.rows.sort_unstable_by(|(a, one), (b, other)| b.cmp(a).then_with(|| other.key().cmp(one.key())));
             self.table = Some(table);
         }

@@ -19,6 +19,7 @@ use super::disk_log::Checkpoint;
 use super::durable::application_table;
 use super::merge::MergeOutcome;
 use super::row::{Row, TableName};
+use super::row_iter::prefetch_rows;
 use super::shard::Shard;
 use crate::crdt::{CausalContext, Dot, Record, RowKey};
 use crate::sabotage::{Rule, is_broken};
@@ -26,6 +27,9 @@ use crate::time::Now;
 
 /// How many rows are merged or compared at a time; in between, the engine answers probes.
 const RESTORE_BATCH_ROWS: usize = 32_768;
+
+/// How many rows are loaded into the CPU cache, merged and dropped together.
+const RESTORE_PREFETCH_ROWS: usize = 256;
 
 /// With more intervals than this, the context of the disk is joined at once: the context must stay small enough to send.
 const MAX_INTERVALS_BEFORE_JOIN: usize = 8_192;
@@ -85,9 +89,12 @@ impl Store {
         if disk.pulled.is_none() {
             self.begin_restore(&mut core, now, disk);
         }
-        let rows = disk.rows.split_off(disk.rows.len().saturating_sub(RESTORE_BATCH_ROWS));
-        let mut budget = RESTORE_BATCH_ROWS - rows.len();
-        self.merge_disk_rows(&mut core, now, rows, disk);
+        let mut budget = RESTORE_BATCH_ROWS;
+        while budget > 0 && !disk.rows.is_empty() {
+            let rows = disk.rows.split_off(disk.rows.len().saturating_sub(budget.min(RESTORE_PREFETCH_ROWS)));
+            budget -= rows.len();
+            self.merge_disk_rows(&mut core, now, rows, disk);
+        }
         self.update_earliest_expiry(&core);
         if !disk.rows.is_empty() {
             return false;
@@ -172,6 +179,8 @@ impl Store {
         let mut outdated = Vec::new();
         for rows in rows.chunk_by(|one, next| one.table.is_same(&next.table)) {
             let table = self.table(&rows[0].table);
+            prefetch_rows(rows.iter().filter_map(|row| row.entry.value.as_ref()));
+            table.prefetch_held_records(rows);
             for row in rows {
                 let slot = HashedTableKey::new(&table, &row.key);
                 let is_known = core.context.contains(row.entry.dot) || core.durability.remembers(row.entry.dot);

@@ -26,7 +26,7 @@ pub trait ChunkedRows {
 
 /// A pointer to data that may not be in the CPU cache.
 pub trait CpuPrefetch {
-    /// Reads one byte of the data, which loads it into the cache.
+    /// Reads one byte of the data, or one at each end, which loads it into the cache.
     fn read_one_byte(&self) -> u8;
 }
 
@@ -45,8 +45,9 @@ impl CpuPrefetch for Record {
 }
 
 impl CpuPrefetch for Value {
+    #[inline]
     fn read_one_byte(&self) -> u8 {
-        self.first().copied().unwrap_or_default()
+        self.first().zip(self.last()).map_or(0, |(first, last)| first ^ last)
     }
 }
 

@@ -243,7 +243,7 @@ impl StoreState {
         let mut record = Record::new(slot.key, meta, value);
         let is_older = |_: &Self, held: &Record| held.meta().rank_time < stamp || is_broken(Rule::OwnStampPut);
         let replaced = match self.set_record_if(slot, &record, Origin::Local, is_older) {
-            Ok(former) => former.map(|former| former.meta().dot),
+            Ok(former) => former.map(|former| former.dot()),
             // Above the present entry, even if that came from a far future that did not advance the clock.
             Err(observed) => {
                 let (rank_time, rank_author) = self.rank_above(observed);
