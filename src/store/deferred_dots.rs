@@ -8,8 +8,8 @@ use super::core::StoreState;
 
 #[doc(hidden)]
 impl Store {
-    /// Adds the dots of the rows of a [first pull](Self::merge_first_pull) to the context. Call this after the sponsor's
-    /// context is joined. That usually has all of them, but it may be truncated.
+    /// Adds the dots of the rows of a [first pull](Self::merge_first_pull) to the context. Call this after the
+    /// sponsor's context is joined. That usually has all of them, but it may be truncated.
     pub fn finish_first_pull(&self) {
         self.lock().add_deferred_dots();
     }
