@@ -44,6 +44,24 @@ fn describe_failure(error: &dyn fmt::Display, parts_left: usize) -> String {
     if parts_left == 0 { too_deep_message() } else { error.to_string() }
 }
 
+/// Whether a type consists only of standard types that can always be decoded. A name that is not known here gives
+/// `false`, so a compiler that names types differently only causes checks that are not needed.
+pub(crate) fn is_always_decodable<K>() -> bool {
+    const PRIMITIVE_TYPE_NAMES: &str = "bool char str u8 u16 u32 u64 u128 usize i8 i16 i32 i64 i128 isize f32 f64";
+    const STD_TYPE_NAMES: [&str; 4] =
+        ["alloc::string::String", "alloc::vec::Vec", "alloc::boxed::Box", "core::option::Option"];
+    let is_length = |word: &str| word.bytes().all(|byte| byte.is_ascii_digit());
+    let is_known = |word: &str| {
+        is_length(word) || STD_TYPE_NAMES.contains(&word) || PRIMITIVE_TYPE_NAMES.split(' ').any(|known| known == word)
+    };
+    let name = std::any::type_name::<K>();
+    // The decoder limits the depth, and the number of parts that take no bytes.
+    let is_bounded = name.matches(['<', '(', '[']).count() < MAX_DECODE_NESTING_DEPTH / 2
+        && !name.contains("()")
+        && !name.contains("; 0]");
+    is_bounded && name.split(['<', '>', '(', ')', '[', ']', ',', ';', ' ']).all(is_known)
+}
+
 /// Why a value beyond the bounds is refused.
 pub(super) fn too_deep_message() -> String {
     format!("it is nested more than {MAX_DECODE_NESTING_DEPTH} levels deep, or has too many empty parts")
@@ -263,6 +281,12 @@ mod tests {
         }
         check::<Compact>();
         check::<Named>();
+    }
+
+    #[test]
+    fn only_standard_types_are_always_readable() {
+        assert!(is_always_decodable::<String>() && is_always_decodable::<(u64, Option<Vec<[u8; 16]>>)>());
+        assert!(!is_always_decodable::<NestedChain>() && !is_always_decodable::<(u8, Vec<serde_json::Value>)>());
     }
 
     #[test]

@@ -38,7 +38,7 @@ mod sorted_view;
 mod to_json;
 mod value;
 
-pub(crate) use bounded_decode::decode_postcard;
+pub(crate) use bounded_decode::{decode_postcard, is_always_decodable};
 pub use cow_sorted_map::CowSortedMap;
 pub(crate) use element_index::{ElementIndex, ElementSnapshot, WatchedElements};
 pub(crate) use element_log::ElementsVersion;
@@ -52,7 +52,6 @@ pub use row_codec::{
     EncodedBytes, RowError, decode_key, decode_value, encode_key, encode_key_inline, encode_value, encode_value_inline,
 };
 pub use schema::describe_schema;
-pub(crate) use schema::is_always_decodable;
 pub(crate) use share::part_of_row_key;
 pub use share::{
     DecodedReplicaShare, MAX_REPLICA_SHARE_KEY_BYTES, ReplicaShareAuthor, ReplicaShareLayout, ReplicaShareRows,
