@@ -75,47 +75,58 @@ impl Record {
         flags |= if mark.is_tombstone { FLAG_TOMBSTONE } else { 0 };
         let key_bytes = u32::try_from(key.len()).expect("a key of less than 4 GiB");
         let head = RecordHeader { dot: mark.dot, stamp: mark.stamp, key_bytes, flags };
-        let rare = &rare[..rare_bytes];
-        let total = rare.len() + key.len() + value.len();
+        let total = rare_bytes + key.len() + value.len();
         if total > STACK_BUFFER_BYTES {
-            return Self(ThinArc::from_header_and_slice(head, &[rare, key, value].concat()));
+            return Self(ThinArc::from_header_and_slice(head, &[&rare[..rare_bytes], key, value].concat()));
         }
         let mut short = [0; STACK_BUFFER_BYTES];
-        let (front, rest) = short.split_at_mut(rare.len());
-        front.copy_from_slice(rare);
+        // A copy of fixed length needs no call. Key and value overwrite what is too much.
+        short[..rare.len()].copy_from_slice(&rare);
+        let rest = &mut short[rare_bytes..];
         rest[..key.len()].copy_from_slice(key);
         rest[key.len()..key.len() + value.len()].copy_from_slice(value);
         Self(ThinArc::from_header_and_slice(head, &short[..total]))
     }
 
     /// The bytes of the key.
+    #[inline]
     pub fn key(&self) -> &[u8] {
         let from = self.optional_fields_len();
         &self.0.slice[from..from + self.key_len()]
     }
 
     /// The bytes of the value; `None` for a removal.
+    #[inline]
     pub fn value(&self) -> Option<&[u8]> {
         (!self.is_tombstone()).then(|| self.value_slice())
     }
 
     /// Whether it marks a removal.
+    #[inline]
     pub fn is_tombstone(&self) -> bool {
         self.header().flags & FLAG_TOMBSTONE != 0
     }
 
     /// How many bytes key and value have.
+    #[inline]
     pub fn key_value_len(&self) -> usize {
         self.0.slice.len() - self.optional_fields_len()
     }
 
     /// The replica of its dot.
+    #[inline]
     pub fn author(&self) -> ReplicaId {
         self.header().dot.replica
     }
 
-    /// The entry without its value.
+    /// The write that made it.
     #[inline]
+    pub(crate) fn dot(&self) -> Dot {
+        self.header().dot
+    }
+
+    /// The entry without its value.
+    #[inline(always)]
     pub fn meta(&self) -> EntryMeta {
         let RecordHeader { dot, stamp, flags, .. } = *self.header();
         let is_ranked = flags & FLAG_EXPLICIT_RANK != 0;
@@ -131,24 +142,35 @@ impl Record {
     }
 
     /// A handle to the key.
+    #[inline]
     pub fn key_handle(&self) -> RowKey {
         RowKey(self.clone())
     }
 
+    /// As [`key_handle`](Self::key_handle), without a change of the reference count.
+    #[inline]
+    pub(crate) fn into_key_handle(self) -> RowKey {
+        RowKey(self)
+    }
+
     /// A handle to the value; `None` for a removal.
+    #[inline]
     pub fn value_handle(&self) -> Option<Value> {
         (!self.is_tombstone()).then(|| Value(self.clone()))
     }
 
+    #[inline]
     fn header(&self) -> &RecordHeader {
         &self.0.header.header
     }
 
+    #[inline]
     fn key_len(&self) -> usize {
         usize::try_from(self.header().key_bytes).expect("it was a length before")
     }
 
     /// The length of the optional fields (rank and expiry), which are stored before the key.
+    #[inline]
     fn optional_fields_len(&self) -> usize {
         let flags = self.header().flags;
         let rank = if flags & FLAG_EXPLICIT_RANK != 0 { RANK_BYTES } else { 0 };
@@ -156,16 +178,19 @@ impl Record {
         rank + expires
     }
 
+    #[inline]
     fn read_optional_field(&self, from: usize) -> u64 {
         let bytes = self.0.slice[from..].first_chunk().expect("what the flags say is there");
         u64::from_le_bytes(*bytes)
     }
 
+    #[inline]
     fn value_slice(&self) -> &[u8] {
         &self.0.slice[self.optional_fields_len() + self.key_len()..]
     }
 
     /// Whether both share one allocation.
+    #[inline]
     pub(super) fn ptr_eq(&self, other: &Self) -> bool {
         std::ptr::eq(&raw const self.0.header, &raw const other.0.header)
     }
@@ -203,6 +228,7 @@ pub struct Value(pub(super) Record);
 impl Deref for RowKey {
     type Target = [u8];
 
+    #[inline]
     fn deref(&self) -> &[u8] {
         self.0.key()
     }
@@ -211,6 +237,7 @@ impl Deref for RowKey {
 impl Deref for Value {
     type Target = [u8];
 
+    #[inline]
     fn deref(&self) -> &[u8] {
         self.0.value_slice()
     }
@@ -317,64 +344,4 @@ like_bytes!(RowKey);
 like_bytes!(Value);
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::crdt::Entry;
-
-    fn meta_variants() -> Vec<EntryMeta> {
-        let dot = Dot { replica: ReplicaId(7), seq: 9 };
-        let put = EntryMeta {
-            dot,
-            stamp: Stamp(100),
-            rank_time: Stamp(100),
-            rank_author: ReplicaId(7),
-            expires: None,
-            is_tombstone: false,
-        };
-        let ranks = [put, EntryMeta { rank_time: Stamp(90), ..put }, EntryMeta { rank_author: ReplicaId(8), ..put }];
-        let expiring = |mark: EntryMeta| [mark, EntryMeta { expires: Some(Stamp(u64::MAX)), ..mark }];
-        let removals = |mark: EntryMeta| [mark, EntryMeta { is_tombstone: true, ..mark }];
-        ranks.into_iter().flat_map(expiring).flat_map(removals).collect()
-    }
-
-    #[test]
-    fn a_record_returns_what_it_was_made_of() {
-        let sizes = [0, 1, 16, 64, 191, 192, 193, 70_000];
-        for (key_bytes, value_bytes) in sizes.iter().flat_map(|key| sizes.map(|value| (*key, value))) {
-            let (key, value) = (vec![b'k'; key_bytes], vec![b'v'; value_bytes]);
-            for mark in meta_variants() {
-                let record = Record::new(&key, mark, &value);
-                assert_eq!((record.meta(), record.key()), (mark, &key[..]));
-                assert_eq!(record.value(), (!mark.is_tombstone).then_some(&value[..]));
-                assert_eq!(record.key_value_len(), key_bytes + if mark.is_tombstone { 0 } else { value_bytes });
-                assert_eq!(record.entry().meta(), mark);
-                assert_eq!((&*record.key_handle(), record.value_handle().as_deref()), (&key[..], record.value()));
-            }
-        }
-    }
-
-    #[test]
-    fn only_unchanged_parts_return_the_same_record() {
-        for mark in meta_variants() {
-            let record = Record::new(b"key", mark, b"value");
-            let (key, entry) = (record.key_handle(), record.entry());
-            assert!(Record::from_key_and_entry(&key, &entry).ptr_eq(&record));
-            assert!(!Record::from_key_and_entry(&RowKey::from(b"key"), &entry).ptr_eq(&record));
-            let other = Record::from_key_and_entry(&key, &Entry { stamp: Stamp(1), ..entry.clone() });
-            assert_eq!((other.meta().stamp, other.key(), other.value()), (Stamp(1), record.key(), record.value()));
-            let removed = Record::from_key_and_entry(&key, &Entry { value: None, ..entry.clone() });
-            assert_eq!((removed.is_tombstone(), removed.value()), (true, None));
-            let replaced = Record::from_key_and_entry(&key, &Entry { value: Some(Value::from(b"other")), ..entry });
-            assert_eq!((replaced.value(), replaced.key()), (Some(&b"other"[..]), &b"key"[..]));
-        }
-    }
-
-    #[test]
-    fn a_record_takes_48_bytes_more_than_its_content() {
-        assert_eq!(size_of::<RecordHeader>(), 32);
-        assert_eq!(
-            [size_of::<Record>(), size_of::<Option<RowKey>>(), size_of::<Option<Value>>()],
-            [size_of::<usize>(); 3]
-        );
-    }
-}
+mod tests;

@@ -19,6 +19,7 @@ use super::disk_log::Checkpoint;
 use super::durable::application_table;
 use super::merge::MergeOutcome;
 use super::row::{Row, TableName};
+use super::row_iter::prefetch_rows;
 use super::shard::Shard;
 use crate::crdt::{CausalContext, Dot, Record, RowKey};
 use crate::sabotage::{Rule, is_broken};
@@ -26,6 +27,9 @@ use crate::time::Now;
 
 /// How many rows are merged or compared at a time; in between, the engine answers probes.
 const RESTORE_BATCH_ROWS: usize = 32_768;
+
+/// How many rows are loaded into the CPU cache, merged and dropped together.
+const RESTORE_PREFETCH_ROWS: usize = 256;
 
 /// With more intervals than this, the context of the disk is joined at once: the context must stay small enough to send.
 const MAX_INTERVALS_BEFORE_JOIN: usize = 8_192;
@@ -46,8 +50,6 @@ pub struct Restore {
     pulled: Option<Vec<(TableName, Arc<Shard>)>>,
     /// The dots of the rows that both sides hold.
     shared: Vec<Dot>,
-    /// The dots of the other merged rows. They join the context in order: the order of the keys would fragment it.
-    merged: Vec<Dot>,
     /// The context of the disk, if it has writes that the store did not know.
     news: CausalContext,
 }
@@ -87,18 +89,18 @@ impl Store {
         if disk.pulled.is_none() {
             self.begin_restore(&mut core, now, disk);
         }
-        let rows = disk.rows.split_off(disk.rows.len().saturating_sub(RESTORE_BATCH_ROWS));
-        let mut budget = RESTORE_BATCH_ROWS - rows.len();
-        self.merge_disk_rows(&mut core, now, rows, disk);
+        let mut budget = RESTORE_BATCH_ROWS;
+        while budget > 0 && !disk.rows.is_empty() {
+            let rows = disk.rows.split_off(disk.rows.len().saturating_sub(budget.min(RESTORE_PREFETCH_ROWS)));
+            budget -= rows.len();
+            self.merge_disk_rows(&mut core, now, rows, disk);
+        }
         self.update_earliest_expiry(&core);
         if !disk.rows.is_empty() {
             return false;
         }
         disk.shared.sort_unstable();
-        disk.merged.sort_unstable();
-        for dot in std::mem::take(&mut disk.merged) {
-            core.add_dot(dot);
-        }
+        core.add_deferred_dots();
         core.gc_floor = core.gc_floor.max(disk.checkpoint.as_ref().map(|it| it.floor).unwrap_or_default());
         core.durability.past_context.join(&std::mem::take(&mut disk.news));
         while budget > 0 {
@@ -155,6 +157,9 @@ impl Store {
         let shards = tables.flat_map(|table| table.snapshot_shards().map(|shard| (table.name().clone(), shard)));
         disk.pulled = Some(shards.filter(|(_, shard)| !shard.is_empty()).collect());
         core.disk_log.get_or_insert_default().begin_merging();
+        for rows in disk.rows.chunk_by(|one, next| one.table.is_same(&next.table)) {
+            self.table(&rows[0].table).reserve(rows.len());
+        }
         let Some(checkpoint) = &disk.checkpoint else { return };
         core.clock.advance_to(checkpoint.stamp.min(Self::MAX_GC_FLOOR));
         let is_known = |author| {
@@ -172,8 +177,10 @@ impl Store {
         // The disk has these rows, so only those that do not stay as they are go into the log.
         let log = core.disk_log.take();
         let mut outdated = Vec::new();
-        for rows in rows.chunk_by(|one, next| one.table == next.table) {
+        for rows in rows.chunk_by(|one, next| one.table.is_same(&next.table)) {
             let table = self.table(&rows[0].table);
+            prefetch_rows(rows.iter().filter_map(|row| row.entry.value.as_ref()));
+            table.prefetch_held_records(rows);
             for row in rows {
                 let slot = HashedTableKey::new(&table, &row.key);
                 let is_known = core.context.contains(row.entry.dot) || core.durability.remembers(row.entry.dot);
@@ -183,10 +190,10 @@ impl Store {
                 }
                 let is_removed = is_known && core.was_collected(row) && !is_broken(Rule::DiskRowsReturn);
                 if !is_removed {
-                    disk.merged.push(row.entry.dot);
-                    core.merge_by_rank(now, slot, row, &mut MergeOutcome::default());
+                    core.deferred_dots.push(row.entry.dot);
                 }
-                if slot.meta() != Some(row.entry.meta()) {
+                let is_held = !is_removed && core.merge_by_rank(now, slot, row, &mut MergeOutcome::default());
+                if !is_held && slot.meta() != Some(row.entry.meta()) {
                     outdated.push((Arc::clone(&table), row));
                 }
             }

@@ -15,6 +15,7 @@ pub(super) const MAX_DECODE_NESTING_DEPTH: usize = 256;
 const ZERO_SIZED_ITEM_BUDGET: usize = 65_536;
 
 /// Decodes a value from postcard. The error says why that failed.
+#[inline]
 pub(crate) fn decode_postcard<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     let mut decoder = postcard::Deserializer::from_bytes(bytes);
     let value = decode_with_budget(&mut decoder, bytes.len())?;
@@ -28,16 +29,37 @@ pub(super) fn decode_msgpack<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Str
     reject_trailing_bytes(value, rest)
 }
 
+#[inline]
 fn decode_with_budget<'de, T: DeserializeOwned>(decoder: impl Deserializer<'de>, bytes: usize) -> Result<T, String> {
     // A byte belongs to one part on each level.
     let parts = Cell::new(bytes.saturating_mul(MAX_DECODE_NESTING_DEPTH).saturating_add(ZERO_SIZED_ITEM_BUDGET));
     let decoded =
         T::deserialize(WithDecodeBudget(decoder, DecodeBudget { levels: MAX_DECODE_NESTING_DEPTH, parts: &parts }));
     // postcard drops the text of an error, so the spent budget tells the cause.
-    decoded.map_err(|error| match parts.get() {
-        0 => too_deep_message(),
-        _ => error.to_string(),
-    })
+    decoded.map_err(|error| describe_failure(&error, parts.get()))
+}
+
+#[cold]
+fn describe_failure(error: &dyn fmt::Display, parts_left: usize) -> String {
+    if parts_left == 0 { too_deep_message() } else { error.to_string() }
+}
+
+/// Whether a type consists only of standard types that can always be decoded. A name that is not known here gives
+/// `false`, so a compiler that names types differently only causes checks that are not needed.
+pub(crate) fn is_always_decodable<K>() -> bool {
+    const PRIMITIVE_TYPE_NAMES: &str = "bool char str u8 u16 u32 u64 u128 usize i8 i16 i32 i64 i128 isize f32 f64";
+    const STD_TYPE_NAMES: [&str; 4] =
+        ["alloc::string::String", "alloc::vec::Vec", "alloc::boxed::Box", "core::option::Option"];
+    let is_length = |word: &str| word.bytes().all(|byte| byte.is_ascii_digit());
+    let is_known = |word: &str| {
+        is_length(word) || STD_TYPE_NAMES.contains(&word) || PRIMITIVE_TYPE_NAMES.split(' ').any(|known| known == word)
+    };
+    let name = std::any::type_name::<K>();
+    // The decoder limits the depth, and the number of parts that take no bytes.
+    let is_bounded = name.matches(['<', '(', '[']).count() < MAX_DECODE_NESTING_DEPTH / 2
+        && !name.contains("()")
+        && !name.contains("; 0]");
+    is_bounded && name.split(['<', '>', '(', ')', '[', ']', ',', ';', ' ']).all(is_known)
 }
 
 /// Why a value beyond the bounds is refused.
@@ -45,6 +67,7 @@ pub(super) fn too_deep_message() -> String {
     format!("it is nested more than {MAX_DECODE_NESTING_DEPTH} levels deep, or has too many empty parts")
 }
 
+#[inline]
 fn reject_trailing_bytes<T>(value: T, rest: &[u8]) -> Result<T, String> {
     if rest.is_empty() { Ok(value) } else { Err(format!("{} bytes are left over", rest.len())) }
 }
@@ -71,6 +94,7 @@ struct WithDecodeBudget<'a, T>(T, DecodeBudget<'a>);
 
 macro_rules! simple {
     ($($method:ident)*) => { $(
+        #[inline]
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Self::Error> {
             self.0.$method(WithDecodeBudget(visitor, self.1))
         }
@@ -257,6 +281,12 @@ mod tests {
         }
         check::<Compact>();
         check::<Named>();
+    }
+
+    #[test]
+    fn only_standard_types_are_always_readable() {
+        assert!(is_always_decodable::<String>() && is_always_decodable::<(u64, Option<Vec<[u8; 16]>>)>());
+        assert!(!is_always_decodable::<NestedChain>() && !is_always_decodable::<(u8, Vec<serde_json::Value>)>());
     }
 
     #[test]
