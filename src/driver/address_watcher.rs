@@ -12,16 +12,13 @@
 //! may not reach it anywhere else.
 
 use std::net::{IpAddr, SocketAddr};
-use std::time::Duration;
 
 use tokio::sync::mpsc;
 
 use super::BoundSockets;
 use super::bind::{UdpAndTcpSockets, rebind_node_sockets};
+use super::ticks::Ticks;
 use crate::discovery::{InterfaceAddress, InterfaceRoutes, LocalAddress, Nets, list_interface_addresses};
-
-/// How often the host's addresses are checked.
-const OWN_ADDRESS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An address counts as lost when it was missing this many times in a row.
 const MISSED_CHECKS_UNTIL_ADDRESS_LOST: u32 = 2;
@@ -91,11 +88,10 @@ impl OwnAddressWatcher {
         (!ip.is_loopback() && !ip.is_unspecified() && !is_given).then_some((ip, place))
     }
 
-    /// Watches the address until the event loop is gone.
-    pub(super) async fn run(mut self, moves: mpsc::Sender<OwnAddressChange>) {
+    /// Checks the address at each tick, until the event loop is gone.
+    pub(super) async fn run(mut self, mut ticks: Ticks, moves: mpsc::Sender<OwnAddressChange>) {
         let mut is_lost = false;
-        while self.watched_address().is_some() {
-            tokio::time::sleep(OWN_ADDRESS_CHECK_INTERVAL).await;
+        while self.watched_address().is_some() && ticks.changed().await.is_ok() {
             let Ok(links) = tokio::task::spawn_blocking(list_interface_addresses).await else { continue };
             let news = match self.check_address(&links) {
                 AddressCheckResult::Present if is_lost && self.missing == 0 => OwnAddressChange::Back,

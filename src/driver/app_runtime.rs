@@ -20,16 +20,19 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::end_state::{Ended, NodeShutdownState};
 use super::ordered_watch::WatchReceiver;
+use super::ticks::{TICK_INTERVAL, Ticker, Ticks};
 use crate::engine::Pulse;
 
 /// The interval of the heartbeats by which the application's runtime shows that it makes progress.
-const APP_RUNTIME_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
-/// After this many missed beats the application counts as stalled.
-const MISSED_BEATS_UNTIL_APP_STALLED: u32 = 5;
+const APP_RUNTIME_HEARTBEAT_INTERVAL: Duration = TICK_INTERVAL;
+/// After this time without a beat the application counts as stalled.
+const SILENCE_UNTIL_APP_STALLED: Duration = Duration::from_secs(5);
+/// How much of the time between two ticks counts as silence. During the rest, the whole process may have stood still.
+const MAX_SILENCE_PER_TICK: Duration = TICK_INTERVAL.saturating_add(Duration::from_millis(100));
 
 /// The thread of a node. Dropping this ends the thread and everything that runs on it.
 #[derive(Debug)]
@@ -107,13 +110,18 @@ impl Drop for AppRuntimeHeartbeatSender {
 impl AppRuntimeWatchdog {
     /// Monitors the application's runtime, with tasks in `tasks`. Without a separate runtime there is nothing to
     /// monitor.
-    pub(super) fn start(application: Option<&AppRuntime>, end: &NodeShutdownState, tasks: &mut JoinSet<()>) -> Self {
+    pub(super) fn start(
+        application: Option<&AppRuntime>,
+        end: &NodeShutdownState,
+        ticker: &Ticker,
+        tasks: &mut JoinSet<()>,
+    ) -> Self {
         let (told, news) = mpsc::channel(1);
         let beats = Self { pulses: news, gone: end.watch_stopped(), listening: Arc::default() };
         if let Some(AppRuntime { runtime, timeout }) = application {
             let listening = Arc::downgrade(&beats.listening);
             let heart = AppRuntimeHeartbeatSender { beats: Arc::default(), end: end.clone(), listening };
-            tasks.spawn(monitor_app_runtime_heartbeats(Arc::clone(&heart.beats), *timeout, told));
+            tasks.spawn(monitor_app_runtime_heartbeats(Arc::clone(&heart.beats), ticker.subscribe(), *timeout, told));
             tasks.spawn_on(send_app_runtime_heartbeats(heart), runtime);
         }
         beats
@@ -127,20 +135,24 @@ async fn send_app_runtime_heartbeats(heart: AppRuntimeHeartbeatSender) {
     }
 }
 
-/// Counts missed beats, not time: a process that was suspended as a whole has missed none.
-async fn monitor_app_runtime_heartbeats(beats: Arc<AtomicU64>, timeout: Duration, told: mpsc::Sender<Pulse>) {
-    let timeout = u32::try_from(timeout.as_millis().div_ceil(APP_RUNTIME_HEARTBEAT_INTERVAL.as_millis()))
-        .unwrap_or(u32::MAX)
-        .max(1);
-    let (mut heard, mut missed, mut pulse) = (0, 0_u32, Pulse::Turns);
-    loop {
-        sleep(APP_RUNTIME_HEARTBEAT_INTERVAL).await;
+/// Looks for a new beat at each tick. A process that was suspended as a whole has missed only one.
+async fn monitor_app_runtime_heartbeats(
+    beats: Arc<AtomicU64>,
+    mut ticks: Ticks,
+    timeout: Duration,
+    told: mpsc::Sender<Pulse>,
+) {
+    let (mut heard, mut silence, mut pulse) = (0, Duration::ZERO, Pulse::Turns);
+    let mut last_tick = Instant::now();
+    while ticks.changed().await.is_ok() {
+        let passed = std::mem::replace(&mut last_tick, Instant::now()).elapsed();
+        let passed = passed.clamp(TICK_INTERVAL, MAX_SILENCE_PER_TICK);
         let beats = beats.load(Ordering::Relaxed);
-        missed = if std::mem::replace(&mut heard, beats) == beats { missed.saturating_add(1) } else { 0 };
-        let now = match missed {
-            missed if missed >= timeout => Pulse::Hung,
-            missed if missed >= MISSED_BEATS_UNTIL_APP_STALLED => Pulse::Stalled,
-            0 => Pulse::Turns,
+        silence = if std::mem::replace(&mut heard, beats) == beats { silence + passed } else { Duration::ZERO };
+        let now = match silence {
+            Duration::ZERO => Pulse::Turns,
+            silence if silence >= timeout => Pulse::Hung,
+            silence if silence >= SILENCE_UNTIL_APP_STALLED => Pulse::Stalled,
             _ => pulse,
         };
         if std::mem::replace(&mut pulse, now) != now && told.send(now).await.is_err() {
@@ -151,16 +163,53 @@ async fn monitor_app_runtime_heartbeats(beats: Arc<AtomicU64>, timeout: Duration
 
 #[cfg(test)]
 mod tests {
-    use tokio::time::{Instant, timeout};
+    use tokio::time::timeout;
 
     use super::*;
+    use crate::driver::Clock;
+
+    /// Ticks as an engine causes them whose deadlines are this far apart.
+    fn ticks_after(pause: Duration) -> Ticks {
+        let clock = Clock::start();
+        let mut ticker = Ticker::new(clock.now().instant);
+        let ticks = ticker.subscribe();
+        tokio::spawn(async move {
+            loop {
+                sleep(pause).await;
+                ticker.on_deadline(clock.now().instant);
+            }
+        });
+        ticks
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn late_ticks_count_in_full_and_a_suspension_as_one_beat() {
+        for (pause, ticks_until_stalled, ticks_until_hung) in [(1_050, 5, 29), (60_000, 5, 28)] {
+            let (pause, begin) = (Duration::from_millis(pause), Instant::now());
+            let (told, mut news) = mpsc::channel(1);
+            tokio::spawn(monitor_app_runtime_heartbeats(
+                Arc::default(),
+                ticks_after(pause),
+                Duration::from_secs(30),
+                told,
+            ));
+            let mut next = async || (news.recv().await.unwrap(), begin.elapsed().as_millis() / pause.as_millis());
+            assert_eq!(next().await, (Pulse::Stalled, ticks_until_stalled));
+            assert_eq!(next().await, (Pulse::Hung, ticks_until_hung));
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_silent_runtime_is_stalled_then_hung_until_it_beats_again() {
         let beats = Arc::new(AtomicU64::new(1));
         let (told, mut news) = mpsc::channel(1);
         let begin = Instant::now();
-        let listening = tokio::spawn(monitor_app_runtime_heartbeats(Arc::clone(&beats), Duration::from_secs(30), told));
+        let listening = tokio::spawn(monitor_app_runtime_heartbeats(
+            Arc::clone(&beats),
+            ticks_after(TICK_INTERVAL),
+            Duration::from_secs(30),
+            told,
+        ));
         let mut next = async || (news.recv().await.unwrap(), begin.elapsed().as_secs());
         assert_eq!(next().await, (Pulse::Stalled, 6));
         assert_eq!(next().await, (Pulse::Hung, 31));
@@ -184,7 +233,12 @@ mod tests {
         let end = NodeShutdownState::new();
         let beats = {
             let _entered = node.enter();
-            AppRuntimeWatchdog::start(Some(&AppRuntime { runtime, timeout }), &end, &mut tasks)
+            AppRuntimeWatchdog::start(
+                Some(&AppRuntime { runtime, timeout }),
+                &end,
+                &Ticker::new(crate::time::Instant::ZERO),
+                &mut tasks,
+            )
         };
         assert!(!beats.gone.get());
         drop(application);

@@ -37,6 +37,7 @@ use super::panic_guard::{AbortOnDrop, catch_future_panic};
 use super::role_task::RoleTasks;
 use super::state_machine::EncryptingStateMachine;
 use super::streams::{AcceptedStream, StreamTasks, accept_tcp_streams};
+use super::ticks::Ticker;
 use super::{BoundSockets, Clock, Driver, DriverConfig, NodeThread, OutboxNotifier, StateMachine};
 use crate::discovery::{BeaconCounts, BeaconOrigin, NodeUdpSocket, StrategyContext, is_beacon};
 use crate::engine::{Command, EngineEncryptionLayer, Event, Input, Output, Reply, RequestId, Status};
@@ -62,7 +63,8 @@ impl BoundSockets {
         let alone = watch::Sender::new(run.engine.status().is_alone());
         let mut tasks = JoinSet::new();
         let (application, thread) = run.separate_runtime.take().unzip();
-        let beats = AppRuntimeWatchdog::start(application.as_ref(), &port.shutdown_state(), &mut tasks);
+        let ticker = Ticker::new(run.clock.now().instant);
+        let beats = AppRuntimeWatchdog::start(application.as_ref(), &port.shutdown_state(), &ticker, &mut tasks);
         let runtime = application.map(|application| application.runtime);
         let search = RunningDiscovery::start(
             &self,
@@ -77,7 +79,7 @@ impl BoundSockets {
         let (streams, inbox) = StreamTasks::new(self.bound.ip(), Arc::clone(&counts), run.keys.clone());
         let (accepted_sender, accepted) = mpsc::channel(MAX_INPUTS_PER_SOURCE_TURN);
         let (moves_sender, moves) = mpsc::channel(1);
-        tasks.spawn(OwnAddressWatcher::new(&self).run(moves_sender).in_current_span());
+        tasks.spawn(OwnAddressWatcher::new(&self).run(ticker.subscribe(), moves_sender).in_current_span());
         let accepting = tasks.spawn(accept_tcp_streams(self.tcp, accepted_sender.clone()).in_current_span());
         let address = AddressChangeListeners {
             own: self.advertised,
@@ -96,6 +98,7 @@ impl BoundSockets {
         let event_loop = EventLoop {
             machine: EncryptingStateMachine { machine: run.engine, gate, keys: run.keys },
             clock: run.clock,
+            ticker,
             datagrams: DatagramSocket::new(self.udp, Arc::clone(&counts)),
             streams,
             roles: RoleTasks::new(run.runner, run.stop_grace).with_runtime(runtime),
@@ -153,6 +156,7 @@ struct EventLoopInputSources {
 struct EventLoop<M> {
     machine: EncryptingStateMachine<M>,
     clock: Clock,
+    ticker: Ticker,
     datagrams: DatagramSocket,
     streams: StreamTasks,
     roles: RoleTasks,
@@ -315,6 +319,7 @@ impl<M: StateMachine> EventLoop<M> {
         let now = self.clock.now();
         if self.machine.poll_timeout().is_some_and(|deadline| deadline <= now.instant) {
             self.machine.handle(now, Input::Deadline);
+            self.ticker.on_deadline(now.instant);
         }
     }
 

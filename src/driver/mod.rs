@@ -37,6 +37,7 @@ mod stream_slots;
 mod streams;
 #[cfg(test)]
 mod tests;
+mod ticks;
 
 use std::sync::Arc;
 use std::time::Duration;
