@@ -75,6 +75,7 @@ fn decode_headers(bytes: &[u8]) {
 /// The body of each kind of datagram and frame.
 fn decode_bodies(bytes: &[u8]) {
     let _ = SwimDatagram::decode(bytes);
+    let _ = unisono::internal::membership::CompactProbe::decode(bytes);
     for what in [
         WireMessageKind::DatagramMessage,
         WireMessageKind::StreamMessage,

@@ -33,6 +33,8 @@ pub(super) struct FocaRuntime {
     pub(super) last_heard: Instant,
     /// When the current probe began.
     probe_started: Instant,
+    /// The member and the number of the current probe, until it is answered.
+    open_probe: Option<(Identity, u8)>,
     /// Ordered by deadline, then by `foca`'s order, then by submission. The value is the delay with which the timer was
     /// scheduled.
     timers: BTreeMap<(Instant, Timer<Identity>, u64), Duration>,
@@ -56,6 +58,7 @@ impl FocaRuntime {
             round_trips: RttEstimator::default(),
             last_heard: Instant::ZERO,
             probe_started: Instant::ZERO,
+            open_probe: None,
             timers: BTreeMap::new(),
             timer_sequence: 0,
             probes_failed: 0,
@@ -74,6 +77,33 @@ impl FocaRuntime {
             return None;
         }
         self.timers.pop_first().map(|((_, timer, _), _)| timer)
+    }
+
+    /// When the next probe begins.
+    pub(super) fn next_probe_at(&self) -> Option<Instant> {
+        let is_probe =
+            |timer: &Timer<_>| matches!(timer, Timer::ProbeRandomMember(token) if self.token == Some(*token));
+        self.timers.keys().find(|(_, timer, _)| is_probe(timer)).map(|(at, ..)| *at)
+    }
+
+    /// The member whose probe began at `now`.
+    pub(super) fn member_probed_at(&self, now: Instant) -> Option<&Identity> {
+        self.open_probe.as_ref().filter(|_| self.probe_started == now).map(|(member, _)| member)
+    }
+
+    /// Takes the timeout of the current probe, if an ack of this member with this number answers that probe in time.
+    pub(super) fn take_timeout_of_answered_probe(&mut self, member: &Identity, number: u8) -> Option<Timer<Identity>> {
+        self.open_probe.take_if(|probe| probe.0 == *member && probe.1 == number)?;
+        let is_timeout = |timer: &Timer<_>| {
+            matches!(timer, Timer::SendIndirectProbe { probed_id, token }
+                if probed_id == member && self.token == Some(*token))
+        };
+        // The timeout is due before the next probe, so the search does not pass the timers of all Down members.
+        let next_probe = self.next_probe_at()?;
+        let mut earlier = self.timers.keys().take_while(|(at, ..)| *at <= next_probe);
+        let timeout = earlier.find(|(_, timer, _)| is_timeout(timer))?.clone();
+        self.timers.remove(&timeout);
+        Some(timeout.1)
     }
 
     /// Takes the timer that would remove the member that has been Down for the longest time.
@@ -146,6 +176,7 @@ impl foca::Runtime<Identity> for FocaRuntime {
         let kind = self.codec.observations().sending.take().unwrap_or(SwimMessageKind::Other);
         if let SwimMessageKind::Ping(Some(number)) = kind {
             self.round_trips.on_probe_sent(self.now, (to.replica, number));
+            self.open_probe = Some((to.clone(), number));
         }
         self.queued.push(QueuedSwimDatagram { to, kind, bytes: Bytes::copy_from_slice(data) });
     }

@@ -19,6 +19,7 @@
 //! The protocol is SWIM with suspicion (Das, Gupta, Motivala: "SWIM", 2002). Two parts come from Lifeguard (Dadgar,
 //! Phillips, Currey: "Lifeguard", 2017): local health, and the direct notice to suspects.
 
+mod compact_probe;
 mod decoded_datagram;
 mod down_cause;
 mod foca_runtime;
@@ -36,6 +37,7 @@ mod watch_streams;
 #[cfg(test)]
 mod tests;
 
+pub use compact_probe::CompactProbe;
 pub use decoded_datagram::SwimDatagram;
 pub use down_cause::DownCause;
 pub use identity::Identity;

@@ -70,6 +70,7 @@ pub(crate) fn swim_datagram_label(bytes: &[u8]) -> &'static str {
         Some(Message::Feed) => "membership: feed",
         Some(Message::TurnUndead) => "membership: you are down",
         Some(_) => "membership: indirect ping",
+        None if super::CompactProbe::decode(bytes).is_some() => "membership: ping, ack",
         None => "membership",
     }
 }

@@ -4,7 +4,7 @@
 //! until [`Swim::poll_timeout`] and call [`Swim::on_deadline`]. A late call counts as a sign of bad health: everything
 //! that would have accused other members in the meantime is postponed by the delay.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -28,6 +28,7 @@ mod down_confirmation;
 mod failure_detection;
 mod foca_output;
 mod output;
+mod probes;
 mod unverified_addresses;
 
 pub use output::{Probes, SwimDropReason, SwimOutput, SwimStats};
@@ -46,6 +47,8 @@ pub struct Swim {
     announce_down_at: Option<Instant>,
     /// Members that this node accused and that did not answer since, and when they are notified again.
     suspects_to_notify: BTreeMap<ReplicaId, (Identity, Instant)>,
+    /// Members that answered their last probe in time, since the member list last changed.
+    responsive: BTreeSet<ReplicaId>,
     has_left: bool,
     address_conflict: address_conflict::AddressConflict,
     down_confirmation: down_confirmation::DownReportVerifier,
@@ -74,6 +77,7 @@ impl Swim {
             rng,
             announce_down_at: None,
             suspects_to_notify: BTreeMap::new(),
+            responsive: BTreeSet::new(),
             has_left: false,
             address_conflict: address_conflict::AddressConflict::default(),
             down_confirmation: down_confirmation::DownReportVerifier::default(),
@@ -139,6 +143,9 @@ impl Swim {
         self.gossip_gate.is_suppressed = false;
         if let (true, Some(source)) = (renewed != *self.foca.identity(), source) {
             self.announce_to(source);
+        }
+        if outcome.is_ok() {
+            self.end_probe_if_answered(&datagram.header);
         }
         outcome.map_err(|error| self.count_malformed(&error))
     }

@@ -58,8 +58,7 @@ impl Engine {
         self.transport.versions.record(from, front.versions);
         self.members.swim.record_heard_from(self.cx.now.instant, envelope.sender);
         let outcome = match envelope.kind {
-            kind::SWIM => wire::parse_padded_body(body)
-                .and_then(|body| self.transport.on_swim_datagram(&mut self.cx, &mut self.members, body)),
+            kind::SWIM => wire::parse_padded_body(body).and_then(|body| self.on_swim_datagram(envelope.sender, body)),
             kind::ROWS => {
                 self.replication.on_eager_rows(&mut self.cx, &self.members, &mut self.roles, envelope.sender, body)
             }

@@ -17,6 +17,7 @@ impl Engine {
         while let Some(output) = self.members.swim.poll_output() {
             match output {
                 SwimOutput::Send { to, bytes } => {
+                    let bytes = self.compact_probe(to, &bytes).unwrap_or(bytes);
                     self.transport.send_swim(&mut self.cx, &self.members, to, &bytes);
                 }
                 SwimOutput::AddressConflict { rival, keeps_address: keeps } => {

@@ -11,6 +11,7 @@ mod hello;
 mod lifecycle;
 mod members;
 mod new_replica_id;
+mod probes;
 mod restore;
 mod roster;
 mod sessions;

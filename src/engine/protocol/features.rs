@@ -29,9 +29,17 @@ impl Features {
     /// The member declares durable tables, and does not take their removed rows back.
     pub const DURABLE_TABLES: Self = Self(8);
 
+    /// The member expands pings and acks in which a hash stands for the identities.
+    pub const COMPACT_PROBES: Self = Self(32);
+
     /// The features of this build.
-    pub const OURS: Self =
-        Self(Self::ROLE_AGREEMENT.0 | Self::FOLDS.0 | Self::CONFIRMATIONS.0 | Self::DURABLE_TABLES.0);
+    pub const OURS: Self = Self(
+        Self::ROLE_AGREEMENT.0
+            | Self::FOLDS.0
+            | Self::CONFIRMATIONS.0
+            | Self::DURABLE_TABLES.0
+            | Self::COMPACT_PROBES.0,
+    );
 
     /// Whether this set has all features of the other one.
     pub fn contains(self, other: Self) -> bool {

@@ -404,3 +404,13 @@ fn an_unknown_sender_cannot_aim_the_doctor_at_multicast_or_another_subnet() {
         assert_eq!(sent(&mut engine), liveness_probes_sent, "{address}");
     }
 }
+
+/// A compact probe names no address. At most the member whose id it carries gets an answer.
+#[test]
+fn a_compact_probe_is_not_amplified() {
+    for message in [2, 3] {
+        let mut body = Vec::new();
+        wire::append_padded_body(&mut body, &wire::encode(&([message, 7, 0_u8], [9_u8; 8])), false);
+        assert_eq!(assert_no_amplification("a compact probe", kind::SWIM, &body), 0);
+    }
+}

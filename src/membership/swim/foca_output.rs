@@ -42,6 +42,9 @@ impl Swim {
         if self.members.count_in_state(SwimState::Down) > 0 && !self.has_left && self.announce_down_at.is_none() {
             self.announce_down_at = Some(self.runtime.now + self.runtime.timing.announce_down);
         }
+        if !changes.is_empty() {
+            self.responsive.clear();
+        }
         self.down_confirmation.on_member_changes(self.runtime.now, &self.runtime.timing, &changes);
         self.outputs.extend(changes.into_iter().map(SwimOutput::Change));
         let mut queued = std::mem::take(&mut self.runtime.queued);

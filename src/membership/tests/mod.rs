@@ -7,5 +7,6 @@ mod lossy;
 mod member_changes;
 mod network;
 mod partition;
+mod probes;
 mod swim;
 mod watch_streams;

@@ -35,9 +35,9 @@ fn a_node_without_news_wakes_only_for_its_probes() {
     network.run_for(secs(20));
     let before = network.deadlines_handled;
     network.run_for(secs(10));
-    // Five probes a second with two deadlines each. Gossip would come twelve times a second.
+    // Five probes a second, whose acks cancel their timeouts. Gossip would come twelve times a second.
     let woken = network.deadlines_handled - before;
-    assert!((3 * 50..=3 * 110).contains(&woken), "{woken} deadlines of three nodes in ten seconds");
+    assert!((3 * 50..=3 * 51).contains(&woken), "{woken} deadlines of three nodes in ten seconds");
     let alive = network.swim(0).member(ReplicaId(2)).map(|(identity, _)| identity.replica);
     network.with_node(0, |swim, now| alive.map(|alive| swim.suspect(now, alive)));
     let (before, usual) = (network.deadlines_handled, woken / 10);

@@ -9,7 +9,7 @@
 use std::net::SocketAddr;
 
 use serde::Serialize;
-use unisono::internal::membership::{Identity, MemberRecord, Swim, SwimOutput, SwimState, SwimTiming};
+use unisono::internal::membership::{CompactProbe, Identity, MemberRecord, Swim, SwimOutput, SwimState, SwimTiming};
 use unisono::internal::time::Instant;
 use unisono::{ReplicaId, internal::wire};
 
@@ -18,6 +18,9 @@ use super::values::{gary, larry, node};
 
 /// The number of a probe.
 const PROBE: u16 = 7;
+
+/// The XXH3 hash of the encoded identities of larry and gary.
+const LARRY_TO_GARY: u64 = 0x043f_8ea9_5d98_5010;
 
 struct Exchange {
     question: Sample,
@@ -28,7 +31,7 @@ struct Exchange {
 
 pub(super) fn samples() -> Vec<Sample> {
     let exchanges = exchanges().into_iter().flat_map(|exchange| [exchange.question, exchange.answer]);
-    exchanges.chain([gossip(), turn_undead()]).collect()
+    exchanges.chain([gossip(), turn_undead(), compact_probe("ping", 2), compact_probe("ack", 3)]).collect()
 }
 
 fn mary() -> Identity {
@@ -68,6 +71,11 @@ fn turn_undead() -> Sample {
     Sample::new("swim.turn_undead", datagram(&larry(), &gary(), 10_u32))
 }
 
+/// A ping or an ack of larry to gary: its kind, its number, larry's incarnation, and the hash of both identities.
+fn compact_probe(name: &str, kind: u8) -> Sample {
+    Sample::new(format!("swim.compact_{name}"), wire::encode(&(kind, PROBE, 0_u16, LARRY_TO_GARY.to_be_bytes())))
+}
+
 /// A new node, gary, after it received a datagram, and what it sent.
 fn node_after_datagram(datagram: &[u8]) -> (Swim, Vec<(SocketAddr, Vec<u8>)>) {
     let mut gary = Swim::new(gary(), &SwimTiming::lan(), 1);
@@ -97,4 +105,13 @@ fn swim_understands_the_pinned_news() {
     assert_eq!(swim.member(mary().replica), Some((&mary(), SwimState::Suspect)));
     let (swim, _) = node_after_datagram(&turn_undead().bytes);
     assert_eq!(swim.identity().renewal, gary().renewal + 1);
+}
+
+#[test]
+fn swim_expands_the_pinned_compact_probes() {
+    let (mut swim, _) = node_after_datagram(&gossip().bytes);
+    for (sample, message) in [(compact_probe("ping", 2), 0_u32), (compact_probe("ack", 3), 1)] {
+        let full = swim.expand_probe(larry().replica, CompactProbe::decode(&sample.bytes).unwrap());
+        assert_eq!(full, Some([datagram(&larry(), &gary(), (message, PROBE)), vec![0, 0]].concat()));
+    }
 }

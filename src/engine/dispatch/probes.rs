@@ -1,0 +1,32 @@
+//! Sends and receives the compact form of SWIM's pings and acks.
+
+use std::net::SocketAddr;
+
+use bytes::Bytes;
+
+use crate::engine::{Engine, Features};
+use crate::id::ReplicaId;
+use crate::membership::CompactProbe;
+use crate::wire::Malformed;
+
+impl Engine {
+    /// The compact form of a datagram of SWIM, if it has one and both nodes have that feature.
+    pub(super) fn compact_probe(&mut self, to: SocketAddr, bytes: &[u8]) -> Option<Bytes> {
+        let Self { cx, members, roles, .. } = self;
+        members.swim.compact_probe(to, bytes, |member| {
+            let both = [cx.config.features, roles.system.protocol_features_of(member)];
+            both.iter().all(|features| features.contains(Features::COMPACT_PROBES))
+        })
+    }
+
+    /// Handles a datagram of SWIM, in either form.
+    pub(super) fn on_swim_datagram(&mut self, sender: ReplicaId, body: &[u8]) -> Result<(), Malformed> {
+        let Self { cx, members, transport, .. } = self;
+        let Some(probe) = CompactProbe::decode(body) else { return transport.on_swim_datagram(cx, members, body) };
+        let Some(full) = members.swim.expand_probe(sender, probe) else {
+            cx.stats.misdirected += 1;
+            return Ok(());
+        };
+        transport.on_swim_datagram(cx, members, &full)
+    }
+}
