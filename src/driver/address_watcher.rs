@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 
 use super::BoundSockets;
 use super::bind::{UdpAndTcpSockets, rebind_node_sockets};
-use super::ticks::Ticks;
+use super::ticks::TickReceiver;
 use crate::discovery::{InterfaceAddress, InterfaceRoutes, LocalAddress, Nets, list_interface_addresses};
 
 /// An address counts as lost when it was missing this many times in a row.
@@ -89,7 +89,7 @@ impl OwnAddressWatcher {
     }
 
     /// Checks the address at each tick, until the event loop is gone.
-    pub(super) async fn run(mut self, mut ticks: Ticks, moves: mpsc::Sender<OwnAddressChange>) {
+    pub(super) async fn run(mut self, mut ticks: TickReceiver, moves: mpsc::Sender<OwnAddressChange>) {
         let mut is_lost = false;
         while self.watched_address().is_some() && ticks.changed().await.is_ok() {
             let Ok(links) = tokio::task::spawn_blocking(list_interface_addresses).await else { continue };

@@ -24,7 +24,7 @@ use tokio::time::{Instant, sleep};
 
 use super::end_state::{Ended, NodeShutdownState};
 use super::ordered_watch::WatchReceiver;
-use super::ticks::{TICK_INTERVAL, Ticker, Ticks};
+use super::ticks::{TICK_INTERVAL, TickReceiver, Ticker};
 use crate::engine::Pulse;
 
 /// The interval of the heartbeats by which the application's runtime shows that it makes progress.
@@ -138,7 +138,7 @@ async fn send_app_runtime_heartbeats(heart: AppRuntimeHeartbeatSender) {
 /// Looks for a new beat at each tick. A process that was suspended as a whole has missed only one.
 async fn monitor_app_runtime_heartbeats(
     beats: Arc<AtomicU64>,
-    mut ticks: Ticks,
+    mut ticks: TickReceiver,
     timeout: Duration,
     told: mpsc::Sender<Pulse>,
 ) {
@@ -169,7 +169,7 @@ mod tests {
     use crate::driver::Clock;
 
     /// Ticks as an engine causes them whose deadlines are this far apart.
-    fn ticks_after(pause: Duration) -> Ticks {
+    fn ticks_after(pause: Duration) -> TickReceiver {
         let clock = Clock::start();
         let mut ticker = Ticker::new(clock.now().instant);
         let ticks = ticker.subscribe();

@@ -11,7 +11,7 @@ use crate::time::Instant;
 pub(super) const TICK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Changes with each tick. Ticks that the receiver has missed count as one.
-pub(super) type Ticks = watch::Receiver<()>;
+pub(super) type TickReceiver = watch::Receiver<()>;
 
 /// The source of ticks.
 pub(super) struct Ticker {
@@ -24,7 +24,7 @@ impl Ticker {
         Self { last: now, sender: watch::Sender::new(()) }
     }
 
-    pub(super) fn subscribe(&self) -> Ticks {
+    pub(super) fn subscribe(&self) -> TickReceiver {
         self.sender.subscribe()
     }
 

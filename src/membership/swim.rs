@@ -187,6 +187,9 @@ impl Swim {
     }
 
     fn on_foca_timer(&mut self, timer: Timer<Identity>) {
+        if let Timer::SendIndirectProbe { probed_id, .. } = &timer {
+            self.responsive.remove(&probed_id.replica);
+        }
         let forgotten = if let Timer::RemoveDown(identity) = &timer { Some(identity.clone()) } else { None };
         // The possible errors are lost timers, and failed encoding, which cannot happen
         // here. `foca` continues after both.

@@ -11,7 +11,7 @@ use crate::wire::Malformed;
 
 impl Engine {
     /// The compact form of a datagram of SWIM, if it has one and both nodes have that feature.
-    pub(super) fn compact_probe(&mut self, to: SocketAddr, bytes: &[u8]) -> Option<Bytes> {
+    pub(super) fn compact_probe(&self, to: SocketAddr, bytes: &[u8]) -> Option<Bytes> {
         let Self { cx, members, roles, .. } = self;
         members.swim.compact_probe(to, bytes, |member| {
             let both = [cx.config.features, roles.system.protocol_features_of(member)];

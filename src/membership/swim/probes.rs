@@ -56,7 +56,7 @@ impl Swim {
     /// The compact form of a datagram that is about to be sent, if it has one and the receiver can expand it.
     /// `has_feature` says whether a member knows that form.
     pub fn compact_probe(
-        &mut self,
+        &self,
         to: SocketAddr,
         bytes: &[u8],
         has_feature: impl FnOnce(ReplicaId) -> bool,
@@ -65,11 +65,7 @@ impl Swim {
         if !self.responsive.contains(&member) || !has_feature(member) {
             return None;
         }
-        let probe = CompactProbe::of_datagram(bytes)?;
-        if probe.is_ping() {
-            self.responsive.remove(&member);
-        }
-        Some(wire::encode(&probe).into())
+        Some(wire::encode(&CompactProbe::of_datagram(bytes)?).into())
     }
 
     /// The datagram that a compact probe of `sender` stands for. `None` if the two nodes hold different identities.

@@ -41,7 +41,7 @@ impl Pair {
         sent(&mut self.gary).pop().unwrap()
     }
 
-    fn compact(&mut self, ping: &[u8]) -> Option<CompactProbe> {
+    fn compact(&self, ping: &[u8]) -> Option<CompactProbe> {
         self.larry.compact_probe(identity(1).address, ping, |_| true).map(|bytes| CompactProbe::decode(&bytes).unwrap())
     }
 }
@@ -83,12 +83,18 @@ fn a_compact_probe_expands_to_the_same_bytes() {
 }
 
 #[test]
-fn a_ping_is_compact_only_after_an_ack() {
+fn a_ping_is_compact_only_after_an_ack_in_time() {
     let mut pair = Pair::new();
     let ping = pair.next_ping();
     assert_eq!(pair.larry.compact_probe(identity(1).address, &ping, |_| false), None, "gary lacks the feature");
     assert!(pair.compact(&ping).is_some());
-    assert_eq!(pair.compact(&ping), None, "the last one has no answer");
+    pair.now = pair.larry.poll_timeout().unwrap();
+    pair.larry.on_deadline(pair.now, |_| true);
+    assert_eq!(pair.compact(&ping), None, "the probe timed out");
+    let late_ack = pair.answer(&ping);
+    pair.larry.on_datagram(pair.now, &late_ack).unwrap();
+    let ping = pair.next_ping();
+    assert_eq!(pair.compact(&ping), None);
     let ack = pair.answer(&ping);
     pair.larry.on_datagram(pair.now, &ack).unwrap();
     assert!(pair.compact(&ping).is_some());
@@ -105,7 +111,7 @@ fn a_change_of_the_member_list_makes_probes_full() {
 
 #[test]
 fn updates_and_checks_are_never_compact() {
-    let mut pair = Pair::new();
+    let pair = Pair::new();
     let own = pair.larry.member_records().pop().unwrap();
     let header = Header { src: identity(0), src_incarnation: 0, dst: identity(1), message: Message::Ping(7) };
     assert_eq!(pair.compact(&wire::encode(&(&header, [0_u8, 1], &own))), None);
