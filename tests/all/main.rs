@@ -23,6 +23,7 @@ mod engines;
 mod entities;
 mod findings;
 mod golden;
+mod idle;
 mod joining;
 mod keys;
 mod logs;

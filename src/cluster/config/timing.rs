@@ -89,7 +89,8 @@ pub struct TimingConfig {
     /// `settle`.
     #[serde(with = "crate::time::span::option")]
     pub agreement_timeout: Option<Duration>,
-    /// The pause between digests while nothing changes: 1 s, 1 s or 2 s. Each costs two datagrams of about 500 bytes.
+    /// The pause between digests while nothing changes: 1 s, 1 s or 2 s. Each costs two datagrams of about 120 bytes,
+    /// or 500 bytes while tombstones wait to be collected.
     #[serde(with = "crate::time::span::option")]
     pub digest_idle: Option<Duration>,
     /// The pause between digests shortly after a change: 50, 100 or 400 ms. Two digests find a loss that no member

@@ -118,7 +118,8 @@ pub struct Timing {
     pub settle: Duration,
     /// How long to wait for agreement before roles that no member runs are started without it.
     pub agreement_timeout: Duration,
-    /// The pause between digests while nothing changes. Each costs two datagrams of about 500 bytes.
+    /// The pause between digests while nothing changes. Each costs two datagrams of about 120 bytes, or 500 bytes
+    /// while tombstones wait to be collected.
     pub digest_idle: Duration,
     /// The pause between digests shortly after a change. Two digests find a lost row whose author fell silent.
     pub digest_busy: Duration,

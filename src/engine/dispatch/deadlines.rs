@@ -12,6 +12,10 @@ use crate::id::ReplicaId;
 /// reports, so a newcomer that is about to answer does not count.
 const ABSENCE_DELAY: Duration = Duration::from_secs(2);
 
+/// The longest interval by which housekeeping stays in step with the probes. It is not shortened for that: a load is
+/// published at most once a second, so it would wait for every second round.
+const MAX_HOUSEKEEPING_INTERVAL: Duration = HOUSEKEEPING_INTERVAL.saturating_add(Duration::from_millis(50));
+
 impl Engine {
     pub(in crate::engine) fn on_deadline(&mut self) {
         let now = self.cx.now.instant;
@@ -65,11 +69,16 @@ impl Engine {
         if self.cx.timers.take_due(EngineTimer::LeaveTimeout, now) {
             self.on_leave_timeout();
         }
+        if let Some(probe) = self.members.swim.next_probe_at() {
+            self.cx.timers.align_with_probe(probe, self.cx.config.timing.membership.probe_period);
+        }
     }
 
     /// Housekeeping, once a second.
     fn on_housekeeping_tick(&mut self) {
-        self.cx.timers.set(EngineTimer::Housekeeping, self.cx.now.instant + HOUSEKEEPING_INTERVAL);
+        let interval = self.members.swim.whole_probe_periods_in(HOUSEKEEPING_INTERVAL..=MAX_HOUSEKEEPING_INTERVAL);
+        let interval = interval.unwrap_or(HOUSEKEEPING_INTERVAL);
+        self.cx.timers.set_periodic(EngineTimer::Housekeeping, self.cx.now.instant, interval);
         self.cx.stats.rows_of_unknown += self.replication.pending.clear();
         self.evict_long_down_members();
         self.names.poll_name_conflict(net!(self));

@@ -22,9 +22,8 @@ use crate::store::{Row, RowGroups, StabilityReport};
 use crate::time::Instant;
 use crate::wire::Versions;
 
-/// How many random members are asked at a time; in a large cluster, only one. Answers
-/// are compared as well as questions. So each member is compared about four times per
-/// interval, or twice in a large cluster, whatever the size of the cluster.
+/// How many random members are asked at a time; in a large cluster or at rest, only one. Answers are compared as well
+/// as questions. So each member is compared about four times per interval, or twice, whatever the size of the cluster.
 const DIGEST_FANOUT: usize = 2;
 
 /// How many members with a different digest are asked again at a time. While all members write,
@@ -60,6 +59,8 @@ pub(in crate::engine) struct DigestGossipState {
     /// When the member list was last exchanged.
     pub(in crate::engine) member_list_exchanged_at: Instant,
     busy_until: Instant,
+    /// Whether an answer since the last round of questions showed the state of this node.
+    has_equal_answer: bool,
     /// Members whose last digest differed. They are asked again soon.
     recheck: BTreeSet<ReplicaId>,
     /// The member whose report was passed on last. The next digest continues after it.
@@ -76,6 +77,7 @@ impl DigestGossipState {
             reports_to_forward: Vec::new(),
             member_list_exchanged_at: Instant::ZERO,
             busy_until: Instant::ZERO,
+            has_equal_answer: false,
             recheck: BTreeSet::new(),
             report_cursor: ReplicaId(0),
             clock_reported_at: BTreeMap::new(),
@@ -110,17 +112,28 @@ impl Replication {
             return net.cx.timers.set(EngineTimer::Digest, rest + digest_interval_after_change(net.cx));
         }
         let busy = now < self.gossip.busy_until || !self.gossip.recheck.is_empty();
-        net.cx.timers.set(
-            EngineTimer::Digest,
-            now + if busy { digest_interval_after_change(net.cx) } else { net.cx.config.timing.digest_idle },
-        );
+        if busy {
+            net.cx.timers.set(EngineTimer::Digest, now + digest_interval_after_change(net.cx));
+        } else {
+            // A slightly shorter pause is cheaper if it keeps the digests in step with the probes.
+            let idle = net.cx.config.timing.digest_idle;
+            let pause = net.members.swim.whole_probe_periods_in(idle - idle / 8..=idle).unwrap_or(idle);
+            net.cx.timers.set_periodic(EngineTimer::Digest, now, pause);
+        }
         if !net.cx.has_joined_or_founded_cluster() || net.cx.has_left_or_been_replaced() {
             return;
         }
         let mut targets = std::mem::take(&mut self.gossip.recheck);
+        let is_at_rest =
+            std::mem::take(&mut self.gossip.has_equal_answer) && !busy && !net.cx.store.awaits_stable_time();
         // Nodes outside the roster are included, so that islands discover each other.
-        let ask = if net.members.is_large_cluster() { 1 } else { DIGEST_FANOUT };
-        targets.extend(net.members.sample_live_peers(net.cx, ask));
+        if let Some(probed) = net.members.swim.member_probed_at(now).filter(|_| is_at_rest) {
+            // That member is random too, and wakes for the ping anyway.
+            targets.insert(probed);
+        } else {
+            let ask = if is_at_rest || net.members.is_large_cluster() { 1 } else { DIGEST_FANOUT };
+            targets.extend(net.members.sample_live_peers(net.cx, ask));
+        }
         for target in targets {
             self.request_digest(net, target, false);
         }
@@ -189,7 +202,8 @@ impl Replication {
             return;
         }
         let theirs = StateDigests { digest: digest.digest, roster: digest.roster_fingerprint };
-        if digest.in_reply_to.is_none() {
+        let is_answer = digest.in_reply_to.is_some();
+        if !is_answer {
             self.answer_digest(net, from, sender, &digest);
         }
         if !net.members.roster.is_admitted(sender) {
@@ -210,6 +224,7 @@ impl Replication {
             return;
         }
         let own = self.own_digest_summary(net.cx, net.members);
+        self.gossip.has_equal_answer |= is_answer && own == theirs;
         if own != theirs && net.cx.coalescer.join_burst_end(net.cx.now.instant).is_none() {
             // In a large cluster, enough other members ask it, too.
             let most = if net.members.is_large_cluster() { 1 } else { MAX_DIGEST_MISMATCH_RECHECKS };
