@@ -34,6 +34,7 @@ use super::role_task::RoleTasks;
 use super::shared_task::current_caller;
 use super::state_machine::EncryptingStateMachine;
 use super::streams::{AcceptedStream, StreamTasks, accept_tcp_streams};
+use super::ticks::Ticker;
 use super::{Clock, StateMachine};
 use crate::discovery::{NodeUdpSocket, StrategyContext, is_beacon};
 use crate::engine::{Command, Event, Input, Output, Reply, RequestId, Status};
@@ -46,6 +47,7 @@ const SHUTDOWN_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) struct EventLoop<M> {
     pub(super) machine: EncryptingStateMachine<M>,
     pub(super) clock: Clock,
+    pub(super) ticker: Ticker,
     pub(super) datagrams: DatagramSocket,
     pub(super) streams: StreamTasks,
     pub(super) roles: RoleTasks,
@@ -136,6 +138,7 @@ impl<M: StateMachine> EventLoop<M> {
         let now = self.clock.now();
         if self.machine.poll_timeout().is_some_and(|deadline| deadline <= now.instant) {
             self.machine.handle(now, Input::Deadline);
+            self.ticker.on_deadline(now.instant);
         }
     }
 

@@ -40,6 +40,7 @@ mod stream_slots;
 mod streams;
 #[cfg(test)]
 mod tests;
+mod ticks;
 mod turns;
 mod wake_flag;
 

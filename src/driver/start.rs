@@ -17,6 +17,7 @@ use super::event_loop::{AddressChangeListeners, EventLoop, MAX_INPUTS_PER_SOURCE
 use super::role_task::RoleTasks;
 use super::state_machine::EncryptingStateMachine;
 use super::streams::{StreamTasks, accept_tcp_streams};
+use super::ticks::Ticker;
 use super::turns::{ControlSources, InputSources, WokenSources, next_lookup_progress, node_gone};
 use super::{BoundSockets, Driver, DriverConfig, StateMachine};
 use crate::discovery::BeaconCounts;
@@ -33,7 +34,8 @@ impl BoundSockets {
         let alone = watch::Sender::new(run.engine.status().is_alone());
         let mut tasks = JoinSet::new();
         let (application, thread) = run.separate_runtime.take().unzip();
-        let beats = AppRuntimeWatchdog::start(application.as_ref(), &port.shutdown_state(), &mut tasks);
+        let ticker = Ticker::new(run.clock.now().instant);
+        let beats = AppRuntimeWatchdog::start(application.as_ref(), &port.shutdown_state(), &ticker, &mut tasks);
         let runtime = application.map(|application| application.runtime);
         let search = RunningDiscovery::start(
             &self,
@@ -49,7 +51,7 @@ impl BoundSockets {
             StreamTasks::new(self.bound.ip(), Arc::clone(&counts), run.keys.clone(), runtime.clone());
         let (accepted_sender, accepted) = mpsc::channel(MAX_INPUTS_PER_SOURCE_TURN);
         let (moves_sender, moves) = mpsc::channel(1);
-        tasks.spawn(OwnAddressWatcher::new(&self).run(moves_sender).in_current_span());
+        tasks.spawn(OwnAddressWatcher::new(&self).run(ticker.subscribe(), moves_sender).in_current_span());
         let accepting = tasks.spawn(accept_tcp_streams(self.tcp, accepted_sender.clone()).in_current_span());
         let address = AddressChangeListeners {
             own: self.advertised,
@@ -68,6 +70,7 @@ impl BoundSockets {
         let event_loop = EventLoop {
             machine: EncryptingStateMachine { machine: run.engine, gate, keys: run.keys },
             clock: run.clock,
+            ticker,
             datagrams: DatagramSocket::new(self.udp, Arc::clone(&counts), runtime.clone()),
             streams,
             roles: RoleTasks::new(run.runner, run.stop_grace).with_runtime(runtime),

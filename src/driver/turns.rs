@@ -276,7 +276,8 @@ impl<M: StateMachine> Turns<'_, M> {
     fn poll_timer(&mut self, context: &mut Context<'_>) -> Poll<()> {
         let Some(deadline) = self.node.machine.poll_timeout() else { return Poll::Pending };
         if self.timer_deadline.replace(deadline) != Some(deadline) {
-            self.timer.as_mut().reset(self.node.clock.to_tokio_instant(deadline));
+            // After `reset` to a later time, tokio would still wake the thread at the former one.
+            self.timer.set(tokio::time::sleep_until(self.node.clock.to_tokio_instant(deadline)));
         }
         self.timer.as_mut().poll(context)
     }

@@ -1,5 +1,7 @@
 //! The application that calls and answers. The first node answers each number with the same number.
 
+use std::time::Duration;
+
 use anyhow::{Context, Result, ensure};
 use tokio::task::JoinSet;
 use unisono::role::{Message, RoleProtocol, RoleRef, RoleResult};
@@ -73,7 +75,9 @@ async fn execute(caller: Option<impl Caller>, mut commands: Commands) -> Result<
         let (word, numbers) = commands.next().await?;
         let caller = caller.clone().context("this node only answers")?;
         let result = match (word.as_str(), &numbers[..]) {
-            ("call", &[count]) => call_in_turn(caller, count).await?,
+            ("call", &[count, pause_millis]) => {
+                call_in_turn(caller, count, Duration::from_millis(pause_millis)).await?
+            }
             ("call-at-once", &[tasks, each]) => call_at_once(caller, tasks, each).await?,
             _ => return Err(unknown(&word)),
         };
@@ -88,9 +92,12 @@ async fn call(caller: &impl Caller, number: u64) -> Result<()> {
 }
 
 /// Returns the median time of a call.
-async fn call_in_turn(caller: impl Caller, count: u64) -> Result<u64> {
+async fn call_in_turn(caller: impl Caller, count: u64, pause: Duration) -> Result<u64> {
     let mut times = Vec::with_capacity(count.try_into()?);
     for number in 0..count {
+        if !pause.is_zero() {
+            tokio::time::sleep(pause).await;
+        }
         let began = now();
         call(&caller, number).await?;
         times.push(now() - began);

@@ -14,6 +14,11 @@ pub fn all() -> Vec<Scenario> {
             .beside(&[NoThread, Keyed, Floor, Valkey])
             .rounds(5)
             .row("call of a role on another node", Unit::Nanoseconds, &[Aim::at_most(1.8).times(Floor)]),
+        Scenario::new("call-rare", after_a_pause).beside(&[NoThread, Floor, Valkey]).row(
+            "such a call after a pause of 25 ms",
+            Unit::Nanoseconds,
+            &[],
+        ),
         Scenario::new("call-64", in_flight).beside(&[NoThread, Floor, Valkey]).row(
             "calls, 64 in flight",
             Unit::PerSecond,
@@ -32,13 +37,19 @@ fn start(lab: &Lab, side: Side, nodes: u64) -> Result<(Fleet, usize)> {
     let mut fleet = Fleet::launch(lab, side, "calls", if side.has_server() { 1 } else { nodes })?;
     fleet.join_one_by_one()?;
     let caller = fleet.nodes.len() - 1;
-    fleet.nodes[caller].ask("call 200")?;
+    fleet.nodes[caller].ask("call 200 0")?;
     Ok((fleet, caller))
 }
 
 fn one_at_a_time(lab: &Lab, side: Side, nodes: u64) -> Result<Vec<Figure>> {
     let ((mut fleet, caller), calls) = (start(lab, side, nodes)?, lab.size(2_000));
-    let ([time], cost) = fleet.meter(calls, |fleet| fleet.nodes[caller].ask_for(&format!("call {calls}")))?;
+    let ([time], cost) = fleet.meter(calls, |fleet| fleet.nodes[caller].ask_for(&format!("call {calls} 0")))?;
+    Ok(vec![Figure::from(time).costing(cost)])
+}
+
+fn after_a_pause(lab: &Lab, side: Side) -> Result<Vec<Figure>> {
+    let ((mut fleet, caller), calls) = (start(lab, side, 2)?, lab.size(30));
+    let ([time], cost) = fleet.meter(calls, |fleet| fleet.nodes[caller].ask_for(&format!("call {calls} 25")))?;
     Ok(vec![Figure::from(time).costing(cost)])
 }
 
