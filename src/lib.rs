@@ -89,6 +89,7 @@
 //! | `shop` | a web service with chat rooms, carts, a rate limit and a report, while its processes fail and are replaced |
 //! | `shop -- --web` | that shop in a browser |
 //! | `tables` | rows, counters, sets, indexes, and rows that expire |
+//! | `messages` | calls and casts to a role, and a handler on a node |
 //! | `distr_server` | a server that keeps its state in a table |
 //! | `signals` | which node gets the next piece of work |
 //! | `job_runner` | a service that loses no job while its processes are killed |

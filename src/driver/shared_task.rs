@@ -28,9 +28,11 @@ use super::panic_guard::catch_panic;
 /// Maximum number of polls and reads that a thread does for the node at a time.
 const MAX_GUEST_STEPS: u32 = 32;
 
-/// Operations that follow each other faster than this on average are a burst. The node's thread sends those together,
-/// while the caller goes on.
-const MIN_LONE_OPERATION_INTERVAL: Duration = Duration::from_micros(10);
+/// An operation that follows another one sooner begins a burst. The node's thread sends the operations of a burst
+/// together, while the caller goes on.
+const BURST_BEGIN_GAP: Duration = Duration::from_micros(10);
+/// A burst lasts while several operations share each wake-up, and these are less than this apart.
+const BURST_END_GAP: Duration = Duration::from_millis(1);
 
 /// Why a thread other than the node's own polls its tasks. That limits what it may do there: a caller may hold locks
 /// which the application's indexes and watches need.
@@ -122,8 +124,8 @@ impl GuestState {
     }
 
     fn is_in_burst(&self) -> bool {
-        let operations = self.operations.replace(0);
-        self.last_wake.get().is_some_and(|last| last.elapsed() < MIN_LONE_OPERATION_INTERVAL * operations)
+        let gap = if self.operations.replace(0) > 1 { BURST_END_GAP } else { BURST_BEGIN_GAP };
+        self.last_wake.get().is_some_and(|last| last.elapsed() < gap)
     }
 
     #[cold]

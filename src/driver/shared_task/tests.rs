@@ -78,12 +78,29 @@ fn a_guest_polls_the_idle_task_that_it_wakes_within_the_nodes_runtime() {
 #[test]
 fn a_burst_is_left_to_the_nodes_thread() {
     let worker = Worker::start();
-    GUEST.with(|state| {
-        state.last_wake.set(Some(Instant::now()));
-        state.operations.set(u32::MAX);
-    });
+    GUEST.with(|state| state.last_wake.set(Some(Instant::now() + TIMEOUT)));
     run_woken_tasks(Guest::Writer, || worker.send(|_| {}));
     assert!(!worker.ran_here());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_burst_lasts_while_operations_share_a_wake_up() {
+    let is_burst = |operations, gap| {
+        GUEST.with(|state| {
+            state.last_wake.set(Instant::now().checked_sub(gap));
+            state.operations.set(operations);
+            state.is_in_burst()
+        })
+    };
+    assert!(is_burst(1, BURST_BEGIN_GAP / 2) && !is_burst(1, BURST_BEGIN_GAP));
+    assert!(is_burst(2, BURST_END_GAP / 2) && !is_burst(2, BURST_END_GAP));
+}
+
+#[test]
+fn what_a_reader_does_is_no_burst_for_the_answer() {
+    let worker = Worker::start();
+    run_woken_tasks(Guest::Reader, || worker.send(|_| {}));
+    assert_eq!(GUEST.with(|state| (state.operations.get(), state.last_wake.get())), (0, None));
 }
 
 #[test]
