@@ -5,6 +5,10 @@
 
 use super::Store;
 use super::core::StoreState;
+use crate::crdt::Dot;
+
+/// Maximum number of deferred dots beyond two for each held row. Only a sponsor that repeats rows gets there.
+pub(super) const MAX_SURPLUS_DEFERRED_DOTS: usize = 4_096;
 
 #[doc(hidden)]
 impl Store {
@@ -16,6 +20,15 @@ impl Store {
 }
 
 impl StoreState {
+    pub(super) fn defer_dots(&mut self, dots: impl Iterator<Item = Dot>) {
+        if self.deferred_dots.len().saturating_sub(MAX_SURPLUS_DEFERRED_DOTS) as u64
+            > 2 * (self.stats.live + self.stats.tombstones)
+        {
+            self.add_deferred_dots();
+        }
+        self.deferred_dots.extend(dots);
+    }
+
     pub(super) fn add_deferred_dots(&mut self) {
         let mut dots = std::mem::take(&mut self.deferred_dots);
         dots.retain(|dot| !self.context.contains(*dot));

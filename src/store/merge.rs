@@ -43,9 +43,9 @@ impl Store {
     /// [`finish_first_pull`](Self::finish_first_pull), and none at all after [`start_over`](Self::start_over).
     pub fn merge_first_pull(&self, now: Now, rows: Vec<Row>) -> MergeOutcome {
         self.merge_unseen_rows(now, rows, StoredTable::reserve_like_previous_shard, |core, row, _| {
-            core.deferred_dots.extend(replaced_dots(row));
-            core.deferred_dots.push(row.entry.dot);
-            !core.context.contains(row.entry.dot)
+            let is_new = !core.context.contains(row.entry.dot);
+            core.defer_dots(replaced_dots(row).chain([row.entry.dot]));
+            is_new
         })
     }
 

@@ -40,6 +40,16 @@ fn a_first_pull_does_not_fragment_the_context() {
 }
 
 #[test]
+fn a_repeated_row_takes_bounded_memory() {
+    use super::deferred_dots::MAX_SURPLUS_DEFERRED_DOTS;
+    let (rows, newcomer) = (all_rows(&sponsor(1)), newcomer());
+    for _ in 0..3 * MAX_SURPLUS_DEFERRED_DOTS {
+        newcomer.merge_first_pull(at_ms(1_000), rows.clone());
+    }
+    assert!(newcomer.lock().deferred_dots.len() < MAX_SURPLUS_DEFERRED_DOTS + 10);
+}
+
+#[test]
 fn the_dots_of_pulled_rows_become_known_although_the_sponsors_context_lacks_them() {
     let (sponsor, newcomer, row_by_row) = (sponsor(1_000), newcomer(), newcomer());
     sponsor.merge(at_ms(1_000), vec![row(&cars_table(), b"other", entry(3, 9, 900, None))]);
