@@ -17,6 +17,12 @@ impl Store {
     pub fn finish_first_pull(&self) {
         self.lock().add_deferred_dots();
     }
+
+    /// Whether rows are held whose dots are yet to be added.
+    #[cfg(feature = "testkit")]
+    pub(crate) fn has_deferred_dots(&self) -> bool {
+        !self.lock().deferred_dots.is_empty()
+    }
 }
 
 impl StoreState {

@@ -106,7 +106,7 @@ impl RemoteReplySender for MessageRouter {
     fn reply(&self, to: ReplicaId, call: u64, body: &[u8]) {
         match check_body_size(body) {
             Ok(()) => {
-                run_woken_tasks(Guest::Sender, || self.send_response(to, &AppMessageHeader::Reply { call }, body))
+                run_woken_tasks(Guest::Sender, || self.send_response(to, &AppMessageHeader::Reply { call }, body));
             }
             Err(_) => self.refuse(to, call, &format!("the answer has {} bytes, and {MAX_BODY_BYTES} fit", body.len())),
         }

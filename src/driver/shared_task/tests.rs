@@ -127,7 +127,7 @@ fn a_guest_does_not_wait_for_a_task_that_runs() {
     let ((began, has_begun), (go_on, may_go_on)) = (channel(), channel());
     worker.send(move |_| {
         began.send(()).unwrap();
-        may_go_on.recv_timeout(TIMEOUT).unwrap()
+        may_go_on.recv_timeout(TIMEOUT).unwrap();
     });
     has_begun.recv_timeout(TIMEOUT).unwrap();
     run_woken_tasks(Guest::Sender, || worker.send(|_| {}));

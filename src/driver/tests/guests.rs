@@ -110,7 +110,7 @@ async fn a_caller_leaves_events_to_the_nodes_thread() {
     let (mut events, shared) = (node.driver.events(), Arc::clone(&node.shared));
     let write = |node: &Node| {
         run_woken_tasks(Guest::Writer, || {
-            node.push_outputs([Output::Event(Event::Ready), Output::RequestRandomNumber])
+            node.push_outputs([Output::Event(Event::Ready), Output::RequestRandomNumber]);
         });
     };
     node.repeat_until_handled_here(is_write, write).await;

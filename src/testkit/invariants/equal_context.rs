@@ -3,6 +3,7 @@
 //! So it is enough to compare the digests of causal contexts: nodes with equal contexts have nothing to repair. There
 //! is one exception: if parts of a cluster evicted each other from the roster, one part may have collected rows that
 //! the other still holds. Bucket repair exists for that case only.
+//! A newcomer is not compared during its first pull, which adds all dots at the end.
 
 use super::{Invariant, InvariantResult, ObservedCluster};
 use crate::testkit::NodeIndex;
@@ -26,7 +27,7 @@ impl Invariant for EqualContextsMeanEqualRows {
             let beside = there.digest();
             // Digests leave some details out and may be equal although the contexts
             // differ. So compare the contexts themselves too.
-            if beside.context == digest.context && beside.root != digest.root && there.context() == store.context() {
+            if beside.context == digest.context && beside.root != digest.root && there.context() == store.context() && !(store.has_deferred_dots() || there.has_deferred_dots()) {
                 let rows = |node| {
                     let table = cluster.simulation.store(node).table(cluster.history.table()).snapshot();
                     table.iter().map(|(key, _)| String::from_utf8_lossy(&key).into_owned()).collect::<Vec<_>>()
