@@ -26,7 +26,7 @@ const SETTLE_TO_COALESCE_DELAY_DIVISOR: u32 = 10;
 /// [`MAX_JOIN_COALESCE_DELAY_PER_MEMBER`] times the number of members if that is more.
 const COALESCE_DELAY_PER_JOIN: Duration = Duration::from_millis(10);
 const MAX_JOIN_COALESCE_DELAY: Duration = Duration::from_millis(100);
-const MAX_JOIN_COALESCE_DELAY_PER_MEMBER: Duration = Duration::from_millis(4);
+const MAX_JOIN_COALESCE_DELAY_PER_MEMBER: Duration = Duration::from_millis(8);
 
 /// The pause lasts at least this long for each role, if there are many: processing all of them takes longer then.
 const MIN_COALESCE_DELAY_PER_ROLE: Duration = Duration::from_micros(5);
@@ -44,9 +44,19 @@ const JOIN_BURST_QUIET_PERIOD_FACTOR: u32 = 4;
 const MIN_JOIN_BURST_QUIET_PERIOD: Duration = Duration::from_millis(50);
 const MAX_JOIN_BURST_QUIET_PERIOD: Duration = Duration::from_millis(300);
 
+/// The quiet period is also at least this times the square of the number of members, up to
+/// [`MAX_LONG_JOIN_BURST_QUIET_PERIOD`]. A burst that ends too early costs a round of reports, whose work grows with
+/// that square. The work delays the next newcomer, which ends the next burst.
+const JOIN_BURST_QUIET_PERIOD_PER_PAIR: Duration = Duration::from_micros(12);
+const MAX_LONG_JOIN_BURST_QUIET_PERIOD: Duration = Duration::from_secs(2);
+
 /// Reports and digests wait for at most this long, however many members still join. This is half of the time after
 /// which missing roles start without agreement.
 const MAX_JOIN_BURST_DURATION: Duration = Duration::from_secs(5);
+
+/// While no role waits for agreement, a burst may last this long for each member, up to the second limit.
+const MAX_JOIN_BURST_DURATION_PER_MEMBER: Duration = Duration::from_millis(75);
+const MAX_LONG_JOIN_BURST_DURATION: Duration = Duration::from_secs(30);
 
 /// After a burst has lasted for [`MAX_JOIN_BURST_DURATION`], no new one begins for at least this long.
 /// Otherwise the next three newcomers would again delay the reports and digests that are overdue.
@@ -70,6 +80,8 @@ pub(in crate::engine) struct ChangeCoalescer {
     join_burst: Option<JoinBurst>,
     /// Until then, no change waits for joining members.
     urgent_until: Instant,
+    /// Whether a role does not run where it should.
+    has_waiting_role: bool,
 }
 
 /// How many members and roles there are.
@@ -95,21 +107,23 @@ struct JoinBurst {
 
 impl JoinBurst {
     /// When the quiet period after the last join is over, unless another member joins.
-    fn quiet_period_ends_at(&self, settle: Duration) -> Instant {
+    fn quiet_period_ends_at(&self, limits: JoinBurstLimits) -> Instant {
         let distance = self.last.since(self.first).checked_div(self.count.saturating_sub(1));
         let rest = distance.map_or(MAX_JOIN_BURST_QUIET_PERIOD, |distance| distance * JOIN_BURST_QUIET_PERIOD_FACTOR);
-        self.last + rest.clamp(MIN_JOIN_BURST_QUIET_PERIOD, MAX_JOIN_BURST_QUIET_PERIOD).max(settle)
-    }
-
-    /// When the burst reaches its maximum duration, even if members still join.
-    fn max_duration_reached_at(&self, settle: Duration) -> Instant {
-        self.first + MAX_JOIN_BURST_DURATION.max(settle)
+        self.last + rest.clamp(MIN_JOIN_BURST_QUIET_PERIOD, MAX_JOIN_BURST_QUIET_PERIOD).max(limits.min_quiet_period)
     }
 
     /// When the burst ends, unless another member joins.
-    fn ends_at(&self, settle: Duration) -> Instant {
-        self.quiet_period_ends_at(settle).min(self.max_duration_reached_at(settle))
+    fn ends_at(&self, limits: JoinBurstLimits) -> Instant {
+        self.quiet_period_ends_at(limits).min(self.first + limits.max_duration)
     }
+}
+
+/// The limits of a burst that depend on the timers and on the size of the cluster.
+#[derive(Clone, Copy, Debug)]
+struct JoinBurstLimits {
+    min_quiet_period: Duration,
+    max_duration: Duration,
 }
 
 impl ChangeCoalescer {
@@ -125,6 +139,7 @@ impl ChangeCoalescer {
             size: MemberAndRoleCounts::default(),
             join_burst: None,
             urgent_until: Instant::ZERO,
+            has_waiting_role: false,
         }
     }
 
@@ -165,8 +180,9 @@ impl ChangeCoalescer {
         let for_all = saturating_mul_duration(MIN_COALESCE_DELAY_PER_ROLE, size.roles)
             .max(saturating_mul_duration(MIN_COALESCE_DELAY_PER_MEMBER, size.members));
         (self.settle, self.size) = (settle, size);
-        let over = self.join_burst.take_if(|joins| now >= joins.ends_at(settle));
-        if over.is_some_and(|joins| joins.max_duration_reached_at(settle) < joins.quiet_period_ends_at(settle)) {
+        let limits = self.burst_limits();
+        let over = self.join_burst.take_if(|joins| now >= joins.ends_at(limits));
+        if over.is_some_and(|joins| joins.ends_at(limits) < joins.quiet_period_ends_at(limits)) {
             self.urgent_until = now + JOIN_BURST_COOLDOWN.max(settle.saturating_mul(2));
         }
         self.min_pause = for_all.max(settle / SETTLE_TO_COALESCE_DELAY_DIVISOR).max(self.delay * 2);
@@ -180,6 +196,19 @@ impl ChangeCoalescer {
         self.is_pause_over = at_once || self.has_pause_elapsed(now);
     }
 
+    fn burst_limits(&self) -> JoinBurstLimits {
+        let long = saturating_mul_duration(MAX_JOIN_BURST_DURATION_PER_MEMBER, self.size.members);
+        let long = if self.has_waiting_role { Duration::ZERO } else { long.min(MAX_LONG_JOIN_BURST_DURATION) };
+        let for_pairs = saturating_mul_duration(JOIN_BURST_QUIET_PERIOD_PER_PAIR, self.size.members.pow(2));
+        let min_quiet_period = for_pairs.min(MAX_LONG_JOIN_BURST_QUIET_PERIOD).max(self.settle);
+        JoinBurstLimits { min_quiet_period, max_duration: MAX_JOIN_BURST_DURATION.max(self.settle).max(long) }
+    }
+
+    /// Sets whether a role does not run where it should. Only a burst without such a role may be long.
+    pub(in crate::engine) fn set_has_waiting_role(&mut self, has_waiting_role: bool) {
+        self.has_waiting_role = has_waiting_role;
+    }
+
     /// Whether the pause is over.
     fn has_pause_elapsed(&self, now: Instant) -> bool {
         self.last_processed_at.is_none_or(|last| now.since(last) >= self.pause)
@@ -190,7 +219,7 @@ impl ChangeCoalescer {
         let last = self.last_processed_at.filter(|_| !self.can_process_now())?;
         let end = last + self.pause;
         // The pause returns to its minimum when the join burst ends.
-        Some(self.join_burst.map_or(end, |joins| joins.ends_at(self.settle).clamp(last + self.min_pause, end)))
+        Some(self.join_burst.map_or(end, |joins| joins.ends_at(self.burst_limits()).clamp(last + self.min_pause, end)))
     }
 
     /// Ends the current pause, so that waiting changes are processed now.
@@ -210,9 +239,10 @@ impl ChangeCoalescer {
     /// member joined.
     pub(in crate::engine) fn init_join_burst(&mut self, now: Instant, mut ages: Vec<Duration>) {
         ages.sort_unstable();
+        let JoinBurstLimits { min_quiet_period, max_duration } = self.burst_limits();
         let (mut count, mut first) = (1, Duration::ZERO);
-        for age in ages.into_iter().take_while(|age| *age < MAX_JOIN_BURST_DURATION) {
-            if age - first > MAX_JOIN_BURST_QUIET_PERIOD {
+        for age in ages.into_iter().take_while(|age| *age < max_duration) {
+            if age - first > MAX_JOIN_BURST_QUIET_PERIOD.max(min_quiet_period) {
                 break;
             }
             (count, first) = (count + 1, age);
@@ -237,97 +267,15 @@ impl ChangeCoalescer {
     /// When the current join burst ends, unless another member joins. `None` if there is no burst.
     pub(in crate::engine) fn join_burst_end(&self, now: Instant) -> Option<Instant> {
         let joins = self.join_burst.filter(|joins| joins.count >= MIN_JOINS_PER_BURST)?;
-        Some(joins.ends_at(self.settle)).filter(|ends| now < *ends)
+        Some(joins.ends_at(self.burst_limits())).filter(|ends| now < *ends)
+    }
+
+    /// How many members have joined in the current burst.
+    pub(in crate::engine) fn joins_in_burst(&self) -> u32 {
+        self.join_burst.map_or(0, |joins| joins.count)
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const MS: Duration = Duration::from_millis(1);
-    const SETTLE: Duration = Duration::from_millis(100);
-
-    fn at(ms: u32) -> Instant {
-        Instant::ZERO + MS * ms
-    }
-
-    /// Changes every millisecond between `from` and `to`. Returns when they are processed.
-    fn processing_times(coalescer: &mut ChangeCoalescer, from: u32, to: u32, joins_every: u32) -> Vec<u32> {
-        let mut moments = Vec::new();
-        for ms in from..to {
-            coalescer.begin_engine_turn(at(ms), SETTLE, MemberAndRoleCounts::default(), false);
-            if ms % joins_every == 0 {
-                coalescer.on_member_joined(at(ms));
-            }
-            if coalescer.can_process_now() {
-                coalescer.mark_processed(at(ms));
-                moments.push(ms);
-            }
-        }
-        moments
-    }
-
-    #[test]
-    fn the_pause_grows_while_members_join_and_not_for_a_single_one() {
-        let mut coalescer = ChangeCoalescer::new();
-        assert_eq!(processing_times(&mut coalescer, 1_000, 1_050, 1_000), [1_000, 1_010, 1_020, 1_030, 1_040]);
-        let mut coalescer = ChangeCoalescer::new();
-        assert_eq!(processing_times(&mut coalescer, 2_000, 2_300, 10), [2_000, 2_010, 2_020, 2_120, 2_220]);
-        assert_eq!(
-            processing_times(&mut coalescer, 2_400, 2_430, 10_000),
-            [2_400, 2_410, 2_420],
-            "after a rest as at first"
-        );
-    }
-
-    #[test]
-    fn a_death_does_not_wait_for_joining_members() {
-        let mut coalescer = ChangeCoalescer::new();
-        processing_times(&mut coalescer, 1_000, 1_300, 10);
-        assert_eq!(coalescer.join_burst_end(at(1_300)), Some(at(1_390)));
-        coalescer.begin_engine_turn(at(1_300), SETTLE, MemberAndRoleCounts::default(), false);
-        assert!(!coalescer.can_process_now());
-        coalescer.on_urgent_change(at(1_300));
-        assert!(coalescer.can_process_now() && coalescer.join_burst_end(at(1_300)).is_none());
-        coalescer.mark_processed(at(1_300));
-        let moments = processing_times(&mut coalescer, 1_301, 1_350, 10);
-        assert_eq!(moments, [1_310, 1_320, 1_330, 1_340], "and neither does what follows from it");
-    }
-
-    #[test]
-    fn reports_wait_for_the_end_of_a_join_burst_up_to_a_limit() {
-        let mut coalescer = ChangeCoalescer::new();
-        processing_times(&mut coalescer, 1_000, 1_011, 10);
-        assert_eq!(coalescer.join_burst_end(at(1_011)), None, "two members are not many");
-        processing_times(&mut coalescer, 1_011, 1_021, 10);
-        assert_eq!(coalescer.join_burst_end(at(1_021)), Some(at(1_120)));
-        assert_eq!(coalescer.join_burst_end(at(1_120)), None);
-        processing_times(&mut coalescer, 1_021, 5_951, 10);
-        assert_eq!(coalescer.join_burst_end(at(5_951)), Some(at(6_000)), "although members still join");
-        processing_times(&mut coalescer, 5_951, 6_300, 10);
-        assert_eq!(coalescer.join_burst_end(at(6_300)), None, "what has waited gets through");
-        processing_times(&mut coalescer, 6_300, 6_321, 10);
-        assert_eq!(coalescer.join_burst_end(at(6_321)), Some(at(6_420)), "the next series");
-    }
-
-    #[test]
-    fn a_newcomer_knows_whether_others_joined_just_before_it() {
-        let ages = |ages: &[u32]| ages.iter().map(|age| MS * *age).collect::<Vec<_>>();
-        for (before, rests) in [(ages(&[5_000, 400]), false), (ages(&[400, 200]), true), (ages(&[600, 301]), false)] {
-            let mut coalescer = ChangeCoalescer::new();
-            coalescer.begin_engine_turn(at(9_000), SETTLE, MemberAndRoleCounts::default(), false);
-            coalescer.init_join_burst(at(9_000), before.clone());
-            assert_eq!(coalescer.join_burst_end(at(9_001)).is_some(), rests, "{before:?}");
-        }
-    }
-
-    #[test]
-    fn a_long_pause_ends_with_the_series_of_joins() {
-        let mut coalescer = ChangeCoalescer::new();
-        processing_times(&mut coalescer, 1_000, 1_991, 10);
-        coalescer.mark_processed(at(1_990));
-        coalescer.begin_engine_turn(at(1_991), SETTLE, MemberAndRoleCounts { members: 200, roles: 0 }, false);
-        assert_eq!((coalescer.pause, coalescer.next_deadline()), (MS * 800, Some(at(2_090))));
-    }
-}
+#[path = "coalescer_tests.rs"]
+mod tests;

@@ -334,7 +334,8 @@ impl Engine {
 
     /// Starts a turn. The effects of an input are processed at once if it is a command, or if the cluster is small and
     /// has few roles. Otherwise they may wait for a pause. So may a change of one of many roles while the view is not
-    /// converged, which is the case for each change of a series but the first.
+    /// converged, which is the case for each change of a series but the first. A node that joins cannot know yet
+    /// whether the cluster is small, and would open watch streams to each member that answers early.
     fn begin_turn(&mut self, input: &Input) {
         let roles = self.roles.role_count_if_batched();
         let are_many = self.members.is_large_cluster();
@@ -344,7 +345,7 @@ impl Engine {
             }
             Input::Command(_) => true,
             Input::Role(_) => roles.is_none(),
-            _ => !are_many && roles.is_none(),
+            _ => !are_many && roles.is_none() && self.cx.has_joined_or_founded_cluster(),
         };
         let size = MemberAndRoleCounts {
             members: if are_many { self.members.live_peers_incl_unadmitted().len() } else { 0 },

@@ -20,6 +20,8 @@ pub(super) enum EngineTimer {
     FingerprintReport,
     /// Process the changes that were collected.
     CoalescedChanges,
+    /// Show the suspicions that were collected in the status.
+    Suspicions,
     /// Look for holes in the causal context that are old enough to repair.
     GapRepair,
     /// Housekeeping: tombstones, evictions, idle sessions.

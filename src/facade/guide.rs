@@ -83,9 +83,11 @@
 //!
 //! # Limits
 //!
+//! The supported size of a cluster is the measured one: 1,000 members in the simulator, and 400 on real sockets.
+//!
 //! | | Maximum | Beyond it |
 //! |---|---|---|
-//! | members of a cluster | 4,096 | [`WaitError::Timeout`] with [`NotReady::Full`] |
+//! | members of a cluster | 4,096; 1,000 are supported | [`WaitError::Timeout`] with [`NotReady::Full`] |
 //! | roles of a cluster | 10,000 ([`RoleSpec::MAX_ROLES`]) | [`RoleSpecError::TooMany`] |
 //! | tables in use on a node | 1,024 | [`TableError::TooMany`] |
 //! | a key | about 1 KiB ([`TableConfig::MAX_KEY`], [`TableConfig::MAX_SHARED_KEY`]) | [`RowError`] |

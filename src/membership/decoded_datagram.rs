@@ -70,6 +70,6 @@ impl<'a> SwimDatagram<'a> {
         }
         let count = u16::try_from(self.updates.len()).expect("updates are only removed").to_be_bytes();
         let updates = self.updates.iter().map(|(_, bytes)| *bytes);
-        [self.head, &count].into_iter().chain(updates).chain([self.tail]).flatten().copied().collect()
+        [self.head, &count].into_iter().chain(updates).chain([self.tail]).collect::<Vec<_>>().concat().into()
     }
 }

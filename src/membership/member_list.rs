@@ -108,6 +108,11 @@ impl MemberList {
         self.records.get(&address)
     }
 
+    /// Whether exactly this record is listed.
+    pub(super) fn contains(&self, record: &MemberRecord) -> bool {
+        self.by_address(record.identity.address) == Some(record)
+    }
+
     pub(super) fn by_replica_id(&self, replica: ReplicaId) -> Option<&MemberRecord> {
         self.by_replica.get(&replica).and_then(|address| self.records.get(address))
     }

@@ -113,7 +113,8 @@ impl Swim {
             self.runtime.round_trips.on_ack(now, (datagram.source().replica, number));
         }
         datagram.readdress_announcement(self.identity().address);
-        let newcomer = self.is_newcomer_announcement(&datagram.header);
+        // `foca` searches its whole list for each update, also for those that change nothing.
+        datagram.retain_updates(|update| !self.members.contains(&update.clone().into()));
         self.filter_unconfirmed_updates(&mut datagram);
         if !self.drop_updates_over_capacity(&mut datagram) {
             return Ok(());
@@ -122,7 +123,6 @@ impl Swim {
             datagram.retain_updates(|update| update.id().address != self.identity().address);
         }
         let before = self.foca.identity().clone();
-        self.gossip_gate.is_suppressed = newcomer;
         let outcome = self.foca.handle_data(&datagram.bytes(), &mut self.runtime);
         let source = self.codec.observations().source.take();
         let renewed = self.foca.identity().clone();
@@ -136,7 +136,6 @@ impl Swim {
             source.iter().for_each(|source| self.down_confirmation.mark_alive(now, source.replica));
         }
         self.drain_foca_output_from(source.as_ref().map(|source| source.replica));
-        self.gossip_gate.is_suppressed = false;
         if let (true, Some(source)) = (renewed != *self.foca.identity(), source) {
             self.announce_to(source);
         }
@@ -266,6 +265,8 @@ impl Swim {
         }
         self.runtime.last_heard = now;
         let accused = records.iter().any(|record| record.identity == own && record.state == SwimState::Suspect);
+        // `foca` searches its whole list for each record.
+        records.retain(|record| !self.members.contains(record));
         self.apply_to_foca(sender, records);
         if accused {
             // Without members to gossip to, `foca` raised the incarnation but sent no header that

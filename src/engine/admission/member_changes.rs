@@ -57,15 +57,16 @@ pub(in crate::engine) fn on_beacon(net: &mut NetContext<'_>, address: SocketAddr
 }
 
 /// News of a member that its watchers found dead, or of a newcomer. One of the watchers sends it, or the sponsor.
-/// In a large cluster, members forward it if it is new to them.
+/// In a large cluster, members forward it if it is new to them, unless it `reaches_all` of them anyway.
 pub(in crate::engine) fn on_member_joined_or_died_news(
     net: &mut NetContext<'_>,
     sender: ReplicaId,
     mut records: Vec<MemberRecord>,
+    reaches_all: bool,
 ) {
     let before = net.members.swim.member_list_fingerprint();
     let unproved = net.transport.take_unvalidated_member_records(net.cx, net.members, &mut records);
-    let spread = choose_newcomer_dissemination(net.members);
+    let spread = choose_newcomer_dissemination(net.members, reaches_all);
     let records = net.members.swim.apply_pushed_records(
         net.cx.now.instant,
         sender,
@@ -87,8 +88,8 @@ pub(in crate::engine) fn on_member_joined_or_died_news(
 }
 
 /// How a newcomer that is named in news becomes known to the other members.
-fn choose_newcomer_dissemination(members: &Members) -> NewcomerDissemination {
-    if !members.uses_direct_broadcast() {
+fn choose_newcomer_dissemination(members: &Members, reaches_all: bool) -> NewcomerDissemination {
+    if !reaches_all && !members.uses_direct_broadcast() {
         NewcomerDissemination::ByThisNode
     } else if members.is_newcomer_announced_by_sponsor() {
         NewcomerDissemination::BySender

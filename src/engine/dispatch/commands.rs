@@ -125,7 +125,8 @@ impl Engine {
             Duration::ZERO
         };
         let before = self.backoff.reply_lateness();
-        if self.backoff.update_from_round_trip(round_trip, members) {
+        let for_joins = self.backoff.update_from_joins(self.cx.now.instant, self.cx.coalescer.joins_in_burst());
+        if self.backoff.update_from_round_trip(round_trip, members) || for_joins {
             self.cx.stats.backoffs += u64::from(self.backoff.reply_lateness() > before);
             self.cx.coalescer.set_backoff_delay(self.backoff.reply_lateness());
             self.apply_timing(self.backoff.effective_timing());

@@ -208,13 +208,14 @@ impl Engine {
             DatagramMessage::Ping(_) | DatagramMessage::Pong(_) => {}
             DatagramMessage::LivenessAck { .. } => names.on_liveness_ack(net!(self), sender, message),
             DatagramMessage::RowOffer(dots) => replication.on_row_offer(net!(self), sender, &dots),
-            DatagramMessage::RosterDelta(delta) => self.on_roster_delta(sender, &delta),
+            DatagramMessage::RosterDelta(delta) => self.on_roster_delta(sender, &delta, false),
             DatagramMessage::MemberNews(records) => {
-                member_changes::on_member_joined_or_died_news(net!(self), sender, records);
+                member_changes::on_member_joined_or_died_news(net!(self), sender, records, false);
             }
             DatagramMessage::NewcomerAdmitted(delta, newcomer) => {
-                self.on_roster_delta(sender, &delta);
-                member_changes::on_member_joined_or_died_news(net!(self), sender, vec![*newcomer]);
+                let reaches_all = members.uses_direct_joins();
+                self.on_roster_delta(sender, &delta, reaches_all);
+                member_changes::on_member_joined_or_died_news(net!(self), sender, vec![*newcomer], reaches_all);
             }
             DatagramMessage::ConnectionRefused(about) => members.watchers.on_connect_refusal_report(now, sender, about),
             DatagramMessage::CheckMember(about) => members.watchers.on_liveness_check_request(now, sender, about),

@@ -80,6 +80,7 @@ impl Engine {
         self.replication.stop_pushing_if_idle(&mut self.cx, &mut self.streams);
         self.roles.update_slow_responder_flag(&mut self.cx, &self.members);
         self.replication.exchange_member_lists(net!(self));
+        self.replication.pull_missed_first_rows(net!(self));
         self.replication.update_clock_offset(&self.cx);
         self.replication.record_acked_writes(&self.cx, &self.members);
         self.roles.publish_load_signals(&mut self.cx);

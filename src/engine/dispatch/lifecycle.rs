@@ -4,6 +4,7 @@ use crate::crdt::{DepartureProof, Roster};
 use crate::engine::lifecycle::join::JoinState;
 use crate::engine::lifecycle::leave::LeaveStep;
 use crate::engine::net_context::net;
+use crate::engine::sync::pending_rows::FIRST_ROWS_TIMEOUT;
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Engine, Event, EvictionReason, Features};
 
@@ -43,6 +44,7 @@ impl Engine {
         self.join = JoinState::default();
         self.cx.timers.stop(EngineTimer::Join);
         self.cx.store.open();
+        self.cx.coalescer.skip_pause();
         // This node's own entry in the roster counts from now on.
         self.merge_and_broadcast_roster(None, &Roster::default());
         self.replication.update_clock_offset(&self.cx);
@@ -52,6 +54,11 @@ impl Engine {
         self.replication.merge_rows_of_newly_admitted(&mut self.cx, &self.members, &mut self.roles, &[own]);
         if self.members.is_large_cluster() {
             self.cx.coalescer.init_join_burst(self.cx.now.instant, self.members.admission_ages_relative_to(own));
+            self.replication.first_rows_check_at = Some(self.cx.now.instant + FIRST_ROWS_TIMEOUT);
+        }
+        if self.members.is_newcomer_announced_by_sponsor() {
+            // All that this node has learned so far came from members.
+            self.members.swim.stop_gossip_rounds();
         }
         if is_unconfirmed {
             self.confirmation.mark_unconfirmed(&mut self.cx, &mut self.roles);

@@ -3,6 +3,7 @@
 use crate::engine::admission::name_succession::{FinishedNameHolderCheck, RivalRosterEntriesVerdict};
 use crate::engine::net_context::net;
 use crate::engine::protocol::message::{DatagramMessage, StreamPurpose};
+use crate::engine::timers::EngineTimer;
 use crate::engine::{Engine, Event, EvictionReason};
 use crate::id::ReplicaId;
 use crate::membership::{DownCause, Identity, LivenessWatchOutput, MemberChange, SwimOutput, SwimState};
@@ -27,7 +28,9 @@ impl Engine {
                 }
                 // A suspected member still takes part in everything.
                 SwimOutput::Change(change @ (MemberChange::Suspected(_) | MemberChange::Refuted(_))) => {
-                    self.cx.status.dirty = true;
+                    // Under overload they are many, and a status for each would keep the overload going.
+                    let due = self.cx.now.instant + self.backoff.longest_lateness() * 4;
+                    self.cx.timers.set_if_earlier(EngineTimer::Suspicions, due);
                     self.on_swim_change(change);
                 }
                 SwimOutput::Change(change) => {
@@ -125,7 +128,9 @@ impl Engine {
             self.members.watchers.on_suspicion_refuted(self.cx.now.instant, replica);
         }
         if self.cx.has_joined_or_founded_cluster() {
-            if self.members.should_respond_by_sampling(&mut self.cx) {
+            // While members keep joining, nearly all digests differ.
+            let is_one_of_many = !returns && self.cx.coalescer.join_burst_end(self.cx.now.instant).is_some();
+            if !is_one_of_many && self.members.should_respond_by_sampling(&mut self.cx) {
                 self.replication.request_digest(net!(self), replica, false);
                 if returns && self.members.roster.is_admitted(replica) {
                     // A session exchanges the member lists, and brings the rows that the member missed.

@@ -75,18 +75,18 @@ impl Engine {
         }
     }
 
-    /// Merges the roster of another member, or a change that the
-    /// member `from` sent. A change is passed on if it is new.
+    /// Merges the roster of another node, and passes on what is new. That is not needed if the roster is `from` a
+    /// member of a large cluster, whose other members know it.
     pub(in crate::engine) fn merge_roster_if_new(&mut self, from: Option<ReplicaId>, other: &Roster) {
-        // Every member passes a change on, so most copies contain nothing new.
         if !self.members.roster.includes(other) {
-            self.merge_and_broadcast_roster(from, other);
+            self.merge_and_spread_roster(from, other, from.is_some());
         }
     }
 
     /// Merges a change of the roster that arrived in a datagram, or leaves it to repair. Any sender can invent changes,
-    /// and each costs memory and work. If a change is real, digests differ and a session brings it.
-    pub(in crate::engine) fn on_roster_delta(&mut self, sender: ReplicaId, delta: &Roster) {
+    /// and each costs memory and work. If a change is real, digests differ and a session brings it. `reaches_all`: the
+    /// sender sent it to all other members, too.
+    pub(in crate::engine) fn on_roster_delta(&mut self, sender: ReplicaId, delta: &Roster, reaches_all: bool) {
         let Self { cx, members, transport, .. } = self;
         if members.roster.includes(delta) {
             return;
@@ -98,7 +98,7 @@ impl Engine {
         let unconfirmed = members.unverified_admissions_in(cx, delta);
         let has_room = unconfirmed.is_empty() || members.can_admit_unverified();
         if has_room && transport.rate_limiter.allow_roster_change(cx.now.instant, delta.len()) {
-            self.merge_and_broadcast_roster(Some(sender), delta);
+            self.merge_and_spread_roster(Some(sender), delta, reaches_all);
             let Members { roster, unverified: noted, .. } = &mut self.members;
             noted.extend(unconfirmed.into_iter().filter(|replica| roster.is_admitted(*replica)));
         } else {
@@ -127,9 +127,15 @@ impl Engine {
 
     /// Merges `other` into the roster, updates everything that depends on it, and sends the change to other members.
     pub(in crate::engine) fn merge_and_broadcast_roster(&mut self, from: Option<ReplicaId>, other: &Roster) {
-        if let Some(delta) = self.merge_roster(other) {
-            // If the merge made this node readmit itself, no other node knows that yet.
-            let is_own_change = delta.get(self.cx.own_id).is_some_and(|own| other.get(self.cx.own_id) != Some(own));
+        self.merge_and_spread_roster(from, other, false);
+    }
+
+    /// Like [`Self::merge_and_broadcast_roster`], but does not pass on a change that `reaches_all` members anyway.
+    fn merge_and_spread_roster(&mut self, from: Option<ReplicaId>, other: &Roster, reaches_all: bool) {
+        let Some(delta) = self.merge_roster(other) else { return };
+        // If the merge made this node readmit itself, no other node knows that yet.
+        let is_own_change = delta.get(self.cx.own_id).is_some_and(|own| other.get(self.cx.own_id) != Some(own));
+        if is_own_change || !reaches_all {
             self.broadcast_roster_delta(from.filter(|_| !is_own_change), &delta, None);
         }
     }
@@ -182,7 +188,8 @@ impl Engine {
     /// Sends a change of the roster to other members, and with it the record of the newcomer that it admits.
     ///
     /// In a small cluster, the member that made the change sends it to all; in a large one, each member
-    /// passes it on. A newcomer passes on nothing, because all other members know what it receives.
+    /// passes it on, except for an admission: see [`Members::uses_direct_joins`]. A newcomer passes on nothing, because
+    /// all other members know what it receives.
     fn broadcast_roster_delta(&mut self, from: Option<ReplicaId>, delta: &Roster, mut newcomer: Option<MemberRecord>) {
         let Self { cx, members, transport, .. } = self;
         if !cx.has_joined_or_founded_cluster() || (from.is_some() && members.uses_direct_broadcast()) {
@@ -199,7 +206,11 @@ impl Engine {
                 Some(record) => DatagramMessage::NewcomerAdmitted(part, Box::new(record)),
                 None => DatagramMessage::RosterDelta(part),
             };
-            transport.broadcast(cx, members, &message, except);
+            if matches!(message, DatagramMessage::NewcomerAdmitted(..)) && members.uses_direct_joins() {
+                transport.send_to_members(cx, members, &members.all_targets(except), &message);
+            } else {
+                transport.broadcast(cx, members, &message, except);
+            }
         }
         if let Some(record) = newcomer {
             transport.broadcast(cx, members, &DatagramMessage::MemberNews(vec![record]), except);

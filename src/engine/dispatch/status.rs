@@ -2,6 +2,7 @@
 
 use crate::convergence::Fingerprint;
 use crate::engine::queries::status::build_status;
+use crate::engine::timers::EngineTimer;
 use crate::engine::{Engine, EngineStats, Output, Status};
 #[cfg(feature = "testkit")]
 use crate::id::ReplicaId;
@@ -108,6 +109,7 @@ impl Engine {
 
     /// Publishes the status if it changed.
     pub(in crate::engine) fn publish_status(&mut self) {
+        self.cx.status.dirty |= self.cx.timers.take_due(EngineTimer::Suspicions, self.cx.now.instant);
         if self.cx.status.should_publish(self.cx.coalescer.can_publish_now()) {
             let status = self.status();
             let news = self.cx.status.publish(status);

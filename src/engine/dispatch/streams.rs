@@ -179,8 +179,9 @@ impl Engine {
                 self.on_welcome(stream, &identity, roster, members);
             }
             (StreamMessage::Roster(roster), StreamPhase::Pulling(_)) => {
+                let member = state.peer.filter(|_| !state.is_with_island && self.members.is_large_cluster());
                 self.replication.adopt_sponsor_time(&self.cx, &roster);
-                self.merge_roster_if_new(None, &roster);
+                self.merge_roster_if_new(member, &roster);
             }
             (StreamMessage::End { context, floor }, StreamPhase::Pulling(_)) => {
                 self.on_session_end(stream, &context, floor);

@@ -14,9 +14,9 @@ use rand::RngExt;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::crdt::{DepartureProof, Roster};
-use crate::engine::HOUSEKEEPING_INTERVAL;
 use crate::engine::api::config::EngineConfig;
 use crate::engine::context::Context;
+use crate::engine::{Features, HOUSEKEEPING_INTERVAL};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::{Identity, Swim, SwimState, TcpLivenessWatcher};
 use crate::replication;
@@ -55,6 +55,8 @@ pub(in crate::engine) struct Members {
     /// Up to this many other members, each member sends its news
     /// to all. With more, news is passed from member to member.
     pub(in crate::engine) eager_to_all: usize,
+    /// Whether this node and all members of the view have [`Features::DIRECT_JOINS`].
+    pub(in crate::engine) all_have_direct_joins: bool,
     /// Whether the sets below are out of date.
     pub(in crate::engine) stale: bool,
     /// Members of the roster that are not Down, this node excluded.
@@ -115,6 +117,7 @@ impl Members {
             silent_admitted: BTreeSet::new(),
             hubs: Vec::new(),
             eager_to_all: config.eager_to_all,
+            all_have_direct_joins: config.features.contains(Features::DIRECT_JOINS),
         }
     }
 
@@ -161,10 +164,10 @@ impl Members {
         self.swim.set_sponsors_announce_joins(self.is_newcomer_announced_by_sponsor());
     }
 
-    /// The live members with the lowest hashes, if the cluster is large and no member passes news on.
+    /// The live members with the lowest hashes, if the cluster is large.
     fn choose_hubs(&self) -> Vec<ReplicaId> {
         let mut hubs = Vec::new();
-        if self.is_large_cluster() && self.uses_direct_broadcast() {
+        if self.is_large_cluster() {
             for _ in 0..FINGERPRINT_RELAY_HUB_COUNT {
                 let all = self.live_admitted.iter().copied().chain([self.swim.identity().replica]);
                 let others = all.filter(|member| !hubs.contains(member));
@@ -212,7 +215,7 @@ impl Members {
         &self.live_admitted
     }
 
-    /// The same members in arbitrary order. Only [`Self::broadcast_targets`] needs them so.
+    /// The same members in arbitrary order. Only broadcasts need them so.
     #[cfg(test)]
     pub(in crate::engine) fn live_roster_peers_unordered(&self) -> &[ReplicaId] {
         &self.live_admitted_list
@@ -275,9 +278,15 @@ impl Members {
         self.live_admitted.len() <= self.eager_to_all
     }
 
+    /// Whether sponsors send admissions to all members, and members their declarations, so that no member passes them
+    /// on. Every member exchanges a ping with a newcomer anyway, and forwarding would bring each datagram four times.
+    pub(in crate::engine) fn uses_direct_joins(&self) -> bool {
+        self.uses_direct_broadcast() || self.all_have_direct_joins
+    }
+
     /// Whether the members are many, and each of them learns of a newcomer directly from its sponsor.
     pub(in crate::engine) fn is_newcomer_announced_by_sponsor(&self) -> bool {
-        self.live_admitted.len() > LARGE_CLUSTER_THRESHOLD && self.uses_direct_broadcast()
+        self.live_admitted.len() > LARGE_CLUSTER_THRESHOLD && self.uses_direct_joins()
     }
 
     /// Whether a member that is not Down listens at this address.
@@ -339,13 +348,18 @@ impl Members {
         except: Option<ReplicaId>,
     ) -> Vec<ReplicaId> {
         if self.uses_direct_broadcast() {
-            return self.live_admitted_list.iter().copied().filter(|peer| Some(*peer) != except).collect();
+            return self.all_targets(except);
         }
         let Members { live_admitted: live, live_admitted_list, .. } = self;
         let behind = (Bound::Excluded(cx.own_id), Bound::Unbounded);
         let next = live.range(behind).chain(live.iter()).copied().find(|peer| Some(*peer) != except);
         let next = next.filter(|_| !is_broken(Rule::RandomOnly));
         replication::gossip_targets(live_admitted_list, next, except, &mut cx.random)
+    }
+
+    /// All live members of the roster, as the receivers of a message that no member passes on.
+    pub(in crate::engine) fn all_targets(&self, except: Option<ReplicaId>) -> Vec<ReplicaId> {
+        self.live_admitted_list.iter().copied().filter(|peer| Some(*peer) != except).collect()
     }
 
     /// Whether this is the identity of another process with the replica id of this node.

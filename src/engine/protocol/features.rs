@@ -29,12 +29,21 @@ impl Features {
     /// The member declares durable tables, and does not take their removed rows back.
     pub const DURABLE_TABLES: Self = Self(8);
 
+    /// In a cluster of any size, the member sends its admissions and its declarations to all members itself.
+    pub const DIRECT_JOINS: Self = Self(16);
+
     /// The features of this build.
-    pub const OURS: Self =
-        Self(Self::ROLE_AGREEMENT.0 | Self::FOLDS.0 | Self::CONFIRMATIONS.0 | Self::DURABLE_TABLES.0);
+    pub const OURS: Self = Self(
+        Self::ROLE_AGREEMENT.0 | Self::FOLDS.0 | Self::CONFIRMATIONS.0 | Self::DURABLE_TABLES.0 | Self::DIRECT_JOINS.0,
+    );
 
     /// Whether this set has all features of the other one.
     pub fn contains(self, other: Self) -> bool {
         self.0 & other.0 == other.0
+    }
+
+    /// The features that both sets have.
+    pub(in crate::engine) fn intersection(self, other: Self) -> Self {
+        Self(self.0 & other.0)
     }
 }

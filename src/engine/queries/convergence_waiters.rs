@@ -20,6 +20,9 @@ use crate::time::Instant;
 /// How often the other members are asked while a caller waits.
 const CONVERGENCE_QUERY_INTERVAL: Duration = Duration::from_millis(20);
 
+/// The minimum of that interval for each member of a large cluster, so that the answers arrive before the next round.
+const CONVERGENCE_QUERY_INTERVAL_PER_MEMBER: Duration = Duration::from_micros(500);
+
 /// All callers that wait for convergence.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct ConvergenceWaiters {
@@ -28,6 +31,9 @@ pub(in crate::engine) struct ConvergenceWaiters {
     since: Instant,
     /// What blocked the tables and the roles at the last check. While that stays, only new callers need a check.
     checked_blockers: (Option<Blocker>, Option<Blocker>),
+    /// The position in the view of the member whose tables differed at the last check. The next check of a large
+    /// cluster begins there. Otherwise each answer would make this node compare all members that answered before.
+    last_differing: usize,
 }
 
 /// A waiting caller.
@@ -77,6 +83,12 @@ impl Queries {
         if self.convergence.waiters.is_empty() {
             return;
         }
+        let now = net.cx.now.instant;
+        if net.members.is_large_cluster() && !roles.is_converged() {
+            // The reports that agreement needs change every digest, so the answers would be useless.
+            self.convergence.since = now;
+            return net.cx.timers.set_if_earlier(EngineTimer::QueryMembers, now + CONVERGENCE_QUERY_INTERVAL);
+        }
         let own = replication.own_digest_summary(net.cx, net.members);
         let behind: Vec<ReplicaId> = roles
             .view()
@@ -89,7 +101,11 @@ impl Queries {
                 messaging.probe_link(net, member);
             }
         }
-        net.cx.timers.set_if_earlier(EngineTimer::QueryMembers, net.cx.now.instant + CONVERGENCE_QUERY_INTERVAL);
+        let interval = net
+            .cx
+            .coalescer
+            .scale_delay_by_cluster_size(CONVERGENCE_QUERY_INTERVAL, CONVERGENCE_QUERY_INTERVAL_PER_MEMBER);
+        net.cx.timers.set_if_earlier(EngineTimer::QueryMembers, now + interval);
     }
 
     /// Whether a member has answered since the wait began, or the wait is too short to tell.
@@ -158,7 +174,7 @@ impl Queries {
 
     /// What prevents convergence, apart from roles: membership, then tables. `None` if nothing does.
     fn convergence_blocker(
-        &self,
+        &mut self,
         net: &NetContext<'_>,
         roles: &RoleManager,
         replication: &Replication,
@@ -176,10 +192,14 @@ impl Queries {
         if let Some(blocker) = roles.agreement_blocker() {
             return Some(blocker);
         }
-        roles.assignment_input().candidates.iter().filter(|member| member.replica != net.cx.own_id).find_map(|member| {
-            let lag = self.member_table_divergence(net.cx, net.members, replication, messaging, member.replica)?;
-            Some(Blocker::Member { node: member.node.clone(), lag })
-        })
+        let view = &roles.assignment_input().candidates;
+        let first = if net.members.is_large_cluster() { self.convergence.last_differing.min(view.len()) } else { 0 };
+        let mut others = (first..view.len()).chain(0..first).filter(|at| view[*at].replica != net.cx.own_id);
+        let (at, lag) = others.find_map(|at| {
+            Some((at, self.member_table_divergence(net.cx, net.members, replication, messaging, view[at].replica)?))
+        })?;
+        self.convergence.last_differing = at;
+        Some(Blocker::Member { node: view[at].node.clone(), lag })
     }
 
     fn member_table_divergence(

@@ -184,9 +184,10 @@ impl RoleManager {
         let calm = self.track_view_stability(cx, members, &candidates) && told;
         self.rebalance_delay.ignores_declaration = told && !calm;
         let outside = members.live_members_outside_view(&in_view);
-        let has_feature =
-            |member: &ReplicaId| self.system.protocol_features_of(*member).contains(Features::ROLE_AGREEMENT);
-        self.input.has_role_agreement = in_view.iter().all(has_feature);
+        let of_members = in_view.iter().map(|member| self.system.protocol_features_of(*member));
+        let common = of_members.fold(Features::OURS, Features::intersection);
+        self.input.has_role_agreement = common.contains(Features::ROLE_AGREEMENT);
+        members.all_have_direct_joins = common.contains(Features::DIRECT_JOINS);
         let roster = self.update_quorum_denominator(members);
         let input = &mut self.input;
         let is_same = (input.roster_size, input.balance, input.allows_rebalance) == (roster, balance, calm)

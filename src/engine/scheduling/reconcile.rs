@@ -208,7 +208,13 @@ impl RoleManager {
         let now = cx.now.instant;
         let members = members.live_roster_peers().len();
         if members > LARGE_CLUSTER_THRESHOLD {
+            let has_waiting_role = cx.coalescer.joins_in_burst() > 0 && self.unsettled_role_blocker().is_some();
+            cx.coalescer.set_has_waiting_role(has_waiting_role);
             let rest = cx.coalescer.join_burst_end(now);
+            if rest.is_some() && !has_waiting_role {
+                // No member reports, so the lack of agreement is no reason to start roles without it later.
+                self.agreement.restart_timeout(now);
+            }
             let shortest =
                 cx.coalescer.scale_delay_by_cluster_size(cx.config.timing.settle / 2, FINGERPRINT_INTERVAL_PER_MEMBER);
             let due = rest.map_or_else(|| self.report_throttle.try_acquire(now, shortest, members), Err);

@@ -9,6 +9,7 @@ use crate::engine::net_context::NetContext;
 use crate::engine::protocol::message::{DatagramMessage, kind};
 use crate::engine::scheduling::RoleManager;
 use crate::engine::sync::Replication;
+use crate::engine::sync::hubs::is_sent_to_all_by_author;
 use crate::engine::timers::EngineTimer;
 use crate::id::ReplicaId;
 use crate::replication;
@@ -67,6 +68,7 @@ impl Replication {
             roles.on_rows_changed(net.cx, &outbox.rows);
             self.speed_up_digests_if_rows_changed(net.cx, &outbox.rows);
             let rows = self.send_fingerprints_to_hubs(net, outbox.rows);
+            let rows = self.send_declarations_to_all(net, rows);
             if !rows.is_empty() {
                 self.send_own_rows(net, &rows, &outbox.groups);
             }
@@ -125,9 +127,13 @@ impl Replication {
         rows: Vec<Row>,
     ) {
         let rows = self.buffer_rows_of_unadmitted_owners(cx, members, rows);
-        let merged = cx.store.merge_eager(cx.now, rows);
+        let mut merged = cx.store.merge_eager(cx.now, rows);
         self.on_rows_merged(cx, members, roles, &merged);
-        if !members.uses_direct_broadcast() && !merged.new_rows.is_empty() {
+        if members.uses_direct_broadcast() {
+            return;
+        }
+        merged.new_rows.retain(|row| !is_sent_to_all_by_author(members, row));
+        if !merged.new_rows.is_empty() {
             merged.new_rows.chunk_by(may_share_transaction).for_each(|run| self.gossip.groups_to_forward.insert(run));
             self.gossip.rows_to_forward.extend(merged.new_rows);
             cx.timers.set_if_earlier(EngineTimer::ForwardRows, cx.now.instant + ROW_FORWARD_BATCH_DELAY);

@@ -8,20 +8,23 @@
 //! own report to all, a change would cost each member as many datagrams as there are members,
 //! both in and out. Rows keep their dots, so a report that a hub loses is repaired like any other
 //! row. If members choose different hubs for a moment, this costs only a few more datagrams.
+//!
+//! Where members forward rows, they forward what the hubs collected, so the datagrams are full. The declarations of
+//! members are not forwarded: see [`Members::uses_direct_joins`].
 
 use std::time::Duration;
 
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::net_context::NetContext;
-use crate::engine::protocol::message::{PLACEMENT_AGREEMENT_TABLE, kind};
+use crate::engine::protocol::message::{MEMBERS_TABLE, PLACEMENT_AGREEMENT_TABLE, kind};
 use crate::engine::scheduling::RoleManager;
 use crate::engine::sync::Replication;
 use crate::engine::timers::EngineTimer;
 use crate::id::ReplicaId;
 use crate::replication;
 use crate::store::{Row, RowGroups};
-use crate::wire::{MAX_MEMBERS, Malformed};
+use crate::wire::{MAX_DATAGRAM_BODY_BYTES, MAX_MEMBERS, Malformed};
 
 /// Reports are collected for the settle time divided by this.
 const SETTLE_TO_HUB_BATCH_DELAY_DIVISOR: u32 = 20;
@@ -50,10 +53,26 @@ impl Replication {
             let bodies = self.pack_rows(net.cx, kind::REPORTS, &reports, &RowGroups::default()).bodies;
             self.send_packed_rows(net, bodies, &others);
             if net.members.hubs().contains(&net.cx.own_id) {
-                self.queue_fingerprints_to_forward(net.cx, reports);
+                self.queue_fingerprints_to_forward(net.cx, net.members, reports);
             }
         }
         rest
+    }
+
+    /// Where members forward rows: sends own declarations to all members, and returns the other rows.
+    pub(in crate::engine) fn send_declarations_to_all(
+        &mut self,
+        net: &mut NetContext<'_>,
+        mut rows: Vec<Row>,
+    ) -> Vec<Row> {
+        if !net.members.uses_direct_broadcast() {
+            let direct: Vec<Row> = rows.extract_if(.., |row| is_sent_to_all_by_author(net.members, row)).collect();
+            if !direct.is_empty() {
+                let bodies = self.pack_rows(net.cx, kind::ROWS, &direct, &RowGroups::default()).bodies;
+                self.send_packed_rows(net, bodies, &net.members.all_targets(None));
+            }
+        }
+        rows
     }
 
     /// Handles reports that the sender wants passed on to all members. Only its
@@ -73,20 +92,37 @@ impl Replication {
         let came = rows.len();
         rows.retain(|row| is_fingerprint_report(row) && row.owner() == Some(sender));
         cx.stats.rows_refused += (came - rows.len()) as u64;
-        self.queue_fingerprints_to_forward(cx, rows.clone());
-        self.merge_eager_rows(cx, members, roles, rows);
+        self.queue_fingerprints_to_forward(cx, members, rows.clone());
+        let merged = cx.store.merge_eager(cx.now, rows);
+        self.on_rows_merged(cx, members, roles, &merged);
         Ok(())
     }
 
-    fn queue_fingerprints_to_forward(&mut self, cx: &mut Context, reports: Vec<Row>) {
+    fn queue_fingerprints_to_forward(&mut self, cx: &mut Context, members: &Members, reports: Vec<Row>) {
         let room = MAX_QUEUED_FINGERPRINT_REPORTS.saturating_sub(self.gossip.reports_to_forward.len());
         self.gossip.reports_to_forward.extend(reports.into_iter().take(room));
         let gathers = cx.coalescer.scale_delay_by_cluster_size(
             cx.config.timing.settle / SETTLE_TO_HUB_BATCH_DELAY_DIVISOR,
             HUB_BATCH_DELAY_PER_MEMBER,
         );
-        cx.timers.set_if_earlier(EngineTimer::ForwardRows, cx.now.instant + gathers);
+        if members.uses_direct_broadcast() || !self.gossip.rows_to_forward.is_empty() {
+            cx.timers.set_if_earlier(EngineTimer::ForwardRows, cx.now.instant + gathers);
+        } else {
+            // Each batch costs every member four datagrams, and agreement needs the last report. So the hub collects
+            // until it has as many reports as there are members, or until no more arrive.
+            let is_complete = self.gossip.reports_to_forward.len() > members.live_roster_peers().len();
+            cx.timers
+                .set(EngineTimer::ForwardRows, cx.now.instant + if is_complete { Duration::ZERO } else { gathers });
+        }
     }
+}
+
+/// Whether no member forwards this row, in a cluster whose members forward others. A long declaration may fit no
+/// datagram, so it is offered like other rows.
+pub(super) fn is_sent_to_all_by_author(members: &Members, row: &Row) -> bool {
+    row.table.as_str() == MEMBERS_TABLE
+        && members.uses_direct_joins()
+        && row.max_encoded_bytes() <= MAX_DATAGRAM_BODY_BYTES
 }
 
 fn is_fingerprint_report(row: &Row) -> bool {
@@ -100,10 +136,11 @@ mod tests {
 
     #[test]
     fn a_hub_collects_a_bounded_number_of_reports() {
-        let EngineParts { mut cx, mut replication, .. } = engine_parts();
+        let EngineParts { mut cx, members, mut replication, .. } = engine_parts();
         for _ in 0..3 {
             replication.queue_fingerprints_to_forward(
                 &mut cx,
+                &members,
                 vec![row(PLACEMENT_AGREEMENT_TABLE, PEER, b"key"); MAX_QUEUED_FINGERPRINT_REPORTS / 2 + 1],
             );
         }

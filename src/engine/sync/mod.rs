@@ -27,6 +27,8 @@ pub(in crate::engine) struct Replication {
     pub(in crate::engine) scheduler: RepairScheduler,
     pub(in crate::engine) gossip: gossip::DigestGossipState,
     pub(in crate::engine) pending: pending_rows::RowsAwaitingAdmission,
+    /// When this node, a newcomer, checks that it has the first rows of the other members.
+    pub(in crate::engine) first_rows_check_at: Option<Instant>,
     pub(in crate::engine) packing: eager_rows::RowPackingByteLimits,
     pub(in crate::engine) pushing: push::RowPushState,
     acked_writes: acked_writes::AckedWriteCheckpoints,
@@ -43,6 +45,7 @@ impl Replication {
             scheduler: RepairScheduler::new(config.timing.min_digest_spacing()),
             gossip: gossip::DigestGossipState::new(),
             pending: pending_rows::RowsAwaitingAdmission::default(),
+            first_rows_check_at: None,
             packing: eager_rows::RowPackingByteLimits::default(),
             pushing: push::RowPushState::new(now),
             acked_writes: acked_writes::AckedWriteCheckpoints::default(),

@@ -10,16 +10,26 @@
 //! would fetch them only after the next digests differ, 50 to 200 ms later. In a large cluster, members also pass on
 //! both. If the first receivers refused the rows, nearly all members would have to fetch them from the newcomer. And if
 //! many nodes join one after the other, members write during the pull of each, and each would have to fetch those rows.
+//!
+//! Two nodes that join at the same time may still miss each other's first rows: these are not in the snapshot of the
+//! sponsor yet, and their author has not listed the other node yet. Digests wait for the end of a join burst, and would
+//! show that only after a useless round of reports. So each newcomer to a large cluster checks it once.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use crate::engine::context::Context;
 use crate::engine::members::Members;
+use crate::engine::net_context::NetContext;
 use crate::engine::scheduling::RoleManager;
 use crate::engine::sync::Replication;
 use crate::id::ReplicaId;
 use crate::membership::SwimState;
+use crate::replication::RepairKind;
 use crate::store::Row;
+
+/// The time after the admission of a member in which its first rows usually arrive.
+pub(in crate::engine) const FIRST_ROWS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Maximum number of kept rows, of all newcomers together. Each
 /// came in a datagram. They are dropped at the next housekeeping.
@@ -79,6 +89,24 @@ impl RowsAwaitingAdmission {
 }
 
 impl Replication {
+    /// Once, some time after this node has joined: pulls from a random member if the first rows of any are overdue.
+    pub(in crate::engine) fn pull_missed_first_rows(&mut self, net: &mut NetContext<'_>) {
+        let NetContext { cx, members, .. } = net;
+        if self.first_rows_check_at.take_if(|due| *due <= cx.now.instant).is_none() {
+            return;
+        }
+        let now = cx.store.estimated(cx.now).as_millis();
+        let is_overdue = |member: ReplicaId| {
+            let admitted = members.roster.get(member).map_or(now, |entry| entry.name_right.admitted.as_millis());
+            Duration::from_millis(now.saturating_sub(admitted)) >= FIRST_ROWS_TIMEOUT && cx.store.base_of(member) == 0
+        };
+        if members.live_roster_peers().iter().copied().any(is_overdue)
+            && let Some(&peer) = members.sample_live_peers(cx, 1).first()
+        {
+            self.pull_from(net, peer, RepairKind::Rosters);
+        }
+    }
+
     /// Keeps the rows of a sender outside the roster if it may soon be admitted, and the rows of members until this
     /// node itself is ready. Returns whether it kept them.
     pub(in crate::engine) fn try_buffer_rows_until_admission(

@@ -241,7 +241,8 @@ impl Replication {
     /// then.
     pub(in crate::engine) fn exchange_member_lists(&mut self, net: &mut NetContext<'_>) {
         let (now, interval) = (net.cx.now.instant, net.cx.config.timing.membership.push_pull);
-        let is_early = now.since(self.gossip.member_list_exchanged_at) < interval;
+        let is_early = now.since(self.gossip.member_list_exchanged_at) < interval
+            || net.cx.coalescer.join_burst_end(now).is_some();
         if !net.cx.has_joined_or_founded_cluster()
             || is_early && !net.members.has_newcomer_unknown_to_swim(net.cx, interval)
         {

@@ -82,6 +82,24 @@ fn a_suspicion_recomputes_neither_members_nor_roles() {
 }
 
 #[test]
+fn under_backoff_one_status_shows_many_suspicions() {
+    let mut engine = engine_with_members(40, true);
+    engine.backoff.update_from_joins(at(900).instant, 32);
+    let mut suspects = Vec::new();
+    for (replica, number) in other_members(12) {
+        let now = at(920 + 20 * u32::from(number));
+        engine.members.swim.apply_records(now.instant, vec![record(replica, number, Swim::Suspect)]);
+        engine.handle(now, Input::StoreChanged);
+        for output in engine.cx.take_outputs() {
+            if let Output::Status(status) = output {
+                suspects.push(status.members.iter().filter(|member| member.liveness == Liveness::Suspect).count());
+            }
+        }
+    }
+    assert_eq!(suspects, [11]);
+}
+
+#[test]
 fn only_a_large_cluster_processes_changes_in_batches() {
     let few = status_publish_times(&mut engine_with_members(12, true), 12);
     assert_eq!(few, ((0..8).collect(), 8));

@@ -346,7 +346,12 @@ impl Transport {
         number: u64,
     ) -> Option<(SocketAddr, ActionsAfterAddressValidation)> {
         let (number, asks) = unpack_nonces(number);
-        let found = self.contacts.0.iter_mut().find(|(_, contact)| contact.nonce == Some(number));
+        let is_asked = |contact: &PingedAddressState| contact.nonce == Some(number);
+        let found = if self.contacts.0.get(&from).is_some_and(is_asked) {
+            self.contacts.0.range_mut(from..).next()
+        } else {
+            self.contacts.0.iter_mut().find(|(_, contact)| is_asked(contact))
+        };
         let Some((&address, contact)) = found else {
             cx.stats.late += 1;
             return None;

@@ -57,11 +57,7 @@ impl Transport {
         address: SocketAddr,
         message: &DatagramMessage,
     ) {
-        let bytes = wire::encode_append(cx.new_wire_envelope(kind::MESSAGE).begin_datagram(), message);
-        if bytes.len() > wire::MAX_PLAINTEXT_BYTES {
-            cx.stats.oversized += 1;
-            return;
-        }
+        let Some(bytes) = encode_message(cx, message) else { return };
         let bytes = self.versions.encode_datagram_for_peer(address, bytes);
         self.transmit(cx, members, address, bytes, matches!(message, DatagramMessage::Ping(_)));
     }
@@ -107,8 +103,30 @@ impl Transport {
         message: &DatagramMessage,
         except: Option<ReplicaId>,
     ) {
-        for peer in members.broadcast_targets(cx, except) {
-            self.send_to_member(cx, members, peer, message);
+        let targets = members.broadcast_targets(cx, except);
+        self.send_to_members(cx, members, &targets, message);
+    }
+
+    /// Sends a message to several members, and encodes it only once.
+    pub(in crate::engine) fn send_to_members(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        targets: &[ReplicaId],
+        message: &DatagramMessage,
+    ) {
+        let Some(datagram) = encode_message(cx, message) else { return };
+        for address in targets.iter().filter_map(|target| members.address_of(*target)) {
+            let bytes = self.versions.encode_datagram_for_peer(address, datagram.clone());
+            self.transmit(cx, members, address, bytes, false);
         }
     }
+}
+
+/// The unfinished datagram with a message. `None` if it is too long, which is counted.
+fn encode_message(cx: &mut Context, message: &DatagramMessage) -> Option<Vec<u8>> {
+    let bytes = wire::encode_append(cx.new_wire_envelope(kind::MESSAGE).begin_datagram(), message);
+    let fits = bytes.len() <= wire::MAX_PLAINTEXT_BYTES;
+    cx.stats.oversized += u64::from(!fits);
+    fits.then_some(bytes)
 }

@@ -90,9 +90,12 @@ impl Transport {
             .swim
             .take_unverified_records(&mut datagram, |address| self.is_address_validated(cx, members, address));
         let heard = members.swim.on_decoded_datagram(cx.now.instant, datagram).map_err(|_| Malformed);
-        unproved
-            .into_iter()
-            .for_each(|record| self.validate_gossiped_member(cx, members, record, NewcomerDissemination::Gossip));
+        for record in unproved {
+            let has_sponsor = members.is_newcomer_announced_by_sponsor()
+                && members.swim.member_at_address(record.identity.address).is_none();
+            let spread = if has_sponsor { NewcomerDissemination::BySender } else { NewcomerDissemination::Gossip };
+            self.validate_gossiped_member(cx, members, record, spread);
+        }
         heard
     }
 

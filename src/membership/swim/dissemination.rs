@@ -5,14 +5,14 @@
 //! that missed that:
 //!
 //! ```text
-//!   a newcomer announces itself here ─▶ its record goes along with probes and answers, as often as usual
-//!   its sponsor sends its record ─────▶ the record goes along with the next probe or answer, once
+//!   a newcomer sends a datagram here ─▶ its record goes along with probes and answers, as often as usual
+//!   a member sends its record ────────▶ the record goes along with the next probe or answer, once
 //!   all other news ───────────────────▶ datagrams of gossip, until it was repeated often enough
 //! ```
 //!
 //! Without these rules, a join costs each member of a cluster of 100 nine datagrams of gossip.
 
-use foca::{Header, Message};
+use foca::{Member, State};
 
 use super::Swim;
 use crate::id::ReplicaId;
@@ -32,8 +32,8 @@ pub(super) struct PendingGossipTracker {
 }
 
 impl PendingGossipTracker {
-    /// `applied`: whether `foca` applied records. `waiting`: the length of its backlog of updates. Returns whether to
-    /// gossip.
+    /// `applied`: whether `foca` applied records that are news. `waiting`: the length of its backlog of updates.
+    /// Returns whether to gossip.
     pub(super) fn update(&mut self, applied: bool, waiting: usize) -> bool {
         self.has_news = waiting > 0 && (self.has_news || (applied && !self.is_suppressed));
         self.has_news
@@ -46,11 +46,18 @@ impl Swim {
         self.gossip_gate.has_direct_joins = is_direct;
     }
 
-    /// Whether a node announces itself that will soon have a sponsor, as far as this node knows. A member that returns,
-    /// or that was found Down, has none.
-    pub(super) fn is_newcomer_announcement(&self, header: &Header<Identity>) -> bool {
-        let is_new = || header.src.renewal == 0 && self.members.by_address(header.src.address).is_none();
-        self.gossip_gate.has_direct_joins && header.message == Message::Announce && is_new()
+    /// Ends the rounds of gossip. What was not repeated often enough still goes along with probes and answers.
+    pub fn stop_gossip_rounds(&mut self) {
+        self.gossip_gate.has_news = false;
+    }
+
+    /// Whether a record that `foca` applied is the first of a node that has a sponsor, or will soon have one. A member
+    /// that returns, or that was found Down, has none.
+    pub(super) fn is_announced_by_sponsor(&self, member: &Member<Identity>) -> bool {
+        self.gossip_gate.has_direct_joins
+            && member.state() == State::Alive
+            && member.id().renewal == 0
+            && self.members.by_address(member.id().address).is_none()
     }
 
     /// Applies records that all other members receive, too. A record of a member that is not alive is repeated as often

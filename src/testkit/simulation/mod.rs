@@ -361,4 +361,6 @@ mod address_tests;
 #[cfg(test)]
 mod founding_tests;
 #[cfg(test)]
+mod join_tests;
+#[cfg(test)]
 mod tests;

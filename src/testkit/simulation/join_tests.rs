@@ -1,0 +1,104 @@
+//! What joins cost in a large cluster, in datagrams, streams and sessions.
+
+use super::*;
+use crate::engine::{Command, Features, Reply, RequestId};
+use crate::testkit::NetworkRule;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// The number of members before a newcomer joins.
+const MEMBERS: u64 = 24;
+
+/// A node of a cluster that is large, and whose members forward rows.
+fn forwarding_node(number: u64) -> NodeOptions {
+    NodeOptions::named(&format!("n{number}")).eager_to_all(16)
+}
+
+fn cluster_at_rest(options: impl Fn(u64) -> NodeOptions) -> Simulation {
+    let mut simulation = Simulation::new(1);
+    for number in 0..MEMBERS {
+        simulation.add(options(number));
+    }
+    simulation.run_until(20 * SECOND, Simulation::all_converged).unwrap();
+    simulation.run_for(3 * SECOND);
+    simulation
+}
+
+/// Adds a node, and counts the datagrams until the cluster has converged.
+fn join(simulation: &mut Simulation) -> impl Fn(&str) -> u64 + use<> {
+    simulation.account();
+    simulation.add(forwarding_node(MEMBERS));
+    simulation.run_until(10 * SECOND, Simulation::all_converged).unwrap();
+    let sent = simulation.take_account();
+    println!("{sent:?}");
+    move |kind| sent.get(kind).map_or(0, |(count, _)| *count)
+}
+
+#[test]
+fn members_that_forward_rows_forward_no_join() {
+    let sent = join(&mut cluster_at_rest(forwarding_node));
+    assert_eq!((sent("admission"), sent("rows of @members")), (MEMBERS - 1, MEMBERS));
+    assert_eq!((sent("roster"), sent("news of members")), (0, 0));
+}
+
+#[test]
+fn members_forward_joins_while_one_of_them_lacks_the_feature() {
+    let features = |number| if number == 7 { Features::NONE } else { Features::OURS };
+    let sent = join(&mut cluster_at_rest(|number| forwarding_node(number).features(features(number))));
+    assert!(sent("admission") <= 4 && sent("roster") >= MEMBERS);
+}
+
+#[test]
+fn members_forward_the_reports_of_a_round_together() {
+    let sent = join(&mut cluster_at_rest(forwarding_node));
+    assert!(sent("reports to a hub") >= MEMBERS);
+    // Each member sends each batch to four others.
+    assert!(sent("rows of @agree") <= 3 * 4 * MEMBERS);
+}
+
+#[test]
+fn a_newcomer_to_a_large_cluster_opens_few_streams() {
+    let mut simulation = cluster_at_rest(forwarding_node);
+    drop(join(&mut simulation));
+    let newcomer = *simulation.nodes().last().unwrap();
+    simulation.feed_engine(newcomer.0, Input::Command(Command::Vitals { request: RequestId(1) }));
+    let Some((_, Reply::Vitals(vitals))) = simulation.replies(newcomer).last() else { panic!("no vitals") };
+    assert_eq!(vitals.tally.streams_connected, 1 + 3, "to its sponsor, and to the members that it watches");
+}
+
+#[test]
+fn a_newcomer_in_a_burst_pulls_the_first_rows_that_it_missed() {
+    for is_lost in [false, true] {
+        let mut simulation = cluster_at_rest(|number| NodeOptions::named(&format!("n{number}")));
+        let mut newcomers = Vec::new();
+        let mut cut = None;
+        // The burst lasts, so that no digest shows the loss.
+        for number in 0..26 {
+            newcomers.push(simulation.add(NodeOptions::named(&format!("new{number}"))));
+            if is_lost && number == 5 {
+                let rule = NetworkRule::no_datagrams().from(&newcomers[5..]).to(&newcomers[4..5]);
+                cut = Some(simulation.network().add(rule));
+            }
+            simulation.run_for(SECOND / 10);
+            drop(cut.take());
+        }
+        let author = simulation.store(newcomers[5]).replica();
+        assert!(simulation.store(newcomers[4]).base_of(author) > 0, "{is_lost}");
+        assert_eq!(simulation.engine(newcomers[4]).unwrap().stats().pulls > 0, is_lost);
+    }
+}
+
+#[test]
+fn a_caller_that_waits_asks_no_member_before_they_agree() {
+    let mut simulation = cluster_at_rest(|number| NodeOptions::named(&format!("n{number}")));
+    let nodes = simulation.nodes();
+    simulation.kill(nodes[1]);
+    simulation.run_until(SECOND, |all| all.status(nodes[0]).is_some_and(|status| !status.agreed)).unwrap();
+    simulation.account();
+    simulation.feed_engine(nodes[0].0, Input::Command(Command::AwaitConverged { request: RequestId(1) }));
+    simulation.run_for(SECOND / 50);
+    let asked = simulation.take_account().get("digest, asked").map_or(0, |(count, _)| *count);
+    assert!(asked < MEMBERS / 2, "{asked}");
+    let is_answered = |all: &Simulation| matches!(all.replies(nodes[0]).last(), Some((_, Reply::Converged)));
+    simulation.run_until(2 * SECOND, is_answered).unwrap();
+}
