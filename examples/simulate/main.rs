@@ -11,6 +11,7 @@
 #![allow(clippy::disallowed_methods, reason = "the ban on reading clocks is for the library's core")]
 
 mod broadcast;
+mod cycle;
 mod idle;
 mod measure;
 mod options;

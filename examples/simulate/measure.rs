@@ -8,6 +8,7 @@ use unisono::internal::store::TableName;
 use unisono::testkit::{NetworkRule, NodeIndex, NodeOptions, Simulation};
 use unisono::{ReplicaId, RoleSpec, config::Preset};
 
+use crate::cycle;
 use crate::percentiles::Percentiles;
 
 /// What is measured.
@@ -31,10 +32,12 @@ pub(crate) enum MeasuredEvent {
     Many,
     /// One process restarts under a new name every second.
     Restarts,
+    /// A start, a write, a kill and a heal, in one cluster.
+    Cycle,
 }
 
 impl MeasuredEvent {
-    pub(crate) const ALL: [(&'static str, Self); 9] = [
+    pub(crate) const ALL: [(&'static str, Self); 10] = [
         ("crash", Self::Crash),
         ("kill", Self::Kill),
         ("false-down", Self::FalseDown),
@@ -44,6 +47,7 @@ impl MeasuredEvent {
         ("series", Self::Series),
         ("many", Self::Many),
         ("restarts", Self::Restarts),
+        ("cycle", Self::Cycle),
     ];
 }
 
@@ -111,6 +115,7 @@ impl Measurement {
                     println!("{}", format_traffic(&simulation));
                 }
                 MeasuredEvent::Restarts => self.measure_restart_leftovers(nodes, seed)?,
+                MeasuredEvent::Cycle => cycle::run(self.build_cluster(nodes, seed), Duration::from_secs(self.seconds))?,
             }
         }
         match self.what {
@@ -123,7 +128,7 @@ impl Measurement {
             MeasuredEvent::Join => println!("known to all   {all}"),
             MeasuredEvent::Series => println!("known to all   {one}\nconverged      {all}"),
             MeasuredEvent::Many => println!("converged      {all}"),
-            MeasuredEvent::Restarts => {}
+            MeasuredEvent::Restarts | MeasuredEvent::Cycle => {}
         }
         Ok(())
     }

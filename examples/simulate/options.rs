@@ -43,6 +43,7 @@ cargo run --release --example simulate -- --nodes 25 --broadcast PER_SECOND [--c
                 many        until nodes that start at once have converged
                 false-down  how often a live member is declared Down in --span seconds
                 restarts    what members keep of --span processes that ran one after the other
+                cycle       a start, a write, a kill and a cut of --span seconds in one cluster, each with its traffic
   --broadcast this number of writes per second over links of 100 ms, with the preset wan: the time until each is on all
               nodes, and the datagrams for each; --cut adds a cut of ten seconds through the middle
   --account   what all nodes send because of one event, by kind of message: idle, kill, join, write, role, or claim
