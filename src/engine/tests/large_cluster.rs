@@ -126,6 +126,8 @@ fn rows_that_overtake_an_admission_wait_for_it() {
         engine.members.swim.apply_records(NOW.instant, vec![record(OUTSIDER, 999, Swim::Alive)]);
         let dot = deliver_newcomer_row(&mut engine);
         assert!(!engine.cx.store.knows(dot) && engine.cx.stats.outside_roster == 0, "{others}");
+        // Only then do members forward a declaration.
+        engine.members.all_have_direct_joins = false;
         engine.admit_to_roster(&newcomer, DepartureProof::Left);
         assert!(engine.cx.store.knows(dot), "{others}");
         assert_eq!(engine.replication.gossip.rows_to_forward.len(), passed_on, "{others}");

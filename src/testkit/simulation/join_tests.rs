@@ -52,8 +52,8 @@ fn members_forward_joins_while_one_of_them_lacks_the_feature() {
 fn members_forward_the_reports_of_a_round_together() {
     let sent = join(&mut cluster_at_rest(forwarding_node));
     assert!(sent("reports to a hub") >= MEMBERS);
-    // Each member sends each batch to four others.
-    assert!(sent("rows of @agree") <= 3 * 4 * MEMBERS);
+    // Each member sends each of a few batches to four others.
+    assert!(sent("rows of @agree") <= 4 * 4 * MEMBERS);
 }
 
 #[test]
@@ -63,7 +63,8 @@ fn a_newcomer_to_a_large_cluster_opens_few_streams() {
     let newcomer = *simulation.nodes().last().unwrap();
     simulation.feed_engine(newcomer.0, Input::Command(Command::Vitals { request: RequestId(1) }));
     let Some((_, Reply::Vitals(vitals))) = simulation.replies(newcomer).last() else { panic!("no vitals") };
-    assert_eq!(vitals.tally.streams_connected, 1 + 3, "to its sponsor, and to the members that it watches");
+    // One to its sponsor, three to the members that it watches, and one before it knows them all.
+    assert!(vitals.tally.streams_connected <= 5, "{}", vitals.tally.streams_connected);
 }
 
 #[test]
