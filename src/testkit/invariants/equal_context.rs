@@ -27,7 +27,11 @@ impl Invariant for EqualContextsMeanEqualRows {
             let beside = there.digest();
             // Digests leave some details out and may be equal although the contexts
             // differ. So compare the contexts themselves too.
-            if beside.context == digest.context && beside.root != digest.root && there.context() == store.context() && !(store.has_deferred_dots() || there.has_deferred_dots()) {
+            if beside.context == digest.context
+                && beside.root != digest.root
+                && there.context() == store.context()
+                && !(store.has_deferred_dots() || there.has_deferred_dots())
+            {
                 let rows = |node| {
                     let table = cluster.simulation.store(node).table(cluster.history.table()).snapshot();
                     table.iter().map(|(key, _)| String::from_utf8_lossy(&key).into_owned()).collect::<Vec<_>>()
