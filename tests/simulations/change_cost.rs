@@ -84,6 +84,11 @@ fn a_lost_row_costs_one_session_of_the_node_that_misses_it() {
     }
 }
 
+#[test]
+fn forwarded_reports_reach_every_member_without_a_session() {
+    (0..12).for_each(|seed| assert_eq!(change_in_a_large_cluster(seed), Ok(()), "seed {seed}"));
+}
+
 /// A change in a large cluster at rest, for the canaries.
 pub(crate) fn change_in_a_large_cluster(seed: u64) -> Result<(), String> {
     let (mut simulation, nodes) = idle_cluster_with(seed, 25, |options| options.eager_to_all(16));

@@ -168,7 +168,8 @@ impl Engine {
         if cause == DownCause::Left {
             // Its goodbye has not arrived. Members that leave together do not wait for each other to acknowledge it.
             self.cx.emit_event(Event::Left { node, replica });
-        } else {
+        } else if !self.cx.has_announced_own_departure() {
+            // After its goodbye, a node gets no more answers, which says nothing about the members.
             self.members.reported_down.insert(replica);
             self.cx.emit_event(Event::Down { node, replica, cause });
         }

@@ -126,12 +126,14 @@ impl Replication {
         rows: Vec<Row>,
     ) {
         let rows = self.buffer_rows_of_unadmitted_owners(cx, members, rows);
+        let own_report = self.take_own_report_to_forward(cx, members, &rows);
         let mut merged = cx.store.merge_eager(cx.now, rows);
         self.on_rows_merged(cx, members, roles, &merged);
         if members.uses_direct_broadcast() {
             return;
         }
         merged.new_rows.retain(|row| !is_sent_to_all_by_author(members, row));
+        merged.new_rows.extend(own_report);
         if !merged.new_rows.is_empty() {
             merged.new_rows.chunk_by(may_share_transaction).for_each(|run| self.gossip.groups_to_forward.insert(run));
             self.gossip.rows_to_forward.extend(merged.new_rows);

@@ -52,6 +52,7 @@ impl Replication {
                 net.members.hubs().iter().copied().filter(|hub| *hub != net.cx.own_id).collect();
             let bodies = self.pack_rows(net.cx, kind::REPORTS, &reports, &RowGroups::default()).bodies;
             self.send_packed_rows(net, bodies, &others);
+            self.gossip.report_sent_to_hubs = reports.last().map(|report| report.entry.dot);
             if net.members.hubs().contains(&net.cx.own_id) {
                 self.queue_fingerprints_to_forward(net.cx, net.members, reports);
             }
@@ -96,6 +97,15 @@ impl Replication {
         let merged = cx.store.merge_eager(cx.now, rows);
         self.on_rows_merged(cx, members, roles, &merged);
         Ok(())
+    }
+
+    /// Where members forward rows: this node's report, the first time that it comes back from a hub. It is not new
+    /// here, but the next member on the ring gets it only from this node.
+    pub(super) fn take_own_report_to_forward(&mut self, cx: &Context, members: &Members, rows: &[Row]) -> Option<Row> {
+        let dot = self.gossip.report_sent_to_hubs.filter(|_| !members.uses_direct_broadcast())?;
+        let report = rows.iter().find(|row| row.entry.dot == dot && row.owner() == Some(cx.own_id))?;
+        self.gossip.report_sent_to_hubs = None;
+        Some(report.clone())
     }
 
     fn queue_fingerprints_to_forward(&mut self, cx: &mut Context, members: &Members, reports: Vec<Row>) {
