@@ -84,7 +84,7 @@ fn a_suspicion_recomputes_neither_members_nor_roles() {
 #[test]
 fn under_backoff_one_status_shows_many_suspicions() {
     let mut engine = engine_with_members(40, true);
-    engine.backoff.update_from_joins(at(900).instant, 32);
+    engine.backoff.update_from_joins(at(900).instant, 32, 400);
     let mut suspects = Vec::new();
     for (replica, number) in other_members(12) {
         let now = at(920 + 20 * u32::from(number));

@@ -70,13 +70,14 @@ fn join_within_one_process(lab: &Lab, side: Side) -> Result<Vec<Figure>> {
     Ok(vec![Figure::new(cost.processor_nanoseconds * nodes as f64).costing(cost)])
 }
 
-/// All nodes know the first one, which is ready. Each node waits until it sees all, and then until all agree.
+/// All nodes know the first one, which is ready. Each waits until it sees all, and the first until all have converged.
 fn start_at_once(lab: &Lab, side: Side, nodes: u64) -> Result<Vec<Figure>> {
     let nodes = lab.size(nodes);
     let mut fleet = Fleet::launch(lab, side, "members", nodes)?;
     let (start, began) = (format!("start {}", fleet.found()?), Instant::now());
     fleet.nodes[1..].iter_mut().try_for_each(|node| node.tell(&start))?;
-    fleet.nodes.iter_mut().try_for_each(|node| node.tell(&format!("converge {nodes}")))?;
+    fleet.nodes[0].tell(&format!("converge {nodes}"))?;
+    fleet.nodes[1..].iter_mut().try_for_each(|node| node.tell(&format!("await-members {nodes}")))?;
     let deadline = began + MAX_START_TIME;
     let started = fleet.nodes[1..].iter_mut().try_for_each(|node| node.answer_before(deadline).map(drop));
     match started.and_then(|()| fleet.nodes.iter_mut().try_for_each(|node| node.answer_before(deadline).map(drop))) {
