@@ -83,12 +83,11 @@
 //!
 //! # Limits
 //!
-//! The supported size of a cluster is the measured one: 400 members on real sockets. In the simulator, 1,000 members
-//! start, replicate a write and find a killed process.
+//! The supported size of a cluster is the measured one: 200 members.
 //!
 //! | | Maximum | Beyond it |
 //! |---|---|---|
-//! | members of a cluster | 4,096; 400 are supported | [`WaitError::Timeout`] with [`NotReady::Full`] |
+//! | members of a cluster | 4,096; 200 are supported | [`WaitError::Timeout`] with [`NotReady::Full`] |
 //! | roles of a cluster | 10,000 ([`RoleSpec::MAX_ROLES`]) | [`RoleSpecError::TooMany`] |
 //! | tables in use on a node | 1,024 | [`TableError::TooMany`] |
 //! | a key | about 1 KiB ([`TableConfig::MAX_KEY`], [`TableConfig::MAX_SHARED_KEY`]) | [`RowError`] |

@@ -52,8 +52,8 @@ fn members_forward_joins_while_one_of_them_lacks_the_feature() {
 fn members_forward_the_reports_of_a_round_together() {
     let sent = join(&mut cluster_at_rest(forwarding_node));
     assert!(sent("reports to a hub") >= MEMBERS);
-    // Each member sends each of a few batches to four others.
-    assert!(sent("rows of @agree") <= 4 * 4 * MEMBERS);
+    // Each member sends each of a few batches, and perhaps its own report alone, to four others.
+    assert!(sent("rows of @agree") <= (4 + 1) * 4 * MEMBERS);
 }
 
 #[test]
