@@ -31,6 +31,7 @@ use super::counters::DriverCounters;
 use super::discovery_tasks::DiscoveryTasks;
 use super::end_state::{Ended, NodeShutdownState};
 use super::ordered_watch::WatchSender;
+use super::shared_task::{current_caller, wake_on_node_thread};
 use crate::discovery::{BeaconCounts, DiscoveryStatus, FinishedDiscoveryLookup};
 use crate::engine::{Command, Event, Input, MessageEvent, Phase, Reply, RequestId, Status, describe_spec_differences};
 use crate::recording::EventLogBuffer;
@@ -180,18 +181,15 @@ impl EngineChannels {
     pub(super) fn poll_messages(&mut self, context: &mut Context<'_>) -> Poll<Input> {
         // This comes first: it stores the waker that a dropped cast wakes.
         let taken = self.messaging.poll_take_outgoing(context);
-        if self.has_casts_to_report()
-            && self.casts_pause.as_mut().is_none_or(|pause| pause.as_mut().poll(context).is_ready())
-        {
+        let has_drops = self.messaging.dropped.has_unreported();
+        if has_drops && current_caller().is_some() {
+            // A caller logs no event.
+            wake_on_node_thread(context.waker());
+        } else if has_drops && self.casts_pause.as_mut().is_none_or(|pause| pause.as_mut().poll(context).is_ready()) {
             self.casts_pause = Some(Box::pin(tokio::time::sleep(DROPPED_CASTS_REPORT_INTERVAL)));
             self.report_dropped_casts();
         }
         taken.map(Input::Messaging)
-    }
-
-    /// Whether [`Self::poll_messages`] may log an event.
-    pub(super) fn has_casts_to_report(&self) -> bool {
-        self.messaging.dropped.has_unreported()
     }
 
     fn report_dropped_casts(&self) {

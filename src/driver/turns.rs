@@ -224,7 +224,7 @@ impl<M: StateMachine> Turns<'_, M> {
             if self.node.machine.is_sending_rows_quick() {
                 self.send_rows();
             }
-        } else if !self.node.channels.has_casts_to_report() {
+        } else {
             self.take_stream_inputs();
             while let Some(input @ Input::Flushed { .. }) = self.sources.stream_inputs.front()
                 && self.node.machine.is_only_messaging(input)

@@ -40,8 +40,8 @@
 //!   its timers ([`EngineStats::backoffs`]). A silent host or a broken link is then noticed up to 40 seconds later,
 //!   and roles take longer to move. The timers are back within 30 seconds after the overload. If the delay jumps
 //!   above the time of a suspicion at once, members still go Down, and return later.
-//! - **Many joins in a row slow the probes down.** With more than 128 members, and for up to 12 seconds after the last
-//!   join, a silent host is noticed up to 8 seconds later. The members agree on the view only when no more nodes join.
+//! - **Many joins in a row slow the probes down.** With more than 128 members, and for up to 14 seconds after the last
+//!   join, a silent host is noticed up to 8 seconds later. From 18 members on, agreement waits for a pause in joins.
 //! - **A name belongs to one process at a time.** A node keeps its name, its [`NodeId`]. Each of its processes has a
 //!   new [`ReplicaId`]. A process that restarts gets its name back. Of two live processes, the one that was admitted
 //!   first keeps the name. The second one gets [`WaitError::NameTaken`] within two seconds.
