@@ -23,6 +23,8 @@ pub(super) struct ConvergenceHistory {
     first_change: BTreeMap<NodeIndex, MembershipChange>,
     /// When each node last lost or met a member.
     last_change: BTreeMap<NodeIndex, Duration>,
+    /// The same without evictions: that of a Down member leaves the view, and so the rebalance delay, as it is.
+    last_view_change: BTreeMap<NodeIndex, Duration>,
 }
 
 /// A node lost or met a member.
@@ -82,9 +84,13 @@ impl TrialRun {
             let (from, met) = self.convergence.events.entry(node).or_default();
             let known = met.len();
             met.extend(events[*from..].iter().filter_map(member_affected_by_event));
+            let mut changes = events[*from..].iter().filter(|event| member_affected_by_event(event).is_some());
+            let changes_view = changes.any(|event| !matches!(event, Event::Evicted { .. }));
             *from = events.len();
             if met.len() > known {
-                let last = self.convergence.last_change.insert(node, now);
+                self.convergence.last_change.insert(node, now);
+                let last = self.convergence.last_view_change.get(&node).copied();
+                self.convergence.last_view_change.extend(changes_view.then_some((node, now)));
                 let was_calm = last.is_some_and(|last| has_rebalance_delay_passed(last, now));
                 self.convergence.first_change.entry(node).or_insert(MembershipChange { at: now, was_stable: was_calm });
             }
