@@ -217,7 +217,8 @@ impl RoleManager {
             // The members answer and have the same rows, so no role has to start without agreement.
             self.agreement.restart_timeout(cx.now.instant);
         }
-        self.proposals.steps.retain(|role, _| !approved.contains_key(role));
+        // The steps stay until they expire. A raise of a token leaves the input as it is, so the next step need not wait
+        // again. Otherwise instances that are the surplus one in turn could raise their tokens without end.
         approved
     }
 
