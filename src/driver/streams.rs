@@ -112,7 +112,8 @@ impl StreamTasks {
         self.tasks.spawn(share_if(self.application.is_some(), task.in_current_span()))
     }
 
-    /// Whether a task was started since the last call. Its end wakes nobody before [`Self::reap_finished`] was called.
+    /// Whether a task was started since the last call. Its end wakes the event loop only after
+    /// [`Self::reap_finished`] was called.
     pub(super) fn take_has_new_tasks(&mut self) -> bool {
         std::mem::take(&mut self.has_new_tasks)
     }

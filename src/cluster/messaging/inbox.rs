@@ -330,7 +330,7 @@ impl Inbox {
         }
     }
 
-    /// As [`next`](Self::next), but wakes nobody if it is pending.
+    /// As [`next`](Self::next), but a later message does not wake the caller.
     pub(super) fn try_next(&self) -> Poll<Option<InboxItem>> {
         let mut state = self.lock();
         while let Some(item) = state.items.pop_front() {
