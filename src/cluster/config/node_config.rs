@@ -134,7 +134,7 @@ pub struct Config {
     /// node is started. If tokio's clock is paused, as in tests, the node always runs there too.
     ///
     /// Threads of the application save the node's thread a wake-up where they can. A single write, call, cast or answer
-    /// is sent by its caller, which takes a few microseconds for each receiver; for a write, only with up to 32 other
+    /// is sent by its caller, which makes a system call for each receiver; for a write, only with up to 32 other
     /// members. While messages or watched rows arrive more often than every 10 ms, a task on the application's runtime
     /// receives them. If that runtime then blocks, the node's thread takes over within 20 ms.
     pub own_thread: bool,
