@@ -19,6 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
+use socket2::{Domain, Socket, Type};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::runtime::Handle;
@@ -99,12 +100,28 @@ pub(super) async fn connect_and_serve(
     }
 }
 
-/// Binds the stream to the node's own address, so that others see a source inside the subnet even if the route uses
-/// another interface. Behind address translation, this bound address differs from the advertised one.
+/// Connects from the node's own address, so that others see a source inside the subnet even if the route uses another
+/// interface. Behind address translation, that address differs from the advertised one.
+///
+/// The socket is bound only if the route has another source. A bound socket shares its port with no other stream, also
+/// for a minute after it is closed, and the search for a free port takes milliseconds once thousands are taken.
 async fn connect_from_local_address(own: IpAddr, to: SocketAddr) -> io::Result<TcpStream> {
     let socket = if to.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-    socket.bind(SocketAddr::new(own, 0))?;
+    if needs_binding(own, to) {
+        socket.bind(SocketAddr::new(own, 0))?;
+    }
     socket.connect(to).await
+}
+
+fn needs_binding(own: IpAddr, to: SocketAddr) -> bool {
+    !own.is_unspecified() && source_of_route(to) != Some(own)
+}
+
+/// The address from which this host would send to `to`. Sends nothing.
+fn source_of_route(to: SocketAddr) -> Option<IpAddr> {
+    let socket = Socket::new(Domain::for_address(to), Type::DGRAM, None).ok()?;
+    socket.connect(&to.into()).ok()?;
+    Some(socket.local_addr().ok()?.as_socket()?.ip())
 }
 
 /// Which end of a stream this node is.
@@ -376,5 +393,18 @@ mod tests {
         assert!(!asked);
         assert_eq!(started.elapsed(), (WRITE_STALL_TIMEOUT - Duration::from_secs(1)) * 5 + WRITE_STALL_TIMEOUT);
         assert_eq!(wiring.counts.streams_stalled.load(Ordering::Relaxed), 1);
+    }
+
+    /// Only Linux has more than one address on the loopback interface.
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn a_stream_is_bound_only_if_its_route_has_another_source() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let to = listener.local_addr().unwrap();
+        for (own, is_bound) in [(IpAddr::from([127, 0, 0, 1]), false), (IpAddr::from([127, 0, 0, 2]), true)] {
+            assert_eq!(needs_binding(own, to), is_bound, "{own}");
+            let _stream = connect_from_local_address(own, to).await.unwrap();
+            assert_eq!(listener.accept().await.unwrap().1.ip(), own);
+        }
     }
 }
