@@ -41,8 +41,8 @@ pub async fn serve(mut commands: Commands) -> Result<()> {
             ("put", &[rows, round]) => vec![node.put(rows, round)?],
             ("check", &[rows, round]) => node.check(rows, round).map(|()| vec![])?,
             ("wait-durable", []) => node.cluster.wait_durable(TIMEOUT).await.map(|()| vec![])?,
-            ("commit", &[count]) => vec![node.commit(count).await?],
-            ("commit-bare", &[count]) => vec![commit_bare(count)?],
+            ("commit", &[first, count]) => node.commit(first, count).await.map(|()| vec![])?,
+            ("commit-beside-redb", &[count]) => node.commit_beside_redb(count).await?,
             ("commit-unwaited", &[count]) => node.commit_unwaited(count)?,
             ("commit-at-once", &[callers, each]) => vec![node.commit_at_once(callers, each).await?],
             ("write-to-disk", &[rows, round]) => node.write_to_disk(rows, round).await?,
@@ -71,16 +71,26 @@ impl Durable {
         Ok(())
     }
 
-    /// Returns the median time of a put with [`Cluster::wait_durable`].
-    async fn commit(&self, count: u64) -> Result<u64> {
-        let mut times = Vec::new();
-        for number in 0..count {
-            let began = now();
+    /// Puts keys, each with [`Cluster::wait_durable`].
+    async fn commit(&self, first: u64, count: u64) -> Result<()> {
+        for number in first..first + count {
             self.table.insert(&key(number), &value(0))?;
             self.cluster.wait_durable(TIMEOUT).await?;
-            times.push(now() - began);
         }
-        median(times).context("no commit")
+        Ok(())
+    }
+
+    /// Returns the median times of such a put, and of a commit of one row by redb alone. The two take turns, so that
+    /// both find the disk in the same state.
+    async fn commit_beside_redb(&self, count: u64) -> Result<Vec<u64>> {
+        let (database, mut waited, mut bare) = (Database::create("bare.redb")?, Vec::new(), Vec::new());
+        for number in 0..count {
+            let began = now();
+            self.commit(number, 1).await?;
+            waited.push(now() - began);
+            bare.push(commit_bare(&database, number)?);
+        }
+        [waited, bare].into_iter().map(|times| median(times).context("no commit")).collect()
     }
 
     /// Returns the time from each put until its commit.
@@ -134,14 +144,11 @@ impl Durable {
     }
 }
 
-/// Returns the median time of a commit of one row by redb alone.
-fn commit_bare(count: u64) -> Result<u64> {
-    let (database, rows) = (Database::create("bare.redb")?, TableDefinition::<&[u8], &[u8]>::new("rows"));
-    let commit = |number| {
-        let (began, transaction) = (now(), database.begin_write()?);
-        transaction.open_table(rows)?.insert(&key(number).0[..], &value(0).0[..])?;
-        transaction.commit()?;
-        Ok(now() - began)
-    };
-    median((0..count).map(commit).collect::<Result<Vec<_>>>()?).context("no commit")
+/// Returns the time of a commit of one row by redb alone.
+fn commit_bare(database: &Database, number: u64) -> Result<u64> {
+    let rows = TableDefinition::<&[u8], &[u8]>::new("rows");
+    let (began, transaction) = (now(), database.begin_write()?);
+    transaction.open_table(rows)?.insert(&key(number).0[..], &value(0).0[..])?;
+    transaction.commit()?;
+    Ok(now() - began)
 }

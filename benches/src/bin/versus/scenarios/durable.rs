@@ -58,9 +58,10 @@ fn puts(lab: &Lab, side: Side) -> Result<Vec<Figure>> {
 fn commits(lab: &Lab, side: Side) -> Result<Vec<Figure>> {
     let (mut fleet, count, each) = (Fleet::launch(lab, side, "durable", 1)?, lab.size(300), lab.size(50));
     fleet.nodes[0].ask("open")?;
-    let ([waited], cost) = fleet.meter(count, |fleet| fleet.nodes[0].ask_for(&format!("commit {count}")))?;
+    let [waited, bare] = fleet.nodes[0].ask_for(&format!("commit-beside-redb {count}"))?;
+    // The cost is counted with further keys, without the commits of redb alone.
+    let (_, cost) = fleet.meter(count, |fleet| fleet.nodes[0].ask(&format!("commit {count} {count}")))?;
     let node = &mut fleet.nodes[0];
-    let [bare] = node.ask_for(&format!("commit-bare {count}"))?;
     let [commits] = node.ask_for(&format!("commit-at-once {CALLERS} {each}"))?;
     let unwaited = node.ask(&format!("commit-unwaited {each}"))?;
     let (longest, usual) = unwaited.iter().copied().max().zip(median(unwaited)).context("no commit")?;
