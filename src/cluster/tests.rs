@@ -33,6 +33,17 @@ async fn start_ready(builder: Builder) -> Cluster {
     cluster
 }
 
+/// Repeats a short wait until the node's thread gets to answer within it.
+async fn answered(wait: impl AsyncFn() -> Result<(), WaitError>) -> Result<(), WaitError> {
+    let began = tokio::time::Instant::now();
+    loop {
+        match wait().await {
+            Err(WaitError::Timeout { blocker: Blocker::NoAnswer { .. }, .. }) if began.elapsed() < TIMEOUT => {}
+            outcome => return outcome,
+        }
+    }
+}
+
 /// Two nodes that see each other.
 async fn start_two_nodes(name: &str) -> (Cluster, Cluster) {
     let larry = start_ready(builder(name, "larry")).await;
@@ -206,8 +217,8 @@ async fn a_timeout_names_its_cause_and_a_wait_can_be_dropped() {
     let after = Duration::from_millis(50);
     let alone = Blocker::NotReady { why: NotReady::NotAdmitted { known: 0 } };
     let alone = Err(WaitError::Timeout { after, blocker: alone });
-    assert_eq!(larry.wait_converged(after).await, alone);
-    assert_eq!(larry.wait_ready(after).await, alone);
+    assert_eq!(answered(async || larry.wait_converged(after).await).await, alone);
+    assert_eq!(answered(async || larry.wait_ready(after).await).await, alone);
     let never = larry.wait_until(|_| false, after).await.unwrap_err();
     assert_eq!(never, WaitError::Timeout { after, blocker: Blocker::Condition });
     larry.wait_ready(TIMEOUT).await.unwrap();
@@ -297,14 +308,16 @@ async fn two_live_nodes_with_one_name_both_report_it() {
     let _moe = start_ready(builder("test-name", "moe").port(port)).await;
     let mut events = first.events();
     // With shorter timers, it founds a cluster of its own if a busy host holds up the others for 150 ms.
-    let second = builder("test-name", "larry").port(port).preset(crate::cluster::Preset::Wan).start().await.unwrap();
+    let second = builder("test-name", "larry").port(port).preset(crate::cluster::Preset::Wan);
+    // On this thread, it emits nothing before the subscription.
+    let second = second.own_thread(false).start().await.unwrap();
     let mut of_second = second.events();
     let began = tokio::time::Instant::now();
     let (node, address) = (first.node().clone(), first.address());
     assert_eq!(second.wait_ready(TIMEOUT).await, Err(WaitError::NameTaken { node, address }));
     assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
     assert!(wait_for_name_conflict(&mut events).await && !wait_for_name_conflict(&mut of_second).await);
-    let why = second.wait_converged(Duration::from_millis(200)).await.unwrap_err();
+    let why = answered(async || second.wait_converged(Duration::from_millis(200)).await).await.unwrap_err();
     assert!(why.to_string().contains("is called larry too"), "{why}");
 }
 

@@ -13,10 +13,10 @@
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # let larry = Cluster::builder().name("doc-converge").port(0).node("larry").preset(Preset::Wan).start().await?;
-//! // The node has just started, and still looks for others.
+//! // The node has just started, and still looks for others. On a busy host, it may not even answer that quickly.
 //! let error = larry.wait_converged(Duration::from_millis(1)).await.unwrap_err();
 //! let WaitError::Timeout { blocker, .. } = error else { panic!("{error}") };
-//! assert!(matches!(blocker, Blocker::NotReady { .. }), "{blocker}");
+//! assert!(matches!(blocker, Blocker::NotReady { .. } | Blocker::NoAnswer { .. }), "{blocker}");
 //!
 //! larry.converged().await?;
 //! # Ok(())

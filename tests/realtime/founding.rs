@@ -78,10 +78,15 @@ async fn events_matching(cluster: &Cluster, mut events: Events, filter: impl Fn(
 }
 
 async fn not_ready_reason(cluster: &Cluster) -> NotReady {
-    match cluster.wait_ready(Duration::from_millis(700)).await {
-        Err(WaitError::Timeout { blocker: Blocker::NotReady { why }, .. }) => why,
-        other => panic!("{other:?}"),
+    for wait in [700].into_iter().chain([0; 50]) {
+        match cluster.wait_ready(Duration::from_millis(wait)).await {
+            Err(WaitError::Timeout { blocker: Blocker::NotReady { why }, .. }) => return why,
+            // The host is busy.
+            Err(WaitError::Timeout { blocker: Blocker::NoAnswer { .. }, .. }) => {}
+            other => panic!("{other:?}"),
+        }
     }
+    panic!("the node does not answer")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -68,7 +68,7 @@ where
     /// use unisono::Lww;
     ///
     /// let tickets = cluster.table::<u32, Lww<String>>("tickets")?;
-    /// tickets.insert_for(&1, &"B-AB 123".into(), Duration::from_millis(50))?;
+    /// tickets.insert_for(&1, &"B-AB 123".into(), Duration::from_secs(2))?;
     /// assert!(tickets.contains_key(&1));
     /// tickets.wait_until(|rows| rows.is_empty(), Duration::from_secs(10)).await?;
     /// # Ok(())

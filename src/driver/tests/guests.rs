@@ -139,6 +139,7 @@ async fn a_runtime_that_hangs_gets_one_offer() {
     let runtime = tokio::runtime::Handle::current().metrics();
     let (before, began) = (runtime.num_alive_tasks(), tokio::time::Instant::now());
     while runtime.num_alive_tasks() == before || began.elapsed() < Duration::from_millis(100) {
+        assert!(began.elapsed() < TIMEOUT, "no socket is offered");
         peer.write_all(&[0, 0, 0, 1, 7]).unwrap();
         node.block_until(is_frame);
     }

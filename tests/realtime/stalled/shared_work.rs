@@ -45,7 +45,7 @@ fn casts_within_updates_and_updates_of_a_local_table_leave_the_node_running() {
         for table in [&shared, &own] {
             table.update(&car, |_| gate.cast(()).ok().map(|()| car)).unwrap();
         }
-        caller.ask().unwrap();
+        caller.runtime.block_on(gate.call_within((), LONG)).unwrap();
     }
     caller.runtime.block_on(caller.cluster.converged()).unwrap();
     let replicated_under_that_name = host.cluster.table::<u32, Lww<u32>>("own").unwrap();
