@@ -104,7 +104,7 @@ pub(super) async fn connect_and_serve(
 /// interface. Behind address translation, that address differs from the advertised one.
 ///
 /// The socket is bound only if the route has another source. A bound socket shares its port with no other stream, also
-/// for a minute after it is closed, and the search for a free port takes milliseconds once thousands are taken.
+/// for a minute after it is closed, and the search for a free port gets slow once thousands are taken.
 async fn connect_from_local_address(own: IpAddr, to: SocketAddr) -> io::Result<TcpStream> {
     let socket = if to.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
     if needs_binding(own, to) {
