@@ -269,10 +269,15 @@ impl Roster {
 
     /// Whether joining `other` would change nothing.
     pub fn includes(&self, other: &Self) -> bool {
+        self.news_in(other).next().is_none()
+    }
+
+    /// The entries of `other` that joining it would add or raise here.
+    pub fn news_in<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = (ReplicaId, &'a RosterEntry)> {
         let within = |ours: &RosterEntry, theirs: &RosterEntry| {
             theirs.length <= ours.length && theirs.name_right <= ours.name_right && theirs.node <= ours.node
         };
-        other.entries.iter().all(|(id, theirs)| self.entries.get(id).is_some_and(|ours| within(ours, theirs)))
+        other.iter().filter(move |(id, theirs)| !self.entries.get(id).is_some_and(|ours| within(ours, theirs)))
     }
 
     /// The replica that has the name of a node, admitted or not.

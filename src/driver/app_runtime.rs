@@ -27,6 +27,9 @@ use super::ordered_watch::WatchReceiver;
 use super::ticks::{TICK_INTERVAL, TickReceiver, Ticker};
 use crate::engine::Pulse;
 
+/// How often the own thread polls tasks before it looks at the sockets again. One poll of the event loop can take
+/// milliseconds on a busy host, so with tokio's default of 61, the frames of streams would wait for seconds.
+const TASK_POLLS_PER_SOCKET_POLL: u32 = 4;
 /// The interval of the heartbeats by which the application's runtime shows that it makes progress.
 const APP_RUNTIME_HEARTBEAT_INTERVAL: Duration = TICK_INTERVAL;
 /// After this time without a beat the application counts as stalled.
@@ -52,10 +55,11 @@ impl NodeThread {
         #[expect(clippy::disallowed_methods, reason = "the driver may spawn, and this runtime needs a thread")]
         std::thread::Builder::new().name("unisono".to_owned()).spawn(move || {
             // Built here, since a runtime that is dropped on the caller's thread may panic.
-            let runtime = match Builder::new_current_thread().enable_all().build() {
-                Ok(runtime) => runtime,
-                Err(why) => return drop(tell.send(Err(why))),
-            };
+            let runtime =
+                match Builder::new_current_thread().event_interval(TASK_POLLS_PER_SOCKET_POLL).enable_all().build() {
+                    Ok(runtime) => runtime,
+                    Err(why) => return drop(tell.send(Err(why))),
+                };
             if tell.send(Ok(runtime.handle().clone())).is_err() {
                 return;
             }

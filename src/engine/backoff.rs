@@ -15,11 +15,13 @@
 //!
 //! In a very large cluster, a long burst of joins is an overload that is known before answers are late. One
 //! false suspicion costs each member as many datagrams as five joins. So members probe less often during such a burst
-//! and for up to 12 s after it, and find a host that fails silently up to 8 s later.
+//! and for up to 12 s after it, and find a host that fails silently up to 8 s later. A newcomer that waits for busy
+//! sponsors does the same.
 
 use std::time::Duration;
 
 use crate::engine::api::config::Timing;
+use crate::engine::members::LARGE_CLUSTER_THRESHOLD;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 
@@ -72,9 +74,18 @@ impl TimerBackoff {
         if delay < self.join_delay && now < self.join_delay_until {
             return false;
         }
-        let half = Some(self.join_delay / 2).filter(|half| *half >= PROBE_BACKOFF_STEP);
+        // A small cluster does not keep what a newcomer brought from its wait for admission.
+        let is_large = members > LARGE_CLUSTER_THRESHOLD + 1;
+        let half = Some(self.join_delay / 2).filter(|half| is_large && *half >= PROBE_BACKOFF_STEP);
         let delay = delay.max(half.unwrap_or_default());
         self.join_delay_until = now + delay * JOIN_BACKOFF_HOLD_FACTOR;
+        !is_broken(Rule::NoBackoff) && std::mem::replace(&mut self.join_delay, delay) != delay
+    }
+
+    /// Adapts to the backoff of a node that waits for its admission. Returns whether the timers change.
+    pub(in crate::engine) fn update_from_admission_wait(&mut self, backoff: Duration) -> bool {
+        let steps = backoff.min(MAX_TIMER_BACKOFF).as_millis() / PROBE_BACKOFF_STEP.as_millis();
+        let delay = PROBE_BACKOFF_STEP * u32::try_from(steps).unwrap_or(0);
         !is_broken(Rule::NoBackoff) && std::mem::replace(&mut self.join_delay, delay) != delay
     }
 

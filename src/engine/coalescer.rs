@@ -62,6 +62,11 @@ const MAX_LONG_JOIN_BURST_DURATION: Duration = Duration::from_secs(30);
 /// Otherwise the next three newcomers would again delay the reports and digests that are overdue.
 const JOIN_BURST_COOLDOWN: Duration = Duration::from_millis(300);
 
+/// After a burst, reports wait for the declarations of its newcomers for at most this long for each member, up to the
+/// second limit. A round of reports that begins without the last one has to be repeated.
+const MAX_DECLARATION_WAIT_PER_MEMBER: Duration = Duration::from_millis(20);
+const MAX_DECLARATION_WAIT: Duration = Duration::from_secs(8);
+
 /// Decides whether changes are processed now or after a pause.
 #[derive(Debug)]
 pub(in crate::engine) struct ChangeCoalescer {
@@ -78,6 +83,8 @@ pub(in crate::engine) struct ChangeCoalescer {
     delay: Duration,
     size: MemberAndRoleCounts,
     join_burst: Option<JoinBurst>,
+    /// When the last burst ended, unless an urgent change has happened since.
+    join_burst_ended_at: Option<Instant>,
     /// Until then, no change waits for joining members.
     urgent_until: Instant,
     /// Whether a role does not run where it should.
@@ -138,6 +145,7 @@ impl ChangeCoalescer {
             delay: Duration::ZERO,
             size: MemberAndRoleCounts::default(),
             join_burst: None,
+            join_burst_ended_at: None,
             urgent_until: Instant::ZERO,
             has_waiting_role: false,
         }
@@ -182,6 +190,9 @@ impl ChangeCoalescer {
         (self.settle, self.size) = (settle, size);
         let limits = self.burst_limits();
         let over = self.join_burst.take_if(|joins| now >= joins.ends_at(limits));
+        if let Some(joins) = over.filter(|joins| joins.count >= MIN_JOINS_PER_BURST) {
+            self.join_burst_ended_at = Some(joins.ends_at(limits));
+        }
         if over.is_some_and(|joins| joins.ends_at(limits) < joins.quiet_period_ends_at(limits)) {
             self.urgent_until = now + JOIN_BURST_COOLDOWN.max(settle.saturating_mul(2));
         }
@@ -227,11 +238,12 @@ impl ChangeCoalescer {
         (self.is_pause_over, self.is_turn_budget_spent) = (true, false);
     }
 
-    /// A member joined a large cluster.
-    pub(in crate::engine) fn on_member_joined(&mut self, now: Instant) {
+    /// This many members joined a large cluster.
+    pub(in crate::engine) fn on_members_joined(&mut self, now: Instant, count: usize) {
         if self.urgent_until <= now {
             let joins = self.join_burst.get_or_insert(JoinBurst { first: now, last: now, count: 0 });
-            (joins.last, joins.count) = (now, joins.count.saturating_add(1));
+            let count = u32::try_from(count).unwrap_or(u32::MAX);
+            (joins.last, joins.count) = (now, joins.count.saturating_add(count));
         }
     }
 
@@ -253,7 +265,7 @@ impl ChangeCoalescer {
     /// Handles any change other than a join. It ends the join burst, and only the minimum pause applies to it and
     /// to its consequences.
     pub(in crate::engine) fn on_urgent_change(&mut self, now: Instant) {
-        self.join_burst = None;
+        (self.join_burst, self.join_burst_ended_at) = (None, None);
         self.urgent_until = now + self.settle.saturating_mul(2);
         self.pause = self.min_pause;
         self.is_pause_over |= self.has_pause_elapsed(now);
@@ -268,6 +280,13 @@ impl ChangeCoalescer {
     pub(in crate::engine) fn join_burst_end(&self, now: Instant) -> Option<Instant> {
         let joins = self.join_burst.filter(|joins| joins.count >= MIN_JOINS_PER_BURST)?;
         Some(joins.ends_at(self.burst_limits())).filter(|ends| now < *ends)
+    }
+
+    /// Until when the declarations of the newcomers of the last burst are worth waiting for, if that is still to come.
+    pub(in crate::engine) fn declaration_deadline(&self, now: Instant) -> Option<Instant> {
+        let wait =
+            saturating_mul_duration(MAX_DECLARATION_WAIT_PER_MEMBER, self.size.members).min(MAX_DECLARATION_WAIT);
+        self.join_burst_ended_at.map(|ended_at| ended_at + wait).filter(|deadline| now < *deadline)
     }
 
     /// How many members have joined in the current burst.

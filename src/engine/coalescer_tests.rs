@@ -15,7 +15,7 @@ fn processing_times(coalescer: &mut ChangeCoalescer, from: u32, to: u32, joins_e
     for ms in from..to {
         coalescer.begin_engine_turn(at(ms), SETTLE, MemberAndRoleCounts::default(), false);
         if ms % joins_every == 0 {
-            coalescer.on_member_joined(at(ms));
+            coalescer.on_members_joined(at(ms), 1);
         }
         if coalescer.can_process_now() {
             coalescer.mark_processed(at(ms));
@@ -95,10 +95,24 @@ fn a_burst_of_many_members_is_long_unless_a_role_waits() {
         coalescer.set_has_waiting_role(has_waiting_role);
         let has_ended = |ms: &u32| {
             coalescer.begin_engine_turn(at(*ms), SETTLE, MemberAndRoleCounts { members: 200, roles: 0 }, false);
-            coalescer.on_member_joined(at(*ms));
+            coalescer.on_members_joined(at(*ms), 1);
             *ms >= 1_000 && coalescer.join_burst_end(at(*ms)).is_none()
         };
         // The joins are further apart than the longest quiet period of a small cluster.
         assert_eq!((0..60_000).step_by(333).find(has_ended), Some(u32::next_multiple_of(end, 333)));
+    }
+}
+
+#[test]
+fn declarations_are_awaited_for_a_while_after_a_burst_unless_a_member_dies() {
+    let size = MemberAndRoleCounts { members: 100, roles: 0 };
+    for (joins, deadline) in [(2, None), (3, Some(at(3_120)))] {
+        let mut coalescer = ChangeCoalescer::new();
+        coalescer.begin_engine_turn(at(1_000), SETTLE, size, false);
+        coalescer.on_members_joined(at(1_000), joins);
+        coalescer.begin_engine_turn(at(2_000), SETTLE, size, false);
+        assert_eq!([2_000, 3_120].map(|ms| coalescer.declaration_deadline(at(ms))), [deadline, None], "{joins}");
+        coalescer.on_urgent_change(at(2_000));
+        assert_eq!(coalescer.declaration_deadline(at(2_000)), None);
     }
 }

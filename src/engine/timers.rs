@@ -15,10 +15,14 @@ pub(super) enum EngineTimer {
     Join,
     /// Send another liveness probe to the replica that holds a contested name, or stop waiting for its answer.
     HolderCheck,
+    /// As a sponsor: admit the newcomers that wait for others.
+    AdmitNewcomers,
     /// Send digests.
     Digest,
     /// Pass on new rows.
     ForwardRows,
+    /// As a hub: pass on the collected reports.
+    ForwardReports,
     /// Push the rows that were collected.
     Push,
     /// Report the fingerprint that was held back.

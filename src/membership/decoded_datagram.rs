@@ -4,9 +4,10 @@ use std::borrow::Cow;
 use std::net::SocketAddr;
 
 use bytes::Buf;
-use foca::{Header, Member, Message};
+use foca::{Header, Member, Message, State};
 
 use super::Identity;
+use crate::id::ReplicaId;
 use crate::wire::{self, Malformed};
 
 /// A datagram of SWIM, from which updates can be removed.
@@ -57,6 +58,12 @@ impl<'a> SwimDatagram<'a> {
         let removed = self.updates.extract_if(.., |(update, _)| !wanted(update)).count();
         self.is_unmodified &= removed == 0;
         removed as u64
+    }
+
+    /// The datagram without the news that these processes are alive. `None` if it has no such news.
+    pub fn without_alive_records(mut self, is_left_out: impl Fn(ReplicaId) -> bool) -> Option<Vec<u8>> {
+        self.retain_updates(|update| update.state() != State::Alive || !is_left_out(update.id().replica));
+        (!self.is_unmodified).then(|| self.bytes().into_owned())
     }
 
     /// The datagram with all changes.

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 
-use crate::crdt::{DepartureProof, Roster};
+use crate::crdt::{DepartureProof, Roster, RosterEntry};
 use crate::engine::StreamId;
 use crate::engine::admission::NameOwnership;
 use crate::engine::context::Context;
@@ -187,8 +187,13 @@ impl NameOwnership {
             .filter(|_| net.members.roster.is_admitted(net.cx.own_id) && !net.cx.has_announced_own_departure())?;
         let told = other.get(net.cx.own_id).map_or(own.name_right, |told| told.name_right);
         // Two forged rosters may give the name away only together. So the entries count as they are after the join.
-        let mut joined = net.members.roster.subset_for_replicas(other.iter().map(|(replica, _)| replica));
-        joined.join(other);
+        let has_own_name = |entry: &RosterEntry| entry.node == own.node;
+        let namesakes = other.iter().filter(|(replica, theirs)| {
+            has_own_name(theirs) || net.members.roster.get(*replica).is_some_and(has_own_name)
+        });
+        let namesakes: Vec<ReplicaId> = namesakes.map(|(replica, _)| replica).collect();
+        let mut joined = net.members.roster.subset_for_replicas(namesakes.iter().copied());
+        joined.join(&other.subset_for_replicas(namesakes));
         let ahead = joined.entries_outranking_replica(net.cx.own_id, &own.node, &own.name_right.max(told));
         let holder = ahead.replica_holding_node_name(&own.node).filter(|holder| ahead.is_admitted(*holder))?;
         if self.holder_checks.confirmed_rival == Some(holder) {

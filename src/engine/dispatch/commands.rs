@@ -125,8 +125,11 @@ impl Engine {
             Duration::ZERO
         };
         let before = self.backoff.reply_lateness();
-        let for_joins =
-            self.backoff.update_from_joins(self.cx.now.instant, self.cx.coalescer.joins_in_burst(), members);
+        let for_joins = if self.cx.has_joined_or_founded_cluster() {
+            self.backoff.update_from_joins(self.cx.now.instant, self.cx.coalescer.joins_in_burst(), members)
+        } else {
+            self.backoff.update_from_admission_wait(self.join.backoff_delay(&self.cx))
+        };
         if self.backoff.update_from_round_trip(round_trip, members) || for_joins {
             self.cx.stats.backoffs += u64::from(self.backoff.reply_lateness() > before);
             self.cx.coalescer.set_backoff_delay(self.backoff.reply_lateness());

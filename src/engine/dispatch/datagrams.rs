@@ -62,7 +62,7 @@ impl Engine {
             kind::ROWS => {
                 self.replication.on_eager_rows(&mut self.cx, &self.members, &mut self.roles, envelope.sender, body)
             }
-            kind::REPORTS => self.replication.on_fingerprints_to_forward(
+            kind::REPORTS => self.replication.on_reports_to_forward(
                 &mut self.cx,
                 &self.members,
                 &mut self.roles,
@@ -215,6 +215,10 @@ impl Engine {
                 let reaches_all = members.uses_direct_joins();
                 self.on_roster_delta(sender, &delta, reaches_all);
                 member_changes::on_member_joined_or_died_news(net!(self), sender, vec![*newcomer], reaches_all);
+            }
+            DatagramMessage::NewcomersAdmitted(delta, newcomers) => {
+                self.on_roster_delta(sender, &delta, true);
+                member_changes::on_member_joined_or_died_news(net!(self), sender, newcomers, true);
             }
             DatagramMessage::ConnectionRefused(about) => members.watchers.on_connect_refusal_report(now, sender, about),
             DatagramMessage::CheckMember(about) => members.watchers.on_liveness_check_request(now, sender, about),

@@ -36,11 +36,17 @@ impl Engine {
         if self.cx.timers.take_due(EngineTimer::Join, now) {
             self.on_join_timer();
         }
+        if self.cx.timers.take_due(EngineTimer::AdmitNewcomers, now) {
+            self.admit_waiting_newcomers();
+        }
         if self.cx.timers.take_due(EngineTimer::Digest, now) {
             self.replication.send_digests(net!(self));
         }
         if self.cx.timers.take_due(EngineTimer::ForwardRows, now) {
             self.replication.forward_queued_rows(net!(self));
+        }
+        if self.cx.timers.take_due(EngineTimer::ForwardReports, now) {
+            self.replication.forward_queued_reports(net!(self));
         }
         // The end of the turn takes the rows from the outbox.
         self.cx.timers.take_due(EngineTimer::Push, now);

@@ -71,6 +71,9 @@ impl Engine {
         {
             self.abort_stream(former, None);
         }
+        if hello.purpose == StreamPurpose::Join {
+            self.transport.validate_newcomer_address(&mut self.cx, &self.members, hello.identity.address);
+        }
         let Some(state) = self.streams.open.get_mut(&stream) else { return };
         state.peer = Some(peer);
         state.purpose = hello.purpose;
@@ -88,8 +91,11 @@ impl Engine {
             common_versions: transport.common_versions(members),
             roster: (admits && hello.roster_fingerprint != members.roster.fingerprint())
                 .then(|| members.roster.clone()),
-            members: (admits && hello.members_fingerprint != members.swim.member_list_fingerprint())
-                .then(|| members.swim.member_records()),
+            members: (admits && hello.members_fingerprint != members.swim.member_list_fingerprint()).then(|| {
+                let mut records = members.swim.member_records();
+                records.retain(|record| !members.is_hidden_until_admitted(record.identity.replica));
+                records
+            }),
         };
         streams.notify_driver_of_peer(cx, members, stream);
         transport.send_first_frame(cx, stream, version, welcome);

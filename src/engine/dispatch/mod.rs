@@ -15,6 +15,7 @@ mod probes;
 mod restore;
 mod roster;
 mod sessions;
+mod sponsor;
 mod status;
 mod streams;
 mod vitals;

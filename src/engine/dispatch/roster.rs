@@ -1,11 +1,11 @@
 //! Changes of the roster.
 
 use crate::crdt::{DepartureProof, Roster};
-use crate::engine::admission::member_changes;
 use crate::engine::members::roster::MAX_ROSTER_ENTRIES_PER_DATAGRAM;
 use crate::engine::members::{Members, OwnRosterStatus, RosterChange};
 use crate::engine::net_context::net;
 use crate::engine::protocol::message::DatagramMessage;
+use crate::engine::transport::stream_table::MAX_SERVED_REPAIR_SESSIONS;
 use crate::engine::{Denial, Engine, Event, EvictionReason};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::{Identity, MemberRecord};
@@ -18,16 +18,6 @@ impl Engine {
     pub(in crate::engine) fn admit_to_roster(&mut self, identity: &Identity, proof: DepartureProof) {
         let admitted = self.members.admission_delta(&self.cx, identity, proof);
         self.merge_and_broadcast_roster(None, &admitted);
-    }
-
-    /// Admits a newcomer as its sponsor. One datagram tells each member of the admission and where the newcomer
-    /// listens. So a member that misses it lacks both, and its next digest shows that. A member lists the newcomer once
-    /// it has answered a ping of that member.
-    pub(in crate::engine) fn sponsor_newcomer(&mut self, newcomer: &Identity, proof: DepartureProof) {
-        let admitted = self.members.admission_delta(&self.cx, newcomer, proof);
-        let delta = self.merge_roster(&admitted).unwrap_or_default();
-        let record = member_changes::mark_newcomer_alive(net!(self), newcomer);
-        self.broadcast_roster_delta(None, &delta, record);
     }
 
     /// Evicts a member, and sends the change to the other members. Reports nothing if the member stays.
@@ -141,7 +131,7 @@ impl Engine {
     }
 
     /// Merges `other` into the roster, and updates everything that depends on it. Returns what changed.
-    fn merge_roster(&mut self, other: &Roster) -> Option<Roster> {
+    pub(super) fn merge_roster(&mut self, other: &Roster) -> Option<Roster> {
         let sound = self.members.without_forged_name_entries(&self.cx, other);
         let other = sound.as_ref().unwrap_or(other);
         let rest = self.names.withhold_rival_roster_entries(net!(self), other);
@@ -169,7 +159,9 @@ impl Engine {
         if !news.evicted.is_empty() || !news.readmitted.is_empty() {
             self.cx.coalescer.on_urgent_change(self.cx.now.instant);
         } else if self.cx.has_joined_or_founded_cluster() && self.members.is_large_cluster() {
-            self.cx.coalescer.on_member_joined(self.cx.now.instant);
+            // A whole roster is no more of a burst than one batch of admissions.
+            let count = news.delta.len().clamp(1, MAX_SERVED_REPAIR_SESSIONS);
+            self.cx.coalescer.on_members_joined(self.cx.now.instant, count);
         }
         if !news.evicted.is_empty() {
             self.roles.on_evictions(&self.cx, &self.members, &news.evicted);
@@ -190,7 +182,12 @@ impl Engine {
     /// In a small cluster, the member that made the change sends it to all; in a large one, each member
     /// passes it on, except for an admission: see [`Members::uses_direct_joins`]. A newcomer passes on nothing, because
     /// all other members know what it receives.
-    fn broadcast_roster_delta(&mut self, from: Option<ReplicaId>, delta: &Roster, mut newcomer: Option<MemberRecord>) {
+    pub(super) fn broadcast_roster_delta(
+        &mut self,
+        from: Option<ReplicaId>,
+        delta: &Roster,
+        mut newcomer: Option<MemberRecord>,
+    ) {
         let Self { cx, members, transport, .. } = self;
         if !cx.has_joined_or_founded_cluster() || (from.is_some() && members.uses_direct_broadcast()) {
             return;

@@ -1,14 +1,13 @@
 //! The effects of repair sessions on roster, membership and joining.
 
 use crate::crdt::{CausalContext, Roster};
-use crate::engine::admission::hello_policy;
 use crate::engine::lifecycle::confirmation::is_founding_unconfirmed;
 use crate::engine::members::LARGE_CLUSTER_THRESHOLD;
 use crate::engine::net_context::net;
-use crate::engine::protocol::message::{PullRequesterState, StreamPurpose};
+use crate::engine::protocol::message::StreamPurpose;
 use crate::engine::sync::sessions::PullOutcome;
 use crate::engine::transport::address_validation::NewcomerDissemination;
-use crate::engine::transport::stream_table::StreamPhase;
+use crate::engine::transport::stream_table::{JoinRequest, PullRequest, StreamPhase};
 use crate::engine::{Engine, StreamId};
 use crate::id::ReplicaId;
 use crate::membership::MemberRecord;
@@ -82,8 +81,8 @@ impl Engine {
             // Only what another island brings is news to the other members. If each node that is behind told all of
             // them what it catches up on, a large cluster under load would fall further behind.
             let own = &self.members.roster;
-            let is_known_to_others =
-                roster.member_count() > LARGE_CLUSTER_THRESHOLD + 1 && (own.is_admitted(peer) || own.len() == 1);
+            let is_same_cluster = own.len() == 1 || roster.members().any(|member| own.is_admitted(member));
+            let is_known_to_others = roster.member_count() > LARGE_CLUSTER_THRESHOLD + 1 && is_same_cluster;
             self.merge_roster_if_new(is_known_to_others.then_some(peer), &roster);
         }
     }
@@ -132,36 +131,28 @@ impl Engine {
         self.replication.schedule_gap_repair(&mut self.cx, &self.members);
     }
 
-    /// Starts to serve a requester that has said what it has. A newcomer is admitted only now, after it
-    /// answered a welcome: its hello may have outlived its process. A node outside the roster is not served.
-    /// Stable time does not wait for it, so tombstones that it lacks could be collected while it pulls.
-    pub(in crate::engine) fn on_pull_request(
-        &mut self,
-        stream: StreamId,
-        knows: u64,
-        have: &PullRequesterState,
-        expected: &[ReplicaId],
-    ) -> bool {
-        let Some(state) = self.streams.open.get_mut(&stream) else { return false };
-        let peer = state.peer;
-        if let StreamPhase::AwaitingPull(Some(newcomer)) =
-            std::mem::replace(&mut state.phase, StreamPhase::AwaitingPull(None))
-        {
-            let (newcomer, proved) = *newcomer;
-            let Some(proof) = hello_policy::check_newcomer_still_admissible(&self.cx, &self.members, &newcomer, proved)
-            else {
-                self.cx.stats.hellos_refused += 1;
-                self.abort_stream(stream, None);
-                return true;
-            };
-            self.sponsor_newcomer(&newcomer, proof);
+    /// Handles a requester that has said what it has. A newcomer is admitted only now, after it answered a welcome: its
+    /// hello may have outlived its process.
+    pub(in crate::engine) fn on_pull_request(&mut self, stream: StreamId, pull: PullRequest) {
+        let Some(state) = self.streams.open.get_mut(&stream) else { return };
+        match std::mem::replace(&mut state.phase, StreamPhase::AwaitingPull(None)) {
+            StreamPhase::AwaitingPull(Some(newcomer)) => {
+                state.phase = StreamPhase::AwaitingAdmission(Box::new(JoinRequest { newcomer: *newcomer, pull }));
+                self.admit_newcomers_unless_more_follow();
+            }
+            _ => self.serve_pull_of_member(stream, &pull),
         }
-        let is_admitted = peer.is_some_and(|peer| self.members.roster.is_admitted(peer));
+    }
+
+    /// A node outside the roster is not served. Stable time does not wait for it, so tombstones that it lacks could be
+    /// collected while it pulls.
+    pub(super) fn serve_pull_of_member(&mut self, stream: StreamId, pull: &PullRequest) {
+        let Some(state) = self.streams.open.get(&stream) else { return };
+        let is_admitted = state.peer.is_some_and(|peer| self.members.roster.is_admitted(peer));
         if self.cx.has_announced_own_departure() || !is_admitted {
             self.cx.stats.outside_roster += u64::from(!is_admitted);
-            self.abort_stream(stream, None);
-            return true;
+            return self.abort_stream(stream, None);
         }
-        self.replication.serve_pull(net!(self), stream, knows, have, expected)
+        self.replication.serve_pull(net!(self), stream, pull);
     }
 }

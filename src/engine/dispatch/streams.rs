@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::engine::admission::name_succession::ReceivedHello;
 use crate::engine::net_context::net;
 use crate::engine::protocol::message::{FrameBody, HelloRefusal, StreamMessage, StreamPurpose, decode_frame};
-use crate::engine::transport::stream_table::{Stream, StreamPhase};
+use crate::engine::transport::stream_table::{PullRequest, Stream, StreamPhase};
 use crate::engine::{Engine, Output, StreamId};
 use crate::id::ReplicaId;
 use crate::wire::Malformed;
@@ -189,14 +189,14 @@ impl Engine {
             #[cfg(feature = "sabotage")]
             (StreamMessage::EarlyContext(context), StreamPhase::Pulling(_)) => self.cx.store.join_context(&context),
             (
-                StreamMessage::Pull { roster, members, roster_fingerprint: knows, have, pushing_authors: expected },
+                StreamMessage::Pull { roster, members, roster_fingerprint, have, pushing_authors },
                 StreamPhase::AwaitingPull(_),
             ) => {
                 if let Some(peer) = state.peer {
                     let members = members.map(|records| self.filter_trusted_member_records(stream, peer, records));
                     self.merge_peer_membership(peer, roster, members);
                 }
-                return self.on_pull_request(stream, knows, &have, &expected).then_some(()).ok_or(Malformed);
+                self.on_pull_request(stream, PullRequest { roster_fingerprint, have: *have, pushing_authors });
             }
             _ => return Err(Malformed),
         }

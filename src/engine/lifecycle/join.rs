@@ -24,6 +24,7 @@ use std::time::Duration;
 use rand::RngExt;
 
 use super::join_answers::{FAILED_JOIN_RETRY_INTERVAL, JOIN_RETRY_INTERVAL, JoinAnswer, UnansweredJoins};
+use super::join_backoff::JoinBackoff;
 use crate::engine::StreamId;
 use crate::engine::admission::NameOwnership;
 use crate::engine::context::Context;
@@ -82,8 +83,9 @@ pub(in crate::engine) struct JoinState {
     stalled_sponsors: u32,
     /// The last answer of each member, and when it came.
     answers: BTreeMap<ReplicaId, (Instant, JoinAnswer)>,
-    /// Members that closed a stream without an answer.
+    /// Members that accepted a stream and sent no welcome.
     unanswered: UnansweredJoins,
+    backoff: JoinBackoff,
     /// The longest time that an answer took.
     slowest_answer: Duration,
     /// When the last [`MAX_CONCURRENT_JOIN_REQUESTS`] members were asked.
@@ -144,6 +146,7 @@ impl JoinState {
         if self.sponsor.is_none() {
             self.cancel_pending_requests(cx, streams, None);
             self.answers.clear();
+            self.backoff = JoinBackoff::default();
             self.begin_joining(cx);
         }
     }
@@ -151,6 +154,11 @@ impl JoinState {
     /// A beacon or the answer to a ping arrived. Its sender may be busy, and answer the announcement a little later.
     pub(in crate::engine) fn on_peer_contact(&mut self, cx: &Context) {
         self.first_contact_at.get_or_insert(cx.now.instant);
+    }
+
+    /// How much longer than usual this node waits for answers, because members are busy.
+    pub(in crate::engine) fn backoff_delay(&self, cx: &Context) -> Duration {
+        self.backoff.answer_delay(cx.now.instant)
     }
 
     /// Asks a member that was just found.
@@ -221,10 +229,16 @@ impl JoinState {
     fn request_next_sponsor(&mut self, net: &mut NetContext<'_>, there: Vec<(ReplicaId, SocketAddr)>) {
         let now = net.cx.now.instant;
         let is_large = net.members.is_large_cluster();
+        // Only a refusal slows the requests down: answers of nodes without a cluster would be outdated before all of
+        // them are asked.
+        let is_refused = self.answers.values().any(|(_, answer)| *answer == JoinAnswer::Busy);
+        let backoff = Some(self.backoff.request_pause(now)).filter(|pause| is_refused && *pause > JOIN_RETRY_INTERVAL);
+        let pause = backoff.unwrap_or(JOIN_RETRY_INTERVAL);
+        let is_recent = |since: &Instant| now.since(*since) < pause;
         // A member that answers at all usually answers at once. Then no other member needs to be asked.
-        let asking = &self.pending_requests;
-        let patient = asking.values().any(|since| now.since(*since) < JOIN_RETRY_INTERVAL)
-            || asking.len() >= MAX_CONCURRENT_JOIN_REQUESTS;
+        let patient = self.pending_requests.values().any(is_recent)
+            || backoff.is_some() && self.recent_request_times.back().is_some_and(is_recent)
+            || self.pending_requests.len() >= MAX_CONCURRENT_JOIN_REQUESTS;
         let next =
             there.into_iter().filter(|(replica, _)| self.is_retry_due(now, *replica)).min_by_key(|(replica, _)| {
                 // Members not asked yet come first, then the one asked longest ago. In a large cluster, each
@@ -232,7 +246,7 @@ impl JoinState {
                 let turn = if is_large { replica.0 ^ net.cx.own_id.0 } else { replica.0 };
                 (self.answers.get(replica).map(|(at, _)| *at), turn)
             });
-        let mut again = now + JOIN_RETRY_INTERVAL;
+        let mut again = now + pause;
         if let Some((sponsor, address)) = next.filter(|_| !patient) {
             self.pending_requests.insert(sponsor, now);
             if self.recent_request_times.len() == MAX_CONCURRENT_JOIN_REQUESTS {
@@ -248,11 +262,20 @@ impl JoinState {
 
     /// Counts members that exceeded their time to answer as failed, so that they are asked again.
     fn time_out_requests(&mut self, cx: &mut Context, streams: &mut StreamTable) {
-        let (now, within) = (cx.now.instant, join_answer_timeout(cx));
+        let (now, usual) = (cx.now.instant, cx.config.timing.membership.probe_timeout);
+        for (replica, since) in &self.pending_requests {
+            if now.since(*since) >= usual && is_welcome_due(streams, *replica) {
+                self.backoff.on_busy_member(*since);
+            }
+        }
+        let within = join_answer_timeout(cx) + self.backoff.answer_delay(now);
         let silent = self.pending_requests.iter().filter(|(_, since)| now.since(**since) >= within);
         let silent: Vec<ReplicaId> = silent.map(|(replica, _)| *replica).collect();
         cx.stats.streams_silent += silent.len() as u64;
         for replica in silent {
+            if is_welcome_due(streams, replica) {
+                self.unanswered.record_missing_welcome(now, replica);
+            }
             self.pending_requests.remove(&replica);
             streams.close_outgoing(cx, StreamPurpose::Join, replica);
             self.answers.insert(replica, (now, JoinAnswer::Failed));
@@ -293,7 +316,8 @@ impl JoinState {
         }
         if let Some(sponsor) = state.peer {
             if refusal.is_none() && matches!(state.phase, StreamPhase::AwaitingWelcome) {
-                self.unanswered.record_closed_without_answer(cx.now.instant, sponsor);
+                self.backoff.on_busy_member(cx.now.instant);
+                self.unanswered.record_missing_welcome(cx.now.instant, sponsor);
             }
             self.on_join_failed(cx, sponsor, refusal);
         }
@@ -329,7 +353,7 @@ impl JoinState {
             self.last_answer_is(*replica, JoinAnswer::Busy) || self.unanswered.peer_has_cluster(now, *replica)
         });
         // Of several nodes that are not admitted, the one with the lowest id is first. It admits the others. A member
-        // that closed a stream without an answer has as long again to show by a digest that it has a cluster.
+        // that accepted a stream and sent no welcome has as long again to show by a digest that it has a cluster.
         let is_before = |replica| {
             replica < cx.own_id && self.last_answer_is(replica, JoinAnswer::NotFormed)
                 || self.unanswered.peer_may_have_cluster(now, replica)
@@ -359,6 +383,12 @@ impl JoinState {
             Some(HelloRefusal::Busy) => JoinAnswer::Busy,
             _ => JoinAnswer::Failed,
         };
+        if answer == JoinAnswer::Busy {
+            // That it has a cluster still holds if it is too busy to answer the next request.
+            self.backoff.on_busy_member(cx.now.instant);
+            self.unanswered.record_missing_welcome(cx.now.instant, sponsor);
+            self.unanswered.mark_peer_has_cluster(cx.now.instant, sponsor);
+        }
         if answer == JoinAnswer::NotFormed {
             self.slowest_answer =
                 self.slowest_answer.max(asked.map_or(Duration::ZERO, |asked| cx.now.instant.since(asked)));
@@ -403,6 +433,13 @@ impl JoinState {
             self.answers.insert(newcomer, (cx.now.instant, JoinAnswer::NotFormed));
         }
     }
+}
+
+/// Whether the host of a member has accepted the stream on which this node asks for admission, so that its process
+/// exists.
+fn is_welcome_due(streams: &StreamTable, member: ReplicaId) -> bool {
+    let stream = streams.find(true, StreamPurpose::Join, member).and_then(|stream| streams.open.get(&stream));
+    stream.is_some_and(|state| matches!(state.phase, StreamPhase::AwaitingWelcome))
 }
 
 /// The time that a member has to answer: two round trips open a stream and bring the answer,

@@ -39,9 +39,9 @@ impl JoinAnswer {
     }
 }
 
-/// Members that accepted a join stream of this node and closed it without an answer.
+/// Members that accepted a join stream of this node and closed it without a welcome, or sent none in time.
 ///
-/// A member that is out of stream slots does that. So does a process that ends, or a device on the path. The
+/// A member that is busy or out of stream slots does that. So does a process that ends, or a device on the path. The
 /// digests of the member show the difference: only a live node that has a cluster sends them.
 #[derive(Debug, Default)]
 pub(super) struct UnansweredJoins(BTreeMap<ReplicaId, UnansweredJoin>);
@@ -54,7 +54,7 @@ struct UnansweredJoin {
 }
 
 impl UnansweredJoins {
-    pub(super) fn record_closed_without_answer(&mut self, now: Instant, member: ReplicaId) {
+    pub(super) fn record_missing_welcome(&mut self, now: Instant, member: ReplicaId) {
         self.0.retain(|_, closed| now.since(closed.closed_at) < PEER_OUT_OF_STREAM_SLOTS_TTL);
         if let Some(closed) = self.0.get_mut(&member) {
             closed.closed_at = now;
@@ -91,7 +91,7 @@ mod tests {
         let (mut closed, [one, other]) = (UnansweredJoins::default(), [ReplicaId(1), ReplicaId(2)]);
         let at = |seconds| Instant::ZERO + Duration::from_secs(seconds);
         closed.mark_peer_has_cluster(at(1), one);
-        closed.record_closed_without_answer(at(2), one);
+        closed.record_missing_welcome(at(2), one);
         closed.mark_peer_has_cluster(at(3), other);
         assert!(
             closed.peer_may_have_cluster(at(3), one) && !closed.peer_has_cluster(at(3), one),
@@ -100,7 +100,7 @@ mod tests {
         assert!(!closed.peer_may_have_cluster(at(3), other), "it may answer");
         closed.mark_peer_has_cluster(at(4), one);
         assert!(closed.peer_has_cluster(at(31), one) && !closed.peer_has_cluster(at(32), one), "the sign is old");
-        closed.record_closed_without_answer(at(33), one);
+        closed.record_missing_welcome(at(33), one);
         assert!(
             closed.peer_may_have_cluster(at(34), one) && !closed.peer_has_cluster(at(34), one),
             "the member may be new"
@@ -110,9 +110,9 @@ mod tests {
     #[test]
     fn the_number_of_tracked_members_is_bounded() {
         let mut closed = UnansweredJoins::default();
-        (0..1_000).for_each(|member| closed.record_closed_without_answer(Instant::ZERO, ReplicaId(member)));
+        (0..1_000).for_each(|member| closed.record_missing_welcome(Instant::ZERO, ReplicaId(member)));
         assert_eq!(closed.0.len(), MAX_TRACKED_UNANSWERED_JOINS);
-        closed.record_closed_without_answer(Instant::ZERO + PEER_OUT_OF_STREAM_SLOTS_TTL, ReplicaId(7_000));
+        closed.record_missing_welcome(Instant::ZERO + PEER_OUT_OF_STREAM_SLOTS_TTL, ReplicaId(7_000));
         assert_eq!(closed.0.len(), 1);
     }
 }

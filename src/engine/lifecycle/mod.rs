@@ -4,6 +4,7 @@
 pub(super) mod confirmation;
 pub(super) mod join;
 mod join_answers;
+mod join_backoff;
 pub(super) mod leave;
 pub(super) mod leave_stages;
 #[cfg(test)]

@@ -11,7 +11,7 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use rand::RngExt;
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::crdt::{DepartureProof, Roster};
 use crate::engine::api::config::EngineConfig;
@@ -26,8 +26,11 @@ use crate::time::Instant;
 /// With more members than this, changes are processed in batches.
 pub(in crate::engine) const LARGE_CLUSTER_THRESHOLD: usize = 16;
 
-/// How many members pass on fingerprint reports. There are two, in case one is lost.
-const FINGERPRINT_RELAY_HUB_COUNT: usize = 2;
+/// How many members pass on the reports of a group. There are two, in case one is lost.
+const HUBS_PER_GROUP: usize = 2;
+
+/// The members form one group for each this many. So the work of a hub grows only linearly with the cluster.
+const MIN_PEERS_PER_HUB_GROUP: usize = 129;
 
 /// A replica that held a name, and the proof that it is gone.
 pub(in crate::engine) type FormerNameHolder = (ReplicaId, DepartureProof);
@@ -65,7 +68,7 @@ pub(in crate::engine) struct Members {
     live_admitted_list: Vec<ReplicaId>,
     /// Members that are not Down, in the roster or not, in arbitrary order, for random selection.
     live_any: Vec<ReplicaId>,
-    /// The members that pass on fingerprint reports in a large cluster: see `sync/hubs.rs`.
+    /// The members that pass on the reports of this node in a large cluster: see `sync/hubs.rs`.
     hubs: Vec<ReplicaId>,
     /// Members of the roster that are Down or unknown to SWIM.
     silent_admitted: BTreeSet<ReplicaId>,
@@ -157,30 +160,38 @@ impl Members {
         if lives || !is_member {
             self.unverified.remove(&replica);
         }
-        let place = hub_rank(replica);
-        if self.hubs.len() < FINGERPRINT_RELAY_HUB_COUNT || self.hubs.iter().any(|hub| hub_rank(*hub) >= place) {
+        let rank = self.hub_ranking();
+        if self.hubs.len() < HUBS_PER_GROUP || self.hubs.iter().any(|hub| rank(*hub) >= rank(replica)) {
             self.hubs = self.choose_hubs();
         }
         self.swim.set_sponsors_announce_joins(self.is_newcomer_announced_by_sponsor());
     }
 
-    /// The live members with the lowest hashes, if the cluster is large.
+    /// A hash of members that all nodes of a group compute alike. Its lowest values are the hubs of that group.
+    fn hub_ranking(&self) -> impl Fn(ReplicaId) -> u64 + use<> {
+        let groups = (self.live_admitted.len() / MIN_PEERS_PER_HUB_GROUP).max(1);
+        let group = self.swim.identity().replica.0 % groups as u64;
+        move |member| xxh3_64_with_seed(&member.0.to_be_bytes(), group)
+    }
+
+    /// The live members with the lowest ranks, if the cluster is large.
     fn choose_hubs(&self) -> Vec<ReplicaId> {
-        let mut hubs = Vec::new();
+        let (mut hubs, rank) = (Vec::new(), self.hub_ranking());
         if self.is_large_cluster() {
-            for _ in 0..FINGERPRINT_RELAY_HUB_COUNT {
+            for _ in 0..HUBS_PER_GROUP {
                 let all = self.live_admitted.iter().copied().chain([self.swim.identity().replica]);
                 let others = all.filter(|member| !hubs.contains(member));
-                let next = others.min_by_key(|member| hub_rank(*member));
+                let next = others.min_by_key(|member| rank(*member));
                 hubs.extend(next);
             }
         }
         hubs
     }
 
-    /// The nodes that watch each other: this node, and all others that are neither Down nor leaving.
+    /// The nodes that watch each other: this node, and all others that are neither Down, nor leaving, nor hidden.
     pub(in crate::engine) fn watch_ring(&self) -> Vec<Identity> {
-        let all = self.live_identities().chain([self.swim.identity()]);
+        let others = self.live_identities().filter(|identity| !self.is_hidden_until_admitted(identity.replica));
+        let all = others.chain([self.swim.identity()]);
         all.filter(|identity| !self.leavers.contains_key(&identity.replica)).cloned().collect()
     }
 
@@ -241,7 +252,7 @@ impl Members {
         &self.silent_admitted
     }
 
-    /// The members that pass on fingerprint reports. There are none in a small cluster.
+    /// The members that pass on the reports of this node. There are none in a small cluster.
     pub(in crate::engine) fn hubs(&self) -> &[ReplicaId] {
         &self.hubs
     }
@@ -271,6 +282,12 @@ impl Members {
     /// roster or not, so that changes are processed in batches.
     pub(in crate::engine) fn is_large_cluster(&self) -> bool {
         self.live_any.len() > LARGE_CLUSTER_THRESHOLD
+    }
+
+    /// Whether a member tells no other node that this one is alive, because it waits for admission to a large cluster.
+    /// Otherwise all that wait would contact each other, and ask each other for admission.
+    pub(in crate::engine) fn is_hidden_until_admitted(&self, replica: ReplicaId) -> bool {
+        self.is_large_cluster() && self.roster.get(replica).is_none()
     }
 
     /// Whether each member sends its own news to all others, so that no member passes news on.
@@ -367,11 +384,6 @@ impl Members {
         let own = self.swim.identity();
         other.replica == own.replica && other.address != own.address
     }
-}
-
-/// The members with the lowest ranks are the hubs.
-fn hub_rank(member: ReplicaId) -> u64 {
-    xxh3_64(&member.0.to_be_bytes())
 }
 
 /// Adds a replica to a list in arbitrary order, or removes it.

@@ -69,12 +69,12 @@ impl Members {
         !cx.is_leaving() || (!cx.has_announced_own_departure() && !self.live_roster_peers().iter().any(stays))
     }
 
-    /// The replicas whose admission may change when `other` is merged: those in it, those that they replace, and
-    /// this node.
+    /// The replicas whose admission may change when `other` is merged: those whose entries change, those that they
+    /// replace, and this node.
     fn replicas_affected_by(&self, cx: &Context, other: &Roster) -> BTreeSet<ReplicaId> {
         let mut concerned = BTreeSet::from([cx.own_id]);
         concerned.extend(self.roster.replica_holding_node_name(&cx.config.identity.node));
-        for (replica, admission) in other.iter() {
+        for (replica, admission) in self.roster.news_in(other) {
             concerned.insert(replica);
             concerned.extend(self.roster.replica_holding_node_name(&admission.node));
             if self.roster.get(replica).is_some_and(|known| known.node != admission.node) {

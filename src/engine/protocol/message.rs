@@ -89,6 +89,8 @@ pub(in crate::engine) enum DatagramMessage {
     Pong(u64),
     /// The sender admitted a newcomer: what changed in the roster, and the record of the newcomer.
     NewcomerAdmitted(Roster, Box<MemberRecord>),
+    /// The same for several newcomers. Only for members with [`Features::DIRECT_JOINS`](super::features::Features).
+    NewcomersAdmitted(Roster, Vec<MemberRecord>),
 }
 
 /// The state of a node.

@@ -25,7 +25,7 @@ fn decode_traffic_label(datagram: &[u8]) -> Result<String, Malformed> {
             DatagramMessage::Digest(_) => "digest, asked",
             DatagramMessage::RowOffer(_) => "offer of rows",
             DatagramMessage::RosterDelta(_) => "roster",
-            DatagramMessage::NewcomerAdmitted(..) => "admission",
+            DatagramMessage::NewcomerAdmitted(..) | DatagramMessage::NewcomersAdmitted(..) => "admission",
             DatagramMessage::MemberNews(_) => "news of members",
             DatagramMessage::ConnectionRefused(_) | DatagramMessage::CheckMember(_) => "watchers",
             DatagramMessage::RelayQuery(_) | DatagramMessage::RelayOffer(_) => "relays",

@@ -203,14 +203,17 @@ impl RoleManager {
     }
 
     /// Reports the fingerprint at once. In a large cluster, frequent reports are delayed, and no member reports
-    /// while others keep joining: the next newcomer would make the report useless.
+    /// while others keep joining, or have yet to declare themselves: the next one would make the report useless.
     fn report_fingerprint(&mut self, cx: &mut Context, members: &Members) {
         let now = cx.now.instant;
+        let lacks_declarations = members.roster.member_count() > self.input.candidates.len() + members.down_since.len();
         let members = members.live_roster_peers().len();
         if members > LARGE_CLUSTER_THRESHOLD {
-            let has_waiting_role = cx.coalescer.joins_in_burst() > 0 && self.unsettled_role_blocker().is_some();
+            let declared_by = cx.coalescer.declaration_deadline(now).filter(|_| lacks_declarations);
+            let may_wait = cx.coalescer.joins_in_burst() > 0 || declared_by.is_some();
+            let has_waiting_role = may_wait && self.unsettled_role_blocker().is_some();
             cx.coalescer.set_has_waiting_role(has_waiting_role);
-            let rest = cx.coalescer.join_burst_end(now);
+            let rest = cx.coalescer.join_burst_end(now).or(declared_by.filter(|_| !has_waiting_role));
             if rest.is_some() && !has_waiting_role {
                 // No member reports, so the lack of agreement is no reason to start roles without it later.
                 self.agreement.restart_timeout(now);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::engine::context::Context;
+use crate::engine::members::LARGE_CLUSTER_THRESHOLD;
 use crate::engine::scheduling::RoleManager;
 use crate::signals::{self, GaugeBoard, LoadPublisher};
 use crate::store::TableName;
@@ -43,6 +44,11 @@ impl RoleManager {
             *held = None;
         }
         let holds = !at_rest && now.since(*held.get_or_insert(now)) < MAX_LOAD_PUBLISH_DELAY;
+        // In a large cluster, even a row with the old load would delay the agreement: all members write one at once.
+        let is_large = self.input.candidates.len() > LARGE_CLUSTER_THRESHOLD + 1;
+        if holds && is_large || cx.coalescer.join_burst_end(now).is_some() {
+            return;
+        }
         let Some(load) = publisher.load_to_publish(now, &parts, holds) else { return };
         if !holds {
             *held = None;
@@ -173,6 +179,19 @@ mod tests {
             assert!(larry.engine.roles.is_converged());
         }
         assert_eq!((larry.engine.roles.assignment_input().fingerprint, declared(&larry)), (fingerprint, before));
+    }
+
+    #[test]
+    fn nothing_is_published_during_a_join_burst() {
+        let mut larry = SignalHarness::new(true);
+        larry.queue.set(5.0).unwrap();
+        for _ in 0..100 {
+            larry.engine.cx.coalescer.on_members_joined(larry.engine.cx.now.instant, 3);
+            larry.run_for(Duration::from_millis(30));
+        }
+        assert!(larry.published_row().is_none());
+        larry.run_for(Duration::from_secs(2));
+        assert!(larry.published_row().is_some());
     }
 
     #[test]

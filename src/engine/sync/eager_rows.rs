@@ -8,7 +8,7 @@ use crate::engine::net_context::NetContext;
 use crate::engine::protocol::message::{DatagramMessage, kind};
 use crate::engine::scheduling::RoleManager;
 use crate::engine::sync::Replication;
-use crate::engine::sync::hubs::is_sent_to_all_by_author;
+use crate::engine::sync::hubs::reaches_all_directly;
 use crate::engine::timers::EngineTimer;
 use crate::id::ReplicaId;
 use crate::replication;
@@ -66,8 +66,8 @@ impl Replication {
             moved = true;
             roles.on_rows_changed(net.cx, &outbox.rows);
             self.speed_up_digests_if_rows_changed(net.cx, &outbox.rows);
-            let rows = self.send_fingerprints_to_hubs(net, outbox.rows);
-            let rows = self.send_declarations_to_all(net, rows);
+            let rows = self.send_reports_to_hubs(net, outbox.rows);
+            let rows = self.send_unforwarded_rows_to_all(net, rows);
             if !rows.is_empty() {
                 self.send_own_rows(net, &rows, &outbox.groups);
             }
@@ -126,14 +126,12 @@ impl Replication {
         rows: Vec<Row>,
     ) {
         let rows = self.buffer_rows_of_unadmitted_owners(cx, members, rows);
-        let own_report = self.take_own_report_to_forward(cx, members, &rows);
         let mut merged = cx.store.merge_eager(cx.now, rows);
         self.on_rows_merged(cx, members, roles, &merged);
         if members.uses_direct_broadcast() {
             return;
         }
-        merged.new_rows.retain(|row| !is_sent_to_all_by_author(members, row));
-        merged.new_rows.extend(own_report);
+        merged.new_rows.retain(|row| !reaches_all_directly(members, row));
         if !merged.new_rows.is_empty() {
             merged.new_rows.chunk_by(may_share_transaction).for_each(|run| self.gossip.groups_to_forward.insert(run));
             self.gossip.rows_to_forward.extend(merged.new_rows);
@@ -144,8 +142,7 @@ impl Replication {
     /// Passes on new rows in a large cluster. They arrive from many members
     /// at once, so they are collected for a moment and sent in few datagrams.
     pub(in crate::engine) fn forward_queued_rows(&mut self, net: &mut NetContext<'_>) {
-        let mut news = std::mem::take(&mut self.gossip.rows_to_forward);
-        news.append(&mut self.gossip.reports_to_forward);
+        let news = std::mem::take(&mut self.gossip.rows_to_forward);
         let groups = std::mem::take(&mut self.gossip.groups_to_forward);
         self.broadcast_rows(net, &news, &groups);
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::crdt::{Dot, Roster};
+use crate::crdt::Roster;
 use crate::engine::Event;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
@@ -56,8 +56,8 @@ pub(in crate::engine) struct DigestGossipState {
     pub(in crate::engine) groups_to_forward: RowGroups,
     /// Reports to pass on to all, where this node is a hub.
     pub(in crate::engine) reports_to_forward: Vec<Row>,
-    /// This node's last report, until it has come back from a hub.
-    pub(in crate::engine) report_sent_to_hubs: Option<Dot>,
+    /// This node's loads and declarations that may still wait at the hubs, and when they were sent there.
+    pub(in crate::engine) slow_reports_at_hubs: Vec<(Instant, Row)>,
     /// When the member list was last exchanged.
     pub(in crate::engine) member_list_exchanged_at: Instant,
     busy_until: Instant,
@@ -77,7 +77,7 @@ impl DigestGossipState {
             rows_to_forward: Vec::new(),
             groups_to_forward: RowGroups::default(),
             reports_to_forward: Vec::new(),
-            report_sent_to_hubs: None,
+            slow_reports_at_hubs: Vec::new(),
             member_list_exchanged_at: Instant::ZERO,
             busy_until: Instant::ZERO,
             has_equal_answer: false,

@@ -1,16 +1,15 @@
-//! Fingerprint reports in a large cluster go through two hubs: members that all members choose alike.
+//! Rows that all members of a large cluster write at the same time go through two hubs, which collect them.
 //!
 //! ```text
 //!   every member ── its report ─▶ hub ── collected reports, in few datagrams ─▶ every member
 //! ```
 //!
-//! After every change, each member reports its fingerprint to all others. If each author sent its
-//! own report to all, a change would cost each member as many datagrams as there are members,
-//! both in and out. Rows keep their dots, so a report that a hub loses is repaired like any other
-//! row. If members choose different hubs for a moment, this costs only a few more datagrams.
+//! A report is a fingerprint, a load, or a declaration during a join burst. If each author sent its own to all, a
+//! change would cost each member as many datagrams as there are members, both in and out. Rows keep their dots, so a
+//! report that a hub loses is repaired like any other row. If members choose different hubs for a moment, this costs
+//! only a few more datagrams. A very large cluster has several groups of authors, each with its own hubs.
 //!
-//! Where members forward rows, they forward what the hubs collected, so the datagrams are full. The declarations of
-//! members are not forwarded: see [`Members::uses_direct_joins`].
+//! Members do not forward these rows, nor other declarations: see [`Members::uses_direct_joins`].
 
 use std::time::Duration;
 
@@ -23,6 +22,7 @@ use crate::engine::sync::Replication;
 use crate::engine::timers::EngineTimer;
 use crate::id::ReplicaId;
 use crate::replication;
+use crate::signals::SIGNALS_TABLE;
 use crate::store::{Row, RowGroups};
 use crate::wire::{MAX_DATAGRAM_BODY_BYTES, MAX_MEMBERS, Malformed};
 
@@ -32,53 +32,78 @@ const SETTLE_TO_HUB_BATCH_DELAY_DIVISOR: u32 = 20;
 /// Reports are collected for at least this long for each member. A hub needs a part of this time to pass them on.
 const HUB_BATCH_DELAY_PER_MEMBER: Duration = Duration::from_micros(50);
 
+/// The same for loads and declarations, which no agreement waits for, and its limit.
+const SLOW_HUB_BATCH_DELAY_PER_MEMBER: Duration = Duration::from_millis(1);
+const MAX_SLOW_HUB_BATCH_DELAY: Duration = Duration::from_millis(500);
+
 /// Maximum number of reports that wait to be passed on: two of each member of the largest cluster. What is left out is
 /// repaired like a lost row.
-const MAX_QUEUED_FINGERPRINT_REPORTS: usize = 2 * MAX_MEMBERS;
+const MAX_QUEUED_REPORTS: usize = 2 * MAX_MEMBERS;
 
 impl Replication {
     /// Sends own reports to the hubs, and returns the other rows.
-    pub(in crate::engine) fn send_fingerprints_to_hubs(
-        &mut self,
-        net: &mut NetContext<'_>,
-        rows: Vec<Row>,
-    ) -> Vec<Row> {
-        if net.members.hubs().is_empty() {
+    ///
+    /// A row that overtook a slow report would leave a hole in the causal context, which every member would repair. So
+    /// any other row takes the slow reports along that may still wait at the hubs.
+    pub(in crate::engine) fn send_reports_to_hubs(&mut self, net: &mut NetContext<'_>, mut rows: Vec<Row>) -> Vec<Row> {
+        let NetContext { cx, members, .. } = net;
+        if members.hubs().is_empty() || !members.uses_direct_joins() {
             return rows;
         }
-        let (reports, rest): (Vec<Row>, Vec<Row>) = rows.into_iter().partition(is_fingerprint_report);
+        let (now, waiting) = (cx.now.instant, &mut self.gossip.slow_reports_at_hubs);
+        waiting.retain(|(sent_at, _)| now.since(*sent_at) < slow_batch_delay(cx) * 2);
+        let is_joining = cx.coalescer.join_burst_end(now).is_some() && !cx.is_leaving();
+        // A hub without the feature takes only fingerprints.
+        let may_wait = |row: &Row| {
+            members.all_have_direct_joins && is_slow_report(row) && (is_joining || row.table.as_str() != MEMBERS_TABLE)
+        };
+        let reports = if rows.iter().all(|row| is_fingerprint_report(row) || may_wait(row)) {
+            waiting.extend(rows.iter().filter(|row| may_wait(row)).map(|row| (now, row.clone())));
+            std::mem::take(&mut rows)
+        } else {
+            rows.splice(..0, waiting.drain(..).map(|(_, row)| row));
+            rows.extract_if(.., |row| is_fingerprint_report(row)).collect()
+        };
         if !reports.is_empty() {
-            let others: Vec<ReplicaId> =
-                net.members.hubs().iter().copied().filter(|hub| *hub != net.cx.own_id).collect();
-            let bodies = self.pack_rows(net.cx, kind::REPORTS, &reports, &RowGroups::default()).bodies;
-            self.send_packed_rows(net, bodies, &others);
-            self.gossip.report_sent_to_hubs = reports.last().map(|report| report.entry.dot);
-            if net.members.hubs().contains(&net.cx.own_id) {
-                self.queue_fingerprints_to_forward(net.cx, net.members, reports);
+            let others: Vec<ReplicaId> = members.hubs().iter().copied().filter(|hub| *hub != cx.own_id).collect();
+            let bodies = self.pack_rows(cx, kind::REPORTS, &reports, &RowGroups::default()).bodies;
+            if members.hubs().contains(&cx.own_id) {
+                self.queue_reports(cx, members, reports);
             }
+            self.send_packed_rows(net, bodies, &others);
         }
-        rest
+        rows
     }
 
-    /// Where members forward rows: sends own declarations to all members, and returns the other rows.
-    pub(in crate::engine) fn send_declarations_to_all(
+    /// Sends the collected reports to all members.
+    pub(in crate::engine) fn forward_queued_reports(&mut self, net: &mut NetContext<'_>) {
+        let reports = std::mem::take(&mut self.gossip.reports_to_forward);
+        self.send_rows_to_all(net, &reports);
+    }
+
+    fn send_rows_to_all(&mut self, net: &mut NetContext<'_>, rows: &[Row]) {
+        if !rows.is_empty() {
+            let bodies = self.pack_rows(net.cx, kind::ROWS, rows, &RowGroups::default()).bodies;
+            self.send_packed_rows(net, bodies, &net.members.all_targets(None));
+        }
+    }
+
+    /// Where members forward rows: sends the own rows that they do not forward to all, and returns the others.
+    pub(in crate::engine) fn send_unforwarded_rows_to_all(
         &mut self,
         net: &mut NetContext<'_>,
         mut rows: Vec<Row>,
     ) -> Vec<Row> {
         if !net.members.uses_direct_broadcast() {
-            let direct: Vec<Row> = rows.extract_if(.., |row| is_sent_to_all_by_author(net.members, row)).collect();
-            if !direct.is_empty() {
-                let bodies = self.pack_rows(net.cx, kind::ROWS, &direct, &RowGroups::default()).bodies;
-                self.send_packed_rows(net, bodies, &net.members.all_targets(None));
-            }
+            let direct: Vec<Row> = rows.extract_if(.., |row| reaches_all_directly(net.members, row)).collect();
+            self.send_rows_to_all(net, &direct);
         }
         rows
     }
 
     /// Handles reports that the sender wants passed on to all members. Only its
     /// own reports are passed on: a member must not make a hub flood the cluster.
-    pub(in crate::engine) fn on_fingerprints_to_forward(
+    pub(in crate::engine) fn on_reports_to_forward(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -91,52 +116,54 @@ impl Replication {
         }
         let mut rows = replication::unpack_rows(body)?;
         let came = rows.len();
-        rows.retain(|row| is_fingerprint_report(row) && row.owner() == Some(sender));
+        rows.retain(|row| is_report(row) && row.owner() == Some(sender));
         cx.stats.rows_refused += (came - rows.len()) as u64;
-        self.queue_fingerprints_to_forward(cx, members, rows.clone());
+        self.queue_reports(cx, members, rows.clone());
         let merged = cx.store.merge_eager(cx.now, rows);
         self.on_rows_merged(cx, members, roles, &merged);
         Ok(())
     }
 
-    /// Where members forward rows: this node's report, the first time that it comes back from a hub. It is not new
-    /// here, but the next member on the ring gets it only from this node.
-    pub(super) fn take_own_report_to_forward(&mut self, cx: &Context, members: &Members, rows: &[Row]) -> Option<Row> {
-        let dot = self.gossip.report_sent_to_hubs.filter(|_| !members.uses_direct_broadcast())?;
-        let report = rows.iter().find(|row| row.entry.dot == dot && row.owner() == Some(cx.own_id))?;
-        self.gossip.report_sent_to_hubs = None;
-        Some(report.clone())
-    }
-
-    fn queue_fingerprints_to_forward(&mut self, cx: &mut Context, members: &Members, reports: Vec<Row>) {
-        let room = MAX_QUEUED_FINGERPRINT_REPORTS.saturating_sub(self.gossip.reports_to_forward.len());
-        self.gossip.reports_to_forward.extend(reports.into_iter().take(room));
-        let gathers = cx.coalescer.scale_delay_by_cluster_size(
-            cx.config.timing.settle / SETTLE_TO_HUB_BATCH_DELAY_DIVISOR,
-            HUB_BATCH_DELAY_PER_MEMBER,
-        );
-        if members.uses_direct_broadcast() || !self.gossip.rows_to_forward.is_empty() {
-            cx.timers.set_if_earlier(EngineTimer::ForwardRows, cx.now.instant + gathers);
+    fn queue_reports(&mut self, cx: &mut Context, members: &Members, reports: Vec<Row>) {
+        let (queued, now) = (&mut self.gossip.reports_to_forward, cx.now.instant);
+        let has_fingerprint = reports.iter().any(is_fingerprint_report);
+        queued.extend(reports.into_iter().take(MAX_QUEUED_REPORTS.saturating_sub(queued.len())));
+        let due =
+            now + if has_fingerprint { batch_delay(cx, HUB_BATCH_DELAY_PER_MEMBER) } else { slow_batch_delay(cx) };
+        if has_fingerprint && !members.uses_direct_broadcast() && queued.len() <= members.live_roster_peers().len() {
+            // Each batch costs a datagram to every member, and agreement needs the last report. So the hub collects
+            // until no more arrive.
+            cx.timers.set(EngineTimer::ForwardReports, due);
         } else {
-            // Each batch costs every member four datagrams, and agreement needs the last report. So the hub collects
-            // until it has as many reports as there are members, or until no more arrive.
-            let is_complete = self.gossip.reports_to_forward.len() > members.live_roster_peers().len();
-            cx.timers
-                .set(EngineTimer::ForwardRows, cx.now.instant + if is_complete { Duration::ZERO } else { gathers });
+            cx.timers.set_if_earlier(EngineTimer::ForwardReports, due);
         }
     }
 }
 
-/// Whether no member forwards this row, in a cluster whose members forward others. A long declaration may fit no
-/// datagram, so it is offered like other rows.
-pub(super) fn is_sent_to_all_by_author(members: &Members, row: &Row) -> bool {
-    row.table.as_str() == MEMBERS_TABLE
-        && members.uses_direct_joins()
-        && row.max_encoded_bytes() <= MAX_DATAGRAM_BODY_BYTES
+fn batch_delay(cx: &Context, per_member: Duration) -> Duration {
+    cx.coalescer.scale_delay_by_cluster_size(cx.config.timing.settle / SETTLE_TO_HUB_BATCH_DELAY_DIVISOR, per_member)
+}
+
+fn slow_batch_delay(cx: &Context) -> Duration {
+    batch_delay(cx, SLOW_HUB_BATCH_DELAY_PER_MEMBER).min(MAX_SLOW_HUB_BATCH_DELAY)
+}
+
+/// Whether no member forwards this row, in a cluster whose members forward others.
+pub(super) fn reaches_all_directly(members: &Members, row: &Row) -> bool {
+    members.uses_direct_joins() && is_report(row)
+}
+
+fn is_report(row: &Row) -> bool {
+    is_fingerprint_report(row) || is_slow_report(row)
 }
 
 fn is_fingerprint_report(row: &Row) -> bool {
     row.table.as_str() == PLACEMENT_AGREEMENT_TABLE
+}
+
+/// Whether a row is a load or a declaration. One that fits no datagram is offered, as the rows of applications are.
+fn is_slow_report(row: &Row) -> bool {
+    [SIGNALS_TABLE, MEMBERS_TABLE].contains(&row.table.as_str()) && row.max_encoded_bytes() <= MAX_DATAGRAM_BODY_BYTES
 }
 
 #[cfg(test)]
@@ -148,12 +175,12 @@ mod tests {
     fn a_hub_collects_a_bounded_number_of_reports() {
         let EngineParts { mut cx, members, mut replication, .. } = engine_parts();
         for _ in 0..3 {
-            replication.queue_fingerprints_to_forward(
+            replication.queue_reports(
                 &mut cx,
                 &members,
-                vec![row(PLACEMENT_AGREEMENT_TABLE, PEER, b"key"); MAX_QUEUED_FINGERPRINT_REPORTS / 2 + 1],
+                vec![row(PLACEMENT_AGREEMENT_TABLE, PEER, b"key"); MAX_QUEUED_REPORTS / 2 + 1],
             );
         }
-        assert_eq!(replication.gossip.reports_to_forward.len(), MAX_QUEUED_FINGERPRINT_REPORTS);
+        assert_eq!(replication.gossip.reports_to_forward.len(), MAX_QUEUED_REPORTS);
     }
 }

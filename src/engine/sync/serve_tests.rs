@@ -5,6 +5,7 @@ use crate::engine::Output;
 use crate::engine::net_context::net;
 use crate::engine::protocol::message::{FrameBody, PullRequesterState, StreamMessage, decode_frame};
 use crate::engine::tests::{EngineParts, NOW, OWN, PEER, engine_parts, insert_stream, row};
+use crate::engine::transport::stream_table::PullRequest;
 use crate::engine::transport::stream_table::StreamPhase;
 use crate::id::ReplicaId;
 use crate::replication;
@@ -19,7 +20,9 @@ fn served_frames(
 ) -> Vec<bytes::Bytes> {
     parts.cx.take_outputs();
     let stream = insert_stream(&mut parts.streams, false, StreamPhase::AwaitingPull(None));
-    assert!(parts.replication.serve_pull(net!(parts), stream, knows, &PullRequesterState::Context(have), expected));
+    let have = PullRequesterState::Context(have);
+    let pull = PullRequest { roster_fingerprint: knows, have, pushing_authors: expected.to_vec() };
+    parts.replication.serve_pull(net!(parts), stream, &pull);
     assert_eq!(parts.streams.served_session_count(), 1);
     let frames = parts.cx.take_outputs().into_iter().map(|output| match output {
         Output::Frame { bytes, .. } => bytes,

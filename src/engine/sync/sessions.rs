@@ -14,8 +14,7 @@ use crate::engine::scheduling::RoleManager;
 use crate::engine::sync::Replication;
 use crate::engine::sync::eager_rows::EAGER_ROW_MERGE_BATCH;
 use crate::engine::timers::EngineTimer;
-use crate::engine::transport::stream_table::StreamPhase;
-use crate::engine::transport::stream_table::StreamTable;
+use crate::engine::transport::stream_table::{PullRequest, StreamPhase, StreamTable};
 use crate::engine::{Event, StreamId};
 use crate::id::ReplicaId;
 use crate::membership::SwimState;
@@ -339,16 +338,10 @@ impl Replication {
         })
     }
 
-    /// Starts to serve what a requester does not have; returns whether the stream is still open.
-    pub(in crate::engine) fn serve_pull(
-        &mut self,
-        net: &mut NetContext<'_>,
-        stream: StreamId,
-        knows: u64,
-        have: &PullRequesterState,
-        expected: &[ReplicaId],
-    ) -> bool {
-        let Some(state) = net.streams.open.get_mut(&stream) else { return false };
+    /// Starts to serve what a requester does not have.
+    pub(in crate::engine) fn serve_pull(&mut self, net: &mut NetContext<'_>, stream: StreamId, pull: &PullRequest) {
+        let PullRequest { roster_fingerprint: knows, have, pushing_authors: expected } = pull;
+        let Some(state) = net.streams.open.get_mut(&stream) else { return };
         let frame = self.packing.frame;
         let serve = match have {
             // There are no rows to send, so no snapshot is taken. `End` then claims only what the requester has.
@@ -364,13 +357,12 @@ impl Replication {
             }
         };
         state.phase = StreamPhase::Serving(Box::new(serve));
-        if knows != net.members.roster.fingerprint() && !is_broken(Rule::BareSession) {
+        if *knows != net.members.roster.fingerprint() && !is_broken(Rule::BareSession) {
             net.cx.transmit_frames(
                 stream,
                 StreamMessage::Roster(net.members.roster.clone()).into_frames(encode_message_frame),
             );
         }
         self.send_session_frames(net.cx, net.streams, stream);
-        true
     }
 }

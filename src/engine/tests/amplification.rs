@@ -129,7 +129,8 @@ fn sample_messages() -> Vec<DatagramMessage> {
         DatagramMessage::LivenessAck { target: who, requester: OWN, sent, stays: true },
         DatagramMessage::Ping(u64::MAX),
         DatagramMessage::Pong(u64::MAX),
-        DatagramMessage::NewcomerAdmitted(roster, Box::new(alive_record(phantom_named_in_datagram()))),
+        DatagramMessage::NewcomerAdmitted(roster.clone(), Box::new(alive_record(phantom_named_in_datagram()))),
+        DatagramMessage::NewcomersAdmitted(roster, vec![alive_record(phantom_named_in_datagram())]),
     ]
 }
 
@@ -152,7 +153,10 @@ fn no_control_message_is_amplified() {
         let count = assert_no_amplification(&name, kind::MESSAGE, &wire::encode(&message));
         let is_answered = matches!(
             message,
-            DatagramMessage::Ping(_) | DatagramMessage::MemberNews(_) | DatagramMessage::NewcomerAdmitted(..)
+            DatagramMessage::Ping(_)
+                | DatagramMessage::MemberNews(_)
+                | DatagramMessage::NewcomerAdmitted(..)
+                | DatagramMessage::NewcomersAdmitted(..)
         );
         assert_eq!(count > 0, is_answered, "{name}");
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::crdt::{DepartureProof, Dot};
+use crate::crdt::{DepartureProof, Dot, Roster};
 use crate::engine::members::LARGE_CLUSTER_THRESHOLD;
 use crate::engine::protocol::message::{DatagramMessage, StreamPurpose, kind};
 use crate::id::NodeId;
@@ -15,7 +15,7 @@ use crate::wire::{self, Envelope};
 
 const MS: std::time::Duration = std::time::Duration::from_millis(1);
 
-fn identity(replica: ReplicaId, number: u16) -> Identity {
+pub(super) fn identity(replica: ReplicaId, number: u16) -> Identity {
     let node = NodeId::new(format!("node-{number}")).unwrap();
     Identity { address: ([10, 0, 0, 1], 5_000 + number).into(), node, replica, boot: 1, renewal: 0 }
 }
@@ -24,16 +24,16 @@ fn record(replica: ReplicaId, number: u16, state: Swim) -> MemberRecord {
     MemberRecord { identity: identity(replica, number), incarnation: 0, state }
 }
 
-fn at(ms: u32) -> Now {
+pub(super) fn at(ms: u32) -> Now {
     Now { instant: Instant::ZERO + MS * ms, wall_ms: NOW.wall_ms + u64::from(ms) }
 }
 
-fn other_members(count: u16) -> impl Iterator<Item = (ReplicaId, u16)> {
+pub(super) fn other_members(count: u16) -> impl Iterator<Item = (ReplicaId, u16)> {
     (0..count).map(|number| (ReplicaId(1_000 + u64::from(number)), number))
 }
 
 /// An engine with `count` other live members. If this node is ready, they are admitted.
-fn engine_with_members(count: u16, formed: bool) -> Engine {
+pub(super) fn engine_with_members(count: u16, formed: bool) -> Engine {
     let mut engine = engine(formed);
     let records = other_members(count).map(|(replica, number)| record(replica, number, Swim::Alive)).collect();
     engine.members.swim.apply_records(NOW.instant, records);
@@ -243,45 +243,6 @@ fn a_newcomer_to_a_large_cluster_asks_few_members_at_a_time() {
     assert!(few >= LARGE_CLUSTER_THRESHOLD - 1, "of few, all: {few}");
 }
 
-/// The kinds and receivers of the datagrams that carry the rows written now.
-fn sent_row_datagrams(engine: &mut Engine, ms: u32) -> Vec<(u8, std::net::SocketAddr)> {
-    engine.handle(at(ms), Input::StoreChanged);
-    engine.handle(at(ms + 10), Input::Deadline);
-    let datagrams = std::iter::from_fn(|| engine.poll_output()).filter_map(|output| match output {
-        Output::Datagram { to, bytes } => Some((wire::datagram_kind(&bytes).unwrap(), to)),
-        _ => None,
-    });
-    datagrams.filter(|(kind, _)| [kind::ROWS, kind::REPORTS].contains(kind)).collect()
-}
-
-#[test]
-fn reports_go_to_two_hubs_and_other_rows_to_all_members() {
-    let mut engine = engine_with_members(40, true);
-    engine.members.remove_hub(OWN);
-    let hubs: Vec<_> = engine.members.hubs().iter().map(|hub| engine.members.address_of(*hub).unwrap()).collect();
-    let agree = engine.roles.system.tables.agreement.clone();
-    engine.roles.write_own_system_row(&mut engine.cx, agree, &[], b"another fingerprint");
-    assert_eq!(sent_row_datagrams(&mut engine, 920), hubs.iter().map(|hub| (kind::REPORTS, *hub)).collect::<Vec<_>>());
-    engine.cx.store.put(at(940), &TableName::new("cars").unwrap(), b"key", b"value").unwrap();
-    assert_eq!(sent_row_datagrams(&mut engine, 940).len(), 40);
-    assert!(engine_with_members(12, true).members.hubs().is_empty(), "of few, each tells all");
-}
-
-#[test]
-fn a_hub_passes_on_only_reports_that_their_author_sent() {
-    let (author, other) = (ReplicaId(1_000), ReplicaId(1_001));
-    let passed = |table: &str, owner: ReplicaId| {
-        let mut engine = engine_with_members(40, true);
-        let mut row = row(table, owner, &encode_owner_row_key(owner, b""));
-        row.entry.dot.seq = 1;
-        let envelope = Envelope { kind: kind::REPORTS, cluster: wire::cluster_name_hash("parking"), sender: author };
-        let bytes = wire::finish_datagram(replication::pack_rows_unbounded([&row], envelope.begin_datagram()));
-        engine.handle(at(920), Input::Datagram { from: ([10, 0, 0, 1], 5_000).into(), bytes });
-        engine.replication.gossip.reports_to_forward.len()
-    };
-    assert_eq!((passed("@agree", author), passed("@agree", other), passed("@members", author)), (1, 0, 0));
-}
-
 #[test]
 fn a_newcomer_does_not_pass_on_the_roster_that_it_receives() {
     let told = |formed: bool| {
@@ -356,16 +317,20 @@ fn one_datagram_brings_the_admission_of_a_newcomer_and_its_address() {
     }
 }
 
+/// A roster that shares a member with this one is of the same cluster, even if its sender is not known here yet.
 #[test]
 fn admissions_from_a_session_are_passed_on_only_if_an_island_brings_them() {
-    for (peer, datagrams) in [(ReplicaId(1_000), 0), (OUTSIDER, 20)] {
+    for is_island in [false, true] {
         let mut engine = engine_with_members(20, true);
-        let mut theirs = engine.members.roster.clone();
-        theirs.join(&engine.members.admission_delta(&engine.cx, &identity(OUTSIDER, 99), DepartureProof::Left));
-        engine.merge_peer_membership(peer, Some(theirs), None);
-        assert!(engine.members.roster.is_admitted(OUTSIDER));
-        let sent = engine.cx.take_outputs().into_iter().filter(|output| matches!(output, Output::Datagram { .. }));
-        assert_eq!(sent.count(), datagrams, "from {peer}");
+        let mut theirs = if is_island { Roster::default() } else { engine.members.roster.clone() };
+        for number in 100..120 {
+            let newcomer = identity(ReplicaId(2_000 + u64::from(number)), number);
+            theirs.join(&engine.members.admission_delta(&engine.cx, &newcomer, DepartureProof::Left));
+        }
+        engine.merge_peer_membership(ReplicaId(2_100), Some(theirs), None);
+        assert!(engine.members.roster.is_admitted(ReplicaId(2_100)));
+        let is_passed_on = engine.cx.take_outputs().iter().any(|output| matches!(output, Output::Datagram { .. }));
+        assert_eq!(is_passed_on, is_island);
     }
 }
 

@@ -51,10 +51,10 @@ fn request_join(engine: &mut Engine) -> (StreamId, Vec<Output>) {
 }
 
 /// The answer to the newcomer, if there is one.
-fn answer_to_newcomer(outputs: &[Output], newcomer: StreamId) -> Option<StreamMessage> {
+pub(super) fn answer_to_newcomer(outputs: &[Output], newcomer: StreamId) -> Option<StreamMessage> {
     outputs.iter().find_map(|output| match output {
         Output::Frame { stream, bytes } if *stream == newcomer => {
-            let (front, rest) = wire::verify_datagram(bytes).ok()?;
+            let (front, rest) = wire::verify_first_frame(bytes).ok()?;
             (front.kind == kind::MESSAGE).then(|| wire::decode(rest).unwrap())
         }
         _ => None,
@@ -88,7 +88,7 @@ fn run_until(engine: &mut Engine, until: Now) -> Vec<Output> {
 }
 
 /// The control messages among the outputs, with their receivers.
-fn sent_messages(outputs: &[Output]) -> impl Iterator<Item = (std::net::SocketAddr, DatagramMessage)> {
+pub(super) fn sent_messages(outputs: &[Output]) -> impl Iterator<Item = (std::net::SocketAddr, DatagramMessage)> {
     outputs.iter().filter_map(|output| match output {
         Output::Datagram { to, bytes } => {
             let (front, rest) = wire::verify_datagram(bytes).ok()?;

@@ -21,7 +21,7 @@ fn engine_after_pull(rows: &[Row]) -> Engine {
     engine
 }
 
-fn hello_frame(identity: Identity, purpose: StreamPurpose) -> Bytes {
+pub(super) fn hello_frame(identity: Identity, purpose: StreamPurpose) -> Bytes {
     let (spoken, cluster) = (Versions::OURS, "parking".to_owned());
     first_frame(&StreamMessage::Hello(Box::new(Hello {
         common_versions: spoken,

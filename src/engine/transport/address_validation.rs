@@ -296,7 +296,7 @@ impl Transport {
         let now = cx.now.instant;
         let contact = self.contacts.get_or_insert(now, address);
         contact.deferred.merge(steps);
-        if contact.nonce.is_none() || now.since(contact.last_ping_at) >= MIN_VALIDATION_PING_INTERVAL {
+        if contact.nonce.is_none() || now.since(contact.last_ping_at) >= min_ping_interval(cx, members) {
             self.send_contact_ping(cx, members, address);
         }
     }
@@ -305,7 +305,7 @@ impl Transport {
     pub(in crate::engine) fn resend_ping_if_due(&mut self, cx: &mut Context, members: &Members, address: SocketAddr) {
         let now = cx.now.instant;
         let is_due = |contact: &PingedAddressState| {
-            contact.nonce.is_some() && now.since(contact.last_ping_at) >= MIN_VALIDATION_PING_INTERVAL
+            contact.nonce.is_some() && now.since(contact.last_ping_at) >= min_ping_interval(cx, members)
         };
         if self.contacts.0.get(&address).is_some_and(is_due) && !cx.has_left_or_been_replaced() {
             self.send_contact_ping(cx, members, address);
@@ -327,7 +327,7 @@ impl Transport {
             0
         } else {
             let contact = self.contacts.get_or_insert(now, from);
-            let is_asked = contact.nonce.is_some() && now.since(contact.last_ping_at) < MIN_VALIDATION_PING_INTERVAL;
+            let is_asked = contact.nonce.is_some() && now.since(contact.last_ping_at) < min_ping_interval(cx, members);
             if is_asked { 0 } else { contact.start_nonce_challenge(cx) }
         };
         self.send_to_address(cx, members, from, &DatagramMessage::Pong(pack_nonces(number, asks)));
@@ -397,6 +397,12 @@ impl Transport {
             cx.emit_event(Event::Unanswered { address, answers: false });
         }
     }
+}
+
+/// In a large cluster, all members ping a newcomer at once, and more pings would only delay its answers further.
+fn min_ping_interval(cx: &Context, members: &Members) -> Duration {
+    let probe_timeout = cx.config.timing.membership.probe_timeout;
+    if members.is_large_cluster() { probe_timeout } else { MIN_VALIDATION_PING_INTERVAL }
 }
 
 /// The member at an address, if it has left the roster and is not Down yet. A successor may listen there already.

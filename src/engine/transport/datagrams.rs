@@ -16,6 +16,7 @@ use crate::engine::members::Members;
 use crate::engine::protocol::message::{DatagramMessage, kind};
 use crate::engine::transport::Transport;
 use crate::id::ReplicaId;
+use crate::membership::SwimDatagram;
 use crate::wire::{self, Envelope};
 
 impl Transport {
@@ -65,6 +66,8 @@ impl Transport {
     /// Sends a datagram of SWIM. If it announces this node, it is padded to the longest datagram that members
     /// send. A path that loses these is then noticed before the two nodes take each other for members.
     pub(in crate::engine) fn send_swim(&mut self, cx: &mut Context, members: &Members, to: SocketAddr, bytes: &[u8]) {
+        let shorter = without_unadmitted_newcomers(cx, members, bytes);
+        let bytes = shorter.as_deref().unwrap_or(bytes);
         let mut datagram = cx.new_wire_envelope(kind::SWIM).begin_datagram();
         let announces = self.budget.has_no_inbound_datagram() && !members.is_live_address(to);
         wire::append_padded_body(&mut datagram, bytes, announces);
@@ -121,6 +124,15 @@ impl Transport {
             self.transmit(cx, members, address, bytes, false);
         }
     }
+}
+
+/// A datagram of SWIM without the nodes that [`Members::is_hidden_until_admitted`], if it names any.
+fn without_unadmitted_newcomers(cx: &Context, members: &Members, bytes: &[u8]) -> Option<Vec<u8>> {
+    let has_unadmitted = members.live_peers_incl_unadmitted().len() > members.live_roster_peers().len();
+    if !cx.has_joined_or_founded_cluster() || !members.is_large_cluster() || !has_unadmitted {
+        return None;
+    }
+    SwimDatagram::decode(bytes).ok()?.without_alive_records(|replica| members.is_hidden_until_admitted(replica))
 }
 
 /// The unfinished datagram with a message. `None` if it is too long, which is counted.

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   opened here   Connecting ─▶ AwaitingWelcome ─▶ Idle (watch) | Pulling (join, repair) | Pushing | Messaging
-//!   accepted      AwaitingHello ─▶ Idle (watch) | AwaitingPull ─▶ Serving | ReceivingPush | Messaging
+//!   accepted      AwaitingHello ─▶ Idle (watch) | ReceivingPush | Messaging | AwaitingPull
+//!                 AwaitingPull ─▶ AwaitingAdmission (join) ─▶ Serving
 //! ```
 
 use std::collections::BTreeMap;
@@ -12,7 +13,7 @@ use std::time::Duration;
 use crate::engine::context::Context;
 use crate::engine::members::FormerNameHolder;
 use crate::engine::members::Members;
-use crate::engine::protocol::message::{Hello, StreamMessage, StreamPurpose};
+use crate::engine::protocol::message::{Hello, PullRequesterState, StreamMessage, StreamPurpose};
 use crate::engine::protocol::roster_parts::RosterReassembler;
 use crate::engine::transport::Transport;
 use crate::engine::transport::unanswered_streams::UnansweredStreams;
@@ -82,6 +83,8 @@ pub(in crate::engine) enum StreamPhase {
     /// The other end was welcomed, and its request is due. Holds its identity
     /// if it wants to be admitted, and the proof that its name is free.
     AwaitingPull(Option<Box<(Identity, Option<FormerNameHolder>)>>),
+    /// A newcomer has requested rows, and is about to be admitted together with others.
+    AwaitingAdmission(Box<JoinRequest>),
     /// Rows are going out.
     Serving(Box<RepairResponder>),
     /// Rows that are written on this node go out.
@@ -100,6 +103,21 @@ pub(in crate::engine) struct StreamTable {
     opened: u64,
 }
 
+/// The fields of [`StreamMessage::Pull`] that decide what is served.
+#[derive(Debug)]
+pub(in crate::engine) struct PullRequest {
+    pub(in crate::engine) roster_fingerprint: u64,
+    pub(in crate::engine) have: PullRequesterState,
+    pub(in crate::engine) pushing_authors: Vec<ReplicaId>,
+}
+
+/// A newcomer, the proof that its name is free, and its request for rows.
+#[derive(Debug)]
+pub(in crate::engine) struct JoinRequest {
+    pub(in crate::engine) newcomer: (Identity, Option<FormerNameHolder>),
+    pub(in crate::engine) pull: PullRequest,
+}
+
 impl StreamTable {
     pub(in crate::engine) fn next_id(&mut self) -> StreamId {
         self.opened += 1;
@@ -107,8 +125,23 @@ impl StreamTable {
     }
 
     pub(in crate::engine) fn served_session_count(&self) -> usize {
-        let busy = |stream: &&Stream| matches!(stream.phase, StreamPhase::AwaitingPull(_) | StreamPhase::Serving(_));
+        let busy = |stream: &&Stream| {
+            use StreamPhase::{AwaitingAdmission, AwaitingPull, Serving};
+            matches!(stream.phase, AwaitingPull(_) | AwaitingAdmission(_) | Serving(_))
+        };
         self.open.values().filter(busy).count()
+    }
+
+    /// Takes the requests of the newcomers that wait for their admission.
+    pub(in crate::engine) fn take_join_requests(&mut self) -> Vec<(StreamId, JoinRequest)> {
+        let mut requests = Vec::new();
+        for (stream, state) in &mut self.open {
+            match std::mem::replace(&mut state.phase, StreamPhase::AwaitingPull(None)) {
+                StreamPhase::AwaitingAdmission(request) => requests.push((*stream, *request)),
+                other => state.phase = other,
+            }
+        }
+        requests
     }
 
     pub(in crate::engine) fn find(&self, outgoing: bool, purpose: StreamPurpose, peer: ReplicaId) -> Option<StreamId> {

@@ -127,6 +127,14 @@ impl Transport {
         }
     }
 
+    /// Pings a newcomer that is about to be welcomed. The pong usually arrives before its request for rows, so that one
+    /// datagram can tell each member of both its admission and its address.
+    pub(in crate::engine) fn validate_newcomer_address(&mut self, cx: &mut Context, members: &Members, at: SocketAddr) {
+        if members.is_large_cluster() && is_unicast(at) && !self.is_address_validated(cx, members, at) {
+            self.defer_until_address_validated(cx, members, at, ActionsAfterAddressValidation::default());
+        }
+    }
+
     /// Pings a process, in whatever subnet, and lists it after its pong. For addresses that were named on a stream.
     pub(in crate::engine) fn add_member_after_validation(
         &mut self,

@@ -49,11 +49,11 @@ fn members_forward_joins_while_one_of_them_lacks_the_feature() {
 }
 
 #[test]
-fn members_forward_the_reports_of_a_round_together() {
+fn members_that_forward_rows_forward_no_reports() {
     let sent = join(&mut cluster_at_rest(forwarding_node));
     assert!(sent("reports to a hub") >= MEMBERS);
-    // Each member sends each of a few batches, and perhaps its own report alone, to four others.
-    assert!(sent("rows of @agree") <= (4 + 1) * 4 * MEMBERS);
+    // Each of two hubs sends a few batches to all.
+    assert!(sent("rows of @agree") <= 2 * 4 * MEMBERS);
 }
 
 #[test]
@@ -77,7 +77,9 @@ fn a_newcomer_in_a_burst_pulls_the_first_rows_that_it_missed() {
         for number in 0..26 {
             newcomers.push(simulation.add(NodeOptions::named(&format!("new{number}"))));
             if is_lost && number == 5 {
-                let rule = NetworkRule::no_datagrams().from(&newcomers[5..]).to(&newcomers[4..5]);
+                let admitted = simulation.roster_len(newcomers[4]) + 1;
+                simulation.run_until(SECOND, |all| all.roster_len(newcomers[4]) == admitted).unwrap();
+                let rule = NetworkRule::no_datagrams().to(&newcomers[4..5]);
                 cut = Some(simulation.network().add(rule));
             }
             simulation.run_for(SECOND / 10);
@@ -102,4 +104,19 @@ fn a_caller_that_waits_asks_no_member_before_they_agree() {
     assert!(asked < MEMBERS / 2, "{asked}");
     let is_answered = |all: &Simulation| matches!(all.replies(nodes[0]).last(), Some((_, Reply::Converged)));
     simulation.run_until(2 * SECOND, is_answered).unwrap();
+}
+
+#[test]
+fn members_of_a_large_cluster_publish_no_load_while_they_disagree() {
+    let mut simulation = cluster_at_rest(|number| NodeOptions::named(&format!("n{number}")));
+    let nodes = simulation.nodes();
+    // The others take a while to find a silent member Down, and it confirms no fingerprint meanwhile.
+    simulation.unplug(nodes[1]);
+    simulation.kill(nodes[2]);
+    simulation.run_until(SECOND, |all| all.status(nodes[0]).is_some_and(|status| !status.agreed)).unwrap();
+    simulation.sample(nodes[0], 0.9);
+    let table = TableName::new("@signals").unwrap();
+    let has_load = |all: &Simulation| !all.store(nodes[0]).owner_rows(&table).is_empty();
+    simulation.run_until(10 * SECOND, has_load).unwrap();
+    assert!(simulation.status(nodes[0]).unwrap().agreed);
 }

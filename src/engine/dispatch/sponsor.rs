@@ -1,0 +1,106 @@
+//! Admits newcomers as their sponsor.
+//!
+//! Each admission wakes every member, which costs more than the admission itself. So in a large cluster, newcomers that
+//! were welcomed together are admitted together. A newcomer that comes alone waits for nothing.
+
+use std::time::Duration;
+
+use crate::crdt::{DepartureProof, Roster};
+use crate::engine::Engine;
+use crate::engine::admission::{hello_policy, member_changes};
+use crate::engine::net_context::net;
+use crate::engine::protocol::message::DatagramMessage;
+use crate::engine::timers::EngineTimer;
+use crate::engine::transport::stream_table::StreamPhase;
+use crate::membership::{Identity, MemberRecord};
+use crate::wire::{self, MAX_DATAGRAM_BODY_BYTES};
+
+/// A newcomer waits for the requests of others for at most this long for each member.
+const MAX_ADMISSION_DELAY_PER_MEMBER: Duration = Duration::from_micros(250);
+
+/// What the admission of a newcomer changed in the roster, and its record if its address is validated.
+type Admission = (Roster, Option<MemberRecord>);
+
+impl Engine {
+    /// Admits the newcomers that have requested rows, unless the requests of others are about to arrive.
+    pub(super) fn admit_newcomers_unless_more_follow(&mut self) {
+        let is_welcomed = |phase: &StreamPhase| matches!(phase, StreamPhase::AwaitingPull(Some(_)));
+        if self.can_announce_admissions_together() && self.streams.open.values().any(|state| is_welcomed(&state.phase))
+        {
+            let delay = self.cx.coalescer.scale_delay_by_cluster_size(Duration::ZERO, MAX_ADMISSION_DELAY_PER_MEMBER);
+            self.cx.timers.set_if_earlier(EngineTimer::AdmitNewcomers, self.cx.now.instant + delay);
+        } else {
+            self.admit_waiting_newcomers();
+        }
+    }
+
+    /// Admits the newcomers that have requested rows, tells the other members, and then serves the rows.
+    pub(super) fn admit_waiting_newcomers(&mut self) {
+        self.cx.timers.stop(EngineTimer::AdmitNewcomers);
+        let (mut admissions, mut pulls) = (Vec::new(), Vec::new());
+        for (stream, request) in self.streams.take_join_requests() {
+            let (newcomer, proved) = request.newcomer;
+            match hello_policy::check_newcomer_still_admissible(&self.cx, &self.members, &newcomer, proved) {
+                Some(proof) => {
+                    admissions.push(self.admit_newcomer(&newcomer, proof));
+                    pulls.push((stream, request.pull));
+                }
+                None => {
+                    self.cx.stats.hellos_refused += 1;
+                    self.abort_stream(stream, None);
+                }
+            }
+        }
+        self.announce_admissions(admissions);
+        pulls.into_iter().for_each(|(stream, pull)| self.serve_pull_of_member(stream, &pull));
+    }
+
+    /// Admits and announces one newcomer that has no stream.
+    #[cfg(test)]
+    pub(in crate::engine) fn sponsor_newcomer(&mut self, newcomer: &Identity, proof: DepartureProof) {
+        let admission = self.admit_newcomer(newcomer, proof);
+        self.announce_admissions(vec![admission]);
+    }
+
+    /// A newcomer of a release without the feature counts only once its declaration has arrived. Until then it may get
+    /// a datagram that it cannot read, which is repaired like a lost one.
+    fn can_announce_admissions_together(&self) -> bool {
+        self.members.is_newcomer_announced_by_sponsor() && self.members.all_have_direct_joins
+    }
+
+    fn admit_newcomer(&mut self, newcomer: &Identity, proof: DepartureProof) -> Admission {
+        let admitted = self.members.admission_delta(&self.cx, newcomer, proof);
+        let delta = self.merge_roster(&admitted).unwrap_or_default();
+        (delta, member_changes::mark_newcomer_alive(net!(self), newcomer))
+    }
+
+    /// One datagram tells each member of an admission and where the newcomer listens. So a member that misses it lacks
+    /// both, and its next digest shows that. A member lists the newcomer once it has answered a ping of that member.
+    fn announce_admissions(&mut self, admissions: Vec<Admission>) {
+        let are_together = admissions.len() > 1 && self.can_announce_admissions_together();
+        let mut batches: Vec<(Roster, Vec<MemberRecord>)> = Vec::new();
+        for (delta, record) in admissions {
+            match record {
+                Some(record) if are_together && delta.len() == 1 => add_to_batches(&mut batches, delta, record),
+                record => self.broadcast_roster_delta(None, &delta, record),
+            }
+        }
+        let Self { cx, members, transport, .. } = self;
+        for (delta, records) in batches {
+            let message = DatagramMessage::NewcomersAdmitted(delta, records);
+            transport.send_to_members(cx, members, &members.all_targets(None), &message);
+        }
+    }
+}
+
+/// Adds an admission to the last batch if that still fits a datagram on every path, and otherwise begins a new one.
+fn add_to_batches(batches: &mut Vec<(Roster, Vec<MemberRecord>)>, delta: Roster, record: MemberRecord) {
+    let added = wire::encoded_len(&(&delta, &record));
+    match batches.last_mut().filter(|batch| wire::encoded_len(batch) + added < MAX_DATAGRAM_BODY_BYTES) {
+        Some((roster, records)) => {
+            roster.join(&delta);
+            records.push(record);
+        }
+        None => batches.push((delta, vec![record])),
+    }
+}

@@ -1,0 +1,276 @@
+//! What sponsors and newcomers do when many nodes start at once.
+
+use super::large_cluster::{at, engine_with_members, identity};
+use super::name_succession::{answer_to_newcomer, sent_messages};
+use super::sessions::hello_frame;
+use super::*;
+use crate::crdt::{CausalContext, Roster};
+use crate::engine::protocol::message::{DatagramMessage, HelloRefusal, PullRequesterState, encode_message_frame};
+use crate::engine::transport::address_validation::NewcomerDissemination;
+
+const MEMBERS: u16 = 40;
+
+fn newcomer(number: u16) -> Identity {
+    identity(ReplicaId(5_000 + u64::from(number)), 500 + number)
+}
+
+/// Lists a node that is not admitted. Its address counts as validated.
+fn list(engine: &mut Engine, node: &Identity) {
+    engine.members.swim.apply_records(at(900).instant, vec![alive_record(node.clone())]);
+    engine.handle(at(900), Input::StoreChanged);
+    engine.refresh_member_sets();
+}
+
+/// Opens a join stream of this node and sends its hello.
+fn say_hello(engine: &mut Engine, node: &Identity) -> StreamId {
+    let stream = StreamId(node.replica.0 * 2 + 1);
+    engine.handle(at(910), Input::Accepted { stream, from: node.address });
+    engine.handle(at(910), Input::Frame { stream, bytes: hello_frame(node.clone(), StreamPurpose::Join) });
+    stream
+}
+
+fn request_rows(engine: &mut Engine, stream: StreamId) {
+    let have = Box::new(PullRequesterState::Context(CausalContext::default()));
+    let pull =
+        StreamMessage::Pull { roster: None, members: None, roster_fingerprint: 0, have, pushing_authors: Vec::new() };
+    engine.handle(at(910), Input::Frame { stream, bytes: encode_message_frame(&pull) });
+}
+
+/// Welcomes these nodes, and returns their streams.
+fn welcome_all(sponsor: &mut Engine, nodes: &[Identity]) -> Vec<StreamId> {
+    nodes.iter().for_each(|node| list(sponsor, node));
+    nodes.iter().map(|node| say_hello(sponsor, node)).collect()
+}
+
+/// For each announcement that the first member has got: how many newcomers it names.
+fn announced_newcomers(sponsor: &mut Engine) -> Vec<usize> {
+    let (outputs, first) = (sponsor.cx.take_outputs(), identity(ReplicaId(1_000), 0).address);
+    let count = |(to, message)| match message {
+        DatagramMessage::NewcomerAdmitted(..) if to == first => Some(1),
+        DatagramMessage::NewcomersAdmitted(roster, records) if to == first => {
+            assert!(records.iter().all(|record| roster.is_admitted(record.identity.replica)));
+            Some(records.len())
+        }
+        _ => None,
+    };
+    sent_messages(&outputs).filter_map(count).collect()
+}
+
+#[test]
+fn newcomers_that_are_welcomed_together_are_announced_together_if_all_members_read_that() {
+    for (members, has_feature, expected) in [(MEMBERS, true, &[3][..]), (MEMBERS, false, &[1; 3]), (8, true, &[1; 3])] {
+        let mut sponsor = engine_with_members(members, true);
+        let streams = welcome_all(&mut sponsor, &[0, 1, 2].map(newcomer));
+        for stream in &streams {
+            sponsor.members.all_have_direct_joins = has_feature;
+            request_rows(&mut sponsor, *stream);
+        }
+        assert_eq!(announced_newcomers(&mut sponsor), expected, "{members} members, feature: {has_feature}");
+        assert_eq!(sponsor.members.roster.member_count(), usize::from(members) + 5);
+    }
+}
+
+#[test]
+fn a_newcomer_waits_only_briefly_for_one_that_does_not_go_on() {
+    let mut sponsor = engine_with_members(MEMBERS, true);
+    let streams = welcome_all(&mut sponsor, &[0, 1].map(newcomer));
+    request_rows(&mut sponsor, streams[0]);
+    for (ms, is_admitted) in [(919, false), (921, true)] {
+        sponsor.handle(at(ms), Input::Deadline);
+        assert_eq!(sponsor.members.roster.is_admitted(newcomer(0).replica), is_admitted, "at {ms} ms");
+    }
+    assert!(!sponsor.members.roster.is_admitted(newcomer(1).replica));
+}
+
+#[test]
+fn of_two_newcomers_with_one_name_in_a_batch_one_is_admitted() {
+    let mut sponsor = engine_with_members(MEMBERS, true);
+    let twins = [newcomer(0), Identity { node: newcomer(0).node, ..newcomer(1) }];
+    for stream in welcome_all(&mut sponsor, &twins) {
+        request_rows(&mut sponsor, stream);
+    }
+    assert_eq!(twins.map(|twin| sponsor.members.roster.is_admitted(twin.replica)), [true, false]);
+}
+
+#[test]
+fn a_batch_of_long_names_is_split_into_datagrams() {
+    let mut sponsor = engine_with_members(MEMBERS, true);
+    let named = |number| Identity { node: NodeId::new(format!("{number:064}")).unwrap(), ..newcomer(number) };
+    for stream in welcome_all(&mut sponsor, &(0..16).map(named).collect::<Vec<_>>()) {
+        request_rows(&mut sponsor, stream);
+    }
+    let announced = announced_newcomers(&mut sponsor);
+    assert_eq!((announced.len(), announced.iter().sum()), (3, 16));
+}
+
+#[test]
+fn a_member_counts_each_newcomer_of_a_batch_as_a_join() {
+    let mut member = engine_with_members(MEMBERS, true);
+    let mut batch = Roster::default();
+    for node in [0, 1, 2].map(newcomer) {
+        batch.join(&member.members.admission_delta(&member.cx, &node, DepartureProof::Left));
+    }
+    let before = member.cx.coalescer.joins_in_burst();
+    member.merge_roster_if_new(Some(ReplicaId(1_000)), &batch);
+    assert_eq!(member.cx.coalescer.joins_in_burst() - before, 3);
+}
+
+#[test]
+fn a_sponsor_of_a_large_cluster_pings_a_newcomer_with_its_welcome() {
+    for (members, pings) in [(8, 0), (MEMBERS, 1)] {
+        let mut sponsor = engine_with_members(members, true);
+        say_hello(&mut sponsor, &newcomer(0));
+        let outputs = sponsor.cx.take_outputs();
+        assert_eq!(sent_messages(&outputs).filter(|(to, _)| *to == newcomer(0).address).count(), pings, "{members}");
+    }
+}
+
+#[test]
+fn a_large_cluster_neither_names_nor_watches_nodes_that_wait_for_admission() {
+    for (members, is_known) in [(8, true), (MEMBERS, false)] {
+        let (mut member, waiting) = (engine_with_members(members, true), newcomer(0));
+        list(&mut member, &waiting);
+        let stream = say_hello(&mut member, &newcomer(1));
+        let mut outputs = member.cx.take_outputs();
+        let Some(StreamMessage::Welcome { members: Some(records), .. }) = answer_to_newcomer(&outputs, stream) else {
+            panic!("no welcome with a member list")
+        };
+        assert_eq!(records.contains(&alive_record(waiting.clone())), is_known, "in a welcome of {members}");
+        assert_eq!(member.members.watch_ring().contains(&waiting), is_known, "in a ring of {members}");
+        for ms in (910..2_000).step_by(10) {
+            member.handle(at(ms), Input::Deadline);
+        }
+        outputs.extend(member.cx.take_outputs());
+        let alive = wire::encode(&foca::Member::alive(waiting.clone()));
+        let names_it = |output: &Output| match output {
+            Output::Datagram { bytes, .. } if wire::datagram_kind(bytes) == Ok(kind::SWIM) => {
+                bytes.windows(alive.len()).any(|part| part == alive)
+            }
+            _ => false,
+        };
+        let to_others = |output: &&Output| !matches!(output, Output::Datagram { to, .. } if *to == waiting.address);
+        assert_eq!(outputs.iter().filter(to_others).any(names_it), is_known, "in gossip of {members}");
+    }
+}
+
+#[test]
+fn a_node_watches_members_only_once_it_has_joined() {
+    let mut node = engine_with_members(8, false);
+    let watched = |node: &Engine| node.streams.open.values().filter(|it| it.purpose == StreamPurpose::Watch).count();
+    assert_eq!(watched(&node), 0);
+    node.become_ready(false);
+    node.handle(at(910), Input::StoreChanged);
+    assert!(watched(&node) > 0);
+}
+
+/// A newcomer that knows one seed, whose host accepts every join stream.
+struct Applicant {
+    engine: Engine,
+    ms: u32,
+    /// When it asked for admission.
+    requests: Vec<u32>,
+}
+
+impl Applicant {
+    fn new() -> Self {
+        Self { engine: Engine::new(NOW, config(), store()), ms: 0, requests: Vec::new() }
+    }
+
+    /// Runs until `end`. The seed gives this answer to each request, or none.
+    fn run_until(&mut self, end: u32, refusal: Option<&HelloRefusal>) {
+        while self.ms < end {
+            self.ms += 10;
+            let now = at(self.ms);
+            // The seed refutes every suspicion.
+            let seed = MemberRecord { incarnation: u16::try_from(self.ms / 10).unwrap(), ..alive_record(gary()) };
+            self.engine.members.swim.apply_records(now.instant, vec![seed]);
+            self.engine.handle(now, Input::Deadline);
+            while let Some(output) = self.engine.poll_output() {
+                let Output::Connect { stream, .. } = output else { continue };
+                if self.engine.streams.open.get(&stream).is_some_and(|open| open.purpose == StreamPurpose::Join) {
+                    self.requests.push(self.ms);
+                    self.engine.handle(now, Input::Connected { stream });
+                    if let Some(refusal) = refusal {
+                        let bytes = first_frame(&StreamMessage::Refuse(refusal.clone()));
+                        self.engine.handle(now, Input::Frame { stream, bytes });
+                    }
+                }
+            }
+        }
+    }
+
+    /// The time between its last two requests.
+    fn last_pause(&self) -> u32 {
+        let [.., before, last] = self.requests[..] else { panic!("{:?}", self.requests) };
+        last - before
+    }
+}
+
+#[test]
+fn a_newcomer_asks_and_probes_less_often_the_longer_it_is_refused() {
+    let mut applicant = Applicant::new();
+    applicant.run_until(150, Some(&HelloRefusal::Busy));
+    assert!(applicant.last_pause() <= 60, "{:?}", applicant.requests);
+    assert!(applicant.engine.backoff.longest_lateness() <= Duration::from_millis(50));
+    applicant.run_until(10_000, Some(&HelloRefusal::Busy));
+    assert!((1_000..=1_020).contains(&applicant.last_pause()), "{:?}", applicant.requests);
+    assert_eq!(applicant.engine.backoff.longest_lateness(), Duration::from_millis(500));
+}
+
+#[test]
+fn a_newcomer_waits_longer_for_a_busy_seed_that_falls_silent_and_founds_no_cluster() {
+    let mut applicant = Applicant::new();
+    applicant.run_until(100, Some(&HelloRefusal::Busy));
+    applicant.run_until(25_000, None);
+    assert!(!applicant.engine.cx.has_joined_or_founded_cluster());
+    assert!(applicant.last_pause() > 3_000, "{:?}", applicant.requests);
+    applicant.run_until(60_000, None);
+    assert!(applicant.engine.cx.has_joined_or_founded_cluster(), "the seed may hang for good");
+}
+
+#[test]
+fn a_late_welcome_counts_as_a_busy_member() {
+    let mut applicant = Applicant::new();
+    applicant.run_until(1_500, None);
+    assert_eq!(applicant.requests.len(), 1, "{:?}", applicant.requests);
+}
+
+#[test]
+fn a_large_cluster_repeats_a_ping_only_after_the_probe_timeout() {
+    for (members, pings) in [(8, 2), (MEMBERS, 1)] {
+        let (mut member, node) = (engine_with_members(members, true), newcomer(0));
+        for ms in [900, 935] {
+            member.cx.now = at(ms);
+            let spread = NewcomerDissemination::BySender;
+            member.transport.add_member_after_validation(
+                &mut member.cx,
+                &member.members,
+                alive_record(node.clone()),
+                spread,
+            );
+        }
+        let outputs = member.cx.take_outputs();
+        assert_eq!(sent_messages(&outputs).filter(|(to, _)| *to == node.address).count(), pings, "{members}");
+    }
+}
+
+#[test]
+fn after_a_burst_reports_wait_for_missing_declarations_unless_a_role_waits() {
+    for (has_waiting_role, expected) in [(false, 1_850..1_900), (true, 1_050..1_100)] {
+        let mut member = engine_with_members(MEMBERS, true);
+        if has_waiting_role {
+            let spec = Box::new(crate::RoleSpec::new("keeper"));
+            member.handle(at(900), Input::Command(Command::AddRole { request: RequestId(1), spec }));
+        }
+        member.handle(at(1_000), Input::Deadline);
+        [0, 1, 2].map(newcomer).iter().for_each(|node| member.admit_to_roster(node, DepartureProof::Left));
+        let table = member.roles.system.tables.agreement.clone();
+        member.roles.write_own_system_row(&mut member.cx, table.clone(), &[], b"an outdated fingerprint");
+        let before = member.cx.store.owner_rows(&table);
+        let reported_at = (1_010..3_000).step_by(10).find(|ms| {
+            member.handle(at(*ms), Input::Deadline);
+            member.cx.store.owner_rows(&table) != before
+        });
+        assert!(reported_at.is_some_and(|ms| expected.contains(&ms)), "{reported_at:?}, role: {has_waiting_role}");
+    }
+}
