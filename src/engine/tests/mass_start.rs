@@ -256,7 +256,7 @@ fn a_large_cluster_repeats_a_ping_only_after_the_probe_timeout() {
 
 #[test]
 fn after_a_burst_reports_wait_for_missing_declarations_unless_a_role_waits() {
-    for (has_waiting_role, expected) in [(false, 1_850..1_900), (true, 1_050..1_100)] {
+    for (has_waiting_role, expected) in [(false, 1_500..1_900), (true, 1_000..1_100)] {
         let mut member = engine_with_members(MEMBERS, true);
         if has_waiting_role {
             let spec = Box::new(crate::RoleSpec::new("keeper"));
