@@ -21,7 +21,7 @@
 use std::time::Duration;
 
 use crate::engine::api::config::Timing;
-use crate::engine::members::LARGE_CLUSTER_THRESHOLD;
+use crate::engine::members::{LARGE_CLUSTER_THRESHOLD, VERY_LARGE_CLUSTER_THRESHOLD};
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 
@@ -32,9 +32,6 @@ const MAX_TIMER_BACKOFF: Duration = Duration::from_millis(500);
 /// cluster. And a long backoff takes long to end: with 500 ms, one of a hundred simulated clusters of 25 nodes
 /// took more than 10 s to heal.
 const MAX_TIMER_BACKOFF_PER_MEMBER: Duration = Duration::from_millis(3);
-
-/// Up to this size, joins cause no overload, so they leave the probes as they are.
-const MAX_MEMBERS_WITHOUT_JOIN_BACKOFF: usize = 128;
 
 /// For each this many joins of a burst, probes allow for answers that are [`PROBE_BACKOFF_STEP`] later.
 const JOINS_PER_PROBE_BACKOFF_STEP: u32 = 32;
@@ -69,7 +66,7 @@ impl TimerBackoff {
 
     /// Adapts to the number of joins in the current burst. Returns whether the timers change.
     pub(in crate::engine) fn update_from_joins(&mut self, now: Instant, joins: u32, members: usize) -> bool {
-        let joins = if members > MAX_MEMBERS_WITHOUT_JOIN_BACKOFF { joins } else { 0 };
+        let joins = if members > VERY_LARGE_CLUSTER_THRESHOLD { joins } else { 0 };
         let delay = PROBE_BACKOFF_STEP.saturating_mul(joins / JOINS_PER_PROBE_BACKOFF_STEP).min(MAX_TIMER_BACKOFF);
         if delay < self.join_delay && now < self.join_delay_until {
             return false;
@@ -155,7 +152,7 @@ mod tests {
             let mut backoff = TimerBackoff::new(preset.clone());
             let at = |seconds| Instant::ZERO + Duration::from_secs(seconds);
             assert!(!backoff.update_from_joins(at(0), JOINS_PER_PROBE_BACKOFF_STEP - 1, 400));
-            assert!(!backoff.update_from_joins(at(0), 4_096, MAX_MEMBERS_WITHOUT_JOIN_BACKOFF));
+            assert!(!backoff.update_from_joins(at(0), 4_096, VERY_LARGE_CLUSTER_THRESHOLD));
             assert!(backoff.update_from_joins(at(1), 4_096, 400) && !backoff.update_from_joins(at(6), 0, 400));
             let timing = backoff.effective_timing();
             assert_eq!(timing.validate(), Ok(()));

@@ -58,6 +58,8 @@
 //! - **Scores are one or two seconds old**, and the CPU and memory in them up to 30 seconds
 //!   ([`MonitorConfig::interval`]). If many callers take the least busy node at once, it soon is the busiest. For much
 //!   work, use [`Cluster::allocate_spread`]: it draws two nodes at random and takes the less busy one.
+//! - **With more than 128 members, scores are frozen** while nodes keep joining, and for up to 10 seconds while the
+//!   members disagree.
 //! - **Small changes are not published**: a part must change by about a quarter.
 //! - **A new node has the score 0**, so it comes first.
 

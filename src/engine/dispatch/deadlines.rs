@@ -98,7 +98,7 @@ impl Engine {
         self.replication.pull_missed_first_rows(net!(self));
         self.replication.update_clock_offset(&self.cx);
         self.replication.record_acked_writes(&self.cx, &self.members);
-        self.roles.publish_load_signals(&mut self.cx);
+        self.roles.publish_load_signals(&mut self.cx, &self.members);
         self.roles.allow_rebalance_if_due(&mut self.cx, &self.members);
         self.roles.emit_delayed_availability_events(&mut self.cx);
         self.fold_shares_of_ended_replicas();

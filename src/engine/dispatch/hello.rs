@@ -91,11 +91,8 @@ impl Engine {
             common_versions: transport.common_versions(members),
             roster: (admits && hello.roster_fingerprint != members.roster.fingerprint())
                 .then(|| members.roster.clone()),
-            members: (admits && hello.members_fingerprint != members.swim.member_list_fingerprint()).then(|| {
-                let mut records = members.swim.member_records();
-                records.retain(|record| !members.is_hidden_until_admitted(record.identity.replica));
-                records
-            }),
+            members: (admits && hello.members_fingerprint != members.swim.member_list_fingerprint())
+                .then(|| members.records_to_share()),
         };
         streams.notify_driver_of_peer(cx, members, stream);
         transport.send_first_frame(cx, stream, version, welcome);

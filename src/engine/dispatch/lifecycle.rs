@@ -63,7 +63,7 @@ impl Engine {
         if is_unconfirmed {
             self.confirmation.mark_unconfirmed(&mut self.cx, &mut self.roles);
         }
-        self.roles.publish_initial_rows(&mut self.cx, &self.members);
+        self.roles.publish_initial_rows(&mut self.cx, &mut self.members);
         if self.cx.config.features.contains(Features::DURABLE_TABLES) {
             self.cx.store.on_opened(self.cx.now);
         }

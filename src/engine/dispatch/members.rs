@@ -70,8 +70,7 @@ impl Engine {
         self.cx.coalescer.mark_processed(self.cx.now.instant);
         self.members.rebuild_derived_sets();
         self.replication.peers.retain_live_clock_offsets(self.members.live_roster_peers());
-        // Newcomers know few members, and hundreds of them would watch the same ones.
-        let ring = if self.cx.has_joined_or_founded_cluster() { self.members.watch_ring() } else { Vec::new() };
+        let ring = self.members.watch_ring();
         self.members.watchers.set_members(self.cx.now.instant, &ring);
     }
 

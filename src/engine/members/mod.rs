@@ -18,7 +18,7 @@ use crate::engine::api::config::EngineConfig;
 use crate::engine::context::Context;
 use crate::engine::{Features, HOUSEKEEPING_INTERVAL};
 use crate::id::{NodeId, ReplicaId};
-use crate::membership::{Identity, Swim, SwimState, TcpLivenessWatcher};
+use crate::membership::{Identity, MemberRecord, Swim, SwimState, TcpLivenessWatcher};
 use crate::replication;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
@@ -26,11 +26,14 @@ use crate::time::Instant;
 /// With more members than this, changes are processed in batches.
 pub(in crate::engine) const LARGE_CLUSTER_THRESHOLD: usize = 16;
 
+/// With more members than this, a long burst of joins overloads a small host.
+pub(in crate::engine) const VERY_LARGE_CLUSTER_THRESHOLD: usize = 128;
+
 /// How many members pass on the reports of a group. There are two, in case one is lost.
 const HUBS_PER_GROUP: usize = 2;
 
 /// The members form one group for each this many. So the work of a hub grows only linearly with the cluster.
-const MIN_PEERS_PER_HUB_GROUP: usize = 129;
+const MIN_PEERS_PER_HUB_GROUP: usize = VERY_LARGE_CLUSTER_THRESHOLD + 1;
 
 /// A replica that held a name, and the proof that it is gone.
 pub(in crate::engine) type FormerNameHolder = (ReplicaId, DepartureProof);
@@ -188,11 +191,22 @@ impl Members {
         hubs
     }
 
-    /// The nodes that watch each other: this node, and all others that are neither Down, nor leaving, nor hidden.
+    /// The nodes that watch each other: those in the roster that are neither Down nor leaving. A node that waits for
+    /// its admission watches none, because hundreds of them would watch the same few members.
     pub(in crate::engine) fn watch_ring(&self) -> Vec<Identity> {
-        let others = self.live_identities().filter(|identity| !self.is_hidden_until_admitted(identity.replica));
-        let all = others.chain([self.swim.identity()]);
+        let is_in_roster = |identity: &&Identity| self.roster.get(identity.replica).is_some();
+        let Some(own) = Some(self.swim.identity()).filter(is_in_roster) else { return Vec::new() };
+        let all = self.live_identities().filter(is_in_roster).chain([own]);
         all.filter(|identity| !self.leavers.contains_key(&identity.replica)).cloned().collect()
+    }
+
+    /// The member list that this node sends on a stream.
+    pub(in crate::engine) fn records_to_share(&self) -> Vec<MemberRecord> {
+        let own = self.swim.identity().replica;
+        let mut records = self.swim.member_records();
+        records
+            .retain(|record| record.identity.replica == own || !self.is_hidden_until_admitted(record.identity.replica));
+        records
     }
 
     /// Members that announced before `since` that they leave, and that are still alive.
@@ -295,8 +309,8 @@ impl Members {
         self.live_admitted.len() <= self.eager_to_all
     }
 
-    /// Whether sponsors send admissions to all members, and members their declarations, so that no member passes them
-    /// on. Every member exchanges a ping with a newcomer anyway, and forwarding would bring each datagram four times.
+    /// Whether sponsors send admissions to all members, and members or hubs the reports, so that no other member passes
+    /// them on. Every member pings a newcomer anyway, and forwarding would bring each datagram four times.
     pub(in crate::engine) fn uses_direct_joins(&self) -> bool {
         self.uses_direct_broadcast() || self.all_have_direct_joins
     }

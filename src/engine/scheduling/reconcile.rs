@@ -17,9 +17,16 @@ use crate::wire;
 
 impl RoleManager {
     /// Declares that this node is ready, and the roles of its configuration.
-    pub(in crate::engine) fn publish_initial_rows(&mut self, cx: &mut Context, members: &Members) {
+    pub(in crate::engine) fn publish_initial_rows(&mut self, cx: &mut Context, members: &mut Members) {
         // Rows that arrived while this node joined were not noted.
         self.invalidate_system_tables();
+        if members.is_large_cluster() {
+            // The rows below leave before there is a view, and a hub without the feature would refuse them.
+            self.refresh_system_tables(cx);
+            let features = |member: &ReplicaId| self.system.protocol_features_of(*member);
+            members.all_have_direct_joins &=
+                self.system.members().keys().map(features).all(|features| features.contains(Features::DIRECT_JOINS));
+        }
         if cx.config.features != Features::NONE {
             self.write_own_system_row(
                 cx,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::engine::context::Context;
-use crate::engine::members::LARGE_CLUSTER_THRESHOLD;
+use crate::engine::members::{Members, VERY_LARGE_CLUSTER_THRESHOLD};
 use crate::engine::scheduling::RoleManager;
 use crate::signals::{self, GaugeBoard, LoadPublisher};
 use crate::store::TableName;
@@ -33,7 +33,7 @@ impl LoadSignalPublisher {
 impl RoleManager {
     /// Publishes what the board shows, if it changed enough. A node whose
     /// application has no signals, or has never been busy, writes no row.
-    pub(in crate::engine) fn publish_load_signals(&mut self, cx: &mut Context) {
+    pub(in crate::engine) fn publish_load_signals(&mut self, cx: &mut Context, members: &Members) {
         if !cx.has_joined_or_founded_cluster() || cx.is_leaving() {
             return;
         }
@@ -44,9 +44,9 @@ impl RoleManager {
             *held = None;
         }
         let holds = !at_rest && now.since(*held.get_or_insert(now)) < MAX_LOAD_PUBLISH_DELAY;
-        // In a large cluster, even a row with the old load would delay the agreement: all members write one at once.
-        let is_large = self.input.candidates.len() > LARGE_CLUSTER_THRESHOLD + 1;
-        if holds && is_large || cx.coalescer.join_burst_end(now).is_some() {
+        // Joins make all members of a very large cluster busy at once, and their rows would delay the agreement.
+        let is_very_large = members.roster.member_count() > VERY_LARGE_CLUSTER_THRESHOLD;
+        if is_very_large && (holds || cx.coalescer.join_burst_end(now).is_some()) {
             return;
         }
         let Some(load) = publisher.load_to_publish(now, &parts, holds) else { return };
@@ -182,25 +182,12 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_published_during_a_join_burst() {
-        let mut larry = SignalHarness::new(true);
-        larry.queue.set(5.0).unwrap();
-        for _ in 0..100 {
-            larry.engine.cx.coalescer.on_members_joined(larry.engine.cx.now.instant, 3);
-            larry.run_for(Duration::from_millis(30));
-        }
-        assert!(larry.published_row().is_none());
-        larry.run_for(Duration::from_secs(2));
-        assert!(larry.published_row().is_some());
-    }
-
-    #[test]
     fn nothing_is_published_before_the_node_is_ready() {
         let mut larry = SignalHarness::new(false);
         larry.queue.set(5.0).unwrap();
         for ms in (0..100).map(|tick| tick * 1_000) {
             larry.engine.cx.now = Now { instant: NOW.instant + Duration::from_millis(ms), ..NOW };
-            larry.engine.roles.publish_load_signals(&mut larry.engine.cx);
+            larry.engine.roles.publish_load_signals(&mut larry.engine.cx, &larry.engine.members);
         }
         assert!(larry.published_row().is_none());
         assert_eq!(larry.engine.cx.stats.own_writes_refused, 0);

@@ -102,7 +102,7 @@ impl Replication {
     }
 
     /// Handles reports that the sender wants passed on to all members. Only its
-    /// own reports are passed on: a member must not make a hub flood the cluster.
+    /// own new reports are passed on: a member must not make a hub flood the cluster.
     pub(in crate::engine) fn on_reports_to_forward(
         &mut self,
         cx: &mut Context,
@@ -118,13 +118,16 @@ impl Replication {
         let came = rows.len();
         rows.retain(|row| is_report(row) && row.owner() == Some(sender));
         cx.stats.rows_refused += (came - rows.len()) as u64;
-        self.queue_reports(cx, members, rows.clone());
         let merged = cx.store.merge_eager(cx.now, rows);
         self.on_rows_merged(cx, members, roles, &merged);
+        self.queue_reports(cx, members, merged.new_rows);
         Ok(())
     }
 
     fn queue_reports(&mut self, cx: &mut Context, members: &Members, reports: Vec<Row>) {
+        if reports.is_empty() {
+            return;
+        }
         let (queued, now) = (&mut self.gossip.reports_to_forward, cx.now.instant);
         let has_fingerprint = reports.iter().any(is_fingerprint_report);
         queued.extend(reports.into_iter().take(MAX_QUEUED_REPORTS.saturating_sub(queued.len())));

@@ -292,7 +292,7 @@ impl Replication {
             StreamPhase::Pulling(RepairRequester { bucket_repair_guard: buckets, ..RepairRequester::default() });
         let pull = StreamMessage::Pull {
             roster: theirs.filter(|theirs| *theirs != knows).map(|_| net.members.roster.clone()),
-            members: tells_members.then(|| net.members.swim.member_records()),
+            members: tells_members.then(|| net.members.records_to_share()),
             roster_fingerprint: knows,
             have: Box::new(have),
             pushing_authors: if restless { self.actively_pushing_authors(net.cx, net.streams) } else { Vec::new() },

@@ -34,7 +34,7 @@ fn reports_go_to_two_hubs_and_other_rows_to_all_members() {
 }
 
 #[test]
-fn a_hub_passes_on_only_reports_that_their_author_sent() {
+fn a_hub_passes_on_only_new_reports_that_their_author_sent() {
     let (author, other) = (ReplicaId(1_000), ReplicaId(1_001));
     let passed = |table: &str, owner: ReplicaId| {
         let mut engine = engine_with_members(40, true);
@@ -42,7 +42,9 @@ fn a_hub_passes_on_only_reports_that_their_author_sent() {
         row.entry.dot.seq = 1;
         let envelope = Envelope { kind: kind::REPORTS, cluster: wire::cluster_name_hash("parking"), sender: author };
         let bytes = wire::finish_datagram(replication::pack_rows_unbounded([&row], envelope.begin_datagram()));
-        engine.handle(at(920), Input::Datagram { from: ([10, 0, 0, 1], 5_000).into(), bytes });
+        for bytes in [bytes.clone(), bytes] {
+            engine.handle(at(920), Input::Datagram { from: ([10, 0, 0, 1], 5_000).into(), bytes });
+        }
         engine.replication.gossip.reports_to_forward.len()
     };
     for table in ["@agree", "@signals", "@members"] {

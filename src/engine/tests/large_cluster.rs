@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::crdt::{DepartureProof, Dot, Roster};
+use crate::crdt::{DepartureProof, Dot};
 use crate::engine::members::LARGE_CLUSTER_THRESHOLD;
 use crate::engine::protocol::message::{DatagramMessage, StreamPurpose, kind};
 use crate::id::NodeId;
@@ -317,20 +317,22 @@ fn one_datagram_brings_the_admission_of_a_newcomer_and_its_address() {
     }
 }
 
-/// A roster that shares a member with this one is of the same cluster, even if its sender is not known here yet.
+/// The roster in a request includes that of the responder, also if it comes from another island.
 #[test]
 fn admissions_from_a_session_are_passed_on_only_if_an_island_brings_them() {
-    for is_island in [false, true] {
+    for (peer, is_in_burst, datagrams) in [(ReplicaId(1_000), false, 0), (OUTSIDER, false, 20), (OUTSIDER, true, 0)] {
         let mut engine = engine_with_members(20, true);
-        let mut theirs = if is_island { Roster::default() } else { engine.members.roster.clone() };
-        for number in 100..120 {
-            let newcomer = identity(ReplicaId(2_000 + u64::from(number)), number);
-            theirs.join(&engine.members.admission_delta(&engine.cx, &newcomer, DepartureProof::Left));
+        if is_in_burst {
+            engine.handle(at(1_000), Input::StoreChanged);
+            engine.cx.take_outputs();
+            engine.cx.coalescer.on_members_joined(at(1_000).instant, 3);
         }
-        engine.merge_peer_membership(ReplicaId(2_100), Some(theirs), None);
-        assert!(engine.members.roster.is_admitted(ReplicaId(2_100)));
-        let is_passed_on = engine.cx.take_outputs().iter().any(|output| matches!(output, Output::Datagram { .. }));
-        assert_eq!(is_passed_on, is_island);
+        let mut theirs = engine.members.roster.clone();
+        theirs.join(&engine.members.admission_delta(&engine.cx, &identity(OUTSIDER, 99), DepartureProof::Left));
+        engine.merge_peer_membership(peer, Some(theirs), None);
+        assert!(engine.members.roster.is_admitted(OUTSIDER));
+        let sent = engine.cx.take_outputs().into_iter().filter(|output| matches!(output, Output::Datagram { .. }));
+        assert_eq!(sent.count(), datagrams, "from {peer}, burst: {is_in_burst}");
     }
 }
 

@@ -7,6 +7,7 @@ use super::*;
 use crate::crdt::{CausalContext, Roster};
 use crate::engine::protocol::message::{DatagramMessage, HelloRefusal, PullRequesterState, encode_message_frame};
 use crate::engine::transport::address_validation::NewcomerDissemination;
+use crate::signals::{GaugeBoard, SignalKind, SignalSpec};
 
 const MEMBERS: u16 = 40;
 
@@ -126,7 +127,7 @@ fn a_sponsor_of_a_large_cluster_pings_a_newcomer_with_its_welcome() {
 }
 
 #[test]
-fn a_large_cluster_neither_names_nor_watches_nodes_that_wait_for_admission() {
+fn a_large_cluster_does_not_name_nodes_that_wait_for_admission() {
     for (members, is_known) in [(8, true), (MEMBERS, false)] {
         let (mut member, waiting) = (engine_with_members(members, true), newcomer(0));
         list(&mut member, &waiting);
@@ -136,7 +137,6 @@ fn a_large_cluster_neither_names_nor_watches_nodes_that_wait_for_admission() {
             panic!("no welcome with a member list")
         };
         assert_eq!(records.contains(&alive_record(waiting.clone())), is_known, "in a welcome of {members}");
-        assert_eq!(member.members.watch_ring().contains(&waiting), is_known, "in a ring of {members}");
         for ms in (910..2_000).step_by(10) {
             member.handle(at(ms), Input::Deadline);
         }
@@ -154,13 +154,32 @@ fn a_large_cluster_neither_names_nor_watches_nodes_that_wait_for_admission() {
 }
 
 #[test]
-fn a_node_watches_members_only_once_it_has_joined() {
-    let mut node = engine_with_members(8, false);
-    let watched = |node: &Engine| node.streams.open.values().filter(|it| it.purpose == StreamPurpose::Watch).count();
-    assert_eq!(watched(&node), 0);
-    node.become_ready(false);
-    node.handle(at(910), Input::StoreChanged);
-    assert!(watched(&node) > 0);
+fn a_node_watches_and_is_watched_only_once_it_is_admitted() {
+    let mut node = Engine::new(NOW, config(), store());
+    [gary(), newcomer(0)].iter().for_each(|other| list(&mut node, other));
+    node.admit_to_roster(&gary(), DepartureProof::Left);
+    assert_eq!(node.members.watch_ring(), []);
+    node.admit_to_roster(&larry(), DepartureProof::Left);
+    assert_eq!(node.members.watch_ring(), [gary(), larry()]);
+}
+
+#[test]
+fn a_very_large_cluster_publishes_no_load_during_a_burst_or_while_it_disagrees() {
+    for (members, is_published) in [(126, true), (127, false)] {
+        let mut member = engine_with_members(members, true);
+        let board = Arc::new(GaugeBoard::default());
+        board.register(&[SignalSpec::new("queue", SignalKind::Amount, 1.0)]).unwrap()[0].set(5.0).unwrap();
+        member.set_board(board);
+        let mut publish = |ms, joins| {
+            member.cx.now = at(ms);
+            member.cx.coalescer.on_members_joined(at(ms).instant, joins);
+            member.roles.publish_load_signals(&mut member.cx, &member.members);
+            !member.cx.store.owner_rows(&TableName::new("@signals").unwrap()).is_empty()
+        };
+        assert_eq!(publish(1_000, 0), is_published, "{members} members that disagree");
+        assert_eq!(publish(2_000, 3), is_published, "{members} members in a burst");
+        assert!(publish(60_000, 0));
+    }
 }
 
 /// A newcomer that knows one seed, whose host accepts every join stream.
@@ -259,6 +278,8 @@ fn after_a_burst_reports_wait_for_missing_declarations_unless_a_role_waits() {
     for (has_waiting_role, expected) in [(false, 1_500..1_900), (true, 1_000..1_100)] {
         let mut member = engine_with_members(MEMBERS, true);
         if has_waiting_role {
+            member.cx.config.kinds.insert("keeper".to_owned());
+            member.roles.publish_member_info(&mut member.cx, &member.members);
             let spec = Box::new(crate::RoleSpec::new("keeper"));
             member.handle(at(900), Input::Command(Command::AddRole { request: RequestId(1), spec }));
         }

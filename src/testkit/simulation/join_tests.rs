@@ -107,16 +107,14 @@ fn a_caller_that_waits_asks_no_member_before_they_agree() {
 }
 
 #[test]
-fn members_of_a_large_cluster_publish_no_load_while_they_disagree() {
-    let mut simulation = cluster_at_rest(|number| NodeOptions::named(&format!("n{number}")));
-    let nodes = simulation.nodes();
-    // The others take a while to find a silent member Down, and it confirms no fingerprint meanwhile.
-    simulation.unplug(nodes[1]);
-    simulation.kill(nodes[2]);
-    simulation.run_until(SECOND, |all| all.status(nodes[0]).is_some_and(|status| !status.agreed)).unwrap();
-    simulation.sample(nodes[0], 0.9);
-    let table = TableName::new("@signals").unwrap();
-    let has_load = |all: &Simulation| !all.store(nodes[0]).owner_rows(&table).is_empty();
-    simulation.run_until(10 * SECOND, has_load).unwrap();
-    assert!(simulation.status(nodes[0]).unwrap().agreed);
+fn a_newcomer_in_a_burst_sends_no_declaration_to_hubs_if_a_member_lacks_the_feature() {
+    let features = |number| if number == 7 { Features::NONE } else { Features::OURS };
+    let mut simulation = cluster_at_rest(|number| NodeOptions::named(&format!("n{number}")).features(features(number)));
+    for number in 0..6 {
+        simulation.account();
+        simulation.add(NodeOptions::named(&format!("new{number}")));
+        simulation.run_for(SECOND / 20);
+    }
+    let sent = simulation.take_account();
+    assert!(sent.contains_key("rows of @members") && !sent.contains_key("reports to a hub"), "{sent:?}");
 }
