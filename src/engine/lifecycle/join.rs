@@ -265,7 +265,8 @@ impl JoinState {
         let (now, usual) = (cx.now.instant, cx.config.timing.membership.probe_timeout);
         for (replica, since) in &self.pending_requests {
             if now.since(*since) >= usual && is_welcome_due(streams, *replica) {
-                self.backoff.on_busy_member(*since);
+                self.backoff.on_late_member(*since);
+                self.unanswered.record_missing_welcome(now, *replica);
             }
         }
         let within = join_answer_timeout(cx) + self.backoff.answer_delay(now);
@@ -273,9 +274,6 @@ impl JoinState {
         let silent: Vec<ReplicaId> = silent.map(|(replica, _)| *replica).collect();
         cx.stats.streams_silent += silent.len() as u64;
         for replica in silent {
-            if is_welcome_due(streams, replica) {
-                self.unanswered.record_missing_welcome(now, replica);
-            }
             self.pending_requests.remove(&replica);
             streams.close_outgoing(cx, StreamPurpose::Join, replica);
             self.answers.insert(replica, (now, JoinAnswer::Failed));
@@ -360,7 +358,8 @@ impl JoinState {
         };
         let first = !there.iter().any(|(replica, _)| is_before(*replica));
         let (_, most) = cx.config.timing.alone_after;
-        let turn = first || now >= self.forced_founding_at + most * FORCED_FOUNDING_WAIT_FACTOR;
+        let turn =
+            first || now >= self.forced_founding_at + self.backoff.founding_delay(most * FORCED_FOUNDING_WAIT_FACTOR);
         turn && !has_cluster && there.iter().all(|(replica, _)| has_none(*replica))
     }
 

@@ -248,10 +248,14 @@ fn a_newcomer_waits_longer_for_a_busy_seed_that_falls_silent_and_founds_no_clust
 }
 
 #[test]
-fn a_late_welcome_counts_as_a_busy_member() {
+fn a_seed_that_is_late_with_its_welcome_gets_more_time_and_delays_founding() {
     let mut applicant = Applicant::new();
     applicant.run_until(1_500, None);
     assert_eq!(applicant.requests.len(), 1, "{:?}", applicant.requests);
+    applicant.run_until(32_000, None);
+    assert!(!applicant.engine.cx.has_joined_or_founded_cluster());
+    applicant.run_until(37_000, None);
+    assert!(applicant.engine.cx.has_joined_or_founded_cluster());
 }
 
 #[test]
