@@ -21,9 +21,14 @@
 use std::time::Duration;
 
 use crate::engine::api::config::Timing;
-use crate::engine::members::{LARGE_CLUSTER_THRESHOLD, VERY_LARGE_CLUSTER_THRESHOLD};
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
+
+/// With more members than this, timers back off, and changes are processed in batches.
+pub(in crate::engine) const LARGE_CLUSTER_THRESHOLD: usize = 16;
+
+/// With more members than this, a long burst of joins overloads a small host.
+pub(in crate::engine) const VERY_LARGE_CLUSTER_THRESHOLD: usize = 128;
 
 /// Maximum lateness of answers to which the timers adapt.
 const MAX_TIMER_BACKOFF: Duration = Duration::from_millis(500);

@@ -91,6 +91,11 @@ impl RttEstimator {
         self.estimate = second.max(self.estimate / 2);
     }
 
+    /// The longest of the samples, which may be that of a single member.
+    pub(super) fn longest_sample(&self) -> Duration {
+        self.samples.iter().map(|(.., sample)| *sample).max().unwrap_or_default()
+    }
+
     /// A slow round trip at present: the second longest, so that one slow member does not count.
     pub(super) fn estimate(&self) -> Duration {
         self.estimate

@@ -83,7 +83,7 @@ pub(in crate::engine) struct JoinState {
     stalled_sponsors: u32,
     /// The last answer of each member, and when it came.
     answers: BTreeMap<ReplicaId, (Instant, JoinAnswer)>,
-    /// Members that accepted a stream and sent no welcome.
+    /// Members that closed a stream without a welcome.
     unanswered: UnansweredJoins,
     backoff: JoinBackoff,
     /// The longest time that an answer took.
@@ -185,6 +185,7 @@ impl JoinState {
             }
             return founds;
         }
+        self.detect_overload(net);
         self.time_out_requests(net.cx, net.streams);
         let is_large = net.members.is_large_cluster();
         let oldest = self
@@ -260,15 +261,23 @@ impl JoinState {
         net.cx.timers.set_if_earlier(EngineTimer::Join, again);
     }
 
+    /// Backs off if both a welcome and the answer to a probe are late. If only the streams of a member were broken, its
+    /// datagrams would be prompt.
+    fn detect_overload(&mut self, net: &NetContext<'_>) {
+        let (now, usual) = (net.cx.now.instant, net.cx.config.timing.membership.probe_timeout);
+        let is_late = |(member, since): &(&ReplicaId, &Instant)| {
+            now.since(**since) >= usual && is_welcome_due(net.streams, **member)
+        };
+        if let Some((_, asked_at)) = self.pending_requests.iter().find(is_late)
+            && net.members.swim.longest_round_trip() > usual
+        {
+            self.backoff.on_overloaded_member(*asked_at);
+        }
+    }
+
     /// Counts members that exceeded their time to answer as failed, so that they are asked again.
     fn time_out_requests(&mut self, cx: &mut Context, streams: &mut StreamTable) {
-        let (now, usual) = (cx.now.instant, cx.config.timing.membership.probe_timeout);
-        for (replica, since) in &self.pending_requests {
-            if now.since(*since) >= usual && is_welcome_due(streams, *replica) {
-                self.backoff.on_late_member(*since);
-                self.unanswered.record_missing_welcome(now, *replica);
-            }
-        }
+        let now = cx.now.instant;
         let within = join_answer_timeout(cx) + self.backoff.answer_delay(now);
         let silent = self.pending_requests.iter().filter(|(_, since)| now.since(**since) >= within);
         let silent: Vec<ReplicaId> = silent.map(|(replica, _)| *replica).collect();
@@ -339,7 +348,7 @@ impl JoinState {
         }
         // A node that was already admitted must not found a cluster: its sponsors would meet it
         // as an island without rows.
-        if now < self.forced_founding_at || !members.live_roster_peers().is_empty() {
+        if now < self.forced_founding_at + self.backoff.founding_delay() || !members.live_roster_peers().is_empty() {
             return false;
         }
         let has_none = |replica| {
@@ -351,15 +360,14 @@ impl JoinState {
             self.last_answer_is(*replica, JoinAnswer::Busy) || self.unanswered.peer_has_cluster(now, *replica)
         });
         // Of several nodes that are not admitted, the one with the lowest id is first. It admits the others. A member
-        // that accepted a stream and sent no welcome has as long again to show by a digest that it has a cluster.
+        // that closed a stream without an answer has as long again to show by a digest that it has a cluster.
         let is_before = |replica| {
             replica < cx.own_id && self.last_answer_is(replica, JoinAnswer::NotFormed)
                 || self.unanswered.peer_may_have_cluster(now, replica)
         };
         let first = !there.iter().any(|(replica, _)| is_before(*replica));
         let (_, most) = cx.config.timing.alone_after;
-        let turn =
-            first || now >= self.forced_founding_at + self.backoff.founding_delay(most * FORCED_FOUNDING_WAIT_FACTOR);
+        let turn = first || now >= self.forced_founding_at + most * FORCED_FOUNDING_WAIT_FACTOR;
         turn && !has_cluster && there.iter().all(|(replica, _)| has_none(*replica))
     }
 

@@ -39,7 +39,7 @@ impl JoinAnswer {
     }
 }
 
-/// Members that accepted a join stream of this node and closed it without a welcome, or sent none in time.
+/// Members that accepted a join stream of this node and closed it without a welcome.
 ///
 /// A member that is busy or out of stream slots does that. So does a process that ends, or a device on the path. The
 /// digests of the member show the difference: only a live node that has a cluster sends them.

@@ -11,13 +11,13 @@ use crate::time::Instant;
 const WAIT_TO_JOIN_BACKOFF_DIVISOR: u32 = 2;
 const MAX_JOIN_BACKOFF: Duration = Duration::from_secs(2);
 
-/// How long a member that is late with its welcome delays a forced founding. Its streams may never work.
-const MAX_WAIT_FOR_LATE_MEMBER: Duration = Duration::from_secs(30);
+/// By how much an overload delays a forced founding.
+const FOUNDING_DELAY_UNDER_OVERLOAD: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
 pub(super) struct JoinBackoff {
     busy_since: Option<Instant>,
-    has_met_late_member: bool,
+    has_seen_overload: bool,
 }
 
 impl JoinBackoff {
@@ -26,16 +26,15 @@ impl JoinBackoff {
         self.busy_since.get_or_insert(asked_at);
     }
 
-    /// The host of a member accepted the stream of a request at this time, and the answer is overdue.
-    pub(super) fn on_late_member(&mut self, asked_at: Instant) {
+    /// A member that was asked at this time is late with all that it sends.
+    pub(super) fn on_overloaded_member(&mut self, asked_at: Instant) {
         self.on_busy_member(asked_at);
-        self.has_met_late_member = true;
+        self.has_seen_overload = true;
     }
 
-    /// By how much a member that may have a cluster delays a forced founding. A device on the path closes a stream at
-    /// once, so a member that is late is rather overloaded, and sends no digests while many nodes join.
-    pub(super) fn founding_delay(&self, usual: Duration) -> Duration {
-        if self.has_met_late_member { usual.max(MAX_WAIT_FOR_LATE_MEMBER) } else { usual }
+    /// By how much a forced founding is delayed. An overloaded member may not get to say that it has a cluster.
+    pub(super) fn founding_delay(&self) -> Duration {
+        if self.has_seen_overload { FOUNDING_DELAY_UNDER_OVERLOAD } else { Duration::ZERO }
     }
 
     /// How much longer than usual a member may take to answer.

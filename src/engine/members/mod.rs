@@ -15,6 +15,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::crdt::{DepartureProof, Roster};
 use crate::engine::api::config::EngineConfig;
+pub(in crate::engine) use crate::engine::backoff::{LARGE_CLUSTER_THRESHOLD, VERY_LARGE_CLUSTER_THRESHOLD};
 use crate::engine::context::Context;
 use crate::engine::{Features, HOUSEKEEPING_INTERVAL};
 use crate::id::{NodeId, ReplicaId};
@@ -22,12 +23,6 @@ use crate::membership::{Identity, MemberRecord, Swim, SwimState, TcpLivenessWatc
 use crate::replication;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
-
-/// With more members than this, changes are processed in batches.
-pub(in crate::engine) const LARGE_CLUSTER_THRESHOLD: usize = 16;
-
-/// With more members than this, a long burst of joins overloads a small host.
-pub(in crate::engine) const VERY_LARGE_CLUSTER_THRESHOLD: usize = 128;
 
 /// How many members pass on the reports of a group. There are two, in case one is lost.
 const HUBS_PER_GROUP: usize = 2;

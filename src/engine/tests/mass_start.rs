@@ -248,17 +248,6 @@ fn a_newcomer_waits_longer_for_a_busy_seed_that_falls_silent_and_founds_no_clust
 }
 
 #[test]
-fn a_seed_that_is_late_with_its_welcome_gets_more_time_and_delays_founding() {
-    let mut applicant = Applicant::new();
-    applicant.run_until(1_500, None);
-    assert_eq!(applicant.requests.len(), 1, "{:?}", applicant.requests);
-    applicant.run_until(32_000, None);
-    assert!(!applicant.engine.cx.has_joined_or_founded_cluster());
-    applicant.run_until(37_000, None);
-    assert!(applicant.engine.cx.has_joined_or_founded_cluster());
-}
-
-#[test]
 fn a_large_cluster_repeats_a_ping_only_after_the_probe_timeout() {
     for (members, pings) in [(8, 2), (MEMBERS, 1)] {
         let (mut member, node) = (engine_with_members(members, true), newcomer(0));

@@ -46,6 +46,11 @@ impl Swim {
         self.runtime.round_trips.estimate()
     }
 
+    /// How long the slowest member has taken to answer its last probe.
+    pub fn longest_round_trip(&self) -> Duration {
+        self.runtime.round_trips.longest_sample()
+    }
+
     /// The probes since the start.
     pub fn probe_stats(&self) -> super::Probes {
         let collector = &self.runtime;

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::engine::{Command, Features, Reply, RequestId};
-use crate::testkit::NetworkRule;
+use crate::testkit::{Delay, NetworkRule};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -117,4 +117,18 @@ fn a_newcomer_in_a_burst_sends_no_declaration_to_hubs_if_a_member_lacks_the_feat
     }
     let sent = simulation.take_account();
     assert!(sent.contains_key("rows of @members") && !sent.contains_key("reports to a hub"), "{sent:?}");
+}
+
+#[test]
+fn a_newcomer_founds_no_cluster_for_a_while_beside_a_member_that_is_also_late_with_datagrams() {
+    for (delay, founds_within) in [(1, 3..4), (50, 33..38)] {
+        let mut simulation = Simulation::new(1);
+        simulation.add(NodeOptions::named("seed"));
+        simulation.run_until(SECOND, Simulation::all_converged).unwrap();
+        simulation.network().add(NetworkRule::streams_unanswered()).keep();
+        simulation.network().set_base_delay(Delay::Fixed(Duration::from_millis(delay)));
+        let newcomer = simulation.add(NodeOptions::named("newcomer"));
+        let took = simulation.run_until(60 * SECOND, |all| all.store(newcomer).is_open()).unwrap();
+        assert!(founds_within.contains(&took.as_secs()), "{took:?} with a delay of {delay} ms");
+    }
 }
