@@ -91,9 +91,10 @@ impl RttEstimator {
         self.estimate = second.max(self.estimate / 2);
     }
 
-    /// The longest of the samples, which may be that of a single member.
-    pub(super) fn longest_sample(&self) -> Duration {
-        self.samples.iter().map(|(.., sample)| *sample).max().unwrap_or_default()
+    /// The longest of the samples and of the times for which probes have been unanswered.
+    pub(super) fn longest_wait(&self, now: Instant) -> Duration {
+        let unanswered = self.pending.front().map(|(_, sent)| now.since(*sent));
+        self.samples.iter().map(|(.., sample)| *sample).chain(unanswered).max().unwrap_or_default()
     }
 
     /// A slow round trip at present: the second longest, so that one slow member does not count.

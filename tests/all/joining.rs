@@ -4,6 +4,7 @@
 //! answers. A newcomer that waits for it must not form a cluster of its own, with empty tables and all roles, beside a
 //! healthy one.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use unisono::Cluster;
@@ -106,11 +107,13 @@ fn newcomers_that_cannot_join_form_one_cluster() {
             simulation.run_for(SECOND / 3);
             simulation.add(NodeOptions::named(name))
         });
-        simulation.run_until(20 * SECOND, |simulation| simulation.converged(&newcomers)).unwrap();
-        let merged = |node: &NodeIndex| {
-            simulation.events(*node).iter().any(|event| matches!(event, Event::IslandsMerged { .. }))
+        let mut founders = BTreeSet::new();
+        let have_converged = |simulation: &Simulation| {
+            founders.extend(newcomers.into_iter().filter(|node| phase(simulation, *node) == Some(Phase::Standalone)));
+            simulation.converged(&newcomers)
         };
-        assert!(!newcomers.iter().any(merged), "seed {seed}: they were islands");
+        simulation.run_until(20 * SECOND, have_converged).unwrap();
+        assert_eq!(founders.len(), 1, "seed {seed}");
         unanswered.heal();
         simulation.run_until(20 * SECOND, Simulation::all_converged).unwrap();
     }

@@ -269,7 +269,7 @@ impl JoinState {
             now.since(**since) >= usual && is_welcome_due(net.streams, **member)
         };
         if let Some((_, asked_at)) = self.pending_requests.iter().find(is_late)
-            && net.members.swim.longest_round_trip() > usual
+            && net.members.swim.longest_probe_wait(now) > usual
         {
             self.backoff.on_overloaded_member(*asked_at);
         }
@@ -323,7 +323,13 @@ impl JoinState {
         }
         if let Some(sponsor) = state.peer {
             if refusal.is_none() && matches!(state.phase, StreamPhase::AwaitingWelcome) {
-                self.backoff.on_busy_member(cx.now.instant);
+                // A device on the path closes a stream at once.
+                let is_late =
+                    |asked_at: &&Instant| cx.now.instant.since(**asked_at) >= cx.config.timing.membership.probe_timeout;
+                match self.pending_requests.get(&sponsor).filter(is_late) {
+                    Some(asked_at) => self.backoff.on_overloaded_member(*asked_at),
+                    None => self.backoff.on_busy_member(cx.now.instant),
+                }
                 self.unanswered.record_missing_welcome(cx.now.instant, sponsor);
             }
             self.on_join_failed(cx, sponsor, refusal);

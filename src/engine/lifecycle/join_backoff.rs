@@ -26,7 +26,7 @@ impl JoinBackoff {
         self.busy_since.get_or_insert(asked_at);
     }
 
-    /// A member that was asked at this time is late with all that it sends.
+    /// A member that was asked at this time is late even with its datagrams, or with closing the stream.
     pub(super) fn on_overloaded_member(&mut self, asked_at: Instant) {
         self.on_busy_member(asked_at);
         self.has_seen_overload = true;

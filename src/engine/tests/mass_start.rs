@@ -182,17 +182,18 @@ fn a_very_large_cluster_publishes_no_load_during_a_burst_or_while_it_disagrees()
     }
 }
 
-/// A newcomer that knows one seed, whose host accepts every join stream.
+/// A newcomer that knows one seed.
 struct Applicant {
     engine: Engine,
     ms: u32,
     /// When it asked for admission.
     requests: Vec<u32>,
+    is_refused_by_host: bool,
 }
 
 impl Applicant {
     fn new() -> Self {
-        Self { engine: Engine::new(NOW, config(), store()), ms: 0, requests: Vec::new() }
+        Self { engine: Engine::new(NOW, config(), store()), ms: 0, requests: Vec::new(), is_refused_by_host: false }
     }
 
     /// Runs until `end`. The seed gives this answer to each request, or none.
@@ -208,6 +209,10 @@ impl Applicant {
                 let Output::Connect { stream, .. } = output else { continue };
                 if self.engine.streams.open.get(&stream).is_some_and(|open| open.purpose == StreamPurpose::Join) {
                     self.requests.push(self.ms);
+                    if self.is_refused_by_host {
+                        self.engine.handle(now, Input::ConnectFailed { stream, refused: true });
+                        continue;
+                    }
                     self.engine.handle(now, Input::Connected { stream });
                     if let Some(refusal) = refusal {
                         let bytes = first_frame(&StreamMessage::Refuse(refusal.clone()));
@@ -286,5 +291,19 @@ fn after_a_burst_reports_wait_for_missing_declarations_unless_a_role_waits() {
             member.cx.store.owner_rows(&table) != before
         });
         assert!(reported_at.is_some_and(|ms| expected.contains(&ms)), "{reported_at:?}, role: {has_waiting_role}");
+    }
+}
+
+#[test]
+fn a_seed_that_closes_a_stream_late_counts_as_overloaded() {
+    for (closes_at, founds) in [(20, true), (500, false)] {
+        let mut applicant = Applicant::new();
+        applicant.run_until(closes_at, None);
+        let stream = applicant.engine.streams.find(true, StreamPurpose::Join, PEER).unwrap();
+        applicant.engine.handle(at(closes_at), Input::Closed { stream });
+        // From now on its host refuses streams.
+        applicant.is_refused_by_host = true;
+        applicant.run_until(10_000, None);
+        assert_eq!(applicant.engine.cx.has_joined_or_founded_cluster(), founds, "closed at {closes_at} ms");
     }
 }

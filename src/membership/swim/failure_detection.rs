@@ -46,9 +46,9 @@ impl Swim {
         self.runtime.round_trips.estimate()
     }
 
-    /// How long the slowest member has taken to answer its last probe.
-    pub fn longest_round_trip(&self) -> Duration {
-        self.runtime.round_trips.longest_sample()
+    /// The longest time that this node has recently waited for the answer to a probe, or still waits.
+    pub fn longest_probe_wait(&self, now: Instant) -> Duration {
+        self.runtime.round_trips.longest_wait(now)
     }
 
     /// The probes since the start.
