@@ -186,12 +186,14 @@ impl Members {
         hubs
     }
 
-    /// The nodes that watch each other: those in the roster that are neither Down nor leaving. A node that waits for
-    /// its admission watches none, because hundreds of them would watch the same few members.
+    /// The nodes that watch each other: those that are neither Down, nor leaving, nor hidden. A node that waits for its
+    /// admission watches none, because hundreds of them would watch the same few members.
     pub(in crate::engine) fn watch_ring(&self) -> Vec<Identity> {
-        let is_in_roster = |identity: &&Identity| self.roster.get(identity.replica).is_some();
-        let Some(own) = Some(self.swim.identity()).filter(is_in_roster) else { return Vec::new() };
-        let all = self.live_identities().filter(is_in_roster).chain([own]);
+        let own = self.swim.identity();
+        if self.roster.get(own.replica).is_none() {
+            return Vec::new();
+        }
+        let all = self.live_identities().filter(|other| !self.is_hidden_until_admitted(other.replica)).chain([own]);
         all.filter(|identity| !self.leavers.contains_key(&identity.replica)).cloned().collect()
     }
 

@@ -137,6 +137,7 @@ fn a_large_cluster_does_not_name_nodes_that_wait_for_admission() {
             panic!("no welcome with a member list")
         };
         assert_eq!(records.contains(&alive_record(waiting.clone())), is_known, "in a welcome of {members}");
+        assert_eq!(member.members.watch_ring().contains(&waiting), is_known, "in a ring of {members}");
         for ms in (910..2_000).step_by(10) {
             member.handle(at(ms), Input::Deadline);
         }
@@ -154,9 +155,9 @@ fn a_large_cluster_does_not_name_nodes_that_wait_for_admission() {
 }
 
 #[test]
-fn a_node_watches_and_is_watched_only_once_it_is_admitted() {
+fn a_node_watches_only_once_it_is_admitted() {
     let mut node = Engine::new(NOW, config(), store());
-    [gary(), newcomer(0)].iter().for_each(|other| list(&mut node, other));
+    list(&mut node, &gary());
     node.admit_to_roster(&gary(), DepartureProof::Left);
     assert_eq!(node.members.watch_ring(), []);
     node.admit_to_roster(&larry(), DepartureProof::Left);
