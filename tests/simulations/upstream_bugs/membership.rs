@@ -21,7 +21,8 @@ fn late_datagrams_do_not_bring_a_departed_node_back() {
         simulation.run_for(60 * SECOND);
         copies.heal();
         let stay = [nodes[0], nodes[2], nodes[3]];
-        assert!(simulation.converged(&stay), "seed {seed}");
+        // The delays go on, so the members may disagree at any one moment.
+        simulation.run_until(2 * SECOND, |simulation| simulation.converged(&stay)).unwrap();
         for node in stay {
             let after = simulation.events(node).iter().skip_while(|event| !matches!(event, Event::Left { .. }));
             let back = after.clone().find(|event| match event {
