@@ -106,6 +106,7 @@ impl Engine {
         self.request_digests_from_slow_leavers();
         self.members.down_since.retain(|replica, _| self.members.swim.member(*replica).is_some());
         self.members.known_dead.retain(|replica| self.members.down_since.contains_key(replica));
+        self.members.reported_left.retain(|replica| self.members.down_since.contains_key(replica));
         self.members.reported_down.retain(|replica| self.members.swim.member(*replica).is_some());
         self.members.mark_silent_members_missing(&self.cx);
         self.queries.publish_and_compare_schemas(&mut self.cx, &self.members);

@@ -123,6 +123,7 @@ impl Engine {
         let replica = identity.replica;
         self.members.silent_since.remove(&replica);
         self.members.known_dead.remove(&replica);
+        self.members.reported_left.remove(&replica);
         let returns = self.members.down_since.remove(&replica).is_some();
         if returns {
             self.roles.on_down_members_changed(&mut self.cx, &self.members);
@@ -167,6 +168,7 @@ impl Engine {
         }
         if cause == DownCause::Left {
             // Its goodbye has not arrived. Members that leave together do not wait for each other to acknowledge it.
+            self.members.reported_left.insert(replica);
             self.cx.emit_event(Event::Left { node, replica });
         } else if !self.cx.has_announced_own_departure() {
             // After its goodbye, a node gets no more answers, which says nothing about the members.

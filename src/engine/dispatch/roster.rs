@@ -107,8 +107,7 @@ impl Engine {
         }
         self.members.leavers.insert(replica, self.cx.now.instant);
         // Membership may have brought the same news first.
-        let Members { roster, down_since, reported_down, .. } = &self.members;
-        if !(roster.is_admitted(replica) && down_since.contains_key(&replica)) || reported_down.contains(&replica) {
+        if !self.members.reported_left.remove(&replica) {
             self.cx.emit_event(Event::Left { node, replica });
         }
         self.evict_from_roster(replica, EvictionReason::Left);

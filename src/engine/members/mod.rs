@@ -51,6 +51,8 @@ pub(in crate::engine) struct Members {
     pub(in crate::engine) unverified: BTreeSet<ReplicaId>,
     /// Members that an event reported as Down, and no event has reported as back yet.
     pub(in crate::engine) reported_down: BTreeSet<ReplicaId>,
+    /// Members that an event reported as left before their goodbye arrived.
+    pub(in crate::engine) reported_left: BTreeSet<ReplicaId>,
     /// When a member was last evicted from the roster because of the tombstone quota.
     pub(in crate::engine) last_quota_eviction_at: Option<Instant>,
     /// Up to this many other members, each member sends its news
@@ -110,6 +112,7 @@ impl Members {
             silent_since: BTreeMap::new(),
             unverified: BTreeSet::new(),
             reported_down: BTreeSet::new(),
+            reported_left: BTreeSet::new(),
             last_quota_eviction_at: None,
             stale: false,
             live_admitted: BTreeSet::new(),

@@ -98,19 +98,27 @@ fn another_process_at_the_address_is_named() {
     assert_eq!(run_until_down(&mut met).0, DownCause::Replaced);
 }
 
-/// The goodbye is late.
+/// The goodbye is late. Another member may have got it, and have sent the eviction meanwhile.
 #[test]
 fn a_member_that_reports_itself_has_left() {
-    let mut larry = larry(false);
-    report_gary_down(&mut larry, PEER);
-    let mut step = |act: fn(&mut Engine)| {
-        act(&mut larry);
-        let told = std::iter::from_fn(|| larry.poll_output()).filter_map(|output| match output {
+    let reported = |larry: &mut Engine| {
+        let events = larry.cx.take_outputs().into_iter().filter_map(|output| match output {
             Output::Event(event @ (Event::Left { .. } | Event::Down { .. })) => Some(event),
             _ => None,
         });
-        told.collect::<Vec<_>>()
+        events.collect::<Vec<_>>()
     };
-    assert_eq!(step(Engine::process_pending_changes), [Event::Left { node: gary().node, replica: PEER }]);
-    assert_eq!(step(|larry| larry.on_member_leaving(PEER)), []);
+    for is_evicted_first in [false, true] {
+        let mut larry = larry(true);
+        report_gary_down(&mut larry, PEER);
+        larry.process_pending_changes();
+        assert_eq!(reported(&mut larry), [Event::Left { node: gary().node, replica: PEER }]);
+        if is_evicted_first {
+            let eviction = larry.members.eviction_delta(PEER).unwrap();
+            larry.on_roster_delta(OUTSIDER, &eviction, true);
+            assert!(!larry.members.roster.is_admitted(PEER));
+        }
+        larry.on_member_leaving(PEER);
+        assert_eq!(reported(&mut larry), [], "evicted first: {is_evicted_first}");
+    }
 }
