@@ -21,14 +21,9 @@
 use std::time::Duration;
 
 use crate::engine::api::config::Timing;
+use crate::engine::cluster_size::{self, VERY_LARGE_CLUSTER_THRESHOLD};
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
-
-/// With more members than this, timers back off, and changes are processed in batches.
-pub(in crate::engine) const LARGE_CLUSTER_THRESHOLD: usize = 16;
-
-/// With more members than this, a long burst of joins overloads a small host.
-pub(in crate::engine) const VERY_LARGE_CLUSTER_THRESHOLD: usize = 128;
 
 /// Maximum lateness of answers to which the timers adapt.
 const MAX_TIMER_BACKOFF: Duration = Duration::from_millis(500);
@@ -77,7 +72,7 @@ impl TimerBackoff {
             return false;
         }
         // A small cluster does not keep what a newcomer brought from its wait for admission.
-        let is_large = members > LARGE_CLUSTER_THRESHOLD + 1;
+        let is_large = cluster_size::is_large(members);
         let half = Some(self.join_delay / 2).filter(|half| is_large && *half >= PROBE_BACKOFF_STEP);
         let delay = delay.max(half.unwrap_or_default());
         self.join_delay_until = now + delay * JOIN_BACKOFF_HOLD_FACTOR;

@@ -28,6 +28,7 @@
 mod admission;
 mod api;
 mod backoff;
+mod cluster_size;
 mod coalescer;
 mod context;
 mod dispatch;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use crate::engine::cluster_size;
 use crate::engine::lifecycle::leave_stages::LeaveTimeouts;
-use crate::engine::members::LARGE_CLUSTER_THRESHOLD;
 use crate::engine::{Command, Denial, Engine, ImportBatch, MemberKeys, Reply, RequestId, Timing};
 use crate::roles::RoleChange;
 use crate::store::ImportCounts;
@@ -119,11 +119,8 @@ impl Engine {
     pub(in crate::engine) fn update_timer_backoff(&mut self) {
         // Down members count, too: the backoff must not end because the overload has cost members.
         let members = self.members.roster.member_count().max(self.members.live_peers_incl_unadmitted().len() + 1);
-        let round_trip = if members > LARGE_CLUSTER_THRESHOLD + 1 {
-            self.members.swim.round_trip_estimate()
-        } else {
-            Duration::ZERO
-        };
+        let round_trip =
+            if cluster_size::is_large(members) { self.members.swim.round_trip_estimate() } else { Duration::ZERO };
         let before = self.backoff.reply_lateness();
         let for_joins = if self.cx.has_joined_or_founded_cluster() {
             self.backoff.update_from_joins(self.cx.now.instant, self.cx.coalescer.joins_in_burst(), members)

@@ -1,8 +1,8 @@
 //! The effects of repair sessions on roster, membership and joining.
 
 use crate::crdt::{CausalContext, Roster};
+use crate::engine::cluster_size;
 use crate::engine::lifecycle::confirmation::is_founding_unconfirmed;
-use crate::engine::members::LARGE_CLUSTER_THRESHOLD;
 use crate::engine::net_context::net;
 use crate::engine::protocol::message::StreamPurpose;
 use crate::engine::sync::sessions::PullOutcome;
@@ -86,7 +86,7 @@ impl Engine {
             let is_same_cluster = own.len() == 1
                 || own.is_admitted(peer)
                 || are_many_joining && roster.members().any(|member| own.is_admitted(member));
-            let is_known_to_others = roster.member_count() > LARGE_CLUSTER_THRESHOLD + 1 && is_same_cluster;
+            let is_known_to_others = cluster_size::is_large(roster.member_count()) && is_same_cluster;
             self.merge_roster_if_new(is_known_to_others.then_some(peer), &roster);
         }
     }

@@ -15,7 +15,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::crdt::{DepartureProof, Roster};
 use crate::engine::api::config::EngineConfig;
-pub(in crate::engine) use crate::engine::backoff::{LARGE_CLUSTER_THRESHOLD, VERY_LARGE_CLUSTER_THRESHOLD};
+use crate::engine::cluster_size::{LARGE_CLUSTER_THRESHOLD, VERY_LARGE_CLUSTER_THRESHOLD};
 use crate::engine::context::Context;
 use crate::engine::{Features, HOUSEKEEPING_INTERVAL};
 use crate::id::{NodeId, ReplicaId};

@@ -22,8 +22,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::convergence::{Fingerprint, ProposalVote, RoleStepsProposal, VotesByProposer, collect_votes};
+use crate::engine::cluster_size::LARGE_CLUSTER_THRESHOLD;
 use crate::engine::context::Context;
-use crate::engine::members::{LARGE_CLUSTER_THRESHOLD, Members};
+use crate::engine::members::Members;
 use crate::engine::scheduling::RoleManager;
 use crate::engine::scheduling::permits::uses_per_role_agreement;
 use crate::engine::scheduling::report_throttle::{FINGERPRINT_INTERVAL_PER_MEMBER, FingerprintReportThrottle};

@@ -2,8 +2,9 @@
 
 use super::manager::RoleManagerDirtyFlags;
 use crate::convergence::AgreementTransition;
+use crate::engine::cluster_size::LARGE_CLUSTER_THRESHOLD;
 use crate::engine::context::Context;
-use crate::engine::members::{LARGE_CLUSTER_THRESHOLD, Members};
+use crate::engine::members::Members;
 use crate::engine::protocol::features::{Features, PROTOCOL_FEATURES_ROW_KEY};
 use crate::engine::protocol::message::MemberInfo;
 use crate::engine::scheduling::RoleManager;

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::engine::cluster_size::VERY_LARGE_CLUSTER_THRESHOLD;
 use crate::engine::context::Context;
-use crate::engine::members::{Members, VERY_LARGE_CLUSTER_THRESHOLD};
+use crate::engine::members::Members;
 use crate::engine::scheduling::RoleManager;
 use crate::signals::{self, GaugeBoard, LoadPublisher};
 use crate::store::TableName;

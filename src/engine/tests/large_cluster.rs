@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::*;
 use crate::crdt::{DepartureProof, Dot};
-use crate::engine::members::LARGE_CLUSTER_THRESHOLD;
+use crate::engine::cluster_size::LARGE_CLUSTER_THRESHOLD;
 use crate::engine::protocol::message::{DatagramMessage, StreamPurpose, kind};
 use crate::id::NodeId;
 use crate::membership::{Identity, MemberRecord, SwimState as Swim};

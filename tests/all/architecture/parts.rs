@@ -13,6 +13,7 @@ const ORDER: &[&str] = &[
     "protocol",
     "api",
     "timers",
+    "cluster_size",
     "backoff",
     "coalescer",
     "founding",
