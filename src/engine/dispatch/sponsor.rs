@@ -55,13 +55,6 @@ impl Engine {
         pulls.into_iter().for_each(|(stream, pull)| self.serve_pull_of_member(stream, &pull));
     }
 
-    /// Admits and announces one newcomer that has no stream.
-    #[cfg(test)]
-    pub(in crate::engine) fn sponsor_newcomer(&mut self, newcomer: &Identity, proof: DepartureProof) {
-        let admission = self.admit_newcomer(newcomer, proof);
-        self.announce_admissions(vec![admission]);
-    }
-
     /// A newcomer of a release without the feature counts only once its declaration has arrived. Until then it may get
     /// a datagram that it cannot read, which is repaired like a lost one.
     fn can_announce_admissions_together(&self) -> bool {

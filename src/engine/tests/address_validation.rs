@@ -1,5 +1,6 @@
 //! A process answers from its address before it is a member.
 
+use super::mass_start::{request_rows, say_hello};
 use super::*;
 use crate::crdt::{NodeNamePrecedence, Roster};
 use crate::engine::protocol::message::DatagramMessage;
@@ -252,7 +253,8 @@ fn an_unanswered_ping_is_repeated_when_the_newcomer_sends_another_datagram() {
 #[test]
 fn a_sponsor_tells_members_where_a_newcomer_is_after_its_answer() {
     let mut larry = member_engine();
-    larry.sponsor_newcomer(&harry(), DepartureProof::Left);
+    let stream = say_hello(&mut larry, &harry());
+    request_rows(&mut larry, stream);
     let [to_gary, to_harry] = drain_datagrams_to_each(&mut larry, [&gary(), &harry()]);
     assert!(matches!(decode_messages(&to_gary)[..], [DatagramMessage::RosterDelta(_)]));
     let number = last_ping_nonce(&to_harry).unwrap();

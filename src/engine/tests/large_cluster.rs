@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::mass_start::{request_rows, say_hello};
 use super::*;
 use crate::crdt::{DepartureProof, Dot};
 use crate::engine::cluster_size::LARGE_CLUSTER_THRESHOLD;
@@ -304,7 +305,9 @@ fn one_datagram_brings_the_admission_of_a_newcomer_and_its_address() {
     // The newcomer has answered the sponsor.
     let newcomer = record(OUTSIDER, 999, Swim::Alive);
     sponsor.members.swim.apply_records(NOW.instant, vec![newcomer.clone()]);
-    sponsor.sponsor_newcomer(&newcomer.identity, DepartureProof::Left);
+    let stream = say_hello(&mut sponsor, &newcomer.identity);
+    sponsor.cx.take_outputs();
+    request_rows(&mut sponsor, stream);
     let sent: Vec<_> = std::iter::from_fn(|| sponsor.poll_output())
         .filter_map(|output| if let Output::Datagram { bytes, .. } = output { Some(bytes) } else { None })
         .collect();

@@ -23,18 +23,18 @@ fn list(engine: &mut Engine, node: &Identity) {
 }
 
 /// Opens a join stream of this node and sends its hello.
-fn say_hello(engine: &mut Engine, node: &Identity) -> StreamId {
+pub(super) fn say_hello(engine: &mut Engine, node: &Identity) -> StreamId {
     let stream = StreamId(node.replica.0 * 2 + 1);
-    engine.handle(at(910), Input::Accepted { stream, from: node.address });
-    engine.handle(at(910), Input::Frame { stream, bytes: hello_frame(node.clone(), StreamPurpose::Join) });
+    engine.handle(engine.cx.now, Input::Accepted { stream, from: node.address });
+    engine.handle(engine.cx.now, Input::Frame { stream, bytes: hello_frame(node.clone(), StreamPurpose::Join) });
     stream
 }
 
-fn request_rows(engine: &mut Engine, stream: StreamId) {
+pub(super) fn request_rows(engine: &mut Engine, stream: StreamId) {
     let have = Box::new(PullRequesterState::Context(CausalContext::default()));
     let pull =
         StreamMessage::Pull { roster: None, members: None, roster_fingerprint: 0, have, pushing_authors: Vec::new() };
-    engine.handle(at(910), Input::Frame { stream, bytes: encode_message_frame(&pull) });
+    engine.handle(engine.cx.now, Input::Frame { stream, bytes: encode_message_frame(&pull) });
 }
 
 /// Welcomes these nodes, and returns their streams.
@@ -76,7 +76,7 @@ fn a_newcomer_waits_only_briefly_for_one_that_does_not_go_on() {
     let mut sponsor = engine_with_members(MEMBERS, true);
     let streams = welcome_all(&mut sponsor, &[0, 1].map(newcomer));
     request_rows(&mut sponsor, streams[0]);
-    for (ms, is_admitted) in [(919, false), (921, true)] {
+    for (ms, is_admitted) in [(909, false), (911, true)] {
         sponsor.handle(at(ms), Input::Deadline);
         assert_eq!(sponsor.members.roster.is_admitted(newcomer(0).replica), is_admitted, "at {ms} ms");
     }
