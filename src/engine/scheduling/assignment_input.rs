@@ -184,8 +184,7 @@ impl RoleManager {
         let calm = self.track_view_stability(cx, members, &candidates) && told;
         self.rebalance_delay.ignores_declaration = told && !calm;
         let outside = members.live_members_outside_view(&in_view);
-        let of_members = in_view.iter().map(|member| self.system.protocol_features_of(*member));
-        let common = of_members.fold(Features::OURS, Features::intersection);
+        let common = self.system.common_protocol_features(&in_view);
         self.input.has_role_agreement = common.contains(Features::ROLE_AGREEMENT);
         members.all_have_direct_joins = common.contains(Features::DIRECT_JOINS);
         let roster = self.update_quorum_denominator(members);

@@ -24,9 +24,8 @@ impl RoleManager {
         if members.is_large_cluster() {
             // The rows below leave before there is a view, and a hub without the feature would refuse them.
             self.refresh_system_tables(cx);
-            let features = |member: &ReplicaId| self.system.protocol_features_of(*member);
-            members.all_have_direct_joins &=
-                self.system.members().keys().map(features).all(|features| features.contains(Features::DIRECT_JOINS));
+            let common = self.system.common_protocol_features(self.system.members().keys());
+            members.all_have_direct_joins &= common.contains(Features::DIRECT_JOINS);
         }
         if cx.config.features != Features::NONE {
             self.write_own_system_row(

@@ -182,6 +182,15 @@ impl SystemTableCache {
         self.decoded.features.get(&member).copied().unwrap_or_default()
     }
 
+    /// The protocol features that all of these members announce.
+    pub(in crate::engine) fn common_protocol_features<'a>(
+        &self,
+        members: impl IntoIterator<Item = &'a ReplicaId>,
+    ) -> Features {
+        let features = members.into_iter().map(|member| self.protocol_features_of(*member));
+        features.fold(Features::OURS, Features::intersection)
+    }
+
     /// The fingerprint that each node reports.
     pub(in crate::engine) fn reported_fingerprints(&self) -> &BTreeMap<ReplicaId, Fingerprint> {
         &self.decoded.reports
