@@ -13,17 +13,14 @@
 //! taken. A node founds no cluster while it knows a member that it has not asked, or that says that it has a cluster,
 //! or that has one and is out of stream slots. Nor does it while its lookups or its settings forbid that, see
 //! `engine/founding.rs`.
-//!
-//! Several nodes that start at once would otherwise wait for each other permanently, so one of them has to be first. If
-//! two found a cluster, because they did not discover each other in time, they are islands, and islands merge.
+
+mod bootstrap;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use rand::RngExt;
-
-use super::join_answers::{FAILED_JOIN_RETRY_INTERVAL, JOIN_RETRY_INTERVAL, JoinAnswer, UnansweredJoins};
+use super::join_answers::{JOIN_RETRY_INTERVAL, JoinAnswer, UnansweredJoins};
 use super::join_backoff::JoinBackoff;
 use crate::engine::StreamId;
 use crate::engine::admission::NameOwnership;
@@ -50,19 +47,11 @@ const MIN_JOIN_ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often the time that a sponsor has for its next rows is doubled. After that, an idle stream is closed anyway.
 const MAX_SPONSOR_TIMEOUT_DOUBLINGS: u32 = 3;
 
-/// A node that was not admitted founds a cluster after this many times the upper limit of
-/// `Timing::alone_after`, unless a member that it found is known to have one. The clusters then meet as
-/// islands.
-const FORCED_FOUNDING_WAIT_FACTOR: u32 = 10;
-
 /// Maximum number of members that are asked at a time. In a large group of nodes that start at once, a newcomer
 /// also asks no more than this number in each retry pause. An admitted node can admit others at once, so a
 /// thousand nodes are in after a few pauses. If all of them asked as fast as they are refused, each would have
 /// asked all others before the first one has a cluster.
 const MAX_CONCURRENT_JOIN_REQUESTS: usize = 8;
-
-/// In a large group, if this many members have no cluster, or do not answer, the same is assumed of all.
-const JOIN_ANSWER_SAMPLE_SIZE: usize = 64;
 
 /// The state of a node that is not ready yet.
 #[derive(Debug, Default)]
@@ -93,50 +82,17 @@ pub(in crate::engine) struct JoinState {
 }
 
 impl JoinState {
-    /// Whether a member recently said that it has no cluster. The answer is valid for as long as it takes to ask all
-    /// members. After that, the member may have founded a cluster.
-    fn peer_recently_had_no_cluster(&self, now: Instant, replica: ReplicaId, there: usize) -> bool {
-        let turns = u32::try_from(there / MAX_CONCURRENT_JOIN_REQUESTS).unwrap_or(u32::MAX).saturating_add(3);
-        let pause = JOIN_RETRY_INTERVAL.max(self.slowest_answer);
-        let fresh = |(at, given): &(Instant, JoinAnswer)| {
-            *given == JoinAnswer::NotFormed && now.since(*at) < pause.saturating_mul(turns)
-        };
-        self.answers.get(&replica).is_some_and(fresh)
-    }
-
     fn last_answer_is(&self, replica: ReplicaId, answer: JoinAnswer) -> bool {
         self.answers.get(&replica).is_some_and(|(_, given)| *given == answer)
-    }
-
-    /// Whether at least [`JOIN_ANSWER_SAMPLE_SIZE`] members gave this answer.
-    fn has_enough_peers_answering(&self, answer: JoinAnswer) -> bool {
-        self.answers.values().filter(|(_, given)| *given == answer).take(JOIN_ANSWER_SAMPLE_SIZE).count()
-            == JOIN_ANSWER_SAMPLE_SIZE
-    }
-
-    /// Whether a member that was asked may still answer that it has a cluster.
-    fn is_answer_pending(&self, now: Instant, within: Duration) -> bool {
-        let time = |replica: &ReplicaId| {
-            if self.last_answer_is(*replica, JoinAnswer::Failed) { FAILED_JOIN_RETRY_INTERVAL } else { within }
-        };
-        self.pending_requests.iter().any(|(replica, since)| now.since(*since) < time(replica))
     }
 
     fn is_retry_due(&self, now: Instant, replica: ReplicaId) -> bool {
         let ripe = |(at, answer): &(Instant, JoinAnswer)| now.since(*at) >= answer.retry_interval();
         !self.pending_requests.contains_key(&replica) && self.answers.get(&replica).is_none_or(ripe)
     }
-}
 
-impl JoinState {
     pub(in crate::engine) fn begin_joining(&mut self, cx: &mut Context) {
-        let (least, most) = cx.config.timing.alone_after;
-        let spread = most.saturating_sub(least);
-        let wait = least + spread.mul_f64(cx.random.random_range(0.0..1.0));
-        cx.founding.since = cx.now.instant;
-        self.earliest_founding_at = cx.now.instant + least;
-        self.found_alone_at = cx.now.instant + wait;
-        self.forced_founding_at = cx.now.instant + most * FORCED_FOUNDING_WAIT_FACTOR;
+        self.set_founding_deadlines(cx);
         cx.timers.set(EngineTimer::Join, self.found_alone_at);
     }
 
@@ -334,47 +290,6 @@ impl JoinState {
             }
             self.on_join_failed(cx, sponsor, refusal);
         }
-    }
-
-    /// Whether this node may found a cluster beside the members `there`. Either none of them is formed, and all
-    /// have higher ids. Or forced founding is due, each of them was asked, and none says that it has a cluster.
-    fn can_bootstrap_cluster(&self, cx: &Context, members: &Members, there: &[(ReplicaId, SocketAddr)]) -> bool {
-        let now = cx.now.instant;
-        let is_large = members.is_large_cluster();
-        let (new, failed) = (
-            is_large && self.has_enough_peers_answering(JoinAnswer::NotFormed),
-            is_large && self.has_enough_peers_answering(JoinAnswer::Failed),
-        );
-        let is_new = |replica: ReplicaId| new || self.peer_recently_had_no_cluster(now, replica, there.len());
-        // Nodes that know each other need no random wait: the lowest id is first.
-        let called_until = self.first_contact_at.map_or(Instant::ZERO, |called| called + join_answer_timeout(cx));
-        let alone_at = if there.is_empty() { self.found_alone_at.max(called_until) } else { self.earliest_founding_at };
-        if now >= alone_at && there.iter().all(|(replica, _)| *replica > cx.own_id && is_new(*replica)) {
-            return true;
-        }
-        // A node that was already admitted must not found a cluster: its sponsors would meet it
-        // as an island without rows.
-        if now < self.forced_founding_at + self.backoff.founding_delay() || !members.live_roster_peers().is_empty() {
-            return false;
-        }
-        let has_none = |replica| {
-            new || failed
-                || self.last_answer_is(replica, JoinAnswer::NotFormed)
-                || self.last_answer_is(replica, JoinAnswer::Failed)
-        };
-        let has_cluster = there.iter().any(|(replica, _)| {
-            self.last_answer_is(*replica, JoinAnswer::Busy) || self.unanswered.peer_has_cluster(now, *replica)
-        });
-        // Of several nodes that are not admitted, the one with the lowest id is first. It admits the others. A member
-        // that closed a stream without an answer has as long again to show by a digest that it has a cluster.
-        let is_before = |replica| {
-            replica < cx.own_id && self.last_answer_is(replica, JoinAnswer::NotFormed)
-                || self.unanswered.peer_may_have_cluster(now, replica)
-        };
-        let first = !there.iter().any(|(replica, _)| is_before(*replica));
-        let (_, most) = cx.config.timing.alone_after;
-        let turn = first || now >= self.forced_founding_at + most * FORCED_FOUNDING_WAIT_FACTOR;
-        turn && !has_cluster && there.iter().all(|(replica, _)| has_none(*replica))
     }
 
     /// The member that was asked cannot admit this node, or is gone.
