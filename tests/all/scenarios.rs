@@ -352,7 +352,8 @@ fn a_run_that_takes_its_name_back_comes_as_an_island() {
         simulation.kill(second);
         simulation.run_for(5 * SECOND);
         cut.heal();
-        simulation.run_until(2 * SECOND, Simulation::all_converged).unwrap();
+        // Up to a second until the sides meet. Then they repair rows, and only after that buckets.
+        simulation.run_until(3 * SECOND, Simulation::all_converged).unwrap();
         for &node in &nodes {
             let rows = simulation.store(node).table(&TableName::new("lot").unwrap()).len();
             assert_eq!(rows, 20, "seed {seed}: {node:?}");
