@@ -1,6 +1,6 @@
 //! What sponsors and newcomers do when many nodes start at once.
 
-use super::large_cluster::{at, engine_with_members, identity};
+use super::large_cluster::{at, engine_with_members, identity, other_members};
 use super::name_succession::{answer_to_newcomer, sent_messages};
 use super::sessions::hello_frame;
 use super::*;
@@ -274,7 +274,8 @@ fn a_large_cluster_repeats_a_ping_only_after_the_probe_timeout() {
 
 #[test]
 fn after_a_burst_reports_wait_for_missing_declarations_unless_a_role_waits() {
-    for (has_waiting_role, expected) in [(false, 1_500..1_900), (true, 1_000..1_100)] {
+    // The burst ends at 1,050 ms, and the wait is 20 ms for each member.
+    for (has_waiting_role, expected) in [(false, 1_850..1_870), (true, 1_000..1_100)] {
         let mut member = engine_with_members(MEMBERS, true);
         if has_waiting_role {
             member.cx.config.kinds.insert("keeper".to_owned());
@@ -288,6 +289,11 @@ fn after_a_burst_reports_wait_for_missing_declarations_unless_a_role_waits() {
         member.roles.write_own_system_row(&mut member.cx, table.clone(), &[], b"an outdated fingerprint");
         let before = member.cx.store.owner_rows(&table);
         let reported_at = (1_010..3_000).step_by(10).find(|ms| {
+            // The members refute every suspicion: one that went Down would end the wait, too.
+            let incarnation = u16::try_from(*ms).unwrap();
+            let refutation =
+                |(replica, number)| MemberRecord { incarnation, ..alive_record(identity(replica, number)) };
+            member.members.swim.apply_records(at(*ms).instant, other_members(MEMBERS).map(refutation).collect());
             member.handle(at(*ms), Input::Deadline);
             member.cx.store.owner_rows(&table) != before
         });
