@@ -23,6 +23,13 @@ pub struct Fleet {
     directory: Scratch,
 }
 
+impl Drop for Fleet {
+    /// Kills all nodes before it waits for any. Otherwise the survivors would react to each death.
+    fn drop(&mut self) {
+        self.nodes.iter_mut().for_each(|node| drop(node.kill()));
+    }
+}
+
 impl Fleet {
     /// Starts `count` processes of the application `app`, and the server if the side has one.
     pub fn launch(lab: &Lab, side: Side, app: &'static str, count: u64) -> Result<Self> {
