@@ -147,6 +147,16 @@ mod tests {
     }
 
     #[test]
+    fn a_newcomer_to_a_small_cluster_drops_the_backoff_of_its_wait_at_once() {
+        for (members, lateness) in [(17, Duration::ZERO), (18, MAX_TIMER_BACKOFF / 2)] {
+            let mut backoff = TimerBackoff::new(Timing::local());
+            assert!(backoff.update_from_admission_wait(Duration::MAX));
+            assert!(backoff.update_from_joins(Instant::ZERO, 0, members));
+            assert_eq!(backoff.longest_lateness(), lateness);
+        }
+    }
+
+    #[test]
     fn only_a_long_burst_of_joins_slows_probes_down() {
         for preset in [Timing::local(), Timing::lan(), Timing::wan()] {
             let mut backoff = TimerBackoff::new(preset.clone());

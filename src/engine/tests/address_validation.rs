@@ -57,7 +57,7 @@ fn deliver_at(engine: &mut Engine, now: Now, from: &Identity, datagrams: impl In
     }
 }
 
-fn datagram(from: &Identity, message: &DatagramMessage) -> Bytes {
+pub(super) fn datagram(from: &Identity, message: &DatagramMessage) -> Bytes {
     let envelope = Envelope { kind: kind::MESSAGE, cluster: wire::cluster_name_hash("parking"), sender: from.replica };
     wire::finish_datagram(wire::encode_append(envelope.begin_datagram(), message))
 }

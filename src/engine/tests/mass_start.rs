@@ -1,13 +1,17 @@
 //! What sponsors and newcomers do when many nodes start at once.
 
+use super::address_validation::datagram;
 use super::large_cluster::{at, engine_with_members, identity, other_members};
 use super::name_succession::{answer_to_newcomer, sent_messages};
 use super::sessions::hello_frame;
 use super::*;
 use crate::crdt::{CausalContext, Roster};
-use crate::engine::protocol::message::{DatagramMessage, HelloRefusal, PullRequesterState, encode_message_frame};
+use crate::engine::protocol::message::{
+    DatagramMessage, HelloRefusal, MemberInfo, PullRequesterState, encode_message_frame,
+};
 use crate::engine::transport::address_validation::NewcomerDissemination;
 use crate::signals::{GaugeBoard, SignalKind, SignalSpec};
+use crate::store::encode_owner_row_key;
 
 const MEMBERS: u16 = 40;
 
@@ -105,15 +109,19 @@ fn a_batch_of_long_names_is_split_into_datagrams() {
 }
 
 #[test]
-fn a_member_counts_each_newcomer_of_a_batch_as_a_join() {
-    let mut member = engine_with_members(MEMBERS, true);
-    let mut batch = Roster::default();
-    for node in [0, 1, 2].map(newcomer) {
-        batch.join(&member.members.admission_delta(&member.cx, &node, DepartureProof::Left));
+fn a_member_admits_and_pings_each_newcomer_of_a_batch_and_counts_it_as_a_join() {
+    let (mut member, sponsor) = (engine_with_members(MEMBERS, true), identity(ReplicaId(1_000), 0));
+    let (newcomers, mut batch) = ([0, 1, 2].map(newcomer), Roster::default());
+    for node in &newcomers {
+        batch.join(&member.members.admission_delta(&member.cx, node, DepartureProof::Left));
     }
     let before = member.cx.coalescer.joins_in_burst();
-    member.merge_roster_if_new(Some(ReplicaId(1_000)), &batch);
+    let message = DatagramMessage::NewcomersAdmitted(batch, newcomers.clone().map(alive_record).to_vec());
+    member.handle(at(900), Input::Datagram { from: sponsor.address, bytes: datagram(&sponsor, &message) });
     assert_eq!(member.cx.coalescer.joins_in_burst() - before, 3);
+    assert!(newcomers.iter().all(|node| member.members.roster.is_admitted(node.replica)));
+    let receivers: Vec<_> = sent_messages(&member.cx.take_outputs()).map(|(to, _)| to).collect();
+    assert_eq!(receivers, newcomers.map(|node| node.address));
 }
 
 #[test]
@@ -173,12 +181,13 @@ fn a_very_large_cluster_publishes_no_load_during_a_burst_or_while_it_disagrees()
         member.set_board(board);
         let mut publish = |ms, joins| {
             member.cx.now = at(ms);
+            member.cx.coalescer.on_urgent_change(NOW.instant);
             member.cx.coalescer.on_members_joined(at(ms).instant, joins);
             member.roles.publish_load_signals(&mut member.cx, &member.members);
             !member.cx.store.owner_rows(&TableName::new("@signals").unwrap()).is_empty()
         };
         assert_eq!(publish(1_000, 0), is_published, "{members} members that disagree");
-        assert_eq!(publish(2_000, 3), is_published, "{members} members in a burst");
+        assert_eq!(publish(20_000, 3), is_published, "{members} members in a burst");
         assert!(publish(60_000, 0));
     }
 }
@@ -248,9 +257,21 @@ fn a_newcomer_waits_longer_for_a_busy_seed_that_falls_silent_and_founds_no_clust
     applicant.run_until(100, Some(&HelloRefusal::Busy));
     applicant.run_until(25_000, None);
     assert!(!applicant.engine.cx.has_joined_or_founded_cluster());
-    assert!(applicant.last_pause() > 3_000, "{:?}", applicant.requests);
+    // Three probe timeouts of 1,050 ms, the longest backoff, and the pause after a failure.
+    assert!((5_400..5_500).contains(&applicant.last_pause()), "{:?}", applicant.requests);
     applicant.run_until(60_000, None);
     assert!(applicant.engine.cx.has_joined_or_founded_cluster(), "the seed may hang for good");
+}
+
+#[test]
+fn a_newcomer_remembers_that_a_busy_seed_has_a_cluster() {
+    let mut applicant = Applicant::new();
+    applicant.run_until(100, Some(&HelloRefusal::Busy));
+    applicant.is_refused_by_host = true;
+    for (ms, founds) in [(29_000, false), (32_000, true)] {
+        applicant.run_until(ms, None);
+        assert_eq!(applicant.engine.cx.has_joined_or_founded_cluster(), founds, "at {ms} ms");
+    }
 }
 
 #[test]
@@ -272,10 +293,25 @@ fn a_large_cluster_repeats_a_ping_only_after_the_probe_timeout() {
     }
 }
 
+/// Lists each member of the roster as alive, and merges a declaration of it.
+fn declare_all_members(member: &mut Engine) {
+    let own = member.roles.system.members()[&OWN].clone();
+    let others = other_members(MEMBERS).map(|(replica, number)| identity(replica, number));
+    for node in others.chain([0, 1, 2].map(newcomer)).chain([gary()]) {
+        let mut row = row("@members", node.replica, &encode_owner_row_key(node.replica, b""));
+        row.entry.value = Some(wire::encode(&MemberInfo { node: node.node.clone(), ..own.clone() })[..].into());
+        let merged = member.cx.store.merge_eager(member.cx.now, vec![row]);
+        member.replication.on_rows_merged(&mut member.cx, &member.members, &mut member.roles, &merged);
+        member.members.swim.apply_records(member.cx.now.instant, vec![alive_record(node)]);
+    }
+}
+
 #[test]
 fn after_a_burst_reports_wait_for_missing_declarations_unless_a_role_waits() {
     // The burst ends at 1,050 ms, and the wait is 20 ms for each member.
-    for (has_waiting_role, expected) in [(false, 1_850..1_870), (true, 1_000..1_100)] {
+    for (are_declared, has_waiting_role, expected) in
+        [(false, false, 1_850), (false, true, 1_050), (true, false, 1_050)]
+    {
         let mut member = engine_with_members(MEMBERS, true);
         if has_waiting_role {
             member.cx.config.kinds.insert("keeper".to_owned());
@@ -283,11 +319,15 @@ fn after_a_burst_reports_wait_for_missing_declarations_unless_a_role_waits() {
             let spec = Box::new(crate::RoleSpec::new("keeper"));
             member.handle(at(900), Input::Command(Command::AddRole { request: RequestId(1), spec }));
         }
-        member.handle(at(1_000), Input::Deadline);
+        (910..=1_000).step_by(10).for_each(|ms| member.handle(at(ms), Input::Deadline));
         [0, 1, 2].map(newcomer).iter().for_each(|node| member.admit_to_roster(node, DepartureProof::Left));
+        if are_declared {
+            declare_all_members(&mut member);
+        }
         let table = member.roles.system.tables.agreement.clone();
         member.roles.write_own_system_row(&mut member.cx, table.clone(), &[], b"an outdated fingerprint");
-        let before = member.cx.store.owner_rows(&table);
+        let key = encode_owner_row_key(OWN, b"");
+        let before = member.cx.store.get(&table, &key);
         let reported_at = (1_010..3_000).step_by(10).find(|ms| {
             // The members refute every suspicion: one that went Down would end the wait, too.
             let incarnation = u16::try_from(*ms).unwrap();
@@ -295,15 +335,16 @@ fn after_a_burst_reports_wait_for_missing_declarations_unless_a_role_waits() {
                 |(replica, number)| MemberRecord { incarnation, ..alive_record(identity(replica, number)) };
             member.members.swim.apply_records(at(*ms).instant, other_members(MEMBERS).map(refutation).collect());
             member.handle(at(*ms), Input::Deadline);
-            member.cx.store.owner_rows(&table) != before
+            member.cx.store.get(&table, &key) != before
         });
-        assert!(reported_at.is_some_and(|ms| expected.contains(&ms)), "{reported_at:?}, role: {has_waiting_role}");
+        assert_eq!(reported_at, Some(expected), "declared: {are_declared}, role: {has_waiting_role}");
     }
 }
 
 #[test]
 fn a_seed_that_closes_a_stream_late_counts_as_overloaded() {
-    for (closes_at, founds) in [(20, true), (500, false)] {
+    // No probe is late yet at these times.
+    for (closes_at, founds) in [(20, true), (100, false)] {
         let mut applicant = Applicant::new();
         applicant.run_until(closes_at, None);
         let stream = applicant.engine.streams.find(true, StreamPurpose::Join, PEER).unwrap();
