@@ -29,8 +29,8 @@ impl Features {
     /// The member declares durable tables, and does not take their removed rows back.
     pub const DURABLE_TABLES: Self = Self(8);
 
-    /// In a cluster of any size, the member sends its admissions to all members itself, and its declarations and loads
-    /// itself or through hubs. It reads admissions in batches.
+    /// In a cluster of any size, the member sends its admissions to all members itself, and its declarations, schemas
+    /// and loads itself or through hubs. It reads admissions in batches.
     pub const DIRECT_JOINS: Self = Self(16);
 
     /// The member expands pings and acks in which a hash stands for the identities.

@@ -10,13 +10,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::engine::Event;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
+use crate::engine::protocol::message::SCHEMAS_TABLE;
 use crate::engine::queries::Queries;
 use crate::id::ReplicaId;
 use crate::store::{MAX_VALUE, TableName};
 use crate::wire;
-
-/// The name of the table in which each member declares the schemas of its tables.
-const SCHEMAS_TABLE: &str = "@tables";
 
 /// What a member declares: the names of its tables and of their schemas.
 type DeclaredTableSchemas = BTreeMap<String, String>;

@@ -4,10 +4,11 @@
 //!   every member ── its report ─▶ hub ── collected reports, in few datagrams ─▶ every member
 //! ```
 //!
-//! A report is a fingerprint, a load, or a declaration during a join burst. If each author sent its own to all, a
-//! change would cost each member as many datagrams as there are members, both in and out. Rows keep their dots, so a
-//! report that a hub loses is repaired like any other row. If members choose different hubs for a moment, this costs
-//! only a few more datagrams. A very large cluster has several groups of authors, each with its own hubs.
+//! A report is a fingerprint, a load, the schemas of a member's tables, or a declaration during a join burst. If each
+//! author sent its own to all, a change would cost each member as many datagrams as there are members, both in and out.
+//! Rows keep their dots, so a report that a hub loses is repaired like any other row. If members choose different hubs
+//! for a moment, this costs only a few more datagrams. A very large cluster has several groups of authors, each with
+//! its own hubs.
 //!
 //! Members do not forward these rows, nor other declarations: see [`Members::uses_direct_joins`].
 
@@ -16,7 +17,7 @@ use std::time::Duration;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::net_context::NetContext;
-use crate::engine::protocol::message::{MEMBERS_TABLE, PLACEMENT_AGREEMENT_TABLE, kind};
+use crate::engine::protocol::message::{MEMBERS_TABLE, PLACEMENT_AGREEMENT_TABLE, SCHEMAS_TABLE, kind};
 use crate::engine::scheduling::RoleManager;
 use crate::engine::sync::Replication;
 use crate::engine::timers::EngineTimer;
@@ -164,9 +165,10 @@ fn is_fingerprint_report(row: &Row) -> bool {
     row.table.as_str() == PLACEMENT_AGREEMENT_TABLE
 }
 
-/// Whether a row is a load or a declaration. One that fits no datagram is offered, as the rows of applications are.
+/// Whether a row is a load or a declaration, also of schemas. One that fits no datagram is offered, as other rows are.
 fn is_slow_report(row: &Row) -> bool {
-    [SIGNALS_TABLE, MEMBERS_TABLE].contains(&row.table.as_str()) && row.max_encoded_bytes() <= MAX_DATAGRAM_BODY_BYTES
+    [SIGNALS_TABLE, MEMBERS_TABLE, SCHEMAS_TABLE].contains(&row.table.as_str())
+        && row.max_encoded_bytes() <= MAX_DATAGRAM_BODY_BYTES
 }
 
 #[cfg(test)]

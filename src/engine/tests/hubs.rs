@@ -47,7 +47,7 @@ fn a_hub_passes_on_only_new_reports_that_their_author_sent() {
         }
         engine.replication.gossip.reports_to_forward.len()
     };
-    for table in ["@agree", "@signals", "@members"] {
+    for table in ["@agree", "@signals", "@members", "@tables"] {
         assert_eq!((passed(table, author), passed(table, other)), (1, 0), "{table}");
     }
     assert_eq!(passed("@claims", author), 0);
@@ -68,12 +68,14 @@ fn author(is_in_burst: bool) -> Engine {
 }
 
 #[test]
-fn loads_go_to_the_hubs_and_declarations_only_during_a_burst() {
+fn loads_and_schemas_go_to_the_hubs_and_declarations_only_during_a_burst() {
     let cases = [
         ("@signals", false, true, kind::REPORTS),
+        ("@tables", false, true, kind::REPORTS),
         ("@members", true, true, kind::REPORTS),
         ("@members", false, true, kind::ROWS),
         ("@signals", false, false, kind::ROWS),
+        ("@tables", false, false, kind::ROWS),
         ("@members", true, false, kind::ROWS),
     ];
     for (table, is_in_burst, has_feature, expected) in cases {
