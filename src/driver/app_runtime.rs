@@ -28,7 +28,7 @@ use super::ticks::{TICK_INTERVAL, TickReceiver, Ticker};
 use crate::engine::Pulse;
 
 /// How often the own thread polls tasks before it looks at the sockets again. One poll of the event loop can take
-/// milliseconds on a busy host, so tokio's default of 61 delays the frames of streams, and a mass start.
+/// milliseconds on a busy host, and a mass start took longer with tokio's default of 61.
 const TASK_POLLS_PER_SOCKET_POLL: u32 = 4;
 /// The interval of the heartbeats by which the application's runtime shows that it makes progress.
 const APP_RUNTIME_HEARTBEAT_INTERVAL: Duration = TICK_INTERVAL;
