@@ -16,7 +16,7 @@
 //! In a very large cluster, a long burst of joins is an overload that is known before answers are late. One
 //! false suspicion costs each member as many datagrams as five joins. So members probe less often during such a burst
 //! and for up to 12 s after it, and find a host that fails silently up to 8 s later. A newcomer that waits for busy
-//! sponsors does the same.
+//! sponsors does the same. Meanwhile the coalescer collects changes for up to a second, unless they are urgent.
 
 use std::time::Duration;
 

@@ -50,6 +50,10 @@ const MAX_JOIN_BURST_QUIET_PERIOD: Duration = Duration::from_millis(300);
 const JOIN_BURST_QUIET_PERIOD_PER_PAIR: Duration = Duration::from_micros(12);
 const MAX_LONG_JOIN_BURST_QUIET_PERIOD: Duration = Duration::from_secs(2);
 
+/// Up to the same limit, the quiet period is at least this many times the lateness that probes allow for. A sponsor
+/// that waits for the processor admits its newcomers in batches with long gaps.
+const LATENESS_TO_QUIET_PERIOD_FACTOR: u32 = 3;
+
 /// Reports and digests wait for at most this long, however many members still join. This is half of the time after
 /// which missing roles start without agreement.
 const MAX_JOIN_BURST_DURATION: Duration = Duration::from_secs(5);
@@ -81,6 +85,8 @@ pub(in crate::engine) struct ChangeCoalescer {
     settle: Duration,
     /// By how much members answer late.
     delay: Duration,
+    /// By how much members are expected to answer late, also because many join.
+    expected_lateness: Duration,
     size: MemberAndRoleCounts,
     join_burst: Option<JoinBurst>,
     /// When the last burst ended, unless an urgent change has happened since.
@@ -143,6 +149,7 @@ impl ChangeCoalescer {
             min_pause: Duration::ZERO,
             settle: Duration::ZERO,
             delay: Duration::ZERO,
+            expected_lateness: Duration::ZERO,
             size: MemberAndRoleCounts::default(),
             join_burst: None,
             join_burst_ended_at: None,
@@ -154,6 +161,12 @@ impl ChangeCoalescer {
     /// Lengthens the pause while members answer late, so that an overloaded cluster does less work.
     pub(in crate::engine) fn set_backoff_delay(&mut self, delay: Duration) {
         self.delay = delay;
+    }
+
+    /// Lengthens the quiet period of a burst, and the pause of changes that are not urgent, while members are expected
+    /// to answer late. That outlasts a burst, so the next one does not begin with short pauses.
+    pub(in crate::engine) fn set_expected_lateness(&mut self, lateness: Duration) {
+        self.expected_lateness = lateness;
     }
 
     /// Whether to process changes now, or to wait for more of them.
@@ -200,6 +213,9 @@ impl ChangeCoalescer {
         let others = self.join_burst.map_or(0, |joins| joins.count.saturating_sub(1));
         let longest = self.scale_delay_by_cluster_size(MAX_JOIN_COALESCE_DELAY, MAX_JOIN_COALESCE_DELAY_PER_MEMBER);
         self.pause = self.min_pause.max(COALESCE_DELAY_PER_JOIN.saturating_mul(others).min(longest));
+        if self.urgent_until <= now {
+            self.pause = self.pause.max(self.expected_lateness * 2);
+        }
         if std::mem::take(&mut self.is_turn_budget_spent) {
             // Processing all roles took time. The pause starts only now; otherwise there would be none.
             self.last_processed_at = Some(now);
@@ -211,7 +227,8 @@ impl ChangeCoalescer {
         let long = saturating_mul_duration(MAX_JOIN_BURST_DURATION_PER_MEMBER, self.size.members);
         let long = if self.has_waiting_role { Duration::ZERO } else { long.min(MAX_LONG_JOIN_BURST_DURATION) };
         let for_pairs = saturating_mul_duration(JOIN_BURST_QUIET_PERIOD_PER_PAIR, self.size.members.pow(2));
-        let min_quiet_period = for_pairs.min(MAX_LONG_JOIN_BURST_QUIET_PERIOD).max(self.settle);
+        let for_lateness = self.expected_lateness * LATENESS_TO_QUIET_PERIOD_FACTOR;
+        let min_quiet_period = for_pairs.max(for_lateness).min(MAX_LONG_JOIN_BURST_QUIET_PERIOD).max(self.settle);
         JoinBurstLimits { min_quiet_period, max_duration: MAX_JOIN_BURST_DURATION.max(self.settle).max(long) }
     }
 
@@ -287,6 +304,11 @@ impl ChangeCoalescer {
         let wait =
             saturating_mul_duration(MAX_DECLARATION_WAIT_PER_MEMBER, self.size.members).min(MAX_DECLARATION_WAIT);
         self.join_burst_ended_at.map(|ended_at| ended_at + wait).filter(|deadline| now < *deadline)
+    }
+
+    /// Whether there is a join burst, or the declarations of its newcomers may still be on their way.
+    pub(in crate::engine) fn are_many_joining(&self, now: Instant) -> bool {
+        self.join_burst_end(now).or(self.declaration_deadline(now)).is_some()
     }
 
     /// How many members have joined in the current burst.

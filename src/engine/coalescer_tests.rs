@@ -116,3 +116,22 @@ fn declarations_are_awaited_for_a_while_after_a_burst_unless_a_member_dies() {
         assert_eq!(coalescer.declaration_deadline(at(2_000)), None);
     }
 }
+
+#[test]
+fn expected_lateness_delays_the_end_of_a_burst_and_all_changes_but_urgent_ones() {
+    let mut coalescer = ChangeCoalescer::new();
+    coalescer.set_expected_lateness(MS * 200);
+    coalescer.begin_engine_turn(at(1_000), SETTLE, MemberAndRoleCounts::default(), false);
+    coalescer.on_members_joined(at(1_000), 3);
+    assert_eq!(coalescer.join_burst_end(at(1_000)), Some(at(1_600)));
+    let mut deadline_after_processing = |ms, is_urgent| {
+        coalescer.mark_processed(at(ms));
+        if is_urgent {
+            coalescer.on_urgent_change(at(ms));
+        }
+        coalescer.begin_engine_turn(at(ms + 1), SETTLE, MemberAndRoleCounts::default(), false);
+        coalescer.next_deadline()
+    };
+    assert_eq!(deadline_after_processing(2_000, false), Some(at(2_400)));
+    assert_eq!(deadline_after_processing(3_000, true), Some(at(3_010)));
+}

@@ -82,10 +82,9 @@ impl Engine {
             // them what it catches up on, a large cluster under load would fall further behind.
             let (own, coalescer) = (&self.members.roster, &self.cx.coalescer);
             // While many join, a sender that is unknown here is rather a newcomer than a node of another island.
-            let are_many_joining = coalescer.join_burst_end(now).or(coalescer.declaration_deadline(now)).is_some();
             let is_same_cluster = own.len() == 1
                 || own.is_admitted(peer)
-                || are_many_joining && roster.members().any(|member| own.is_admitted(member));
+                || coalescer.are_many_joining(now) && roster.members().any(|member| own.is_admitted(member));
             let is_known_to_others = cluster_size::is_large(roster.member_count()) && is_same_cluster;
             self.merge_roster_if_new(is_known_to_others.then_some(peer), &roster);
         }

@@ -213,6 +213,9 @@ impl JoinState {
             net.open_stream(sponsor, address, StreamPurpose::Join);
         } else if now < self.found_alone_at && self.answers.is_empty() && self.pending_requests.is_empty() {
             again = self.found_alone_at;
+        } else if next.is_none() && !self.pending_requests.is_empty() {
+            // There is no other member to ask, and an answer needs no timer.
+            again = again.max(now + self.backoff.request_pause(now));
         }
         net.cx.timers.set_if_earlier(EngineTimer::Join, again);
     }

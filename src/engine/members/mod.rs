@@ -298,6 +298,11 @@ impl Members {
         self.live_any.len() > LARGE_CLUSTER_THRESHOLD
     }
 
+    /// Whether the roster has more than [`VERY_LARGE_CLUSTER_THRESHOLD`] members.
+    pub(in crate::engine) fn is_very_large_cluster(&self) -> bool {
+        self.roster.member_count() > VERY_LARGE_CLUSTER_THRESHOLD
+    }
+
     /// Whether a member tells no other node that this one is alive, because it waits for admission to a large cluster.
     /// Otherwise all that wait would contact each other, and ask each other for admission.
     pub(in crate::engine) fn is_hidden_until_admitted(&self, replica: ReplicaId) -> bool {

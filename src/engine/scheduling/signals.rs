@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::engine::cluster_size::VERY_LARGE_CLUSTER_THRESHOLD;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::scheduling::RoleManager;
@@ -46,8 +45,8 @@ impl RoleManager {
         }
         let holds = !at_rest && now.since(*held.get_or_insert(now)) < MAX_LOAD_PUBLISH_DELAY;
         // Joins make all members of a very large cluster busy at once, and their rows would delay the agreement.
-        let is_very_large = members.roster.member_count() > VERY_LARGE_CLUSTER_THRESHOLD;
-        if is_very_large && (holds || cx.coalescer.join_burst_end(now).is_some()) {
+        // So loads wait for the burst, and for the round of reports after it.
+        if members.is_very_large_cluster() && (holds || cx.coalescer.are_many_joining(now)) {
             return;
         }
         let Some(load) = publisher.load_to_publish(now, &parts, holds) else { return };

@@ -1,5 +1,7 @@
 //! Repair sessions over streams: this node as requester and as responder.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use rand::RngExt;
 
@@ -238,23 +240,30 @@ impl Replication {
 
     /// Starts a session with a random member whose member list differs, once per interval. The session exchanges the
     /// lists. A node that lacks a newcomer does not wait for the interval, because it agrees with no other member until
-    /// then.
+    /// then. In a very large cluster it waits for the end of a join burst: until then it always lacks some, whose pongs
+    /// are only late.
     pub(in crate::engine) fn exchange_member_lists(&mut self, net: &mut NetContext<'_>) {
         let (now, interval) = (net.cx.now.instant, net.cx.config.timing.membership.push_pull);
-        let is_early = now.since(self.gossip.member_list_exchanged_at) < interval
-            || net.cx.coalescer.join_burst_end(now).is_some();
-        if !net.cx.has_joined_or_founded_cluster()
-            || is_early && !net.members.has_newcomer_unknown_to_swim(net.cx, interval)
-        {
+        let (is_in_burst, is_very_large) =
+            (net.cx.coalescer.join_burst_end(now).is_some(), net.members.is_very_large_cluster());
+        if !net.cx.has_joined_or_founded_cluster() || is_very_large && is_in_burst {
+            return;
+        }
+        let is_catching_up = is_very_large && net.cx.coalescer.are_many_joining(now);
+        let is_early = now.since(self.gossip.member_list_exchanged_at) < interval || is_in_burst || is_catching_up;
+        let newcomer_age = if is_catching_up { Duration::MAX } else { interval };
+        if is_early && !net.members.has_newcomer_unknown_to_swim(net.cx, newcomer_age) {
             return;
         }
         self.gossip.member_list_exchanged_at = now;
         let own = net.members.swim.member_list_fingerprint();
+        // Of many members, most were last asked long ago, and their old answers differ after any change.
+        let is_current = |answered_at: Instant| is_early || !is_very_large || now.since(answered_at) < interval;
         let differs = |replica: &ReplicaId| {
             self.peers
                 .get(*replica)
                 .and_then(|peer| peer.last_answer.as_ref())
-                .is_some_and(|(_, last)| last.members_fingerprint != own)
+                .is_some_and(|(at, last)| last.members_fingerprint != own && is_current(*at))
         };
         let alive = |(identity, liveness): (&crate::membership::Identity, SwimState)| {
             (liveness == SwimState::Alive).then_some(identity.replica)

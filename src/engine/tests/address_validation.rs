@@ -1,6 +1,5 @@
 //! A process answers from its address before it is a member.
 
-use super::mass_start::{request_rows, say_hello};
 use super::*;
 use crate::crdt::{NodeNamePrecedence, Roster};
 use crate::engine::protocol::message::DatagramMessage;
@@ -55,11 +54,6 @@ fn deliver_at(engine: &mut Engine, now: Now, from: &Identity, datagrams: impl In
     for bytes in datagrams {
         engine.handle(now, Input::Datagram { from: from.address, bytes });
     }
-}
-
-pub(super) fn datagram(from: &Identity, message: &DatagramMessage) -> Bytes {
-    let envelope = Envelope { kind: kind::MESSAGE, cluster: wire::cluster_name_hash("parking"), sender: from.replica };
-    wire::finish_datagram(wire::encode_append(envelope.begin_datagram(), message))
 }
 
 fn deliver_message(engine: &mut Engine, from: &Identity, message: &DatagramMessage) {

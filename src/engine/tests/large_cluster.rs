@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use super::mass_start::{request_rows, say_hello};
 use super::*;
 use crate::crdt::{DepartureProof, Dot};
 use crate::engine::cluster_size::LARGE_CLUSTER_THRESHOLD;

@@ -1,14 +1,11 @@
 //! What sponsors and newcomers do when many nodes start at once.
 
-use super::address_validation::datagram;
 use super::large_cluster::{at, engine_with_members, identity, other_members};
 use super::name_succession::{answer_to_newcomer, sent_messages};
-use super::sessions::hello_frame;
 use super::*;
-use crate::crdt::{CausalContext, Roster};
-use crate::engine::protocol::message::{
-    DatagramMessage, HelloRefusal, MemberInfo, PullRequesterState, encode_message_frame,
-};
+use crate::crdt::Roster;
+use crate::engine::net_context::net;
+use crate::engine::protocol::message::{HelloRefusal, MemberInfo};
 use crate::engine::transport::address_validation::NewcomerDissemination;
 use crate::signals::{GaugeBoard, SignalKind, SignalSpec};
 use crate::store::encode_owner_row_key;
@@ -24,21 +21,6 @@ fn list(engine: &mut Engine, node: &Identity) {
     engine.members.swim.apply_records(at(900).instant, vec![alive_record(node.clone())]);
     engine.handle(at(900), Input::StoreChanged);
     engine.refresh_member_sets();
-}
-
-/// Opens a join stream of this node and sends its hello.
-pub(super) fn say_hello(engine: &mut Engine, node: &Identity) -> StreamId {
-    let stream = StreamId(node.replica.0 * 2 + 1);
-    engine.handle(engine.cx.now, Input::Accepted { stream, from: node.address });
-    engine.handle(engine.cx.now, Input::Frame { stream, bytes: hello_frame(node.clone(), StreamPurpose::Join) });
-    stream
-}
-
-pub(super) fn request_rows(engine: &mut Engine, stream: StreamId) {
-    let have = Box::new(PullRequesterState::Context(CausalContext::default()));
-    let pull =
-        StreamMessage::Pull { roster: None, members: None, roster_fingerprint: 0, have, pushing_authors: Vec::new() };
-    engine.handle(engine.cx.now, Input::Frame { stream, bytes: encode_message_frame(&pull) });
 }
 
 /// Welcomes these nodes, and returns their streams.
@@ -192,6 +174,70 @@ fn a_very_large_cluster_publishes_no_load_during_a_burst_or_while_it_disagrees()
     }
 }
 
+/// Lets a burst of joins begin at this time. It ends 200 to 500 ms later.
+fn begin_burst(member: &mut Engine, ms: u32) {
+    member.cx.coalescer.on_urgent_change(NOW.instant);
+    member.cx.coalescer.on_members_joined(at(ms).instant, 3);
+}
+
+/// Lets the time pass without firing any timer.
+fn skip_to(member: &mut Engine, ms: u32) {
+    member.cx.now = at(ms);
+    member.begin_turn(&Input::StoreChanged);
+}
+
+#[test]
+fn a_very_large_cluster_publishes_no_load_while_declarations_may_follow_a_burst() {
+    let mut member = engine_with_members(200, true);
+    let board = Arc::new(GaugeBoard::default());
+    board.register(&[SignalSpec::new("queue", SignalKind::Amount, 1.0)]).unwrap()[0].set(5.0).unwrap();
+    member.set_board(board);
+    // Disagreement holds a load back only until 11 s.
+    begin_burst(&mut member, 20_000);
+    for (ms, is_published) in [(1_000, false), (24_000, false), (25_000, true)] {
+        skip_to(&mut member, ms);
+        member.roles.publish_load_signals(&mut member.cx, &member.members);
+        let loads = member.cx.store.owner_rows(&TableName::new("@signals").unwrap());
+        assert_eq!(!loads.is_empty(), is_published, "at {ms} ms");
+    }
+}
+
+/// Whether a member starts an exchange of member lists at `ms`. The list of one peer differed at `answered_ms`.
+fn exchanges_member_lists(member: &mut Engine, answered_ms: u32, ms: u32) -> bool {
+    let peer = ReplicaId(1_000);
+    let answer = DigestMessage { in_reply_to: Some((OWN, at(answered_ms).instant)), ..digest_message() };
+    member.replication.peers.record_digest(at(answered_ms), peer, OWN, true, answer);
+    skip_to(member, ms);
+    member.replication.exchange_member_lists(net!(member));
+    member.streams.find(true, StreamPurpose::Repair, peer).is_some()
+}
+
+#[test]
+fn a_very_large_cluster_exchanges_member_lists_after_a_burst_and_only_for_a_missing_newcomer() {
+    // The members, since when a newcomer is missing, the time, and whether lists are exchanged then.
+    let cases = [
+        (100, Some(18_000), 20_010, true),
+        (200, Some(18_000), 20_010, false),
+        (200, Some(1_000), 21_000, true),
+        (200, None, 21_000, false),
+        (200, None, 25_000, true),
+    ];
+    for (members, missing_since, ms, expected) in cases {
+        let mut member = engine_with_members(members, true);
+        member.members.silent_since = missing_since.map(|ms| (OUTSIDER, at(ms).instant)).into_iter().collect();
+        begin_burst(&mut member, 20_000);
+        assert_eq!(exchanges_member_lists(&mut member, 19_000, ms), expected, "{members}, {missing_since:?}, {ms}");
+    }
+}
+
+#[test]
+fn a_very_large_cluster_exchanges_no_member_lists_because_of_an_old_answer() {
+    for (members, answered_ms, expected) in [(100, 1_000, true), (200, 1_000, false), (200, 21_000, true)] {
+        let mut member = engine_with_members(members, true);
+        assert_eq!(exchanges_member_lists(&mut member, answered_ms, 30_000), expected, "{members}, {answered_ms}");
+    }
+}
+
 /// A newcomer that knows one seed.
 struct Applicant {
     engine: Engine,
@@ -257,10 +303,22 @@ fn a_newcomer_waits_longer_for_a_busy_seed_that_falls_silent_and_founds_no_clust
     applicant.run_until(100, Some(&HelloRefusal::Busy));
     applicant.run_until(25_000, None);
     assert!(!applicant.engine.cx.has_joined_or_founded_cluster());
-    // Three probe timeouts of 1,050 ms, the longest backoff, and the pause after a failure.
-    assert!((5_400..5_500).contains(&applicant.last_pause()), "{:?}", applicant.requests);
+    // Three probe timeouts of 1,050 ms and the longest backoff, in whole seconds of sleep; then the pause after a failure.
+    assert!((6_250..6_350).contains(&applicant.last_pause()), "{:?}", applicant.requests);
     applicant.run_until(60_000, None);
     assert!(applicant.engine.cx.has_joined_or_founded_cluster(), "the seed may hang for good");
+}
+
+#[test]
+fn a_newcomer_sleeps_while_its_only_seed_is_too_busy_to_answer() {
+    let mut applicant = Applicant::new();
+    // The seed is overloaded, and has never refused.
+    applicant.run_until(8_000, None);
+    let engine = &mut applicant.engine;
+    assert!(engine.streams.find(true, StreamPurpose::Join, PEER).is_some(), "{:?}", applicant.requests);
+    engine.cx.timers.stop(EngineTimer::Join);
+    engine.on_join_timer();
+    assert_eq!([8_990, 9_000].map(|ms| engine.cx.timers.take_due(EngineTimer::Join, at(ms).instant)), [false, true]);
 }
 
 #[test]

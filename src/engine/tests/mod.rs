@@ -27,18 +27,20 @@ use bytes::Bytes;
 use super::admission::NameOwnership;
 use super::members::Members;
 use super::messaging::Messaging;
-use super::protocol::message::{DigestMessage, StreamMessage, StreamPurpose, kind};
+use super::protocol::message::{
+    DatagramMessage, DigestMessage, PullRequesterState, StreamMessage, StreamPurpose, encode_message_frame, kind,
+};
 use super::scheduling::RoleManager;
 use super::sync::Replication;
 use super::transport::Transport;
 use super::transport::stream_table::{Stream, StreamPhase, StreamTable};
 use super::*;
-use crate::crdt::{DepartureProof, Dot, Entry};
+use crate::crdt::{CausalContext, DepartureProof, Dot, Entry};
 use crate::id::NodeId;
 use crate::membership::{self, Identity, MemberRecord};
 use crate::store::{Row, StoreConfig, TableName};
 use crate::time::Stamp;
-use crate::wire::{self, Versions};
+use crate::wire::{self, Envelope, Versions};
 
 pub(super) const OWN: ReplicaId = ReplicaId(1);
 pub(super) const PEER: ReplicaId = ReplicaId(2);
@@ -171,4 +173,27 @@ pub(super) fn insert_stream(streams: &mut StreamTable, outgoing: bool, phase: St
 
 pub(super) fn first_frame(control: &StreamMessage) -> Bytes {
     wire::finish_datagram(wire::encode_append(wire::begin_datagram(kind::MESSAGE), control))
+}
+
+fn datagram(from: &Identity, message: &DatagramMessage) -> Bytes {
+    let envelope = Envelope { kind: kind::MESSAGE, cluster: wire::cluster_name_hash("parking"), sender: from.replica };
+    wire::finish_datagram(wire::encode_append(envelope.begin_datagram(), message))
+}
+
+/// Opens a join stream of this node and sends its hello.
+fn say_hello(engine: &mut Engine, node: &Identity) -> StreamId {
+    let stream = StreamId(node.replica.0 * 2 + 1);
+    engine.handle(engine.cx.now, Input::Accepted { stream, from: node.address });
+    engine.handle(
+        engine.cx.now,
+        Input::Frame { stream, bytes: sessions::hello_frame(node.clone(), StreamPurpose::Join) },
+    );
+    stream
+}
+
+fn request_rows(engine: &mut Engine, stream: StreamId) {
+    let have = Box::new(PullRequesterState::Context(CausalContext::default()));
+    let pull =
+        StreamMessage::Pull { roster: None, members: None, roster_fingerprint: 0, have, pushing_authors: Vec::new() };
+    engine.handle(engine.cx.now, Input::Frame { stream, bytes: encode_message_frame(&pull) });
 }
