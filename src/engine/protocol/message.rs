@@ -261,7 +261,6 @@ pub(in crate::engine) struct MemberInfo {
 
 /// The name of the table of members' own declarations.
 pub(in crate::engine) const MEMBERS_TABLE: &str = "@members";
-
 /// The name of the table in which each member declares the schemas of its tables.
 pub(in crate::engine) const SCHEMAS_TABLE: &str = "@tables";
 /// The name of the table of claims.
