@@ -84,7 +84,7 @@ pub(in crate::engine) struct ChangeCoalescer {
     min_pause: Duration,
     settle: Duration,
     /// By how much members answer late.
-    delay: Duration,
+    measured_lateness: Duration,
     /// By how much members are expected to answer late, also because many join.
     expected_lateness: Duration,
     size: MemberAndRoleCounts,
@@ -148,7 +148,7 @@ impl ChangeCoalescer {
             pause: Duration::ZERO,
             min_pause: Duration::ZERO,
             settle: Duration::ZERO,
-            delay: Duration::ZERO,
+            measured_lateness: Duration::ZERO,
             expected_lateness: Duration::ZERO,
             size: MemberAndRoleCounts::default(),
             join_burst: None,
@@ -158,15 +158,12 @@ impl ChangeCoalescer {
         }
     }
 
-    /// Lengthens the pause while members answer late, so that an overloaded cluster does less work.
-    pub(in crate::engine) fn set_backoff_delay(&mut self, delay: Duration) {
-        self.delay = delay;
-    }
-
-    /// Lengthens the quiet period of a burst, and the pause of changes that are not urgent, while members are expected
-    /// to answer late. That outlasts a burst, so the next one does not begin with short pauses.
-    pub(in crate::engine) fn set_expected_lateness(&mut self, lateness: Duration) {
-        self.expected_lateness = lateness;
+    /// Waits longer while members answer late, so that an overloaded cluster does less work.
+    ///
+    /// `measured` lengthens every pause. `expected` lengthens the quiet period of a burst, and the pause of changes
+    /// that are not urgent. It outlasts a burst, so the next one does not begin with short pauses.
+    pub(in crate::engine) fn set_lateness(&mut self, measured: Duration, expected: Duration) {
+        (self.measured_lateness, self.expected_lateness) = (measured, expected);
     }
 
     /// Whether to process changes now, or to wait for more of them.
@@ -209,7 +206,7 @@ impl ChangeCoalescer {
         if over.is_some_and(|joins| joins.ends_at(limits) < joins.quiet_period_ends_at(limits)) {
             self.urgent_until = now + JOIN_BURST_COOLDOWN.max(settle.saturating_mul(2));
         }
-        self.min_pause = for_all.max(settle / SETTLE_TO_COALESCE_DELAY_DIVISOR).max(self.delay * 2);
+        self.min_pause = for_all.max(settle / SETTLE_TO_COALESCE_DELAY_DIVISOR).max(self.measured_lateness * 2);
         let others = self.join_burst.map_or(0, |joins| joins.count.saturating_sub(1));
         let longest = self.scale_delay_by_cluster_size(MAX_JOIN_COALESCE_DELAY, MAX_JOIN_COALESCE_DELAY_PER_MEMBER);
         self.pause = self.min_pause.max(COALESCE_DELAY_PER_JOIN.saturating_mul(others).min(longest));

@@ -120,7 +120,7 @@ fn declarations_are_awaited_for_a_while_after_a_burst_unless_a_member_dies() {
 #[test]
 fn expected_lateness_delays_the_end_of_a_burst_and_all_changes_but_urgent_ones() {
     let mut coalescer = ChangeCoalescer::new();
-    coalescer.set_expected_lateness(MS * 200);
+    coalescer.set_lateness(Duration::ZERO, MS * 200);
     coalescer.begin_engine_turn(at(1_000), SETTLE, MemberAndRoleCounts::default(), false);
     coalescer.on_members_joined(at(1_000), 3);
     assert_eq!(coalescer.join_burst_end(at(1_000)), Some(at(1_600)));

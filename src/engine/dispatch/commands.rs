@@ -129,8 +129,7 @@ impl Engine {
         };
         if self.backoff.update_from_round_trip(round_trip, members) || for_joins {
             self.cx.stats.backoffs += u64::from(self.backoff.reply_lateness() > before);
-            self.cx.coalescer.set_backoff_delay(self.backoff.reply_lateness());
-            self.cx.coalescer.set_expected_lateness(self.backoff.longest_lateness());
+            self.cx.coalescer.set_lateness(self.backoff.reply_lateness(), self.backoff.longest_lateness());
             self.apply_timing(self.backoff.effective_timing());
             self.members.swim.extend_suspicions();
         }

@@ -187,6 +187,18 @@ fn skip_to(member: &mut Engine, ms: u32) {
 }
 
 #[test]
+fn a_long_burst_ends_later_because_members_are_expected_to_answer_late() {
+    let mut member = engine_with_members(200, true);
+    let (now, late_end) = (at(20_000).instant, at(21_500).instant);
+    skip_to(&mut member, 20_000);
+    member.cx.coalescer.on_urgent_change(NOW.instant);
+    member.cx.coalescer.on_members_joined(now, 320);
+    assert!(member.cx.coalescer.join_burst_end(now).is_some_and(|end| end < late_end));
+    member.update_timer_backoff();
+    assert_eq!(member.cx.coalescer.join_burst_end(now), Some(late_end));
+}
+
+#[test]
 fn a_very_large_cluster_publishes_no_load_while_declarations_may_follow_a_burst() {
     let mut member = engine_with_members(200, true);
     let board = Arc::new(GaugeBoard::default());
