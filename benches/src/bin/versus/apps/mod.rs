@@ -20,7 +20,7 @@ use anyhow::{Context, Result, anyhow, bail};
 use tokio::sync::mpsc;
 use unisono::{Builder, Cluster};
 
-use crate::sides::chitchat::{Chitchat, DEFAULT_INTERVAL, SHORT_INTERVAL};
+use crate::sides::chitchat::{BULK_INTERVAL, Chitchat, DEFAULT_INTERVAL, SHORT_INTERVAL};
 use crate::sides::unisono::{self as node, Unisono};
 use crate::sides::{Side, etcd::Etcd, floor::Floor, valkey::Valkey};
 
@@ -99,13 +99,14 @@ async fn serve(app: String, side: Side) -> Result<()> {
         ("presence", _) => presence::serve(commands).await,
         ("roles", _) => roles::serve(commands).await,
         ("topics", _) => topics::serve(side, commands).await,
-        // These two differ only in the gossip interval of chitchat.
-        ("table" | "members", Side::Floor) => table::serve::<Floor>(side, commands).await,
+        // These three differ only in the gossip interval of chitchat.
+        ("table" | "bulk" | "members", Side::Floor) => table::serve::<Floor>(side, commands).await,
         ("table", Side::Chitchat) => table::serve::<Chitchat<SHORT_INTERVAL>>(side, commands).await,
+        ("bulk", Side::Chitchat) => table::serve::<Chitchat<BULK_INTERVAL>>(side, commands).await,
         ("members", Side::Chitchat) => table::serve::<Chitchat<DEFAULT_INTERVAL>>(side, commands).await,
-        ("table", Side::Valkey) => table::serve::<Valkey>(side, commands).await,
-        ("table", Side::Etcd) => table::serve::<Etcd>(side, commands).await,
-        ("table" | "members", _) => table::serve::<Unisono>(side, commands).await,
+        ("table" | "bulk", Side::Valkey) => table::serve::<Valkey>(side, commands).await,
+        ("table" | "bulk", Side::Etcd) => table::serve::<Etcd>(side, commands).await,
+        ("table" | "bulk" | "members", _) => table::serve::<Unisono>(side, commands).await,
         _ => bail!("{app:?} is no application"),
     }
 }

@@ -15,6 +15,8 @@ use super::{DATAGRAM_HEADER_BYTES, LOOPBACK, Reader, Replica, Side, Writer};
 
 /// The gossip interval of chitchat's default configuration, in milliseconds. It favours the rows of processor time.
 pub const DEFAULT_INTERVAL: u64 = 1_000;
+/// The interval with many rows. A round copies all of them; if that outlasts the interval, a pull takes minutes.
+pub const BULK_INTERVAL: u64 = 200;
 /// The interval for all other rows: a write waits for the next round.
 pub const SHORT_INTERVAL: u64 = 50;
 
