@@ -37,6 +37,9 @@ impl Cluster {
     /// that were already Down because their hosts refused connections. A silent member may only be cut off: if there
     /// are rows to save, the node waits for it for at most [`Config::leave_timeout`](crate::Config::leave_timeout).
     ///
+    /// The application may write during the leave. Near its end, writes fail with
+    /// [`WriteError::Gone`](crate::error::WriteError::Gone); those that succeeded are handed over like earlier ones.
+    ///
     /// A node with a data directory then writes what its disk lacks, within one more leave timeout, and frees the
     /// directory. The rows of durable tables do not count as lost.
     ///

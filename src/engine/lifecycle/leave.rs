@@ -208,8 +208,12 @@ impl LeaveState {
                     if self.search_for_row_recipient(net, roles, replication) {
                         return None;
                     }
+                    let held = self.most_own_writes_held_by_a_peer(net.members, replication);
+                    if held >= until && self.close_store_and_await_last_writes(net.cx, net.members, held) {
+                        return None;
+                    }
                     let is_saved = self.are_all_others_leaving_or_dead(net.cx, net.members, replication)
-                        || self.most_own_writes_held_by_a_peer(net.members, replication) >= until
+                        || held >= until
                         || (self.are_all_live_members_leaving(net.members, replication)
                             && !net.cx.store.holds_anything());
                     return is_saved.then(|| self.enter_goodbye_stage(net.cx, net.members, replication));
@@ -229,6 +233,18 @@ impl LeaveState {
                 }
             }
         }
+    }
+
+    /// Refuses further writes. The application or a compaction may have written rows after the first `held` writes.
+    /// Returns whether the stage goes on for these.
+    fn close_store_and_await_last_writes(&mut self, cx: &Context, members: &Members, held: u64) -> bool {
+        cx.store.close();
+        let written = cx.store.base_of(cx.own_id);
+        let has_more = written > held && !find_unreplicated_rows(cx, members, held, false).is_empty();
+        if has_more && let Some(leaving) = &mut self.progress {
+            leaving.stage = LeaveStage::SavingRows(written);
+        }
+        has_more
     }
 
     /// Looks for another cluster if this node is the last holder of rows. Returns whether the search goes on.

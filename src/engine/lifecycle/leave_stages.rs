@@ -50,7 +50,7 @@ pub(super) enum LeaveStage {
         aborting: bool,
     },
     HandingOver,
-    /// The number of own writes that another member must hold.
+    /// The number of own writes that another member must hold. Rises at most once, when the store is closed.
     SavingRows(u64),
     Goodbye {
         until: Instant,

@@ -1,4 +1,4 @@
-//! A leave aborts no work, unless there is a deadline. Then the error names the aborted tasks.
+//! A leave loses no write and aborts no work, unless there is a deadline. Then the error names the aborted tasks.
 
 use unisono::{
     DistrServer, Event,
@@ -6,6 +6,8 @@ use unisono::{
     member::Unsaved,
     role::{Aborted, Message, RoleProtocol},
     server::{ServerConfig, ServerContext, ServerResult},
+    table::MultiValue,
+    testkit::Delay,
 };
 
 use super::*;
@@ -98,6 +100,49 @@ fn a_job_within_its_stop_grace_is_finished_and_handed_over() {
                     assert!(!matches!(event, Event::RoleAborted { .. }), "{event:?}");
                 }
             }
+        });
+    }
+}
+
+#[test]
+fn each_write_that_a_leaving_node_accepts_is_saved() {
+    TestCluster::run_seeds(0..5, |cluster| async move {
+        let [larry, gary, _] = cluster.start_all(THREE_NODES, |builder| builder).await.unwrap();
+        cluster.settle().await.unwrap();
+        let _distant = cluster.network().add(NetworkRule::delay(Delay::Fixed(SECOND / 50)));
+        let table = cars(&larry);
+        let write_until_refused = async {
+            let mut accepted = 0;
+            while table.insert(&car(accepted), &accepted).is_ok() {
+                accepted += 1;
+                cluster.advance(SECOND / 1_000).await;
+            }
+            accepted
+        };
+        let ((left, took), accepted) = tokio::join!(timed(larry.leave()), write_until_refused);
+        assert_eq!(left, clean_leave());
+        assert!(took < SECOND, "{took:?}");
+        cluster.settle().await.unwrap();
+        assert!(accepted > 1, "the writes must overlap the leave");
+        assert_eq!(cars(&gary).len(), accepted as usize);
+    });
+}
+
+/// A node removes the share that it has replaced by itself, some seconds later. That is a write, too.
+#[test]
+fn a_compaction_during_a_leave_is_no_loss() {
+    for tenths in 0..50 {
+        TestCluster::run(1, |cluster| async move {
+            let prices = |node: &Cluster| node.table::<String, MultiValue<u32>>("prices").unwrap();
+            let [larry, gary, _] = cluster.start_all(THREE_NODES, |builder| builder).await.unwrap();
+            gary.wait_ready(LONG).await.unwrap();
+            prices(&gary).insert("hour", &2).unwrap();
+            cluster.settle().await.unwrap();
+            let _distant = cluster.network().add(NetworkRule::delay(Delay::Fixed(SECOND / 10)));
+            let table = prices(&larry);
+            table.insert("hour", &3).unwrap();
+            cluster.advance(SECOND * tenths / 10).await;
+            assert_eq!(larry.leave().await, clean_leave(), "{tenths} tenths of a second after the write");
         });
     }
 }
