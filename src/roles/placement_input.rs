@@ -131,6 +131,20 @@ impl<'a> PlacementInput<'a> {
         claims_for_role(self.holdings, role)
     }
 
+    /// Whether more replicas intend to keep a role than its count allows.
+    pub(crate) fn has_surplus_instances(&self, role: &str) -> bool {
+        let kept = self.claims_on_role(role).iter().filter(|holding| holding.claim.intends_to_keep_role()).count();
+        self.spec(role).is_some_and(|spec| kept > spec.count as usize)
+    }
+
+    /// Whether the instance of `holder` must stop without a successor, because each of the assigned `hosts` has one.
+    pub(crate) fn is_surplus_instance(&self, role: &str, holder: ReplicaId, hosts: &[ReplicaId]) -> bool {
+        let keeping = self.claims_on_role(role).iter().filter(|holding| holding.claim.intends_to_keep_role());
+        let needed = keeping.filter(|holding| holding.holder == holder || hosts.contains(&holding.holder));
+        // A replica has one claim at most, so `holder` is none of the hosts then.
+        needed.count() == hosts.len() + 1
+    }
+
     /// Whether a replica is in the view.
     pub(super) fn is_in_view(&self, replica: ReplicaId) -> bool {
         self.candidates.iter().any(|candidate| candidate.replica == replica)

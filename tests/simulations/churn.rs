@@ -139,6 +139,20 @@ fn time_to_stop_after_heal(seed: u64, churn: Churn) -> Duration {
     site.run_until(&at, STEP_TIMEOUT, |simulation| simulation.running("gate").len() == 1)
 }
 
+/// From the change of the count from eight to two until six instances have ended. The votes on their stops arrive at
+/// different times.
+fn time_to_lower_count(seed: u64, churn: Churn, size: usize) -> Duration {
+    let mut site = ChurnFixture::new(seed, churn, size, |_, options| options.role(gate().count(8)));
+    site.simulation.network().add(NetworkRule::delay(Delay::Uniform(Duration::ZERO, CHURN_INTERVAL / 5))).keep();
+    let (_, at) = site.warm_up();
+    site.simulation.add_role(at[0], gate().count(2));
+    site.run_until(&at, STEP_TIMEOUT, |simulation| {
+        let running = simulation.running("gate");
+        assert!(running.len() >= 2, "{running:?}");
+        running.len() == 2
+    })
+}
+
 fn time_to_remove(seed: u64, churn: Churn) -> Duration {
     let mut site = ChurnFixture::with_gate(seed, churn, &gate());
     let (_, at) = site.warm_up();
@@ -242,6 +256,17 @@ fn churn_does_not_hold_up_a_stop() {
     assert_not_held_up(
         1,
         &[("majority lost", time_to_stop_in_minority), ("heal", time_to_stop_after_heal), ("removal", time_to_remove)],
+    );
+}
+
+#[test]
+fn surplus_instances_do_not_wait_for_each_other() {
+    assert_not_held_up(
+        1,
+        &[
+            ("8 nodes", |seed, churn| time_to_lower_count(seed, churn, 8)),
+            ("20 nodes", |seed, churn| time_to_lower_count(seed, churn, 20)),
+        ],
     );
 }
 

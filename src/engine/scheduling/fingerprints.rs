@@ -95,19 +95,34 @@ impl PlacementFingerprints {
         builder.finish()
     }
 
-    /// Covers the input of one role. Instance ids are left out, so that a task that keeps failing does not change it.
-    pub(in crate::engine) fn role_input_hash(&self, input: &PlacementInput<'_>, role: &str) -> u64 {
+    /// Covers the input of the step that `actor` takes for one role. Instance ids are left out, so that a task that
+    /// keeps failing does not change it. While the role has too many instances, so are the claims of other nodes:
+    /// the stop of one instance must not delay the next.
+    pub(in crate::engine) fn role_input_hash(&self, input: &PlacementInput<'_>, role: &str, actor: ReplicaId) -> u64 {
+        let has_surplus = input.has_surplus_instances(role);
+        self.hash_role_with_claims(input, role, |holder| !has_surplus || holder == actor).digest()
+    }
+
+    /// Hashes the view, the spec of a role, and the claims of the selected holders.
+    fn hash_role_with_claims(
+        &self,
+        input: &PlacementInput<'_>,
+        role: &str,
+        is_selected: impl Fn(ReplicaId) -> bool,
+    ) -> Xxh3Default {
         let mut hash = Xxh3Default::new();
         hash.update(&self.view_without_roles.0.to_be_bytes());
         hash.update(&self.specs.roles.get(role).copied().unwrap_or_default().to_be_bytes());
         if input.spec(role).is_some_and(|spec| spec.partition == PartitionPolicy::Majority) {
             hash.update(&(input.roster as u64).to_be_bytes());
         }
-        input.claims_on_role(role).iter().for_each(|holding| hash.update(&holding.fingerprint_bytes()));
-        hash.digest()
+        let selected = input.claims_on_role(role).iter().filter(|holding| is_selected(holding.holder));
+        selected.for_each(|holding| hash.update(&holding.fingerprint_bytes()));
+        hash
     }
 
     /// Covers the input of one role, and whether the assignment wants it on `actor` and on each node in its claims.
+    /// The stop of a surplus instance rests only on its own claim and on those of the instances that stay.
     pub(in crate::engine) fn role_action_hash(
         &self,
         input: &PlacementInput<'_>,
@@ -115,8 +130,11 @@ impl PlacementFingerprints {
         role: &str,
         actor: ReplicaId,
     ) -> u64 {
-        let mut hash = Xxh3Default::new();
-        hash.update(&self.role_input_hash(input, role).to_be_bytes());
+        let hosts = assignment.hosts(role);
+        if input.is_surplus_instance(role, actor, hosts) {
+            return self.hash_role_with_claims(input, role, |it| it == actor || hosts.contains(&it)).digest();
+        }
+        let mut hash = self.hash_role_with_claims(input, role, |_| true);
         let named =
             input.claims_on_role(role).iter().flat_map(|holding| [Some(holding.holder), holding.claim.successor()]);
         for node in named.flatten().chain([actor]) {

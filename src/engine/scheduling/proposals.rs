@@ -9,7 +9,8 @@
 //! The input of a step is the view, and the spec and the claims of its role. For a stop or a move, that input must be
 //! unchanged for `settle`. A member approves if it has the same input, and if its assignment says the same about the
 //! proposer and the nodes in the claims. The next host is left out, because it changes with every other role. The claim
-//! reserves the next host.
+//! reserves the next host. The stop of a surplus instance does not depend on the other surplus instances, so all of
+//! them stop together.
 //!
 //! The assignment can change between two proposals, so that each node would approve the other one. Therefore a node
 //! that approves a step withdraws its own step for that role, unless its assignment is still the one that it proposed
@@ -124,7 +125,7 @@ impl RoleManager {
             }
             return;
         };
-        let input = self.input.fingerprints.role_input_hash(&self.input.placement_input(), role);
+        let input = self.input.fingerprints.role_input_hash(&self.input.placement_input(), role, cx.own_id);
         match self.proposals.steps.get_mut(role) {
             Some(step) if (step.permit, step.input_hash) == (permit, input) && !step.is_expired(cx) => {
                 step.lapsed_since = None;

@@ -1,4 +1,4 @@
-//! Tests that the description covers what the assignment reads, and no more.
+//! Tests that the description covers what the assignment reads, and no more, and of the queries on claims.
 
 use super::*;
 use crate::id::NodeId;
@@ -116,4 +116,22 @@ fn differences_that_the_assignment_ignores_are_not_described() {
     alike(base.clone(), base.with_change(|p| p.roster = 3));
     let majority = base.with_change(|p| p.roles[0].partition = PartitionPolicy::Majority);
     assert_ne!(majority.fingerprint_pieces(), majority.with_change(|p| p.roster = 3).fingerprint_pieces());
+}
+
+#[test]
+fn an_instance_is_surplus_only_if_each_assigned_host_keeps_one() {
+    let [larry, gary, jerry] = [1, 2, 3].map(ReplicaId);
+    let is_surplus = |other: ClaimState, hosts: &[ReplicaId]| {
+        let InputFixture { candidates, roles, mut holdings, roster, balance, calm } = InputFixture::new();
+        let claim = Claim { state: other, ..holdings[0].claim.clone() };
+        holdings.push(ClaimWithHolder { role: "r".into(), holder: gary, claim });
+        let input =
+            PlacementInput { candidates: &candidates, roles: &roles, holdings: &holdings, roster, balance, calm };
+        (input.has_surplus_instances("r"), input.is_surplus_instance("r", larry, hosts))
+    };
+    assert_eq!(is_surplus(ClaimState::Running, &[gary]), (true, true));
+    assert_eq!(is_surplus(ClaimState::Running, &[larry]), (true, false));
+    assert_eq!(is_surplus(ClaimState::Running, &[larry, gary]), (true, false));
+    assert_eq!(is_surplus(ClaimState::Running, &[jerry]), (true, false));
+    assert_eq!(is_surplus(ClaimState::Draining { to: None }, &[gary]), (false, false));
 }
