@@ -1,4 +1,4 @@
-//! Checks the checkers: a test breaks every rule on purpose, and a check must report it within a minute.
+//! Checks the checkers: a test breaks every rule on purpose, and a check must report it.
 //!
 //! ```text
 //!   Rule ──▶ a workload, with all nodes breaking it ──▶ the expected invariant fails
@@ -17,14 +17,14 @@ mod tokens;
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use unisono::internal::sabotage::{Rule, break_rules};
 use unisono::testkit::{Plan, Trial};
 
 use crate::atomic_writes::check_atomic_writes;
 use crate::change_cost::change_in_a_large_cluster;
-use crate::churn::handover_under_churn;
+use crate::churn::{handover_under_churn, handover_with_overlap};
 use crate::duplicate_replica_ids::forged_dots;
 use crate::hostile_links::hostile_links;
 use crate::overload::overload;
@@ -164,7 +164,7 @@ const CANARIES: &[Canary] = &[
     canary(Rule::HastyBalance, Workload::Scenario(placement::second_node_joins), "come and go"),
     canary(Rule::NoPolicy, Workload::Engines(Plan::Hurt), "in the converged component"),
     canary(Rule::NoConstraints, Workload::Engines(Plan::Lossy), "against its constraints"),
-    canary(Rule::YieldsForEver, Workload::Engines(Plan::Hurt), "heals"),
+    canary(Rule::YieldsForEver, Workload::Scenario(handover_with_overlap), "held up"),
 ];
 
 /// Runs one seed with these rules broken.
@@ -186,20 +186,21 @@ fn run(workload: Workload, seed: u64, broken: &[Rule]) -> Result<(), String> {
     })
 }
 
-/// How long it may take until a check reports a broken rule.
-const DETECTION_TIMEOUT: Duration = Duration::from_secs(60);
+/// Within how many random trials or schedules a check must report a broken rule.
+const MAX_RANDOM_SEEDS: u64 = 1_000;
+
+/// The same for a scenario, which is made for its rule.
+const MAX_SCENARIO_SEEDS: u64 = 50;
 
 fn assert_caught(canary: &Canary) {
     let began = Instant::now();
     let broken = [&[canary.rule], canary.also_broken].concat();
+    let max_seeds = if let Workload::Scenario(_) = canary.workload { MAX_SCENARIO_SEEDS } else { MAX_RANDOM_SEEDS };
     let mut seed = 0;
     let why = loop {
         match run(canary.workload, seed, &broken) {
             Err(why) if why.contains(canary.expected_message) => break why,
-            other => {
-                let in_time = began.elapsed() < DETECTION_TIMEOUT;
-                assert!(in_time, "{broken:?} was not caught in {seed} seeds, the last: {other:?}");
-            }
+            other => assert!(seed < max_seeds, "{broken:?} was not caught in {seed} seeds, the last: {other:?}"),
         }
         seed += 1;
     };
@@ -233,7 +234,7 @@ fn random_trials_detect_lost_and_resurrected_rows() {
         let _guard = break_rules(&[rule]);
         let began = Instant::now();
         let caught = (0..).find_map(|seed| {
-            assert!(began.elapsed() < DETECTION_TIMEOUT, "{rule:?} was not caught in {seed} seeds");
+            assert!(seed < MAX_RANDOM_SEEDS, "{rule:?} was not caught in {seed} seeds");
             Trial::new(seed).run().err()
         });
         println!("{:<24} {:>7.2?} {}", rule.name(), began.elapsed(), caught.unwrap());
@@ -303,8 +304,8 @@ fn each_invariant_can_fail() {
                     break;
                 }
                 other => {
-                    let in_time = began.elapsed() < DETECTION_TIMEOUT;
-                    assert!(in_time, "{broken:?} did not fail {name:?} in {seed} seeds, the last: {other:?}");
+                    let may_go_on = seed < MAX_RANDOM_SEEDS;
+                    assert!(may_go_on, "{broken:?} did not fail {name:?} in {seed} seeds, the last: {other:?}");
                 }
             }
             seed += 1;
