@@ -1,6 +1,7 @@
 //! The processes of the shop: this program, started again as `shop node CLUSTER NAME DATA_DIR PORT [PEER]...`.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 
 use crate::Result;
 use crate::client::until;
@@ -22,11 +23,13 @@ pub(crate) struct Node {
 pub(crate) struct Fleet {
     running: Vec<(Node, Process)>,
     data_dirs: DataDirs,
+    /// The executable of the nodes that start from now on. At first it is this program.
+    pub(crate) program: PathBuf,
 }
 
 impl Fleet {
     pub(crate) fn new() -> Result<Self> {
-        Ok(Self { running: Vec::new(), data_dirs: DataDirs::create("shop")? })
+        Ok(Self { running: Vec::new(), data_dirs: DataDirs::create("shop")?, program: std::env::current_exe()? })
     }
 
     /// The nodes that were not ended, in the order of their starts.
@@ -41,7 +44,8 @@ impl Fleet {
         let peers: Vec<_> = self.running.iter().map(|(node, _)| node.cluster.to_string()).collect();
         let mut args = vec!["node", &cluster, name, data_dir.to_str().ok_or("TMPDIR is not UTF-8")?, &port];
         args.extend(peers.iter().map(String::as_str));
-        let mut process = Process::start(&args)?;
+        let started = Process::start_program(&self.program, &args);
+        let mut process = started.map_err(|why| format!("{} does not start: {why}", self.program.display()))?;
         let line = process.read_line()?.ok_or_else(|| format!("{name} has not started"))?;
         let mut addresses = line.split(' ').map(|address| address.trim_start_matches("http://").parse());
         let mut next = || addresses.next().and_then(Result::ok).ok_or_else(|| format!("{name} printed {line:?}"));

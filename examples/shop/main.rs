@@ -3,6 +3,7 @@
 //! ```text
 //! cargo run --example shop             # kills, pauses, replaces and stops the nodes, and checks each promise
 //! cargo run --example shop -- --web    # keeps the nodes running; each serves a page
+//! cargo run --example shop -- upgrade --other OLD    # a rolling upgrade from the executable OLD, and a downgrade
 //! ```
 //!
 //! | The shop has | made of |
@@ -19,7 +20,7 @@
 //! with `unisono --at ADDRESS set settings shop '{"banner": "Sale", "limit": 10, "window_seconds": 10}'`.
 //!
 //! Read `service.rs`: it is the whole service, and the only file that uses the library. The rest starts its processes
-//! ([`fleet`]), and uses them from outside as a browser does ([`script`]).
+//! ([`fleet`]), and uses them from outside as a browser does ([`script`], [`upgrade`]).
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program for a terminal")]
 
@@ -43,6 +44,7 @@ mod service;
 mod shoppers;
 #[path = "../support/shutdown.rs"]
 mod shutdown;
+mod upgrade;
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -68,12 +70,8 @@ async fn main() -> ExitCode {
         _ if cfg!(not(all(feature = "inspector", feature = "storage"))) => {
             Err("give cargo `--features inspector,storage`".into())
         }
-        // A signal drops the other future, and with it the processes and their directories.
-        [] => tokio::select! {
-            biased;
-            _ = shutdown_signal() => Err("the script was interrupted".into()),
-            result = script::run() => result,
-        },
+        [] => unless_interrupted(script::run()).await,
+        ["upgrade", "--other", other] => unless_interrupted(upgrade::run(other.as_ref())).await,
         ["--web"] => tokio::select! {
             biased;
             result = shutdown_signal() => result.map_err(Into::into),
@@ -86,11 +84,20 @@ async fn main() -> ExitCode {
             std::process::exit(result.inspect_err(|why| eprintln!("{name}: {why}")).is_err().into());
         }
         _ => {
-            eprintln!("usage: shop [--web]");
+            eprintln!("usage: shop [--web | upgrade --other OLD]");
             return ExitCode::from(2);
         }
     };
     result.inspect_err(|why| eprintln!("FAILED: {why}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+}
+
+/// A signal drops the script, and with it the processes and their directories.
+async fn unless_interrupted(script: impl Future<Output = Result>) -> Result {
+    tokio::select! {
+        biased;
+        _ = shutdown_signal() => Err("the script was interrupted".into()),
+        result = script => result,
+    }
 }
 
 /// The input of a node ends when its parent closes it or dies.

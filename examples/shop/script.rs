@@ -22,7 +22,7 @@ const USERS: [&str; 3] = ["ann", "bob", "cleo"];
 const BURST: usize = 5_000;
 
 pub(crate) async fn run() -> Result {
-    let mut script = Script { fleet: Fleet::new()?, visitors: Vec::new(), began: Instant::now() };
+    let mut script = Script::new()?;
     script.start().await?;
     script.chat().await?;
     script.limit_rate().await?;
@@ -35,15 +35,19 @@ pub(crate) async fn run() -> Result {
     Ok(())
 }
 
-struct Script {
-    fleet: Fleet,
+pub(crate) struct Script {
+    pub(crate) fleet: Fleet,
     visitors: Vec<Visitor>,
     began: Instant,
 }
 
 /// The steps.
 impl Script {
-    async fn start(&mut self) -> Result {
+    pub(crate) fn new() -> Result<Self> {
+        Ok(Self { fleet: Fleet::new()?, visitors: Vec::new(), began: Instant::now() })
+    }
+
+    pub(crate) async fn start(&mut self) -> Result {
         self.step("larry, gary and harry start");
         for name in NAMES {
             self.fleet.start(name, 0)?;
@@ -136,16 +140,11 @@ impl Script {
             shoppers.wait_for_calls().await?;
             self.fleet.start(new, 0)?;
             until(async || expect_view(&self.fleet.nodes()).await).await?;
-            *shoppers.nodes.write().await = self.fleet.nodes().into_iter().filter(|node| node.name != old).collect();
-            self.fleet.stop(old).await?;
+            self.drain(old, &shoppers).await?;
             self.step(&format!("{new} has replaced {old}"));
-            self.visitors.retain(|visitor| visitor.node != old);
             self.join_missing_users().await?;
         }
-        shoppers.wait_for_calls().await?;
-        let counts = shoppers.stop().await?;
-        let calls: u64 = counts.iter().sum();
-        self.passed(&format!("carts: of {calls} calls none failed, none ran twice, and none saw a stale cart"));
+        let counts = self.stop_shoppers(shoppers).await?;
         self.check_directory().await?;
         self.talk(3, 100).await?;
         self.passed("chat: on the new nodes, each user has the 100 lines of each user, in order");
@@ -153,17 +152,18 @@ impl Script {
         Ok(counts)
     }
 
-    async fn stop_all(&mut self, settings: &Value, counts: &[u64]) -> Result {
+    pub(crate) async fn stop_all(&mut self, settings: &Value, counts: &[u64]) -> Result {
         self.step("all nodes stop, stay off for two slots of the report, and start again");
         self.visitors.clear();
-        for name in SUCCESSORS {
-            self.fleet.stop(name).await?;
+        let stopped = self.fleet.nodes();
+        for node in &stopped {
+            self.fleet.stop(node.name).await?;
         }
         let outage = now_millis()? + period_millis()?;
         sleep(2 * REPORT_PERIOD).await;
         // The first node shows its own disk until others have joined, so the newest disk comes first.
-        for name in SUCCESSORS.into_iter().rev() {
-            self.fleet.start(name, 0)?;
+        for node in stopped.iter().rev() {
+            self.fleet.start(node.name, 0)?;
         }
         self.check_directory().await?;
         let nodes = self.fleet.nodes();
@@ -189,16 +189,33 @@ impl Script {
 
 /// What the steps share.
 impl Script {
-    fn step(&self, what: &str) {
+    pub(crate) fn step(&self, what: &str) {
         println!("{:5.1} s  {what}", self.began.elapsed().as_secs_f32());
     }
 
-    fn passed(&self, promise: &str) {
+    pub(crate) fn passed(&self, promise: &str) {
         self.step(&format!("  ok  {promise}"));
     }
 
+    /// Sends no more calls to a node, and lets it leave.
+    pub(crate) async fn drain(&mut self, name: &str, shoppers: &Shoppers) -> Result {
+        *shoppers.nodes.write().await = self.fleet.nodes().into_iter().filter(|node| node.name != name).collect();
+        self.fleet.stop(name).await?;
+        self.visitors.retain(|visitor| visitor.node != name);
+        Ok(())
+    }
+
+    /// Returns the number of apples in each cart.
+    pub(crate) async fn stop_shoppers(&self, mut shoppers: Shoppers) -> Result<Vec<u64>> {
+        shoppers.wait_for_calls().await?;
+        let counts = shoppers.stop().await?;
+        let calls: u64 = counts.iter().sum();
+        self.passed(&format!("carts: of {calls} calls none failed, none ran twice, and none saw a stale cart"));
+        Ok(counts)
+    }
+
     /// Connects each user who has no connection to a node that has no user.
-    async fn join_missing_users(&mut self) -> Result {
+    pub(crate) async fn join_missing_users(&mut self) -> Result {
         for user in USERS {
             if self.visitors.iter().all(|visitor| visitor.user != user) {
                 let is_free = |node: &Node| self.visitors.iter().all(|visitor| visitor.node != node.name);
@@ -227,7 +244,7 @@ impl Script {
     }
 
     /// The first `speakers` users send `count` lines each. All users get all of them, in the order of each speaker.
-    async fn talk(&mut self, speakers: usize, count: usize) -> Result {
+    pub(crate) async fn talk(&mut self, speakers: usize, count: usize) -> Result {
         let before: Vec<_> = self.visitors.iter().map(|visitor| visitor.received.borrow().lines.len()).collect();
         let numbers = || (0..count).map(|number| number.to_string());
         let sends = self.visitors[..speakers].iter_mut().map(|visitor| visitor.say(numbers()));
@@ -249,7 +266,7 @@ impl Script {
     }
 
     /// Saves settings on one node, and waits until all nodes have them.
-    async fn save_settings(&self, banner: &str, limit: u32, window_seconds: u32) -> Result<Value> {
+    pub(crate) async fn save_settings(&self, banner: &str, limit: u32, window_seconds: u32) -> Result<Value> {
         let settings = json!({ "banner": banner, "limit": limit, "window_seconds": window_seconds });
         post(self.fleet.nodes()[0].web, "/api/settings", &settings).await?;
         for node in self.fleet.nodes() {
@@ -259,7 +276,7 @@ impl Script {
     }
 
     /// The nodes agree, and the registrar runs on each of them and is wanted on no more.
-    async fn check_directory(&self) -> Result {
+    pub(crate) async fn check_directory(&self) -> Result {
         let mut nodes = self.fleet.nodes();
         nodes.sort_by_key(|node| node.name);
         until(async || {
@@ -289,7 +306,7 @@ impl Script {
     }
 
     /// Waits for a new report. Each slot since the first has a report, or a later report counts it as missed.
-    async fn check_reports(&self, node: Node) -> Result<BTreeMap<u64, u64>> {
+    pub(crate) async fn check_reports(&self, node: Node) -> Result<BTreeMap<u64, u64>> {
         let (now, period) = (now_millis()?, period_millis()?);
         let reports = until(async || {
             let reports = reports(node).await?;

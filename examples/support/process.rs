@@ -5,6 +5,7 @@
 #![allow(dead_code, reason = "no example uses all of it")]
 
 use std::io::{BufRead, BufReader, Error, ErrorKind, Lines, Result, Write};
+use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
 /// A child process. It is killed when this is dropped.
@@ -15,7 +16,12 @@ pub(crate) struct Process {
 
 impl Process {
     pub(crate) fn start(args: &[&str]) -> Result<Self> {
-        let mut command = Command::new(std::env::current_exe()?);
+        Self::start_program(&std::env::current_exe()?, args)
+    }
+
+    /// Starts another executable, such as another version of this program.
+    pub(crate) fn start_program(program: &Path, args: &[&str]) -> Result<Self> {
+        let mut command = Command::new(program);
         let mut child = command.args(args).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let output = BufReader::new(child.stdout.take().ok_or(ErrorKind::BrokenPipe)?).lines();
         Ok(Self { child, output })
