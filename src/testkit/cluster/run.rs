@@ -1,6 +1,7 @@
 //! Runs a test body on virtual time.
 
 use std::future::Future;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -51,6 +52,16 @@ impl TestCluster {
 }
 
 fn run_on_virtual_time<F: Future>(seed: u64, body: impl FnOnce(TestCluster) -> F) -> F::Output {
+    let mut output = None;
+    let slot = &mut output;
+    run_boxed(seed, Box::new(|cluster| Box::pin(async move { *slot = Some(body(cluster).await) })));
+    output.expect("the body has ended, or `run_boxed` has panicked")
+}
+
+/// A test body without its type, so that the runtime is compiled once, and not again for each test of an application.
+type BoxedBody<'a> = Box<dyn FnOnce(TestCluster) -> Pin<Box<dyn Future<Output = ()> + 'a>> + 'a>;
+
+fn run_boxed(seed: u64, body: BoxedBody<'_>) {
     assert!(
         tokio::runtime::Handle::try_current().is_err(),
         "there is a tokio runtime here already; make it one with `start_paused = true` and use `TestCluster::new`"
@@ -64,10 +75,10 @@ fn run_on_virtual_time<F: Future>(seed: u64, body: impl FnOnce(TestCluster) -> F
         tokio::select! {
             biased;
             why = shared.wait_for_panic() => panic!("seed {seed}: the simulation broke: {why}"),
-            output = body => output,
+            () = body => {}
             () = shared.wait_for_test_timeout() => panic!("seed {seed}: the body did not end within {TEST_BODY_TIMEOUT:?} of virtual time"),
         }
-    })
+    });
 }
 
 impl SharedSimulation {
