@@ -1,4 +1,4 @@
-//! Data directories of each released format open, with every value. Never change the files in `data_dirs`.
+//! Data directories of each format and each release open, with every value. Never change the files in `data_dirs`.
 //!
 //! After a change of the format, raise `FORMAT` in `src/persistence/data_file.rs`. Then write the fixture of the new
 //! format, and keep the others:
@@ -6,6 +6,8 @@
 //! ```text
 //! UNISONO_ACCEPT=1 cargo test --all-features --test all data_dirs::the_present_format
 //! ```
+//!
+//! With `UNISONO_RELEASE=0.1.2`, that test writes the fixture of this release.
 //!
 //! A fixture has the label, and the data file in run-length encoding: pairs of a count and a byte. A count of 0 is
 //! followed by a length and that many bytes as they are.
@@ -40,8 +42,12 @@ fn car() -> Car {
     Car { plate: "ABC 123".into(), space: 417 }
 }
 
+fn fixtures() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("all/data_dirs")
+}
+
 fn fixture(format: u64) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("all/data_dirs/format_{format}"))
+    fixtures().join(format!("format_{format}"))
 }
 
 fn encode_runs(mut bytes: &[u8]) -> Vec<u8> {
@@ -70,6 +76,16 @@ fn decode_runs(mut encoded: &[u8]) -> Vec<u8> {
         encoded = rest;
     }
     bytes
+}
+
+/// Leaves a fixture that exists as it is.
+fn save_fixture(directory: &Path, fixture: &Path) {
+    if fixture.exists() {
+        return;
+    }
+    fs::create_dir_all(fixture).unwrap();
+    fs::copy(directory.join(LABEL_FILE), fixture.join(LABEL_FILE)).unwrap();
+    fs::write(fixture.join(ENCODED_DATA_FILE), encode_runs(&fs::read(directory.join(DATA_FILE)).unwrap())).unwrap();
 }
 
 async fn start(directory: &Path) -> Cluster {
@@ -154,12 +170,14 @@ async fn check_directory(directory: &Path) {
 }
 
 #[tokio::test]
-async fn directories_of_all_formats_open_with_every_value() {
-    assert!(fixture(1).exists());
-    for format in (1..).take_while(|format| fixture(*format).exists()) {
-        let copy = ScratchDir::new(&format!("data-dir-{format}"));
-        fs::copy(fixture(format).join(LABEL_FILE), copy.join(LABEL_FILE)).unwrap();
-        let encoded = fs::read(fixture(format).join(ENCODED_DATA_FILE)).unwrap();
+async fn directories_of_all_formats_and_releases_open_with_every_value() {
+    assert!(fixture(1).exists() && fixtures().join("0.1.1").exists());
+    for entry in fs::read_dir(fixtures()).unwrap() {
+        let fixture = entry.unwrap().path();
+        println!("{}", fixture.display());
+        let copy = ScratchDir::new("data-dir-fixture");
+        fs::copy(fixture.join(LABEL_FILE), copy.join(LABEL_FILE)).unwrap();
+        let encoded = fs::read(fixture.join(ENCODED_DATA_FILE)).unwrap();
         fs::write(copy.join(DATA_FILE), decode_runs(&encoded)).unwrap();
         check_directory(&copy).await;
     }
@@ -171,10 +189,11 @@ async fn the_present_format_has_a_fixture() {
     write_directory(&directory).await;
     let label = fs::read_to_string(directory.join(LABEL_FILE)).unwrap();
     let fixture = fixture(serde_json::from_str::<serde_json::Value>(&label).unwrap()["format"].as_u64().unwrap());
-    if !fixture.exists() && std::env::var_os("UNISONO_ACCEPT").is_some() {
-        fs::create_dir_all(&fixture).unwrap();
-        fs::write(fixture.join(LABEL_FILE), &label).unwrap();
-        fs::write(fixture.join(ENCODED_DATA_FILE), encode_runs(&fs::read(directory.join(DATA_FILE)).unwrap())).unwrap();
+    if std::env::var_os("UNISONO_ACCEPT").is_some() {
+        save_fixture(&directory, &fixture);
+    }
+    if let Some(version) = std::env::var_os("UNISONO_RELEASE") {
+        save_fixture(&directory, &fixtures().join(version));
     }
     assert_eq!(fs::read_to_string(fixture.join(LABEL_FILE)).ok(), Some(label), "see the top of this file");
     check_directory(&directory).await;

@@ -2,6 +2,9 @@
 //!
 //! A `.run` is that of the node gary of `parking_lot`: it joins larry, cars come and go, larry leaves, and gary takes
 //! over the roles and leaves too. The `.steps` beside it has its steps, as the build that recorded lists them.
+//!
+//! To make one, start `parking_lot node larry --cluster fixture`, and gary likewise with `UNISONO_RECORD=FILE`. One of
+//! gary's cars is `KLM 012`. The `.steps` are the numbered lines of `unisono replay FILE --steps`.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -11,11 +14,12 @@ use unisono::testkit::Trace;
 
 use crate::support::scratch::ScratchDir;
 
-/// The name of each recording, and the version that it names.
-const RECORDINGS: [(&str, &str); 2] = [("2f093dc", "0.1.0 (format 1)"), ("format-2", "0.1.0 (format 2)")];
+/// The name of each recording, and the version that it names. Release 0.1.1 calls itself 0.1.0.
+const RECORDINGS: [(&str, &str); 3] =
+    [("0.1.0", "0.1.0 (format 1)"), ("format-2", "0.1.0 (format 2)"), ("0.1.1", "0.1.0 (format 2)")];
 
 fn fixture(name: &str, extension: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("all/recordings").join(name).with_extension(extension)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("all/recordings").join(format!("{name}.{extension}"))
 }
 
 /// The number, the time and the first word of a step. The rest of its text may change.
@@ -73,7 +77,7 @@ fn a_recording_that_diverges_names_its_version_and_lists_the_rest() {
 /// The file has the first steps of `simulate --nodes 2 --seeds 1 --trace FILE`.
 #[test]
 fn a_trace_of_the_first_release_is_read() {
-    let trace = Trace::read(File::open(fixture("2f093dc", "trace")).unwrap()).unwrap();
+    let trace = Trace::read(File::open(fixture("0.1.0", "trace")).unwrap()).unwrap();
     assert_eq!((trace.seed, trace.records.len()), (0, 200));
     for part in ["boots", "hears a datagram", "hears a frame", "Running"] {
         assert!(trace.records.iter().any(|record| record.to_string().contains(part)), "{part}");
