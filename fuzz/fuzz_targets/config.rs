@@ -2,7 +2,7 @@
 //! error has a message. A configuration that is accepted can be written to a file and read again, and is then the same.
 //!
 //! ```text
-//! cargo +nightly fuzz run config
+//! .ci/fuzz config /tmp/corpus
 //!
 //! TOML text 0 NAME=value 0 NAME=value …        0: a zero byte, which neither a file nor a variable can hold
 //! ```

@@ -2,7 +2,7 @@
 //! two nodes answer each other without end.
 //!
 //! ```text
-//! cargo +nightly fuzz run datagram
+//! .ci/fuzz datagram /tmp/corpus
 //! ```
 //!
 //! The bytes are first inserted into the streams of two nodes that meet (see `pair`). Then both nodes receive them as a

@@ -2,7 +2,7 @@
 //! decodes stays within its limits.
 //!
 //! ```text
-//! cargo +nightly fuzz run decoders
+//! .ci/fuzz decoders /tmp/corpus
 //! ```
 //!
 //! Bytes that decode may encode to other bytes, because the keys of a map may be out of order or repeated. The new

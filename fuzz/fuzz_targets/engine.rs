@@ -3,7 +3,7 @@
 //! reports, and streams that close twice.
 //!
 //! ```text
-//! cargo +nightly fuzz run engine
+//! .ci/fuzz engine /tmp/corpus
 //!
 //! what happens (1) its arguments (1 each, or a length and bytes) | … | …
 //! ```

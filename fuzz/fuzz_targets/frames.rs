@@ -2,7 +2,7 @@
 //! limit, and no two nodes answer each other without end.
 //!
 //! ```text
-//! cargo +nightly fuzz run frames
+//! .ci/fuzz frames /tmp/corpus
 //!
 //! how (1) [length (1) bytes] | how … | …     how: what is done, and how many frames pass before it is
 //! ```

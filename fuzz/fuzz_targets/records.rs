@@ -2,7 +2,7 @@
 //! succeeds without the key, and the data that comes out is the beginning of what went in.
 //!
 //! ```text
-//! cargo +nightly fuzz run records
+//! .ci/fuzz records /tmp/corpus
 //! ```
 
 #![no_main]

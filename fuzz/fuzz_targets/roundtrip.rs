@@ -1,7 +1,7 @@
 //! Every type on the wire decodes to the value that was encoded, and stays within its size limits.
 //!
 //! ```text
-//! cargo +nightly fuzz run roundtrip
+//! .ci/fuzz roundtrip /tmp/corpus
 //! ```
 //!
 //! The bytes make values of every type (see `arbitrary_values`), which are encoded. The target `decoders` goes

@@ -4,7 +4,7 @@
 //! no removed row comes back. When the bytes end, the faults end, and all replicas must hold the same rows.
 //!
 //! ```text
-//! cargo +nightly fuzz run schedule
+//! .ci/fuzz schedule /tmp/corpus
 //! ```
 //!
 //! Cluster, network, healing and oracle are those of the tests in `tests/simulations/schedule`, which use random

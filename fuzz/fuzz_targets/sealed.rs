@@ -3,7 +3,7 @@
 //! The target `datagram` goes on from there, with any bytes at an engine.
 //!
 //! ```text
-//! cargo +nightly fuzz run sealed
+//! .ci/fuzz sealed /tmp/corpus
 //! ```
 
 #![no_main]

@@ -10,6 +10,8 @@ use unisono::{
     member::Liveness,
 };
 
+use crate::workloads::sample;
+
 const NAMES: [&str; 4] = ["n0", "n1", "n2", "n3"];
 const LONG: Duration = Duration::from_secs(60);
 
@@ -27,7 +29,7 @@ async fn time_to_detect(cluster: &TestCluster, by: &Cluster, name: &str) -> Dura
 
 #[test]
 fn timers_that_are_set_while_a_node_runs_count_from_then_on() {
-    TestCluster::run_seeds(0..5, |cluster| async move {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
         let nodes = cluster.start_all(NAMES, |builder| builder.preset(Preset::Lan)).await.unwrap();
         cluster.settle().await.unwrap();
         let lan = Duration::from_millis(1_400)..Duration::from_millis(2_400);
@@ -54,7 +56,7 @@ fn timers_that_are_set_while_a_node_runs_count_from_then_on() {
 
 #[test]
 fn an_operator_can_forget_a_node_that_will_not_return() {
-    TestCluster::run_seeds(0..5, |cluster| async move {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
         let nodes = cluster.start_all(NAMES, |builder| builder).await.unwrap();
         cluster.settle().await.unwrap();
         let gone = nodes[3].node().clone();

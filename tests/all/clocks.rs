@@ -6,6 +6,7 @@ use unisono::testkit::Skew;
 use unisono::testkit::{NodeIndex, NodeOptions, Simulation};
 
 use crate::workloads::clocks::{HOUR_MS, an_hour_off, lot, overwrite_in_turn};
+use crate::workloads::sample;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -13,7 +14,7 @@ const SECOND: Duration = Duration::from_secs(1);
 #[test]
 fn a_node_joins_whatever_year_its_clock_shows() {
     const CENTURY_MS: i64 = 876_600 * HOUR_MS;
-    for seed in 0..6 {
+    for seed in sample(0..6) {
         let mut simulation = Simulation::new(seed);
         let mut nodes: Vec<_> =
             (0..3).map(|number| simulation.add(NodeOptions::named(&format!("n{number}")))).collect();
@@ -31,7 +32,9 @@ fn a_node_joins_whatever_year_its_clock_shows() {
 
 #[test]
 fn a_clock_an_hour_behind_does_no_lasting_harm() {
-    (5..10).for_each(|seed| an_hour_off(seed, -HOUR_MS));
+    for seed in sample(5..10) {
+        an_hour_off(seed, -HOUR_MS);
+    }
 }
 
 const TTL: Duration = Duration::from_secs(1_800);
@@ -133,7 +136,7 @@ fn a_node_that_is_cut_off_keeps_the_time_of_the_cluster() {
 fn an_island_with_another_time_expires_no_row_of_the_cluster() {
     let cases =
         [(3, 1, HOUR_MS), (3, 2, HOUR_MS), (1, 1, HOUR_MS), (2, 2, HOUR_MS), (3, 2, -HOUR_MS), (1, 1, -HOUR_MS)];
-    for (seed, (size, others, off_ms)) in (0..).zip(cases.repeat(3)) {
+    for (seed, (size, others, off_ms)) in sample((0..).zip(cases.repeat(3))) {
         let (mut simulation, nodes) = cluster_with_expiring_rows(seed, size);
         let island: Vec<_> = (0..others).map(|_| add(&mut simulation, off_ms)).collect();
         let cut = simulation.network().cut(&nodes, &island);

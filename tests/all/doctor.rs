@@ -13,6 +13,7 @@ use unisono::testkit::{Delay, NetworkRule, Rng, TestCluster};
 use unisono::{Cluster, Config, NodeId};
 
 use crate::workloads::doctor::assert_finds;
+use crate::workloads::sample;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -31,7 +32,7 @@ fn key() -> Key {
 
 #[test]
 fn each_fault_is_found_with_its_direction_and_only_while_it_lasts() {
-    TestCluster::run_seeds(0..2, |cluster| async move {
+    TestCluster::run_seeds(sample(0..2), |cluster| async move {
         let [larry, gary, harry] = three(&cluster, cluster.seed() == 1).await;
         let way = format!("from {} to {}", larry.address().ip(), gary.address().ip());
         for (rule, check, words) in [
@@ -58,7 +59,7 @@ fn each_fault_is_found_with_its_direction_and_only_while_it_lasts() {
 
 #[test]
 fn loss_delay_and_a_pause_cause_no_false_finding() {
-    TestCluster::run_seeds(0..12, |cluster| async move {
+    TestCluster::run_seeds(sample(0..12), |cluster| async move {
         let [larry, ..] = three(&cluster, cluster.seed() % 2 == 1).await;
         for rule in [NetworkRule::loss(0.2), NetworkRule::delay(Delay::Uniform(Duration::ZERO, SECOND * 3 / 4))] {
             let _fault = cluster.network().add(rule);
@@ -91,7 +92,7 @@ fn the_mode_prefer_and_members_without_the_key_are_named() {
 
 #[test]
 fn a_round_trip_is_that_between_the_two_named_nodes() {
-    TestCluster::run_seeds(0..2, |cluster| async move {
+    TestCluster::run_seeds(sample(0..2), |cluster| async move {
         let nodes = three(&cluster, cluster.seed() == 1).await;
         let [larry, gary, harry] = nodes.each_ref().map(Cluster::node);
         let between = |rule: NetworkRule| rule.between(&[cluster.index("gary")], &[cluster.index("harry")]);
@@ -165,7 +166,7 @@ async fn a_refusal_of_kubernetes_and_a_missing_token_are_found_at_once() {
 
 #[test]
 fn a_path_that_opens_during_the_examination_is_not_reported_as_blocked() {
-    TestCluster::run_seeds(0..4, |cluster| async move {
+    TestCluster::run_seeds(sample(0..4), |cluster| async move {
         let [larry, ..] = three(&cluster, cluster.seed() % 2 == 1).await;
         let add = |rule: NetworkRule| {
             cluster.network().add(rule.from(&[cluster.index("larry")]).to(&[cluster.index("gary")]))

@@ -14,7 +14,7 @@ use crate::support::scratch::ScratchDir;
 use crate::workloads::durable::{self, flush_and_unplug, settings, start, with_disk};
 use crate::workloads::folds::{UNTIL_FOLDED, rows};
 use crate::workloads::recorder::exercise_store_and_gauges;
-use crate::workloads::{LONG, SECOND};
+use crate::workloads::{LONG, SECOND, sample};
 
 const NAMES: [&str; 3] = ["n1", "n2", "n3"];
 
@@ -33,7 +33,7 @@ async fn overwrite_a_row_without_n3(cluster: &TestCluster, age: Duration) {
 
 #[test]
 fn a_newer_value_wins_although_an_old_disk_starts_first() {
-    TestCluster::run_seeds(0..3, |cluster| async move {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
         overwrite_a_row_without_n3(&cluster, SECOND).await;
         let n3 = start(&cluster, "n3").await;
         assert_eq!(settings(&n3).get(&0), Some(1));
@@ -48,7 +48,7 @@ fn a_newer_value_wins_although_an_old_disk_starts_first() {
 
 #[test]
 fn of_nodes_that_start_together_the_newest_disk_founds() {
-    TestCluster::run_seeds(0..4, |cluster| async move {
+    TestCluster::run_seeds(sample(0..4), |cluster| async move {
         overwrite_a_row_without_n3(&cluster, 30 * SECOND).await;
         for node in cluster.start_all(["n3", "empty", "n1"], with_disk).await.unwrap() {
             node.wait_ready(LONG).await.unwrap();
@@ -74,7 +74,7 @@ fn a_removed_row_stays_away_however_the_disks_meet() {
 
 #[test]
 fn rows_of_an_author_that_is_being_forgotten_are_not_taken_for_removed() {
-    for seed in 0..8 {
+    for seed in sample(0..8) {
         assert_eq!(durable::disk_brings_a_row_of_a_marked_author(seed), Ok(()));
     }
 }

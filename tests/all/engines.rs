@@ -8,6 +8,7 @@ use unisono::testkit::Skew;
 use unisono::testkit::{Delay, NetworkRule, NodeIndex, NodeOptions, Simulation};
 
 use crate::workloads::engines::{cluster, get, lot, put};
+use crate::workloads::sample;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -37,7 +38,7 @@ fn a_node_alone_is_ready_and_runs_its_roles() {
 
 #[test]
 fn two_halves_of_four_run_one_role_each_and_one_after_the_heal() {
-    for seed in 0..20 {
+    for seed in sample(0..20) {
         let (mut simulation, nodes) = cluster(seed, 4, |options| options.role(RoleSpec::new("one")));
         simulation.run_until(10 * SECOND, |simulation| simulation.running("one").len() == 1).unwrap();
         simulation.run_until(10 * SECOND, Simulation::all_converged).unwrap();
@@ -56,7 +57,7 @@ fn two_halves_of_four_run_one_role_each_and_one_after_the_heal() {
 
 #[test]
 fn a_killed_process_is_detected_at_once_and_its_role_moves() {
-    for seed in 0..20 {
+    for seed in sample(0..20) {
         let (mut simulation, nodes) = cluster(seed, 3, |options| options.role(RoleSpec::new("one")));
         simulation.run_until(10 * SECOND, |simulation| simulation.running("one").len() == 1).unwrap();
         simulation.run_until(10 * SECOND, Simulation::all_converged).unwrap();
@@ -74,7 +75,7 @@ fn a_killed_process_is_detected_at_once_and_its_role_moves() {
 
 #[test]
 fn a_firewall_between_two_of_five_makes_no_member_down() {
-    for seed in 0..10 {
+    for seed in sample(0..10) {
         let (mut simulation, nodes) = cluster(seed, 5, |options| options);
         simulation.run_until(10 * SECOND, Simulation::all_converged).unwrap();
         simulation.run_for(SECOND);
@@ -92,7 +93,7 @@ fn a_firewall_between_two_of_five_makes_no_member_down() {
 
 #[test]
 fn rows_survive_loss_and_a_node_that_was_away_catches_up() {
-    for seed in 0..10 {
+    for seed in sample(0..10) {
         let (mut simulation, nodes) = cluster(seed, 3, |options| options);
         simulation.run_until(10 * SECOND, Simulation::all_converged).unwrap();
         let lossy = simulation.network().add(NetworkRule::loss(0.25));
@@ -127,7 +128,7 @@ fn large_rows_go_by_stream() {
 
 #[test]
 fn a_node_that_leaves_hands_over_and_is_not_taken_for_dead() {
-    for seed in 0..10 {
+    for seed in sample(0..10) {
         let (mut simulation, nodes) = cluster(seed, 3, |options| options.role(RoleSpec::new("one").count(2)));
         simulation.run_until(10 * SECOND, |simulation| simulation.running("one").len() == 2).unwrap();
         simulation.run_until(10 * SECOND, Simulation::all_converged).unwrap();
@@ -178,7 +179,7 @@ fn the_last_node_that_leaves_names_all_live_rows() {
 
 #[test]
 fn islands_that_wrote_alone_merge_and_lose_nothing() {
-    for seed in 0..10 {
+    for seed in sample(0..10) {
         let mut simulation = Simulation::new(seed);
         let left = [simulation.add(NodeOptions::named("a")), simulation.add(NodeOptions::named("b"))];
         let right = [simulation.add(NodeOptions::named("c")), simulation.add(NodeOptions::named("d"))];
@@ -217,7 +218,7 @@ fn the_same_seed_gives_the_same_run() {
 
 #[test]
 fn a_node_that_restarts_with_an_earlier_clock_replaces_itself() {
-    for seed in 0..10 {
+    for seed in sample(0..10) {
         let (mut simulation, nodes) = cluster(seed, 3, |options| options.role(RoleSpec::new("one").count(3)));
         simulation.run_until(10 * SECOND, Simulation::all_converged).unwrap();
         simulation.kill(nodes[1]);
@@ -281,7 +282,7 @@ fn a_newcomer_that_loses_its_sponsor_keeps_no_partial_pull() {
 
 #[test]
 fn while_members_come_and_go_a_role_of_one_never_runs_twice() {
-    for seed in 0..60 {
+    for seed in sample(0..60) {
         let (mut simulation, nodes) = cluster(seed, 4, |options| options.role(RoleSpec::new("one")));
         simulation.run_until(10 * SECOND, Simulation::all_converged).unwrap();
         simulation.network().set_base_delay(Delay::Uniform(Duration::from_millis(1), Duration::from_millis(30)));

@@ -13,6 +13,7 @@ use unisono::internal::store::TableName;
 use unisono::testkit::{Delay, NetworkRule, NodeIndex, NodeOptions, Simulation};
 
 use crate::workloads::joining::{cluster, options, phase, wait_for_join};
+use crate::workloads::sample;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -31,7 +32,7 @@ fn cluster_with_rows(seed: u64) -> (Simulation, Vec<NodeIndex>, TableName) {
 /// after the next digests, up to 200 ms later.
 #[test]
 fn all_members_see_a_newcomer_within_a_few_round_trips() {
-    for seed in 0..20 {
+    for seed in sample(0..20) {
         let (mut simulation, _) = cluster(seed, 11);
         simulation.add(options("n99"));
         let sees_all =
@@ -50,7 +51,7 @@ fn a_newcomer_joins_beside_members_whose_streams_fail() {
         || NetworkRule::resets(1.0),
         NetworkRule::no_datagrams,
     ];
-    for seed in 0..10 {
+    for seed in sample(0..10) {
         for (number, fault) in faults.iter().enumerate() {
             let (mut simulation, nodes) = cluster(seed, 4);
             let first = usize::try_from(seed % 4).unwrap();
@@ -75,7 +76,7 @@ fn a_newcomer_joins_beside_members_whose_streams_fail() {
 /// Whatever the fault, a newcomer does not wait permanently. When the fault ends, the two nodes form one cluster.
 #[test]
 fn a_newcomer_is_alone_while_the_only_member_never_answers() {
-    for seed in 0..10 {
+    for seed in sample(0..10) {
         for fault in [NetworkRule::streams_unanswered(), NetworkRule::streams_refused(), NetworkRule::no_streams()] {
             let (mut simulation, nodes) = cluster(seed, 1);
             let table = TableName::new("lot").unwrap();
@@ -100,7 +101,7 @@ fn a_newcomer_is_alone_while_the_only_member_never_answers() {
 /// Several newcomers cannot join the only member. One of them forms a cluster, and the others join it.
 #[test]
 fn newcomers_that_cannot_join_form_one_cluster() {
-    for seed in 0..10 {
+    for seed in sample(0..10) {
         let (mut simulation, nodes) = cluster(seed, 1);
         let unanswered = simulation.network().add(NetworkRule::streams_unanswered().to(&nodes));
         let newcomers = ["n7", "n8", "n9"].map(|name| {
@@ -123,7 +124,7 @@ fn newcomers_that_cannot_join_form_one_cluster() {
 /// cluster, so the newcomer founds none beside it.
 #[test]
 fn a_newcomer_waits_while_no_member_has_a_stream_slot() {
-    for seed in 0..10 {
+    for seed in sample(0..10) {
         let size = if seed % 2 == 0 { 1 } else { 4 };
         let (mut simulation, nodes) = cluster(seed, size);
         let newcomer = simulation.add(options("n9"));
@@ -155,7 +156,7 @@ fn nodes_that_start_at_once_on_slow_links_are_one_cluster() {
 /// The path to the sponsor fails in the middle of the rows, without an error.
 #[test]
 fn a_newcomer_whose_sponsor_stops_answering_joins_by_another() {
-    for seed in 0..10 {
+    for seed in sample(0..10) {
         let (mut simulation, nodes, table) = cluster_with_rows(seed);
         let _slow = simulation.network().add(NetworkRule::slow(2_000_000, 1 << 20));
         let newcomer = simulation.add(NodeOptions::named("n9"));
@@ -173,7 +174,7 @@ fn a_newcomer_whose_sponsor_stops_answering_joins_by_another() {
 /// session in twenty succeeds, of some three hundred.
 #[test]
 fn a_newcomer_joins_though_streams_break() {
-    for seed in 0..20 {
+    for seed in sample(0..20) {
         let (mut simulation, _, table) = cluster_with_rows(seed);
         let _resets = simulation.network().add(NetworkRule::resets(0.2));
         let newcomer = simulation.add(NodeOptions::named("n9"));
@@ -254,7 +255,7 @@ fn hand_rows_to_restarted_seed(seed: u64, pause: Duration, misses_end: bool) -> 
 #[test]
 fn the_last_holder_finds_the_successor_of_a_member_that_has_just_left() {
     let mut failures = Vec::new();
-    for seed in 0..10 {
+    for seed in sample(0..10) {
         for pause in [0, 1, 30, 400].map(Duration::from_millis) {
             failures.extend([false, true].map(|lost| hand_rows_to_restarted_seed(seed, pause, lost).err()));
         }

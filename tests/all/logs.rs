@@ -16,6 +16,7 @@ use unisono::testkit::TestCluster;
 use unisono::{RoleContext, RoleSpec};
 
 use crate::workloads::entities;
+use crate::workloads::sample;
 
 /// Collects the lines of this thread as text: "INFO larry: gary joined". If a line has the field `cause`, that word
 /// replaces the explanation after the colon: "INFO larry: gary went down (refused)".
@@ -191,7 +192,7 @@ fn failures_of_roles_and_settings_that_are_not_in_force_are_warnings() {
 
 #[test]
 fn members_that_leave_together_log_a_leave_for_each_other() {
-    for (seed, count) in (0..24).zip((2..=5).cycle()) {
+    for (seed, count) in sample(0..24).zip((2..=5).cycle()) {
         let log = Log::default();
         let _second = Dispatch::new(NoSubscriber::new());
         let subscriber = tracing_subscriber::registry().with(LevelFilter::INFO).with(log.clone());

@@ -1,8 +1,9 @@
 //! The quick integration tests, which `cargo test` runs. They are one program, so that they are linked only once.
-//! A test that takes more than about two seconds belongs in `tests/simulations` or `tests/realtime`.
+//! A test that takes more than about two seconds here belongs in `tests/simulations` or `tests/realtime`.
 //!
 //! ```text
-//! cargo test --all-features --test all
+//! cargo test --all-features --test all    # the first seed of each test: see `workloads::sample`
+//! cargo test-long --test all              # all seeds
 //! ```
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "tests")]
@@ -21,7 +22,6 @@ mod driver;
 mod durable;
 mod engines;
 mod entities;
-mod findings;
 mod golden;
 mod idle;
 mod joining;

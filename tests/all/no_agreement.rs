@@ -7,6 +7,8 @@ use unisono::internal::engine::{Event, Timing};
 use unisono::internal::roles::RoleSpec;
 use unisono::testkit::{NodeIndex, NodeOptions, Simulation};
 
+use crate::workloads::sample;
+
 const SECOND: Duration = Duration::from_secs(1);
 
 /// How often a node stopped a role.
@@ -21,7 +23,7 @@ fn total_stops(simulation: &Simulation) -> usize {
 
 #[test]
 fn without_agreement_missing_roles_start_and_none_stops() {
-    for seed in 0..10 {
+    for seed in sample(0..10) {
         let mut simulation = Simulation::new(seed);
         let mut timing = Timing::lan();
         timing.membership.suspicion = 60 * SECOND;

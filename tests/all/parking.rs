@@ -19,6 +19,8 @@ use unisono::testkit::TestCluster;
 use gate::SharedLot;
 use lot::{ATTENDANT, Car, Lot, Refusal, Rules};
 
+use crate::workloads::sample;
+
 const NODE_NAMES: [&str; 4] = ["larry", "gary", "mary", "harry"];
 const SPACES: usize = 7;
 const RULES: Rules = Rules { gates: 3, spaces: SPACES, partition: PartitionPolicy::Overlap };
@@ -102,7 +104,7 @@ fn attendant_host_and_others(cluster: &TestCluster, lots: &[Lot]) -> (Lot, Vec<L
 
 #[test]
 fn gates_on_all_nodes_admit_as_many_cars_as_there_are_spaces() {
-    TestCluster::run_seeds(0..20, |cluster| async move {
+    TestCluster::run_seeds(sample(0..20), |cluster| async move {
         let lots = car_park(&cluster, RULES).await;
         let (admitted, unsure) = count(send_cars(&lots, 5, Duration::ZERO)).await;
         assert_eq!((admitted, unsure), (SPACES, 0));
@@ -128,7 +130,7 @@ enum Fault {
 
 /// Sends cars to the gates, and then crashes the attendant's node or lets it leave. The seed determines the moment. The
 /// gates must not admit too many cars, and all admitted cars must be in the table.
-fn fault_during_admissions(seeds: std::ops::Range<u64>, harm: Fault) {
+fn fault_during_admissions(seeds: impl Iterator<Item = u64>, harm: Fault) {
     TestCluster::run_seeds(seeds, |cluster| async move {
         let lots = car_park(&cluster, RULES).await;
         let (host, others) = attendant_host_and_others(&cluster, &lots);
@@ -152,19 +154,19 @@ fn fault_during_admissions(seeds: std::ops::Range<u64>, harm: Fault) {
 
 #[test]
 fn a_crash_of_the_attendants_host_admits_no_car_too_many() {
-    fault_during_admissions(0..60, Fault::Crash);
+    fault_during_admissions(sample(0..60), Fault::Crash);
 }
 
 #[test]
 fn a_move_of_the_attendant_admits_no_car_too_many() {
-    fault_during_admissions(0..30, Fault::Leave);
+    fault_during_admissions(sample(0..30), Fault::Leave);
 }
 
 /// Cars that were written but not yet confirmed count too. Here one node has not received them, and may
 /// run the next attendant.
 #[test]
 fn the_next_attendant_first_learns_what_other_nodes_know() {
-    TestCluster::run_seeds(0..30, |cluster| async move {
+    TestCluster::run_seeds(sample(0..30), |cluster| async move {
         let lots = car_park(&cluster, RULES).await;
         let (host, others) = attendant_host_and_others(&cluster, &lots);
         let watches = others.iter().map(watch_for_overfull).collect::<Vec<_>>();
@@ -199,7 +201,7 @@ async fn fill_lot_during_partition(cluster: &TestCluster, lots: &[Lot]) -> [usiz
 
 #[test]
 fn after_a_cut_all_nodes_report_an_overfull_lot() {
-    TestCluster::run_seeds(0..5, |cluster| async move {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
         let lots = car_park(&cluster, RULES).await;
         let watches = lots.iter().map(watch_for_overfull).collect::<Vec<_>>();
         assert_eq!(fill_lot_during_partition(&cluster, &lots).await, [SPACES, SPACES]);
@@ -215,7 +217,7 @@ fn after_a_cut_all_nodes_report_an_overfull_lot() {
 
 #[test]
 fn with_a_majority_policy_the_smaller_side_admits_no_car() {
-    TestCluster::run_seeds(0..5, |cluster| async move {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
         let lots = car_park(&cluster, Rules { partition: PartitionPolicy::Majority, ..RULES }).await;
         assert_eq!(fill_lot_during_partition(&cluster, &lots).await, [0, SPACES]);
         assert!(lots.iter().all(|lot| lot.overfull().is_none() && lot.cars().len() == SPACES));
@@ -225,7 +227,7 @@ fn with_a_majority_policy_the_smaller_side_admits_no_car() {
 /// The difficult case is a car in progress at the moment of the cut: the attendant does not know yet that it is alone.
 #[test]
 fn with_a_majority_policy_an_undetected_cut_admits_no_car_too_many() {
-    TestCluster::run_seeds(0..20, |cluster| async move {
+    TestCluster::run_seeds(sample(0..20), |cluster| async move {
         let lots = car_park(&cluster, Rules { partition: PartitionPolicy::Majority, ..RULES }).await;
         let (host, others) = attendant_host_and_others(&cluster, &lots);
         let plate = |at: usize| format!("{} {}", name_of(&lots[at / 3]), at % 3);

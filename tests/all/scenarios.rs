@@ -8,6 +8,7 @@ use unisono::internal::store::TableName;
 use unisono::testkit::Skew;
 use unisono::testkit::{Delay, NetworkRule, NodeIndex, NodeOptions, Simulation};
 
+use crate::workloads::sample;
 use crate::workloads::scenarios::{claim_given_up, put};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -23,7 +24,7 @@ fn cluster(seed: u64, size: usize) -> (Simulation, Vec<NodeIndex>) {
 /// every 50 ms without end.
 #[test]
 fn writes_lost_with_their_author_are_not_requested_permanently() {
-    for seed in 0..10 {
+    for seed in sample(0..10) {
         let (mut simulation, nodes) = cluster(seed, 3);
         let lossy = simulation.network().add(NetworkRule::loss(0.6));
         for number in 0..10 {
@@ -45,7 +46,7 @@ fn writes_lost_with_their_author_are_not_requested_permanently() {
 /// Two nodes leave at once. Neither may rely on the other to keep its writes.
 #[test]
 fn two_nodes_that_leave_at_once_do_not_rely_on_each_other() {
-    for seed in 0..10 {
+    for seed in sample(0..10) {
         let (mut simulation, nodes) = cluster(seed, 2);
         put(&mut simulation, nodes[0], "a");
         put(&mut simulation, nodes[1], "b");
@@ -64,7 +65,7 @@ fn two_nodes_that_leave_at_once_do_not_rely_on_each_other() {
 /// A node that leaves must not rely on a member that is already dead.
 #[test]
 fn a_node_that_leaves_does_not_rely_on_dead_members() {
-    for seed in 0..10 {
+    for seed in sample(0..10) {
         let (mut simulation, nodes) = cluster(seed, 3);
         simulation.network().cut(&nodes[..2], &nodes[2..]).keep();
         put(&mut simulation, nodes[0], "a");
@@ -82,14 +83,14 @@ fn a_node_that_leaves_does_not_rely_on_dead_members() {
 /// otherwise all nodes wait permanently for an instance that does not run. Found with seed 5179.
 #[test]
 fn a_claim_that_its_owner_gave_up_does_not_come_back() {
-    for seed in 0..10 {
+    for seed in sample(0..10) {
         claim_given_up(seed).unwrap();
     }
 }
 
 #[test]
 fn a_restarted_node_takes_the_place_of_its_former_self_at_once() {
-    for seed in 0..10 {
+    for seed in sample(0..10) {
         let (mut simulation, nodes) = cluster(seed, 4);
         simulation.restart(nodes[1]);
         simulation.run_until(2 * SECOND, Simulation::all_converged).unwrap();
@@ -101,7 +102,7 @@ fn a_restarted_node_takes_the_place_of_its_former_self_at_once() {
 /// endless repair sessions.
 #[test]
 fn two_processes_of_one_name_cause_an_event_and_no_endless_loop() {
-    for seed in 0..10 {
+    for seed in sample(0..10) {
         let mut simulation = Simulation::new(seed);
         let options = |name| NodeOptions::named(name).role(RoleSpec::new("all").count(3));
         let nodes = ["n0", "n1", "n2"].map(|name| simulation.add(options(name)));
@@ -126,7 +127,7 @@ fn two_processes_of_one_name_cause_an_event_and_no_endless_loop() {
 /// vain until another member has its writes.
 #[test]
 fn writes_of_a_node_that_leaves_can_still_be_fetched() {
-    for seed in 0..20 {
+    for seed in sample(0..20) {
         let (mut simulation, nodes) = cluster(seed, 3);
         let cut = simulation.network().cut(&nodes[..1], &nodes[1..]);
         put(&mut simulation, nodes[0], "missed");
@@ -146,7 +147,7 @@ fn writes_of_a_node_that_leaves_can_still_be_fetched() {
 /// A node that leaves must still admit a newcomer if no other member lives. The newcomer can save its rows.
 #[test]
 fn a_node_that_leaves_alone_hands_over_to_a_newcomer() {
-    for seed in 0..20 {
+    for seed in sample(0..20) {
         let (mut simulation, nodes) = cluster(seed, 2);
         simulation.kill(nodes[1]);
         put(&mut simulation, nodes[0], "car");
@@ -165,7 +166,7 @@ fn a_node_that_leaves_alone_hands_over_to_a_newcomer() {
 /// the fix it asked for buckets like an island, and no member answered.
 #[test]
 fn a_newcomer_that_was_evicted_during_its_join_can_still_join() {
-    for seed in 0..20 {
+    for seed in sample(0..20) {
         let mut simulation = Simulation::new(seed);
         let mut timing = Timing::lan();
         timing.evict_after = 3 * SECOND;
@@ -196,7 +197,7 @@ fn a_newcomer_that_was_evicted_during_its_join_can_still_join() {
 /// process, and must not evict the live one.
 #[test]
 fn a_late_hello_of_a_dead_process_does_not_replace_the_living_one() {
-    for seed in 0..100 {
+    for seed in sample(0..100) {
         let mut simulation = Simulation::new(seed);
         let nodes = ["n0", "n1"].map(|name| simulation.add(NodeOptions::named(name)));
         simulation.run_until(10 * SECOND, Simulation::all_converged).unwrap();
@@ -276,7 +277,7 @@ fn removed_while_comparing(seed: u64, wait: Duration) -> bool {
 /// it is gone, and would collect tombstones that the newcomer still needs.
 #[test]
 fn a_node_that_leaves_admits_no_newcomer_while_others_can() {
-    for seed in 0..20 {
+    for seed in sample(0..20) {
         let (mut simulation, nodes) = cluster(seed, 2);
         // The node cannot leave before the other one has this row.
         let cut = simulation.network().cut(&nodes[..1], &nodes[1..]);
@@ -299,7 +300,7 @@ fn a_node_that_leaves_admits_no_newcomer_while_others_can() {
 /// until chance helped.
 #[test]
 fn islands_that_only_detected_each_other_meet_at_the_next_beacon() {
-    for seed in 0..40 {
+    for seed in sample(0..40) {
         let mut simulation = Simulation::new(seed);
         let nodes = ["n0", "n1", "n2", "n3"].map(|name| simulation.add(NodeOptions::named(name)));
         simulation.run_for(Duration::from_millis(128));
@@ -316,7 +317,7 @@ fn islands_that_only_detected_each_other_meet_at_the_next_beacon() {
 /// own name as taken.
 #[test]
 fn a_second_process_with_an_earlier_clock_does_not_take_the_name() {
-    for (seed, cut) in (0..12).flat_map(|seed| [(seed, false), (seed, true)]) {
+    for (seed, cut) in sample(0..12).flat_map(|seed| [(seed, false), (seed, true)]) {
         let mut simulation = Simulation::new(seed);
         let nodes = ["n0", "n1", "n2"].map(|name| simulation.add(NodeOptions::named(name)));
         simulation.run_until(10 * SECOND, Simulation::all_converged).unwrap();
@@ -335,7 +336,7 @@ fn a_second_process_with_an_earlier_clock_does_not_take_the_name() {
 /// report that.
 #[test]
 fn a_run_that_takes_its_name_back_comes_as_an_island() {
-    for seed in 0..20 {
+    for seed in sample(0..20) {
         let (mut simulation, nodes) = cluster(seed, 3);
         (0..20).for_each(|number| put(&mut simulation, nodes[0], &format!("both {number}")));
         simulation.run_until(10 * SECOND, Simulation::all_converged).unwrap();

@@ -6,7 +6,7 @@
 //! `UNISONO_PRESET=local` selects other timers. Run as root, cargo leaves files of root in `target/`.
 //!
 //! ```text
-//! sudo -E env "PATH=$PATH" UNISONO_HOSTS=required UNISONO_ROUNDS=12 cargo test --all-features --test hosts
+//! sudo -E env "PATH=$PATH" UNISONO_HOSTS=required UNISONO_ROUNDS=12 cargo test-long --test hosts
 //! ```
 
 #![allow(clippy::unwrap_used, reason = "tests")]

@@ -4,7 +4,7 @@
 //! and pass. With `UNISONO_DNS=required` they fail, so that CI cannot skip them unnoticed.
 //!
 //! ```text
-//! UNISONO_DNS=required cargo test --all-features --test name_servers
+//! UNISONO_DNS=required cargo test-long --test name_servers
 //! ```
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "tests")]

@@ -1,7 +1,7 @@
 //! Tests that mostly wait for real sockets, processes and clocks. A plain `cargo test` neither builds nor runs them.
 //!
 //! ```text
-//! cargo test --all-features --test realtime
+//! cargo test-long --test realtime
 //! ```
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "tests")]

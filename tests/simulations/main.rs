@@ -2,7 +2,7 @@
 //! A plain `cargo test` neither builds nor runs them.
 //!
 //! ```text
-//! cargo test --all-features --test simulations
+//! cargo test-long --test simulations
 //! ```
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "tests")]
@@ -19,13 +19,18 @@ mod duplicate_replica_ids;
 mod durable;
 mod engines;
 mod entities;
+mod findings;
 mod folds;
 mod hostile_links;
 mod overload;
+mod placement;
 mod presence;
 mod role_cost;
 mod scenarios;
 mod schedule;
+#[allow(dead_code, reason = "other suites use the rest")]
+#[path = "../support/scratch.rs"]
+mod scratch;
 mod soak;
 mod tables;
 mod takeovers;

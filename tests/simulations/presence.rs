@@ -10,7 +10,7 @@ use unisono::{Cluster, ReplicaId};
 
 use crate::workloads::tables::nodes;
 
-/// Above this number of rows in a system table, eager rows are left to repair. Release 2f093dc applies it to all
+/// Above this number of rows in a system table, eager rows are left to repair. Release 0.1.0 applies it to all
 /// owner tables.
 const MAX_SYSTEM_TABLE_ROWS: usize = 65_536;
 

@@ -1,7 +1,7 @@
 //! Whole engines under hostile schedules: a trial injects faults, stops, and requires that the cluster heals.
 //!
 //! The seed determines the whole trial.
-//! `UNISONO_SEEDS=1000 UNISONO_FIRST_SEED=5000 cargo test --all-features --test simulations trials::` runs more
+//! `UNISONO_SEEDS=1000 UNISONO_FIRST_SEED=5000 cargo test-long --test simulations trials::` runs more
 //! trials than usual, with other seeds. `cargo run --release --example simulate` is faster for many more. An error that
 //! a seed found gets a scenario of its own, see `scenarios`.
 

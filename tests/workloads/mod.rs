@@ -24,7 +24,15 @@ pub(crate) const SECOND: Duration = Duration::from_secs(1);
 /// A timeout, longer than any step of a test.
 pub(crate) const LONG: Duration = Duration::from_secs(60);
 
+/// The seeds or cases of a test in `all`. `cargo test-long` runs each of them. The quick tests, whose library is not
+/// optimized, run the first.
+pub(crate) fn sample<T>(cases: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
+    let count = if std::env::var_os("UNISONO_LONG").is_some() { usize::MAX } else { 1 };
+    cases.into_iter().take(count)
+}
+
 /// The rules to break, from the environment: `UNISONO_VARIANT=bare-session,commit-past-refused`.
+#[cfg(feature = "sabotage")]
 pub(crate) fn broken_rules() -> Vec<unisono::internal::sabotage::Rule> {
     let names = std::env::var("UNISONO_VARIANT").unwrap_or_default();
     names.split_terminator(',').map(|name| name.parse().expect("a broken variant")).collect()

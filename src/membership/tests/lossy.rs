@@ -25,7 +25,7 @@ fn run_lossy_network(size: usize, seconds: u64, unfiltered: bool, seed: u64) -> 
 
 #[test]
 fn the_outbox_filter_prevents_needless_rejoins() {
-    let (nodes, seconds) = if std::env::var_os("UNISONO_LONG").is_some() { (100, 120) } else { (40, 60) };
+    let (nodes, seconds) = if std::env::var_os("UNISONO_LONG").is_some() { (100, 120) } else { (25, 40) };
     let (with, dropped, sent) = run_lossy_network(nodes, seconds, false, 1);
     // A quarter of the time is enough to see the effect.
     let (without, _, _) = run_lossy_network(nodes, seconds / 4, true, 1);

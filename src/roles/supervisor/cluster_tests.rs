@@ -53,7 +53,8 @@ proptest! {
 
 #[test]
 fn two_halves_merge_after_a_partition() {
-    for seed in 0..100 {
+    let seeds = if std::env::var_os("UNISONO_LONG").is_some() { 100 } else { 10 };
+    for seed in 0..seeds {
         let split = [
             (SupervisorSimOp::Join, 30),
             (SupervisorSimOp::RunUntilStable, 0),
@@ -66,7 +67,7 @@ fn two_halves_merge_after_a_partition() {
 
 #[test]
 fn a_role_with_make_before_break_always_runs() {
-    let seeds = if std::env::var_os("UNISONO_LONG").is_some() { 200 } else { 20 };
+    let seeds = if std::env::var_os("UNISONO_LONG").is_some() { 200 } else { 3 };
     for seed in 0..seeds {
         let mut world = SupervisorSim::new(seed);
         world.run_until_stable().unwrap();

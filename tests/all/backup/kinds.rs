@@ -1,4 +1,8 @@
-//! Every kind of table comes back, also from the committed file of format 1. Never change that file.
+//! Every kind of table comes back, also from the files of earlier builds. Never change those files.
+//!
+//! With `UNISONO_RELEASE=0.1.2`, `every_kind_of_table_comes_back` writes the file of this release.
+
+use std::io::Write as _;
 
 use unisono::error::ExportError;
 use unisono::server::{ServerConfig, ServerContext, ServerResult, ServerState};
@@ -9,6 +13,14 @@ use unisono::{DistrServer, Set};
 
 use super::*;
 use crate::workloads::folds::{UNTIL_FOLDED, add_and_leave, passages, start};
+use crate::workloads::sample;
+
+/// The committed files: one for each format, and one for each release that can export.
+const BACKUPS: [&str; 2] = ["format-1", "0.1.1"];
+
+fn fixture(name: &str) -> String {
+    format!("{}/all/backup/{name}.backup", env!("CARGO_MANIFEST_DIR"))
+}
 
 type Votes = Merge<crdts::GSet<u8>>;
 
@@ -92,12 +104,18 @@ fn assert_restores_every_kind(backup: &[u8]) {
 fn every_kind_of_table_comes_back() {
     let backup = TestCluster::run(1, |cluster| async move { export(&filled(&cluster).await).await });
     assert_restores_every_kind(&backup);
+    if let Ok(version) = std::env::var("UNISONO_RELEASE") {
+        let mut file = std::fs::File::create_new(fixture(&version)).unwrap();
+        file.write_all(&backup).unwrap();
+    }
 }
 
 #[test]
-fn the_file_of_format_1_is_imported() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/all/backup/format-1.backup");
-    assert_restores_every_kind(&std::fs::read(path).unwrap());
+fn the_files_of_earlier_builds_are_imported() {
+    for name in BACKUPS {
+        println!("{name}");
+        assert_restores_every_kind(&std::fs::read(fixture(name)).unwrap());
+    }
 }
 
 #[test]
@@ -125,7 +143,7 @@ fn a_server_on_another_member_waits_for_the_imported_rows() {
         export(&larry).await
     });
     let backup = &backup;
-    TestCluster::run_seeds(0..10, |cluster| async move {
+    TestCluster::run_seeds(sample(0..10), |cluster| async move {
         let [mary, gary] = nodes(&cluster, ["mary", "gary"]).await;
         let lossy = cluster.network().add(NetworkRule::loss(0.3));
         import(&mary, backup).await;

@@ -6,25 +6,26 @@ use unisono::{Event, Lww};
 
 use super::*;
 use crate::workloads::entities::{move_shards_for_balance, replace_all_nodes, split_and_heal};
+use crate::workloads::sample;
 
 #[test]
 fn no_call_fails_runs_twice_or_meets_stale_state_while_all_nodes_are_replaced() {
-    TestCluster::run_seeds(0..4, |cluster| async { replace_all_nodes(cluster, 12, 0.2).await.unwrap() });
+    TestCluster::run_seeds(sample(0..4), |cluster| async { replace_all_nodes(cluster, 12, 0.2).await.unwrap() });
 }
 
 #[test]
 fn no_call_fails_runs_twice_or_meets_stale_state_while_shards_move_for_balance() {
-    TestCluster::run_seeds(0..2, |cluster| async { move_shards_for_balance(cluster, 0.2).await.unwrap() });
+    TestCluster::run_seeds(sample(0..2), |cluster| async { move_shards_for_balance(cluster, 0.2).await.unwrap() });
 }
 
 #[test]
 fn a_key_runs_once_on_each_side_and_is_not_stale_after_the_heal() {
-    TestCluster::run_seeds(0..2, split_and_heal);
+    TestCluster::run_seeds(sample(0..2), split_and_heal);
 }
 
 #[test]
 fn the_entities_of_a_crashed_node_answer_again_with_higher_tokens() {
-    TestCluster::run_seeds(0..3, |cluster| async move {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
         let counters = Counters::default();
         let [larry, ..] = cluster.start_all(["larry", "gary", "mary"], counters.setup(spec())).await.unwrap();
         cluster.settle().await.unwrap();
@@ -102,7 +103,7 @@ fn calls_wait_after_a_heal_until_the_other_instance_has_ended_and_its_writes_hav
 
 #[test]
 fn an_entity_is_not_stale_after_its_node_was_paused() {
-    TestCluster::run_seeds(0..3, |cluster| async move {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
         let counters = Counters::default();
         let [host, _, caller] = host_spare_and_caller(&cluster, &counters).await;
         cluster.pause("host");

@@ -18,6 +18,7 @@ use unisono::internal::wire::{self, Envelope};
 use unisono::testkit::{Trace, TraceStep, Trial};
 
 use super::engine_messages::{self, APP_MESSAGES, MESSAGE, REPORTS, ROWS, SWIM};
+use crate::workloads::sample;
 
 /// The numbers of the messages that have a sample.
 struct PinnedKinds {
@@ -33,7 +34,7 @@ fn simulated_nodes_send_only_what_is_pinned() {
         of_kind.map(|sample| sample.bytes[0]).collect()
     };
     let pinned = PinnedKinds { messages: numbers("message."), controls: numbers("control.") };
-    for seed in 0..4 {
+    for seed in sample(0..4) {
         let (_, trace) = Trial::new(seed).record();
         assert!(pinned.check(trace) > 100, "seed {seed}: nearly nothing was sent");
     }

@@ -11,6 +11,7 @@ use unisono::{Cluster, Config, Event};
 
 use super::*;
 use crate::workloads::keys::{TIMEOUT, protections};
+use crate::workloads::sample;
 
 /// A file that is removed at the end of its test.
 pub(super) struct KeyFile(pub(super) PathBuf);
@@ -71,7 +72,7 @@ fn a_change_that_cuts_a_member_off_is_refused_unless_forced() {
 
 #[test]
 fn consul_15325_members_say_what_is_sealed_on_the_way_from_no_key_to_require() {
-    TestCluster::run_seeds(0..5, |cluster| async move {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
         let nodes = cluster.start_all(NAMES, |builder| builder).await.unwrap();
         cluster.settle().await.unwrap();
         let (mut events, ring, sealed) = (nodes[0].events(), nodes[0].keyring(), Protection::Sealed(key(0).id()));

@@ -6,6 +6,7 @@ use unisono::security::NotAuthentic;
 use unisono::testkit::NetworkRule;
 
 use super::*;
+use crate::workloads::sample;
 
 fn any_event(simulation: &Simulation, wanted: impl Fn(&Event) -> bool) -> Option<&Event> {
     simulation.nodes().into_iter().flat_map(|node| simulation.events(node)).find(|event| wanted(event))
@@ -30,11 +31,11 @@ fn assert_no_datagram_lost(simulation: &mut Simulation) {
 
 #[test]
 fn a_hundred_rotations_under_loss_keep_all_members_and_writes() {
-    for seed in 0..3 {
+    for seed in sample(0..3) {
         let (mut simulation, nodes) = cluster::<5>(seed);
         let (_loss, table) = (simulation.network().add(NetworkRule::loss(0.25)), TableName::new("cars").unwrap());
         let mut written = 0_u32;
-        for old in 0..100 {
+        for old in sample(0..100) {
             for step in [&[old, old + 1][..], &[old + 1]] {
                 for node in nodes {
                     set_keys(&mut simulation, node, step);
@@ -91,7 +92,7 @@ fn serf_579_a_node_that_was_offline_rejoins_with_any_shared_key_or_is_reported()
 
 #[test]
 fn libnetwork_2462_a_node_paused_across_three_rotations_returns() {
-    for seed in 0..10 {
+    for seed in sample(0..10) {
         let (mut simulation, [larry, gary, harry]) = cluster(seed);
         simulation.pause(harry);
         for old in 0..3 {
@@ -111,7 +112,7 @@ fn libnetwork_2462_a_node_paused_across_three_rotations_returns() {
 
 #[test]
 fn rolling_restarts_lead_from_no_key_to_require_and_back() {
-    for seed in 0..10 {
+    for seed in sample(0..10) {
         let mut simulation = Simulation::new(seed);
         let nodes = NAMES.map(|name| simulation.add(NodeOptions::named(name)));
         simulation.run_until(10 * SECOND, Simulation::all_converged).unwrap();

@@ -7,6 +7,7 @@ use unisono::role::Handover;
 use unisono::server::{ServerConfig, ServerContext, ServerResult};
 
 use super::*;
+use crate::workloads::sample;
 
 /// Three nodes and a gate whose mailbox holds 1,024 messages. Its host comes first.
 async fn with_handover(cluster: &TestCluster, log: &Log, handover: Handover) -> (Cluster, Vec<Cluster>) {
@@ -116,7 +117,7 @@ fn casts_that_wait_for_capacity_all_arrive() {
 #[test]
 fn queued_casts_follow_a_role_whose_host_leaves() {
     for handover in [Handover::BreakBeforeMake, Handover::MakeBeforeBreak] {
-        TestCluster::run_seeds(0..5, |cluster| async move {
+        TestCluster::run_seeds(sample(0..5), |cluster| async move {
             let log = Log::default();
             let (host, others) = with_handover(&cluster, &log, handover).await;
             let told = drop_reports(&host);
@@ -137,7 +138,7 @@ fn queued_casts_follow_a_role_whose_host_leaves() {
 #[test]
 fn queued_casts_follow_to_a_node_that_has_no_stream_with_the_host() {
     for handover in [Handover::BreakBeforeMake, Handover::MakeBeforeBreak] {
-        TestCluster::run_seeds(0..10, |cluster| async move {
+        TestCluster::run_seeds(sample(0..10), |cluster| async move {
             let log = Log::default();
             let (host, _) = with_handover(&cluster, &log, handover).await;
             block_mailbox(&cluster, &host).await;
@@ -152,7 +153,7 @@ fn queued_casts_follow_to_a_node_that_has_no_stream_with_the_host() {
 #[test]
 fn no_cast_is_lost_that_is_sent_during_a_move() {
     for handover in [Handover::BreakBeforeMake, Handover::MakeBeforeBreak] {
-        TestCluster::run_seeds(0..5, |cluster| async move {
+        TestCluster::run_seeds(sample(0..5), |cluster| async move {
             let log = Log::default();
             let (host, others) = with_handover(&cluster, &log, handover).await;
             let left = tokio::spawn(async move { host.leave().await });

@@ -4,10 +4,11 @@
 use unisono::testkit::NetworkRule;
 
 use super::*;
+use crate::workloads::sample;
 
 #[test]
 fn a_call_waits_for_the_successor_of_a_host_that_crashed() {
-    TestCluster::run_seeds(0..5, |cluster| async move {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
         let log = Log::default();
         let (host, others) = start_three(&cluster, &log, 64).await;
         let calls: Vec<_> = (0..3)
@@ -32,7 +33,7 @@ fn a_call_waits_for_the_successor_of_a_host_that_crashed() {
 
 #[test]
 fn the_successor_of_a_role_starts_calls_from_its_mailbox() {
-    TestCluster::run_seeds(0..5, |cluster| async move {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
         let log = Log::default();
         let (host, others) = start_three(&cluster, &log, 64).await;
         let call = |number: u64| {
@@ -73,7 +74,7 @@ fn after_a_panic_a_role_handles_the_waiting_calls() {
 
 #[test]
 fn a_short_cut_delays_calls_and_a_long_one_ends_them() {
-    TestCluster::run_seeds(0..5, |cluster| async move {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
         let log = Log::default();
         let (host, others) = start_three(&cluster, &log, 64).await;
         let name = host.node().to_string();
@@ -102,7 +103,7 @@ fn a_short_cut_delays_calls_and_a_long_one_ends_them() {
 /// Nodes crash, return and are cut off, and the network loses packets, while all nodes call the role.
 #[test]
 fn no_call_runs_twice_and_each_outcome_is_true() {
-    TestCluster::run_seeds(0..10, |cluster| async move {
+    TestCluster::run_seeds(sample(0..10), |cluster| async move {
         let log = Log::default();
         let names = ["larry", "gary", "mary", "harry"];
         cluster.start_all(names, with_gate(&log, 8, 2)).await.unwrap();

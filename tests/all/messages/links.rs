@@ -8,6 +8,7 @@ use unisono::{
 
 use super::*;
 use crate::workloads::messages::{CUT_DIRECTIONS, CutDirection, cut};
+use crate::workloads::sample;
 
 fn name(node: &Cluster) -> &str {
     node.node().as_str()
@@ -33,7 +34,7 @@ async fn relayed_count(node: &Cluster) -> u64 {
 #[test]
 fn calls_and_casts_go_over_a_member_that_reaches_both() {
     for way in CUT_DIRECTIONS {
-        TestCluster::run_seeds(0..3, |cluster| async move {
+        TestCluster::run_seeds(sample(0..3), |cluster| async move {
             let log = Log::default();
             let (host, others) = start_three(&cluster, &log, 64).await;
             let (caller, third) = (&others[0], &others[1]);
@@ -79,7 +80,7 @@ fn calls_and_casts_go_over_a_member_that_reaches_both() {
 #[test]
 fn a_broken_link_interrupts_a_call_and_the_next_uses_a_relay() {
     for way in CUT_DIRECTIONS {
-        TestCluster::run_seeds(0..3, |cluster| async move {
+        TestCluster::run_seeds(sample(0..3), |cluster| async move {
             let log = Log::default();
             let (host, others) = start_three(&cluster, &log, 64).await;
             let (gate, there) = (gate_of(&others[0]), host.node().to_string());
@@ -99,7 +100,7 @@ fn a_broken_link_interrupts_a_call_and_the_next_uses_a_relay() {
 
 #[test]
 fn handlers_are_called_over_a_member_that_reaches_both() {
-    TestCluster::run_seeds(0..3, |cluster| async move {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
         let double = |builder: Builder| builder.handler("double", |number: u64, _| async move { number * 2 });
         let [larry, gary, mary] = cluster.start_all(["larry", "gary", "mary"], double).await.unwrap();
         cluster.settle().await.unwrap();
@@ -113,7 +114,7 @@ fn handlers_are_called_over_a_member_that_reaches_both() {
 
 #[test]
 fn without_a_relay_a_call_reports_an_unreachable_node() {
-    TestCluster::run_seeds(0..3, |cluster| async move {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
         let double = |builder: Builder| builder.handler("double", |number: u64, _| async move { number * 2 });
         let [larry, gary] = cluster.start_all(["larry", "gary"], double).await.unwrap();
         cluster.settle().await.unwrap();
@@ -126,7 +127,7 @@ fn without_a_relay_a_call_reports_an_unreachable_node() {
 
 #[test]
 fn when_a_relay_dies_started_calls_are_not_sent_again() {
-    TestCluster::run_seeds(0..6, |cluster| async move {
+    TestCluster::run_seeds(sample(0..6), |cluster| async move {
         let log = Log::default();
         let names = ["larry", "gary", "mary", "harry"];
         let nodes = cluster.start_all(names, with_gate(&log, 64, 1)).await.unwrap();
@@ -150,7 +151,7 @@ fn when_a_relay_dies_started_calls_are_not_sent_again() {
 
 #[test]
 fn a_failed_wait_for_convergence_names_the_missing_link() {
-    TestCluster::run_seeds(0..3, |cluster| async move {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
         let [larry, _gary, mary] = cluster.start_all(["larry", "gary", "mary"], |builder| builder).await.unwrap();
         cluster.settle().await.unwrap();
         let broken = cut(&cluster, CutDirection::Both, "larry", "mary");

@@ -6,6 +6,7 @@ use unisono::{Lww, config::RecorderConfig};
 use super::*;
 use crate::support::scratch::ScratchDir;
 use crate::workloads::keys::key;
+use crate::workloads::sample;
 
 #[test]
 fn an_entry_joins_changes_and_leaves_on_all_nodes_of_a_cluster_with_a_key() {
@@ -70,7 +71,7 @@ fn a_newcomer_lists_what_a_lone_node_has_tracked() {
 
 #[test]
 fn watches_that_begin_during_changes_have_no_gap() {
-    TestCluster::run_seeds(0..3, |cluster| async move {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
         let [larry, gary] = nodes(&cluster, ["larry", "gary"]).await;
         let (mut entries, mut watches) = (Vec::new(), Vec::new());
         for user in 0..60 {

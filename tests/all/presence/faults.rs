@@ -4,6 +4,7 @@ use unisono::config::TimingConfig;
 use unisono::internal::store::TableName;
 
 use super::*;
+use crate::workloads::sample;
 
 /// The rows of the presence that a node holds, hidden ones included.
 fn rows(cluster: &TestCluster, node: &str) -> usize {
@@ -24,7 +25,7 @@ async fn nodes_that_evict_soon(cluster: &TestCluster) -> [Cluster; 3] {
 
 #[test]
 fn the_entries_of_a_killed_node_are_gone_within_50_ms() {
-    TestCluster::run_seeds(0..3, |cluster| async move {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
         let [larry, gary, mary] = nodes(&cluster, NAMES).await;
         let _entries = [(&larry, 1), (&mary, 2)].map(|(node, user)| online(node).track("lobby", &user).unwrap());
         cluster.assert_converged().await;
@@ -60,7 +61,7 @@ fn a_list_is_as_new_as_the_status() {
 
 #[test]
 fn the_entry_of_a_paused_node_is_hidden_and_returns_without_a_write() {
-    TestCluster::run_seeds(0..3, |cluster| async move {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
         let [larry, _gary, mary] = nodes(&cluster, NAMES).await;
         let entry = online(&mary).track("lobby", &1).unwrap();
         cluster.assert_converged().await;
@@ -99,7 +100,7 @@ fn linger_bridges_a_short_absence_and_ends_in_a_long_one() {
 
 #[test]
 fn a_leave_and_a_restart_remove_entries_at_once_despite_linger() {
-    TestCluster::run_seeds(0..3, |cluster| async move {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
         let [larry, gary, mary] = nodes(&cluster, NAMES).await;
         linger(&larry, 60 * SECOND);
         let _entries = [(&gary, 1), (&mary, 2)].map(|(node, user)| online(node).track("lobby", &user).unwrap());
@@ -117,7 +118,7 @@ fn a_leave_and_a_restart_remove_entries_at_once_despite_linger() {
 
 #[test]
 fn the_entries_of_an_evicted_node_return_with_it() {
-    TestCluster::run_seeds(0..3, |cluster| async move {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
         let [larry, _gary, mary] = nodes_that_evict_soon(&cluster).await;
         let [_kept, dropped] = [1, 2].map(|user| online(&mary).track("lobby", &user).unwrap());
         cluster.assert_converged().await;
@@ -158,21 +159,21 @@ async fn split_and_heal(cluster: &TestCluster, all: [Cluster; 3], rows_on_the_sm
 
 #[test]
 fn joins_updates_and_leaves_during_a_split_arrive_after_it() {
-    TestCluster::run_seeds(0..2, |cluster| async move {
+    TestCluster::run_seeds(sample(0..2), |cluster| async move {
         split_and_heal(&cluster, nodes(&cluster, NAMES).await, 261).await;
     });
 }
 
 #[test]
 fn sides_that_have_evicted_each_other_show_all_entries_again() {
-    TestCluster::run_seeds(0..2, |cluster| async move {
+    TestCluster::run_seeds(sample(0..2), |cluster| async move {
         split_and_heal(&cluster, nodes_that_evict_soon(&cluster).await, 61).await;
     });
 }
 
 #[test]
 fn an_entry_follows_a_new_replica_id() {
-    TestCluster::run_seeds(0..3, |cluster| async move {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
         let all = nodes(&cluster, NAMES).await;
         let entry = online(&all[2]).track("lobby", &1).unwrap();
         cluster.assert_converged().await;

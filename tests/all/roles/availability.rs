@@ -7,6 +7,7 @@ use unisono::{
 };
 
 use super::*;
+use crate::workloads::sample;
 
 /// Like [`told`], but only overlaps and gaps.
 async fn overlap_and_gap_events(events: &mut Events) -> Vec<Event> {
@@ -86,7 +87,7 @@ fn every_node_reports_where_a_role_failed_and_until_when() {
 
 #[test]
 fn every_node_measures_the_true_length_of_an_overlap() {
-    TestCluster::run_seeds(0..5, |cluster| async move {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
         let setup = |builder: Builder| with_gate_kind(builder).role(gate(1, 0));
         let nodes = cluster.start_all(FOUR_NODES, setup).await.unwrap();
         cluster.settle().await.unwrap();
@@ -118,7 +119,7 @@ fn every_node_measures_the_true_length_of_an_overlap() {
 
 #[test]
 fn every_node_reports_a_gap_after_a_kill_but_not_at_the_start() {
-    TestCluster::run_seeds(0..5, |cluster| async move {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
         let larry = cluster.start("larry", |builder| with_gate_kind(builder).role(gate(2, 0))).await.unwrap();
         let mut from_the_start = vec![larry.events()];
         let others = cluster.start_all(["moe", "curly", "shemp"], with_gate_kind).await.unwrap();
@@ -175,7 +176,7 @@ fn measured_while_its_host_leaves(seed: u64, handover: Handover) -> Vec<Vec<Even
 
 #[test]
 fn only_a_break_before_make_handover_causes_a_gap() {
-    for seed in 0..10 {
+    for seed in sample(0..10) {
         let none: [Vec<Event>; 3] = Default::default();
         assert_eq!(measured_while_its_host_leaves(seed, Handover::MakeBeforeBreak), none, "seed {seed}");
         for told in measured_while_its_host_leaves(seed, Handover::BreakBeforeMake) {
@@ -188,7 +189,7 @@ fn only_a_break_before_make_handover_causes_a_gap() {
 
 #[test]
 fn a_side_without_a_majority_reports_that_and_no_gap() {
-    TestCluster::run_seeds(0..5, |cluster| async move {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
         let majority = gate(1, 0).partition(PartitionPolicy::Majority);
         let setup = move |builder: Builder| with_gate_kind(builder).role(majority.clone());
         let nodes = cluster.start_all(FOUR_NODES, setup).await.unwrap();

@@ -11,6 +11,7 @@ use unisono::{
 
 use super::registry::current_specs;
 use super::*;
+use crate::workloads::sample;
 
 /// Longer than nodes set up by [`with_short_retention`] remember a Down member and its tombstones.
 const LONG_ABSENCE: Duration = Duration::from_secs(5 * 60);
@@ -37,7 +38,7 @@ fn now(cluster: &TestCluster) -> [Cluster; 4] {
 
 #[test]
 fn a_count_changed_at_run_time_outlives_restarts() {
-    TestCluster::run_seeds(0..5, |cluster| async move {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
         let nodes = cluster.start_all(FOUR_NODES, with_gate_spec(2, 0)).await.unwrap();
         cluster.settle().await.unwrap();
         assert_eq!(origins(&nodes), [RoleOrigin::Configuration; 4]);
@@ -78,7 +79,7 @@ fn is_spec_event(event: &Event) -> bool {
 
 #[test]
 fn a_removed_role_stays_removed_until_it_is_added_again() {
-    TestCluster::run_seeds(0..5, |cluster| async move {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
         let nodes = cluster.start_all(FOUR_NODES, with_gate_spec(2, 3)).await.unwrap();
         cluster.settle().await.unwrap();
         let change = nodes[1].remove_role("gate").await.unwrap();
@@ -106,7 +107,7 @@ fn a_removed_role_stays_removed_until_it_is_added_again() {
 /// The absence is so long that the absent nodes are evicted and all tombstones are collected.
 #[test]
 fn changes_outlive_the_absence_of_a_node_of_any_length() {
-    TestCluster::run_seeds(0..2, |cluster| async move {
+    TestCluster::run_seeds(sample(0..2), |cluster| async move {
         let setup = |builder: Builder| {
             with_short_retention(with_gate_spec(2, 1)(builder)).role(RoleSpec::new("siren").kind("gate"))
         };
@@ -134,7 +135,7 @@ fn changes_outlive_the_absence_of_a_node_of_any_length() {
 
 #[test]
 fn a_configuration_of_a_higher_revision_takes_over_node_by_node() {
-    TestCluster::run_seeds(0..3, |cluster| async move {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
         let nodes = cluster.start_all(FOUR_NODES, with_gate_spec(2, 0)).await.unwrap();
         cluster.settle().await.unwrap();
         nodes[0].add_role(gate(4, 0)).await.unwrap();
@@ -165,7 +166,7 @@ fn a_configuration_of_a_higher_revision_takes_over_node_by_node() {
 /// During the upgrade the spec changes back and forth. In the end, the new one stands. The documentation says so.
 #[test]
 fn an_upgrade_with_the_same_revision_ends_with_the_last_start() {
-    TestCluster::run_seeds(0..3, |cluster| async move {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
         cluster.start_all(FOUR_NODES, with_gate_spec(2, 0)).await.unwrap();
         cluster.settle().await.unwrap();
         for (upgraded, name) in FOUR_NODES.into_iter().enumerate() {
@@ -205,7 +206,7 @@ fn after_a_restart_of_all_nodes_the_configuration_holds() {
 /// Three sides of a split change the role in different ways and meet in every order. The result is always the same.
 #[test]
 fn sides_that_meet_agree_whatever_their_order() {
-    TestCluster::run_seeds(0..3, |cluster| async move {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
         let three = ["larry", "moe", "curly"];
         for (round, order) in [[0, 1, 2], [1, 2, 0], [2, 0, 1]].into_iter().enumerate() {
             let revision = u64::try_from(round).unwrap() * 10;
@@ -243,7 +244,7 @@ fn sides_that_meet_agree_whatever_their_order() {
 
 #[test]
 fn a_change_that_others_hold_outlives_the_node_that_made_it() {
-    TestCluster::run_seeds(0..5, |cluster| async move {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
         let nodes =
             cluster.start_all(FOUR_NODES, |builder| with_short_retention(with_gate_spec(2, 0)(builder))).await.unwrap();
         cluster.settle().await.unwrap();

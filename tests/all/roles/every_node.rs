@@ -9,6 +9,7 @@ use unisono::testkit::{NodeOptions, TestCluster};
 use unisono::{Builder, Cluster, Config, Event, RoleContext, RoleSpec};
 
 use super::{SECOND, drain_events, serve};
+use crate::workloads::sample;
 
 const NAMES: [&str; 3] = ["n1", "n2", "n3"];
 
@@ -39,7 +40,7 @@ fn tokens(node: &Cluster) -> Vec<FencingToken> {
 
 #[test]
 fn instances_come_and_go_with_the_suitable_nodes_and_none_is_reported_missing() {
-    TestCluster::run_seeds(0..2, |cluster| async move {
+    TestCluster::run_seeds(sample(0..2), |cluster| async move {
         let plain = with_role(shipper().only_on("disk", "ssd"));
         let with_ssd = || |builder| with_role(shipper().only_on("disk", "ssd"))(builder).label("disk", "ssd");
         let observer = cluster.start("plain", plain).await.unwrap();

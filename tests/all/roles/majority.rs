@@ -6,10 +6,13 @@ use unisono::{Builder, Event};
 
 use super::{LONG, SECOND, drain_events, with_gate_kind};
 use crate::workloads::majority::{EVICT_AFTER, absent_rows, gate, long_split, minority_waits, options};
+use crate::workloads::sample;
 
 #[test]
 fn a_minority_keeps_counting_the_nodes_that_it_evicted() {
-    (0..3).for_each(|seed| minority_waits(seed).unwrap());
+    for seed in sample(0..3) {
+        minority_waits(seed).unwrap();
+    }
 }
 
 #[test]

@@ -10,6 +10,7 @@ use unisono::{
 
 use super::*;
 use crate::workloads::roles::lower_revision_came_later;
+use crate::workloads::sample;
 
 /// The count and the revision of the gate's spec, as each of these nodes reports them.
 pub(super) fn current_specs(nodes: &[Cluster]) -> Vec<Option<(u32, u64)>> {
@@ -23,7 +24,7 @@ pub(super) fn current_specs(nodes: &[Cluster]) -> Vec<Option<(u32, u64)>> {
 
 #[test]
 fn a_role_is_added_and_removed_on_any_node_and_seen_on_all() {
-    TestCluster::run_seeds(0..5, |cluster| async move {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
         let nodes = cluster.start_all(FOUR_NODES, with_gate_kind).await.unwrap();
         cluster.settle().await.unwrap();
         assert!(nodes[0].add_role(gate(2, 0)).await.unwrap().changed);
@@ -76,7 +77,7 @@ fn an_invalid_role_is_refused_with_the_reason() {
 
 #[test]
 fn a_node_with_a_lower_revision_does_not_overwrite_and_reports_it() {
-    TestCluster::run_seeds(0..5, |cluster| async move {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
         let larry = cluster.start("larry", |builder| with_gate_kind(builder).role(gate(2, 1))).await.unwrap();
         larry.wait_ready(LONG).await.unwrap();
         let mut at_larry = larry.events();
@@ -105,7 +106,7 @@ fn a_node_with_a_lower_revision_does_not_overwrite_and_reports_it() {
 
 #[test]
 fn specs_of_two_islands_are_ordered_by_revision_and_then_time() {
-    TestCluster::run_seeds(0..6, |cluster| async move {
+    TestCluster::run_seeds(sample(0..6), |cluster| async move {
         // The revisions on the two sides, and the expected count. The second side writes later.
         for (first, second, stands) in [(2, 1, 1), (1, 2, 2), (1, 1, 2)] {
             let nodes = cluster.start_all(FOUR_NODES, with_gate_kind).await.unwrap();
@@ -138,7 +139,7 @@ fn specs_of_two_islands_are_ordered_by_revision_and_then_time() {
 /// replace the one with the higher revision.
 #[test]
 fn a_lower_revision_that_was_written_later_does_not_win() {
-    for seed in 0..10 {
+    for seed in sample(0..10) {
         lower_revision_came_later(seed).unwrap();
     }
 }

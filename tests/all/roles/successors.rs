@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use unisono::Event;
-use unisono::internal::sabotage::break_rules;
 use unisono::role::Handover;
 use unisono::testkit::{NetworkRule, NodeIndex, Simulation};
 
 use super::{LONG, SECOND};
+use crate::workloads::sample;
 use crate::workloads::successors::{
     await_start, claim_overtakes_a_row, handover_overtakes_row, has_last_row, reported_incomplete_handover, start,
     table, write_without_push,
@@ -20,7 +20,7 @@ fn block_repair(simulation: &Simulation, [host, next, third]: [NodeIndex; 3]) ->
 
 #[test]
 fn a_claim_that_overtakes_a_row_waits_for_it() {
-    for seed in 0..5 {
+    for seed in sample(0..5) {
         claim_overtakes_a_row(seed).unwrap();
         handover_overtakes_row(seed, Handover::MakeBeforeBreak).unwrap();
     }
@@ -30,8 +30,9 @@ fn a_claim_that_overtakes_a_row_waits_for_it() {
 /// the leave from the goodbye.
 #[test]
 fn a_successor_that_missed_the_release_waits_for_the_other_members() {
-    let _guard = break_rules(&crate::workloads::broken_rules());
-    for seed in 0..5 {
+    #[cfg(feature = "sabotage")]
+    let _guard = unisono::internal::sabotage::break_rules(&crate::workloads::broken_rules());
+    for seed in sample(0..5) {
         let (mut simulation, [host, next, _]) = start(seed, Handover::BreakBeforeMake);
         simulation.leave(host, Duration::from_millis(80));
         simulation.run_for(Duration::from_millis(30));

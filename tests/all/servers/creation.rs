@@ -3,6 +3,7 @@
 use unisono::testkit::Delay;
 
 use super::*;
+use crate::workloads::sample;
 
 const NODES: [&str; 3] = ["larry", "gary", "mary"];
 
@@ -15,7 +16,7 @@ async fn three_node_cluster(cluster: &TestCluster) -> [Cluster; 3] {
 
 #[test]
 fn of_servers_that_start_together_exactly_one_creates_the_table() {
-    TestCluster::run_seeds(0..60, |cluster| async move {
+    TestCluster::run_seeds(sample(0..60), |cluster| async move {
         let log = Log::default();
         let nodes = three_node_cluster(&cluster).await;
         // Immediately, or within the time that a row needs to arrive. With every third seed the network is bad.
@@ -39,7 +40,7 @@ fn of_servers_that_start_together_exactly_one_creates_the_table() {
 
 #[test]
 fn a_server_waits_while_another_one_creates_the_table() {
-    TestCluster::run_seeds(0..10, |cluster| async move {
+    TestCluster::run_seeds(sample(0..10), |cluster| async move {
         let log = Log::default();
         let [larry, gary, mary] = three_node_cluster(&cluster).await;
         let probe = Probe { pace: SECOND, ..Probe::new(&log) };
@@ -91,7 +92,7 @@ fn a_cluster_that_has_the_table_does_not_create_it_again() {
 
 #[test]
 fn rows_of_created_exist_before_any_init() {
-    TestCluster::run_seeds(0..20, |cluster| async move {
+    TestCluster::run_seeds(sample(0..20), |cluster| async move {
         let log = Log::default();
         let nodes = three_node_cluster(&cluster).await;
         // Half of the rows are lost and come by repair, while the record may arrive at once.
@@ -107,7 +108,7 @@ fn rows_of_created_exist_before_any_init() {
 
 #[test]
 fn when_the_creator_crashes_in_the_middle_the_next_one_creates() {
-    TestCluster::run_seeds(0..20, |cluster| async move {
+    TestCluster::run_seeds(sample(0..20), |cluster| async move {
         let log = Log::default();
         let nodes = three_node_cluster(&cluster).await;
         let probe = Probe { rows: 10, pace: SECOND / 10, ..Probe::new(&log) };
@@ -135,7 +136,7 @@ fn when_the_creator_crashes_in_the_middle_the_next_one_creates() {
 
 #[test]
 fn a_failed_creation_is_repeated_here_or_on_another_node() {
-    TestCluster::run_seeds(0..10, |cluster| async move {
+    TestCluster::run_seeds(sample(0..10), |cluster| async move {
         let log = Log::default();
         let nodes = three_node_cluster(&cluster).await;
         let probe = Probe { fails: Arc::new(AtomicUsize::new(4)), ..Probe::new(&log) };

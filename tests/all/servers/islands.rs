@@ -5,6 +5,7 @@ use std::marker::PhantomData;
 use unisono::{Counter, Set, table::TableValue};
 
 use super::*;
+use crate::workloads::sample;
 
 /// The example of the tutorial: prices have fixed keys, and each process of a node counts sales in a row of its own.
 struct Kiosk;
@@ -35,7 +36,7 @@ impl DistrServer for Kiosk {
 
 #[test]
 fn tables_created_on_both_sides_merge_by_fixed_keys() {
-    TestCluster::run_seeds(0..10, |cluster| async move {
+    TestCluster::run_seeds(sample(0..10), |cluster| async move {
         let [larry, gary, mary, harry] =
             cluster.start_all(["larry", "gary", "mary", "harry"], |builder| builder).await.unwrap();
         cluster.settle().await.unwrap();

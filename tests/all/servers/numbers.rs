@@ -1,9 +1,9 @@
 //! A server that hands out numbers from its table gives none twice when its host leaves.
 
-use unisono::internal::sabotage::break_rules;
 use unisono::{Builder, RoleContext, RoleSpec};
 
 use super::*;
+use crate::workloads::sample;
 
 struct Numbers;
 
@@ -49,7 +49,8 @@ async fn gives_a_number_twice(cluster: TestCluster) -> bool {
 
 #[test]
 fn no_number_is_given_twice_when_the_host_leaves() {
-    let _guard = break_rules(&crate::workloads::broken_rules());
-    let twice: Vec<u64> = (0..40).filter(|seed| TestCluster::run(*seed, gives_a_number_twice)).collect();
+    #[cfg(feature = "sabotage")]
+    let _guard = unisono::internal::sabotage::break_rules(&crate::workloads::broken_rules());
+    let twice: Vec<u64> = sample(0..40).filter(|seed| TestCluster::run(*seed, gives_a_number_twice)).collect();
     assert_eq!(twice, [0; 0]);
 }

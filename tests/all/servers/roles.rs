@@ -4,6 +4,7 @@ use unisono::Builder;
 use unisono::{RoleContext, RoleSpec};
 
 use super::*;
+use crate::workloads::sample;
 
 fn with_probe(probe: &Probe, count: u32) -> impl Fn(Builder) -> Builder + 'static {
     let probe = probe.clone();
@@ -47,7 +48,7 @@ fn the_hosting_node_creates_the_table_and_gives_a_handle() {
 
 #[test]
 fn when_the_host_dies_the_role_goes_on_elsewhere_with_its_table() {
-    TestCluster::run_seeds(0..5, |cluster| async move {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
         let log = Log::default();
         let setup = with_probe(&Probe::new(&log), 1);
         let nodes = cluster.start_all(["larry", "gary", "mary"], setup).await.unwrap();
@@ -103,7 +104,7 @@ fn a_role_that_moves_away_terminates_and_its_handle_says_so() {
 
 #[test]
 fn of_several_instances_one_creates_the_table() {
-    TestCluster::run_seeds(0..10, |cluster| async move {
+    TestCluster::run_seeds(sample(0..10), |cluster| async move {
         let log = Log::default();
         let probe = Probe { rows: 5, pace: Duration::from_millis(50), ..Probe::new(&log) };
         // The nodes start one after the other, so that there is only one cluster.

@@ -16,8 +16,8 @@ use unisono::testkit::{NodeOptions, Simulation, TableName};
 use unisono::{Counter, Table};
 
 use super::*;
-use crate::workloads::SECOND;
 use crate::workloads::folds::*;
+use crate::workloads::{SECOND, sample};
 
 const DAY: Duration = Duration::from_secs(86_400);
 
@@ -101,7 +101,7 @@ fn requests(node: &Cluster) -> Table<u8, Counter> {
 
 #[test]
 fn the_first_addition_sets_the_end_of_a_counter_on_all_nodes() {
-    TestCluster::run_seeds(0..3, |cluster| async move {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
         let [larry, gary] = nodes(&cluster, ["larry", "gary"]).await.map(|node| requests(&node));
         assert_eq!(larry.add_for(&0, 1, Duration::ZERO), Err(WriteError::ZeroTtl));
         assert_eq!(larry.add_for(&0, 1, 10 * SECOND), Ok(1));

@@ -8,6 +8,7 @@ use unisono::testkit::NetworkRule;
 use unisono::{Set, Table};
 
 use super::*;
+use crate::workloads::sample;
 
 fn tags(node: &Cluster) -> Table<u8, Set<u32>> {
     node.table("tags").unwrap()
@@ -155,7 +156,7 @@ fn rows_are_compacted_after_their_last_author_has_left() {
 /// `gary` holds both rows, and its own is newer. `mary` removes it without having seen the older row of `larry`.
 #[test]
 fn an_older_row_survives_a_removal_that_saw_only_the_newer_one() {
-    TestCluster::run_seeds(0..5, |cluster| async move {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
         let [larry, gary, mary] = nodes(&cluster, ["larry", "gary", "mary"]).await;
         let split = cluster.partition(&[&["larry"], &["gary", "mary"]]);
         tags(&larry).insert(&0, &7).unwrap();
@@ -206,7 +207,7 @@ fn two_islands_that_both_compact_keep_every_element() {
 
 #[test]
 fn under_loss_no_element_disappears_and_the_cluster_gets_quiet() {
-    TestCluster::run_seeds(0..3, |cluster| async move {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
         let all = nodes(&cluster, ["larry", "gary", "mary"]).await;
         let mut watches = all.each_ref().map(|node| tags(node).watch_elements());
         let loss = cluster.network().add(NetworkRule::loss(0.2));

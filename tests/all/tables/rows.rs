@@ -5,6 +5,7 @@ use unisono::testkit::Skew;
 use unisono::{Lww, Table, TableConfig, error::TableError, internal::store, table::Scope};
 
 use super::*;
+use crate::workloads::sample;
 use crate::workloads::tables::{text, tickets};
 
 #[test]
@@ -26,7 +27,7 @@ fn a_row_that_is_put_again_lives_on() {
 /// An expired row must not come back from the other side of a split, and a wrong clock must be corrected.
 #[test]
 fn expired_rows_stay_away_after_a_split_and_with_a_wrong_clock() {
-    TestCluster::run_seeds(0..5, |cluster| async move {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
         let [larry, gary, mary] = nodes(&cluster, ["larry", "gary", "mary"]).await;
         cluster.set_skew("mary", Skew::from_millis(-300_000));
         cluster.advance(Duration::from_secs(10)).await;

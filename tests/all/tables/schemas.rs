@@ -3,6 +3,7 @@
 use unisono::{Counter, Event, Lww, Table, TableConfig, error::TableError};
 
 use super::*;
+use crate::workloads::sample;
 
 /// Waits for the event that the types differ. Returns the table, the other node, and the types of both.
 async fn next_schema_mismatch(
@@ -21,7 +22,7 @@ async fn next_schema_mismatch(
 
 #[test]
 fn both_nodes_report_different_types_and_no_row_is_lost() {
-    TestCluster::run_seeds(0..3, |cluster| async move {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
         let [larry, gary, mary] = nodes(&cluster, ["larry", "gary", "mary"]).await;
         let (mut of_larry, mut of_gary) = (larry.events(), gary.events());
         let numbers: Table<String, Lww<u32>> = larry.table("cars").unwrap();

@@ -8,6 +8,7 @@ use unisono::{
 };
 
 use super::*;
+use crate::workloads::sample;
 
 mod former {
     use super::*;
@@ -39,7 +40,7 @@ fn new(node: &Cluster) -> Table<u32, Lww<latter::Car, Named>> {
 
 #[test]
 fn a_rolling_upgrade_leaves_no_row_unreadable() {
-    TestCluster::run_seeds(0..5, |cluster| async move {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
         const NAMES: [&str; 3] = ["larry", "gary", "mary"];
         let nodes = nodes(&cluster, NAMES).await;
         old(&nodes[0]).insert_many((0..10).map(|car| (car, former::Car { space: car }))).unwrap();

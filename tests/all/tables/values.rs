@@ -9,6 +9,7 @@ use unisono::{
 
 use super::*;
 use crate::workloads::folds::UNTIL_FOLDED;
+use crate::workloads::sample;
 
 fn counter(cluster: &Cluster) -> Table<String, Counter> {
     cluster.table("passages").unwrap()
@@ -20,7 +21,7 @@ fn gate() -> String {
 
 #[test]
 fn a_counter_loses_nothing_in_a_split() {
-    TestCluster::run_seeds(0..10, |cluster| async move {
+    TestCluster::run_seeds(sample(0..10), |cluster| async move {
         let all = nodes(&cluster, ["larry", "gary", "mary", "harry"]).await;
         for (node, amount) in all.iter().zip([1, 10, 100, 1_000]) {
             counter(node).add(&gate(), amount).unwrap();
@@ -44,7 +45,7 @@ fn a_counter_loses_nothing_in_a_split() {
 
 #[test]
 fn a_node_that_starts_again_carries_on_its_own_count() {
-    TestCluster::run_seeds(0..2, |cluster| async move {
+    TestCluster::run_seeds(sample(0..2), |cluster| async move {
         let [larry, _gary, mary] = nodes(&cluster, ["larry", "gary", "mary"]).await;
         let mut expected = 5;
         counter(&mary).add(&gate(), expected).unwrap();
@@ -66,7 +67,7 @@ fn a_node_that_starts_again_carries_on_its_own_count() {
 
 #[test]
 fn the_highest_count_of_a_former_process_is_the_one_that_counts() {
-    TestCluster::run_seeds(0..5, |cluster| async move {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
         let [larry, gary, mary] = nodes(&cluster, ["larry", "gary", "mary"]).await;
         counter(&larry).add(&gate(), 5).unwrap();
         cluster.assert_converged().await;
@@ -93,7 +94,7 @@ fn the_highest_count_of_a_former_process_is_the_one_that_counts() {
 
 #[test]
 fn an_addition_to_a_set_wins_over_a_removal_that_did_not_see_it() {
-    TestCluster::run_seeds(0..10, |cluster| async move {
+    TestCluster::run_seeds(sample(0..10), |cluster| async move {
         let [larry, gary] = nodes(&cluster, ["larry", "gary"]).await;
         let tags = |cluster: &Cluster| cluster.table::<String, Set<String>>("tags").unwrap();
         let (car, red, blue) = ("B-AB 1".to_owned(), "red".to_owned(), "blue".to_owned());
@@ -121,7 +122,7 @@ fn an_addition_to_a_set_wins_over_a_removal_that_did_not_see_it() {
 
 #[test]
 fn concurrent_values_stay_until_a_write_replaces_them() {
-    TestCluster::run_seeds(0..10, |cluster| async move {
+    TestCluster::run_seeds(sample(0..10), |cluster| async move {
         let [larry, gary, mary] = nodes(&cluster, ["larry", "gary", "mary"]).await;
         let prices = |cluster: &Cluster| cluster.table::<String, MultiValue<u32>>("prices").unwrap();
         let hour = "hour".to_owned();
@@ -148,7 +149,7 @@ fn concurrent_values_stay_until_a_write_replaces_them() {
 
 #[test]
 fn any_state_based_crdt_serves_as_a_row() {
-    TestCluster::run_seeds(0..5, |cluster| async move {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
         let [larry, gary] = nodes(&cluster, ["larry", "gary"]).await;
         type Votes = crdts::Orswot<String, String>;
         let votes = |cluster: &Cluster| cluster.table::<String, Merge<Votes>>("votes").unwrap();

@@ -7,6 +7,7 @@ use unisono::{
 };
 
 use super::*;
+use crate::workloads::sample;
 
 fn cars(cluster: &Cluster) -> Table<u32, Lww<u32>> {
     cluster.table("cars").unwrap()
@@ -14,7 +15,7 @@ fn cars(cluster: &Cluster) -> Table<u32, Lww<u32>> {
 
 #[test]
 fn a_visible_write_can_be_read_on_the_other_node() {
-    TestCluster::run_seeds(0..20, |cluster| async move {
+    TestCluster::run_seeds(sample(0..20), |cluster| async move {
         let [larry, gary, mary] = nodes(&cluster, ["larry", "gary", "mary"]).await;
         let _lossy = cluster.network().add(unisono::testkit::NetworkRule::loss(0.2));
         for number in 0..10 {
@@ -41,7 +42,7 @@ fn wait_replicated_takes_about_one_round_trip() {
 
 #[test]
 fn a_node_that_goes_down_ends_the_wait_and_is_named() {
-    TestCluster::run_seeds(0..5, |cluster| async move {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
         let [larry, _gary, mary] = nodes(&cluster, ["larry", "gary", "mary"]).await;
         cluster.unplug("mary");
         cars(&larry).insert(&1, &1).unwrap();
@@ -67,7 +68,7 @@ fn a_node_that_goes_down_ends_the_wait_and_is_named() {
 /// A task of the leaving node may wait for the caller. If the caller waited for that node, both would time out.
 #[test]
 fn a_node_that_begins_to_leave_ends_the_wait_and_is_named() {
-    TestCluster::run_seeds(0..5, |cluster| async move {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
         let slow = |builder: unisono::Builder| {
             let gate = |_: unisono::RoleContext| std::future::pending();
             builder.role_kind("gate", gate).role(unisono::RoleSpec::new("gate"))

@@ -3,6 +3,7 @@
 use unisono::{Counter, Lww, Table, error::WaitError, member::Ended, table::Origin};
 
 use super::*;
+use crate::workloads::sample;
 
 fn levels(cluster: &Cluster) -> Table<u32, Lww<u32>> {
     cluster.table("levels").unwrap()
@@ -10,7 +11,7 @@ fn levels(cluster: &Cluster) -> Table<u32, Lww<u32>> {
 
 #[test]
 fn the_initial_rows_of_a_watch_and_its_changes_give_the_table() {
-    TestCluster::run_seeds(0..5, |cluster| async move {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
         let [larry, gary] = nodes(&cluster, ["larry", "gary"]).await;
         let writer = {
             let gary = gary.clone();
@@ -128,7 +129,7 @@ fn conditions_on_a_table_are_awaited() {
 
 #[test]
 fn a_conflict_reports_the_value_that_lost() {
-    TestCluster::run_seeds(0..10, |cluster| async move {
+    TestCluster::run_seeds(sample(0..10), |cluster| async move {
         let [larry, gary] = nodes(&cluster, ["larry", "gary"]).await;
         let mut heard = [levels(&larry).conflicts(), levels(&gary).conflicts()];
         levels(&larry).insert(&1, &0).unwrap();

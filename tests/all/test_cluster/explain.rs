@@ -9,6 +9,7 @@ use unisono::{
 };
 
 use super::*;
+use crate::workloads::sample;
 
 const GATES: usize = 9;
 
@@ -45,7 +46,7 @@ fn moved(before: &BTreeMap<String, NodeId>, after: &BTreeMap<String, NodeId>) ->
 
 #[test]
 fn predicted_moves_are_the_moves_that_follow() {
-    for seed in 1..=5 {
+    for seed in sample(1..=5) {
         TestCluster::run(seed, |cluster| async move {
             cluster.start_all(["larry", "gary", "harry", "barry"], setup).await.unwrap();
             cluster.settle().await.unwrap();

@@ -5,6 +5,7 @@ use unisono::testkit::Rng;
 
 use super::*;
 use crate::support::resource::{Refused, Resource};
+use crate::workloads::sample;
 
 /// The time between a read and the write that follows from it.
 const READ_TO_WRITE_DELAY: Duration = Duration::from_millis(7);
@@ -106,7 +107,7 @@ fn host(cluster: &TestCluster) -> (String, InstanceId) {
 
 #[test]
 fn after_a_heal_the_longest_running_instance_is_accepted() {
-    for seed in 0..30 {
+    for seed in sample(0..30) {
         TestCluster::run(seed, |cluster| async move {
             let world = Fixture::default();
             world.start(&cluster, PartitionPolicy::Overlap).await;
@@ -126,7 +127,7 @@ fn after_a_heal_the_longest_running_instance_is_accepted() {
 
 #[test]
 fn a_minority_stops_and_the_next_instance_is_accepted() {
-    for seed in 0..30 {
+    for seed in sample(0..30) {
         TestCluster::run(seed, |cluster| async move {
             let world = Fixture::default();
             world.start(&cluster, PartitionPolicy::Majority).await;
@@ -205,7 +206,7 @@ fn run_with_faults(seed: u64, partition: PartitionPolicy) {
 
 #[test]
 fn under_any_faults_no_lower_token_is_accepted() {
-    for seed in 0..15 {
+    for seed in sample(0..15) {
         run_with_faults(seed, PartitionPolicy::Overlap);
         run_with_faults(seed, PartitionPolicy::Majority);
     }

@@ -7,6 +7,7 @@ use unisono::{
 };
 
 use super::*;
+use crate::workloads::sample;
 
 /// Starts three nodes that run a role of this kind. While its host leaves, it counts the running instances at each
 /// step, and returns the lowest and the highest number.
@@ -54,14 +55,14 @@ fn instances_while_its_host_leaves(seed: u64, handover: Handover) -> (usize, usi
 
 #[test]
 fn make_before_break_always_has_an_instance() {
-    for seed in 0..10 {
+    for seed in sample(0..10) {
         assert_eq!(instances_while_its_host_leaves(seed, Handover::MakeBeforeBreak), (1, 2), "seed {seed}");
     }
 }
 
 #[test]
 fn break_before_make_never_has_two_instances() {
-    for seed in 0..10 {
+    for seed in sample(0..10) {
         assert_eq!(instances_while_its_host_leaves(seed, Handover::BreakBeforeMake), (0, 1), "seed {seed}");
     }
 }
@@ -194,7 +195,7 @@ impl RoleProtocol for Echo {
 
 #[test]
 fn all_calls_to_a_role_whose_node_leaves_are_answered() {
-    for seed in 0..20 {
+    for seed in sample(0..20) {
         TestCluster::run(seed, |cluster| async move {
             let echo = |context: RoleContext| async move {
                 let mut mailbox = context.mailbox::<Echo>();

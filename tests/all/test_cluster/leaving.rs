@@ -11,6 +11,7 @@ use unisono::{
 };
 
 use super::*;
+use crate::workloads::sample;
 
 const SECOND: Duration = Duration::from_secs(1);
 const THREE_NODES: [&str; 3] = ["larry", "gary", "jerry"];
@@ -73,7 +74,7 @@ async fn timed<T>(future: impl Future<Output = T>) -> (T, Duration) {
 
 #[test]
 fn a_job_within_its_stop_grace_is_finished_and_handed_over() {
-    for seed in 0..5 {
+    for seed in sample(0..5) {
         TestCluster::run(seed, |cluster| async move {
             let jobs = Jobs::default();
             let kind = jobs.kind(8 * SECOND);
@@ -106,7 +107,7 @@ fn a_job_within_its_stop_grace_is_finished_and_handed_over() {
 
 #[test]
 fn each_write_that_a_leaving_node_accepts_is_saved() {
-    TestCluster::run_seeds(0..5, |cluster| async move {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
         let [larry, gary, _] = cluster.start_all(THREE_NODES, |builder| builder).await.unwrap();
         cluster.settle().await.unwrap();
         let _distant = cluster.network().add(NetworkRule::delay(Delay::Fixed(SECOND / 50)));
@@ -131,7 +132,7 @@ fn each_write_that_a_leaving_node_accepts_is_saved() {
 /// A node removes the share that it has replaced by itself, some seconds later. That is a write, too.
 #[test]
 fn a_compaction_during_a_leave_is_no_loss() {
-    for tenths in 0..50 {
+    for tenths in sample(0..50) {
         TestCluster::run(1, |cluster| async move {
             let prices = |node: &Cluster| node.table::<String, MultiValue<u32>>("prices").unwrap();
             let [larry, gary, _] = cluster.start_all(THREE_NODES, |builder| builder).await.unwrap();
@@ -227,7 +228,7 @@ fn a_deadline_cuts_the_grace_to_fit_and_says_what_it_cut() {
 
 #[test]
 fn a_deadline_costs_nothing_where_everything_ends_in_time() {
-    TestCluster::run_seeds(0..5, |cluster| async move {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
         let jobs = Jobs::default();
         let kind = jobs.kind(Duration::from_millis(100));
         let setup = move |builder: Builder| builder.role_kind("job", kind.clone()).role(RoleSpec::new("job"));
@@ -331,7 +332,7 @@ impl RoleProtocol for Next {
 
 #[test]
 fn a_call_to_a_role_that_is_under_way_is_answered() {
-    for seed in 0..5 {
+    for seed in sample(0..5) {
         TestCluster::run(seed, |cluster| async move {
             let next = |context: RoleContext| async move {
                 let mut mailbox = context.mailbox::<Next>();

@@ -3,10 +3,11 @@
 use unisono::member::Liveness;
 
 use super::*;
+use crate::workloads::sample;
 
 #[test]
 fn since_changes_with_the_state_of_a_member_and_only_then() {
-    TestCluster::run_seeds(0..3, |cluster| async move {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
         let [larry, gary] = cluster.start_all(["larry", "gary"], |builder| builder).await.unwrap();
         cluster.settle().await.unwrap();
         let member = |node: &Cluster| larry.members().into_iter().find(|one| one.replica == node.replica()).unwrap();

@@ -8,7 +8,6 @@ mod handover;
 mod leaving;
 mod members;
 mod names;
-mod placement;
 mod roles;
 mod signals;
 mod status_watch;

@@ -7,6 +7,7 @@ use unisono::{
 };
 
 use super::*;
+use crate::workloads::sample;
 
 fn with_gates(builder: Builder) -> Builder {
     let gates = (1..=4).map(|number| RoleSpec::new(format!("gate-{number}")).kind("gate"));
@@ -30,7 +31,7 @@ async fn balance(cluster: &TestCluster, nodes: [&Cluster; 3]) {
 
 #[test]
 fn ready_fails_for_a_name_in_use_and_no_role_moves() {
-    TestCluster::run_seeds(0..10, |cluster| async move {
+    TestCluster::run_seeds(sample(0..10), |cluster| async move {
         let [larry, gary, mary] = cluster.start_all(["larry", "gary", "mary"], with_gates).await.unwrap();
         balance(&cluster, [&larry, &gary, &mary]).await;
         let before = gates(&cluster);
@@ -57,7 +58,7 @@ fn ready_fails_for_a_name_in_use_and_no_role_moves() {
 
 #[test]
 fn a_departed_node_is_replaced_on_another_host_at_once() {
-    TestCluster::run_seeds(0..10, |cluster| async move {
+    TestCluster::run_seeds(sample(0..10), |cluster| async move {
         let [larry, ..] = cluster.start_all(["larry", "gary", "mary"], with_gates).await.unwrap();
         cluster.settle().await.unwrap();
         if cluster.seed() % 2 == 0 {
@@ -78,7 +79,7 @@ fn a_departed_node_is_replaced_on_another_host_at_once() {
 
 #[test]
 fn a_paused_node_that_was_replaced_stops_its_roles() {
-    TestCluster::run_seeds(0..10, |cluster| async move {
+    TestCluster::run_seeds(sample(0..10), |cluster| async move {
         let [larry, ..] = cluster.start_all(["larry", "gary", "mary"], with_gates).await.unwrap();
         cluster.settle().await.unwrap();
         let mut events = larry.events();
@@ -110,7 +111,7 @@ fn a_paused_node_that_was_replaced_stops_its_roles() {
 
 #[test]
 fn of_two_started_on_two_sides_of_a_cut_the_earlier_stays() {
-    TestCluster::run_seeds(0..10, |cluster| async move {
+    TestCluster::run_seeds(sample(0..10), |cluster| async move {
         cluster.start_all(["larry", "gary", "mary", "harry", "west", "east"], with_gates).await.unwrap();
         cluster.settle().await.unwrap();
         for host in ["west", "east"] {
@@ -149,7 +150,7 @@ async fn replaced(cluster: &TestCluster) -> Cluster {
 
 #[test]
 fn a_node_that_lost_its_name_gives_that_as_the_reason() {
-    TestCluster::run_seeds(0..3, |cluster| async move {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
         let (larry, why) = (replaced(&cluster).await, Ended::NameTaken);
         let table = cars(&larry);
         assert_eq!(larry.ended(), Some(why));

@@ -5,6 +5,7 @@ use unisono::security::Key;
 use unisono::testkit::{NodeOptions, Skew};
 
 use super::*;
+use crate::workloads::sample;
 
 #[test]
 fn three_nodes_with_a_key_run_each_slot_once() {
@@ -27,7 +28,7 @@ fn three_nodes_with_a_key_run_each_slot_once() {
 
 #[test]
 fn a_rolling_restart_during_the_work_repeats_no_slot_and_loses_none() {
-    TestCluster::run_seeds(0..3, |cluster| async move {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
         let reporter = Reporter { work: SECOND / 2, ..Reporter::every(2 * SECOND) };
         cluster.start_all(NAMES, reporter.setup()).await.unwrap();
         for _ in 0..4 {

@@ -4,10 +4,11 @@ use unisono::error::{WaitError, WriteError};
 use unisono::security::Key;
 
 use super::*;
+use crate::workloads::sample;
 
 #[test]
 fn all_subscribers_get_the_messages_right_after_ready_in_order() {
-    TestCluster::run_seeds(0..4, |cluster| async move {
+    TestCluster::run_seeds(sample(0..4), |cluster| async move {
         let key = (cluster.seed() % 2 == 0)
             .then(|| Key::from_bytes(&std::array::from_fn::<u8, 32, _>(|at| 7 * u8::try_from(at).unwrap())).unwrap());
         let nodes = start_three(&cluster, move |builder| key.iter().cloned().fold(builder, Builder::key)).await;
@@ -108,7 +109,7 @@ fn a_message_wakes_a_thousand_subscribers_of_one_node() {
 
 #[test]
 fn messages_published_just_before_leave_arrive_without_a_report() {
-    TestCluster::run_seeds(0..3, |cluster| async move {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
         let [larry, gary, mary] = start_three(&cluster, |builder| builder).await;
         let mut lines = subscribed(&gary.topic::<String>("lines").unwrap()).await;
         let _slow = cluster.network().add(NetworkRule::slow(2_000_000, 1 << 20));
@@ -126,7 +127,7 @@ fn messages_published_just_before_leave_arrive_without_a_report() {
 
 #[test]
 fn messages_go_over_a_relay_when_the_link_breaks() {
-    TestCluster::run_seeds(0..3, |cluster| async move {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
         let [larry, gary, mary] = start_three(&cluster, |builder| builder).await;
         let mut subscription = subscribed(&numbers(&gary)).await;
         let mut broken = None;
@@ -145,7 +146,7 @@ fn messages_go_over_a_relay_when_the_link_breaks() {
 
 #[test]
 fn broken_streams_lose_nothing() {
-    TestCluster::run_seeds(0..3, |cluster| async move {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
         let [larry, gary, _] = start_three(&cluster, |builder| builder).await;
         let mut subscription = subscribed(&numbers(&gary)).await;
         let resets = cluster.network().add(NetworkRule::resets(0.1));

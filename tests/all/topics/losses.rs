@@ -1,6 +1,7 @@
 //! Each kind of loss, and its report. No message follows the lost ones.
 
 use super::*;
+use crate::workloads::sample;
 
 #[test]
 fn a_slow_subscriber_loses_its_oldest_messages_and_others_none() {
@@ -65,7 +66,7 @@ fn a_publisher_that_leaves_without_reaching_the_subscriber_is_reported() {
 
 #[test]
 fn messages_of_a_netsplit_are_reported_after_it_and_not_replayed() {
-    TestCluster::run_seeds(0..3, |cluster| async move {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
         let [larry, gary, _] = start_three(&cluster, |builder| builder).await;
         let mut subscription = subscribed(&numbers(&gary)).await;
         for (is_under_way, after_heal) in [(true, Missed::Unknown), (false, Missed::Count(3))] {
@@ -89,7 +90,7 @@ fn messages_of_a_netsplit_are_reported_after_it_and_not_replayed() {
 
 #[test]
 fn a_publisher_that_was_cut_off_during_ready_reports_what_it_skipped() {
-    TestCluster::run_seeds(0..3, |cluster| async move {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
         let [larry, gary, _] = start_three(&cluster, |builder| builder).await;
         let partition = cluster.partition(&[&["larry"]]);
         cluster.settle().await.unwrap();
@@ -105,7 +106,7 @@ fn a_publisher_that_was_cut_off_during_ready_reports_what_it_skipped() {
 
 #[test]
 fn a_newcomer_reports_only_what_it_published_before_its_join() {
-    TestCluster::run_seeds(0..3, |cluster| async move {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
         let [_, gary, _] = start_three(&cluster, |builder| builder).await;
         let mut early = subscribed(&numbers(&gary)).await;
         let mut late = subscribed(&gary.topic::<u32>("late").unwrap()).await;

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use unisono::testkit::{Rng, RuleGuard};
 
 use super::*;
+use crate::workloads::sample;
 
 const HOSTS: [&str; 4] = ["larry", "gary", "mary", "harry"];
 
@@ -144,12 +145,12 @@ async fn run_with_faults(cluster: TestCluster) -> usize {
     gaps
 }
 
-/// `UNISONO_ROUNDS` sets the number of seeds.
+/// `UNISONO_ROUNDS` sets the number of seeds of `cargo test-long`.
 #[test]
 fn under_faults_messages_are_in_order_and_every_gap_is_reported() {
     let seeds = std::env::var("UNISONO_ROUNDS").map_or(12, |rounds| rounds.parse().unwrap());
     let gaps = &std::cell::Cell::new(0);
-    TestCluster::run_seeds(0..seeds, |cluster| async move {
+    TestCluster::run_seeds(sample(0..seeds), |cluster| async move {
         let found = run_with_faults(cluster).await;
         gaps.set(gaps.get() + found);
     });

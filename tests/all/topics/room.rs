@@ -1,6 +1,7 @@
 //! The publish that waits for room, and what a busy topic does to other traffic.
 
 use super::*;
+use crate::workloads::sample;
 
 #[test]
 fn a_burst_through_the_waiting_publish_loses_nothing_to_slow_subscribers() {
@@ -74,7 +75,7 @@ fn a_subscriber_that_never_reads_holds_up_only_the_waiting_publish_of_its_topic(
 /// The subscriber reads while it takes the publisher for Down, and the publisher notices nothing of that.
 #[test]
 fn room_returns_after_a_publisher_was_falsely_down() {
-    TestCluster::run_seeds(0..3, |cluster| async move {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
         let [larry, gary, _] = start_three(&cluster, |builder| builder).await;
         let (topic, mut subscription) = (numbers(&larry), subscribed(&numbers(&gary)).await);
         for number in 0..1_024 {

@@ -7,7 +7,7 @@
 //!
 //! A workload is a random schedule, of the replicated map alone or of whole engines. Where schedules would take too
 //! long to find the error, it is a scenario written for the rule. To run the schedules of the map with a broken rule:
-//! `UNISONO_VARIANT=dot-gc cargo test --all-features --test simulations schedule::variants::by_hand`.
+//! `UNISONO_VARIANT=dot-gc cargo test-long --test simulations schedule::variants::by_hand`.
 
 mod departed;
 mod fault_free;

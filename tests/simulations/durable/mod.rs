@@ -4,7 +4,7 @@
 //!   nemesis ─▶ World: nodes, disks ── writes, `wait_durable` ─▶ History ── after healing ─▶ check of all tables
 //! ```
 //!
-//! `UNISONO_SEEDS=20000 UNISONO_FIRST_SEED=5000 cargo test --all-features --test simulations durable::` runs more
+//! `UNISONO_SEEDS=20000 UNISONO_FIRST_SEED=5000 cargo test-long --test simulations durable::` runs more
 //! trials than usual, with other seeds. `UNISONO_SEEDS=1` prints each step.
 
 mod history;

@@ -71,7 +71,7 @@ fn rules_hold(first: u64, seeds: u64) {
     let summary = sweep(first, seeds, 1);
     if let Some((seed, why)) = summary.failures.first() {
         panic!(
-            "seed {seed}: {why}\nUNISONO_FIRST_SEED={seed} cargo test --all-features --test simulations schedule::variants::by_hand"
+            "seed {seed}: {why}\nUNISONO_FIRST_SEED={seed} cargo test-long --test simulations schedule::variants::by_hand"
         );
     }
     let Counts { writes, collected, expired, crashes, interrupted, refused, differing_rosters, .. } = summary.total;
@@ -114,7 +114,7 @@ fn clocks_hours_apart_only_change_which_write_wins() {
 ///
 /// ```text
 /// UNISONO_VARIANT=stale-reports UNISONO_SEEDS=50000 [UNISONO_FIRST_SEED=…] \
-///     cargo test --all-features --test simulations schedule::variants::by_hand -- --nocapture
+///     cargo test-long --test simulations schedule::variants::by_hand -- --nocapture
 /// ```
 #[test]
 fn by_hand() {

@@ -1,13 +1,11 @@
 //! Where roles are placed, and how they are balanced, tested through the public interface.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use unisono::{
-    Event,
-    role::{Balance, PlacementReason, WhatIf},
-};
-
-use super::*;
+use unisono::role::{Balance, PlacementReason, WhatIf};
+use unisono::testkit::TestCluster;
+use unisono::{Builder, Cluster, Event, RoleContext, RoleSpec};
 
 unisono::signals! {
     /// The signals of the nodes in these tests.

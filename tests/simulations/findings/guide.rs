@@ -8,7 +8,7 @@ const GUIDE: &str = include_str!("../../../docs/operations.md");
 /// The conditions that need real time, the feature `storage` or a real interface, and the test that provokes each.
 const PROVOKED_ELSEWHERE: [(&str, Check, &str); 4] = [
     ("Stalled", Check::Stalled, include_str!("../../realtime/stalled/mod.rs")),
-    ("StorageFailed", Check::DiskFails, include_str!("../durable/bad_disks.rs")),
+    ("StorageFailed", Check::DiskFails, include_str!("../../all/durable/bad_disks.rs")),
     ("DataSetAside", Check::DataSetAside, include_str!("../../operations/storage.rs")),
     ("AddressLost", Check::Subnet, include_str!("../../hosts/addresses.rs")),
 ];
