@@ -16,7 +16,8 @@ trap 'rm -rf "$scratch"' EXIT
 # `cargo_of COMMIT ARGUMENTS` runs cargo on the files of a commit, and shares the built dependencies with this tree.
 #
 # Cargo takes the packages of both trees for the same, and judges by the times of files whether they are built. So the
-# library of a release has a profile of its own, and its files have the time of now.
+# library of a release has a profile of its own, and its files have the time of now. Its dependencies get the profile
+# of this tree.
 cargo_of() {
     local commit=$1 tree
     shift
@@ -26,5 +27,6 @@ cargo_of() {
     fi
     tree=$(mktemp -d "$scratch/tree.XXXXXX")
     git archive "$commit" | tar -x -m -C "$tree"
-    (cd "$tree" && cargo --config profile.dev.package.unisono.debug=false "$@" --target-dir "$target")
+    local profile=(debug=false build-override.debug-assertions=false package.unisono.codegen-units=15)
+    (cd "$tree" && cargo "${profile[@]/#/--config=profile.dev.}" "$@" --target-dir "$target")
 }

@@ -1,0 +1,56 @@
+# shellcheck shell=bash
+# What .ci/run and .ci/long share: running steps, and the table of their times. A step is a function of the script.
+
+export CARGO_TERM_COLOR=${CARGO_TERM_COLOR:-always}
+# What is built here is built once.
+export CARGO_INCREMENTAL=0
+
+step_times=$(mktemp)
+
+# `run STEP...` runs steps one after the other.
+run() {
+    local step began processor usage=$step_times.$BASHPID
+    for step in "$@"; do
+        if ! declare -F "$step" >/dev/null; then
+            echo "$0 has no step $step" >&2
+            exit 2
+        fi
+        printf '\n== %s ==\n' "$step"
+        began=$SECONDS
+        # In a subshell, `times` counts only the programs of this step.
+        (
+            "$step"
+            times >"$usage"
+        )
+        processor=$(awk -F '[ms ]+' 'NR == 2 { printf "%d", ($1 + $3) * 60 + $2 + $4 }' "$usage")
+        printf '%-16s %7d %7d %9d\n' "$step" "$began" $((SECONDS - began)) "$processor" >>"$step_times"
+    done
+}
+
+# Prints the steps that have passed, and the result. For a trap on EXIT.
+report() {
+    local status=$1
+    printf '\n%-16s %7s %7s %9s\n' 'step, in seconds' began took processor
+    cat "$step_times"
+    rm -f "$step_times" "$step_times".*
+    if ((status == 0)); then
+        printf '\nall passed in %d s\n' "$SECONDS"
+    else
+        printf '\nFAILED after %d s\n' "$SECONDS"
+    fi
+}
+
+target_directory() {
+    cargo metadata --locked --no-deps --format-version 1 | sed 's/.*"target_directory":"\([^"]*\)".*/\1/'
+}
+
+# Builds the example `simulate` with the library of `cargo test-long`, and prints its path.
+optimized_simulator() {
+    cargo test-long --locked --test simulations --no-run >&2 || return
+    echo "$(target_directory)/debug/simulate"
+}
+
+# `clippy_with FEATURES` checks the library as an application with only these features builds it.
+clippy_with() {
+    cargo clippy --locked --package unisono --lib --bins --no-default-features --features "$1" -- -D warnings
+}
