@@ -1,4 +1,4 @@
-//! The lines that the script of release 2f093dc can read. It fails on any other one.
+//! The lines that the script of release 0.1.0 can read. It fails on any other one.
 //!
 //! **These lists never change.** What is added later is printed only to a script that asks for it, see
 //! [`ALL_LINES_ENV`].

@@ -48,7 +48,7 @@
 //! `forget` there for nodes that still run, or restart all of its nodes at once. They also can if a majority has
 //! evicted the minority, and some nodes of the majority then end up on the side of the minority.
 //!
-//! While a node of the first release (2f093dc) is in the view, starts and moves wait until no role changes, and evicted
+//! While a node of release 0.1.0 is in the view, starts and moves wait until no role changes, and evicted
 //! nodes do not count. Such a node keeps none of these promises for the roles that it hosts.
 //!
 //! # What is not promised

@@ -111,7 +111,7 @@
 //!   must never pause belongs in [`Cluster::serve`].
 //! - **A new kind or new arguments restart all instances at once.** To roll a change out node by node, deploy it.
 //! - **Its fencing tokens protect nothing**, because all instances run at the same time. They are not raised when
-//!   another instance ends, unless a node of the first release (2f093dc) is in the view.
+//!   another instance ends, unless a node of release 0.1.0 is in the view.
 //! - Nodes of that release place and run the role in the same way, but report 4,294,967,295 wanted instances, and
 //!   cannot read `"all"` in their own configuration.
 //!

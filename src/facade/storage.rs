@@ -59,7 +59,7 @@
 //!   sets the file aside and starts empty, **also if all nodes were off**: start them with
 //!   [`adopt_stale`](Builder::adopt_stale) then. The disk of a node that never knew another node is never stale.
 //! - **A removed row can come back from an old disk** if durable rows of more than 4,096 ended processes exist, or
-//!   while a node of the first release (2f093dc) is a member.
+//!   while a node of release 0.1.0 is a member.
 //! - **A row that was written before its table was durable on all disks** can come back from an old disk after its
 //!   removal. The removal of a durable counter leaves a small row for ten days.
 //! - **All rows must still fit into memory.**

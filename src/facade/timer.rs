@@ -90,7 +90,7 @@
 //!   That can happen when all nodes restart with corrected clocks. To start anew, remove the timer.
 //! - Each tick is one write to that table, and a waiting timer wakes once a second.
 //!
-//! Nodes of the first release (2f093dc) can be members. They hold the table in memory.
+//! Nodes of release 0.1.0 can be members. They hold the table in memory.
 
 #[cfg(doc)]
 use crate::{cluster::*, roles::*, time::WallTime};

@@ -96,7 +96,7 @@ pub struct Bag<V>(PhantomData<fn() -> V>);
 ///
 /// - those of a host that fell silent and whose name is not used again, because it may still be counting;
 /// - those beyond 1,500 processes for one key in ten days;
-/// - all of them while a node of release 2f093dc is a member.
+/// - all of them while a node of release 0.1.0 is a member.
 ///
 /// ```
 /// # #[tokio::main(flavor = "current_thread")]

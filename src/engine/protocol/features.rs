@@ -14,7 +14,7 @@ pub(in crate::engine) const PROTOCOL_FEATURES_ROW_KEY: &[u8] = b"features";
 pub struct Features(u64);
 
 impl Features {
-    /// The features of a node of release 2f093dc.
+    /// The features of a node of release 0.1.0.
     pub const NONE: Self = Self(0);
 
     /// The member votes on the steps of single roles, and counts the nodes that a side without a majority has evicted.

@@ -18,7 +18,7 @@ const NOWHERE: u8 = 9;
 struct TwoHosts {
     /// The newcomer and the seed.
     engines: [Engine; 2],
-    /// Whether the seed ignores announcements to its virtual IP, as those of release 2f093dc do.
+    /// Whether the seed ignores announcements to its virtual IP, as those of release 0.1.0 do.
     is_seed_released: bool,
     /// The events of the newcomer about nodes that it cannot join.
     warnings: Vec<Event>,

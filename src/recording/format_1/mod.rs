@@ -1,4 +1,4 @@
-//! The decoder of format 1, which release 2f093dc writes.
+//! The decoder of format 1, which release 0.1.0 writes.
 //!
 //! Its records are positional, so **the types here never change**. If a type of the engine grows, only its conversion
 //! does. Types without a copy here are fixed by the wire, by the public interface, or by format 2.

@@ -39,7 +39,7 @@ pub struct SupervisorInput<'a> {
     pub assignment: &'a Assignment,
     /// The fencing tokens that are known to have been issued.
     pub issued_tokens: &'a IssuedFencingTokens,
-    /// Whether a node of release 2f093dc is in the view.
+    /// Whether a node of release 0.1.0 is in the view.
     pub has_first_release: bool,
 }
 

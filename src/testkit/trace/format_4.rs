@@ -1,4 +1,4 @@
-//! The decoder of format 4, which release 2f093dc writes. Its records are positional, so **these types never change**.
+//! The decoder of format 4, which release 0.1.0 writes. Its records are positional, so **these types never change**.
 
 use serde::Deserialize;
 
