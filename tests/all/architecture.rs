@@ -6,6 +6,7 @@
 mod calls;
 mod circles;
 mod cluster_parts;
+#[cfg(feature = "sabotage")]
 mod hooks;
 mod log_lines;
 mod names;
