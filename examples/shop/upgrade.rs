@@ -1,5 +1,6 @@
-//! A rolling upgrade from another version of this program, and a rolling downgrade back. Each promise of the shop must
-//! hold with every mix of the versions, and each version must start from the disks of the other.
+//! A rolling upgrade from another version of this program, and a rolling downgrade back. Chat, presence, carts, the
+//! report and the settings must work at each step, and each version must start from the disks of the other. No node is
+//! killed or paused.
 
 use std::path::Path;
 
