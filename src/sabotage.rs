@@ -365,6 +365,30 @@ rules! {
     NoConstraints = "no-constraints", "roles/sabotaged_assignment.rs";
     /// An instance whose successor runs is not stopped.
     YieldsForEver = "yields-for-ever", "roles/supervisor/mod.rs";
+    /// Skipped time counts for ttls and graces.
+    SkipsCountForTtl = "skips-count-for-ttl", "time/timeline.rs";
+    /// Stamp time stays behind the stamps of a disk or an island.
+    StampsStayAhead = "stamps-stay-ahead", "store/corrections.rs";
+    /// The clock at the boot is the time, also if it is before that of the disk.
+    BootClockDecides = "boot-clock-decides", "store/disk_time.rs";
+    /// The time in which all nodes were off counts for the grace.
+    OutageCountsAsRunning = "outage-counts-as-running", "store/disk_time.rs";
+    /// An island takes the later time of another one as if the difference had passed.
+    IslandStepsWithoutGap = "island-steps-without-gap", "engine/sync/timekeeping.rs";
+    /// The time of the cluster only slews towards the clocks of its members.
+    TimeNeverCorrected = "time-never-corrected", "engine/sync/timekeeping.rs";
+    /// One clock is enough to correct the time of the cluster.
+    OneClockCorrects = "one-clock-corrects", "engine/sync/timekeeping.rs";
+    /// A timer waits until the time has reached its last slot again.
+    TimerStaysAhead = "timer-stays-ahead", "cluster/timer/ticks.rs";
+    /// The writes of a forgotten author are remembered only for the grace.
+    ForgottenExpires = "forgotten-expires", "store/durable_rows.rs";
+    /// A disk that was off for longer than the grace folds its counters at once.
+    StaleDiskFolds = "stale-disk-folds", "store/grace.rs";
+    /// A cluster that is founded with `min_nodes` is ready with the disk of its founder.
+    ReadyBeforeDisksMerge = "ready-before-disks-merge", "engine/lifecycle/gathering.rs";
+    /// A copy of a data directory joins beside its original.
+    CopyJoins = "copy-joins", "engine/lifecycle/past.rs";
     /// The replay window moves before the tag of a datagram is checked.
     ///
     /// Breaks rule 1 of `docs/keyed-wire.md`.

@@ -8,11 +8,13 @@
 mod failure_window;
 mod histogram;
 pub mod span;
+mod timeline;
 mod token_bucket;
 mod wall;
 
 pub(crate) use failure_window::{FailureWindow, exponential_backoff};
 pub use histogram::Histogram;
+pub use timeline::{TimeGap, Timeline, is_clock_set};
 pub(crate) use token_bucket::{TokenBucket, TokenBucketRate};
 pub use wall::WallTime;
 
@@ -98,8 +100,7 @@ impl fmt::Debug for Instant {
 pub struct Now {
     /// The monotone clock.
     pub instant: Instant,
-    /// The wall clock, in milliseconds since the Unix epoch. Its error is that of the
-    /// host's clock when the node started.
+    /// The wall clock, in milliseconds since the Unix epoch. It steps when the host's clock is set.
     #[doc(hidden)]
     pub wall_ms: u64,
 }
@@ -183,20 +184,25 @@ impl HybridClock {
     /// Estimated time: the wall clock corrected by the offset to the time of the cluster. It stands still at the end
     /// of the year 2200.
     pub fn estimated_cluster_time(&self, now: Now) -> Stamp {
-        Stamp::from_millis(now.wall_ms.saturating_add_signed(self.offset_ms).min(MAX_CLUSTER_TIME_MS))
+        Stamp::from_millis(now.wall_ms.saturating_add_signed(self.offset_at(now)).min(MAX_CLUSTER_TIME_MS))
     }
 
-    /// Keeps estimated time continuous if the wall clock was set meanwhile, until the offset is measured again.
-    fn compensate_clock_step(&mut self, now: Now) {
-        if let Some(stepped) = self.last_reading.and_then(|before| now.stepped_ms(before)) {
-            self.offset_ms = self.offset_ms.saturating_sub(stepped);
+    /// The offset that keeps estimated time continuous if the wall clock was set between `now` and the last reading.
+    /// Threads read the clock before they take the store's lock, so either may be the earlier one.
+    fn offset_at(&self, now: Now) -> i64 {
+        match self.last_reading {
+            Some(last) if last == now => self.offset_ms,
+            Some(last) if last.instant <= now.instant => {
+                self.offset_ms.saturating_sub(now.stepped_ms(last).unwrap_or(0))
+            }
+            Some(last) => self.offset_ms.saturating_add(last.stepped_ms(now).unwrap_or(0)),
+            None => self.offset_ms,
         }
-        self.last_reading = Some(now);
     }
 
     /// Draws a stamp above every stamp drawn or observed before.
     pub fn tick(&mut self, now: Now) -> Stamp {
-        self.compensate_clock_step(now);
+        self.set_offset_ms(now, self.offset_at(now));
         self.last = self.last.next().max(self.estimated_cluster_time(now));
         self.last
     }
@@ -205,7 +211,7 @@ impl HybridClock {
     /// Then it returns by how much the stamp is ahead, and the local clock does not change, so that a wrong
     /// clock does not win permanently.
     pub fn observe(&mut self, now: Now, stamp: Stamp) -> Result<(), Duration> {
-        self.compensate_clock_step(now);
+        self.set_offset_ms(now, self.offset_at(now));
         let ahead =
             Duration::from_millis(stamp.as_millis().saturating_sub(self.estimated_cluster_time(now).as_millis()));
         if ahead > MAX_CLOCK_DRIFT {

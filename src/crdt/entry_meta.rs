@@ -2,7 +2,7 @@
 
 use super::Dot;
 use crate::id::ReplicaId;
-use crate::time::Stamp;
+use crate::time::{Stamp, Timeline};
 
 /// Orders the entries of one key; the highest wins.
 ///
@@ -39,6 +39,12 @@ impl EntryMeta {
     /// The rank of this entry.
     pub fn rank(&self) -> Rank {
         Rank { time: self.rank_time, author: self.rank_author, is_tombstone: self.is_tombstone }
+    }
+
+    /// When it expires: [`expires`](Self::expires), extended by the gaps since its stamp.
+    #[inline]
+    pub fn expiry(&self, timeline: &Timeline) -> Option<Stamp> {
+        Some(timeline.expiry(self.stamp, self.expires?))
     }
 
     /// As [`Entry::beats`](super::Entry::beats).

@@ -1,8 +1,17 @@
 //! The monotone time and the time of day of a node.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use crate::time::span::saturating_millis;
 use crate::time::{Instant, MAX_STARTUP_WALL_CLOCK_MS, Now};
+
+/// How often the host's clock is read, in milliseconds.
+const HOST_CLOCK_READ_INTERVAL_MS: u64 = 100;
+
+/// A smaller change of the host's clock is ignored, so that [`Now::stepped_ms`] notices each one that is taken.
+const MIN_HOST_CLOCK_STEP_MS: u64 = 300;
 
 /// The clock of a node, for code that must not read the system's clocks. Cheap to clone; all clones of a clock agree.
 #[derive(Clone, Debug)]
@@ -14,10 +23,7 @@ pub struct Clock {
 /// The source of the time of day.
 #[derive(Clone, Debug)]
 enum WallClock {
-    /// The host's time of day at the start, plus the monotone time since then. Later changes of the host's clock have
-    /// no effect: rows expire by elapsed time, even if the clocks of all nodes are set at once. Time during which the
-    /// host is suspended does not count.
-    Host { start_ms: u64 },
+    Host(Arc<HostClock>),
     #[cfg(feature = "testkit")]
     Simulated(SimulatedWallClock),
 }
@@ -25,7 +31,7 @@ enum WallClock {
 impl Clock {
     /// A clock whose monotone time starts now.
     pub fn start() -> Self {
-        Self { start: tokio::time::Instant::now(), wall: WallClock::Host { start_ms: time_of_day_ms() } }
+        Self { start: tokio::time::Instant::now(), wall: WallClock::Host(Arc::new(HostClock::start())) }
     }
 
     /// The clock of a process on a simulated host: monotone time since its `start` by tokio's clock, which tests pause,
@@ -66,10 +72,47 @@ fn time_of_day_ms() -> u64 {
     u64::try_from(wall.as_millis()).unwrap_or(u64::MAX).min(MAX_STARTUP_WALL_CLOCK_MS)
 }
 
+/// The host's time of day: monotone time, plus a base that steps when the clock is set or the host was suspended.
+#[derive(Debug)]
+struct HostClock {
+    /// Not tokio's instant: a test that advances that clock has not set the host's.
+    start: std::time::Instant,
+    /// The time of day at `start`, by the present clock. It wraps if that is before 1970.
+    base_ms: AtomicU64,
+    /// The monotone time at which the host's clock is read again.
+    next_read_ms: AtomicU64,
+}
+
+impl HostClock {
+    #[expect(clippy::disallowed_methods, reason = "this is the clock that everything else is told")]
+    fn start() -> Self {
+        Self { start: std::time::Instant::now(), base_ms: time_of_day_ms().into(), next_read_ms: 0.into() }
+    }
+
+    fn now_ms(&self, elapsed_ms: u64) -> u64 {
+        if elapsed_ms >= self.next_read_ms.load(Ordering::Relaxed) {
+            self.next_read_ms.store(elapsed_ms.saturating_add(HOST_CLOCK_READ_INTERVAL_MS), Ordering::Relaxed);
+            self.read_host();
+        }
+        elapsed_ms.saturating_add_signed(self.base_ms.load(Ordering::Relaxed).cast_signed())
+    }
+
+    fn read_host(&self) {
+        let before_ms = saturating_millis(self.start.elapsed());
+        let base_ms = time_of_day_ms().wrapping_sub(before_ms);
+        // A pause between the two readings looks like a step.
+        let pause_ms = saturating_millis(self.start.elapsed()) - before_ms;
+        let step_ms = base_ms.wrapping_sub(self.base_ms.load(Ordering::Relaxed)).cast_signed().unsigned_abs();
+        if step_ms > MIN_HOST_CLOCK_STEP_MS + pause_ms {
+            self.base_ms.store(base_ms, Ordering::Relaxed);
+        }
+    }
+}
+
 impl WallClock {
     fn now_ms(&self, elapsed: Duration) -> u64 {
         match self {
-            Self::Host { start_ms } => start_ms.saturating_add(u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX)),
+            Self::Host(host) => host.now_ms(saturating_millis(elapsed)),
             #[cfg(feature = "testkit")]
             Self::Simulated(wall) => wall.now_ms(),
         }

@@ -29,6 +29,8 @@ pub enum Ended {
     Runtime,
     /// Its event loop panicked. The log has the message; please report it.
     Panicked,
+    /// A live member has its data directory, see [`Event::DirectoryCopied`](crate::Event::DirectoryCopied).
+    DirectoryCopied,
 }
 
 impl std::fmt::Display for Ended {
@@ -37,6 +39,7 @@ impl std::fmt::Display for Ended {
             Self::Left => "it left the cluster",
             Self::Stopped => "the last handle to it was dropped",
             Self::NameTaken => "another process has its name",
+            Self::DirectoryCopied => "its data directory is a copy of that of a live member; see `storage.detach`",
             Self::Runtime => "the runtime on which it ran was shut down",
             Self::Panicked => "it panicked, and the log says where",
         })

@@ -154,6 +154,9 @@ impl EngineChannels {
 
     pub(crate) fn emit_event(&self, event: Event) {
         log_event(&self.span, &self.status.get(), &self.event_log, &event);
+        if matches!(event, Event::DirectoryCopied { .. }) {
+            self.end.set_membership_ended(Ended::DirectoryCopied);
+        }
         // An error means that there is no receiver.
         let _ = self.events.send(event);
     }

@@ -1,5 +1,7 @@
 //! State that every part of the engine uses and no part owns.
 
+mod member_rows;
+
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -83,9 +85,14 @@ impl Context {
         }
     }
 
-    /// Whether this node belongs to a cluster, possibly a cluster of one, and may write.
+    /// Whether this node belongs to a cluster, possibly a cluster of one.
     pub(in crate::engine) fn has_joined_or_founded_cluster(&self) -> bool {
         self.store.is_open()
+    }
+
+    /// Whether this node belongs to a cluster, may run roles, and its application may write.
+    pub(in crate::engine) fn is_ready(&self) -> bool {
+        self.store.is_ready()
     }
 
     /// Whether this node is leaving or has left.

@@ -105,6 +105,7 @@ pub struct Engine {
     join: lifecycle::join::JoinState,
     /// The content of the data directory, until the node is ready.
     past: Option<lifecycle::past::Past>,
+    gathering: Option<lifecycle::gathering::Gathering>,
     confirmation: lifecycle::confirmation::FoundingConfirmation,
     roles: scheduling::RoleManager,
     queries: queries::Queries,
@@ -133,6 +134,8 @@ impl Engine {
         config.identity.boot = config.identity.boot.min(crate::time::MAX_STARTUP_WALL_CLOCK_MS);
         let own = config.identity.replica;
         assert_eq!(store.replica(), own, "a store belongs to one replica");
+        // So that a later step of the wall clock is noticed.
+        store.unsent().set_clock_offset_ms(now, 0);
         let mut engine = Self {
             backoff: backoff::TimerBackoff::new(config.timing.clone()),
             members: members::Members::new(&config),
@@ -140,6 +143,7 @@ impl Engine {
             streams: transport::stream_table::StreamTable::default(),
             join: lifecycle::join::JoinState::default(),
             past: None,
+            gathering: None,
             confirmation: Default::default(),
             roles: scheduling::RoleManager::new(&config),
             queries: queries::Queries::default(),
@@ -167,8 +171,7 @@ impl Engine {
             self.join.restart_joining(&mut self.cx, &mut self.streams);
         }
         if let Some(stepped) = stepped {
-            self.replication.peers.on_wall_clock_step(stepped);
-            self.replication.update_clock_offset(&self.cx);
+            self.replication.on_wall_clock_step(&mut self.cx, &self.members, stepped);
         }
         // The doctor filters out its own probes, as it does in a `DoctorOnlyEngine`, where nothing else of the engine
         // runs.
@@ -313,6 +316,7 @@ impl Engine {
 
     /// Runs the subsystems until none of them has a change left to process.
     fn process_pending_changes(&mut self) {
+        self.replication.follow_skip(&self.cx);
         loop {
             let moved = self.drain_membership_outputs()
                 | self.send_locally_written_rows()

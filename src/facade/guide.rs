@@ -74,10 +74,9 @@
 //!   [`Cluster::leave`] waits for that, a crash does not. The last node that leaves takes such tables with it, unless
 //!   it finds another cluster at an address that it knows. `leave` returns how many rows were lost.
 //! - **Clocks matter a little.** Of two writes the later one wins. The time of a cluster begins as the clock of its
-//!   founder, and a node that joins takes it over before it reads or writes a row. That time moves slowly towards the
-//!   median of the hosts' clocks, so a wrong clock changes a ttl by at most 1 %. If two clusters with different times
-//!   meet, the smaller one takes the time of the larger one, and its rows may expire early. Setting a clock while the
-//!   node runs changes nothing.
+//!   founder, and a node that joins takes it over before it reads or writes a row. When most hosts' clocks agree on
+//!   another time, the cluster follows them, and each ttl keeps its rest. After a stop of all, a founder whose clock is
+//!   ahead expires rows early. See [`Cluster::now`], and `docs/time.md` in the repository.
 //! - **Without a key, nothing is encrypted or authenticated.** With one, all of its holders are trusted: see
 //!   [`security`](crate::security).
 //!

@@ -55,9 +55,11 @@
 //!   `min_nodes` in [`Settings::founding`].
 //! - **A node without a disk that founds a cluster alone has empty tables**, and runs [`DistrServer::created`] again.
 //!   Set `join_only` on such a node.
-//! - **A disk is stale after ten days** without its node, because the cluster then forgets what was removed. The node
-//!   sets the file aside and starts empty, **also if all nodes were off**: start them with
-//!   [`adopt_stale`](Builder::adopt_stale) then. The disk of a node that never knew another node is never stale.
+//! - **A disk is stale once the cluster has run for ten days without it.** A node that joins with such a file sets it
+//!   aside, unless it has [`adopt_stale`](Builder::adopt_stale). The time in which all nodes were off does not count.
+//! - **A founder that boots with its clock ahead expires rows early**, as after a longer stop.
+//! - **A copy of a directory is [refused](Event::DirectoryCopied) only if it joins while its original runs.** Start a
+//!   copy with [`detach`](Builder::detach).
 //! - **A removed row can come back from an old disk** if durable rows of more than 4,096 ended processes exist, or
 //!   while a node of release 0.1.0 is a member.
 //! - **A row that was written before its table was durable on all disks** can come back from an old disk after its

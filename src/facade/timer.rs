@@ -32,7 +32,7 @@
 //!   It is offered until [`Tick::done`] is called, or until a newer slot is due. A late tick is never too late.
 //! - **Older slots are skipped and counted** in [`Tick::missed`]: after an outage, or after work that took longer than
 //!   the period. There is no burst to catch up.
-//! - **No tick is early**, by the time of the cluster. That time follows the median of the members' clocks, so one
+//! - **No tick is early**, by [`Cluster::now`]. That time follows the clocks of most members, so one
 //!   wrong clock among three does no harm.
 //! - **The ticks of one instance never overlap**, and it gets no slot at or before one that it knows as done.
 //! - **[`Tick::slot`] is the same on all nodes.** Use it as the idempotency key of the work.
@@ -49,6 +49,7 @@
 //!   [`MakeBeforeBreak`](Handover::MakeBeforeBreak). [`PartitionPolicy::Majority`] stops the smaller side of a split
 //!   once it has noticed.
 //! - After a stop of all, the first node to start has a disk that lacks the last `done`.
+//! - The time of the cluster is corrected back: see [`Event::TimerRewound`](crate::Event::TimerRewound).
 //!
 //! If that would do harm, let the resource refuse slots that it knows, for example with a unique column, and pass it
 //! [`RoleContext::token`].
@@ -86,8 +87,6 @@
 //!   lists them. A removed role keeps its timers, and continues them if it is added again. When the table is full, a
 //!   new timer removes those of roles and nodes that no longer exist; if there are none, it fails with
 //!   [`TimerError::TooMany`]. [`Ticks::remove`] removes one at once.
-//! - **After the time of the cluster goes back, a timer is silent** until its next slot after the last finished one.
-//!   That can happen when all nodes restart with corrected clocks. To start anew, remove the timer.
 //! - Each tick is one write to that table, and a waiting timer wakes once a second.
 //!
 //! Nodes of release 0.1.0 can be members. They hold the table in memory.

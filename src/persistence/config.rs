@@ -15,11 +15,14 @@ pub struct StorageConfig {
     /// The data directory, which belongs to this node alone. It is created if it is missing. Needs the feature
     /// `storage`. Default: none, so this node holds durable tables only in memory.
     pub data_dir: Option<PathBuf>,
-    /// Whether to use a directory that was last written more than ten days ago. Default: false.
+    /// Whether to use a directory although the cluster ran on without it for more than ten days. Default: false.
     ///
-    /// That is safe if all nodes were off for that time. If the cluster ran on, rows that it has removed come back, and
-    /// counters can count twice.
+    /// Rows that the cluster has removed may come back then, and counters can count twice.
     pub adopt_stale: bool,
+    /// Whether to forget the addresses of members that the directory holds. Default: false.
+    ///
+    /// Set this to run a copy of a directory by itself, and give that node no peers and no broadcast.
+    pub detach: bool,
 }
 
 impl StorageConfig {

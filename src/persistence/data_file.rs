@@ -89,6 +89,8 @@ pub struct DataFile {
     state: FileState,
     /// Whether it shows a commit whose sync has failed. The system may have those pages in its cache only.
     is_in_doubt: bool,
+    /// The id of the directory, which each commit writes. Release 0.1.1 keeps it, and writes none.
+    pub(super) directory: Option<u64>,
 }
 
 impl DataFile {
@@ -101,7 +103,12 @@ impl DataFile {
             let mut settings = Database::builder();
             settings.set_cache_size(CACHE_BYTES).set_check_integrity_on_open(true);
             let database = volume.open(&settings).map_err(DataFileError::of_database)?;
-            Ok(Self { state: read_state(&database)?, database, is_in_doubt: false })
+            Ok(Self {
+                state: read_state(&database)?,
+                directory: read_directory(&database),
+                database,
+                is_in_doubt: false,
+            })
         })
     }
 
@@ -156,7 +163,11 @@ impl DataFile {
     /// # Errors
     /// [`DataFileError`]. The file holds this commit or the one before, and must be opened again.
     pub fn commit(&mut self, owner: &Owner, changes: [Option<DiskChanges>; 2]) -> Result<(), DataFileError> {
-        let mut state = FileState { owner: owner.clone(), ..self.state.clone() };
+        let mut state = self.state.clone();
+        // Local tables are written before the node has joined, and it may still be refused.
+        if changes[0].is_some() || state.checkpoints[0].is_none() {
+            state.owner = owner.clone();
+        }
         catch_damage(|| self.write(&mut state, changes).map_err(DataFileError::of_database))?;
         (self.state, self.is_in_doubt) = (state, false);
         Ok(())
@@ -177,6 +188,9 @@ impl DataFile {
             state.checkpoints[usize::from(scope)] = Some(checkpoint);
         }
         let mut header = transaction.open_table(HEADER)?;
+        if let Some(directory) = self.directory {
+            header.insert("directory", &directory.to_be_bytes()[..])?;
+        }
         header.insert("format", &FORMAT.to_be_bytes()[..])?;
         header.insert("state", &postcard::to_stdvec(state).map_err(io::Error::other)?[..])?;
         drop((table, header));
@@ -241,6 +255,12 @@ fn read_state(database: &Database) -> Result<FileState, DataFileError> {
         Some(format) if format > FORMAT => Err(DataFileError::NewerFormat(format)),
         _ => Err(unreadable()),
     }
+}
+
+fn read_directory(database: &Database) -> Option<u64> {
+    let header = database.begin_read().ok()?.open_table(HEADER).ok()?;
+    let stored = header.get("directory").ok()??;
+    stored.value().try_into().ok().map(u64::from_be_bytes)
 }
 
 /// Decodes a row from its key without the scope. It shares the name of its table with the previous row, if it can.

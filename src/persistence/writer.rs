@@ -13,7 +13,7 @@ use super::error::StorageError;
 use super::volume::Volume;
 use crate::engine::{DiskInput, DiskSummary, Event, SetAsideReason};
 use crate::id::ReplicaId;
-use crate::store::{Checkpoint, GRACE, Row, Store};
+use crate::store::{Checkpoint, Row, Store};
 use crate::text::Escaped;
 use crate::time::Now;
 
@@ -37,16 +37,11 @@ pub struct OpenedVolume {
 }
 
 impl OpenedVolume {
-    /// Reads a volume for a node of this cluster. A file that is damaged or stale is set aside. Blocks.
+    /// Reads a volume for a node of this cluster. A file that is damaged is set aside. Blocks.
     ///
     /// # Errors
     /// [`StorageError`].
-    pub fn open(
-        volume: Box<dyn Volume>,
-        cluster: &str,
-        config: &StorageConfig,
-        now: Now,
-    ) -> Result<Self, StorageError> {
+    pub fn open(volume: Box<dyn Volume>, cluster: &str, config: &StorageConfig) -> Result<Self, StorageError> {
         let path = volume.path().to_owned();
         let io_error = |why| StorageError::Io { path: path.clone(), why };
         let mut set_aside = None;
@@ -56,15 +51,15 @@ impl OpenedVolume {
                     if let Some(owner) = file.owner().filter(|owner| owner.cluster != cluster) {
                         return Err(StorageError::OtherCluster { path, cluster: owner.cluster.clone() });
                     }
-                    let [checkpoint, local_checkpoint] = file.checkpoints().clone();
-                    // A node that never knew another one has no cluster that could have moved on.
-                    let age = checkpoint.as_ref().filter(|it| !it.addresses.is_empty()).map(|it| age_of(it, now));
-                    let Some(age) = age.filter(|age| *age > GRACE && !config.adopt_stale) else {
-                        volume.claim().map_err(io_error)?;
-                        let summary = DiskSummary { checkpoint, local_checkpoint, is_own: false, set_aside };
-                        return Ok(Self { volume, file, rows, summary });
-                    };
-                    SetAsideReason::Stale { age }
+                    let [mut checkpoint, local_checkpoint] = file.checkpoints().clone();
+                    if let Some(checkpoint) = checkpoint.as_mut().filter(|_| config.detach) {
+                        checkpoint.addresses.clear();
+                    }
+                    volume.claim().map_err(io_error)?;
+                    let adopt_stale = config.adopt_stale;
+                    let summary =
+                        DiskSummary { checkpoint, local_checkpoint, adopt_stale, set_aside, ..DiskSummary::default() };
+                    return Ok(Self { volume, file, rows, summary });
                 }
                 Err(DataFileError::Damaged(why)) if set_aside.is_none() => SetAsideReason::Damaged { why },
                 Err(DataFileError::Damaged(why)) => return Err(io_error(std::io::Error::other(why))),
@@ -73,8 +68,7 @@ impl OpenedVolume {
                     return Err(StorageError::NewerFormat { path, format, supported: FORMAT });
                 }
             };
-            let label = if matches!(reason, SetAsideReason::Stale { .. }) { "stale" } else { "damaged" };
-            let kept = volume.set_aside(label).map(as_unicode).map_err(io_error)?;
+            let kept = volume.set_aside("damaged").map(as_unicode).map_err(io_error)?;
             // The event follows when the node is ready, but its start may still fail.
             tracing::warn!("the data file is renamed to {kept:?}, because {}", Escaped(&reason));
             set_aside = Some((kept, reason));
@@ -97,6 +91,11 @@ impl OpenedVolume {
     pub fn attach(self, owner: Owner, store: Arc<Store>) -> (Vec<DiskInput>, DiskWriter) {
         let Self { volume, file, rows: [replicated, local], mut summary } = self;
         summary.is_own = file.owner() == Some(&owner);
+        summary.owner = file.owner().map(|owner| owner.node.clone());
+        // All copies of a directory of release 0.1.1 get the same id.
+        let inherited = summary.owner.as_ref().map(|node| xxhash_rust::xxh3::xxh3_64(node.as_bytes()));
+        let directory = file.directory.or(inherited).unwrap_or(store.replica().0);
+        summary.directory = Some(directory);
         let disk = Arc::<Disk>::default();
         disk.progress.send_modify(|progress| {
             progress.status.data_dir = volume.path().to_owned();
@@ -110,7 +109,7 @@ impl OpenedVolume {
         let rows = in_batches(replicated).map(DiskInput::Rows).chain(in_batches(local).map(DiskInput::LocalRows));
         let inputs = rows.chain([DiskInput::End(Box::new(summary))]).collect();
         let (file, volume) = (Some(file), Some(volume));
-        (inputs, DiskWriter { file, synced: None, volume, is_creating: false, owner, store, disk })
+        (inputs, DiskWriter { file, synced: None, volume, is_creating: false, owner, directory, store, disk })
     }
 }
 
@@ -142,6 +141,7 @@ pub struct DiskWriter {
     /// Whether the file was set aside, and no new one has been set up yet.
     is_creating: bool,
     owner: Owner,
+    directory: u64,
     store: Arc<Store>,
     disk: Arc<Disk>,
 }
@@ -217,11 +217,19 @@ impl DiskWriter {
 
     /// Returns whether there was anything to write.
     fn commit(&mut self, now: Now, emit: &impl Fn(Event)) -> Result<bool, DataFileError> {
+        if let Some(age) = self.store.stale_disk_age() {
+            self.file = None;
+            self.set_aside("stale", SetAsideReason::Stale { age }, emit)?;
+            self.store.rewrite_disk();
+            self.store.unsent().rewrite_disk();
+            self.store.set_stale_disk_age(None);
+        }
         let file = match self.file.take() {
             Some(file) => file,
             None => self.reopen(emit)?,
         };
         let file = self.file.insert(file);
+        file.directory = Some(self.directory);
         let changes = [self.store.take_disk_changes(now), self.store.unsent().take_disk_changes(now)];
         if changes.iter().all(Option::is_none) {
             return Ok(false);
@@ -230,6 +238,15 @@ impl DiskWriter {
         // The system accepts writes to a file that has no name any more.
         let is_deleted = self.volume.as_ref().is_some_and(|volume| volume.file_bytes() == 0);
         if is_deleted { Err(DataFileError::Io(std::io::Error::other("the data file was deleted"))) } else { Ok(true) }
+    }
+
+    /// Renames the file, which is closed, and reports that.
+    fn set_aside(&self, label: &str, reason: SetAsideReason, emit: &impl Fn(Event)) -> Result<(), DataFileError> {
+        let Some(volume) = &self.volume else { return Ok(()) };
+        let path = volume.set_aside(label).map(as_unicode).map_err(DataFileError::Io)?;
+        self.disk.progress.send_modify(|it| it.status.set_aside = Some((path.clone(), reason.clone())));
+        emit(Event::DataSetAside { path, reason });
+        Ok(())
     }
 
     /// Opens the file after a failure. If it is damaged, begins a new one: the store has all rows.
@@ -243,10 +260,7 @@ impl DiskWriter {
         if self.is_creating {
             volume.discard().map_err(DataFileError::Io)?;
         } else {
-            let path = volume.set_aside("damaged").map(as_unicode).map_err(DataFileError::Io)?;
-            let reason = SetAsideReason::Damaged { why };
-            self.disk.progress.send_modify(|it| it.status.set_aside = Some((path.clone(), reason.clone())));
-            emit(Event::DataSetAside { path, reason });
+            self.set_aside("damaged", SetAsideReason::Damaged { why }, emit)?;
         }
         self.is_creating = true;
         DataFile::open(volume).inspect(|_| self.is_creating = false)

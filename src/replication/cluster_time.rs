@@ -1,4 +1,4 @@
-//! The time of the cluster, as a correction of this node's wall clock.
+//! The stamp time of the cluster, as a correction of this node's wall clock.
 //!
 //! ```text
 //!   founder ── its own clock ──▶ time of the cluster ── stamp of the admission ──▶ newcomer
@@ -36,6 +36,8 @@ const MAX_UNMEASURED_PEERS_IN_MEDIAN: usize = 8;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ClusterTime {
     offset_ms: i64,
+    /// The offset of a host whose clock is right: see [`Timeline`](crate::time::Timeline).
+    lead_ms: i64,
     /// When the median was last followed.
     last_adjusted: Instant,
     /// When this node last asked a sponsor that did not know it for admission.
@@ -55,7 +57,23 @@ impl ClusterTime {
     }
 
     fn announced_offset_ms(&self) -> i64 {
-        self.offset_ms - self.offset_ms.clamp(-MAX_BIAS_TO_HOST_CLOCK_MS, MAX_BIAS_TO_HOST_CLOCK_MS)
+        let error_ms = self.offset_ms.saturating_sub(self.lead_ms);
+        self.offset_ms.saturating_sub(error_ms.clamp(-MAX_BIAS_TO_HOST_CLOCK_MS, MAX_BIAS_TO_HOST_CLOCK_MS))
+    }
+
+    /// By how much this time is ahead of the time of day, in milliseconds.
+    pub fn lead_ms(&self) -> i64 {
+        self.lead_ms
+    }
+
+    /// Sets the [lead](Self::lead_ms).
+    pub fn set_lead_ms(&mut self, lead_ms: u64) {
+        self.lead_ms = lead_ms.cast_signed();
+    }
+
+    /// Sets the time.
+    pub fn set_offset_ms(&mut self, offset_ms: i64) {
+        self.offset_ms = offset_ms;
     }
 
     /// Keeps the time after the wall clock was set by `stepped_ms`.

@@ -56,6 +56,11 @@ impl PeerClockEstimator {
         self.offset_ms = self.offset_ms.map(|offset| offset.saturating_sub(stepped_ms));
     }
 
+    /// Drops the offset, and the queries whose answers may be on their way.
+    pub fn forget_offset(&mut self) {
+        *self = Self { round_trip: self.round_trip, ..Self::default() };
+    }
+
     /// The smoothed round trip, once known.
     pub fn round_trip(&self) -> Option<Duration> {
         self.round_trip

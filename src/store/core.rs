@@ -7,6 +7,7 @@ use super::confirmations::Confirmations;
 use super::disk_log::DiskLog;
 use super::durable::Durability;
 use super::ended::FoldSchedule;
+use super::gap_rows::GapRows;
 use super::journal_edit::JournalEdit;
 use super::outbox::OutboxQueue;
 use super::pending_changes::PendingChangeNotifications;
@@ -65,6 +66,7 @@ pub(super) type TimeIndexEntry = (Stamp, TableName, RowKey);
 pub(super) struct StoreState {
     pub(super) replica: ReplicaId,
     pub(super) clock: HybridClock,
+    pub(super) gaps: GapRows,
     pub(super) seq: u64,
     pub(super) context: CausalContext,
     /// Dots of merged rows that are not in the context yet: see `deferred_dots`.
@@ -113,6 +115,7 @@ impl StoreState {
         Self {
             replica: config.replica,
             clock: HybridClock::default(),
+            gaps: GapRows::default(),
             seq: 0,
             context: CausalContext::new(),
             deferred_dots: Vec::new(),

@@ -226,7 +226,7 @@ impl StoreState {
         // The stamp of the former row may come from a clock that was far ahead.
         let former = orphan.meta();
         let stamp = self.next_stamp(now).max(former.stamp.next());
-        let meta = EntryMeta { stamp, dot: self.next_dot(), ..former };
+        let meta = EntryMeta { stamp, dot: self.next_dot(), expires: former.expiry(&self.gaps.timeline), ..former };
         let adopted = Record::new(orphan.key(), meta, orphan.value().unwrap_or_default());
         let row = Row::from_record(slot.table.name().clone(), &adopted);
         self.set_record(slot, Some(adopted), Origin::Local);

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::Store;
 use super::core::StoreState;
@@ -36,7 +37,10 @@ impl Store {
     /// Takes what the disk lacks; `None` if that is nothing. Commit all of it or nothing.
     pub fn take_disk_changes(&self, now: Now) -> Option<DiskChanges> {
         let mut core = self.lock();
-        let log = core.disk_log.as_mut().filter(|log| log.phase == RestorePhase::Done && log.is_due)?;
+        let log = core
+            .disk_log
+            .as_mut()
+            .filter(|log| log.phase == RestorePhase::Done && log.is_due && log.stale_age.is_none())?;
         let (mut rows, new_tables) = (std::mem::take(&mut log.rows), std::mem::take(&mut log.new_tables));
         let (replaces_all, addresses) = (std::mem::take(&mut log.replaces_all), log.addresses.clone());
         (log.bytes, log.is_due) = (0, false);
@@ -69,6 +73,16 @@ impl Store {
             log.replace_all();
             log.is_due = true;
         }
+    }
+
+    /// Asks the writer to set the file aside as stale, or with `None` says that it has done so.
+    pub fn set_stale_disk_age(&self, age: Option<Duration>) {
+        self.lock().disk_log.get_or_insert_default().stale_age = age;
+    }
+
+    /// The age of the file, if it is to be set aside as stale.
+    pub fn stale_disk_age(&self) -> Option<Duration> {
+        self.lock().disk_log.as_ref()?.stale_age
     }
 
     /// Whether this row belongs on a disk, and this store has one.

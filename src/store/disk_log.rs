@@ -9,6 +9,7 @@
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -73,6 +74,8 @@ pub(super) struct DiskLog {
     /// The tables that have become durable, of which the disk has no row yet.
     pub(super) new_tables: Vec<Box<[u8]>>,
     pub(super) replaces_all: bool,
+    /// The age of a stale file. Nothing is committed until the writer has set it aside.
+    pub(super) stale_age: Option<Duration>,
     pub(super) is_due: bool,
     pub(super) phase: RestorePhase,
     pub(super) addresses: Vec<SocketAddr>,
@@ -102,7 +105,8 @@ impl DiskLog {
         }
     }
 
-    pub(super) fn begin_merging(&mut self) {
+    pub(super) fn begin_merging(&mut self, addresses: Vec<SocketAddr>) {
+        self.addresses = addresses;
         self.phase = RestorePhase::Merging;
     }
 

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   `_durable`     the names of the durable tables
-//!   `_forgotten`   the known writes of each author that the context has dropped       for the grace
+//!   `_forgotten`   the known writes of each author that the context has dropped       for the grace at least
 //!   `_restored`    for each context that came from a disk: the tables on that disk     for the grace
 //! ```
 //!
@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::gap_rows::TIME_GAPS;
 use super::row::{Row, TableName};
 use crate::crdt::{CausalContext, Dot};
 use crate::id::ReplicaId;
@@ -110,7 +111,9 @@ impl Durability {
         match (application_table(table, key), table.as_str()) {
             (Some(name), _) => self.tables.contains(name),
             (None, ROLE_SPECS) => key.last() == Some(&1),
-            (None, name) => [DURABLE_TABLES, FORGOTTEN_AUTHORS, RESTORED_CONTEXTS, "_ended", "_tokens"].contains(&name),
+            (None, name) => {
+                [DURABLE_TABLES, FORGOTTEN_AUTHORS, RESTORED_CONTEXTS, TIME_GAPS, "_ended", "_tokens"].contains(&name)
+            }
         }
     }
 

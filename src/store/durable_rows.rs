@@ -7,13 +7,16 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::core::{HashedTableKey, StoreState};
 use super::durable::{DURABLE_TABLES, FORGOTTEN_AUTHORS, RESTORED_CONTEXTS, RestoredContext};
-use super::ended::GRACE;
 use super::row::{Row, TableName};
 use super::{Store, StoreWriteError};
 use crate::crdt::{CausalContext, RowKey};
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::{Now, Stamp};
+
+/// This many rows of `_forgotten` outlast the grace. A stale disk that has founded a cluster cannot be set aside when
+/// it meets this one, so its rows are judged by them.
+const MAX_FORGOTTEN_BEYOND_GRACE: usize = 1_024;
 
 impl StoreState {
     /// Whether a row that is known here, but not held, was removed and its tombstone collected.
@@ -39,10 +42,16 @@ impl StoreState {
         self.outbox.push(tombstone);
     }
 
-    /// Writes a system row that lasts for the grace. Returns whether the outbox was empty before.
-    fn put_for_grace(&mut self, now: Now, slot: HashedTableKey<'_>, value: &impl Serialize) -> bool {
+    /// Writes a system row. Returns whether the outbox was empty before.
+    fn put_system_row(
+        &mut self,
+        now: Now,
+        slot: HashedTableKey<'_>,
+        value: &impl Serialize,
+        end: Option<Stamp>,
+    ) -> bool {
         let value = postcard::to_stdvec(value).ok().filter(|value| value.len() <= super::MAX_VALUE);
-        let row = value.and_then(|value| self.put_with_ttl(now, slot, &value, Some(GRACE)).1);
+        let row = value.and_then(|value| self.put_with_expiry(now, slot, &value, end).1);
         row.is_some_and(|row| self.outbox.push(row))
     }
 }
@@ -88,12 +97,13 @@ impl Store {
     ) {
         let restored = RestoredContext { stamp, tables: tables.iter().map(|name| xxh3_64(name)).collect() };
         let (table, key) = (self.table(&TableName::system(RESTORED_CONTEXTS)), core.replica.0.to_be_bytes());
-        core.put_for_grace(now, HashedTableKey::new(&table, &key), &restored);
+        core.put_system_row(now, HashedTableKey::new(&table, &key), &restored, Some(core.end_of_grace(now)));
     }
 
     /// Notes the writes of the authors that the context is about to drop. Returns whether the outbox was empty before.
     pub(super) fn record_forgotten_authors(&self, core: &mut StoreState, now: Now) -> bool {
         let mut wakes = false;
+        let mut has_written = false;
         for author in core.authors_being_forgotten.clone() {
             // A disk may have brought rows of the author since it was marked. A member that gets this record before
             // such a row would take the row for removed.
@@ -101,9 +111,28 @@ impl Store {
             if let Some(writes) = core.unrecorded_writes(author).filter(|_| has_no_rows) {
                 let key = [author.0, writes.replica_hash(author)].map(u64::to_be_bytes).concat();
                 let table = self.table(&TableName::system(FORGOTTEN_AUTHORS));
-                wakes |= core.put_for_grace(now, HashedTableKey::new(&table, &key), &writes);
+                let end = is_broken(Rule::ForgottenExpires).then(|| core.end_of_grace(now));
+                wakes |= core.put_system_row(now, HashedTableKey::new(&table, &key), &writes, end);
+                has_written = true;
             }
         }
+        if has_written {
+            self.remove_oldest_forgotten_authors(core, now);
+        }
         wakes
+    }
+
+    fn remove_oldest_forgotten_authors(&self, core: &mut StoreState, now: Now) {
+        let table = self.table(&TableName::system(FORGOTTEN_AUTHORS));
+        let start = core.start_of_grace(core.clock.estimated_cluster_time(now));
+        let live =
+            table.snapshot().into_filter_map(|row| row.value().map(|_| (row.meta().rank_time, row.key_handle())));
+        let mut old: Vec<_> = live.filter(|(written, _)| *written < start).collect();
+        old.sort_unstable();
+        for (_, key) in old.iter().rev().skip(MAX_FORGOTTEN_BEYOND_GRACE) {
+            if let (_, Some(tombstone)) = core.remove(now, HashedTableKey::new(&table, key)) {
+                core.outbox.push(tombstone);
+            }
+        }
     }
 }

@@ -9,19 +9,13 @@
 //! each period, and fold only what ended before that period. So the first leaves no work for the others.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use super::row::parse_departed_author_key;
 use super::{Store, TableName};
 use crate::id::ReplicaId;
 use crate::time::{Now, Stamp};
 
-/// For how long the cluster remembers an ended replica, so that its writes can still come back without harm.
-pub const GRACE: Duration = Duration::from_secs(GRACE_SECONDS);
-
-const GRACE_SECONDS: u64 = 10 * 86_400;
-
-/// The key of a row is the replica id. It has no value, and expires after [`GRACE`].
+/// The key of a row is the replica id. It has no value, and expires after the grace.
 const ENDED_REPLICAS_TABLE: &str = "_ended";
 
 /// How the names of the tables with counters end.
@@ -46,11 +40,6 @@ pub(super) struct FoldSchedule {
     is_unfinished: bool,
 }
 
-/// The time [`GRACE`] before `time`.
-pub fn start_of_grace(time: Stamp) -> Stamp {
-    Stamp::from_millis(time.as_millis().saturating_sub(GRACE_SECONDS * 1_000))
-}
-
 #[doc(hidden)]
 impl Store {
     /// Notes that these replicas have ended, unless the store has no counters.
@@ -62,7 +51,7 @@ impl Store {
         let table = self.table(&TableName::system(ENDED_REPLICAS_TABLE));
         for key in replicas.map(|replica| replica.0.to_be_bytes()).filter(|key| !table.contains(key)) {
             // Only a closed store refuses this. The other members know the same.
-            let _ = self.put_in_table(now, &table, &key, &[], Some(GRACE));
+            let _ = self.put_for_grace(now, &table, &key);
         }
     }
 
@@ -98,7 +87,7 @@ impl Store {
             return false;
         }
         core.fold_schedule.period = period;
-        if !self.holds_counters() {
+        if !self.holds_counters() || core.may_be_stale(time) {
             return false;
         }
         let began = Stamp::from_millis(period * FOLD_PERIOD_MS);

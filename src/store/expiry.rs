@@ -12,6 +12,7 @@
 //! A replica whose time is ahead, such as one of another island, expires rows too early. Its tombstone does not replace
 //! the row on other replicas, and the row replaces the tombstone once its time is corrected.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -35,6 +36,7 @@ impl Store {
             return of_unsent;
         }
         let mut core = self.lock();
+        self.reindex_expiries(&mut core);
         let until = core.clock.estimated_cluster_time(now);
         let due: Vec<_> =
             core.expiring.iter().take_while(|(end, ..)| *end <= until).take(ROW_EXPIRY_BATCH).cloned().collect();
@@ -49,6 +51,46 @@ impl Store {
         }
         self.update_earliest_expiry(&core);
         of_unsent + due.len()
+    }
+
+    /// Orders the index by the present timeline. A new gap only extends rows, so this can wait until one seems due.
+    fn reindex_expiries(&self, core: &mut StoreState) {
+        if Arc::ptr_eq(&core.gaps.indexed, &core.gaps.timeline) {
+            return;
+        }
+        core.gaps.indexed = Arc::clone(&core.gaps.timeline);
+        for (_, table, key) in std::mem::take(&mut core.expiring) {
+            if let Some(end) = self.table(&table).expiry_of(&key, &core.gaps.indexed) {
+                core.expiring.insert((end, table, key));
+            }
+        }
+    }
+
+    /// Writes some of the rows that gaps have extended again, with that expiry. Returns how many. For the engine.
+    pub(crate) fn store_extended_expiries(&self, now: Now) -> usize {
+        let mut core = self.lock();
+        // A gap that lies ahead would extend the new row too.
+        if !core.gaps.timeline.gaps_after(core.clock.estimated_cluster_time(now).as_millis()).is_empty() {
+            return 0;
+        }
+        let mut extended = Vec::new();
+        for (_, table, key) in &core.expiring {
+            let table = self.table(table);
+            let Some(record) = table.record(key) else { continue };
+            if record.meta().expiry(&core.gaps.timeline) != record.meta().expires {
+                extended.push((table, record));
+            }
+            if extended.len() == ROW_EXPIRY_BATCH {
+                break;
+            }
+        }
+        for (table, record) in &extended {
+            // Just above the tombstone that the row has become on a member that knows no gaps.
+            let meta = EntryMeta { rank_time: record.meta().rank_time.next().min(Row::MAX_RANK), ..record.meta() };
+            let raised = Record::new(record.key(), meta, record.value().unwrap_or_default());
+            core.rewrite_with_own_dot(now, HashedTableKey::new(table, record.key()), &raised);
+        }
+        extended.len()
     }
 
     /// When the next row expires, by the clock of this replica.
@@ -106,7 +148,7 @@ impl StoreState {
     }
 
     pub(super) fn is_expired(&self, now: Now, meta: EntryMeta) -> bool {
-        meta.expires.is_some_and(|end| end <= self.clock.estimated_cluster_time(now))
+        meta.expiry(&self.gaps.timeline).is_some_and(|end| end <= self.clock.estimated_cluster_time(now))
     }
 
     /// Adds a live row that expires at `end` to `expiring`, or removes it from there.

@@ -31,15 +31,19 @@ mod confirmations;
 mod confirmed_time;
 mod consistent_reads;
 mod core;
+mod corrections;
 mod deferred_dots;
 mod departed;
 mod disk_commits;
 mod disk_log;
+mod disk_time;
 mod durable;
 mod durable_rows;
 mod eager_limits;
 mod ended;
 mod expiry;
+mod gap_rows;
+mod grace;
 mod hash;
 mod import;
 mod journal;
@@ -75,8 +79,9 @@ pub use batch_lock::{ChangeBatchLock, thread_holds_store_lock};
 pub use buckets::{BucketHashes, Digest};
 pub use changes::{ChangeSink, ChangeSinks, Origin, RowChange};
 pub use compaction::Compactor;
+pub use corrections::MIN_SKIP_MS;
 pub use disk_log::{Checkpoint, DiskChange, DiskChanges, DiskWaker};
-pub use ended::{GRACE, start_of_grace};
+pub use grace::GRACE;
 pub use import::ImportCounts;
 pub(crate) use journal::{Journal, JournalWrite};
 pub(crate) use journal_edit::JournalEdit;
@@ -175,6 +180,9 @@ pub struct Store {
     replica: AtomicU64,
     open: AtomicBool,
     closed: AtomicBool,
+    /// While set, only the system writes.
+    holds_application: AtomicBool,
+    timeline: gap_rows::SharedTimeline,
     tables: RwLock<BTreeMap<TableName, Arc<StoredTable>>>,
     core: Mutex<StoreState>,
     gc_guards: Arc<AtomicUsize>,
@@ -217,6 +225,8 @@ impl Store {
             config,
             open: AtomicBool::new(false),
             closed: AtomicBool::new(false),
+            holds_application: AtomicBool::new(false),
+            timeline: Arc::clone(&core.gaps.shared),
             tables: RwLock::default(),
             core: Mutex::new(core),
             gc_guards: Arc::default(),
@@ -246,6 +256,16 @@ impl Store {
         self.open.store(true, Ordering::Release);
     }
 
+    /// Sets whether the writes of the application are refused although the store is open.
+    pub(crate) fn hold_application(&self, holds: bool) {
+        self.holds_application.store(holds, Ordering::Release);
+    }
+
+    /// Whether the store was opened for the application too.
+    pub(crate) fn is_ready(&self) -> bool {
+        self.is_open() && !self.holds_application.load(Ordering::Acquire)
+    }
+
     /// Refuses writes permanently: a node that is about to leave could not pass them on. Waits for a write in progress.
     pub fn close(&self) {
         let _core = self.lock();
@@ -266,7 +286,7 @@ impl Store {
         self.lock().clock.set_offset_ms(now, offset_ms);
     }
 
-    /// The estimated wall clock of the cluster: that of this host plus the correction.
+    /// The stamp time of the cluster: the wall clock of this host plus the correction.
     #[doc(alias = "cluster_time")]
     pub fn estimated(&self, now: Now) -> crate::time::Stamp {
         self.lock().clock.estimated_cluster_time(now)

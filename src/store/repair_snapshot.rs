@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::Store;
 use super::buckets::BucketHashes;
+use super::gap_rows::TIME_GAPS;
 use super::hash;
 use super::row::{Row, TableName};
 use super::row_iter::{ROW_PREFETCH_BATCH, prefetch_rows};
@@ -99,7 +100,11 @@ impl Store {
             let core = self.lock();
             // Counted under the lock, under which `collect` checks it.
             let hold = TombstoneGcGuard::new(&self.gc_guards);
-            let shards = self.all_tables().into_iter().flat_map(|table| {
+            let mut tables = self.all_tables();
+            if let Some(gaps) = tables.iter().position(|table| table.name().as_str() == TIME_GAPS) {
+                tables[..=gaps].rotate_right(1);
+            }
+            let shards = tables.into_iter().flat_map(|table| {
                 let snapshot = table.snapshot_shards();
                 snapshot.into_iter().map(move |shard| (table.name().clone(), shard))
             });

@@ -17,6 +17,7 @@ use super::changes::Origin;
 use super::core::{HashedTableKey, StoreState};
 use super::disk_log::Checkpoint;
 use super::durable::application_table;
+use super::gap_rows::TIME_GAPS;
 use super::merge::MergeOutcome;
 use super::row::{Row, TableName};
 use super::row_iter::prefetch_rows;
@@ -39,6 +40,10 @@ const MAX_INTERVALS_BEFORE_JOIN: usize = 8_192;
 pub struct Restore {
     /// `None` if the disk is empty.
     pub checkpoint: Option<Checkpoint>,
+    /// Whether all members know gaps in time.
+    pub can_record_gaps: bool,
+    /// The rows that say when the others expire.
+    gap_rows: Vec<Row>,
     /// The rows that say how the others are judged.
     first_rows: Vec<Row>,
     rows: Vec<Row>,
@@ -59,7 +64,13 @@ impl Restore {
     pub fn add_rows(&mut self, rows: Vec<Row>) {
         for row in rows {
             self.tables.extend(row.declared_durable_table().map(RowKey::from));
-            if row.is_about_durability() { &mut self.first_rows } else { &mut self.rows }.push(row);
+            if row.table.as_str() == TIME_GAPS {
+                self.gap_rows.push(row);
+            } else if row.is_about_durability() {
+                self.first_rows.push(row);
+            } else {
+                self.rows.push(row);
+            }
         }
     }
 
@@ -121,12 +132,16 @@ impl Store {
         disk.checkpoint.iter().for_each(|checkpoint| self.take_new_id(now, checkpoint.replica, 0));
         let mut core = self.lock();
         let log = core.disk_log.take();
-        for row in disk.first_rows.iter().chain(&disk.rows) {
+        for row in disk.gap_rows.iter().chain(&disk.first_rows).chain(&disk.rows) {
             let table = self.table(&row.table);
             core.set_record(HashedTableKey::new(&table, &row.key), Some(row.to_record()), Origin::Local);
         }
         self.update_earliest_expiry(&core);
         core.disk_log.insert(log.unwrap_or_default()).mark_restored();
+        if let Some(checkpoint) = &disk.checkpoint {
+            core.clock.advance_to(checkpoint.stamp.min(Self::MAX_GC_FLOOR));
+            self.resume_time_alone(&mut core, now, checkpoint.stamp);
+        }
     }
 
     /// Joins the parts of the disk's context of which no member holds a row that is missing here. Call this
@@ -156,12 +171,13 @@ impl Store {
         let tables = self.all_tables().into_iter().filter(|table| !table.name().is_owner());
         let shards = tables.flat_map(|table| table.snapshot_shards().map(|shard| (table.name().clone(), shard)));
         disk.pulled = Some(shards.filter(|(_, shard)| !shard.is_empty()).collect());
-        core.disk_log.get_or_insert_default().begin_merging();
+        let addresses = disk.checkpoint.as_ref().map(|checkpoint| checkpoint.addresses.clone());
+        core.disk_log.get_or_insert_default().begin_merging(addresses.unwrap_or_default());
         for rows in disk.rows.chunk_by(|one, next| one.table.is_same(&next.table)) {
             self.table(&rows[0].table).reserve(rows.len());
         }
+        self.merge_disk_time(core, now, disk);
         let Some(checkpoint) = &disk.checkpoint else { return };
-        core.clock.advance_to(checkpoint.stamp.min(Self::MAX_GC_FLOOR));
         let is_known = |author| {
             let writes = checkpoint.context.of_replica(author);
             core.context.of_replica(author).includes(&writes) || core.durability.has_forgotten(author, &writes)
@@ -171,6 +187,21 @@ impl Store {
             self.record_restored_context(core, now, checkpoint.stamp, &disk.tables);
         }
         self.merge_disk_rows(core, now, std::mem::take(&mut disk.first_rows), disk);
+    }
+
+    fn merge_disk_time(&self, core: &mut StoreState, now: Now, disk: &mut Restore) {
+        let Some(stopped) = disk.checkpoint.as_ref().map(|checkpoint| checkpoint.stamp) else { return };
+        let founded = self.oldest_system_stamp();
+        let lead_ms = core.gaps.timeline.lead_ms(core.stamp_time_ms(now));
+        self.merge_disk_rows(core, now, std::mem::take(&mut disk.gap_rows), disk);
+        core.clock.advance_to(stopped.min(Self::MAX_GC_FLOOR));
+        if !disk.can_record_gaps {
+            return;
+        }
+        let Some(founded) = founded else { return self.resume_time_alone(core, now, stopped) };
+        self.record_stop(core, now, stopped, founded.as_millis(), None);
+        self.keep_lead(core, now, lead_ms);
+        self.skip_past_stamps(core, now, None);
     }
 
     fn merge_disk_rows(&self, core: &mut StoreState, now: Now, rows: Vec<Row>, disk: &mut Restore) {

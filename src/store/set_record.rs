@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 
 use super::changes::{Origin, RowChange};
 use super::core::{HashedTableKey, StoreState, TimeIndexEntry};
+use super::gap_rows::TIME_GAPS;
 use super::hash;
 use super::row::parse_departed_author_key;
 use super::shard::shard_of;
@@ -79,6 +80,9 @@ impl StoreState {
         if slot.table.is_departed_authors_table() {
             self.update_authors_being_forgotten(slot.key, value.is_some());
         }
+        if slot.table.name().as_str() == TIME_GAPS {
+            self.gaps.on_row(slot.key, value);
+        }
         if self.durability.on_system_row(slot.table.name(), slot.key, value) {
             self.disk_log.iter_mut().for_each(|log| log.add_table(slot.key));
         }
@@ -96,7 +100,7 @@ impl StoreState {
         };
         by(&mut self.stats.live, 1);
         let meta = record.meta();
-        if let Some(end) = meta.expires {
+        if let Some(end) = meta.expiry(&self.gaps.indexed) {
             self.update_expiry_index(slot, record, end, PRESENT);
         }
         hash::row_hash(slot.key_hash, &meta, value)

@@ -18,7 +18,7 @@ use super::row_iter::{ChunkedRows, RowIter};
 use super::shard::{SHARD_COUNT, Shard, shard_of};
 use crate::crdt::{Entry, EntryMeta, Record, RowKey, Value};
 use crate::id::ReplicaId;
-use crate::time::Stamp;
+use crate::time::{Stamp, Timeline};
 
 /// A conflict: two writes to one key, where neither author had seen the other's write.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -120,8 +120,8 @@ impl StoredTable {
     }
 
     /// When the value of a key expires; `None` if there is no value, or if it does not expire.
-    pub fn expiry_of(&self, key: &[u8]) -> Option<Stamp> {
-        self.meta(self.key_hash(key), key).filter(|meta| !meta.is_tombstone)?.expires
+    pub fn expiry_of(&self, key: &[u8], timeline: &Timeline) -> Option<Stamp> {
+        self.meta(self.key_hash(key), key).filter(|meta| !meta.is_tombstone)?.expiry(timeline)
     }
 
     /// How many keys have a value.

@@ -29,6 +29,9 @@ impl Store {
         now: Now,
         write: impl FnOnce(&mut StoreTransaction<'_>) -> Result<R, E>,
     ) -> Result<R, E> {
+        if !self.is_ready() {
+            return Err(StoreWriteError::NotReady.into());
+        }
         self.run_local_write(now, |core| {
             let mut writer = StoreTransaction { core, now, rows: Vec::new() };
             let result = write(&mut writer);
@@ -89,15 +92,24 @@ impl StoreTransaction<'_> {
         self.put_checked(table, key, value, None, true)
     }
 
-    /// As [`put_removal_marker`](Self::put_removal_marker), for a marker that expires after `ttl`.
-    pub(crate) fn put_removal_marker_for(
+    /// As [`put_removal_marker`](Self::put_removal_marker), for a row that expires after the grace.
+    pub(crate) fn put_for_grace(
         &mut self,
         table: &StoredTable,
         key: &[u8],
         value: &[u8],
-        ttl: Duration,
     ) -> Result<Dot, StoreWriteError> {
-        self.put_checked(table, key, value, Some(self.expiry_for_ttl(ttl)), true)
+        self.put_checked(table, key, value, Some(self.core.end_of_grace(self.now)), true)
+    }
+
+    /// The stamp since which the cluster has run for the grace at `time`.
+    pub(crate) fn start_of_grace(&self, time: Stamp) -> Stamp {
+        self.core.start_of_grace(time)
+    }
+
+    /// When a live row expires, in stamp time.
+    pub(crate) fn expiry_of(&self, table: &StoredTable, key: &[u8]) -> Option<Stamp> {
+        table.expiry_of(key, &self.core.gaps.timeline)
     }
 
     /// Whether the disks of other replicas may hold rows of this table.
@@ -150,14 +162,14 @@ impl StoreTransaction<'_> {
         match update {
             RowUpdate::Keep => Ok(()),
             RowUpdate::Put(value) if ttl.is_some() => self.put(table, key, &value, ttl).map(drop),
-            RowUpdate::Put(value) => self.put_checked(table, key, &value, table.expiry_of(key), false).map(drop),
+            RowUpdate::Put(value) => self.put_checked(table, key, &value, self.expiry_of(table, key), false).map(drop),
             RowUpdate::Remove => self.remove(table, key).map(drop),
         }
     }
 
     /// Whether a row has expired but is still present.
     pub fn is_expired(&self, table: &StoredTable, key: &[u8]) -> bool {
-        table.expiry_of(key).is_some_and(|end| end <= self.core.clock.estimated_cluster_time(self.now))
+        self.expiry_of(table, key).is_some_and(|end| end <= self.core.clock.estimated_cluster_time(self.now))
     }
 
     /// The replica that writes.

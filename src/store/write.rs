@@ -48,6 +48,7 @@ impl Store {
     ) -> Result<Dot, StoreWriteError> {
         check_table_and_key(table.name(), false, key.len())?;
         check_value_len(value)?;
+        self.check_not_held(table.name())?;
         self.run_local_write(now, |core| {
             let slot = HashedTableKey::new(table, key);
             match slot.check_quota(value) {
@@ -74,6 +75,7 @@ impl Store {
         key: &[u8],
     ) -> Result<Option<Value>, StoreWriteError> {
         check_table_and_key(table.name(), false, key.len())?;
+        self.check_not_held(table.name())?;
         self.run_local_write(now, |core| core.remove(now, HashedTableKey::new(table, key)))
     }
 
@@ -106,6 +108,7 @@ impl Store {
     ) -> Result<Option<Dot>, StoreWriteError> {
         check_table_and_key(table, true, size_of::<ReplicaId>() + name.len())?;
         check_value_len(value)?;
+        self.check_not_held(table)?;
         let table = self.table(table);
         self.run_local_write(now, |core| {
             let key = row::encode_owner_row_key(core.replica, name);
@@ -137,6 +140,10 @@ impl Store {
         let mut core = self.lock();
         core.append_edit_to_journal(|| JournalEdit::Stamp);
         core.next_stamp(now)
+    }
+
+    fn check_not_held(&self, table: &TableName) -> Result<(), StoreWriteError> {
+        if self.is_ready() || table.is_system() { Ok(()) } else { Err(StoreWriteError::NotReady) }
     }
 
     /// Runs a write under the lock, queues the rows it made, and wakes the engine after the lock is released.

@@ -7,7 +7,7 @@ use super::fold::{Absorbed, Fold, MAX_FOLDED_AUTHORS, fold_author};
 use super::lineage::ReplicaSharesOfKey;
 use super::share::replica_share_row_key;
 use crate::id::ReplicaId;
-use crate::store::{StoreTransaction, StoreWriteError, StoredTable, start_of_grace};
+use crate::store::{StoreTransaction, StoreWriteError, StoredTable};
 
 /// Brings the folds of one key up to date: at most one is live afterwards. Writes nothing if there is nothing to do.
 pub(super) fn fold_shares_of_key(
@@ -28,7 +28,7 @@ pub(super) fn fold_shares_of_key(
     // An author is named at least until its row is gone.
     if shares.obsolete.is_empty() {
         let horizon = fold.horizon;
-        fold.forget_authors_up_to(start_of_grace(version));
+        fold.forget_authors_up_to(writer.start_of_grace(version));
         is_changed |= fold.horizon != horizon;
     }
     fold.absorbed.retain(|other, absorbed| {

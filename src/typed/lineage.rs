@@ -196,7 +196,7 @@ impl ReplicaSharesOfKey {
             let (lineage, amount) = ReplicaShareLineage::split_from_payload(share.payload).ok()?;
             let mut replaced = lineage.replaced.iter();
             let is_plain = replaced.all(|(other, said)| self.is_gone_on_all(key, (table, writer), *other, said.up_to));
-            (is_plain && table.expiry_of(row).is_none()).then_some((
+            (is_plain && writer.expiry_of(table, row).is_none()).then_some((
                 author,
                 lineage.version,
                 decode_value(amount).ok()?,

@@ -1,4 +1,4 @@
-//! Removal records: what the removals of a durable counter have replaced, for the [grace](GRACE).
+//! Removal records: what the removals of a durable counter have replaced, for the [grace](crate::store::GRACE).
 //!
 //! An old disk that runs apart may fold shares that were removed meanwhile. That fold is a new write, so no causal
 //! context shows that its content was removed. A record does: it is a removal marker that expires, instead of going
@@ -11,7 +11,7 @@ use super::lineage::{ReplicaShareLineage, ReplicaSharesOfKey, decode_replica_sha
 use super::row_codec::RowError;
 use super::share::{REMOVAL_RECORD_NODE_HASH, ReplicaShareAuthor, replica_share_row_key, replica_share_row_value};
 use crate::id::ReplicaId;
-use crate::store::{GRACE, StoreTransaction, StoreWriteError, StoredTable, start_of_grace};
+use crate::store::{StoreTransaction, StoreWriteError, StoredTable};
 
 /// The author of a record differs from the replica that writes it in this bit.
 const RECORD_AUTHOR_BIT: u64 = 1 << 62;
@@ -29,7 +29,8 @@ impl ReplicaSharesOfKey {
         if !writer.is_durable_and_replicated(table) {
             return Ok(());
         }
-        let lasting = self.live.iter().filter(|(row, _)| !self.folds.contains(row) && table.expiry_of(row).is_none());
+        let lasting =
+            self.live.iter().filter(|(row, _)| !self.folds.contains(row) && writer.expiry_of(table, row).is_none());
         let shares = lasting.filter_map(|(row, value)| decode_replica_share_lineage(row, value));
         let mut removed: Vec<_> = shares.map(|(author, lineage)| (author, lineage.version())).collect();
         for row in self.folds.rows() {
@@ -44,12 +45,12 @@ impl ReplicaSharesOfKey {
         let former = self.removal_records.get(&*row).and_then(|value| decode_replica_share_lineage(&row, value));
         let mut replaced: Vec<_> = removed.into_iter().map(|(author, up_to)| (author, up_to, version)).collect();
         replaced.extend(former.iter().flat_map(|(_, lineage)| lineage.replacements()));
-        replaced.retain(|(.., since)| *since > start_of_grace(version));
+        replaced.retain(|(.., since)| *since > writer.start_of_grace(version));
         // The record must fit into a row.
         replaced.sort_by_key(|(.., since)| Reverse(*since));
         replaced.truncate(MAX_FOLDED_AUTHORS);
         let lineage = ReplicaShareLineage::removal_marker(version, replaced).encode_with_payload(&[])?;
         let value = replica_share_row_value(ReplicaShareAuthor { replica, node: REMOVAL_RECORD_NODE_HASH }, &lineage);
-        Ok(writer.put_removal_marker_for(table, &row, &value, GRACE).map(drop)?)
+        Ok(writer.put_for_grace(table, &row, &value).map(drop)?)
     }
 }

@@ -22,9 +22,9 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("suggest", &[]),
     ("text", &[]),
     ("id", &[]),
-    ("time", &[]),
     // Rules that tests break on purpose. Not part of production builds.
     ("sabotage", &[]),
+    ("time", &["sabotage"]),
     ("crdt", &["id", "time"]),
     // `wire` and `store` do not import each other: the store limits the size of a key, the wire limits the size of a
     // frame. The modules that put rows into frames see both, and make sure that the rows fit.
@@ -102,6 +102,7 @@ const CLUSTER: &[&str] = &[
     "recording",
     "replication",
     "roles",
+    "sabotage",
     "seal",
     "signals",
     "store",

@@ -94,7 +94,7 @@ async fn start(directory: &Path) -> Cluster {
         Ok(())
     };
     let builder = Cluster::builder().name("fixture").node("larry").bind("127.0.0.1").port(0).role_kind("gate", gate);
-    let cluster = builder.data_dir(directory).adopt_stale(true).start().await.unwrap();
+    let cluster = builder.data_dir(directory).start().await.unwrap();
     cluster.wait_ready(TIMEOUT).await.unwrap();
     cluster
 }

@@ -1,6 +1,8 @@
 //! Durable tables on simulated disks: how the disks of a cluster are merged.
 
 mod bad_disks;
+mod returning_disks;
+mod wrong_clocks;
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -14,6 +16,7 @@ use crate::support::scratch::ScratchDir;
 use crate::workloads::durable::{self, flush_and_unplug, settings, start, with_disk};
 use crate::workloads::folds::{UNTIL_FOLDED, rows};
 use crate::workloads::recorder::exercise_store_and_gauges;
+use crate::workloads::returning_disks::run_on;
 use crate::workloads::{LONG, SECOND, sample};
 
 const NAMES: [&str; 3] = ["n1", "n2", "n3"];
@@ -232,9 +235,11 @@ fn a_removed_counter_stays_away_although_an_old_disk_has_folded_it() {
         cluster.advance(2 * UNTIL_FOLDED).await;
         flush_and_unplug(&cluster, &["new", "old"]).await;
         cluster.advance(11 * 86_400 * SECOND).await;
-        let new = cluster.start("new", |builder| with_disk(builder).adopt_stale(true)).await.unwrap();
+        let new = start(&cluster, "new").await;
         let table = passages(&new);
         cluster.advance(20 * SECOND).await;
+        assert_eq!(rows(&new), 2, "the time of a stop does not count for the record of the removal");
+        run_on(&cluster, "new", 11 * 86_400 * SECOND).await;
         assert_eq!((table.get(&0), rows(&new)), (Some(30), 1), "the record of the removal expires");
     });
 }

@@ -15,6 +15,8 @@
 mod address_choice;
 mod addresses;
 #[cfg(feature = "storage")]
+mod clocks;
+#[cfg(feature = "storage")]
 mod disks;
 mod doctor;
 mod joining;

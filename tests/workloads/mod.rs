@@ -13,10 +13,12 @@ pub(crate) mod keys;
 pub(crate) mod majority;
 pub(crate) mod messages;
 pub(crate) mod recorder;
+pub(crate) mod returning_disks;
 pub(crate) mod roles;
 pub(crate) mod scenarios;
 pub(crate) mod successors;
 pub(crate) mod tables;
+pub(crate) mod wrong_clocks;
 
 use std::time::Duration;
 

@@ -115,6 +115,8 @@ pub enum Check {
     EntitiesFull,
     /// A presence on this node holds nine tenths of its quota.
     PresenceFull,
+    /// The clocks of most members agree, and differ from the time of the cluster by more than 5 s.
+    ClusterTime,
 }
 
 impl Check {

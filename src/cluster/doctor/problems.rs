@@ -30,6 +30,12 @@ pub(in crate::cluster) fn problem_finding(event: &Event) -> Option<Finding> {
         Event::KeyFileIgnored { .. } => {
             with_remedy(Check::KeyFile, Severity::Warning, "correct the key file, or the next start fails")
         }
+        // The correction that is due.
+        Event::TimeCorrected { from, to } => Check::ClusterTime.finding(
+            Severity::Warning,
+            format!("the time of the cluster is {from}, and the clocks of most members show {to}"),
+            "wait a minute: the cluster follows these clocks once all members run release 0.1.2 or later",
+        ),
         // That is right for the first node of a cluster.
         Event::FoundedAfterEmptyLookup { .. } => from_text(Check::EmptyLookup, Severity::Note),
         Event::EvictedStillCount { .. } => from_text(Check::EvictedStillCount, Severity::Error),

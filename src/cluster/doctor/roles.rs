@@ -6,16 +6,21 @@ use std::time::Duration;
 use super::finding::{Check, Finding, Severity};
 use crate::engine::{Event, RoleHost, RoleStatus, Status, Unplaced, describe_spec_differences};
 use crate::roles::{ClaimState, RoleOrigin, ShardName};
-use crate::time::WallTime;
+use crate::time::{Timeline, WallTime};
 
 /// A role that has been starting for this time is reported.
 pub(in crate::cluster) const SLOW_ROLE_START: Duration = Duration::from_secs(30);
 
 /// `problems` are those that last, and `now` is the time of the cluster.
-pub(in crate::cluster) fn diagnose_roles(status: &Status, problems: &[Event], now: WallTime) -> Vec<Finding> {
+pub(in crate::cluster) fn diagnose_roles(
+    status: &Status,
+    problems: &[Event],
+    now: WallTime,
+    timeline: &Timeline,
+) -> Vec<Finding> {
     let of_status = status.roles.iter().flat_map(|role| {
         let name = role.spec.name.as_str();
-        let of_hosts = role.hosts.iter().filter_map(move |host| diagnose_instance(name, host, now));
+        let of_hosts = role.hosts.iter().filter_map(move |host| diagnose_instance(name, host, now, timeline));
         diagnose_placement(role).into_iter().chain(of_hosts).map(move |finding| (name, finding))
     });
     let of_problems = problems.iter().filter_map(|event| Some((event.role()?, diagnose_role_problem(status, event)?)));
@@ -39,8 +44,13 @@ fn diagnose_placement(role: &RoleStatus) -> Option<Finding> {
     Some(Check::RoleUnplaced.finding(Severity::Error, problem, remedy))
 }
 
-fn diagnose_instance(role: &str, RoleHost { node, started, state, .. }: &RoleHost, now: WallTime) -> Option<Finding> {
-    let lasted = now.since(WallTime::from_millis(started.stamp.as_millis()));
+fn diagnose_instance(
+    role: &str,
+    RoleHost { node, started, state, .. }: &RoleHost,
+    now: WallTime,
+    timeline: &Timeline,
+) -> Option<Finding> {
+    let lasted = now.since(timeline.time_of_day(started.stamp));
     let (check, problem, remedy) = match state {
         ClaimState::Failed { why, .. } => (
             Check::RoleFails,

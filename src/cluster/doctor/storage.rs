@@ -30,8 +30,8 @@ pub(in crate::cluster) fn diagnose_disk(storage: &StorageStatus) -> Vec<Finding>
     let set_aside = set_aside.as_ref().map(|(path, reason)| {
         let remedy = match reason {
             SetAsideReason::Stale { .. } => {
-                "if the cluster ran on, delete that file. If all nodes were off, stop them, rename it to rows.redb on \
-                 each, and start them with `storage.adopt_stale`"
+                "delete that file. If it has rows that the cluster lacks, stop this node, rename it to rows.redb, and \
+                 start with `storage.adopt_stale`"
             }
             SetAsideReason::Damaged { .. } => "check the disk, and delete that file if the tables are complete",
         };

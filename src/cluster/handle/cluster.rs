@@ -74,6 +74,19 @@ impl Cluster {
         self.node.replica()
     }
 
+    /// The time of the cluster, by which timers tick. Use it for times that other nodes compare, such as due times.
+    ///
+    /// Members that reach each other agree on it within about half a second, whatever their hosts' clocks show. It
+    /// steps, also back, when most of those clocks agree on another time: see
+    /// [`Event::TimeCorrected`](crate::Event::TimeCorrected). Before the node is ready, it may be the host's clock.
+    ///
+    /// # Panics
+    /// In a closure of `update` or of an index. Read it before.
+    #[doc(alias("cluster_time", "clock"))]
+    pub fn now(&self) -> crate::time::WallTime {
+        self.node.cluster_time()
+    }
+
     /// The address at which other nodes reach this one. It may change, see
     /// [`Event::AddressChanged`](crate::Event::AddressChanged).
     pub fn address(&self) -> SocketAddr {

@@ -98,7 +98,7 @@ impl Cluster {
         let (node, status, now) = (&self.node, self.status(), self.node.cluster_time());
         problems.extend(node.event_log.problems());
         let mut findings = doctor::diagnose_members(&status, &problems, probed);
-        findings.extend(doctor::diagnose_roles(&status, &problems, now));
+        findings.extend(doctor::diagnose_roles(&status, &problems, now, &node.context.store.timeline()));
         findings.extend(problems.iter().filter_map(doctor::problem_finding));
         for (timer, owed) in lock_ignoring_poison(&node.timers.owed).iter() {
             findings.extend(doctor::overdue_timer_finding(timer, *owed, now));

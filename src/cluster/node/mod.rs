@@ -150,7 +150,7 @@ impl Node {
 
     /// The time of the cluster, as this node estimates it.
     pub(in crate::cluster) fn cluster_time(&self) -> WallTime {
-        WallTime::from_millis(self.context.store.estimated(self.context.now()).as_millis())
+        self.context.store.time_of_day(self.context.now())
     }
 
     pub(in crate::cluster) fn events(&self) -> broadcast::Receiver<Event> {

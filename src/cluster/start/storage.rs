@@ -27,8 +27,10 @@ async fn await_former_writer(path: &Path) {
 pub(super) async fn open_data_dir(config: &StorageConfig, cluster: &str) -> Result<Option<OpenedVolume>, StorageError> {
     let Some(path) = config.data_dir.clone() else { return Ok(None) };
     await_former_writer(&path).await;
-    let (directory, config, cluster, now) = (path.clone(), config.clone(), cluster.to_owned(), Clock::start().now());
-    let open = move || OpenedVolume::open(Box::new(Directory::lock(&directory, &cluster)?), &cluster, &config, now);
+    let directory = path.clone();
+    let config = config.clone();
+    let cluster = cluster.to_owned();
+    let open = move || OpenedVolume::open(Box::new(Directory::lock(&directory, &cluster)?), &cluster, &config);
     crate::blocking::run_detached(open).await.map_err(|why| StorageError::Io { path, why })?.map(Some)
 }
 

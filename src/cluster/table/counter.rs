@@ -6,10 +6,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{Table, WriteError};
-use crate::time::Stamp;
 use crate::typed::{
-    BorrowKey, Counter, ReplicaShareRows, decode_replica_shares, decode_value, encode_key_inline, encode_value,
-    replica_share_row_key, replica_share_row_value,
+    BorrowKey, Counter, decode_replica_shares, decode_value, encode_key_inline, encode_value, replica_share_row_key,
+    replica_share_row_value,
 };
 
 impl<K: Serialize + DeserializeOwned> Table<K, Counter> {
@@ -75,8 +74,10 @@ impl<K: Serialize + DeserializeOwned> Table<K, Counter> {
         K: BorrowKey<Q>,
         Q: Serialize + ?Sized,
     {
-        let end = self.earliest_expiry(&self.replica_shares_of_key(&encode_key_inline(key).ok()?).live)?;
-        Some(SystemTime::UNIX_EPOCH + Duration::from_millis(end.as_millis()))
+        let shares = self.replica_shares_of_key(&encode_key_inline(key).ok()?);
+        let timeline = self.shared.store.timeline();
+        let end = shares.live.keys().filter_map(|row| self.stored_table().expiry_of(row, &timeline)).min()?;
+        Some(timeline.time_of_day(end).into())
     }
 
     /// Removes a counter and returns its value. The next addition starts at 0.
@@ -118,11 +119,11 @@ impl<K: Serialize + DeserializeOwned> Table<K, Counter> {
             let count = encode_value(&count.checked_add(amount).ok_or(WriteError::Overflow)?)?;
             let row = replica_share_row_key(key, &[], own.replica)?;
             let expires = if live.contains_key(&*row) {
-                table.expiry_of(&row)
+                writer.expiry_of(table, &row)
             } else if live.is_empty() {
                 ttl.map(|ttl| writer.expiry_for_ttl(ttl))
             } else {
-                self.earliest_expiry(&live)
+                live.keys().filter_map(|row| writer.expiry_of(table, row)).min()
             };
             let lineage = all.lineage_for_new_share(key, (table, &mut *writer), |_| false);
             writer.put_until(
@@ -137,9 +138,5 @@ impl<K: Serialize + DeserializeOwned> Table<K, Counter> {
             }
             Ok(whole)
         })
-    }
-
-    fn earliest_expiry(&self, shares: &ReplicaShareRows) -> Option<Stamp> {
-        shares.keys().filter_map(|row| self.stored_table().expiry_of(row)).min()
     }
 }

@@ -308,8 +308,9 @@ where
         K: BorrowKey<Q>,
         Q: Serialize + ?Sized,
     {
-        let end = self.stored_table().expiry_of(&encode_key_inline(key).ok()?)?;
-        Some(SystemTime::UNIX_EPOCH + Duration::from_millis(end.as_millis()))
+        let timeline = self.shared.store.timeline();
+        let end = self.stored_table().expiry_of(&encode_key_inline(key).ok()?, &timeline)?;
+        Some(timeline.time_of_day(end).into())
     }
 
     /// The time until a row expires if it is not written again; `None` if it does not expire or does not exist.
@@ -321,7 +322,7 @@ where
         K: BorrowKey<Q>,
         Q: Serialize + ?Sized,
     {
-        let end = self.stored_table().expiry_of(&encode_key_inline(key).ok()?)?;
+        let end = self.stored_table().expiry_of(&encode_key_inline(key).ok()?, &self.shared.store.timeline())?;
         let now = self.shared.store.estimated(self.context.now());
         Some(Duration::from_millis(end.as_millis().saturating_sub(now.as_millis())))
     }

@@ -11,12 +11,17 @@ use super::schedule::Schedule;
 use crate::cluster::node::Node;
 use crate::cluster::role::RoleContext;
 use crate::cluster::table::WaitError;
+use crate::engine::Event;
 use crate::roles::RoleSpec;
+use crate::sabotage::{Rule, is_broken};
 use crate::text::Escaped;
 use crate::time::{Instant, WallTime};
 
 /// The longest sleep of a timer. The time of the cluster may be corrected, and rows of other instances may arrive.
 const MAX_TIMER_SLEEP: Duration = Duration::from_secs(1);
+
+/// A slot that is done, and further ahead than this, shows that the time went back: members differ by less.
+const MAX_PROGRESS_AHEAD: Duration = Duration::from_secs(3);
 
 /// The pause after a tick that was dropped without being done.
 const TICK_RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -141,7 +146,21 @@ impl Ticks {
     fn sync_row(&mut self) -> Result<(), TimerError> {
         let status = self.node().status();
         self.key = TimerKey::new(&status, &self.key.role, &self.key.name, self.context.spec().count);
-        let stored = self.table.get(&self.key).unwrap_or_default();
+        let mut stored = self.table.get(&self.key).unwrap_or_default();
+        let now = self.node().cluster_time();
+        let is_ahead = |progress: TimerProgress| {
+            progress.settled_until().since(now) > MAX_PROGRESS_AHEAD && !is_broken(Rule::TimerStaysAhead)
+        };
+        if is_ahead(self.progress) {
+            self.progress = TimerProgress { started: Some(now), finished: None };
+        }
+        if is_ahead(stored) {
+            // A merge would keep the later slot.
+            self.table.remove(&self.key)?;
+            let TimerKey { role, name, .. } = self.key.clone();
+            self.node().emit_event(Event::TimerRewound { role, name, until: stored.settled_until() });
+            stored = TimerProgress::default();
+        }
         self.progress.merge(stored);
         if self.progress != stored {
             self.table.merge(&self.key, self.progress)?;

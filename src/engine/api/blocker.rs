@@ -156,6 +156,12 @@ pub enum NotReady {
         /// How many it needs.
         needed: usize,
     },
+    /// Its cluster was founded with [`min_nodes`](crate::config::FoundingConfig::min_nodes), and the rows of that many
+    /// live members are not merged yet.
+    MergesDisks {
+        /// How many have joined, this node included.
+        members: usize,
+    },
 }
 
 /// How a member of the view differs from the others.

@@ -65,6 +65,9 @@ impl fmt::Display for NotReady {
             Self::TooFewNodes { known, needed } => {
                 write!(f, "it knows {known} of the {needed} nodes that founding.min_nodes asks for; start the others")
             }
+            Self::MergesDisks { members } => {
+                write!(f, "it merges the rows of the nodes that founding.min_nodes asks for; {members} have joined")
+            }
             Self::Full => write!(f, "the cluster has {MAX_MEMBERS} members, and takes no more; let others leave"),
         })
     }

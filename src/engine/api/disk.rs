@@ -29,6 +29,12 @@ pub struct DiskSummary {
     pub local_checkpoint: Option<Checkpoint>,
     /// Whether a node with this node's name wrote it. Then that process has ended, as it held the directory's lock.
     pub is_own: bool,
+    /// The name of the node that wrote it.
+    pub owner: Option<String>,
+    /// The id of the directory. Its copies have the same.
+    pub directory: Option<u64>,
+    /// Whether its rows are merged also if it is stale.
+    pub adopt_stale: bool,
     /// The file that was not used, and the reason.
     pub set_aside: Option<(PathBuf, SetAsideReason)>,
 }
@@ -44,10 +50,10 @@ pub enum SetAsideReason {
         /// What is wrong.
         why: String,
     },
-    /// It was last written more than ten days ago, so the cluster may not know any more which of its rows were removed.
+    /// The cluster ran on without it for more than ten days, and may no longer know which of its rows were removed.
     #[non_exhaustive]
     Stale {
-        /// How long ago, by the clock of this host.
+        /// How long ago it was last written, by the time of the cluster.
         age: Duration,
     },
 }

@@ -559,4 +559,25 @@ pub enum Event {
         /// How long it has been starting.
         lasted: Duration,
     },
+    /// The [time of the cluster](crate::Cluster::now) has stepped on this node.
+    TimeCorrected {
+        /// What it would be without the step.
+        from: WallTime,
+        /// What it is.
+        to: WallTime,
+    },
+    /// A [timer](crate::timer) begins anew, because the time of the cluster went back. Its slots may repeat.
+    TimerRewound {
+        /// The role.
+        role: String,
+        /// The name of the timer.
+        name: String,
+        /// Up to when it had come.
+        until: WallTime,
+    },
+    /// This node ends before it is ready, because a live member has its data directory: one of the two is a copy.
+    DirectoryCopied {
+        /// That member.
+        node: NodeId,
+    },
 }

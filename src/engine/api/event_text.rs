@@ -83,6 +83,15 @@ fn fmt_founding_event(f: &mut fmt::Formatter<'_>, event: &Event) -> fmt::Result 
         Event::DataSetAside { path, reason } => {
             write!(f, "the data file is not used, because {reason}; it is kept as {path:?}")
         }
+        Event::TimeCorrected { from, to } => write!(f, "the time of the cluster has stepped from {from} to {to}"),
+        Event::TimerRewound { role, name, until } => {
+            write!(f, "the timer {name} of role {role} may repeat its slots up to {until}, because the time went back")
+        }
+        Event::DirectoryCopied { node } => write!(
+            f,
+            "this node ends, because it and the live member {node} have copies of one data directory; set \
+             `storage.detach` to run a copy by itself, or join with an empty directory"
+        ),
         Event::RowsLost { rows } => {
             write!(f, "this node has left with {rows} rows that no other node is known to hold")
         }
@@ -264,6 +273,9 @@ impl Event {
             | Self::HandoverIncomplete { .. }
             | Self::LinkBroken { .. }
             | Self::ClockAhead { .. }
+            | Self::TimeCorrected { .. }
+            | Self::TimerRewound { .. }
+            | Self::DirectoryCopied { .. }
             | Self::CastsDropped { .. }
             | Self::Unanswered { .. }
             | Self::CannotJoin { .. }

@@ -35,6 +35,8 @@ pub struct FoundingConfig {
     pub join_only: bool,
     /// The minimum number of new nodes, this node included, that this node must know before it founds a cluster: 1 to
     /// 4,096. Default: 1. The node joins a running cluster of any size.
+    ///
+    /// No member of the new cluster is ready before that many have joined, and their disks are merged.
     #[doc(alias = "bootstrap_expect")]
     pub min_nodes: usize,
     /// Whether an unconfirmed node also confirms itself after 60 s if it is alone. Default: false, so that a rollout

@@ -107,6 +107,7 @@ impl Engine {
     /// Handles a digest.
     fn on_digest(&mut self, from: SocketAddr, sender: ReplicaId, digest: DigestMessage) {
         if !self.cx.has_joined_or_founded_cluster() {
+            self.refuse_copied_directory(sender);
             return self.join.mark_peer_has_cluster(&mut self.cx, sender);
         }
         let asked = digest.in_reply_to.filter(|(asker, _)| *asker == self.cx.own_id).map(|(_, asked)| asked);

@@ -96,7 +96,7 @@ impl Engine {
         self.roles.update_slow_responder_flag(&mut self.cx, &self.members);
         self.replication.exchange_member_lists(net!(self));
         self.replication.pull_missed_first_rows(net!(self));
-        self.replication.update_clock_offset(&self.cx);
+        self.replication.keep_time(&mut self.cx, &self.members);
         self.replication.record_acked_writes(&self.cx, &self.members);
         self.roles.publish_load_signals(&mut self.cx, &self.members);
         self.roles.allow_rebalance_if_due(&mut self.cx, &self.members);
@@ -115,9 +115,11 @@ impl Engine {
             self.roles.system.matches_store(&self.cx.store),
             "a row of a system table changed, and was not read again"
         );
-        if self.cx.has_joined_or_founded_cluster() {
+        if self.cx.is_ready() {
             self.roles.prune_tokens_of_removed_roles(&mut self.cx);
             self.roles.maintain_absent_nodes(&mut self.cx, &self.members);
+        }
+        if self.cx.has_joined_or_founded_cluster() {
             self.cx.store.confirm_present_members(self.absent_members());
             // This node's own report counts, too. If the node is alone, no other node asks for it.
             if self.cx.store.awaits_stable_time() {
@@ -133,7 +135,7 @@ impl Engine {
     /// Records the replicas that said goodbye or were proved dead, and folds their shares of counters.
     fn fold_shares_of_ended_replicas(&mut self) {
         let Self { cx, members, roles, .. } = self;
-        if !cx.config.features.contains(Features::FOLDS) || !cx.has_joined_or_founded_cluster() || cx.is_leaving() {
+        if !cx.config.features.contains(Features::FOLDS) || !cx.is_ready() || cx.is_leaving() {
             return;
         }
         // A goodbye may be forged, so the member must also be Down.

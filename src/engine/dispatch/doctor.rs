@@ -1,6 +1,7 @@
 //! Passes inputs to the doctor, also in a process that is no node.
 
 use crate::engine::doctor::DoctorIo;
+use crate::engine::sync::timekeeping::wrong_time_problem;
 use crate::engine::{Engine, Event, Input, Output};
 use crate::time::{Instant, Now};
 
@@ -17,6 +18,7 @@ impl Engine {
         let mut problems: Vec<_> = transport.versions.recent_mismatches(cx.now.instant).collect();
         if cx.has_joined_or_founded_cluster() && !cx.is_leaving() {
             problems.extend(members.down_in_roster(cx));
+            problems.extend(wrong_time_problem(cx, members));
             problems.extend(roles.problems(cx));
             problems.extend(queries.schemas.differences_of_live_members(cx, members));
         }

@@ -1,6 +1,7 @@
 //! Forming a cluster, becoming ready, and leaving.
 
 use crate::crdt::{DepartureProof, Roster};
+use crate::engine::lifecycle::gathering::Gathering;
 use crate::engine::lifecycle::join::JoinState;
 use crate::engine::lifecycle::leave::LeaveStep;
 use crate::engine::net_context::net;
@@ -12,7 +13,11 @@ impl Engine {
     /// Takes the next step of joining, or of the confirmation after that.
     pub(in crate::engine) fn on_join_timer(&mut self) {
         let Self { cx, roles, replication, names, .. } = self;
-        if cx.has_joined_or_founded_cluster() {
+        if let Some(gathering) = &mut self.gathering {
+            if !cx.is_leaving() && gathering.poll(net!(self), replication) {
+                self.end_gathering();
+            }
+        } else if cx.has_joined_or_founded_cluster() {
             self.confirmation.confirm_if_waited_enough(net!(self), roles, replication);
         } else if let Some(is_unconfirmed) = self.past.as_ref().and_then(|past| past.ready_as_unconfirmed) {
             self.restore_and_become_ready(is_unconfirmed);
@@ -39,11 +44,11 @@ impl Engine {
         self.restore_and_become_ready(is_in_doubt);
     }
 
-    /// Makes this node ready: it has pulled everything, or there is nothing to pull. From now on it writes.
-    pub(in crate::engine) fn become_ready(&mut self, is_unconfirmed: bool) {
+    /// Makes this node a member: it has pulled everything, or there is nothing to pull. It is ready unless it gathers.
+    pub(in crate::engine) fn become_member(&mut self, is_unconfirmed: bool) {
         self.join = JoinState::default();
         self.cx.timers.stop(EngineTimer::Join);
-        self.cx.store.open();
+        self.gathering = Gathering::open_store(&mut self.cx);
         self.cx.coalescer.skip_pause();
         // This node's own entry in the roster counts from now on.
         self.merge_and_broadcast_roster(None, &Roster::default());
@@ -63,12 +68,9 @@ impl Engine {
         if is_unconfirmed {
             self.confirmation.mark_unconfirmed(&mut self.cx, &mut self.roles);
         }
-        self.roles.publish_initial_rows(&mut self.cx, &mut self.members);
-        if self.cx.config.features.contains(Features::DURABLE_TABLES) {
-            self.cx.store.on_opened(self.cx.now);
+        if self.gathering.is_none() {
+            self.become_ready();
         }
-        self.cx.status.mark_urgent();
-        self.cx.emit_event(Event::Ready);
         self.replication.speed_up_digests(&mut self.cx);
         if self.members.is_large_cluster() {
             // A few digests are enough to become known and to learn of other members. Their digests do the rest.
@@ -78,6 +80,23 @@ impl Engine {
         for other in others {
             self.replication.request_digest(net!(self), other, false);
         }
+    }
+
+    /// Makes a gathering node ready: it holds the rows of all disks.
+    pub(in crate::engine) fn end_gathering(&mut self) {
+        let Some(gathering) = self.gathering.take_if(|_| !self.cx.is_leaving()) else { return };
+        gathering.end(&self.cx);
+        self.cx.coalescer.skip_pause();
+        self.become_ready();
+    }
+
+    fn become_ready(&mut self) {
+        self.roles.publish_initial_rows(&mut self.cx, &mut self.members);
+        if self.cx.config.features.contains(Features::DURABLE_TABLES) {
+            self.cx.store.on_opened(self.cx.now);
+        }
+        self.cx.status.mark_urgent();
+        self.cx.emit_event(Event::Ready);
     }
 
     /// Takes the next steps of leaving, as far as they are possible now.

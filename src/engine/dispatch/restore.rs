@@ -3,13 +3,19 @@
 use std::time::Duration;
 
 use crate::engine::api::disk::{DiskInput, DiskSummary};
-use crate::engine::lifecycle::past::Past;
+use crate::engine::lifecycle::past::{DIRECTORY_ROW_KEY, Past};
+use crate::engine::net_context::net;
+use crate::engine::protocol::message::DatagramMessage;
 use crate::engine::timers::EngineTimer;
-use crate::engine::{Engine, Event};
+use crate::engine::{Engine, Event, Features};
+use crate::id::ReplicaId;
 use crate::typed::backup_shares::replaced_shares;
 
 /// The pause between two steps of a restore, in which other inputs are handled.
 const RESTORE_STEP_PAUSE: Duration = Duration::from_micros(100);
+
+/// How often a member with the same data directory is asked whether it lives.
+const RIVAL_QUERY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How many addresses of members a data directory keeps.
 const MAX_STORED_ADDRESSES: usize = 64;
@@ -33,6 +39,9 @@ impl Engine {
         cx.store.unsent().restore_local(cx.now, std::mem::take(&mut past.local));
         past.predecessor = summary.checkpoint.as_ref().filter(|_| summary.is_own).map(|checkpoint| checkpoint.replica);
         past.set_aside = summary.set_aside;
+        past.owner = summary.owner;
+        past.directory = summary.directory;
+        past.adopt_stale = summary.adopt_stale;
         for address in summary.checkpoint.iter().flat_map(|checkpoint| &checkpoint.addresses) {
             transport.known_addresses.insert(cx.now.instant, *address);
             cx.founding.expect_members();
@@ -46,18 +55,45 @@ impl Engine {
     pub(in crate::engine) fn restore_and_become_ready(&mut self, is_unconfirmed: bool) {
         if let Some(past) = &mut self.past {
             past.ready_as_unconfirmed = Some(is_unconfirmed);
+            if !past.is_judged {
+                if self.cx.is_leaving() {
+                    return;
+                }
+                past.rival = past.find_rival(&self.cx, &self.members);
+                if let Some(rival) = past.rival {
+                    self.replication.request_digest(net!(self), rival, false);
+                    return self.cx.timers.set(EngineTimer::Join, self.cx.now.instant + RIVAL_QUERY_INTERVAL);
+                }
+                past.judge(&self.cx);
+            }
             let is_done = self.cx.store.restore(self.cx.now, &mut past.replicated);
+            self.replication.adopt_time_of_store(&self.cx);
             self.roles.invalidate_system_tables();
             if !is_done {
                 return self.cx.timers.set(EngineTimer::Join, self.cx.now.instant + RESTORE_STEP_PAUSE);
             }
         }
-        let Past { predecessor, set_aside, .. } = self.past.take().unwrap_or_default();
+        let Past { predecessor, set_aside, directory, .. } = self.past.take().unwrap_or_default();
         if let Some((path, reason)) = set_aside {
             self.cx.emit_event(Event::DataSetAside { path, reason });
         }
-        self.become_ready(is_unconfirmed);
+        self.become_member(is_unconfirmed);
+        if let Some(directory) = directory.filter(|_| self.cx.config.features.contains(Features::DIRECTORY_IDS)) {
+            self.cx.set_member_row(DIRECTORY_ROW_KEY, Some(&directory.to_be_bytes()));
+            self.tend_disk();
+        }
         self.cx.store.record_ended(self.cx.now, predecessor.into_iter());
+    }
+
+    /// Ends this node if the sender of a digest has its data directory. No row of the disk has been merged yet.
+    pub(in crate::engine) fn refuse_copied_directory(&mut self, sender: ReplicaId) {
+        if self.past.as_mut().and_then(|past| past.rival.take_if(|rival| *rival == sender)).is_none() {
+            return;
+        }
+        let Some(node) = self.members.node_id_of_replica(sender) else { return };
+        self.cx.emit_event(Event::DirectoryCopied { node });
+        net!(self).broadcast(&DatagramMessage::Leave, None);
+        self.leave.withdraw_after_being_superseded(&mut self.cx, &mut self.members, &mut self.roles);
     }
 
     /// The housekeeping of a node with a data directory.

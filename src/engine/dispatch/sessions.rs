@@ -3,6 +3,7 @@
 use crate::crdt::{CausalContext, Roster};
 use crate::engine::cluster_size;
 use crate::engine::lifecycle::confirmation::is_founding_unconfirmed;
+use crate::engine::lifecycle::gathering::is_ready_within;
 use crate::engine::net_context::net;
 use crate::engine::protocol::message::StreamPurpose;
 use crate::engine::sync::sessions::PullOutcome;
@@ -123,6 +124,9 @@ impl Engine {
                 self.replication.scheduler.on_session_ended(peer);
                 if all_taken {
                     self.confirmation.on_pull_complete(&mut self.cx, &mut self.roles, peer);
+                }
+                if all_taken && self.gathering.is_some() && is_ready_within(&self.cx, peer, context) {
+                    self.end_gathering();
                 }
                 self.replication.request_digest(net!(self), peer, false);
             }

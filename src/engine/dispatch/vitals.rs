@@ -9,7 +9,7 @@ impl Engine {
     pub(in crate::engine) fn vitals(&self) -> Vitals {
         let Self { cx, members, transport, replication, names, .. } = self;
         let all = members.swim.members().map(|(identity, _)| identity).chain([members.swim.identity()]);
-        let blocker = if cx.has_joined_or_founded_cluster() {
+        let blocker = if cx.is_ready() {
             cx.founding.wait_reason_if_unconfirmed().or_else(|| self.roles.agreement_blocker())
         } else {
             Some(reason_node_not_ready(cx, members, transport, names))
@@ -20,7 +20,7 @@ impl Engine {
             tally: cx.tally,
             probes: members.swim.probe_stats(),
             streams_open: self.streams.open.len(),
-            clock_offset_ms: replication.peers.time.offset_ms().saturating_neg(),
+            clock_offset_ms: replication.peers.time.lead_ms().saturating_sub(replication.peers.time.offset_ms()),
             blocker,
             members: all.map(|identity| (identity.replica, self.member_vitals(identity))).collect(),
         }
@@ -32,7 +32,8 @@ impl Engine {
         let own = (replica == self.cx.own_id).then_some(self.cx.config.protocol);
         MemberVitals {
             round_trip: peer.and_then(|peer| peer.clock.round_trip()),
-            clock_offset_ms: peer.and_then(|peer| peer.clock.offset_ms()),
+            clock_offset_ms: peer
+                .and_then(|peer| peer.clock.offset_ms()?.checked_sub(self.replication.peers.time.lead_ms())),
             protocol: own.or_else(|| self.transport.versions.versions_spoken_at_address(address)),
             labels: info.map(|info| info.labels.clone()).unwrap_or_default(),
             health: info.filter(|_| is_live || own.is_some()).map(health_label),

@@ -2,6 +2,7 @@
 //! roles and rows at the end.
 
 pub(super) mod confirmation;
+pub(super) mod gathering;
 pub(super) mod join;
 mod join_answers;
 mod join_backoff;

@@ -2,9 +2,15 @@
 
 use std::path::PathBuf;
 
-use crate::engine::SetAsideReason;
+use crate::engine::context::Context;
+use crate::engine::members::Members;
+use crate::engine::{Features, SetAsideReason};
 use crate::id::ReplicaId;
+use crate::sabotage::{Rule, is_broken};
 use crate::store::Restore;
+
+/// The name of the owner row, in the table of members, that holds the id of the data directory.
+pub(in crate::engine) const DIRECTORY_ROW_KEY: &[u8] = b"directory";
 
 /// What a node has loaded from its data directory.
 #[derive(Debug, Default)]
@@ -16,4 +22,39 @@ pub(in crate::engine) struct Past {
     pub(in crate::engine) set_aside: Option<(PathBuf, SetAsideReason)>,
     /// Set while the rows are merged: whether the node is unconfirmed afterwards.
     pub(in crate::engine) ready_as_unconfirmed: Option<bool>,
+    /// These three are as in [`DiskSummary`](crate::engine::DiskSummary).
+    pub(in crate::engine) owner: Option<String>,
+    pub(in crate::engine) directory: Option<u64>,
+    pub(in crate::engine) adopt_stale: bool,
+    /// The member that has the same directory, while this node waits for its answer or its end.
+    pub(in crate::engine) rival: Option<ReplicaId>,
+    /// Whether the merge has begun.
+    pub(in crate::engine) is_judged: bool,
+}
+
+impl Past {
+    /// A member that is not Down and continues this directory. After a move, that may be a process that has just ended.
+    pub(in crate::engine) fn find_rival(&self, cx: &Context, members: &Members) -> Option<ReplicaId> {
+        let directory = self.directory.filter(|_| !is_broken(Rule::CopyJoins))?.to_be_bytes();
+        // Of a member that announces no id, only the name is known.
+        let mut rivals = cx.members_without(Features::DIRECTORY_IDS);
+        rivals.retain(|member| members.node_id_of_replica(*member).map(|node| node.to_string()) == self.owner);
+        for (member, id) in cx.member_rows(DIRECTORY_ROW_KEY) {
+            if id[..] == directory {
+                rivals.push(member);
+            }
+        }
+        rivals.into_iter().find(|rival| members.is_live_replica(*rival))
+    }
+
+    /// Drops the rows of a stale disk, and has its file set aside. Call this before the merge.
+    pub(in crate::engine) fn judge(&mut self, cx: &Context) {
+        self.is_judged = true;
+        self.replicated.can_record_gaps = cx.all_members_have(Features::TIMELINE);
+        let age = self.replicated.checkpoint.as_ref().and_then(|disk| cx.store.age_if_stale(cx.now, disk));
+        if age.is_some() && !self.adopt_stale {
+            cx.store.set_stale_disk_age(age);
+            self.replicated = Restore::default();
+        }
+    }
 }

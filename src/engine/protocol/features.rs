@@ -36,6 +36,15 @@ impl Features {
     /// The member expands pings and acks in which a hash stands for the identities.
     pub const COMPACT_PROBES: Self = Self(32);
 
+    /// The member follows skips of stamp time, and leaves gaps out of ttls and graces.
+    pub const TIMELINE: Self = Self(64);
+
+    /// The member announces the id of its data directory, if it has one.
+    pub const DIRECTORY_IDS: Self = Self(128);
+
+    /// The features of a node of release 0.1.1.
+    pub const RELEASE_0_1_1: Self = Self(63);
+
     /// The features of this build.
     pub const OURS: Self = Self(
         Self::ROLE_AGREEMENT.0
@@ -43,7 +52,9 @@ impl Features {
             | Self::CONFIRMATIONS.0
             | Self::DURABLE_TABLES.0
             | Self::DIRECT_JOINS.0
-            | Self::COMPACT_PROBES.0,
+            | Self::COMPACT_PROBES.0
+            | Self::TIMELINE.0
+            | Self::DIRECTORY_IDS.0,
     );
 
     /// Whether this set has all features of the other one.

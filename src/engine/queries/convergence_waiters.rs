@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::engine::admission::NameOwnership;
 use crate::engine::context::Context;
+use crate::engine::lifecycle::gathering::gathering_reason;
 use crate::engine::members::Members;
 use crate::engine::messaging::Messaging;
 use crate::engine::net_context::NetContext;
@@ -52,6 +53,9 @@ pub(in crate::engine) fn reason_node_not_ready(
     transport: &Transport,
     names: &NameOwnership,
 ) -> Blocker {
+    if cx.has_joined_or_founded_cluster() {
+        return Blocker::NotReady { why: gathering_reason(cx, members) };
+    }
     let known = members.live_peers_incl_unadmitted().len();
     let why = names.join_refusal_reason(cx, transport).or_else(|| transport.key_refusal_reason(cx, members));
     let why = why.or_else(|| cx.founding.reason_not_to_bootstrap(cx.now.instant, known));
@@ -186,7 +190,7 @@ impl Queries {
         {
             return Some(Blocker::NameTaken { node: node.clone(), address: *address });
         }
-        if !net.cx.has_joined_or_founded_cluster() {
+        if !net.cx.is_ready() {
             return Some(reason_node_not_ready(net.cx, net.members, net.transport, names));
         }
         if let Some(blocker) = roles.agreement_blocker() {

@@ -51,7 +51,7 @@ pub(in crate::engine) fn build_status(
     all.sort_by(|one, other| (&one.node, one.replica).cmp(&(&other.node, other.replica)));
     let phase = if cx.is_leaving() {
         Phase::Left
-    } else if !cx.has_joined_or_founded_cluster() {
+    } else if !cx.is_ready() {
         Phase::Joining
     } else if input.candidates.len() > 1 {
         Phase::Clustered

@@ -67,8 +67,7 @@ impl RoleManager {
         members: &Members,
         replica: ReplicaId,
     ) {
-        let applies =
-            cx.has_joined_or_founded_cluster() && self.input.has_role_agreement && !is_broken(Rule::EvictedNotCounted);
+        let applies = cx.is_ready() && self.input.has_role_agreement && !is_broken(Rule::EvictedNotCounted);
         if !applies || self.has_majority(cx, members) || self.system.absent_nodes().len() >= MAX_MEMBERS {
             return;
         }

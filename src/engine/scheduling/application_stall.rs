@@ -22,8 +22,7 @@ impl RoleManager {
         members: &Members,
         pulse: Pulse,
     ) {
-        if std::mem::replace(&mut self.pulse, pulse) != pulse && cx.has_joined_or_founded_cluster() && !cx.is_leaving()
-        {
+        if std::mem::replace(&mut self.pulse, pulse) != pulse && cx.is_ready() && !cx.is_leaving() {
             self.publish_member_info(cx, members);
         }
     }

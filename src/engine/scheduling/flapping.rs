@@ -111,10 +111,7 @@ impl RoleManager {
     /// Determines whether this node is late, and declares it if that changes.
     pub(in crate::engine) fn update_slow_responder_flag(&mut self, cx: &mut Context, members: &Members) {
         let late = self.flapping.unready && members.has_traffic_from_down_members(cx) && !is_broken(Rule::LateHosts);
-        if std::mem::replace(&mut self.flapping.late, late) != late
-            && cx.has_joined_or_founded_cluster()
-            && !cx.is_leaving()
-        {
+        if std::mem::replace(&mut self.flapping.late, late) != late && cx.is_ready() && !cx.is_leaving() {
             self.publish_member_info(cx, members);
         }
     }
@@ -135,7 +132,7 @@ impl RoleManager {
             return;
         }
         let wait = self.flapping.record_rejoin(now).filter(|_| !is_broken(Rule::EagerReturn));
-        if let Some(wait) = wait.filter(|_| cx.has_joined_or_founded_cluster() && !cx.is_leaving()) {
+        if let Some(wait) = wait.filter(|_| cx.is_ready() && !cx.is_leaving()) {
             self.flapping.unready = true;
             cx.timers.set(EngineTimer::UnreadyTimeout, now + wait);
             self.update_slow_responder_flag(cx, members);
@@ -151,7 +148,7 @@ impl RoleManager {
             return;
         }
         self.flapping.unready = false;
-        if cx.has_joined_or_founded_cluster() && !cx.is_leaving() {
+        if cx.is_ready() && !cx.is_leaving() {
             self.publish_member_info(cx, members);
             cx.emit_event(Event::Ready);
         }

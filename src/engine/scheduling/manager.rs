@@ -140,7 +140,7 @@ impl RoleManager {
             self.stale = self.stale.max(stale);
             let is_newcomer = |owner: ReplicaId| !self.input.in_view.contains(&owner);
             let joins = stale == RoleManagerDirtyFlags::Members && row.owner().is_some_and(is_newcomer);
-            if stale >= RoleManagerDirtyFlags::Roles && !joins && cx.has_joined_or_founded_cluster() {
+            if stale >= RoleManagerDirtyFlags::Roles && !joins && cx.is_ready() {
                 cx.coalescer.on_urgent_change(cx.now.instant);
             }
         }

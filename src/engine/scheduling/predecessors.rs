@@ -84,7 +84,7 @@ fn is_claim_released(claim: &Claim) -> bool {
 impl RoleManager {
     /// Handles evicted members, before the store deletes their claims.
     pub(in crate::engine) fn on_evictions(&mut self, cx: &Context, members: &Members, evicted: &[ReplicaId]) {
-        if !cx.has_joined_or_founded_cluster() {
+        if !cx.is_ready() {
             return;
         }
         self.refresh_system_tables(cx);

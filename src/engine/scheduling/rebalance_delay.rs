@@ -58,7 +58,7 @@ impl RoleManager {
         if self.rebalance_delay.ignores_declaration {
             self.invalidate_members();
         }
-        if !cx.has_joined_or_founded_cluster() || cx.is_leaving() {
+        if !cx.is_ready() || cx.is_leaving() {
             return;
         }
         let first = self.view().next() == Some(cx.own_id);

@@ -105,7 +105,7 @@ impl RoleManager {
     /// the supervisor act on it. Returns whether a row was written or an action requested.
     pub(in crate::engine) fn reconcile(&mut self, cx: &mut Context, members: &mut Members) -> bool {
         self.poll_previous_hosts(cx, members);
-        if !cx.has_joined_or_founded_cluster() {
+        if !cx.is_ready() {
             return false;
         }
         let mut moved = false;

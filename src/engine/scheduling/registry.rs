@@ -267,7 +267,7 @@ impl RoleManager {
 fn check_can_change_roles(cx: &Context) -> Result<(), Denial> {
     if cx.is_leaving() {
         Err(Denial::Leaving)
-    } else if !cx.has_joined_or_founded_cluster() {
+    } else if !cx.is_ready() {
         Err(Denial::NotReady)
     } else {
         Ok(())

@@ -34,7 +34,7 @@ impl RoleManager {
     /// Publishes what the board shows, if it changed enough. A node whose
     /// application has no signals, or has never been busy, writes no row.
     pub(in crate::engine) fn publish_load_signals(&mut self, cx: &mut Context, members: &Members) {
-        if !cx.has_joined_or_founded_cluster() || cx.is_leaving() {
+        if !cx.is_ready() || cx.is_leaving() {
             return;
         }
         let at_rest = self.is_converged();

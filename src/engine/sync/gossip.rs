@@ -288,12 +288,6 @@ impl Replication {
         net.send_to_address(net.members.reply_address(from, sender), &DatagramMessage::Digest(Box::new(answer)));
     }
 
-    /// Corrects the clock towards the median of the times that the members announce.
-    pub(in crate::engine) fn update_clock_offset(&mut self, cx: &Context) {
-        self.peers.follow_median_clock(cx.now.instant);
-        cx.store.set_clock_offset_ms(cx.now, self.peers.time.offset_ms());
-    }
-
     /// Takes the time of the cluster from the roster of a sponsor, which sends it before the first row. If the roster
     /// has no admission of this node yet, the request for it is about to be sent.
     pub(in crate::engine) fn adopt_sponsor_time(&mut self, cx: &Context, roster: &Roster) {

@@ -11,6 +11,7 @@ pub(super) mod roster_pruning;
 #[cfg(test)]
 mod serve_tests;
 pub(super) mod sessions;
+pub(super) mod timekeeping;
 
 use std::collections::BTreeSet;
 
@@ -32,6 +33,7 @@ pub(in crate::engine) struct Replication {
     pub(in crate::engine) packing: eager_rows::RowPackingByteLimits,
     pub(in crate::engine) pushing: push::RowPushState,
     acked_writes: acked_writes::AckedWriteCheckpoints,
+    timekeeping: timekeeping::Timekeeping,
     pub(in crate::engine) roster_pruner: roster_pruning::RosterPruner,
     /// Members that were evicted from the roster and are back. Each side may hold rows whose tombstones the
     /// other has collected meanwhile. So causal contexts prove nothing until the buckets were compared.
@@ -49,6 +51,7 @@ impl Replication {
             packing: eager_rows::RowPackingByteLimits::default(),
             pushing: push::RowPushState::new(now),
             acked_writes: acked_writes::AckedWriteCheckpoints::default(),
+            timekeeping: timekeeping::Timekeeping::default(),
             roster_pruner: roster_pruning::RosterPruner::default(),
             needs_bucket_repair: BTreeSet::new(),
         }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::engine::protocol::message::DigestMessage;
 use crate::id::ReplicaId;
 use crate::replication::{ClusterTime, PeerClockEstimator};
+use crate::store::MIN_SKIP_MS;
 use crate::time::{Instant, Now};
 
 /// No datagram is on its way for longer than this.
@@ -15,6 +16,8 @@ const MAX_DATAGRAM_LIFETIME: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 pub(in crate::engine) struct PeerSyncState {
     pub(in crate::engine) clock: PeerClockEstimator,
+    /// Whether it has ever announced the time that this node kept.
+    has_shared_time: bool,
     /// When the last answered question was sent, and how many of this
     /// node's writes the peer held then. `None` if the peer was leaving.
     acked_writes: Option<(Instant, Option<u64>)>,
@@ -70,6 +73,7 @@ impl PeerSyncStates {
             peer.clock.on_reply(now, asked, digest.wall_ms);
             if let Some(offset) = peer.clock.offset_ms().filter(|_| counts) {
                 self.offsets.insert(from, offset);
+                peer.has_shared_time |= offset.abs_diff(self.time.offset_ms()) < MIN_SKIP_MS;
             }
             if peer.acked_writes.is_none_or(|(before, _)| asked >= before) {
                 peer.acked_writes = Some((asked, digest.base_of_receiver));
@@ -104,13 +108,27 @@ impl PeerSyncStates {
         self.time.on_wall_clock_step(stepped_ms);
     }
 
-    /// Moves the time of the cluster towards the median of the clocks of live members.
-    pub(in crate::engine) fn follow_median_clock(&mut self, now: Instant) {
-        self.time.adjust_to_median(
-            now,
-            self.offsets.values().copied(),
-            self.live_count.saturating_sub(self.offsets.len()),
-        );
+    /// Sets the time after a skip. Each member is measured again, since it may have made the skip or not.
+    pub(in crate::engine) fn on_time_skipped(&mut self, offset_ms: i64) {
+        self.time.set_offset_ms(offset_ms);
+        self.offsets.clear();
+        for peer in self.known.values_mut() {
+            peer.clock.forget_offset();
+        }
+    }
+
+    /// The time of the cluster, moved towards the median of the live members.
+    pub(in crate::engine) fn time_after_following_median(&self, now: Instant) -> ClusterTime {
+        let mut time = self.time;
+        time.adjust_to_median(now, self.offsets.values().copied(), self.live_count.saturating_sub(self.offsets.len()));
+        time
+    }
+
+    /// Whether a member that is at this offset now once kept the time of this node.
+    pub(in crate::engine) fn has_shared_time_with(&self, offset_ms: i64) -> bool {
+        let is_there =
+            |peer: &PeerSyncState| peer.clock.offset_ms().is_some_and(|it| it.abs_diff(offset_ms) < MIN_SKIP_MS);
+        self.known.values().any(|peer| peer.has_shared_time && is_there(peer))
     }
 
     /// How many of this node's writes the peer holds, by its answer to a question sent at `since` or later.

@@ -97,16 +97,13 @@ impl TestCluster {
         self.with_running_node(name, |stage, index| stage.simulation.resume(index));
     }
 
-    /// Sets the error of the wall clock of a node's host.
-    ///
-    /// # Panics
-    ///
-    /// If it does not run.
+    /// Sets the error of the wall clock of a host. If no node runs there, the next one boots with that clock.
     pub fn set_skew(&self, name: &str, skew: Skew) {
-        self.with_running_node(name, |stage, index| {
-            stage.simulation.set_skew(index, skew);
-            if let Some(HostProcess { wall, .. }) = stage.processes.get(name) {
+        self.shared.with_state(|stage| {
+            stage.skews.insert(name.to_owned(), skew);
+            if let Some(HostProcess { wall, index, .. }) = stage.processes.get(name) {
                 wall.set_skew_ms(skew.0);
+                stage.simulation.set_skew(*index, skew);
             }
         });
     }

@@ -17,7 +17,7 @@ use crate::driver::clock::SimulatedWallClock;
 use crate::driver::{Clock, WatchSender};
 use crate::persistence::StorageConfig;
 use crate::testkit::simulation::SIMULATION_START_WALL_MS;
-use crate::testkit::{NodeIndex, NodeOptions, Simulation};
+use crate::testkit::{NodeIndex, NodeOptions, Simulation, Skew};
 use crate::time::Instant;
 
 /// The shared [`TestClusterState`], and the panic that ended the simulation task, if there was one.
@@ -35,6 +35,8 @@ pub(super) struct TestClusterState {
     pub(super) simulation: Simulation,
     begin: tokio::time::Instant,
     pub(super) processes: BTreeMap<String, HostProcess>,
+    /// By host: the error of its clock at its first boot.
+    pub(super) skews: BTreeMap<String, Skew>,
     /// By host: the options that a builder does not have.
     pub(super) engine_options: BTreeMap<String, NodeOptions>,
     #[cfg(feature = "storage")]
@@ -59,6 +61,7 @@ impl SharedSimulation {
             simulation: Simulation::new(seed),
             begin: tokio::time::Instant::now(),
             processes: BTreeMap::new(),
+            skews: BTreeMap::new(),
             engine_options: BTreeMap::new(),
             #[cfg(feature = "storage")]
             disks: BTreeMap::new(),
@@ -144,6 +147,7 @@ impl TestClusterState {
     /// The options of the next process on a host.
     fn node_options(&self, name: &str, node: &str, plan: &NodeStartupPlan) -> NodeOptions {
         let there = self.processes.get(name);
+        let first_skew = self.skews.get(name).copied().unwrap_or_default();
         // The plan was checked with this name.
         let named = NodeOptions::named(node);
         NodeOptions {
@@ -156,7 +160,7 @@ impl TestClusterState {
             labels: plan.labels.clone(),
             balance: plan.balance,
             roles: plan.roles.clone(),
-            skew_ms: there.map_or(0, |place| self.simulation.hosts[place.index.0].options.skew_ms),
+            skew_ms: there.map_or(first_skew.0, |place| self.simulation.hosts[place.index.0].options.skew_ms),
             ..self.engine_options.get(name).cloned().unwrap_or(named)
         }
     }
@@ -187,6 +191,7 @@ impl TestClusterState {
             None => (self.simulation.add(options), SimulatedWallClock::new(self.begin, SIMULATION_START_WALL_MS)),
         };
         let host = &mut self.simulation.hosts[index.0];
+        wall.set_skew_ms(host.options.skew_ms);
         let clock = Clock::simulated(self.begin + host.booted.since(Instant::ZERO), wall.clone());
         let roles = TestClusterApp::new_role_tasks(plan.runner, plan.stop_grace);
         let cluster = TestClusterApp::attach_to_host(host, roles, plan.handle, &clock);

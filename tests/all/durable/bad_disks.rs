@@ -1,6 +1,6 @@
 //! Power cuts, and disks that are stale, damaged, full, failing or stuck.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 use unisono::error::{StartError, StorageError, WaitError};
@@ -87,27 +87,6 @@ fn a_crash_ends_the_writer_and_a_leave_flushes() {
         assert_eq!(settings(&node).update(&0, |value| value.map(|value| value + 10)).unwrap(), Some(11));
         node.leave().await.unwrap();
         assert_eq!(settings(&start(&cluster, "n1").await).get(&0), Some(11));
-    });
-}
-
-#[test]
-fn a_stale_disk_is_set_aside_and_can_be_adopted() {
-    TestCluster::run(1, |cluster| async move {
-        let (n1, _n2) = (start(&cluster, "n1").await, start(&cluster, "n2").await);
-        settings(&n1).insert(&0, &1).unwrap();
-        cluster.advance(5 * SECOND).await;
-        flush_and_unplug(&cluster, &["n1", "n2"]).await;
-        cluster.advance(11 * 86_400 * SECOND).await;
-        let n1 = cluster.restart("n1").await.unwrap();
-        let event = next_event(&mut n1.events(), |event| matches!(event, Event::DataSetAside { .. })).await;
-        let Event::DataSetAside { path, reason: SetAsideReason::Stale { .. }, .. } = event else { panic!("{event:?}") };
-        assert_eq!(path, Path::new("/data/stale-1.redb"));
-        assert!(settings(&n1).is_empty());
-        n1.leave().await.unwrap();
-        cluster.disk("n1").rename(path, "/data/rows.redb");
-        let n1 = cluster.start("n1", |builder| with_disk(builder).adopt_stale(true)).await.unwrap();
-        n1.wait_ready(LONG).await.unwrap();
-        assert_eq!((settings(&n1).get(&0), set_aside(&n1)), (Some(1), None));
     });
 }
 

@@ -2,7 +2,6 @@
 
 use unisono::internal::persistence::{OpenedVolume, StorageConfig};
 use unisono::internal::store::Row;
-use unisono::internal::time::Now;
 use unisono::member::ReplicateTo;
 use unisono::storage::SetAsideReason;
 
@@ -17,7 +16,7 @@ const SET_ASIDE_FILE: &str = "damaged-1.redb";
 fn open_data_file(path: &Path, bytes: &[u8]) -> Option<[Vec<Row>; 2]> {
     let lock = || Directory::lock(path, "durable-flips").unwrap();
     fs::write(path.join(DATA_FILE), bytes).unwrap();
-    drop(OpenedVolume::open(Box::new(lock()), "durable-flips", &StorageConfig::default(), Now::default()).unwrap());
+    drop(OpenedVolume::open(Box::new(lock()), "durable-flips", &StorageConfig::default()).unwrap());
     let rows = DataFile::open(&lock()).unwrap().read_rows().unwrap();
     let Ok(kept) = fs::read(path.join(SET_ASIDE_FILE)) else { return Some(rows) };
     assert!(kept.get(HEADER_BYTES..) == bytes.get(HEADER_BYTES..) && rows.iter().all(Vec::is_empty));

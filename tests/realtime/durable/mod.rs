@@ -1,5 +1,6 @@
 //! Durable tables on real directories and sockets. A full disk needs root: see the suite `hosts`.
 
+mod copies;
 mod damage;
 mod processes;
 mod refusals;

@@ -37,6 +37,7 @@ use crate::workloads::majority::minority_waits;
 use crate::workloads::roles::{count_changed, lower_revision_came_later, role_removed};
 use crate::workloads::scenarios::claim_given_up;
 use crate::workloads::successors::claim_overtakes_a_row;
+use crate::workloads::{returning_disks, wrong_clocks};
 
 /// What runs while a rule is broken.
 #[derive(Clone, Copy)]
@@ -117,6 +118,22 @@ const CANARIES: &[Canary] = &[
     canary(Rule::ForgottenIsUnknown, Workload::Scenario(durable::author_is_forgotten), "came back"),
     canary(Rule::MemoryTablesJudged, Workload::Scenario(durable::island_has_lost_its_memory), "is lost"),
     canary(Rule::RestlessRepair, Workload::Engines(Plan::Hurt), "still repairs at rest"),
+    canary(Rule::SkipsCountForTtl, Workload::Scenario(wrong_clocks::founder_boots_in_1970), "the ttl is wrong"),
+    canary(Rule::StampsStayAhead, Workload::Scenario(wrong_clocks::one_boot_nine_days_ahead), "the earlier write wins"),
+    canary(Rule::BootClockDecides, Workload::Scenario(wrong_clocks::device_without_a_battery), "the ttl is wrong"),
+    canary(Rule::IslandStepsWithoutGap, Workload::Scenario(wrong_clocks::island_has_another_time), "the ttl is wrong"),
+    canary(Rule::TimeNeverCorrected, Workload::Scenario(wrong_clocks::founder_is_an_hour_off), "the time is wrong"),
+    canary(Rule::OneClockCorrects, Workload::Scenario(wrong_clocks::wrong_clock_is_cut_off), "the time is wrong"),
+    canary(Rule::TimerStaysAhead, Workload::Scenario(wrong_clocks::founder_is_an_hour_off), "the timer is silent"),
+    canary(Rule::OutageCountsAsRunning, Workload::Scenario(returning_disks::all_are_off_for_a_month), "is lost"),
+    canary(Rule::ForgottenExpires, Workload::Scenario(returning_disks::stale_disk_founds_alone), "row came back"),
+    canary(Rule::StaleDiskFolds, Workload::Scenario(returning_disks::stale_disk_founds_alone), "counter came back"),
+    canary(
+        Rule::ReadyBeforeDisksMerge,
+        Workload::Scenario(returning_disks::disks_start_with_min_nodes),
+        "without all disks",
+    ),
+    canary(Rule::CopyJoins, Workload::Scenario(returning_disks::copy_starts_beside_its_original), "the copy joins"),
     canary(Rule::RandomOnly, Workload::Scenario(change_in_a_large_cluster), "sessions were opened"),
     canary(Rule::RelayedTwice, Workload::Scenario(hostile_links), "was begun"),
     canary(Rule::OwnStampRemoval, Workload::Map(0), "must be"),

@@ -6,7 +6,8 @@ use super::*;
 const GUIDE: &str = include_str!("../../../docs/operations.md");
 
 /// The conditions that need real time, the feature `storage` or a real interface, and the test that provokes each.
-const PROVOKED_ELSEWHERE: [(&str, Check, &str); 4] = [
+const PROVOKED_ELSEWHERE: [(&str, Check, &str); 5] = [
+    ("clock_offset_seconds", Check::ClusterTime, include_str!("../../workloads/wrong_clocks.rs")),
     ("Stalled", Check::Stalled, include_str!("../../realtime/stalled/mod.rs")),
     ("StorageFailed", Check::DiskFails, include_str!("../../all/durable/bad_disks.rs")),
     ("DataSetAside", Check::DataSetAside, include_str!("../../operations/storage.rs")),
@@ -44,8 +45,18 @@ fn each_lasting_condition_of_the_guide_is_a_finding_until_it_ends() {
 #[test]
 fn only_events_that_are_over_when_they_are_reported_have_no_finding() {
     let past: Vec<_> = table_after("These need a person too.").into_iter().flat_map(|(events, _)| events).collect();
-    let expected =
-        ["RowsLost", "HandoverIncomplete", "RoleAborted", "CastsDropped", "ReplicaChanged", "Rekeyed", "RoleStopped"];
+    let expected = [
+        "RowsLost",
+        "HandoverIncomplete",
+        "RoleAborted",
+        "CastsDropped",
+        "ReplicaChanged",
+        "Rekeyed",
+        "RoleStopped",
+        "TimeCorrected",
+        "TimerRewound",
+        "DirectoryCopied",
+    ];
     assert_eq!(past, expected);
 }
 

@@ -62,6 +62,7 @@ pub(super) fn apply_to_settings(settings: &mut Settings, variable: &EnvVariable<
         "FOUNDING_MIN_NODES" => settings.founding.min_nodes = variable.parse("a number of nodes")?,
         "FOUNDING_CONFIRM_ALONE" => settings.founding.confirm_alone = variable.boolean()?,
         "STORAGE_DATA_DIR" => settings.storage.data_dir = Some(variable.value.into()),
+        "STORAGE_DETACH" => settings.storage.detach = variable.boolean()?,
         "STORAGE_ADOPT_STALE" => settings.storage.adopt_stale = variable.boolean()?,
         _ => apply_to_config(&mut settings.config, variable)?,
     }
@@ -117,6 +118,7 @@ pub(super) fn apply_to_config(config: &mut Config, variable: &EnvVariable<'_>) -
         | "FOUNDING_MIN_NODES"
         | "FOUNDING_CONFIRM_ALONE"
         | "STORAGE_DATA_DIR"
+        | "STORAGE_DETACH"
         | "STORAGE_ADOPT_STALE" => {
             return Err(ConfigError::NeedsSettings { key: name.to_owned(), loader: "with_env" });
         }

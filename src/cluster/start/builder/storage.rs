@@ -13,10 +13,17 @@ impl Builder {
         self
     }
 
-    /// Whether to use a data directory that is older than ten days, see
+    /// Whether to use a stale data directory, see
     /// [`StorageConfig::adopt_stale`](crate::storage::StorageConfig::adopt_stale).
     pub fn adopt_stale(mut self, adopt: bool) -> Self {
         self.storage.adopt_stale = adopt;
+        self
+    }
+
+    /// Whether to start a copy of a data directory apart from its cluster, see
+    /// [`StorageConfig::detach`](crate::storage::StorageConfig::detach).
+    pub fn detach(mut self, detach: bool) -> Self {
+        self.storage.detach = detach;
         self
     }
 }

@@ -12,7 +12,7 @@ use crate::driver::panic_guard::catch_panic;
 use crate::engine::Status;
 use crate::id::ReplicaId;
 use crate::store::{RowsSnapshot, Store, StoredTable};
-use crate::time::{Stamp, WallTime};
+use crate::time::Stamp;
 use crate::typed::{Counter, EncodedValue, KeyCodec, ValueCodec, group_shares};
 
 /// A key and its value before they are decoded.
@@ -146,7 +146,8 @@ impl JsonTable {
             EncodedValue::Shares(rows) => rows.keys().filter_map(|row| Some(self.stored.record(row)?.meta())).collect(),
         };
         let last = metas.iter().map(|meta| (meta.rank_time, meta.rank_author)).max();
-        let wall_time = |stamp: Stamp| WallTime::from_millis(stamp.as_millis());
+        let timeline = self.store.timeline();
+        let wall_time = |stamp: Stamp| timeline.time_of_day(stamp);
         ReadableRow {
             is_key_encoded: key.is_none(),
             is_value_encoded: value.is_none(),
@@ -156,7 +157,7 @@ impl JsonTable {
             left_out: entry.left_out,
             author: last.map(|(_, author)| self.name_of(author)).unwrap_or_default(),
             written_at: last.map(|(stamp, _)| wall_time(stamp)).unwrap_or_default(),
-            expires_at: metas.iter().filter_map(|meta| meta.expires).min().map(wall_time),
+            expires_at: metas.iter().filter_map(|meta| meta.expiry(&timeline)).min().map(wall_time),
             durable: self.store.is_durable(self.name()),
         }
     }

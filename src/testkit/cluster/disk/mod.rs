@@ -208,7 +208,7 @@ impl SimulatedDisk {
         now: Now,
     ) -> Result<Option<(OpenedVolume, ReplicaId)>, StorageError> {
         let Some(directory) = &config.data_dir else { return Ok(None) };
-        let volume = OpenedVolume::open(Box::new(self.mount(directory)), cluster, config, now)?;
+        let volume = OpenedVolume::open(Box::new(self.mount(directory)), cluster, config)?;
         let replica = volume.replica_id(ReplicaId(self.lock().rng.next()), now);
         Ok(Some((volume, replica)))
     }

@@ -1,0 +1,56 @@
+//! Named owner rows in the table of members, read from the store. They are at hand before a node has a view.
+
+use crate::crdt::{Dot, Value};
+use crate::engine::Features;
+use crate::engine::context::Context;
+use crate::engine::protocol::features::PROTOCOL_FEATURES_ROW_KEY;
+use crate::engine::protocol::message::MEMBERS_TABLE;
+use crate::id::ReplicaId;
+use crate::store::{TableName, encode_owner_row_key};
+use crate::wire;
+
+fn members_table() -> TableName {
+    TableName::new(MEMBERS_TABLE).expect("the names of system tables are well formed")
+}
+
+impl Context {
+    /// The rows with this name, in the order of their owners.
+    pub(in crate::engine) fn member_rows(&self, name: &[u8]) -> Vec<(ReplicaId, Value)> {
+        self.store.owner_rows_named(&members_table(), name)
+    }
+
+    /// Writes or removes a row of this node.
+    pub(in crate::engine) fn set_member_row(&self, name: &[u8], value: Option<&[u8]>) {
+        // Only the store of a node that leaves refuses this, and its rows go with it.
+        match value {
+            Some(value) => _ = self.store.put_own(self.now, &members_table(), name, value),
+            None => _ = self.store.remove_own(self.now, &members_table(), name),
+        }
+    }
+
+    /// The members that have declared themselves ready, also those that are Down.
+    pub(in crate::engine) fn declared_members(&self) -> Vec<ReplicaId> {
+        self.member_rows(b"").into_iter().map(|(member, _)| member).collect()
+    }
+
+    /// The write by which a member has last declared itself.
+    pub(in crate::engine) fn dot_of_declaration(&self, member: ReplicaId) -> Option<Dot> {
+        Some(self.store.table(&members_table()).record(&encode_owner_row_key(member, b""))?.dot())
+    }
+
+    /// The declared members that lack a feature.
+    pub(in crate::engine) fn members_without(&self, feature: Features) -> Vec<ReplicaId> {
+        let table = members_table();
+        let mut members = self.declared_members();
+        members.retain(|member| {
+            let row = self.store.get(&table, &encode_owner_row_key(*member, PROTOCOL_FEATURES_ROW_KEY));
+            !row.and_then(|row| wire::decode::<Features>(&row).ok()).unwrap_or_default().contains(feature)
+        });
+        members
+    }
+
+    /// Whether this node and all declared members have a feature.
+    pub(in crate::engine) fn all_members_have(&self, feature: Features) -> bool {
+        self.config.features.contains(feature) && self.members_without(feature).is_empty()
+    }
+}

@@ -1,0 +1,111 @@
+//! A cluster that is founded with `min_nodes` merges the disks of that many members before any of them is ready.
+//!
+//! ```text
+//!   founds with `min_nodes` ────┬─▶ gathers ─┬─ lowest id: enough members hold equal rows ─┬─▶ ready
+//!   joins a gathering sponsor ──┘            └─ pulls from a member that is ready ─────────┘
+//! ```
+//!
+//! A gathering node is a member: it admits others, and repairs. But it has not declared itself, runs no role, and
+//! refuses the writes of its application. One member ends the wait for all, or each would start the roles.
+
+use std::time::Duration;
+
+use crate::crdt::CausalContext;
+use crate::engine::NotReady;
+use crate::engine::context::Context;
+use crate::engine::members::Members;
+use crate::engine::net_context::NetContext;
+use crate::engine::protocol::features::PROTOCOL_FEATURES_ROW_KEY;
+use crate::engine::sync::Replication;
+use crate::engine::timers::EngineTimer;
+use crate::id::ReplicaId;
+use crate::replication::RepairKind;
+use crate::sabotage::{Rule, is_broken};
+use crate::time::Instant;
+use crate::wire;
+
+/// The name of the owner row, in the table of members. It holds the number of members to wait for, and says that the
+/// owner has merged its own disk.
+const GATHERING_ROW_KEY: &[u8] = b"gathering";
+
+const GATHERING_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The wait of a member for the disks of the others.
+#[derive(Debug)]
+pub(in crate::engine) struct Gathering {
+    needed: usize,
+    /// The other live members that gather, and since when they are these.
+    peers: Vec<ReplicaId>,
+    since: Instant,
+}
+
+impl Gathering {
+    /// Opens the store. Returns the wait, if this node has founded with `min_nodes` or no member is ready.
+    pub(in crate::engine) fn open_store(cx: &mut Context) -> Option<Self> {
+        let asked = cx.member_rows(GATHERING_ROW_KEY).into_iter().filter_map(|(_, row)| wire::decode(&row).ok());
+        let needed: usize = asked.max().unwrap_or(cx.config.founding.min_nodes);
+        let gathers = needed > 1 && cx.declared_members().is_empty() && !is_broken(Rule::ReadyBeforeDisksMerge);
+        cx.store.hold_application(gathers);
+        cx.store.open();
+        if !gathers {
+            return None;
+        }
+        cx.set_member_row(PROTOCOL_FEATURES_ROW_KEY, Some(&wire::encode(&cx.config.features)));
+        cx.set_member_row(GATHERING_ROW_KEY, Some(&wire::encode(&needed)));
+        cx.timers.set(EngineTimer::Join, cx.now.instant);
+        Some(Self { needed, peers: Vec::new(), since: cx.now.instant })
+    }
+
+    /// Takes the next step. Returns whether this node ends the wait.
+    pub(in crate::engine) fn poll(&mut self, net: &mut NetContext<'_>, replication: &mut Replication) -> bool {
+        let now = net.cx.now.instant;
+        net.cx.timers.set(EngineTimer::Join, now + GATHERING_POLL_INTERVAL);
+        let is_live = |member: &ReplicaId| net.members.live_roster_peers().contains(member);
+        if let Some(ready) = net.cx.declared_members().into_iter().find(is_live) {
+            replication.pull_from(net, ready, RepairKind::Rosters);
+            return false;
+        }
+        let peers = gathering_peers(net.cx, net.members);
+        if peers != self.peers {
+            self.peers = peers;
+            self.since = now;
+        }
+        // Nodes beyond `min_nodes` have disks too, but one that cannot join must not hold up the others.
+        let more_may_follow = net.members.live_peers_incl_unadmitted().len() > self.peers.len()
+            && now.since(self.since) < net.cx.config.founding.wait;
+        if self.peers.len() + 1 < self.needed || more_may_follow || self.peers[0] < net.cx.own_id {
+            return false;
+        }
+        let rows = net.cx.store.digest().root;
+        let mut are_equal = true;
+        for peer in &self.peers {
+            let answer = replication.peers.get(*peer).and_then(|peer| peer.last_answer.as_ref());
+            if !answer.is_some_and(|(asked, answer)| *asked >= self.since && answer.digest.root == rows) {
+                replication.request_digest(net, *peer, false);
+                are_equal = false;
+            }
+        }
+        are_equal
+    }
+
+    /// Lets the application write.
+    pub(in crate::engine) fn end(self, cx: &Context) {
+        cx.set_member_row(GATHERING_ROW_KEY, None);
+        cx.store.hold_application(false);
+    }
+}
+
+/// Whether a member was ready when it had this context. Its declaration may have overtaken an earlier session.
+pub(in crate::engine) fn is_ready_within(cx: &Context, member: ReplicaId, context: &CausalContext) -> bool {
+    cx.dot_of_declaration(member).is_some_and(|dot| context.contains(dot))
+}
+
+/// Why a gathering node is not ready.
+pub(in crate::engine) fn gathering_reason(cx: &Context, members: &Members) -> NotReady {
+    NotReady::MergesDisks { members: gathering_peers(cx, members).len() + 1 }
+}
+
+fn gathering_peers(cx: &Context, members: &Members) -> Vec<ReplicaId> {
+    let owners = cx.member_rows(GATHERING_ROW_KEY).into_iter().map(|(owner, _)| owner);
+    owners.filter(|owner| members.live_roster_peers().contains(owner)).collect()
+}

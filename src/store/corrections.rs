@@ -1,0 +1,130 @@
+//! Corrections of the time of a running store. Each is a gap of the [`Timeline`], so no ttl and no grace ends by it.
+
+use std::sync::{Arc, PoisonError};
+
+use super::core::{HashedTableKey, StoreState};
+use super::gap_rows::TIME_GAPS;
+use super::{Store, TableName};
+use crate::sabotage::{Rule, is_broken};
+use crate::time::span::saturating_millis;
+use crate::time::{MAX_CLOCK_DRIFT, Now, TimeGap, Timeline, WallTime};
+
+/// A smaller difference passes, or is slewed away, before it does harm.
+pub const MIN_SKIP_MS: u64 = 2_000;
+
+/// The start of the year 2150. A skip is permanent, and stamps end with the year 2200.
+pub(super) const MAX_SKIP_END_MS: u64 = 5_680_281_600_000;
+
+/// For how long after its start a skip is followed. An older one may come from an island with a wrong clock.
+const FOLLOW_SKIP_WITHIN_MS: u64 = 10_000;
+
+impl StoreState {
+    pub(super) fn stamp_time_ms(&self, now: Now) -> u64 {
+        self.clock.estimated_cluster_time(now).as_millis()
+    }
+
+    pub(super) fn set_stamp_time(&mut self, now: Now, time_ms: u64) {
+        self.clock.set_offset_ms(now, time_ms.wrapping_sub(now.wall_ms).cast_signed());
+    }
+
+    /// The stamp time above all stamps that were drawn or seen, if a skip is needed to reach it.
+    fn time_above_stamps(&self, now: Now) -> Option<u64> {
+        let end_ms = self.clock.last_plus_max_drift().as_millis();
+        let needs_skip = (self.stamp_time_ms(now) + MIN_SKIP_MS..MAX_SKIP_END_MS).contains(&end_ms);
+        (needs_skip && !is_broken(Rule::StampsStayAhead)).then_some(end_ms)
+    }
+}
+
+impl Store {
+    /// The known gaps. This does not take the store's lock.
+    pub(crate) fn timeline(&self) -> Arc<Timeline> {
+        Arc::clone(&self.timeline.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// The time of day of the cluster.
+    pub(crate) fn time_of_day(&self, now: Now) -> WallTime {
+        let core = self.lock();
+        core.gaps.timeline.time_of_day(core.clock.estimated_cluster_time(now))
+    }
+
+    /// Sets the time of day, for all members.
+    pub(crate) fn correct_time_of_day(&self, now: Now, time_of_day_ms: u64) {
+        let mut core = self.lock();
+        let time_ms = core.stamp_time_ms(now);
+        if time_of_day_ms < time_ms + MIN_SKIP_MS {
+            self.skip_to(&mut core, now, time_ms, Some(time_ms.saturating_sub(time_of_day_ms)));
+        } else if time_of_day_ms < MAX_SKIP_END_MS {
+            self.skip_to(&mut core, now, time_of_day_ms, Some(0));
+        }
+    }
+
+    /// Whether stamps only count up, because a disk or an island has brought some that are ahead of stamp time.
+    pub(crate) fn are_stamps_ahead(&self, now: Now) -> bool {
+        self.lock().time_above_stamps(now).is_some()
+    }
+
+    /// Moves stamp time above stamps that are ahead, for all members. The time of day stays.
+    pub(crate) fn catch_up_with_stamps(&self, now: Now) {
+        self.skip_past_stamps(&mut self.lock(), now, None);
+    }
+
+    /// `lead_ms` is the present lead, if it is not that of the timeline.
+    pub(super) fn skip_past_stamps(&self, core: &mut StoreState, now: Now, lead_ms: Option<u64>) {
+        let Some(end_ms) = core.time_above_stamps(now) else { return };
+        let time_ms = core.stamp_time_ms(now);
+        let lead_ms = lead_ms.unwrap_or_else(|| core.gaps.timeline.lead_ms(time_ms));
+        self.skip_to(core, now, end_ms, Some(lead_ms + end_ms - time_ms));
+    }
+
+    /// Makes this the lead again, if the gaps of a disk have brought another one.
+    pub(super) fn keep_lead(&self, core: &mut StoreState, now: Now, lead_ms: u64) {
+        let time_ms = core.stamp_time_ms(now);
+        if core.gaps.timeline.lead_ms(time_ms) != lead_ms {
+            self.skip_to(core, now, time_ms, Some(lead_ms));
+        }
+    }
+
+    /// Skips to the later stamp time that other members keep.
+    pub(crate) fn skip_time(&self, now: Now, length_ms: u64) {
+        let mut core = self.lock();
+        let end_ms = core.stamp_time_ms(now).saturating_add(length_ms);
+        self.skip_to(&mut core, now, end_ms, None);
+    }
+
+    /// Takes a skip that another member has just made. Returns whether there was one.
+    pub(crate) fn follow_skip(&self, now: Now) -> bool {
+        let mut core = self.lock();
+        let time_ms = core.stamp_time_ms(now);
+        let drift_ms = saturating_millis(MAX_CLOCK_DRIFT);
+        let recent = time_ms.saturating_sub(FOLLOW_SKIP_WITHIN_MS)..time_ms + drift_ms;
+        let is_due = |gap: &&TimeGap| !gap.is_outage && recent.contains(&gap.start_ms) && gap.end_ms < MAX_SKIP_END_MS;
+        let Some(&skip) = core.gaps.timeline.gaps_after(time_ms + drift_ms).iter().rfind(is_due) else { return false };
+        let delay_ms = time_ms.saturating_sub(skip.start_ms);
+        if delay_ms > drift_ms {
+            // The rows that were written here meanwhile would expire that much too early.
+            self.skip_to(&mut core, now, skip.end_ms + delay_ms, None);
+        } else {
+            core.set_stamp_time(now, skip.end_ms + delay_ms);
+        }
+        true
+    }
+
+    fn skip_to(&self, core: &mut StoreState, now: Now, end_ms: u64, lead_ms: Option<u64>) {
+        self.record_gap(core, now, TimeGap { start_ms: core.stamp_time_ms(now), end_ms, is_outage: false, lead_ms });
+        core.set_stamp_time(now, end_ms);
+    }
+
+    /// Only the engine calls this, so no row needs to wake it.
+    pub(super) fn record_gap(&self, core: &mut StoreState, now: Now, gap: TimeGap) {
+        let table = self.table(&TableName::system(TIME_GAPS));
+        let value = postcard::to_stdvec(&gap).expect("numbers can be encoded");
+        let key = xxhash_rust::xxh3::xxh3_64(&value).to_be_bytes();
+        let mut rows = Vec::from_iter(core.put(now, HashedTableKey::new(&table, &key), &value).1);
+        while let Some(key) = core.gaps.surplus_key() {
+            rows.extend(core.remove(now, HashedTableKey::new(&table, &key)).1);
+        }
+        for row in rows {
+            core.outbox.push(row);
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! Boots with wrong clocks, and their corrections.
+
+use unisono::Event;
+use unisono::config::RecorderConfig;
+use unisono::internal::engine::Features;
+use unisono::testkit::{NodeOptions, Skew, TestCluster};
+
+use crate::support::scratch::ScratchDir;
+use crate::workloads::durable::{flush_and_unplug, settings, start, store_of, with_disk};
+use crate::workloads::wrong_clocks::*;
+use crate::workloads::{LONG, SECOND, sample};
+
+#[test]
+fn a_founder_that_boots_in_1970_loses_no_row() {
+    for seed in sample(1..9) {
+        assert_eq!(founder_boots_in_1970(seed), Ok(()));
+    }
+}
+
+#[test]
+fn a_device_without_a_battery_keeps_its_ttls() {
+    assert_eq!(device_without_a_battery(1), Ok(()));
+}
+
+#[test]
+fn one_boot_with_a_clock_that_is_ahead_leaves_no_error() {
+    for seed in sample(0..6) {
+        assert_eq!(one_boot_nine_days_ahead(seed), Ok(()));
+    }
+}
+
+#[test]
+fn the_cluster_follows_the_clocks_of_most_members() {
+    for seed in sample(0..6) {
+        assert_eq!(founder_is_an_hour_off(seed), Ok(()));
+    }
+}
+
+#[test]
+fn the_smaller_side_of_a_split_does_not_follow_its_clocks() {
+    assert_eq!(wrong_clock_is_cut_off(1), Ok(()));
+}
+
+#[test]
+fn islands_with_different_times_keep_their_ttls() {
+    for seed in sample(0..6) {
+        assert_eq!(island_has_another_time(seed), Ok(()));
+    }
+}
+
+#[test]
+fn a_member_that_misses_a_correction_keeps_its_ttls() {
+    TestCluster::run_seeds(sample(0..4), |cluster| async move {
+        cluster.set_skew("away", unset_clock(&cluster));
+        let away = start(&cluster, "away").await;
+        let [n1, _] = cluster.start_all(["n1", "n2"], with_disk).await.unwrap();
+        cluster.assert_converged().await;
+        let split = cluster.partition(&[&["away"]]);
+        cluster.advance(LONG).await;
+        assert_time_is_right(&cluster, &n1);
+        settings(&away).insert_for(&0, &0, HOUR).unwrap();
+        split.heal();
+        cluster.advance(30 * SECOND).await;
+        for node in [away, n1] {
+            assert_time_is_right(&cluster, &node);
+            assert_ttl(&settings(&node), 0, HOUR);
+        }
+    });
+}
+
+#[test]
+fn a_released_member_delays_a_correction_and_gets_the_extended_expiries() {
+    TestCluster::run(1, |cluster| async move {
+        cluster.set_engine_options("released", NodeOptions::named("released").features(Features::RELEASE_0_1_1));
+        cluster.set_skew("released", Skew::behind(DAY));
+        let released = start(&cluster, "released").await;
+        settings(&released).insert_for(&0, &0, HOUR).unwrap();
+        let [n1, _] = cluster.start_all(["n1", "n2"], with_disk).await.unwrap();
+        cluster.advance(UNTIL_CORRECTED).await;
+        assert!(has_time_finding(&n1).await);
+        released.leave().await.unwrap();
+        let mut events = n1.events();
+        while !matches!(events.next().await.unwrap(), Ok(Event::TimeCorrected { .. })) {}
+        assert_time_is_right(&cluster, &n1);
+        start(&cluster, "released").await;
+        cluster.advance(5 * SECOND).await;
+        // What a node reads that knows no gaps.
+        let mut snapshot = store_of(&cluster, "released").snapshot_for_repair(&Default::default());
+        let rows = snapshot.next_rows(usize::MAX).unwrap();
+        let row = rows.iter().find(|row| row.table.as_str() == "settings").unwrap();
+        assert!(row.entry.expires.unwrap().as_millis() > n1.now().as_millis());
+        assert_ttl(&settings(&n1), 0, HOUR);
+    });
+}
+
+#[test]
+fn a_recording_with_corrections_replays() {
+    let scratch = ScratchDir::new("corrected-replay");
+    let recorder = RecorderConfig { file: Some(scratch.join("n1")), ..Default::default() };
+    TestCluster::run(1, |cluster| async move {
+        settings(&start(&cluster, "n1").await).insert_for(&0, &0, HOUR).unwrap();
+        flush_and_unplug(&cluster, &["n1"]).await;
+        cluster.set_skew("n1", Skew::behind(DAY));
+        let node = cluster.start("n1", move |builder| with_disk(builder).recorder(recorder.clone())).await.unwrap();
+        node.wait_ready(LONG).await.unwrap();
+        for skew in [Skew::ahead(DAY), Skew::default()] {
+            cluster.set_skew("n1", skew);
+            settings(&node).insert_for(&1, &1, SECOND).unwrap();
+            cluster.advance(3 * SECOND).await;
+        }
+        assert_eq!(settings(&node).len(), 1);
+        node.stop_recording().await;
+    });
+    assert!(unisono::recorder::replay(scratch.join("n1"), |_| {}).unwrap().steps > 10);
+}

@@ -1,0 +1,221 @@
+//! Hosts that boot with wrong clocks, and get the right time later. Each scenario panics if a row or the time is wrong.
+
+use std::time::Duration;
+
+use unisono::doctor::Check;
+use unisono::testkit::{Skew, TestCluster};
+use unisono::timer::Every;
+use unisono::{Builder, Cluster, Lww, RoleContext, RoleSpec, Table, TableConfig};
+
+use super::durable::{flush_and_unplug, settings, start, with_disk};
+use super::folds::checked;
+use super::{LONG, SECOND};
+
+pub(crate) const HOUR: Duration = Duration::from_secs(3_600);
+pub(crate) const DAY: Duration = Duration::from_secs(86_400);
+
+/// Within this time, a cluster follows the clocks of its members.
+pub(crate) const UNTIL_CORRECTED: Duration = Duration::from_secs(45);
+
+/// The true time of a simulation, since 1970.
+fn true_time(cluster: &TestCluster) -> Duration {
+    Duration::from_secs(1_800_000_000) + cluster.elapsed()
+}
+
+/// The clock of a host without a battery that has just booted.
+pub(crate) fn unset_clock(cluster: &TestCluster) -> Skew {
+    Skew::behind(true_time(cluster) - 20 * SECOND)
+}
+
+pub(crate) fn time_error(cluster: &TestCluster, node: &Cluster) -> Duration {
+    Duration::from_millis(node.now().as_millis()).abs_diff(true_time(cluster))
+}
+
+#[track_caller]
+pub(crate) fn assert_time_is_right(cluster: &TestCluster, node: &Cluster) {
+    assert!(time_error(cluster, node) < 2 * SECOND, "the time is wrong at {}: {}", node.node(), node.now());
+}
+
+#[track_caller]
+pub(crate) fn assert_ttl(table: &Table<u32, Lww<u32>>, key: u32, ttl: Duration) {
+    let left = table.expires_in(&key);
+    assert!(left.is_some_and(|left| left.abs_diff(ttl) < 3 * LONG), "the ttl is wrong: {left:?} instead of {ttl:?}");
+}
+
+pub(crate) async fn has_time_finding(node: &Cluster) -> bool {
+    node.doctor().await.unwrap().iter().any(|finding| finding.check == Check::ClusterTime)
+}
+
+fn last_slot(node: &Cluster) -> Table<u32, Lww<u64>> {
+    node.table("last slot").unwrap()
+}
+
+fn with_timer(builder: Builder) -> Builder {
+    let ticker = |context: RoleContext| async move {
+        let mut ticks = context.ticks("tick", Every::new(2 * SECOND))?;
+        while let Some(tick) = ticks.next().await {
+            last_slot(context.cluster()).insert(&0, &tick.slot().as_millis())?;
+            tick.done()?;
+        }
+        Ok(())
+    };
+    with_disk(builder).role_kind("ticker", ticker).role(RoleSpec::new("ticker"))
+}
+
+#[track_caller]
+fn assert_timer_ticks(cluster: &TestCluster, node: &Cluster) {
+    let slot = Duration::from_millis(last_slot(node).get(&0).unwrap_or(0));
+    assert!(slot.abs_diff(true_time(cluster)) < 4 * SECOND, "the timer is silent or early");
+}
+
+/// The founder boots in 1970 and is corrected, with an odd seed after the others have joined. Then all restart.
+pub(crate) fn founder_boots_in_1970(seed: u64) -> Result<(), String> {
+    checked(seed, |cluster| async move {
+        cluster.set_skew("n1", unset_clock(&cluster));
+        let n1 = start(&cluster, "n1").await;
+        settings(&n1).insert_many((1..1_000).map(|key| (key, key))).unwrap();
+        settings(&n1).insert_for(&0, &0, DAY).unwrap();
+        if cluster.seed() % 2 == 0 {
+            cluster.set_skew("n1", Skew::default());
+        }
+        cluster.start_all(["n2", "n3"], with_disk).await.unwrap();
+        cluster.assert_converged().await;
+        cluster.set_skew("n1", Skew::default());
+        cluster.advance(if cluster.seed() % 4 == 3 { SECOND } else { UNTIL_CORRECTED }).await;
+        flush_and_unplug(&cluster, &["n1", "n2", "n3"]).await;
+        let nodes = cluster.start_all(["n1", "n2", "n3"], with_disk).await.unwrap();
+        cluster.assert_converged().await;
+        for node in nodes {
+            assert_ttl(&settings(&node), 0, DAY);
+            assert_eq!(settings(&node).len(), 1_000);
+            assert_time_is_right(&cluster, &node);
+        }
+    })
+}
+
+/// A lone device boots in 1970 each time, and gets the time only in its first run.
+pub(crate) fn device_without_a_battery(seed: u64) -> Result<(), String> {
+    checked(seed, |cluster| async move {
+        let tables = |node: &Cluster| [settings(node), node.table(TableConfig::new("own").local().durable()).unwrap()];
+        cluster.set_skew("n1", unset_clock(&cluster));
+        let node = start(&cluster, "n1").await;
+        for table in tables(&node) {
+            table.insert_for(&0, &0, DAY).unwrap();
+        }
+        cluster.set_skew("n1", Skew::default());
+        for table in tables(&node) {
+            table.insert_for(&1, &1, 30 * DAY).unwrap();
+        }
+        cluster.advance(2 * SECOND).await;
+        assert_time_is_right(&cluster, &node);
+        for skew in [Skew::default(), unset_clock(&cluster), Skew::behind(9 * DAY), Skew::default()] {
+            for table in tables(&cluster.node("n1")) {
+                table.update(&0, |value| value).unwrap();
+                table.insert_for(&2, &2, 4 * SECOND).unwrap();
+            }
+            flush_and_unplug(&cluster, &["n1"]).await;
+            cluster.set_skew("n1", skew);
+            let node = start(&cluster, "n1").await;
+            assert_eq!(tables(&node).map(|table| table.len()), [3; 2], "the ttl is wrong");
+            cluster.advance(5 * SECOND).await;
+            for table in tables(&node) {
+                assert_ttl(&table, 0, DAY);
+                assert_ttl(&table, 1, 30 * DAY);
+                assert_eq!(table.get(&2), None, "the ttl is wrong");
+            }
+        }
+    })
+}
+
+/// One node runs alone with its clock nine days ahead. Then it joins the others, or with an odd seed they join it.
+pub(crate) fn one_boot_nine_days_ahead(seed: u64) -> Result<(), String> {
+    checked(seed, |cluster| async move {
+        let [right, _] = cluster.start_all(["right", "wrong"], with_timer).await.unwrap();
+        cluster.assert_converged().await;
+        settings(&right).insert_for(&0, &0, DAY).unwrap();
+        cluster.advance(SECOND).await;
+        flush_and_unplug(&cluster, &["right", "wrong"]).await;
+        cluster.set_skew("wrong", Skew::ahead(9 * DAY));
+        let wrong = cluster.restart("wrong").await.unwrap();
+        cluster.advance(10 * SECOND).await;
+        settings(&wrong).insert(&1, &0).unwrap();
+        flush_and_unplug(&cluster, &["wrong"]).await;
+        cluster.set_skew("wrong", Skew::default());
+        for name in if cluster.seed() % 2 == 0 { ["right", "wrong"] } else { ["wrong", "right"] } {
+            cluster.restart(name).await.unwrap().wait_ready(LONG).await.unwrap();
+        }
+        cluster.advance(10 * SECOND).await;
+        let nodes = ["wrong", "right"].map(|name| cluster.node(name));
+        let split = cluster.partition(&[&["right"], &["wrong"]]);
+        // Many writes, so that stamps that only count up cannot give the right result by chance.
+        for _ in 0..100 {
+            settings(&nodes[0]).insert(&1, &1).unwrap();
+        }
+        cluster.advance(SECOND / 2).await;
+        settings(&nodes[1]).insert(&1, &2).unwrap();
+        split.heal();
+        cluster.advance(10 * SECOND).await;
+        for node in nodes {
+            assert_eq!(settings(&node).get(&1), Some(2), "the earlier write wins");
+            assert_ttl(&settings(&node), 0, DAY);
+            assert_time_is_right(&cluster, &node);
+            assert_timer_ticks(&cluster, &node);
+        }
+    })
+}
+
+/// The founder's clock is an hour ahead, or with an odd seed behind. Three right clocks join, and it leaves.
+pub(crate) fn founder_is_an_hour_off(seed: u64) -> Result<(), String> {
+    checked(seed, |cluster| async move {
+        cluster.set_skew("founder", if cluster.seed() % 2 == 0 { Skew::ahead(HOUR) } else { Skew::behind(HOUR) });
+        let founder = cluster.start("founder", with_timer).await.unwrap();
+        founder.wait_ready(LONG).await.unwrap();
+        settings(&founder).insert_for(&0, &0, HOUR / 2).unwrap();
+        let nodes = cluster.start_all(["n1", "n2", "n3"], with_timer).await.unwrap();
+        cluster.advance(5 * SECOND).await;
+        founder.leave().await.unwrap();
+        let was_found = has_time_finding(&nodes[0]).await;
+        cluster.advance(UNTIL_CORRECTED).await;
+        for node in &nodes {
+            assert_time_is_right(&cluster, node);
+            assert_ttl(&settings(node), 0, HOUR / 2);
+            assert_timer_ticks(&cluster, node);
+        }
+        assert!(was_found && !has_time_finding(&nodes[0]).await);
+    })
+}
+
+/// A node with a wrong clock is cut off from two others.
+pub(crate) fn wrong_clock_is_cut_off(seed: u64) -> Result<(), String> {
+    checked(seed, |cluster| async move {
+        let nodes = cluster.start_all(["n1", "n2", "wrong"], with_disk).await.unwrap();
+        cluster.assert_converged().await;
+        let _split = cluster.partition(&[&["wrong"]]);
+        cluster.set_skew("wrong", Skew::ahead(DAY));
+        cluster.advance(LONG).await;
+        for node in &nodes {
+            assert_time_is_right(&cluster, node);
+        }
+    })
+}
+
+/// A node founds a cluster with a clock that is a day behind, or with an odd seed ahead, and then meets a larger one.
+pub(crate) fn island_has_another_time(seed: u64) -> Result<(), String> {
+    checked(seed, |cluster| async move {
+        cluster.set_skew("wrong", if cluster.seed() % 2 == 0 { Skew::behind(DAY) } else { Skew::ahead(DAY) });
+        let nodes = cluster.start_all(["n1", "n2", "wrong"], with_disk).await.unwrap();
+        let split = cluster.partition(&[&["wrong"]]);
+        for (key, node) in (0..).zip(&nodes) {
+            node.wait_ready(LONG).await.unwrap();
+            settings(node).insert_for(&key, &0, HOUR).unwrap();
+        }
+        split.heal();
+        cluster.advance(LONG).await;
+        for node in &nodes {
+            for key in 0..3 {
+                assert_ttl(&settings(node), key, HOUR);
+            }
+            assert_time_is_right(&cluster, node);
+        }
+    })
+}
