@@ -114,6 +114,7 @@ mod blocking;
 mod cluster;
 mod convergence;
 mod crdt;
+mod directory_sync;
 mod driver;
 mod engine;
 mod id;

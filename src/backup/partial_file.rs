@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::error::BackupError;
 use super::format::{BackupSummary, check_backup};
+use crate::directory_sync::sync_directory;
 
 /// The name of a file that is being written. The file is removed when this is dropped.
 struct PartialFile(Option<PathBuf>);
@@ -57,10 +58,8 @@ pub(crate) fn replace_file<T, E: From<io::Error>>(
     file.sync_all()?;
     drop(file);
     partial.rename(path)?;
-    if cfg!(unix) {
-        let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-        File::open(directory.unwrap_or(Path::new(".")))?.sync_all()?;
-    }
+    let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+    sync_directory(directory.unwrap_or(Path::new(".")))?;
     Ok(written)
 }
 

@@ -31,7 +31,8 @@
 //! | Stored | Not stored |
 //! |---|---|
 //! | durable tables of every value type, with the expiry of their rows; also [local](TableConfig::local) ones | all other tables |
-//! | that the durable table of a [server](ServerConfig::durable) was created | quota, ttl and schema of a table: pass them at each start |
+//! | that the durable table of a [server](ServerConfig::durable) was created | quota and ttl of a table: pass them at each start |
+//! | the type names and the schema of a table, to compare them at the next start | the fields and variants of those types |
 //! | roles that were added, changed or removed at run time, and fencing tokens | where roles ran; calls, casts and handed-over states |
 //! | the addresses of members | the cluster key |
 //!
@@ -68,13 +69,58 @@
 //! - **The files are not encrypted**, also with a [cluster key](crate::security). On Unix, only their owner can read
 //!   them.
 //!
+//! # Changing types
+//!
+//! Rows are bytes, and are never converted. If a node opens a table with other type names or another
+//! [`schema`](TableConfig::schema) than its disk has for the rows, it emits [`Event::StoredTypesDiffer`], and the
+//! doctor has a finding. The table still opens: a program that must not go on checks [`Table::former_types`].
+//!
+//! | Change | Old rows | Noticed |
+//! |---|---|---|
+//! | another type, as `u32` to `i64` | may read as wrong values: 100 as 50 | yes |
+//! | another form, as `Lww<V>` to `Lww<V, Named>` | are hidden | yes |
+//! | a new field | usually do not decode | by the doctor, if they do not decode |
+//! | variants or fields in another order, a variant before others, a field of another type or unit | may read as wrong values | **only if `schema` changes too** |
+//! | another name or scope of the table | are hidden | no |
+//!
+//! So set a `schema`, and change it whenever the meaning of the bytes changes. A node compares only with its own disk.
+//! A disk that is new, is of release 0.1.1, or belongs to a node that never opened the table adopts the first types. So
+//! do not change types and upgrade from that release in one step.
+//!
+//! If the new types read the old bytes correctly, as after a rename, say so with [`TableConfig::accept_stored_types`].
+//! Otherwise keep the old type under its name, and move the rows to a new table:
+//!
+//! ```no_run
+//! # mod v1 { #[derive(serde::Serialize, serde::Deserialize)] pub struct Order { pub cents: u32 } }
+//! # mod v2 { #[derive(serde::Serialize, serde::Deserialize)] pub struct Order { pub cents: u32, pub note: String } }
+//! # async fn f(cluster: unisono::Cluster, timeout: std::time::Duration) -> Result<(), Box<dyn std::error::Error>> {
+//! # use unisono::{Lww, TableConfig};
+//! let old = cluster.table::<u32, Lww<v1::Order>>(TableConfig::new("orders").durable())?;
+//! let new = cluster.table::<u32, Lww<v2::Order>>(TableConfig::new("orders-2").durable())?;
+//! for (key, v1::Order { cents }) in old.iter() {
+//!     if !new.contains_key(&key) {
+//!         new.insert(&key, &v2::Order { cents, note: String::new() })?;
+//!     }
+//!     old.remove(&key)?;
+//! }
+//! cluster.wait_durable(timeout).await?;
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! Run this on one node, when all disks have joined and no other code writes either table. It can be repeated, also
+//! after a crash. It does not copy the expiry of rows. Take an [export](Cluster::export) first: the former program
+//! finds its table empty afterwards.
+//!
 //! # Bad disks
 //!
 //! | The disk or directory | The node |
 //! |---|---|
 //! | is full, or fails a write or a sync | emits [`Event::StorageFailed`] and serves from memory; `wait_durable` fails. It tries again at least every 5 s, writes what the disk lacks, and emits [`Event::StorageResumed`] |
+//! | is full, and rows are removed | resumes, if the changed pages fit into its reserve: a quarter of the data file, at most 64 MiB |
+//! | cannot sync a directory, as CIFS | works, and logs one warning |
 //! | is slow, or hangs | goes on; [`StorageStatus::lag`] grows, and `wait_durable` times out |
-//! | has a damaged or stale file | renames the file, emits [`Event::DataSetAside`], and takes its rows from the members |
+//! | has a damaged or stale file | renames the file, emits [`Event::DataSetAside`], and takes its rows from the members. The file is a finding until it is deleted |
 //! | is in use, of another cluster or of a newer format, or cannot be written | does not start, and leaves the rows untouched: [`StorageError`](crate::error::StorageError) |
 //!
 //! [`Cluster::storage`] returns the state of the disk, and the [doctor](crate::doctor) checks it. In the repository,

@@ -3,6 +3,7 @@
 //! ```text
 //!   rows     scope (1) │ length of the table's name (1) │ name │ key   ─▶   entry
 //!   header   "format" ─▶ 4 bytes;   "state" ─▶ owner, checkpoints, sum of the hashes of all rows
+//!            "types", "local_types" ─▶ the types of the tables that have rows
 //! ```
 //!
 //! One commit holds rows and checkpoint together, so the context never runs ahead of the rows.
@@ -10,14 +11,17 @@
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use redb::{Database, ReadableDatabase, ReadableTable, Table, TableDefinition, TableError};
+use redb::{
+    CompactionMode, Database, ReadableDatabase, ReadableTable, ReadableTableMetadata, Table, TableDefinition,
+    TableError,
+};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::volume::Volume;
 use crate::crdt::codec::BorrowedBytes;
 use crate::crdt::{EncodedEntry, Record};
-use crate::store::{Checkpoint, DiskChange, DiskChanges, Row, TableName};
+use crate::store::{Checkpoint, DiskChange, DiskChanges, Row, TableName, TypesByTable};
 
 /// The format of the data directories that this release writes.
 pub(super) const FORMAT: u32 = 1;
@@ -30,6 +34,9 @@ const CACHE_BYTES: usize = 8 << 20;
 
 /// The first byte of a key: 0 for replicated tables, 1 for local ones.
 const SCOPES: [u8; 2] = [0, 1];
+
+/// The keys in the header that hold the types of tables, by scope.
+const TYPES_KEYS: [&str; 2] = ["types", "local_types"];
 
 type RowTable<'a> = Table<'a, &'static [u8], &'static [u8]>;
 
@@ -69,6 +76,10 @@ pub enum DataFileError {
 }
 
 impl DataFileError {
+    pub(super) fn is_disk_full(&self) -> bool {
+        matches!(self, Self::Io(why) if matches!(why.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded))
+    }
+
     fn of_database(error: impl Into<redb::Error>) -> Self {
         let is_content =
             |why: &io::Error| matches!(why.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof);
@@ -91,6 +102,8 @@ pub struct DataFile {
     is_in_doubt: bool,
     /// The id of the directory, which each commit writes. Release 0.1.1 keeps it, and writes none.
     pub(super) directory: Option<u64>,
+    /// The types of the tables when the file was opened, by scope.
+    pub(super) types: [TypesByTable; 2],
 }
 
 impl DataFile {
@@ -105,6 +118,7 @@ impl DataFile {
             let database = volume.open(&settings).map_err(DataFileError::of_database)?;
             Ok(Self {
                 state: read_state(&database)?,
+                types: read_types(&database)?,
                 directory: read_directory(&database),
                 database,
                 is_in_doubt: false,
@@ -173,11 +187,42 @@ impl DataFile {
         Ok(())
     }
 
+    /// Whether these changes, which replace all rows, have fewer bytes than the stored rows.
+    pub(super) fn is_shrunk_by(&self, changes: &[Option<DiskChanges>; 2]) -> Result<bool, DataFileError> {
+        if self.owner().is_none() || changes.iter().any(Option::is_none) {
+            return Ok(false);
+        }
+        let mut new_bytes = 0;
+        for (table, key, record) in changes.iter().flatten().flat_map(|changes| &changes.rows) {
+            let Some(record) = record else { continue };
+            let value = postcard::to_stdvec(&record.entry()).unwrap_or_default();
+            new_bytes += (file_key(0, table, key).len() + value.len()) as u64;
+        }
+        catch_damage(|| {
+            let transaction = self.database.begin_read().map_err(DataFileError::of_database)?;
+            let table = transaction.open_table(ROWS).map_err(DataFileError::of_database)?;
+            Ok(new_bytes < table.stats().map_err(DataFileError::of_database)?.stored_bytes())
+        })
+    }
+
+    /// Gives the free pages to the file system. After an error, the file must be opened again.
+    pub(super) fn compact(&mut self) -> Result<(), DataFileError> {
+        // This moves pages and keeps the state, so the state would not show a sync that has failed.
+        self.is_in_doubt = true;
+        catch_damage(|| self.database.compact(CompactionMode::Balanced).map_err(DataFileError::of_database))?;
+        self.is_in_doubt = false;
+        Ok(())
+    }
+
     fn write(&self, state: &mut FileState, changes: [Option<DiskChanges>; 2]) -> Result<(), redb::Error> {
         let transaction = self.database.begin_write()?;
         let mut table = transaction.open_table(ROWS)?;
         for (scope, changes) in SCOPES.into_iter().zip(changes) {
-            let Some(DiskChanges { replaces_all, rows, checkpoint }) = changes else { continue };
+            let Some(DiskChanges { replaces_all, rows, checkpoint, types }) = changes else { continue };
+            if let Some(types) = types {
+                let types = postcard::to_stdvec(&types).map_err(io::Error::other)?;
+                transaction.open_table(HEADER)?.insert(TYPES_KEYS[usize::from(scope)], &types[..])?;
+            }
             let sum = &mut state.sums[usize::from(scope)];
             let mut rows = last_changes_by_key(scope, rows);
             if replaces_all {
@@ -198,12 +243,14 @@ impl DataFile {
     }
 }
 
+fn file_key(scope: u8, table: &TableName, key: &[u8]) -> Vec<u8> {
+    let name = table.as_str().as_bytes();
+    [&[scope, u8::try_from(name.len()).unwrap_or(u8::MAX)], name, key].concat()
+}
+
 /// The last change of each key, in the order of the file, so that each page is written once.
 fn last_changes_by_key(scope: u8, changes: Vec<DiskChange>) -> Vec<KeyedChange> {
-    let with_file_key = |(table, key, record): DiskChange| {
-        let name = table.as_str().as_bytes();
-        ([&[scope, u8::try_from(name.len()).unwrap_or(u8::MAX)], name, &key].concat(), record)
-    };
+    let with_file_key = |(table, key, record): DiskChange| (file_key(scope, &table, &key), record);
     let mut changes: Vec<KeyedChange> = changes.into_iter().rev().map(with_file_key).collect();
     changes.sort_by(|one, other| one.0.cmp(&other.0));
     changes.dedup_by(|earlier, last| earlier.0 == last.0);
@@ -261,6 +308,22 @@ fn read_directory(database: &Database) -> Option<u64> {
     let header = database.begin_read().ok()?.open_table(HEADER).ok()?;
     let stored = header.get("directory").ok()??;
     stored.value().try_into().ok().map(u64::from_be_bytes)
+}
+
+/// Types that are missing or do not decode are adopted anew: they are no reason to set the rows aside.
+fn read_types(database: &Database) -> Result<[TypesByTable; 2], DataFileError> {
+    let mut types = <[TypesByTable; 2]>::default();
+    let transaction = database.begin_read().map_err(DataFileError::of_database)?;
+    let header = match transaction.open_table(HEADER) {
+        Err(TableError::TableDoesNotExist(_)) => return Ok(types),
+        header => header.map_err(DataFileError::of_database)?,
+    };
+    for (key, types) in TYPES_KEYS.into_iter().zip(&mut types) {
+        if let Some(bytes) = header.get(key).map_err(DataFileError::of_database)? {
+            *types = postcard::from_bytes(bytes.value()).unwrap_or_default();
+        }
+    }
+    Ok(types)
 }
 
 /// Decodes a row from its key without the scope. It shares the name of its table with the previous row, if it can.

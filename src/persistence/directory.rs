@@ -11,10 +11,14 @@ use serde::{Deserialize, Serialize};
 
 use super::data_file::FORMAT;
 use super::error::StorageError;
+use super::redb_version::{REDB_FORMAT, newer_redb_format};
+use super::reserve::Reserve;
 use super::volume::Volume;
+use crate::directory_sync::sync_directory;
 
 const LOCK_FILE: &str = "lock";
 const LABEL_FILE: &str = "unisono.json";
+const RESERVE_FILE: &str = "reserve";
 const DATA_FILE: &str = "rows.redb";
 /// The data file has this name until it is a valid database. So a data file that is empty or incomplete is damaged.
 const NEW_DATA_FILE: &str = "rows.new";
@@ -47,6 +51,7 @@ pub struct Directory {
     path: PathBuf,
     /// The label to write, if there is no intact one.
     missing_label: Option<Vec<u8>>,
+    reserve: Reserve,
     _lock: File,
 }
 
@@ -88,7 +93,12 @@ impl Directory {
         if !try_lock(&lock).map_err(io_error)? {
             return Err(StorageError::InUse { path });
         }
-        Ok(Self { path, missing_label, _lock: lock })
+        let data_file = path.join(DATA_FILE);
+        if let Some(format) = newer_redb_format(&data_file) {
+            let supported = REDB_FORMAT.into();
+            return Err(StorageError::NewerFormat { path: data_file, format: format.into(), supported });
+        }
+        Ok(Self { path, missing_label, reserve: Reserve::default(), _lock: lock })
     }
 
     fn create_data_file(&self, settings: &redb::Builder) -> Result<redb::Database, redb::DatabaseError> {
@@ -100,10 +110,10 @@ impl Directory {
     }
 
     fn sync(&self) -> io::Result<()> {
-        // Elsewhere a directory cannot be opened as a file. The parent has the entry of a directory that is new.
-        if cfg!(unix) {
-            File::open(&self.path)?.sync_all()?;
-            self.path.parent().into_iter().flat_map(File::open).for_each(|parent| _ = parent.sync_all());
+        sync_directory(&self.path)?;
+        // The parent has the entry of a directory that is new.
+        if let Some(Ok(parent)) = self.path.parent().map(File::open) {
+            let _ = parent.sync_all();
         }
         Ok(())
     }
@@ -148,6 +158,21 @@ impl Volume for Directory {
 
     fn file_bytes(&self) -> u64 {
         fs::metadata(self.path.join(DATA_FILE)).map_or(0, |file| file.len())
+    }
+
+    fn files(&self) -> io::Result<Vec<PathBuf>> {
+        fs::read_dir(&self.path)?.map(|entry| Ok(entry?.path())).collect()
+    }
+
+    fn keep_reserve(&self) {
+        if let Ok(data_file) = fs::metadata(self.path.join(DATA_FILE)) {
+            // Commits work without a reserve.
+            let _ = self.reserve.fit(&data_file, || open_private(&self.path.join(RESERVE_FILE)));
+        }
+    }
+
+    fn release_reserve(&self) -> bool {
+        open_private(&self.path.join(RESERVE_FILE)).and_then(|file| self.reserve.release(&file)).is_ok()
     }
 }
 

@@ -31,11 +31,19 @@ pub struct StorageStatus {
     /// The file that this node has set aside since it started, and the reason.
     #[serde(serialize_with = "set_aside_as_text")]
     pub set_aside: Option<(PathBuf, SetAsideReason)>,
+    /// The files in the directory that were set aside, also by earlier processes. A file that is deleted or moved
+    /// leaves this list within 5 s.
+    #[serde(default, serialize_with = "paths_as_text")]
+    pub set_aside_files: Vec<PathBuf>,
 }
 
 /// serde refuses a path that is not UTF-8.
 fn path_as_text<S: Serializer>(path: &Path, serializer: S) -> Result<S::Ok, S::Error> {
     path.to_string_lossy().serialize(serializer)
+}
+
+fn paths_as_text<S: Serializer>(paths: &[PathBuf], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(paths.iter().map(|path| path.to_string_lossy()))
 }
 
 fn set_aside_as_text<S: Serializer>(file: &Option<(PathBuf, SetAsideReason)>, to: S) -> Result<S::Ok, S::Error> {

@@ -29,7 +29,7 @@ pub enum StorageError {
     #[error("{path:?} has format {format}, and this release reads up to {supported}; run a later release")]
     #[non_exhaustive]
     NewerFormat {
-        /// The directory.
+        /// The directory; or its data file, if a later version of the database redb has written that.
         path: PathBuf,
         /// Its format.
         format: u32,

@@ -18,6 +18,14 @@ mod directory;
 mod disk;
 mod error;
 #[cfg(feature = "storage")]
+mod full_disk;
+#[cfg(feature = "storage")]
+mod redb_version;
+#[cfg(feature = "storage")]
+mod reserve;
+#[cfg(feature = "storage")]
+mod set_aside_files;
+#[cfg(feature = "storage")]
 mod volume;
 #[cfg(feature = "storage")]
 mod writer;

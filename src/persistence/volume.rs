@@ -37,4 +37,18 @@ pub trait Volume: fmt::Debug + Send + Sync {
 
     /// The length of the data file, in bytes.
     fn file_bytes(&self) -> u64;
+
+    /// The paths of all files in this place.
+    ///
+    /// # Errors
+    /// Those of the file system.
+    fn files(&self) -> io::Result<Vec<PathBuf>>;
+
+    /// Holds room back for a commit that removes rows, as far as there is room.
+    fn keep_reserve(&self) {}
+
+    /// Frees that room. Returns whether this place keeps a reserve.
+    fn release_reserve(&self) -> bool {
+        false
+    }
 }

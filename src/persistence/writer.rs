@@ -10,10 +10,12 @@ use super::config::StorageConfig;
 use super::data_file::{DataFile, DataFileError, FORMAT, FileState, Owner};
 use super::disk::Disk;
 use super::error::StorageError;
+use super::full_disk::commit_to_full_disk;
+use super::set_aside_files;
 use super::volume::Volume;
 use crate::engine::{DiskInput, DiskSummary, Event, SetAsideReason};
 use crate::id::ReplicaId;
-use crate::store::{Checkpoint, Row, Store};
+use crate::store::{Checkpoint, Row, Store, TypeChange};
 use crate::text::Escaped;
 use crate::time::Now;
 
@@ -102,14 +104,29 @@ impl OpenedVolume {
             progress.status.file_bytes = volume.file_bytes();
             progress.status.set_aside.clone_from(&summary.set_aside);
         });
-        for store in [&store, store.unsent()] {
+        set_aside_files::list(&*volume, &disk);
+        for (store, types) in [&store, store.unsent()].into_iter().zip(&file.types) {
+            store.load_types(types.clone());
             let disk = Arc::clone(&disk);
             store.on_disk_changes(Arc::new(move || disk.changed.notify_one()));
         }
         let rows = in_batches(replicated).map(DiskInput::Rows).chain(in_batches(local).map(DiskInput::LocalRows));
         let inputs = rows.chain([DiskInput::End(Box::new(summary))]).collect();
         let (file, volume) = (Some(file), Some(volume));
-        (inputs, DiskWriter { file, synced: None, volume, is_creating: false, owner, directory, store, disk })
+        (
+            inputs,
+            DiskWriter {
+                file,
+                synced: None,
+                volume,
+                is_creating: false,
+                is_full: false,
+                owner,
+                directory,
+                store,
+                disk,
+            },
+        )
     }
 }
 
@@ -140,6 +157,8 @@ pub struct DiskWriter {
     volume: Option<Box<dyn Volume>>,
     /// Whether the file was set aside, and no new one has been set up yet.
     is_creating: bool,
+    /// Whether the last round failed for lack of room.
+    is_full: bool,
     owner: Owner,
     directory: u64,
     store: Arc<Store>,
@@ -169,7 +188,12 @@ impl DiskWriter {
                     });
                     sleep(COMMIT_DELAY).await;
                 };
-                tokio::select! { biased; () = disk.awaited.notified() => {}, () = collected => {} }
+                tokio::select! {
+                    biased;
+                    () = disk.awaited.notified() => {}
+                    () = collected => {}
+                    () = set_aside_files::refresh_due(&disk) => {}
+                }
             };
             is_last = tokio::select! { biased; () = disk.closing.notified() => true, () = due => false };
             let doubled = retry_pause.map_or(MIN_RETRY_PAUSE, |pause: Duration| MAX_RETRY_PAUSE.min(pause * 2));
@@ -185,7 +209,9 @@ impl DiskWriter {
             progress.behind_since.get_or_insert_with(Instant::now);
             false
         });
-        let result = self.commit(now, emit).map_err(|error| error.to_string());
+        let result = self.commit(now, emit);
+        self.is_full = result.as_ref().is_err_and(DataFileError::is_disk_full);
+        let result = result.map_err(|error| error.to_string());
         if result.is_err() {
             // After a failed sync, it is unknown what the disk holds.
             if let Some(file) = self.file.take() {
@@ -193,6 +219,10 @@ impl DiskWriter {
             }
             self.store.rewrite_disk();
             self.store.unsent().rewrite_disk();
+        }
+        if let Some(volume) = &self.volume {
+            volume.keep_reserve();
+            set_aside_files::refresh(&**volume, &self.disk);
         }
         let had_failed = self.disk.progress.borrow().status.error.is_some();
         let file_bytes = self.volume.as_ref().map_or(0, |volume| volume.file_bytes());
@@ -231,10 +261,22 @@ impl DiskWriter {
         let file = self.file.insert(file);
         file.directory = Some(self.directory);
         let changes = [self.store.take_disk_changes(now), self.store.unsent().take_disk_changes(now)];
+        for (store, changes) in [&self.store, self.store.unsent()].into_iter().zip(&changes) {
+            // Before its first changes, a store does not know which of its tables have rows.
+            if changes.is_none() {
+                continue;
+            }
+            for TypeChange { table, stored, ours } in store.take_new_type_changes() {
+                emit(Event::StoredTypesDiffer { table, stored, ours });
+            }
+        }
         if changes.iter().all(Option::is_none) {
             return Ok(false);
         }
-        file.commit(&self.owner, changes)?;
+        match &self.volume {
+            Some(volume) if self.is_full => commit_to_full_disk(&**volume, file, &self.owner, changes)?,
+            _ => file.commit(&self.owner, changes)?,
+        }
         // The system accepts writes to a file that has no name any more.
         let is_deleted = self.volume.as_ref().is_some_and(|volume| volume.file_bytes() == 0);
         if is_deleted { Err(DataFileError::Io(std::io::Error::other("the data file was deleted"))) } else { Ok(true) }

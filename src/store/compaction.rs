@@ -76,6 +76,7 @@ impl Store {
         drop(compactors);
         table.clear_sinks();
         self.remove_schema(declared);
+        self.remove_declared_types(declared);
     }
 
     /// Drops the tables that have neither rows nor tombstones and are not in use.

@@ -60,11 +60,12 @@ impl Store {
         context.join(&core.durability.past_context);
         let stamp = core.clock.last_stamp().max(core.clock.estimated_cluster_time(now));
         let checkpoint = Checkpoint { replica: core.replica, context, floor: core.gc_floor, stamp, addresses };
+        let types = self.take_types_for_disk(&core, &rows, replaces_all || !new_tables.is_empty());
         drop(core);
         for (table, shard) in shards {
             rows.extend(shard.iter().map(|record| (table.clone(), record.key_handle(), Some(record.clone()))));
         }
-        Some(DiskChanges { replaces_all, rows, checkpoint })
+        Some(DiskChanges { replaces_all, rows, checkpoint, types })
     }
 
     /// Makes the next changes replace everything on the disk: a commit has failed.

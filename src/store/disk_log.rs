@@ -6,6 +6,7 @@
 //!
 //! The log never holds more than the store does. If it would, it is dropped, and the next commit writes all rows.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -38,6 +39,18 @@ pub struct Checkpoint {
     pub addresses: Vec<SocketAddr>,
 }
 
+/// The types of the rows of a table. Data directories have these fields in this order.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct RowTypes {
+    /// The table that holds the rows. Its name ends with the form of the values.
+    pub in_store: TableName,
+    /// The names of the types, and the schema if one is set.
+    pub text: String,
+}
+
+/// Types by the name that the application gave to the table.
+pub type TypesByTable = BTreeMap<String, RowTypes>;
+
 /// A key of a table with its record, or `None` if it has none any more.
 pub type DiskChange = (TableName, RowKey, Option<Record>);
 
@@ -50,6 +63,8 @@ pub struct DiskChanges {
     pub rows: Vec<DiskChange>,
     /// The state of the store after the last change.
     pub checkpoint: Checkpoint,
+    /// The types of all tables that have rows; `None` if the disk has them already.
+    pub types: Option<TypesByTable>,
 }
 
 /// Called under the store's lock when there is something to write.

@@ -64,6 +64,7 @@ mod schemas;
 mod set_record;
 mod shard;
 mod stability;
+mod stored_types;
 mod sweep;
 mod table;
 mod transaction;
@@ -80,7 +81,7 @@ pub use buckets::{BucketHashes, Digest};
 pub use changes::{ChangeSink, ChangeSinks, Origin, RowChange};
 pub use compaction::Compactor;
 pub use corrections::MIN_SKIP_MS;
-pub use disk_log::{Checkpoint, DiskChange, DiskChanges, DiskWaker};
+pub use disk_log::{Checkpoint, DiskChange, DiskChanges, DiskWaker, RowTypes, TypesByTable};
 pub use grace::GRACE;
 pub use import::ImportCounts;
 pub(crate) use journal::{Journal, JournalWrite};
@@ -94,6 +95,7 @@ pub use row_groups::RowGroups;
 pub use row_iter::{ChunkedRows, CpuPrefetch, RowIter, prefetch_rows};
 pub(crate) use scan::ScanPosition;
 pub use stability::StabilityReport;
+pub use stored_types::TypeChange;
 pub(crate) use sweep::SweepSchedule;
 pub use table::{ConflictSink, RowConflict, RowsSnapshot, StoredTable};
 pub use transaction::StoreTransaction;
@@ -187,6 +189,7 @@ pub struct Store {
     core: Mutex<StoreState>,
     gc_guards: Arc<AtomicUsize>,
     schemas: schemas::DeclaredSchemas,
+    stored_types: stored_types::StoredTypes,
     /// When the next row expires, as a stamp; `u64::MAX` if none does.
     earliest_expiry: AtomicU64,
     /// The store for tables that are never sent; created on first use.
@@ -231,6 +234,7 @@ impl Store {
             core: Mutex::new(core),
             gc_guards: Arc::default(),
             schemas: schemas::DeclaredSchemas::default(),
+            stored_types: stored_types::StoredTypes::default(),
             earliest_expiry: AtomicU64::new(u64::MAX),
             local_store: OnceLock::new(),
             waker: Arc::default(),

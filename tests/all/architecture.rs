@@ -19,6 +19,7 @@ use std::sync::LazyLock;
 /// The layers that each layer may import. A new import needs a decision: add it here, or do without it.
 const ALLOWED: &[(&str, &[&str])] = &[
     ("blocking", &[]),
+    ("directory_sync", &[]),
     ("suggest", &[]),
     ("text", &[]),
     ("id", &[]),
@@ -40,8 +41,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("engine", ENGINE),
     // It must not see `seal`: a recording holds no key.
     ("recording", &["engine", "id", "membership", "roles", "store", "time", "wire"]),
-    ("persistence", &["crdt", "engine", "id", "store", "time"]),
-    ("backup", &["replication", "store", "time", "typed"]),
+    ("persistence", &["crdt", "directory_sync", "engine", "id", "store", "time"]),
+    ("backup", &["directory_sync", "replication", "store", "time", "typed"]),
     // What cloud providers report about the machine.
     ("clouds", &["blocking"]),
     ("discovery", &["blocking", "clouds", "id", "seal", "time", "wire"]),

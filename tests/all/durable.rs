@@ -1,7 +1,9 @@
 //! Durable tables on simulated disks: how the disks of a cluster are merged.
 
 mod bad_disks;
+mod changed_types;
 mod returning_disks;
+mod unused_files;
 mod wrong_clocks;
 
 use std::sync::{Arc, Mutex};

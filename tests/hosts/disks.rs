@@ -86,18 +86,18 @@ fn file_names(directory: &Path) -> Vec<String> {
 fn a_full_disk_is_reported_and_storage_resumes_when_there_is_room() {
     with_small_disk(async |disk| {
         let (larry, table) = start(disk).await.unwrap();
-        write(&table, 0..2_200);
+        write(&table, 0..1_700);
         larry.wait_durable(TIMEOUT).await.unwrap();
         let mut events = larry.events();
         fill(disk);
-        write(&table, 2_200..2_500);
+        write(&table, 1_700..2_000);
         let error = larry.wait_durable(TIMEOUT).await.unwrap_err();
         assert!(matches!(&error, WaitError::Storage { why, .. } if why.contains("No space left")), "{error}");
         assert!(matches!(next_storage_event(&mut events).await, Event::StorageFailed { .. }));
 
-        write(&table, 2_500..2_700);
-        table.remove_many(&Vec::from_iter((2_600..2_700).map(u32::to_be_bytes))).unwrap();
-        assert!(has_rows(&table, 2_600), "memory serves on");
+        write(&table, 2_000..2_200);
+        table.remove_many(&Vec::from_iter((2_100..2_200).map(u32::to_be_bytes))).unwrap();
+        assert!(has_rows(&table, 2_100), "memory serves on");
         let status = larry.storage().unwrap();
         assert!(status.error.is_some() && status.failures > 0 && !status.lag.is_zero(), "{status:?}");
 
@@ -105,7 +105,110 @@ fn a_full_disk_is_reported_and_storage_resumes_when_there_is_room() {
         assert_eq!(next_storage_event(&mut events).await, Event::StorageResumed);
         larry.wait_durable(TIMEOUT).await.unwrap();
         larry.leave().await.unwrap();
-        assert!(has_rows(&start(disk).await.unwrap().1, 2_600));
+        assert!(has_rows(&start(disk).await.unwrap().1, 2_100));
+    });
+}
+
+/// Appends rows from this key on, until a commit fails. Returns the next key.
+async fn write_until_full(node: &Cluster, table: &Texts, mut key: u32) -> u32 {
+    while node.wait_durable(TIMEOUT).await.is_ok() {
+        write(table, key..key + 20);
+        key += 20;
+    }
+    key
+}
+
+async fn wait_resumed(node: &Cluster) {
+    let mut events = node.events();
+    while node.wait_durable(TIMEOUT).await.is_err() {
+        next_storage_event(&mut events).await;
+    }
+}
+
+/// Fills the disk with rows three times, and each time removes those that `is_removed` selects by their position.
+fn resumes_after_removal(is_removed: fn(usize) -> bool) {
+    with_small_disk(async |disk| {
+        let (mut larry, mut table) = start(disk).await.unwrap();
+        let mut next_key = 0;
+        for round in 0..3 {
+            next_key = write_until_full(&larry, &table, next_key).await;
+            assert!(table.len() > 1_500, "only {} rows fit in round {round}", table.len());
+            if round == 1 {
+                // Its last commit may fail.
+                let _ = larry.leave().await;
+                (larry, table) = start(disk).await.unwrap();
+            }
+            let mut removed = Vec::new();
+            for (position, (key, _)) in table.select(|_, _| true).into_iter().enumerate() {
+                if is_removed(position) {
+                    removed.push(key);
+                }
+            }
+            println!("round {round}: {} of {} rows are removed", removed.len(), table.len());
+            table.remove_many(&removed).unwrap();
+            wait_resumed(&larry).await;
+        }
+        let rows = table.select(|_, _| true);
+        larry.leave().await.unwrap();
+        assert!(start(disk).await.unwrap().1.select(|_, _| true) == rows);
+    });
+}
+
+#[test]
+fn a_full_disk_resumes_when_all_rows_are_removed() {
+    resumes_after_removal(|_| true);
+}
+
+#[test]
+fn a_full_disk_resumes_when_the_oldest_rows_are_removed() {
+    resumes_after_removal(|position| position < 1_000);
+}
+
+#[test]
+fn a_full_disk_resumes_when_most_rows_of_each_page_are_removed() {
+    resumes_after_removal(|position| position % 10 != 0);
+}
+
+#[test]
+fn a_removal_that_exceeds_the_reserve_leaves_room_for_a_larger_one() {
+    with_small_disk(async |disk| {
+        let (larry, table) = start(disk).await.unwrap();
+        let end = write_until_full(&larry, &table, 0).await;
+        table.remove_many(&Vec::from_iter((0..end).step_by(2).map(u32::to_be_bytes))).unwrap();
+        assert!(matches!(larry.leave().await, Err(LeaveError::Storage { .. })));
+        let (larry, table) = start(disk).await.unwrap();
+        assert!(has_rows(&table, end - 20));
+        table.clear().unwrap();
+        wait_resumed(&larry).await;
+    });
+}
+
+/// The tombstones of these rows are as large as the rows, so the commit fits only when they are collected.
+#[test]
+fn a_full_disk_resumes_when_small_rows_are_removed() {
+    with_small_disk(async |disk| {
+        let (larry, _) = start(disk).await.unwrap();
+        let table = larry.table::<usize, Lww<u8>>(TableConfig::new("numbers").durable()).unwrap();
+        while larry.wait_durable(TIMEOUT).await.is_ok() {
+            table.insert_many((table.len()..).take(2_000).map(|key| (key, 1))).unwrap();
+        }
+        table.clear().unwrap();
+        wait_resumed(&larry).await;
+    });
+}
+
+#[test]
+fn a_disk_that_another_file_has_filled_resumes_when_rows_are_removed() {
+    with_small_disk(async |disk| {
+        let (larry, table) = start(disk).await.unwrap();
+        write(&table, 0..1_000);
+        larry.wait_durable(TIMEOUT).await.unwrap();
+        fill(disk);
+        let end = write_until_full(&larry, &table, 1_000).await;
+        table.remove_many(&Vec::from_iter((200..end).map(u32::to_be_bytes))).unwrap();
+        wait_resumed(&larry).await;
+        larry.leave().await.unwrap();
+        assert!(has_rows(&start(disk).await.unwrap().1, 200));
     });
 }
 
@@ -132,8 +235,10 @@ fn first_starts_on_a_full_disk_leave_no_damaged_file() {
             assert!(error.to_string().contains("No space left"), "{error}");
         }
         fs::remove_file(disk.join("ballast")).unwrap();
-        assert_eq!(start(disk).await.unwrap().0.storage().unwrap().set_aside, None);
-        assert_eq!(file_names(&disk.join("data")), ["lock", "rows.redb", "unisono.json"]);
+        let (larry, _) = start(disk).await.unwrap();
+        larry.wait_durable(TIMEOUT).await.unwrap();
+        assert_eq!(larry.storage().unwrap().set_aside, None);
+        assert_eq!(file_names(&disk.join("data")), ["lock", "reserve", "rows.redb", "unisono.json"]);
     });
 }
 

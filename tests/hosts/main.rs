@@ -17,6 +17,8 @@ mod addresses;
 #[cfg(feature = "storage")]
 mod clocks;
 #[cfg(feature = "storage")]
+mod directory_sync;
+#[cfg(feature = "storage")]
 mod disks;
 mod doctor;
 mod joining;

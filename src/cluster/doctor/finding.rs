@@ -79,7 +79,7 @@ pub enum Check {
     DiskFails,
     /// A change has waited for the disk for more than a second.
     DiskLags,
-    /// This process has set a damaged or stale data file aside.
+    /// The data directory holds a damaged or stale data file that was set aside.
     DataSetAside,
     /// This node holds durable tables, and has no data directory.
     NoDataDir,
@@ -117,6 +117,10 @@ pub enum Check {
     PresenceFull,
     /// The clocks of most members agree, and differ from the time of the cluster by more than 5 s.
     ClusterTime,
+    /// This node uses other types for a durable table than its disk has for the rows.
+    StoredTypesDiffer,
+    /// Rows of a durable table do not decode as the types that this node uses.
+    UndecodableRows,
 }
 
 impl Check {

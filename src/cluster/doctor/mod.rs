@@ -7,6 +7,7 @@ mod peers;
 mod problems;
 mod roles;
 mod storage;
+mod table_types;
 
 pub use finding::{Check, Finding, Severity};
 pub(super) use local_setup::{
@@ -20,3 +21,4 @@ pub(super) use problems::{
 };
 pub(super) use roles::{SLOW_ROLE_START, diagnose_roles};
 pub(super) use storage::{diagnose_disk, no_data_dir_finding};
+pub(super) use table_types::{type_change_finding, undecodable_rows_finding};

@@ -1,6 +1,7 @@
 //! Findings about the data directory of this node.
 
 use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::finding::{Check, Finding, Severity};
@@ -13,7 +14,7 @@ const MAX_DISK_LAG: Duration = Duration::from_secs(1);
 const MAX_NAMED_TABLES: usize = 3;
 
 pub(in crate::cluster) fn diagnose_disk(storage: &StorageStatus) -> Vec<Finding> {
-    let StorageStatus { data_dir, lag, error, set_aside, .. } = storage;
+    let StorageStatus { data_dir, lag, error, set_aside, set_aside_files, .. } = storage;
     let commits = match error {
         Some(why) => {
             let problem = format!("this node cannot write to {data_dir:?}: {why}");
@@ -27,18 +28,26 @@ pub(in crate::cluster) fn diagnose_disk(storage: &StorageStatus) -> Vec<Finding>
             Check::DiskLags.finding(Severity::Warning, problem, remedy)
         }),
     };
-    let set_aside = set_aside.as_ref().map(|(path, reason)| {
-        let remedy = match reason {
-            SetAsideReason::Stale { .. } => {
-                "delete that file. If it has rows that the cluster lacks, stop this node, rename it to rows.redb, and \
-                 start with `storage.adopt_stale`"
-            }
-            SetAsideReason::Damaged { .. } => "check the disk, and delete that file if the tables are complete",
-        };
-        let problem = format!("the data file was set aside as {path:?}, because {reason}");
-        Check::DataSetAside.finding(Severity::Warning, problem, remedy)
-    });
-    commits.into_iter().chain(set_aside).collect()
+    let files = set_aside_files.iter().map(|path| set_aside_finding(path, set_aside.as_ref()));
+    commits.into_iter().chain(files).collect()
+}
+
+/// Only the last file that this process has set aside has a detailed reason. The others have it in their names.
+fn set_aside_finding(path: &Path, last: Option<&(PathBuf, SetAsideReason)>) -> Finding {
+    let is_stale = path.file_name().unwrap_or_default().to_string_lossy().starts_with("stale");
+    let reason = match last {
+        Some((last, reason)) if last.file_name() == path.file_name() => reason.to_string(),
+        _ if is_stale => "it was stale".to_owned(),
+        _ => "it is damaged".to_owned(),
+    };
+    let remedy = if is_stale {
+        "delete that file. If it has rows that the cluster lacks, stop this node, rename it to rows.redb, and start \
+         with `storage.adopt_stale`"
+    } else {
+        "check the disk, and delete that file if the tables are complete"
+    };
+    let problem = format!("the data file was set aside as {path:?}, because {reason}");
+    Check::DataSetAside.finding(Severity::Warning, problem, remedy)
 }
 
 /// For a node without a data directory that holds these durable tables.
@@ -69,7 +78,8 @@ mod tests {
     #[test]
     fn the_remedy_for_a_stale_file_says_how_to_adopt_it() {
         let set_aside = Some(("stale-1.redb".into(), SetAsideReason::Stale { age: Duration::from_secs(11 * 86_400) }));
-        let findings = diagnose_disk(&StorageStatus { set_aside, ..StorageStatus::default() });
+        let set_aside_files = vec!["stale-1.redb".into()];
+        let findings = diagnose_disk(&StorageStatus { set_aside, set_aside_files, ..StorageStatus::default() });
         assert!(findings[0].problem.contains("11 days") && findings[0].remedy.contains("adopt_stale"), "{findings:?}");
     }
 }

@@ -57,10 +57,12 @@ impl Cluster {
         let examined = tokio::time::timeout(DOCTOR_TIMEOUT, async {
             Some((self.diagnose_network().await?, self.problems_of_engine().await?))
         });
+        let examined = async { tokio::join!(examined, self.diagnose_table_types()) };
         #[cfg(feature = "clouds")]
         let (examined, provider) = tokio::join!(examined, self.diagnose_cloud_metadata());
         #[cfg(not(feature = "clouds"))]
         let (examined, provider) = (examined.await, None);
+        let (examined, table_types) = examined;
         let taken =
             self.status().name_taken_by.map(|other| doctor::duplicate_name_finding(self.node(), self.address(), other));
         let (mut findings, problems) = match examined {
@@ -83,6 +85,7 @@ impl Cluster {
         }
         findings.extend(self.node.ambiguous_address.get().map(doctor::ambiguous_address_finding));
         findings.extend(self.diagnose_storage());
+        findings.extend(table_types);
         findings.extend(self.diagnose_state(problems, &findings));
         Ok(doctor::sort_by_severity(findings))
     }
@@ -110,6 +113,17 @@ impl Cluster {
         for (entity, hosted) in lock_ignoring_poison(&node.entity_types).iter() {
             let (permits, limit) = &hosted.active;
             findings.extend((permits.available_permits() == 0).then(|| doctor::entities_full_finding(entity, *limit)));
+        }
+        findings
+    }
+
+    async fn diagnose_table_types(&self) -> Vec<Finding> {
+        let tables = &self.node.context.tables;
+        let mut findings: Vec<_> = tables.type_changes().into_iter().map(doctor::type_change_finding).collect();
+        for sample in tables.decode_durable_rows().await {
+            if let Some(why) = &sample.first_error {
+                findings.push(doctor::undecodable_rows_finding(&sample.table, sample.failed, sample.checked, why));
+            }
         }
         findings
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::config::TableConfig;
 use super::error::MAX_TABLES;
+use super::row_checks::RowChecker;
 use crate::store::TableName;
 use crate::typed::{KeyCodec, ReplicaShareLayout, ValueCodec};
 
@@ -17,6 +18,8 @@ pub(super) struct TableDeclaration {
     /// The `type_name` of the keys.
     pub(super) key_type: &'static str,
     pub(super) types: Option<TableTypes>,
+    pub(super) type_names: fn() -> String,
+    pub(super) check_rows: RowChecker,
 }
 
 /// What `Table::readable` hands over.

@@ -65,6 +65,7 @@ pub struct TableConfig {
     pub(crate) ttl: Option<Duration>,
     pub(crate) schema: Option<String>,
     pub(crate) is_durable: bool,
+    pub(crate) accepted_types: Vec<String>,
 }
 
 impl TableConfig {
@@ -84,7 +85,15 @@ impl TableConfig {
     ///
     /// The name has 1 to [`MAX_NAME`](Self::MAX_NAME) bytes, does not begin with `_` or `@`, and does not contain `|`.
     pub fn new(name: impl Into<String>) -> Self {
-        Self { name: name.into(), scope: None, quota: None, ttl: None, schema: None, is_durable: false }
+        Self {
+            name: name.into(),
+            scope: None,
+            quota: None,
+            ttl: None,
+            schema: None,
+            is_durable: false,
+            accepted_types: Vec::new(),
+        }
     }
 
     /// The name of the table.
@@ -135,8 +144,20 @@ impl TableConfig {
     /// Sets the text by which nodes compare the types of this table. Default: the names of the types in this program.
     ///
     /// Change it when the meaning of the bytes changes. Set it if two programs use different names for the same type.
+    /// A data directory stores it, and [reports a change](crate::storage#changing-types).
     pub fn schema(mut self, schema: impl Into<String>) -> Self {
         self.schema = Some(schema.into());
+        self
+    }
+
+    /// Declares that the present types read the durable rows that were stored with these types, as after a type was
+    /// renamed. The disk then stores the present types, and no change is reported. No row is converted.
+    ///
+    /// `stored` is the text of [`Table::former_types`](crate::Table::former_types), such as `u32 -> Lww<Order>` or
+    /// `u32 -> Lww<Order>, schema v1`. Call this once for each former text, where the node first opens the table. See
+    /// [changing types](crate::storage#changing-types).
+    pub fn accept_stored_types(mut self, stored: impl Into<String>) -> Self {
+        self.accepted_types.push(stored.into());
         self
     }
 }

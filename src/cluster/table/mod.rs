@@ -25,11 +25,13 @@ mod panic_guard;
 mod queue;
 mod readable;
 mod reads;
+mod row_checks;
 mod rows;
 mod shares;
 mod skipped_rows;
 mod snapshot;
 mod sorted;
+mod type_check;
 mod waits;
 mod watch;
 

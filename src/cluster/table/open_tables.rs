@@ -8,10 +8,11 @@ use super::closed_tables::{ClosedTables, TableDeclaration, TableTypes};
 use super::config::{Scope, TableConfig};
 use super::error::{MAX_TABLES, TableError, WriteError};
 use super::key_watchers::KeyWatchers;
+use super::row_checks::{KeyCheck, RowChecker, check_rows};
 use super::skipped_rows::SkippedRowCounters;
 use crate::driver::{Guest, run_woken_tasks};
 use crate::store::{
-    ChangeSink, Store, StoreTransaction, StoredTable, SweepSchedule, TableName, thread_holds_store_lock,
+    ChangeSink, RowTypes, Store, StoreTransaction, StoredTable, SweepSchedule, TableName, thread_holds_store_lock,
 };
 use crate::time::Now;
 use crate::typed::{
@@ -37,6 +38,10 @@ pub(in crate::cluster) struct OpenTable {
     pub(super) key_type: &'static str,
     /// Set by `Table::readable`.
     pub(super) types: OnceLock<TableTypes>,
+    type_names: fn() -> String,
+    pub(super) check_rows: RowChecker,
+    /// Set by the first snapshot: opening a table does not require that its keys can be decoded.
+    pub(super) check_key: OnceLock<KeyCheck>,
     pub(super) store: Arc<Store>,
     pub(super) stored: Arc<StoredTable>,
     /// The shares of each key, if each replica has one share of a key.
@@ -94,7 +99,16 @@ impl OpenTables {
         }
         let schema = config.schema.clone().unwrap_or_else(describe_schema::<K, T>);
         let key_type = std::any::type_name::<K>();
-        let mut wanted = TableDeclaration { config, schema, in_store, layout: T::SHARES, key_type, types: None };
+        let mut wanted = TableDeclaration {
+            config,
+            schema,
+            in_store,
+            layout: T::SHARES,
+            key_type,
+            types: None,
+            type_names: describe_schema::<K, T>,
+            check_rows: check_rows::<T>,
+        };
         let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
         let name = wanted.config.name.clone();
         if let Some(opened) = slots.open.get(&name) {
@@ -106,7 +120,10 @@ impl OpenTables {
             slots.open.remove(&name);
         } else if let Some(first) = slots.closed.get(&name) {
             match check_same_config(&first.config, &first.schema, &first.in_store, &wanted) {
-                Ok(()) => wanted = TableDeclaration { key_type, ..first.clone() },
+                Ok(()) => {
+                    wanted.config = first.config.clone();
+                    wanted.types = first.types;
+                }
                 // Rows of other nodes have arrived since the table was closed, so it is in use again.
                 Err(error) if !self.store_of(&first.config).table(&first.in_store).is_empty() => return Err(error),
                 Err(_) => {}
@@ -126,6 +143,11 @@ impl OpenTables {
         }
         let closed = slots.closed.get(name).filter(|closed| closed.types.is_some())?.clone();
         self.open_in_free_slot(&mut slots, closed).ok()
+    }
+
+    /// The tables in use.
+    pub(super) fn all(&self) -> Vec<Arc<OpenTable>> {
+        self.slots.lock().unwrap_or_else(PoisonError::into_inner).open.values().cloned().collect()
     }
 
     fn open_in_free_slot(
@@ -150,7 +172,8 @@ impl OpenTables {
 
     /// Sets a table up in its store.
     fn attach(&self, declaration: TableDeclaration) -> Arc<OpenTable> {
-        let TableDeclaration { config, schema, in_store, layout, key_type, types } = declaration;
+        let TableDeclaration { config, schema, in_store, layout, key_type, types, type_names, check_rows } =
+            declaration;
         let store = self.store_of(&config);
         let stored = store.table(&in_store);
         stored.set_quota(config.quota);
@@ -164,6 +187,11 @@ impl OpenTables {
         if config.scope.unwrap_or_default() == Scope::Replicated {
             store.declare(&config.name, &schema);
         }
+        let text = match &config.schema {
+            Some(schema) => format!("{}, schema {schema}", type_names()),
+            None => schema.clone(),
+        };
+        store.declare_types(&config.name, RowTypes { in_store, text }, &config.accepted_types);
         let name = config.name.as_str().into();
         Arc::new(OpenTable {
             name,
@@ -171,6 +199,9 @@ impl OpenTables {
             layout,
             key_type,
             types: types.map_or_else(OnceLock::new, OnceLock::from),
+            type_names,
+            check_rows,
+            check_key: OnceLock::new(),
             store: Arc::clone(store),
             stored,
             groups,
@@ -242,6 +273,8 @@ impl OpenTable {
             layout: self.layout,
             key_type: self.key_type,
             types: self.types.get().copied(),
+            type_names: self.type_names,
+            check_rows: self.check_rows,
         }
     }
 

@@ -7,7 +7,9 @@ use super::rows::Rows;
 use super::snapshot::TableSnapshot;
 use super::{Scope, Table};
 use crate::store::StoredTable;
-use crate::typed::{BorrowKey, RowError, TableValue, encode_key_for_layout, encode_key_inline, merge_replica_shares};
+use crate::typed::{
+    BorrowKey, RowError, TableValue, decode_key, encode_key_for_layout, encode_key_inline, merge_replica_shares,
+};
 
 impl<K, T: TableValue> Table<K, T> {
     /// The name of the table.
@@ -23,6 +25,12 @@ impl<K, T: TableValue> Table<K, T> {
     /// Whether the table is [durable](super::TableConfig::durable), as far as this node knows.
     pub fn is_durable(&self) -> bool {
         self.shared.store.is_durable(&self.shared.name)
+    }
+
+    /// The types that this node's disk has for the rows, if they differ from those of this table. Then the rows may be
+    /// unreadable, or read as wrong values; see [changing types](crate::storage#changing-types).
+    pub fn former_types(&self) -> Option<String> {
+        Some(self.shared.store.type_change(&self.shared.name)?.stored)
     }
 
     /// How many keys have a value, including values of another type.
@@ -126,6 +134,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     /// While a snapshot exists, the first write to each sixteenth of the table copies the references to the rows of
     /// that part. So a write under a new snapshot costs time in proportion to the table.
     pub fn snapshot(&self) -> TableSnapshot<K, T> {
+        self.shared.check_key.get_or_init(|| |key| decode_key::<K>(key).map(drop));
         TableSnapshot::capture(&self.shared, self.skipped.clone())
     }
 

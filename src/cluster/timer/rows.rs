@@ -67,6 +67,7 @@ impl CvRDT for TimerProgress {
     }
 }
 
+/// Disks store the names of the types of this table. A new name needs [`TableConfig::accept_stored_types`].
 fn timer_table_config() -> TableConfig {
     TableConfig::new(TIMERS_TABLE).schema(TIMERS_SCHEMA)
 }

@@ -580,4 +580,16 @@ pub enum Event {
         /// That member.
         node: NodeId,
     },
+    /// This node has opened a durable table with other type names or another schema than its disk has for the rows.
+    ///
+    /// The rows may be unreadable, or read as wrong values; see [changing types](crate::storage#changing-types).
+    /// Reported once for each start and table.
+    StoredTypesDiffer {
+        /// The table.
+        table: String,
+        /// The types on the disk.
+        stored: String,
+        /// The types that this node uses.
+        ours: String,
+    },
 }

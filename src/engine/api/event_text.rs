@@ -79,6 +79,11 @@ fn fmt_founding_event(f: &mut fmt::Formatter<'_>, event: &Event) -> fmt::Result 
         Event::StorageFailed { why } => {
             write!(f, "this node cannot write to its data directory: {why}; free space on that disk, or replace it")
         }
+        Event::StoredTypesDiffer { table, stored, ours } => {
+            write!(f, "the rows of table {table:?} were stored as {stored:?}, and this node reads them as {ours:?}; ")?;
+            f.write_str("use the former types and copy the rows to a new table, or, if the bytes mean the same, ")?;
+            f.write_str("pass the former text to `TableConfig::accept_stored_types`")
+        }
         Event::StorageResumed => f.write_str("the data directory has all rows again"),
         Event::DataSetAside { path, reason } => {
             write!(f, "the data file is not used, because {reason}; it is kept as {path:?}")
@@ -287,6 +292,7 @@ impl Event {
             | Self::AddressLost { .. }
             | Self::NameTaken { .. }
             | Self::SchemaDiffers { .. }
+            | Self::StoredTypesDiffer { .. }
             | Self::EntityShardsDiffer { .. }
             | Self::NoCommonProtocol { .. }
             | Self::NotAuthentic { .. }

@@ -92,7 +92,7 @@ async fn a_node_with_a_damaged_file_keeps_it_and_takes_the_rows_of_a_member() {
         assert_eq!((settings(&gary).len(), settings(&larry).len()), (500, 500));
         gary.leave().await.unwrap();
     }
-    assert_eq!(files(&directory.join("gary")).len(), 3 + damages.len());
+    assert_eq!(files(&directory.join("gary")).len(), 4 + damages.len());
 
     // The new file has the rows: no other directory does any more.
     larry.leave().await.unwrap();

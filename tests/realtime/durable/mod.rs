@@ -114,7 +114,10 @@ async fn only_the_owner_can_read_the_files() {
     let directory = ScratchDir::new("durable-modes");
     let mode = |name: &str| fs::metadata(directory.join("larry").join(name)).unwrap().permissions().mode() & 0o777;
     write_limit(node("durable-modes", &directory, "larry"), 1).await;
-    assert_eq!(files(&directory.join("larry")).into_keys().collect::<Vec<_>>(), ["lock", DATA_FILE, LABEL_FILE]);
+    assert_eq!(
+        files(&directory.join("larry")).into_keys().collect::<Vec<_>>(),
+        ["lock", "reserve", DATA_FILE, LABEL_FILE]
+    );
     assert_eq!([".", "lock", DATA_FILE, LABEL_FILE].map(mode), [0o700, 0o600, 0o600, 0o600]);
 
     // As after a copy from a backup.

@@ -42,7 +42,7 @@ async fn the_directory_of_another_cluster_is_refused() {
     // Without the label, the data file says it. Opening it rewrites its header, but no row.
     fs::remove_file(path.join(LABEL_FILE)).unwrap();
     refusal(node("durable-lot", &directory, "larry"), &path, "the cluster \"durable-shop\"").await;
-    assert_eq!(files(&path).into_keys().collect::<Vec<_>>(), ["lock", DATA_FILE]);
+    assert_eq!(files(&path).into_keys().collect::<Vec<_>>(), ["lock", "reserve", DATA_FILE]);
     assert_eq!(settings(&ready(node("durable-shop", &directory, "larry")).await).get("limit"), Some(7));
 }
 

@@ -6,11 +6,13 @@ use super::*;
 const GUIDE: &str = include_str!("../../../docs/operations.md");
 
 /// The conditions that need real time, the feature `storage` or a real interface, and the test that provokes each.
-const PROVOKED_ELSEWHERE: [(&str, Check, &str); 5] = [
+const PROVOKED_ELSEWHERE: [(&str, Check, &str); 7] = [
     ("clock_offset_seconds", Check::ClusterTime, include_str!("../../workloads/wrong_clocks.rs")),
     ("Stalled", Check::Stalled, include_str!("../../realtime/stalled/mod.rs")),
     ("StorageFailed", Check::DiskFails, include_str!("../../all/durable/bad_disks.rs")),
     ("DataSetAside", Check::DataSetAside, include_str!("../../operations/storage.rs")),
+    ("StoredTypesDiffer", Check::StoredTypesDiffer, include_str!("../../all/durable/changed_types.rs")),
+    ("Table::skipped", Check::UndecodableRows, include_str!("../../all/durable/changed_types.rs")),
     ("AddressLost", Check::Subnet, include_str!("../../hosts/addresses.rs")),
 ];
 

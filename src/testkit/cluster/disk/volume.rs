@@ -102,4 +102,10 @@ impl Volume for SimulatedVolume {
     fn file_bytes(&self) -> u64 {
         self.len().unwrap_or(0)
     }
+
+    fn files(&self) -> io::Result<Vec<PathBuf>> {
+        let mut files = self.disk.files();
+        files.retain(|path| path.parent() == Some(&self.directory));
+        Ok(files)
+    }
 }

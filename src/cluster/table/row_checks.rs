@@ -1,0 +1,34 @@
+//! Decodes the rows of a table without returning them, for callers that do not know its types.
+
+use crate::store::{Record, StoredTable};
+use crate::typed::{ElementIndex, ReplicaShareIndex, RowError, TableValue, merge_replica_shares};
+
+/// Decodes a key.
+pub(super) type KeyCheck = fn(&[u8]) -> Result<(), RowError>;
+
+/// For each key, whether it and its value decode.
+type RowChecks = Box<dyn Iterator<Item = Result<(), RowError>> + Send>;
+
+/// [`check_rows`] for the type of a table.
+pub(super) type RowChecker = fn(&StoredTable, Option<&ReplicaShareIndex>, Option<&ElementIndex>, KeyCheck) -> RowChecks;
+
+/// Decodes the present rows on demand.
+pub(super) fn check_rows<T: TableValue>(
+    stored: &StoredTable,
+    groups: Option<&ReplicaShareIndex>,
+    elements: Option<&ElementIndex>,
+    check_key: KeyCheck,
+) -> RowChecks {
+    if let Some(groups) = groups {
+        let entries = groups.snapshot().live_entries();
+        return Box::new(
+            entries.map(move |(key, shares)| merge_replica_shares::<T>(&shares.live).and(check_key(&key))),
+        );
+    }
+    if let Some(elements) = elements {
+        let entries = elements.snapshot().entries();
+        return Box::new(entries.map(move |(key, elements)| elements.decode::<T>().and(check_key(&key))));
+    }
+    let check = move |row: &Record| Some(T::read_row(row.value()?).and(check_key(row.key())));
+    Box::new(stored.snapshot().into_filter_map(check))
+}

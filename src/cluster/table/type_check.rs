@@ -1,0 +1,76 @@
+//! For the doctor: whether the rows of durable tables fit the types that the application uses.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::open_tables::{OpenTable, OpenTables};
+use crate::driver::panic_guard::catch_panic;
+use crate::store::TypeChange;
+
+/// How many keys of a table are decoded, unless a reader has skipped a row of it.
+const SAMPLE_KEYS: usize = 1_000;
+
+/// After this many keys, other tasks run.
+const BATCH_KEYS: usize = 100;
+
+/// After this time, each remaining table gets one batch.
+const MAX_DECODE_TIME: Duration = Duration::from_secs(2);
+
+/// The result of decoding the rows of a table.
+pub(in crate::cluster) struct DecodedSample {
+    pub(in crate::cluster) table: String,
+    pub(in crate::cluster) checked: usize,
+    pub(in crate::cluster) failed: usize,
+    pub(in crate::cluster) first_error: Option<String>,
+}
+
+impl OpenTables {
+    /// The tables whose rows were stored with other types.
+    pub(in crate::cluster) fn type_changes(&self) -> Vec<TypeChange> {
+        self.all().iter().filter_map(|table| table.store.type_change(&table.name)).collect()
+    }
+
+    /// Decodes rows of each durable table. Cancel safe.
+    pub(in crate::cluster) async fn decode_durable_rows(&self) -> Vec<DecodedSample> {
+        let deadline = Instant::now() + MAX_DECODE_TIME;
+        let mut tables = self.all();
+        tables.retain(|table| !table.stored.is_empty() && table.store.is_durable(&table.name));
+        let mut samples = Vec::new();
+        for table in tables {
+            samples.push(decode_rows(&table, deadline).await);
+        }
+        samples
+    }
+}
+
+async fn decode_rows(table: &OpenTable, deadline: Instant) -> DecodedSample {
+    let limit = if table.skipped.undecodable_row_count() == 0 { SAMPLE_KEYS } else { usize::MAX };
+    let check_key = table.check_key.get().copied().unwrap_or(|_| Ok(()));
+    let mut results = (table.check_rows)(&table.stored, table.groups.as_deref(), table.elements.as_deref(), check_key);
+    let mut sample = DecodedSample { table: table.name.to_string(), checked: 0, failed: 0, first_error: None };
+    while sample.checked < limit {
+        let error = match catch_panic(|| results.next()) {
+            Ok(None) => break,
+            Ok(Some(result)) => result.err().map(|error| error.to_string()),
+            Err(panic) => {
+                sample.checked += 1;
+                sample.failed += 1;
+                sample.first_error.get_or_insert(panic);
+                break;
+            }
+        };
+        sample.checked += 1;
+        if let Some(error) = error {
+            sample.failed += 1;
+            sample.first_error.get_or_insert(error);
+        }
+        if sample.checked.is_multiple_of(BATCH_KEYS) {
+            tokio::task::yield_now().await;
+            if Instant::now() >= deadline {
+                break;
+            }
+        }
+    }
+    sample
+}

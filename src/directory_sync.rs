@@ -1,0 +1,32 @@
+//! Syncs a directory, so that the names of its files outlast a power cut.
+
+use std::fs::File;
+use std::io::{self, ErrorKind};
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use crate::text::Escaped;
+
+static HAS_WARNED: AtomicBool = AtomicBool::new(false);
+
+/// Syncs a directory. Blocks. If its file system has no such operation, as CIFS and some FUSE file systems, this
+/// succeeds, and logs one warning for the process.
+pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
+    // Elsewhere a directory cannot be opened as a file.
+    if !cfg!(unix) {
+        return Ok(());
+    }
+    match File::open(path)?.sync_all() {
+        Err(why) if matches!(why.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => {
+            if !HAS_WARNED.swap(true, Ordering::Relaxed) {
+                tracing::warn!(
+                    "the file system of {path:?} cannot sync a directory: {}; a power cut may lose a file that has \
+                     just been created or renamed there",
+                    Escaped(&why)
+                );
+            }
+            Ok(())
+        }
+        result => result,
+    }
+}

@@ -1,0 +1,195 @@
+//! The types of a durable table change across a stop of all nodes.
+
+use unisono::doctor::Check;
+use unisono::table::{MultiValue, TableValue};
+use unisono::testkit::{DiskFault, TestCluster};
+use unisono::{Cluster, Counter, Lww, Set, Table, TableConfig};
+
+use crate::workloads::durable::{flush_and_unplug, start};
+use crate::workloads::{LONG, SECOND};
+
+mod v1 {
+    #[derive(serde::Serialize, serde::Deserialize)]
+    pub(super) struct Order {
+        pub(super) cents: u32,
+    }
+}
+
+mod v2 {
+    #[derive(serde::Serialize, serde::Deserialize)]
+    pub(super) struct Order {
+        pub(super) cents: u32,
+        pub(super) note: String,
+    }
+}
+
+fn orders() -> TableConfig {
+    TableConfig::new("orders").durable()
+}
+
+fn open<T: TableValue>(node: &Cluster, config: TableConfig) -> Table<u32, T> {
+    node.table(config).unwrap()
+}
+
+async fn restart(cluster: &TestCluster) -> Cluster {
+    flush_and_unplug(cluster, &["n1"]).await;
+    start(cluster, "n1").await
+}
+
+/// Stores one row of the type `u32`, and starts the node again.
+async fn restart_with_a_row(cluster: &TestCluster, config: TableConfig) -> Cluster {
+    open::<Lww<u32>>(&start(cluster, "n1").await, config).insert(&1, &100).unwrap();
+    restart(cluster).await
+}
+
+async fn checks(node: &Cluster) -> Vec<Check> {
+    node.doctor().await.unwrap().iter().map(|finding| finding.check).collect()
+}
+
+fn event_count(node: &Cluster) -> usize {
+    node.story().to_string().matches("were stored as").count()
+}
+
+#[test]
+fn another_type_is_reported_at_each_start_until_the_former_one_returns() {
+    for config in [orders(), orders().local(), orders().schema("v1")] {
+        TestCluster::run(1, |cluster| async move {
+            let mut node = restart_with_a_row(&cluster, config.clone()).await;
+            for _ in 0..2 {
+                let table = open::<Lww<i64>>(&node, config.clone());
+                assert!(table.former_types().unwrap().starts_with("u32 -> Lww<u32>"));
+                assert_eq!(checks(&node).await, [Check::StoredTypesDiffer]);
+                assert_eq!(event_count(&node), 1);
+                table.insert(&2, &2).unwrap();
+                node = restart(&cluster).await;
+            }
+            assert_eq!(open::<Lww<u32>>(&node, config).get(&1), Some(100));
+            assert_eq!(checks(&node).await, []);
+            assert_eq!(event_count(&node), 0);
+        });
+    }
+}
+
+#[test]
+fn another_schema_is_reported_until_it_is_accepted() {
+    TestCluster::run(1, |cluster| async move {
+        let v1 = "u32 -> Lww<u32>, schema v1";
+        let v2 = || orders().schema("v2");
+        let node = restart_with_a_row(&cluster, orders().schema("v1")).await;
+        assert_eq!(open::<Lww<u32>>(&node, v2().accept_stored_types("other")).former_types().unwrap(), v1);
+        for config in [v2().accept_stored_types(v1), v2()] {
+            assert_eq!(open::<Lww<u32>>(&restart(&cluster).await, config).former_types(), None);
+        }
+        assert!(open::<Lww<u32>>(&restart(&cluster).await, orders().schema("v1")).former_types().is_some());
+    });
+}
+
+#[test]
+fn another_form_is_reported_also_if_the_table_is_opened_before_the_node_is_ready() {
+    TestCluster::run(1, |cluster| async move {
+        restart_with_a_row(&cluster, orders()).await;
+        flush_and_unplug(&cluster, &["n1"]).await;
+        let node = cluster.restart("n1").await.unwrap();
+        let _table = open::<Counter>(&node, orders());
+        node.wait_ready(LONG).await.unwrap();
+        assert_eq!(checks(&node).await, [Check::StoredTypesDiffer]);
+        assert_eq!(event_count(&node), 1);
+    });
+}
+
+#[test]
+fn an_emptied_table_takes_the_new_types_also_through_a_failed_commit() {
+    TestCluster::run(1, |cluster| async move {
+        let node = restart_with_a_row(&cluster, orders()).await;
+        let table = open::<Lww<i64>>(&node, orders());
+        table.clear().unwrap();
+        node.wait_durable(LONG).await.unwrap();
+        assert_eq!(checks(&node).await, []);
+        cluster.disk("n1").set_fault(DiskFault::Full);
+        table.insert(&1, &1).unwrap();
+        node.wait_durable(LONG).await.unwrap_err();
+        cluster.disk("n1").repair();
+        cluster.advance(SECOND).await;
+        assert_eq!(open::<Lww<u32>>(&restart(&cluster).await, orders()).former_types().unwrap(), "u32 -> Lww<i64>");
+    });
+}
+
+#[test]
+fn a_disk_without_types_adopts_the_first_ones() {
+    TestCluster::run(1, |cluster| async move {
+        start(&cluster, "n1").await;
+        open::<Lww<u32>>(&start(&cluster, "n2").await, orders()).insert(&1, &100).unwrap();
+        cluster.assert_converged().await;
+        cluster.unplug("n2");
+        assert_eq!(open::<Lww<u64>>(&restart(&cluster).await, orders()).former_types(), None);
+        assert_eq!(open::<Lww<i64>>(&restart(&cluster).await, orders()).former_types().unwrap(), "u32 -> Lww<u64>");
+    });
+}
+
+#[test]
+fn rows_that_lack_a_new_field_are_a_finding_until_they_are_gone() {
+    TestCluster::run(1, |cluster| async move {
+        let table = open::<Lww<v1::Order>>(&start(&cluster, "n1").await, orders());
+        table.insert_many((0..1_200).map(|cents| (cents, v1::Order { cents }))).unwrap();
+        let node = restart(&cluster).await;
+        let table = open::<Lww<v2::Order>>(&node, orders());
+        assert_eq!(checks(&node).await, [Check::UndecodableRows]);
+        assert!(node.doctor().await.unwrap()[0].problem.starts_with("1000 of 1000 "));
+        assert_eq!(table.skipped(), 0);
+
+        table.insert_many((1..1_200).map(|cents| (cents, v2::Order { cents, note: String::new() }))).unwrap();
+        assert!(table.get(&0).is_none());
+        assert!(node.doctor().await.unwrap()[0].problem.starts_with("1 of 1200 "));
+        table.remove(&0).unwrap();
+        assert_eq!(checks(&node).await, []);
+    });
+}
+
+#[test]
+fn keys_shares_and_elements_that_do_not_decode_are_findings() {
+    TestCluster::run(1, |cluster| async move {
+        let durable = |name| TableConfig::new(name).durable();
+        let node = restart_with_a_row(&cluster, orders()).await;
+        open::<Set<u8>>(&node, durable("set")).insert(&1, &7).unwrap();
+        open::<MultiValue<u8>>(&node, durable("multi")).insert(&1, &7).unwrap();
+        let node = restart(&cluster).await;
+        open::<Set<bool>>(&node, durable("set"));
+        open::<MultiValue<bool>>(&node, durable("multi"));
+        assert_eq!(node.table::<(u32, u32), Lww<u32>>(orders()).unwrap().iter().count(), 0);
+        assert_eq!(checks(&node).await.iter().filter(|check| **check == Check::UndecodableRows).count(), 3);
+    });
+}
+
+/// The recipe of `src/facade/storage.rs`.
+async fn migrate(node: &Cluster) -> Table<u32, Lww<v2::Order>> {
+    let old = open::<Lww<v1::Order>>(node, orders());
+    let new = open::<Lww<v2::Order>>(node, TableConfig::new("orders-2").durable());
+    for (key, v1::Order { cents }) in old.iter() {
+        if !new.contains_key(&key) {
+            new.insert(&key, &v2::Order { cents, note: String::new() }).unwrap();
+        }
+        old.remove(&key).unwrap();
+    }
+    node.wait_durable(LONG).await.unwrap();
+    new
+}
+
+#[test]
+fn a_migration_to_a_new_table_keeps_all_rows_and_can_be_repeated() {
+    TestCluster::run(1, |cluster| async move {
+        let table = open::<Lww<v1::Order>>(&start(&cluster, "n1").await, orders());
+        start(&cluster, "n2").await;
+        table.insert_many((0..100).map(|cents| (cents, v1::Order { cents }))).unwrap();
+        cluster.assert_converged().await;
+        flush_and_unplug(&cluster, &["n2"]).await;
+        migrate(&restart(&cluster).await).await.remove(&0).unwrap();
+
+        // The disk of n2 still has the old rows.
+        for node in [restart(&cluster).await, start(&cluster, "n2").await] {
+            let new = migrate(&node).await;
+            assert_eq!(new.iter().filter(|(key, order)| order.cents == *key).count(), 99);
+            cluster.assert_converged().await;
+            assert_eq!(checks(&node).await, []);
+        }
+    });
+}

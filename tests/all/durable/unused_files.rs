@@ -1,0 +1,86 @@
+//! Data files that a node does not use: those that were set aside, and those of a later version of redb.
+
+use std::fs;
+use std::path::Path;
+
+use unisono::Cluster;
+use unisono::doctor::Check;
+use unisono::error::{StartError, StorageError};
+use unisono::testkit::TestCluster;
+use xxhash_rust::xxh3::xxh3_128;
+
+use crate::support::scratch::ScratchDir;
+use crate::workloads::LONG;
+use crate::workloads::durable::start;
+
+/// Where the two commit slots of a file of redb begin, each with its version.
+const SLOTS: [usize; 2] = [64, 192];
+
+async fn start_in(directory: &Path) -> Result<Cluster, StartError> {
+    let builder = Cluster::builder().name("unused-files").node("larry").bind("127.0.0.1").port(0);
+    let node = builder.data_dir(directory).start().await?;
+    node.wait_ready(LONG).await.unwrap();
+    Ok(node)
+}
+
+async fn set_aside_problems(node: &Cluster) -> Vec<String> {
+    let findings = node.doctor().await.unwrap().into_iter();
+    findings.filter(|it| it.check == Check::DataSetAside).map(|it| it.problem).collect()
+}
+
+#[tokio::test]
+async fn a_damaged_file_is_a_finding_until_it_is_deleted() {
+    let directory = ScratchDir::new("unused-damaged");
+    fs::write(directory.join("rows.redb"), [7; 8_192]).unwrap();
+    start_in(&directory).await.unwrap().leave().await.unwrap();
+    let larry = start_in(&directory).await.unwrap();
+    let problems = set_aside_problems(&larry).await;
+    assert!(matches!(&problems[..], [problem] if problem.contains("damaged-1.redb")), "{problems:?}");
+    fs::remove_file(directory.join("damaged-1.redb")).unwrap();
+    larry.wait_durable(LONG).await.unwrap();
+    assert!(set_aside_problems(&larry).await.is_empty());
+}
+
+#[test]
+fn each_file_that_an_earlier_process_set_aside_is_a_finding() {
+    TestCluster::run(1, |cluster| async move {
+        for name in ["/data/stale-1.redb", "/data/stale-7.redb", "/data/stale-copy.redb", "/other/stale-2.redb"] {
+            start(&cluster, "n1").await.leave().await.unwrap();
+            cluster.disk("n1").rename("/data/rows.redb", name);
+        }
+        let problems = set_aside_problems(&start(&cluster, "n1").await).await;
+        assert!(problems.len() == 2 && problems.iter().all(|it| it.ends_with("it was stale")), "{problems:?}");
+    });
+}
+
+#[tokio::test]
+async fn a_later_version_of_redb_is_refused_and_a_damaged_version_is_set_aside() {
+    let directory = ScratchDir::new("unused-newer");
+    start_in(&directory).await.unwrap().leave().await.unwrap();
+    let file = directory.join("rows.redb");
+    let mut flipped = fs::read(&file).unwrap();
+    let checksum = |bytes: &[u8]| xxh3_128(&bytes[SLOTS[0]..SLOTS[1] - 16]).to_le_bytes();
+    assert_eq!(SLOTS.map(|slot| flipped[slot]), [3, 3], "update src/persistence/redb_version.rs");
+    assert!(flipped[..SLOTS[1]].ends_with(&checksum(&flipped)));
+    flipped[SLOTS[0]] = 4;
+
+    let mut both_slots = flipped.clone();
+    both_slots[SLOTS[1]] = 4;
+    let mut one_commit = flipped.clone();
+    one_commit[SLOTS[1] - 16..SLOTS[1]].copy_from_slice(&checksum(&flipped));
+    for bytes in [both_slots, one_commit] {
+        fs::write(&file, &bytes).unwrap();
+        let Err(StartError::Storage(error)) = start_in(&directory).await else { panic!("the file is not refused") };
+        assert!(matches!(error, StorageError::NewerFormat { format: 4, supported: 3, .. }), "{error}");
+        assert!(fs::read(&file).unwrap() == bytes);
+    }
+
+    let mut filled = flipped.clone();
+    filled[SLOTS[0]..].fill(0xff);
+    for bytes in [flipped, filled] {
+        fs::write(&file, bytes).unwrap();
+        let larry = start_in(&directory).await.unwrap();
+        assert!(larry.storage().unwrap().set_aside.is_some());
+        larry.leave().await.unwrap();
+    }
+}
