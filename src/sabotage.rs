@@ -151,6 +151,14 @@ rules! {
     ///
     /// Breaks rule 24 of `docs/replicated-map.md`.
     FoldIgnoresShares = "fold-ignores-shares", "typed/folds_of_key.rs";
+    /// An imported row keeps its rank, although a tombstone that was collected here may outrank it elsewhere.
+    ///
+    /// Breaks rule 28 of `docs/replicated-map.md`.
+    ImportKeepsRank = "import-keeps-rank", "store/import.rs";
+    /// A restore does not write a row that has its value already.
+    ///
+    /// Breaks rule 29 of `docs/replicated-map.md`.
+    RestoreSkipsEqualRows = "restore-skips-equal-rows", "backup/restore_table.rs";
     /// A row of a disk is merged although the cluster has removed it.
     ///
     /// Breaks rule 25 of `docs/replicated-map.md`.

@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use super::format::{BackupSummary, BackupWriter};
 use crate::store::{Record, Row, RowsSnapshot, Store, TableName};
 use crate::time::{Now, WallTime};
-use crate::typed::backup_shares::{are_shares_of_one_key, has_lineage, without_obsolete_shares};
+use crate::typed::backup_shares::{application_name, are_shares_of_one_key, has_lineage, without_obsolete_shares};
 
 /// Tables at one instant, which are not written yet.
 pub(crate) struct Export {
@@ -22,7 +22,7 @@ impl Export {
     pub(crate) fn new<'a>(store: &Store, now: Now, cluster: String, names: &[&'a str]) -> Result<Self, &'a str> {
         let at = WallTime::from_millis(store.estimated(now).as_millis());
         let mut tables = store.snapshot_for_backup();
-        let is_named = |table: &TableName, name: &str| table.as_str().split('|').next() == Some(name);
+        let is_named = |table: &TableName, name: &str| application_name(table) == name;
         let knows = |name: &str| {
             tables.iter().any(|(table, rows)| match table.is_reserved() {
                 true => rows.get(name.as_bytes()).is_some(),

@@ -180,6 +180,11 @@ impl<R: Read> BackupReader<R> {
         valid.map(Some).ok_or(BackupError::Damaged { offset })
     }
 
+    /// What was read so far.
+    pub(super) fn into_summary(self) -> BackupSummary {
+        self.progress.summary
+    }
+
     fn read_block(&mut self) -> Result<Vec<u8>, BackupError> {
         let offset = self.progress.summary.bytes;
         let truncated = |read: usize| BackupError::Truncated { bytes: offset + read as u64 };
@@ -211,5 +216,5 @@ impl<R: Read> BackupReader<R> {
 pub fn check_backup(reader: impl Read) -> Result<BackupSummary, BackupError> {
     let mut reader = BackupReader::open(reader)?;
     while reader.next_rows()?.is_some() {}
-    Ok(reader.progress.summary)
+    Ok(reader.into_summary())
 }

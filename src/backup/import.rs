@@ -1,59 +1,55 @@
-//! An import: checks a whole backup, and then reads it again in batches for the engine.
+//! An import: the rows of a backup in batches for the engine.
 //!
-//! The engine compares single rows by rank. The shares of a key are compared here, with a sorted snapshot of their
-//! table: the store cannot list the rows of a key unless the application has opened the table.
+//! The engine compares single rows by their times. The shares of a key are compared here.
 
-use std::io::{Read, Seek, SeekFrom};
+use std::io::{Read, Seek};
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::error::BackupError;
-use super::export::sorted_live_records;
-use super::format::{BackupReader, BackupSummary, check_backup};
-use crate::store::{GRACE, ImportCounts, Record, Row, Store, TableName};
+use super::held_rows::HeldRows;
+use super::source::BackupSource;
+use crate::store::{GRACE, ImportCounts, Row, Store};
 use crate::time::{Now, WallTime};
-use crate::typed::backup_shares::{
-    are_shares_of_one_key, has_lineage, key_prefix_of_share, shares_to_import, take_removal_records,
-};
+use crate::typed::backup_shares::{are_shares_of_one_key, has_lineage, shares_to_import, take_removal_records};
 
 /// A backup counts as old this long before the end of the grace, because an import takes time.
 const GRACE_MARGIN: Duration = Duration::from_secs(3_600);
 
-/// A backup that has passed the check.
+/// An import that is under way.
 pub(crate) struct Import<R> {
-    pub(crate) summary: BackupSummary,
     /// The rows that the batches have left out.
     pub(crate) skipped: ImportCounts,
-    reader: BackupReader<R>,
+    source: BackupSource<R>,
     store: Arc<Store>,
     is_old: bool,
-    /// The last table with lineage, as the store held it before its import, ordered by key.
-    held: Option<(TableName, Vec<Record>)>,
+    /// The last table with lineage, as the store held it before its import.
+    held: Option<HeldRows>,
 }
 
 impl<R: Read + Seek> Import<R> {
-    /// Checks the backup from the reader's position to its end.
-    pub(crate) fn open(mut reader: R, store: Arc<Store>, now: Now) -> Result<Self, BackupError> {
-        let start = reader.stream_position()?;
-        let summary = check_backup(&mut reader)?;
-        reader.seek(SeekFrom::Start(start))?;
-        let age = WallTime::from_millis(store.estimated(now).as_millis()).since(summary.at);
-        let (reader, is_old) = (BackupReader::open(reader)?, age + GRACE_MARGIN > GRACE);
-        Ok(Self { summary, skipped: ImportCounts::default(), reader, store, is_old, held: None })
+    pub(crate) fn new(source: BackupSource<R>, store: Arc<Store>, now: Now) -> Self {
+        let age = WallTime::from_millis(store.estimated(now).as_millis()).since(source.summary.at);
+        Self { skipped: ImportCounts::default(), source, store, is_old: age + GRACE_MARGIN > GRACE, held: None }
     }
 
     /// The next rows for the engine; `None` after the last.
     pub(crate) fn next_batch(&mut self, now: Now) -> Result<Option<Vec<Row>>, BackupError> {
-        let Some(rows) = self.reader.next_rows()? else { return Ok(None) };
+        let Some(rows) = self.source.next_rows()? else { return Ok(None) };
         let mut batch = Vec::with_capacity(rows.len());
         for rows in rows.chunk_by(are_shares_of_one_key) {
             if has_lineage(&rows[0].table) {
                 let mut held = self.held_shares_of_same_key(&rows[0]);
-                for record in take_removal_records(&mut held) {
+                let records = take_removal_records(&mut held);
+                let shares = shares_to_import(&held, rows, self.is_old, &mut self.skipped);
+                if shares.is_empty() {
+                    continue;
+                }
+                for record in records {
                     // A store that refuses this refuses the batch too.
                     let _ = self.store.remove(now, &record.table, &record.key);
                 }
-                batch.extend(shares_to_import(&held, rows, self.is_old, &mut self.skipped));
+                batch.extend(shares);
             } else {
                 batch.extend_from_slice(rows);
             }
@@ -62,14 +58,8 @@ impl<R: Read + Seek> Import<R> {
     }
 
     fn held_shares_of_same_key(&mut self, share: &Row) -> Vec<Row> {
-        self.held.take_if(|(table, _)| *table != share.table);
-        let (table, records) = self.held.get_or_insert_with(|| {
-            let snapshot = self.store.consistent_snapshot(&self.store.table(&share.table));
-            (share.table.clone(), sorted_live_records(snapshot))
-        });
-        let Some(prefix) = key_prefix_of_share(share) else { return Vec::new() };
-        let later = &records[records.partition_point(|record| record.key() < &prefix[..])..];
-        let shares = later.iter().take_while(|record| record.key().starts_with(&prefix));
-        shares.map(|record| Row::from_record(table.clone(), record)).collect()
+        self.held.take_if(|held| held.table != share.table);
+        let held = self.held.get_or_insert_with(|| HeldRows::new(&self.store, &self.store.table(&share.table)));
+        held.rows(held.positions_of_entry(&share.key))
     }
 }

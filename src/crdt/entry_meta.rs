@@ -35,6 +35,10 @@ pub struct EntryMeta {
     pub is_tombstone: bool,
 }
 
+fn last_stamp_of_millisecond(stamp: Stamp) -> Stamp {
+    Stamp(stamp.0 | (Stamp::from_millis(1).0 - 1))
+}
+
 impl EntryMeta {
     /// The rank of this entry.
     pub fn rank(&self) -> Rank {
@@ -51,6 +55,25 @@ impl EntryMeta {
     #[inline]
     pub fn beats(&self, other: &Self) -> bool {
         (self.rank(), self.stamp, self.dot) > (other.rank(), other.stamp, other.dot)
+    }
+
+    /// This entry as an import ranks it: above its own rank and above `floor`, at the last stamp of a millisecond. The
+    /// time of its write takes the place of the author. So imported entries keep their order, and their time.
+    pub(crate) fn imported_above(self, floor: Stamp) -> Self {
+        let rank_time = last_stamp_of_millisecond(self.rank_time.max(floor).next());
+        Self { rank_time, rank_author: ReplicaId(self.written_at().0), ..self }
+    }
+
+    /// Whether it has a rank from [`imported_above`](Self::imported_above).
+    pub(crate) fn is_imported(&self) -> bool {
+        self.rank_time == last_stamp_of_millisecond(self.rank_time)
+            && self.rank_author.0 < self.rank_time.0
+            && self.rank_author != self.dot.replica
+    }
+
+    /// The time of the rank that the put had before any import.
+    pub(crate) fn written_at(&self) -> Stamp {
+        if self.is_imported() { Stamp(self.rank_author.0) } else { self.rank_time }
     }
 
     /// Whether the rank is that of a put at its own stamp, by its own author. Such a rank is not stored.

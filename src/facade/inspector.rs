@@ -39,6 +39,7 @@
 //! | `POST /api/drain`, `POST /api/forget?node=NODE` | [if allowed](Inspector::allow_changes); with `Content-Type: application/json` |
 //! | `/api/export?table=NAME&table=NAME` | a [backup](crate::Cluster::export) of these tables or of all, [if allowed](Inspector::show_rows) |
 //! | `POST /api/import` | [imports](crate::Cluster::import) the body, [if allowed](Inspector::allow_changes); with `Content-Type: application/octet-stream` |
+//! | `POST /api/restore?table=NAME&dry_run=true` | [restores](crate::Cluster::restore) these tables of the body or all, or only counts the changes; otherwise like an import |
 //!
 //! A request that fails gets `{"error": "…"}`, which says what to do.
 //!

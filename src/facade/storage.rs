@@ -124,12 +124,13 @@
 //! | is in use, of another cluster or of a newer format, or cannot be written | does not start, and leaves the rows untouched: [`StorageError`](crate::error::StorageError) |
 //!
 //! [`Cluster::storage`] returns the state of the disk, and the [doctor](crate::doctor) checks it. In the repository,
-//! `docs/storage.md` is the page for operators, and `docs/backup.md` describes [`Cluster::export`] and
-//! [`Cluster::import`], which need no data directory.
+//! `docs/storage.md` is the page for operators, and `docs/backup.md` describes [`Cluster::export`],
+//! [`Cluster::restore`] and [`Cluster::import`], which need no data directory.
 
 #[cfg(doc)]
 use crate::{cluster::*, engine::Event};
 
+pub use crate::backup::{RestoreCounts, RestoreReport};
 pub use crate::engine::SetAsideReason;
 pub use crate::persistence::{StorageConfig, StorageStatus};
 pub use crate::{backup::BackupSummary, backup::check_backup, backup::save_backup, store::ImportCounts};

@@ -1,10 +1,10 @@
 //! The store's part in a backup: a snapshot of tables, and the merge of imported rows.
 //!
-//! An imported row keeps its rank and its expiry, and gets a new dot and a new stamp of this replica. With its former
-//! dot, members would drop it as known, and a [durable](super::durable) table would judge it as removed.
+//! An imported row keeps its expiry, and gets a new dot and a new stamp of this replica. With its former dot, members
+//! would drop it as known, and a [durable](super::durable) table would judge it as removed.
 //!
-//! Such a write ranks below what this replica has promised. So a member may still hold a tombstone that is collected
-//! here, and drop the row. Bucket repair ends that difference: a durable row is removed again, any other comes back.
+//! It ranks just above the time up to which tombstones were collected here, because a member or a disk may still hold
+//! one of them. Every member's newer rows of that time are known here, so the higher rank replaces none of them.
 
 use std::ops::AddAssign;
 
@@ -15,6 +15,7 @@ use super::core::{HashedTableKey, StoreState};
 use super::durable::{CREATION_RECORDS, DURABLE_TABLES, application_table};
 use super::{Record, Row, RowsSnapshot, Store, StoreWriteError, StoredTable, TableName};
 use crate::crdt::EntryMeta;
+use crate::sabotage::{Rule, is_broken};
 use crate::time::Now;
 
 /// What an [import](crate::Cluster::import) did with the rows of a backup.
@@ -93,20 +94,28 @@ impl Store {
 impl StoreState {
     /// Returns the row to send, if it is taken.
     fn import_row(&mut self, now: Now, table: &StoredTable, row: &Row, counts: &mut ImportCounts) -> Option<Row> {
-        let (slot, former) = (HashedTableKey::new(table, &row.key), row.entry.meta());
+        let slot = HashedTableKey::new(table, &row.key);
+        let former = row.entry.meta();
+        let held = slot.meta();
+        let mut ranked = former.imported_above(self.gc_floor.max(held.map(|held| held.rank_time).unwrap_or_default()));
+        if ranked.rank_time > Row::MAX_RANK || is_broken(Rule::ImportKeepsRank) {
+            ranked = former;
+        }
         // A row of the system only has to exist.
-        let stays = |held: &EntryMeta| held.rank() >= former.rank() || table.name().is_reserved();
+        let stays = |held: &EntryMeta| {
+            held.written_at() >= former.written_at() || held.rank() >= ranked.rank() || table.name().is_reserved()
+        };
         if self.is_expired(now, former) {
             counts.expired += 1;
             return None;
         }
-        if let Some(held) = slot.meta().filter(stays) {
+        if let Some(held) = held.filter(stays) {
             *(if held.is_tombstone { &mut counts.removed } else { &mut counts.not_newer }) += 1;
             return None;
         }
         // A rank from the future does not move the clock. A later put outranks it anyway.
-        let _ = self.clock.observe(now, former.rank_time);
-        let meta = EntryMeta { stamp: self.next_stamp(now), dot: self.next_dot(), ..former };
+        let _ = self.clock.observe(now, ranked.rank_time);
+        let meta = EntryMeta { stamp: self.next_stamp(now), dot: self.next_dot(), ..ranked };
         let record = Record::new(&row.key, meta, row.entry.value.as_deref().unwrap_or_default());
         let taken = Row::from_record(row.table.clone(), &record);
         self.set_record(slot, Some(record), Origin::Local);

@@ -92,14 +92,20 @@ impl StoreTransaction<'_> {
         self.put_checked(table, key, value, None, true)
     }
 
-    /// As [`put_removal_marker`](Self::put_removal_marker), for a row that expires after the grace.
-    pub(crate) fn put_for_grace(
+    /// As [`put_until`](Self::put_until), but the quota does not apply.
+    pub(crate) fn put_beyond_quota(
         &mut self,
         table: &StoredTable,
         key: &[u8],
         value: &[u8],
+        expires: Option<Stamp>,
     ) -> Result<Dot, StoreWriteError> {
-        self.put_checked(table, key, value, Some(self.core.end_of_grace(self.now)), true)
+        self.put_checked(table, key, value, expires, true)
+    }
+
+    /// The expiry of a row that is put now, and lasts for the grace.
+    pub(crate) fn end_of_grace(&self) -> Stamp {
+        self.core.end_of_grace(self.now)
     }
 
     /// The stamp since which the cluster has run for the grace at `time`.

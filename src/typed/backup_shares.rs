@@ -4,8 +4,8 @@
 //! share, and an import compares the shares of a key with those that the node holds.
 
 use super::lineage::{ReplicaSharesOfKey, decode_replica_share_lineage};
-use super::share::user_key_of_row_key;
-use super::value::{Counter, MultiValue, TableValue};
+use super::share::{RESTORED_NODE_HASH, decode_replica_share, row_key_without_replica, user_key_of_row_key};
+use super::value::{Bag, Counter, MultiValue, Set, TableValue};
 use crate::store::{ImportCounts, Row, TableName};
 use crate::time::Stamp;
 
@@ -16,13 +16,23 @@ fn suffix(table: &TableName) -> Option<&str> {
     table.as_str().split_once('|').map(|(_, suffix)| suffix)
 }
 
-fn holds<T: TableValue>(table: &TableName) -> bool {
+/// The name that the application gave to a table.
+pub(crate) fn application_name(table: &TableName) -> &str {
+    table.as_str().split_once('|').map_or(table.as_str(), |(name, _)| name)
+}
+
+pub(super) fn holds<T: TableValue>(table: &TableName) -> bool {
     suffix(table) == T::SHARES.map(|layout| layout.table_suffix)
 }
 
 /// Whether the shares of this table replace each other.
 pub(crate) fn has_lineage(table: &TableName) -> bool {
     suffix(table).is_some_and(|suffix| SUFFIXES_WITH_LINEAGE.contains(&suffix))
+}
+
+/// Whether this table holds sets or bags.
+pub(crate) fn has_elements(table: &TableName) -> bool {
+    holds::<Set<()>>(table) || holds::<Bag<()>>(table)
 }
 
 /// Whether two rows are shares of one key that may replace each other. Such rows are imported together.
@@ -32,15 +42,19 @@ pub(crate) fn are_shares_of_one_key(one: &Row, other: &Row) -> bool {
         && user_key_of_row_key(&one.key).is_some_and(|key| Some(key) == user_key_of_row_key(&other.key))
 }
 
-/// The start of the row keys of all shares of the same key as this row.
-pub(crate) fn key_prefix_of_share(row: &Row) -> Option<Vec<u8>> {
-    user_key_of_row_key(&row.key).map(super::share::replica_share_key_prefix)
+/// What the rows of one entry have in common. An entry is an element in a set or a bag, and a key in other tables.
+pub(crate) fn entry_key<'a>(table: &TableName, row_key: &'a [u8]) -> &'a [u8] {
+    if has_lineage(table) || has_elements(table) { row_key_without_replica(row_key) } else { row_key }
+}
+
+fn written_at(row: &Row) -> Stamp {
+    row.entry.meta().written_at()
 }
 
 /// The shares that these rows of one key merge to.
-fn merged<'a>(rows: impl IntoIterator<Item = &'a Row>) -> ReplicaSharesOfKey {
+pub(super) fn merged<'a>(rows: impl IntoIterator<Item = &'a Row>) -> ReplicaSharesOfKey {
     let mut rows: Vec<_> = rows.into_iter().collect();
-    rows.sort_by_key(|row| row.entry.rank());
+    rows.sort_by_key(|row| written_at(row));
     let mut shares = ReplicaSharesOfKey::default();
     for row in rows {
         shares.set_row(&row.key, row.entry.value.as_ref());
@@ -89,17 +103,21 @@ pub(crate) fn take_removal_records(held: &mut Vec<Row>) -> Vec<Row> {
 /// the backup is older than the [grace](crate::store::GRACE).
 pub(crate) fn shares_to_import(held: &[Row], rows: &[Row], is_old: bool, counts: &mut ImportCounts) -> Vec<Row> {
     let present = merged(held);
+    let backup = merged(rows);
     let mut news = without_obsolete_shares(held, rows);
-    news.retain(|row| !held.iter().any(|held| held.key == row.key && held.entry.rank() >= row.entry.rank()));
+    news.retain(|row| !held.iter().any(|held| held.key == row.key && written_at(held) >= written_at(row)));
+    // A backup also holds the records of removals, but an import removes no key.
+    if backup.live.is_empty() || merged(held.iter().chain(&news)).live.is_empty() {
+        news.clear();
+    }
     if let Some(table) = news.first().map(|row| row.table.clone()).filter(|_| !present.live.is_empty()) {
         if holds::<MultiValue<()>>(&table) {
             // A newer value may have replaced an older one, and no longer say so.
-            let newest =
-                held.iter().filter(|row| present.live.contains_key(&row.key)).map(|row| row.entry.rank()).max();
-            news.retain(|row| Some(row.entry.rank()) > newest);
+            let newest = held.iter().filter(|row| present.live.contains_key(&row.key)).map(written_at).max();
+            news.retain(|row| Some(written_at(row)) > newest);
         } else if holds::<Counter>(&table) {
-            let backup = merged(rows);
-            if is_old || base_may_contain(&present, &backup) || base_may_contain(&backup, &present) {
+            let may_count_twice = is_old || base_may_contain(&present, &backup) || base_may_contain(&backup, &present);
+            if may_count_twice {
                 counts.skipped_counters += 1;
                 return Vec::new();
             }
@@ -116,6 +134,11 @@ fn base_may_contain(folded: &ReplicaSharesOfKey, other: &ReplicaSharesOfKey) -> 
     let Some(horizon) = folded.folds.rows().map(|row| row.fold.horizon).max().filter(is_set) else { return false };
     // A share that both sides hold is not in the base.
     let own = other.live.iter().filter(|(key, _)| !other.folds.contains(key) && !folded.live.contains_key(*key));
+    for (key, value) in own.clone() {
+        if decode_replica_share(key, value).is_ok_and(|share| share.author.node == RESTORED_NODE_HASH) {
+            return true;
+        }
+    }
     let mut shares = own.filter_map(|(key, value)| decode_replica_share_lineage(key, value));
     shares.any(|(author, lineage)| lineage.version <= horizon && !folded.folds.replace(author, lineage.version))
         || other.folds.rows().any(|row| is_set(&row.fold.horizon) && row.fold.horizon != horizon)

@@ -95,16 +95,16 @@ impl ReplicaShareLineage {
         Self { gone: true, ..self }
     }
 
-    /// The lineage of a removal marker that replaces these shares: author, up to which version, and since which.
-    pub(super) fn removal_marker(version: Stamp, replacements: Vec<(ReplicaId, Stamp, Stamp)>) -> Self {
+    /// The lineage of a share that replaces these shares: author, up to which version, and since which.
+    pub(super) fn replacing(version: Stamp, replacements: Vec<(ReplicaId, Stamp, Stamp)>) -> Self {
         let mut replaced = BTreeMap::<_, ReplacedReplicaShares>::new();
         for (author, up_to, since) in replacements {
             replaced.entry(author).or_default().join(ReplacedReplicaShares { up_to, since });
         }
-        Self { version, gone: true, replaced }
+        Self { version, gone: false, replaced }
     }
 
-    /// What it replaces, as [`removal_marker`](Self::removal_marker) takes it.
+    /// What it replaces, as [`replacing`](Self::replacing) takes it.
     pub(super) fn replacements(&self) -> impl Iterator<Item = (ReplicaId, Stamp, Stamp)> {
         self.replaced.iter().map(|(author, said)| (*author, said.up_to, said.since))
     }
@@ -174,6 +174,28 @@ impl ReplicaSharesOfKey {
     pub(super) fn replaced_versions(&self) -> ReplacedVersions {
         let lineages = self.ordinary_rows().filter_map(|(key, value)| decode_replica_share_lineage(key, value));
         replaced_versions(&lineages.chain(self.recorded_lineages()).collect::<Vec<_>>())
+    }
+
+    /// Raises `versions` to the highest version of each author that these rows have, replace or have absorbed.
+    pub(super) fn add_named_versions(&self, versions: &mut ReplacedVersions) {
+        let mut add = |author, version: Stamp| {
+            let highest = versions.entry(author).or_default();
+            *highest = version.max(*highest);
+        };
+        for (_, author, lineage) in self.lineage_rows() {
+            add(author, lineage.version);
+            for (author, up_to, _) in lineage.replacements() {
+                add(author, up_to);
+            }
+        }
+        for (_, record) in self.recorded_lineages() {
+            for (author, up_to, _) in record.replacements() {
+                add(author, up_to);
+            }
+        }
+        for (author, absorbed) in self.folds.rows().flat_map(|row| &row.fold.absorbed) {
+            add(*author, absorbed.version);
+        }
     }
 
     /// The amount that folds count for an author.
@@ -258,7 +280,11 @@ impl ReplicaSharesOfKey {
         // The author of the replacing share removes the row. After it has departed, any member does.
         let is_ours = |author: ReplicaId| author == writer.replica() || writer.has_departed(author);
         let records: Vec<_> = self.recorded_lineages().collect();
-        let is_useless = |(_, author, lineage): &&ReplicaShareLineageRow<'_>| {
+        let is_useless = |(row, author, lineage): &&ReplicaShareLineageRow<'_>| {
+            // The row that hides an imported share may be removed already, and its tombstone on the way.
+            if writer.entry_meta(table, row).is_some_and(|meta| meta.is_imported() && !writer.is_stable(meta.stamp)) {
+                return false;
+            }
             let all = members.iter().map(|(_, other, of)| (other, of));
             let is_replaced = all.chain(records.iter().map(|(other, of)| (other, of))).any(|(other, of)| {
                 is_ours(*other)

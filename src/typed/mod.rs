@@ -29,6 +29,7 @@ mod json_codec;
 mod key;
 mod lineage;
 mod removal_record;
+pub(crate) mod restored_shares;
 mod row_codec;
 mod schema;
 mod share;

@@ -49,8 +49,9 @@ impl ReplicaSharesOfKey {
         // The record must fit into a row.
         replaced.sort_by_key(|(.., since)| Reverse(*since));
         replaced.truncate(MAX_FOLDED_AUTHORS);
-        let lineage = ReplicaShareLineage::removal_marker(version, replaced).encode_with_payload(&[])?;
+        let lineage =
+            ReplicaShareLineage::replacing(version, replaced).into_removal_marker().encode_with_payload(&[])?;
         let value = replica_share_row_value(ReplicaShareAuthor { replica, node: REMOVAL_RECORD_NODE_HASH }, &lineage);
-        Ok(writer.put_for_grace(table, &row, &value).map(drop)?)
+        Ok(writer.put_beyond_quota(table, &row, &value, Some(writer.end_of_grace())).map(drop)?)
     }
 }

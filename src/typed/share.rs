@@ -5,8 +5,9 @@
 //!   value of the row   hash of the node's name (8) │ lineage, where each replica has one share of a key │ payload
 //! ```
 //!
-//! Each replica puts only its own shares, so two replicas never write the same row at the same time. Every replica may
-//! remove the shares that it has seen. The value of a key is computed from its shares when it is read.
+//! Each replica puts only its own shares, so two replicas never write the same row at the same time. Only an import and
+//! a [restore](super::restored_shares) put those of others. Every replica may remove the shares that it has seen. The
+//! value of a key is computed from its shares when it is read.
 
 use std::collections::BTreeMap;
 
@@ -28,6 +29,9 @@ const NODE_NAME_HASH_BYTES: usize = 8;
 
 /// What a [removal record](super::removal_record) has in place of the hash of a node's name.
 pub(super) const REMOVAL_RECORD_NODE_HASH: u64 = u64::MAX - 1;
+
+/// What a restored share of a counter has there. Its version does not say how old its amount is.
+pub(super) const RESTORED_NODE_HASH: u64 = u64::MAX - 2;
 
 /// The author of a share: a process and its node. By the hash of the node's name, the next process of the
 /// node recognizes the share.

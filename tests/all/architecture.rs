@@ -42,7 +42,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // It must not see `seal`: a recording holds no key.
     ("recording", &["engine", "id", "membership", "roles", "store", "time", "wire"]),
     ("persistence", &["crdt", "directory_sync", "engine", "id", "store", "time"]),
-    ("backup", &["directory_sync", "replication", "store", "time", "typed"]),
+    ("backup", &["directory_sync", "replication", "sabotage", "store", "time", "typed"]),
     // What cloud providers report about the machine.
     ("clouds", &["blocking"]),
     ("discovery", &["blocking", "clouds", "id", "seal", "time", "wire"]),

@@ -1,10 +1,12 @@
-//! The verbs `export` and `import`, and their routes.
+//! The verbs `export`, `import` and `restore`, and their routes.
 
 use std::io::{Read, Write};
+use std::process::{Output, Stdio};
 
 use serde_json::json;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
-use super::command::{assert_output, json, scratch};
+use super::command::{assert_output, command, json, scratch};
 use super::routes::{LOCAL_HOST_HEADER, http_request};
 use super::*;
 
@@ -61,6 +63,7 @@ async fn a_refusal_says_why_and_keeps_the_last_backup() {
     assert_output(open.at(), &format!("export {file} --table bikes"), 1, "no replicated table \"bikes\"").await;
     assert_output(open.at(), &format!("export {file}/below"), 1, "check the path").await;
     assert_output(open.at(), &format!("import {file}"), 1, "Inspector::allow_changes").await;
+    assert_output(open.at(), &format!("restore {file}"), 1, "Inspector::allow_changes").await;
     assert_output(locked.at(), &format!("import {file}"), 1, "the token is missing or wrong").await;
     assert!(std::fs::read(&file).unwrap() == good);
     std::fs::write(&file, &good[..5_000_000]).unwrap();
@@ -76,7 +79,6 @@ async fn an_export_that_breaks_off_keeps_the_last_backup() {
     std::fs::write(&file, &backup).unwrap();
     let (at, words) = (listener.local_addr().unwrap().to_string(), format!("export {file}"));
     let node = async {
-        use tokio::io::{AsyncReadExt, AsyncWriteExt};
         let (mut socket, _) = listener.accept().await.unwrap();
         assert!(socket.read(&mut [0; 1_024]).await.unwrap() > 0);
         socket.write_all(&[b"HTTP/1.1 200 OK\r\n\r\n", &backup[..backup.len() - 12]].concat()).await.unwrap();
@@ -144,4 +146,97 @@ async fn a_removed_durable_row_that_is_imported_outlasts_a_restart() {
     assert_eq!(cars(&node).get("ABC 123"), Some(1));
     node.leave().await.unwrap();
     std::fs::remove_dir_all(directory).and_then(|()| std::fs::remove_file(file)).unwrap();
+}
+
+async fn run_with_input(at: &str, words: &str, input: &[u8]) -> Output {
+    let mut command = command(at, words);
+    let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    process.stdin.take().unwrap().write_all(input).await.unwrap();
+    process.wait_with_output().await.unwrap()
+}
+
+#[tokio::test]
+async fn a_restore_first_says_what_it_changes() {
+    let (larry, gary) = pair().await;
+    let server = serve(Inspector::new(&larry).allow_changes());
+    let file = scratch("restored");
+    photos(&larry).insert(&0, &String::new()).unwrap();
+    larry.export_file(&file, &[]).await.unwrap();
+    photos(&larry).clear().unwrap();
+    cars(&larry).clear().unwrap();
+    cars(&larry).insert("XYZ 789", &2).unwrap();
+    let preview = "TABLE ADD CHANGE REMOVE UNCHANGED EXPIRED cars 1 0 1 0 0 photos 1 0 0 0 0 nothing was changed";
+    assert_output(server.at(), &format!("restore {file} --dry-run"), 0, preview).await;
+    assert_eq!(json(server.at(), &format!("restore {file} --dry-run")).await["tables"]["cars"]["removed"], 1);
+    assert_output(server.at(), &format!("restore {file} --table bikes"), 1, "the backup has no table \"bikes\"").await;
+    let headers = [LOCAL_HOST_HEADER, BINARY, "Connection: close"];
+    let (_, answer) = http_request(&server, "POST /api/restore?dryrun=true", &headers);
+    assert!(std::io::read_to_string(answer).unwrap().contains("give `table=NAME` or `dry_run=true`"));
+    assert_eq!(http_request(&server, "POST /api/restore", &[LOCAL_HOST_HEADER, "Content-Type: text/plain"]).0, 403);
+    assert_output(server.at(), &format!("restore {file} --table cars"), 0, "cars 1 0 1 0 0 restored; added: 1,").await;
+    larry.wait_replicated(unisono::member::ReplicateTo::All, TIMEOUT).await.unwrap();
+    assert_eq!(cars(&gary).iter().collect::<Vec<_>>(), [("ABC 123".to_owned(), 1)]);
+    assert_output(server.at(), "record", 0, "the restore is complete (added: 1,").await;
+    assert_eq!(gary.restore_file(&file, &[]).await.unwrap().tables["photos"].added, 1);
+    std::fs::remove_file(file).unwrap();
+}
+
+#[tokio::test]
+async fn a_backup_goes_through_pipes() {
+    let old = node_with_photos("piped").await;
+    let from = serve(Inspector::new(&old).show_rows());
+    let exported = command(from.at(), "export -").output().await.unwrap();
+    assert!(exported.status.success() && String::from_utf8_lossy(&exported.stderr).contains("rows: 201"));
+    for words in ["import -", "restore -", "restore /dev/stdin"] {
+        let node = alone("from-a-pipe").await;
+        let to = serve(Inspector::new(&node).allow_changes());
+        let refused = run_with_input(to.at(), words, &exported.stdout[..5_000_000]).await;
+        assert!(String::from_utf8_lossy(&refused.stderr).contains("the backup is incomplete"), "{refused:?}");
+        assert_eq!((refused.status.code(), photos(&node).len()), (Some(1), 0));
+        assert!(run_with_input(to.at(), words, &exported.stdout).await.status.success());
+        assert_eq!(photos(&node).len(), 200);
+    }
+    let mut unread = command(from.at(), "export -").stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    drop(unread.stdout.take());
+    assert_eq!(unread.wait().await.unwrap().code(), Some(1));
+}
+
+/// The process of the next test: a node that serves until its standard input ends. The variables of a node apply.
+#[tokio::test]
+async fn node_in_a_process() {
+    if std::env::var_os("BACKUP_TEST_NODE").is_none() {
+        return;
+    }
+    let config = unisono::Config { port: 0, ..Default::default() };
+    let variables = std::env::vars_os();
+    let settings = unisono::config::Settings::from(config).with_env(variables).unwrap();
+    let node = Cluster::builder().settings(settings).start().await.unwrap();
+    node.wait_ready(TIMEOUT).await.unwrap();
+    let server = serve(Inspector::new(&node).allow_changes().show_rows());
+    println!("\n{}", server.at());
+    tokio::task::spawn_blocking(|| std::io::stdin().read_to_end(&mut Vec::new())).await.unwrap().unwrap();
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_backup_that_does_not_fit_into_memory_changes_nothing() {
+    let old = node_with_photos("large").await;
+    photos(&old).insert_many((0..2_000).map(|number| (number, "x".repeat(60_000)))).unwrap();
+    let file = scratch("large");
+    old.export_file(&file, &[]).await.unwrap();
+    let mut shell = tokio::process::Command::new("/bin/sh");
+    shell.args(["-c", "ulimit -d 100000 && exec \"$0\" --exact backup::node_in_a_process --nocapture"]);
+    shell.arg(std::env::current_exe().unwrap()).env_clear().env("BACKUP_TEST_NODE", "1");
+    let mut node = shell.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
+    let mut lines = BufReader::new(node.stdout.take().unwrap()).lines();
+    let mut at = String::new();
+    while !at.starts_with("http://") {
+        at = lines.next_line().await.unwrap().unwrap();
+    }
+    for verb in ["import", "restore"] {
+        assert_output(&at, &format!("{verb} {file}"), 1, "MiB free; nothing was changed").await;
+    }
+    assert_eq!(json(&at, "tables").await, json!([]));
+    assert_output(&at, &format!("restore {file} --table cars"), 0, "restored; added: 1,").await;
+    std::fs::remove_file(file).unwrap();
 }

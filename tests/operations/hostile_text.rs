@@ -126,6 +126,7 @@ async fn check_each_verb(at: &str, backup: &str) {
         ("forget", Some(GARY), gary),
         ("export", Some(backup), "holds"),
         ("import", Some(backup), "row"),
+        ("restore", Some(backup), SHOWN),
     ] {
         let text = output(at, verb, argument, false).await;
         assert!(text.contains(part), "{verb}: {part} is missing in {text}");

@@ -2,6 +2,7 @@
 
 #![allow(dead_code, reason = "each test target uses a part of it")]
 
+pub(crate) mod backups;
 pub(crate) mod clocks;
 pub(crate) mod doctor;
 pub(crate) mod durable;

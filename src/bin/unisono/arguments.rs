@@ -130,7 +130,7 @@ pub(crate) enum InspectorCliCommand {
     ///
     /// The file is replaced only by a complete backup. Only its owner can read it. It is not encrypted.
     Export {
-        /// The file to write, on this host
+        /// The file to write, on this host; `-` for standard output
         file: PathBuf,
         /// Only this table; may be repeated
         #[arg(long, value_name = "NAME")]
@@ -138,10 +138,25 @@ pub(crate) enum InspectorCliCommand {
     },
     /// Merge a backup into the tables; the inspector must allow changes
     ///
-    /// Newer rows stay. Rows that were removed since the export come back. A damaged file imports nothing.
+    /// Newer rows stay. Rows that were removed since the export may come back; to be sure of that, use `restore`. A
+    /// damaged file imports nothing.
     Import {
-        /// The file that `export` wrote, on this host
+        /// The file that `export` wrote, on this host; `-` for standard input
         file: PathBuf,
+    },
+    /// Make tables equal to a backup; the inspector must allow changes
+    ///
+    /// What was written to these tables since the export is lost. The command prints what it will add, change and
+    /// remove, and then does so without a question. A damaged file changes nothing.
+    Restore {
+        /// The file that `export` wrote, on this host; `-` for standard input
+        file: PathBuf,
+        /// Only this table; may be repeated; default: all tables of the backup
+        #[arg(long, value_name = "NAME")]
+        table: Vec<String>,
+        /// Only print what would be added, changed and removed
+        #[arg(long)]
+        dry_run: bool,
     },
 }
 

@@ -82,13 +82,24 @@ impl InspectorClient {
     }
 
     /// Posts a file. Has no timeout, because the file may be large.
-    pub(crate) async fn upload(&self, route: &str, file: RequestBody) -> Result<Value, CliError> {
-        let send = |body| self.send(Method::POST, route, &[], "application/octet-stream", body);
+    pub(crate) async fn upload(
+        &self,
+        route: &str,
+        query: QueryParameters<'_>,
+        file: RequestBody,
+    ) -> Result<Value, CliError> {
+        let send = |body| self.send(Method::POST, route, query, "application/octet-stream", body);
         // A refusal closes the connection, and is lost if the file is still being sent. So an empty body goes first,
         // which is a bad request if uploads are allowed.
         let mut response = timeout(INSPECTOR_RESPONSE_TIMEOUT, send(RequestBody::default()))
             .await
             .map_err(|_| self.no_response_error())??;
+        if response.status() == StatusCode::NOT_FOUND {
+            let at = &self.address;
+            return Err(
+                format!("what listens at {at} cannot {route}; ask the inspector of a node of this version").into()
+            );
+        }
         if response.status() == StatusCode::BAD_REQUEST {
             response = send(file).await.map_err(|_| self.no_response_error())?;
         }

@@ -24,6 +24,12 @@ impl CliOutputPrinter {
         self.print_to_stderr("warning", text, &format!("warning: {}", sanitize_for_terminal(text)));
     }
 
+    /// As [`print`](Self::print), to standard error: standard output carries a file.
+    pub(crate) fn print_beside_file(self, value: &Value, in_words: &str) {
+        let line = if self.json { json_for_terminal(value) } else { sanitize_for_terminal(in_words) };
+        let _ = writeln!(io::stderr(), "{line}");
+    }
+
     /// Only an error in the settings has several lines: it quotes the file.
     pub(crate) fn print_error(self, why: &CliError) {
         let sanitize = if why.is::<unisono::error::ConfigError>() { sanitize_lines } else { sanitize_for_terminal };

@@ -61,6 +61,9 @@ pub(crate) async fn run_inspector_command(
         }
         InspectorCliCommand::Export { file, table } => backup::run_export(file, &table, client, out).await,
         InspectorCliCommand::Import { file } => backup::run_import(&file, client, out).await,
+        InspectorCliCommand::Restore { file, table, dry_run } => {
+            backup::run_restore(&file, &table, dry_run, client, out).await
+        }
     }
 }
 

@@ -2,12 +2,14 @@
 
 use std::fs::File;
 use std::io::{self, Read, Seek, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::Cluster;
-use crate::backup::{BackupError, BackupSummary, Export, Import, replace_file};
+use crate::backup::{BackupError, BackupSource, BackupSummary, Export, Import, replace_file};
+use crate::cluster::load::free_memory_bytes;
 use crate::cluster::node::TableCreationRecord;
 use crate::driver::Ended;
 use crate::engine::{Command, Denial, ImportBatch, Reply};
@@ -32,19 +34,38 @@ pub enum ExportError {
     Gone(Ended),
 }
 
-/// Why [`Cluster::import`] did not finish. An import can be repeated without harm.
+/// Why [`Cluster::import`] or [`Cluster::restore`] did not finish. Both can be repeated without harm.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ImportError {
-    /// The backup was refused. No row was imported, unless the reader failed or changed after the check.
+    /// The backup was refused. No row was written, unless the reader failed or changed after the check.
     #[error(transparent)]
     Backup(#[from] BackupError),
     /// The node is not ready, or is leaving.
     #[error(transparent)]
     Denied(Denial),
     /// The node does not run any more.
-    #[error("this node does not run any more, or is leaving: {0}; import again on another node")]
+    #[error("this node does not run any more, or is leaving: {0}; try again on another node")]
     Gone(Ended),
+    /// A table was chosen that the backup does not hold. No row was written.
+    #[error(
+        "the backup has no table {0:?}; check the name, and note that it holds an empty table only if that is durable"
+    )]
+    UnknownTable(String),
+    /// The rows would not fit into the memory of this node. No row was written. Only Linux reports the free memory.
+    #[error(
+        "the backup needs about {} MiB of memory, and this node has {} MiB free; nothing was changed; give all nodes \
+         more memory, or restore fewer tables",
+        .needed.div_ceil(1 << 20),
+        .free >> 20
+    )]
+    #[non_exhaustive]
+    NotEnoughMemory {
+        /// An estimate, in bytes.
+        needed: u64,
+        /// What the host, the cgroups and the limits of the process leave, in bytes.
+        free: u64,
+    },
 }
 
 impl Cluster {
@@ -101,28 +122,31 @@ impl Cluster {
     /// Merges a backup into the tables of the cluster. It may come from a cluster of another name.
     ///
     /// The reader is read twice from its position, on a thread that may block. The first pass checks the whole backup,
-    /// so a damaged one imports nothing. The rows then appear in batches, as writes of this node. Call
-    /// [`wait_replicated`](Self::wait_replicated) or [`wait_durable`](Self::wait_durable) to know that they are safe.
+    /// so nothing is imported from one that is damaged or does not fit into memory. The rows then appear in batches, as
+    /// writes of this node. Call [`wait_replicated`](Self::wait_replicated) or [`wait_durable`](Self::wait_durable) to
+    /// know that they are safe.
     ///
-    /// - A row is taken only if it was written later than the one that the node holds. An import removes nothing, and
+    /// - A row is taken only if it was written later than the one that the node holds. An import removes no key, and
     ///   a second import changes nothing. Rows keep their expiry.
-    /// - **A removed row comes back**, unless a member still holds its tombstone. That is usually for seconds only.
+    /// - **A removed row comes back**, unless this node still holds its tombstone. That is for seconds, or while a
+    ///   member is away. To undo a removal, use [`restore`](Self::restore).
+    /// - A counter that was removed and begun again before the export loses the counts from before that removal.
     /// - A counter never counts twice. A key that has a value is skipped if the backup is ten days old, or if shares
     ///   that were folded longer ago may be on both sides.
     /// - A table that was durable becomes durable. The table of a server counts as created, so import before you
     ///   [serve](Self::serve) it.
     /// - Quotas and the limit of tables do not apply, as for rows of other members. A row that was written with a clock
-    ///   far ahead keeps its rank, and does not move the clock; a later write still replaces it.
+    ///   far ahead keeps its time, and does not move the clock; a later write still replaces it.
     ///
     /// # Errors
     ///
     /// [`ImportError`]. Not cancel safe: a part of the rows may be imported. Import again for the rest.
-    #[doc(alias = "restore")]
     pub async fn import<R: Read + Seek + Send + 'static>(&self, reader: R) -> Result<ImportCounts, ImportError> {
-        let (store, now) = (Arc::clone(&self.node.context.store), self.node.context.now());
-        let import = run_blocking(move || Import::open(reader, store, now)).await?;
+        let source = self.open_backup(reader, &[]).await?;
+        self.check_free_memory(source.memory.bytes()).await?;
         let log = &self.node.event_log;
-        log.push_entry(&format!("this node was asked to import {}", import.summary), None);
+        log.push_entry(&format!("this node was asked to import {}", source.summary), None);
+        let import = Import::new(source, Arc::clone(&self.node.context.store), self.node.context.now());
         let result = self.import_batches(import).await;
         match &result {
             Ok(counts) => log.push_entry("the import is complete", Some(&counts.to_string())),
@@ -137,8 +161,7 @@ impl Cluster {
     ///
     /// [`ImportError`].
     pub async fn import_file(&self, path: impl AsRef<Path>) -> Result<ImportCounts, ImportError> {
-        let path = path.as_ref().to_owned();
-        self.import(run_blocking(move || File::open(path)).await.map_err(BackupError::Io)?).await
+        self.import(open_backup_file(path.as_ref().to_owned()).await?).await
     }
 
     /// Takes the snapshot of an export.
@@ -158,23 +181,67 @@ impl Cluster {
     where
         R: Read + Seek + Send + 'static,
     {
-        // The shares that a batch is compared with must be those of the cluster, so the node has to be ready first.
-        let mut counts = self.import_rows(&[]).await?;
+        let mut counts = ImportCounts::default();
         loop {
             let batch;
             let now = self.node.context.now();
-            (batch, import) = run_blocking(move || import.next_batch(now).map(|batch| (batch, import))).await?;
+            (batch, import) = self.run_backup_step(move || Ok((import.next_batch(now)?, import))).await?;
             let Some(batch) = batch else {
                 counts += import.skipped;
                 return Ok(counts);
             };
-            let (mut records, rows): (Vec<_>, Vec<_>) = batch.into_iter().partition(Row::is_creation_record);
-            counts += self.import_rows(&rows).await?;
-            if !records.is_empty() {
-                records.iter_mut().for_each(|record| self.point_at_own_writes(record));
-                self.import_rows(&records).await?;
-            }
+            counts += self.import_batch(batch).await?;
         }
+    }
+
+    /// Checks a backup, that it has these tables, and that this node is ready.
+    pub(super) async fn open_backup<R>(&self, reader: R, tables: &[&str]) -> Result<BackupSource<R>, ImportError>
+    where
+        R: Read + Seek + Send + 'static,
+    {
+        let store = Arc::clone(&self.node.context.store);
+        let names: Vec<_> = tables.iter().map(|name| (*name).to_owned()).collect();
+        let source = self.run_backup_step(move || Ok(BackupSource::open(reader, &names, &store)?)).await?;
+        if let Some(unknown) = tables.iter().find(|name| !source.has_table(name)) {
+            return Err(ImportError::UnknownTable((*unknown).to_owned()));
+        }
+        // The rows that the backup is compared with must be those of the cluster.
+        self.import_rows(&[]).await?;
+        Ok(source)
+    }
+
+    /// A simulated host has no limit.
+    pub(super) async fn check_free_memory(&self, needed: u64) -> Result<(), ImportError> {
+        if self.node.is_simulated.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        match self.run_backup_step(|| Ok(free_memory_bytes())).await? {
+            Some(free) if free < needed => Err(ImportError::NotEnoughMemory { needed, free }),
+            _ => Ok(()),
+        }
+    }
+
+    /// Runs a step that may block. A simulated host uses no other thread, so that a seed always gives the same run.
+    pub(super) async fn run_backup_step<T: Send + 'static>(
+        &self,
+        step: impl FnOnce() -> Result<T, ImportError> + Send + 'static,
+    ) -> Result<T, ImportError> {
+        if self.node.is_simulated.load(Ordering::Relaxed) {
+            return step();
+        }
+        tokio::task::spawn_blocking(step).await.map_err(|why| BackupError::Io(why.into()))?
+    }
+
+    pub(super) async fn import_batch(&self, batch: Vec<Row>) -> Result<ImportCounts, ImportError> {
+        let (mut records, rows): (Vec<_>, Vec<_>) = batch.into_iter().partition(Row::is_creation_record);
+        let counts = self.import_rows(&rows).await?;
+        if !records.is_empty() {
+            for record in &mut records {
+                self.point_at_own_writes(record);
+            }
+            self.import_rows(&records).await?;
+        }
+        Ok(counts)
     }
 
     async fn import_rows(&self, rows: &[Row]) -> Result<ImportCounts, ImportError> {
@@ -198,6 +265,10 @@ impl Cluster {
             row.entry.value = Some(wire::encode(&record)[..].into());
         }
     }
+}
+
+pub(super) async fn open_backup_file(path: PathBuf) -> Result<File, BackupError> {
+    Ok(run_blocking(move || File::open(path)).await?)
 }
 
 async fn run_blocking<T: Send + 'static, E: From<io::Error> + Send + 'static>(

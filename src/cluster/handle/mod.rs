@@ -18,6 +18,7 @@ mod messages;
 #[cfg(feature = "clouds")]
 mod preemption;
 mod recorder;
+mod restore;
 mod roles;
 mod signals;
 mod snapshot;

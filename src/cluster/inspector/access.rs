@@ -75,8 +75,9 @@ fn authorize_request(shared: &InspectorStateExtractor, request: &Request) -> Res
                 "this inspector is read-only; start it with `Inspector::allow_changes`",
             ));
         }
-        let needed =
-            if request.uri().path().ends_with("/api/import") { BACKUP_CONTENT_TYPE } else { "application/json" };
+        let path = request.uri().path();
+        let takes_backup = path.ends_with("/api/import") || path.ends_with("/api/restore");
+        let needed = if takes_backup { BACKUP_CONTENT_TYPE } else { "application/json" };
         if header(header::CONTENT_TYPE) != Some(needed) {
             return Err(InspectorApiError::forbidden(&format!("a change needs the header `Content-Type: {needed}`")));
         }

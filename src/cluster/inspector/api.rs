@@ -71,6 +71,7 @@ pub(super) fn inspector_api_router(shared: Arc<InspectorState>) -> Router {
         .route("/api/watch", get(rows::watch_table))
         .route("/api/export", get(backup::get_export))
         .route("/api/import", post(backup::post_import))
+        .route("/api/restore", post(backup::post_restore))
         .route("/api/drain", post(post_drain_node))
         .route("/api/forget", post(post_forget_node))
         .route_layer(middleware::from_fn_with_state(Arc::clone(&shared), access::auth_middleware))

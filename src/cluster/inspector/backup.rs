@@ -24,7 +24,7 @@ use crate::cluster::table::WaitError;
 /// How many blocks of an export wait for the client.
 const MAX_WAITING_BLOCKS: usize = 4;
 
-/// How long an import waits for the disk of the node after its last row.
+/// How long an import or a restore waits for the disk of the node after its last row.
 const IMPORT_FLUSH_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Passes each write on to the body of a response. It blocks while the client is slow.
@@ -67,27 +67,76 @@ pub(super) async fn get_export(
 }
 
 pub(super) async fn post_import(shared: InspectorStateExtractor, body: Body) -> Result<Json<Value>, InspectorApiError> {
-    let file = spool(body).await.map_err(|why| {
-        let directory = std::env::temp_dir();
-        let text = format!("the node cannot receive the backup in {}: {why}; check TMPDIR there", directory.display());
-        InspectorApiError(StatusCode::INSUFFICIENT_STORAGE, text)
-    })?;
+    let file = spool(body).await.map_err(spool_error)?;
     let cluster = shared.cluster.clone();
-    // The import goes on if the caller hangs up.
-    let imported = tokio::spawn(async move { cluster.import(file).await }).await;
-    let counts = imported.map_err(InspectorApiError::unavailable)?.map_err(|why| match why {
-        ImportError::Backup(ref cause) if !matches!(cause, BackupError::Io(_)) => InspectorApiError::bad_request(why),
-        _ => InspectorApiError::unavailable(why),
-    })?;
-    match shared.cluster.wait_durable(IMPORT_FLUSH_TIMEOUT).await {
-        Ok(()) | Err(WaitError::NoDataDir) => {}
-        Err(why) => {
-            return Err(InspectorApiError::unavailable(format!("{counts}; but they are not on the disk: {why}")));
+    let counts = run_to_end(async move { cluster.import(file).await }).await?;
+    let text = counts.to_string();
+    wait_for_disk(&shared, &text).await?;
+    let mut answer = json!(counts);
+    answer["text"] = text.into();
+    Ok(Json(answer))
+}
+
+pub(super) async fn post_restore(
+    shared: InspectorStateExtractor,
+    Query(parameters): Query<Vec<(String, String)>>,
+    body: Body,
+) -> Result<Json<Value>, InspectorApiError> {
+    let file = spool(body).await.map_err(spool_error)?;
+    let mut tables = Vec::new();
+    let mut is_dry_run = false;
+    for (name, value) in parameters {
+        match (name.as_str(), value.as_str()) {
+            ("table", _) => tables.push(value),
+            ("dry_run", "true") => is_dry_run = true,
+            ("dry_run", "false") => {}
+            _ => {
+                let text = format!("`{name}={value}` is not understood; give `table=NAME` or `dry_run=true`");
+                return Err(InspectorApiError::bad_request(text));
+            }
         }
     }
-    let mut answer = json!(counts);
-    answer["text"] = counts.to_string().into();
+    let cluster = shared.cluster.clone();
+    let restore = async move {
+        let tables: Vec<_> = tables.iter().map(String::as_str).collect();
+        if is_dry_run { cluster.preview_restore(file, &tables).await } else { cluster.restore(file, &tables).await }
+    };
+    let report = run_to_end(restore).await?;
+    let total = report.total();
+    let text = if is_dry_run { format!("a restore would give: {total}") } else { format!("restored; {total}") };
+    if !is_dry_run {
+        wait_for_disk(&shared, &text).await?;
+    }
+    let mut answer = json!(report);
+    answer["total"] = json!(total);
+    answer["dry_run"] = is_dry_run.into();
+    answer["text"] = text.into();
     Ok(Json(answer))
+}
+
+/// Runs an import or a restore, which goes on if the caller hangs up.
+async fn run_to_end<T: Send + 'static>(
+    task: impl Future<Output = Result<T, ImportError>> + Send + 'static,
+) -> Result<T, InspectorApiError> {
+    tokio::spawn(task).await.map_err(InspectorApiError::unavailable)?.map_err(|why| match why {
+        ImportError::Backup(BackupError::Io(_)) => InspectorApiError::unavailable(why),
+        ImportError::Backup(_) | ImportError::UnknownTable(_) => InspectorApiError::bad_request(why),
+        ImportError::NotEnoughMemory { .. } => InspectorApiError(StatusCode::INSUFFICIENT_STORAGE, why.to_string()),
+        _ => InspectorApiError::unavailable(why),
+    })
+}
+
+async fn wait_for_disk(shared: &InspectorStateExtractor, counts: &str) -> Result<(), InspectorApiError> {
+    match shared.cluster.wait_durable(IMPORT_FLUSH_TIMEOUT).await {
+        Ok(()) | Err(WaitError::NoDataDir) => Ok(()),
+        Err(why) => Err(InspectorApiError::unavailable(format!("{counts}; but they are not on the disk: {why}"))),
+    }
+}
+
+fn spool_error(why: io::Error) -> InspectorApiError {
+    let directory = std::env::temp_dir();
+    let text = format!("the node cannot receive the backup in {}: {why}; check TMPDIR there", directory.display());
+    InspectorApiError(StatusCode::INSUFFICIENT_STORAGE, text)
 }
 
 /// Stores a body in a temporary file, because an import reads it twice. After a failure the rest of the body is still

@@ -108,8 +108,8 @@ impl Inspector {
     }
 
     /// Allows `drain`, which lets the node [leave](Cluster::leave), [`forget`](Cluster::forget),
-    /// [`import`](Cluster::import), and `set` and `remove` of keys of [readable](crate::Table::readable) tables.
-    /// An import stores the backup in the temporary directory while it runs.
+    /// [`import`](Cluster::import), [`restore`](Cluster::restore), and `set` and `remove` of keys of
+    /// [readable](crate::Table::readable) tables. A backup is stored in the temporary directory while it is read.
     pub fn allow_changes(mut self) -> Self {
         self.options.allows_changes = true;
         self

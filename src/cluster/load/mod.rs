@@ -6,4 +6,5 @@ mod monitor;
 
 pub(super) use allocation::LoadTracker;
 pub use monitor::Usage;
+pub(super) use monitor::free_memory::free_memory_bytes;
 pub(super) use monitor::{HardwareMonitor, task};

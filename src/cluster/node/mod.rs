@@ -17,7 +17,7 @@ mod weak_map;
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -73,6 +73,8 @@ pub(in crate::cluster) struct Node {
     pub(in crate::cluster) entity_types: Mutex<BTreeMap<String, Arc<HostedEntityType>>>,
     pub(in crate::cluster) router: Arc<MessageRouter>,
     pub(in crate::cluster) keys: watch::Sender<KeySet>,
+    /// Set at the start, if the host is simulated.
+    pub(in crate::cluster) is_simulated: AtomicBool,
     /// For the doctor: the subnets, if this host had an address in them at the start.
     pub(in crate::cluster) nets: OnceLock<crate::discovery::Nets>,
     /// For the doctor: the choice of the address at the start, if other interfaces would have fitted too.
@@ -128,6 +130,7 @@ impl Node {
             router,
             keys,
             nets: OnceLock::new(),
+            is_simulated: AtomicBool::new(false),
             ambiguous_address: OnceLock::new(),
             #[cfg(feature = "clouds")]
             preemption: OnceLock::new(),

@@ -434,7 +434,9 @@ impl Builder {
             founding: self.founding,
             ..NodeStartupPlan::new(&self.config, &settings, self.factories)
         };
-        host.start(plan, &self.storage)
+        let cluster = host.start(plan, &self.storage)?;
+        cluster.node.is_simulated.store(true, std::sync::atomic::Ordering::Relaxed);
+        Ok(cluster)
     }
 }
 

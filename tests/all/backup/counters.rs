@@ -108,3 +108,66 @@ fn a_backup_restores_a_durable_counter_that_was_removed() {
         assert_eq!((counts.get(&0), passages(&gary).get(&0), rows(&larry)), (Some(7), Some(7), 1));
     });
 }
+
+#[test]
+fn an_import_does_not_remove_a_counter_that_was_removed_before_the_export() {
+    let [before, after] = TestCluster::run(1, |cluster| async move {
+        let larry = start(&cluster, "larry").await;
+        let counts = larry.table::<u8, unisono::Counter>(TableConfig::new("passages").durable()).unwrap();
+        counts.add(&0, 7).unwrap();
+        let before = export(&larry).await;
+        counts.clear().unwrap();
+        [before, export(&larry).await]
+    });
+    TestCluster::run(2, |cluster| async move {
+        let mary = start(&cluster, "mary").await;
+        import(&mary, &before).await;
+        assert_eq!((import(&mary, &after).await[0], passages(&mary).get(&0)), (0, Some(7)));
+        assert_eq!((restore(&mary, &after, &[]).await, passages(&mary).get(&0)), ([0, 0, 1, 0, 0], None));
+    });
+}
+
+#[test]
+fn a_restore_is_exact_beside_a_fold_that_it_has_not_seen() {
+    for is_backup_folded in [false, true] {
+        TestCluster::run(1, |cluster| async move {
+            let larry = start(&cluster, "larry").await;
+            let gary = start(&cluster, "gary").await;
+            add_and_leave(&cluster, "pod-1", 30).await;
+            if is_backup_folded {
+                cluster.advance(UNTIL_FOLDED).await;
+            }
+            let backup = export(&larry).await;
+            add_and_leave(&cluster, "pod-2", 7).await;
+            let split = cluster.partition(&[&["larry"], &["gary"]]);
+            assert_eq!(restore(&larry, &backup, &[]).await, [0, 1, 0, 0, 0]);
+            cluster.advance(UNTIL_FOLDED).await;
+            split.heal();
+            cluster.advance(UNTIL_FOLDED).await;
+            assert_eq!([passages(&larry).get(&0), passages(&gary).get(&0)], [Some(30); 2]);
+
+            add_and_leave(&cluster, "pod-3", 100).await;
+            cluster.advance(UNTIL_FOLDED).await;
+            assert_eq!(restore(&gary, &export(&larry).await, &[]).await, [0, 0, 0, 1, 0]);
+            cluster.advance(LONG).await;
+            import(&larry, &backup).await;
+            assert_eq!((passages(&larry).get(&0), rows(&larry)), (Some(130), 1));
+        });
+    }
+}
+
+#[test]
+fn a_restore_takes_the_counters_that_an_import_skips() {
+    let [old, fresh] = &backups_before_and_after_the_grace();
+    TestCluster::run(2, |cluster| async move {
+        start(&cluster, "larry").await;
+        let larry = restart_on_day(&cluster, 12).await;
+        restore(&larry, old, &[]).await;
+        assert_eq!(import(&larry, fresh).await, [0, 0, 0, 0, 1]);
+        for (backup, sum) in [(fresh, 37), (old, 30)] {
+            restore(&larry, backup, &[]).await;
+            cluster.advance(LONG).await;
+            assert_eq!(passages(&larry).get(&0), Some(sum));
+        }
+    });
+}

@@ -75,14 +75,20 @@ async fn filled(cluster: &TestCluster) -> Cluster {
     node
 }
 
-/// Imports the backup of [`filled`] into a cluster of another name.
+/// Imports the backup of [`filled`] into a cluster of another name, and restores it into another.
 fn assert_restores_every_kind(backup: &[u8]) {
+    assert_brings_every_kind(backup, async |node| assert_eq!(import(node, backup).await, [10, 0, 0, 0, 0]));
+    assert_brings_every_kind(backup, async |node| assert_eq!(restore(node, backup, &[]).await, [9, 0, 0, 0, 0]));
+}
+
+fn assert_brings_every_kind(backup: &[u8], bring: impl AsyncFnOnce(&Cluster)) {
     let summary = check_backup(backup).unwrap();
     assert_eq!((summary.tables, summary.rows, summary.bytes), (9, 10, backup.len() as u64));
     TestCluster::run(2, |cluster| async move {
+        cluster.advance(2 * UNTIL_FOLDED).await;
         let [mary, gary] = cluster.start_all(["mary", "gary"], |builder| builder.name("other")).await.unwrap();
         cluster.settle().await.unwrap();
-        assert_eq!(import(&mary, backup).await, [10, 0, 0, 0, 0]);
+        bring(&mary).await;
         cluster.assert_converged().await;
         assert_eq!((cars(&gary).len(), cars(&gary).get("ABC 123"), passages(&gary).get(&0)), (2, Some(1), Some(37)));
         let expiry = cars(&gary).expires_at("visitor").unwrap().duration_since(summary.at.into()).unwrap();

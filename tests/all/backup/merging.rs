@@ -56,28 +56,56 @@ fn backups_merge_to_the_newest_rows_in_any_order() {
 }
 
 #[test]
-fn members_agree_if_only_one_of_them_has_the_tombstone() {
-    for config in [TableConfig::new("cars"), TableConfig::new("cars").durable()] {
+fn an_imported_row_stays_if_another_member_still_has_its_tombstone() {
+    for seed in 0..4 {
+        crate::workloads::backups::import_beside_a_tombstone(seed).unwrap();
+    }
+}
+
+#[test]
+fn an_imported_row_stays_if_a_node_returns_that_was_away() {
+    use crate::workloads::durable::{flush_and_unplug, settings, start};
+
+    for has_seen_the_removal in [false, true] {
         TestCluster::run(1, |cluster| async move {
-            let [larry] = nodes(&cluster, ["larry"]).await;
-            // The members collect at different instants.
-            cluster.advance(SECOND / 3).await;
-            let [gary] = nodes(&cluster, ["gary"]).await;
-            larry.table::<String, Lww<u32>>(config).unwrap().insert("ABC 123", &1).unwrap();
+            let larry = start(&cluster, "larry").await;
+            let gary = start(&cluster, "gary").await;
+            settings(&larry).insert(&0, &1).unwrap();
             let backup = export(&larry).await;
-            cars(&larry).remove("ABC 123").unwrap();
-            let tombstones = |node: &Cluster| node.snapshot().store.tombstones;
-            cluster.advance(Duration::from_millis(20)).await;
-            while tombstones(&larry) + tombstones(&gary) == 2 {
-                cluster.advance(Duration::from_millis(1)).await;
-            }
-            assert_eq!(tombstones(&larry) + tombstones(&gary), 1);
-            assert_eq!(import(if tombstones(&larry) == 0 { &larry } else { &gary }, &backup).await[0], 1);
-            cluster.advance(LONG).await;
+            settings(&larry).insert(&0, &2).unwrap();
             cluster.assert_converged().await;
-            assert_eq!(cars(&larry).get("ABC 123"), cars(&gary).get("ABC 123"));
+            if has_seen_the_removal {
+                settings(&gary).clear().unwrap();
+            }
+            flush_and_unplug(&cluster, &["gary"]).await;
+            settings(&larry).clear().unwrap();
+            cluster.advance(LONG).await;
+            larry.forget(gary.node()).await.unwrap();
+            cluster.advance(LONG).await;
+            assert_eq!(import(&larry, &backup).await[0], 1);
+            let gary = start(&cluster, "gary").await;
+            cluster.advance(LONG).await;
+            assert_eq!([settings(&larry).get(&0), settings(&gary).get(&0)], [Some(1); 2]);
         });
     }
+}
+
+#[test]
+fn an_imported_row_keeps_its_time_so_a_later_backup_replaces_it() {
+    TestCluster::run(1, |cluster| async move {
+        let [larry] = nodes(&cluster, ["larry"]).await;
+        cars(&larry).insert("ABC 123", &1).unwrap();
+        let old = export(&larry).await;
+        cars(&larry).insert("ABC 123", &2).unwrap();
+        let new = export(&larry).await;
+        cars(&larry).clear().unwrap();
+        cluster.advance(LONG).await;
+        assert_eq!(import(&larry, &old).await[0], 1);
+        let old_again = export(&larry).await;
+        assert_eq!(import(&larry, &new).await[0], 1);
+        assert_eq!(import(&larry, &old_again).await[0], 0);
+        assert_eq!(cars(&larry).get("ABC 123"), Some(2));
+    });
 }
 
 #[test]
@@ -136,7 +164,7 @@ fn more_tables_than_a_node_may_open_reach_the_members() {
 }
 
 #[test]
-fn a_node_that_is_not_ready_or_has_left_refuses_both() {
+fn a_node_that_is_not_ready_or_has_left_refuses_backups() {
     TestCluster::run(1, |cluster| async move {
         let [larry] = nodes(&cluster, ["larry"]).await;
         let backup = Cursor::new(export(&larry).await);
@@ -144,14 +172,16 @@ fn a_node_that_is_not_ready_or_has_left_refuses_both() {
         let gary = cluster.start("gary", |builder| builder).await.unwrap();
         assert!(matches!(gary.export(Vec::new(), &[]).await, Err(ExportError::NotReady)));
         assert!(matches!(gary.import(backup.clone()).await, Err(ImportError::Denied(Denial::NotReady))));
+        assert!(matches!(gary.restore(backup.clone(), &[]).await, Err(ImportError::Denied(Denial::NotReady))));
         larry.leave().await.unwrap();
         assert!(matches!(larry.export(Vec::new(), &[]).await, Err(ExportError::Gone(_))));
+        assert!(matches!(larry.restore(backup.clone(), &[]).await, Err(ImportError::Gone(_))));
         assert!(matches!(larry.import(backup).await, Err(ImportError::Gone(_))));
     });
 }
 
 #[test]
-fn an_import_replays_and_shows_no_values() {
+fn an_import_and_a_restore_replay_and_show_no_values() {
     let backup = &TestCluster::run(1, |cluster| async move {
         let [larry] = nodes(&cluster, ["larry"]).await;
         larry.table::<String, Lww<String>>("secrets").unwrap().insert("PLATE", &"DRIVER".to_owned()).unwrap();
@@ -164,6 +194,11 @@ fn an_import_replays_and_shows_no_values() {
             let mary = cluster.start("mary", move |builder| builder.recorder(recorder.clone())).await.unwrap();
             nodes(&cluster, ["gary"]).await;
             assert_eq!(import(&mary, backup).await[0], 1);
+            let counts = mary.table::<u8, unisono::Counter>("counts").unwrap();
+            counts.add(&0, 1).unwrap();
+            let backup = export(&mary).await;
+            counts.add(&1, 1).unwrap();
+            assert_eq!(restore(&mary, &backup, &[]).await, [0, 0, 1, 2, 0]);
             cluster.advance(5 * SECOND).await;
             let story = mary.story().to_string();
             assert!(story.contains("the import is complete (rows imported: 1,"), "{story}");

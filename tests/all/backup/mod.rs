@@ -4,6 +4,7 @@ mod counters;
 mod files;
 mod kinds;
 mod merging;
+mod restoring;
 
 use std::io::Cursor;
 use std::time::Duration;
@@ -12,6 +13,7 @@ use unisono::storage::ImportCounts;
 use unisono::testkit::{Skew, TestCluster};
 use unisono::{Cluster, Lww, Table, TableConfig};
 
+use crate::workloads::backups::export;
 use crate::workloads::tables::nodes;
 use crate::workloads::{LONG, SECOND};
 
@@ -29,8 +31,14 @@ async fn restart_on_day(cluster: &TestCluster, day: u32) -> Cluster {
     larry
 }
 
-async fn export(node: &Cluster) -> Vec<u8> {
-    node.export(Vec::new(), &[]).await.unwrap().0
+/// Added, changed, removed, unchanged, expired. Also checks that the preview says the same, and writes nothing.
+async fn restore(node: &Cluster, backup: &[u8], tables: &[&str]) -> [u64; 5] {
+    let before = export(node).await;
+    let preview = node.preview_restore(Cursor::new(backup.to_vec()), tables).await.unwrap();
+    assert_eq!(export(node).await.len(), before.len());
+    assert_eq!(node.restore(Cursor::new(backup.to_vec()), tables).await.unwrap(), preview);
+    let total = preview.total();
+    [total.added, total.changed, total.removed, total.unchanged, total.expired]
 }
 
 /// Imported, not newer, removed, expired, skipped counters.

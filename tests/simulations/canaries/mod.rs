@@ -29,6 +29,7 @@ use crate::duplicate_replica_ids::forged_dots;
 use crate::hostile_links::hostile_links;
 use crate::overload::overload;
 use crate::schedule;
+use crate::workloads::backups;
 use crate::workloads::durable;
 use crate::workloads::folds::{both_sides_fold, removal_beside_a_fold};
 use crate::workloads::joining::silent_sponsor;
@@ -108,6 +109,8 @@ const CANARIES: &[Canary] = &[
     canary(Rule::BothCounted, Workload::Scenario(check_atomic_writes), "no set of whole writes"),
     canary(Rule::FoldsAddUp, Workload::Scenario(both_sides_fold), "the count is wrong"),
     canary(Rule::FoldIgnoresShares, Workload::Scenario(removal_beside_a_fold), "the count is wrong"),
+    canary(Rule::ImportKeepsRank, Workload::Scenario(backups::import_beside_a_tombstone), "is gone again"),
+    canary(Rule::RestoreSkipsEqualRows, Workload::Scenario(backups::restore_beside_a_removal), "is gone again"),
     canary(Rule::DiskRowsReturn, Workload::Scenario(durable::old_disk_joins), "came back"),
     canary(Rule::DiskRemovalsLost, Workload::Scenario(durable::old_disk_founds), "came back"),
     canary(Rule::KnownDiskIgnored, Workload::Scenario(durable::all_stop_while_islands_merge), "came back"),

@@ -89,7 +89,20 @@ impl Cgroups {
 
     /// How much of the tightest memory limit is used, in percent. `None` without a limit.
     pub(super) fn memory_percent(&self) -> Option<f64> {
-        self.memory.iter().filter_map(Cgroup::memory_percent).reduce(f64::max)
+        self.memory
+            .iter()
+            .filter_map(Cgroup::memory_used_and_limit)
+            .map(|(used, limit)| percent(used, limit))
+            .reduce(f64::max)
+    }
+
+    /// The least memory that a limit leaves. `None` without a limit.
+    pub(super) fn free_memory_bytes(&self) -> Option<u64> {
+        self.memory
+            .iter()
+            .filter_map(Cgroup::memory_used_and_limit)
+            .map(|(used, limit)| limit.saturating_sub(used))
+            .min()
     }
 }
 
@@ -126,14 +139,14 @@ impl Cgroup {
     }
 
     /// Memory that can be freed at once does not count. The kubelet computes it in the same way when it evicts pods.
-    fn memory_percent(&self) -> Option<f64> {
+    fn memory_used_and_limit(&self) -> Option<(u64, u64)> {
         let (limit, used, cached) = match self.version {
             CgroupVersion::Two => ("memory.max", "memory.current", "inactive_file"),
             CgroupVersion::One => ("memory.limit_in_bytes", "memory.usage_in_bytes", "total_inactive_file"),
         };
         let limit = self.read_number(limit).filter(|limit| *limit < CGROUP_NO_MEMORY_LIMIT_BYTES)?;
         let cached = self.read_stat_field("memory.stat", cached).unwrap_or_default();
-        Some(percent(self.read_number(used)?.saturating_sub(cached), limit))
+        Some((self.read_number(used)?.saturating_sub(cached), limit))
     }
 
     fn read_number(&self, file: &str) -> Option<u64> {

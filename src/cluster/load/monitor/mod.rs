@@ -9,8 +9,9 @@
 //! Without the feature `monitor` nothing is measured. All else is there, so that an application builds either way.
 //! Simulated hosts are not measured either.
 
-#[cfg(feature = "monitor")]
+#[cfg_attr(not(feature = "monitor"), allow(dead_code, reason = "only the free memory is read"))]
 mod cgroup;
+pub(super) mod free_memory;
 #[cfg(feature = "monitor")]
 mod host_sampler;
 pub(in crate::cluster) mod task;

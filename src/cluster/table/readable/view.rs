@@ -145,7 +145,8 @@ impl JsonTable {
             EncodedValue::Row(_) => entry.meta.into_iter().collect(),
             EncodedValue::Shares(rows) => rows.keys().filter_map(|row| Some(self.stored.record(row)?.meta())).collect(),
         };
-        let last = metas.iter().map(|meta| (meta.rank_time, meta.rank_author)).max();
+        let author_of = |meta: &EntryMeta| if meta.is_imported() { meta.dot.replica } else { meta.rank_author };
+        let last = metas.iter().map(|meta| (meta.written_at(), author_of(meta))).max();
         let timeline = self.store.timeline();
         let wall_time = |stamp: Stamp| timeline.time_of_day(stamp);
         ReadableRow {
