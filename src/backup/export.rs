@@ -2,16 +2,19 @@
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
+use std::sync::Arc;
 
 use super::format::{BackupSummary, BackupWriter};
 use crate::store::{Record, Row, RowsSnapshot, Store, TableName};
-use crate::time::{Now, WallTime};
+use crate::time::{Now, Stamp, Timeline, WallTime};
 use crate::typed::backup_shares::{application_name, are_shares_of_one_key, has_lineage, without_obsolete_shares};
 
 /// Tables at one instant, which are not written yet.
 pub(crate) struct Export {
     cluster: String,
     at: WallTime,
+    timeline: Arc<Timeline>,
+    lead: Stamp,
     tables: Vec<(TableName, RowsSnapshot)>,
     /// The names that the application gave to the wanted tables; empty for all.
     names: BTreeSet<Vec<u8>>,
@@ -20,7 +23,7 @@ pub(crate) struct Export {
 impl Export {
     /// Takes a snapshot of the tables with these names, or of all. Fails with a name that the store does not know.
     pub(crate) fn new<'a>(store: &Store, now: Now, cluster: String, names: &[&'a str]) -> Result<Self, &'a str> {
-        let at = WallTime::from_millis(store.estimated(now).as_millis());
+        let at = store.time_of_day(now);
         let mut tables = store.snapshot_for_backup();
         let is_named = |table: &TableName, name: &str| application_name(table) == name;
         let knows = |name: &str| {
@@ -35,16 +38,26 @@ impl Export {
         if !names.is_empty() {
             tables.retain(|(table, _)| table.is_reserved() || names.iter().any(|name| is_named(table, name)));
         }
-        Ok(Self { cluster, at, tables, names: names.iter().map(|name| name.as_bytes().to_vec()).collect() })
+        Ok(Self {
+            cluster,
+            at,
+            timeline: store.timeline(),
+            lead: store.lead(now),
+            tables,
+            names: names.iter().map(|name| name.as_bytes().to_vec()).collect(),
+        })
     }
 
     /// Writes the backup. Each table is released when it is written.
     pub(crate) fn write(self, to: impl Write) -> io::Result<BackupSummary> {
-        let Self { cluster, at, tables, names } = self;
+        let Self { cluster, at, timeline, lead, tables, names } = self;
         let is_wanted = |row: &Row| names.is_empty() || row.backed_up_table().is_some_and(|name| names.contains(name));
         let mut writer = BackupWriter::begin(to, cluster, at)?;
         for (table, snapshot) in tables {
-            let row = |record: &Record| Row::from_record(table.clone(), record);
+            let row = |record: &Record| {
+                let expires = record.meta().expiry(&timeline).map(|end| Stamp(end.0.saturating_sub(lead.0)));
+                Row::from_record(table.clone(), record).with_expiry(expires)
+            };
             if has_lineage(&table) {
                 let mut rows = sorted_live_records(snapshot).into_iter().map(|record| row(&record)).peekable();
                 while let Some(first) = rows.next() {

@@ -10,7 +10,7 @@ use super::error::BackupError;
 use super::held_rows::HeldRows;
 use super::source::BackupSource;
 use crate::store::{GRACE, ImportCounts, Row, Store};
-use crate::time::{Now, WallTime};
+use crate::time::Now;
 use crate::typed::backup_shares::{are_shares_of_one_key, has_lineage, shares_to_import, take_removal_records};
 
 /// A backup counts as old this long before the end of the grace, because an import takes time.
@@ -29,13 +29,13 @@ pub(crate) struct Import<R> {
 
 impl<R: Read + Seek> Import<R> {
     pub(crate) fn new(source: BackupSource<R>, store: Arc<Store>, now: Now) -> Self {
-        let age = WallTime::from_millis(store.estimated(now).as_millis()).since(source.summary.at);
+        let age = store.time_of_day(now).since(source.summary.at);
         Self { skipped: ImportCounts::default(), source, store, is_old: age + GRACE_MARGIN > GRACE, held: None }
     }
 
     /// The next rows for the engine; `None` after the last.
     pub(crate) fn next_batch(&mut self, now: Now) -> Result<Option<Vec<Row>>, BackupError> {
-        let Some(rows) = self.source.next_rows()? else { return Ok(None) };
+        let Some(rows) = self.source.next_rows(self.store.lead(now))? else { return Ok(None) };
         let mut batch = Vec::with_capacity(rows.len());
         for rows in rows.chunk_by(are_shares_of_one_key) {
             if has_lineage(&rows[0].table) {

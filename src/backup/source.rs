@@ -7,6 +7,7 @@ use super::error::BackupError;
 use super::format::{BackupReader, BackupSummary};
 use super::memory::MemoryEstimate;
 use crate::store::{Row, Store};
+use crate::time::Stamp;
 use crate::typed::backup_shares::are_shares_of_one_key;
 
 /// The chosen tables of a backup that has passed the check.
@@ -51,8 +52,8 @@ impl<R: Read + Seek> BackupSource<R> {
     }
 
     /// About one block of rows, with all shares of each key; `None` after the last. The declarations of durable tables
-    /// come alone, so that they apply before the first write.
-    pub(super) fn next_rows(&mut self) -> Result<Option<Vec<Row>>, BackupError> {
+    /// come alone, so that they apply before the first write. Expiries get the `lead` of the store.
+    pub(super) fn next_rows(&mut self, lead: Stamp) -> Result<Option<Vec<Row>>, BackupError> {
         let Some(reader) = &mut self.reader else { return Ok(None) };
         let mut rows = std::mem::take(&mut self.unfinished);
         let Some(block) = reader.next_rows()? else {
@@ -61,7 +62,8 @@ impl<R: Read + Seek> BackupSource<R> {
         };
         for row in block {
             if row.backed_up_table().is_some_and(|table| self.tables.contains(table)) {
-                rows.push(row);
+                let expires = row.entry.expires.map(|end| Stamp(end.0.saturating_add(lead.0)).min(Row::MAX_STAMP));
+                rows.push(row.with_expiry(expires));
             }
         }
         let declarations = rows.iter().take_while(|row| row.table.is_reserved() && !row.is_creation_record()).count();

@@ -7,7 +7,7 @@ use super::gap_rows::TIME_GAPS;
 use super::{Store, TableName};
 use crate::sabotage::{Rule, is_broken};
 use crate::time::span::saturating_millis;
-use crate::time::{MAX_CLOCK_DRIFT, Now, TimeGap, Timeline, WallTime};
+use crate::time::{MAX_CLOCK_DRIFT, Now, Stamp, TimeGap, Timeline, WallTime};
 
 /// A smaller difference passes, or is slewed away, before it does harm.
 pub const MIN_SKIP_MS: u64 = 2_000;
@@ -45,6 +45,12 @@ impl Store {
     pub(crate) fn time_of_day(&self, now: Now) -> WallTime {
         let core = self.lock();
         core.gaps.timeline.time_of_day(core.clock.estimated_cluster_time(now))
+    }
+
+    /// By how much stamps are ahead of the time of day.
+    pub(crate) fn lead(&self, now: Now) -> Stamp {
+        let core = self.lock();
+        Stamp::from_millis(core.gaps.timeline.lead_ms(core.stamp_time_ms(now)))
     }
 
     /// Sets the time of day, for all members.

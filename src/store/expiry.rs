@@ -147,7 +147,7 @@ impl StoreState {
         is_pair.then(|| theirs.is_tombstone == self.is_expired(now, theirs))
     }
 
-    pub(super) fn is_expired(&self, now: Now, meta: EntryMeta) -> bool {
+    fn is_expired(&self, now: Now, meta: EntryMeta) -> bool {
         meta.expiry(&self.gaps.timeline).is_some_and(|end| end <= self.clock.estimated_cluster_time(now))
     }
 

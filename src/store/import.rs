@@ -16,7 +16,7 @@ use super::durable::{CREATION_RECORDS, DURABLE_TABLES, application_table};
 use super::{Record, Row, RowsSnapshot, Store, StoreWriteError, StoredTable, TableName};
 use crate::crdt::EntryMeta;
 use crate::sabotage::{Rule, is_broken};
-use crate::time::Now;
+use crate::time::{Now, Stamp};
 
 /// What an [import](crate::Cluster::import) did with the rows of a backup.
 ///
@@ -62,6 +62,18 @@ impl Row {
         name.filter(|_| self.is_valid() && !self.entry.is_tombstone())
     }
 
+    /// This row with another expiry. A backup holds times of day, and a store holds stamp times.
+    pub(crate) fn with_expiry(self, expires: Option<Stamp>) -> Self {
+        if expires == self.entry.expires {
+            return self;
+        }
+        let meta = EntryMeta { expires, ..self.entry.meta() };
+        Self::from_owned_record(
+            self.table,
+            Record::new(&self.key, meta, self.entry.value.as_deref().unwrap_or_default()),
+        )
+    }
+
     /// Whether this row says that a server has created its table.
     pub(crate) fn is_creation_record(&self) -> bool {
         self.table.as_str() == CREATION_RECORDS
@@ -105,7 +117,7 @@ impl StoreState {
         let stays = |held: &EntryMeta| {
             held.written_at() >= former.written_at() || held.rank() >= ranked.rank() || table.name().is_reserved()
         };
-        if self.is_expired(now, former) {
+        if former.expires.is_some_and(|end| end <= self.clock.estimated_cluster_time(now)) {
             counts.expired += 1;
             return None;
         }

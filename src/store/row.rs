@@ -207,7 +207,7 @@ impl Row {
     pub const MAX_REPLACED_SEQS: usize = 64;
 
     /// The highest valid stamp, at the end of the year 2200. A higher one is corrupt.
-    pub(super) const MAX_STAMP: Stamp = Stamp::from_millis(MAX_ACCEPTED_PEER_TIME_MS);
+    pub(crate) const MAX_STAMP: Stamp = Stamp::from_millis(MAX_ACCEPTED_PEER_TIME_MS);
 
     /// The highest valid rank and expiry, in the year 6429. It leaves room above [`MAX_STAMP`](Self::MAX_STAMP) for the
     /// later writes that have to win over a row with that stamp.

@@ -24,7 +24,7 @@ use clap::Parser;
 use arguments::{CliArguments, CliCommand};
 use client::InspectorClient;
 use output::{CliError, CliOutputPrinter};
-use warnings::SettingsWarningPrinter;
+use warnings::WarningPrinter;
 
 fn main() -> std::io::Result<ExitCode> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -37,7 +37,7 @@ fn main() -> std::io::Result<ExitCode> {
 async fn run() -> ExitCode {
     let CliArguments { at, token, json, verb } = CliArguments::parse();
     let (client, printer) = (InspectorClient::new(&at, token), CliOutputPrinter { json });
-    let _warnings = tracing::subscriber::set_default(SettingsWarningPrinter(printer));
+    tracing::subscriber::set_global_default(WarningPrinter(printer)).expect("this is the only subscriber");
     let done = match verb {
         CliCommand::Remote(verb) => remote::run_inspector_command(verb, &client, printer).await,
         CliCommand::Local(verb) => local::run_local_command(verb, printer).await,

@@ -1,4 +1,4 @@
-//! Prints the warnings that the library logs while it loads the settings, such as that of a duration without a unit.
+//! Prints the warnings that the library logs while it loads the settings or saves a backup.
 
 use std::fmt::Debug;
 
@@ -8,12 +8,14 @@ use tracing::{Event, Level, Metadata, Subscriber};
 
 use super::output::CliOutputPrinter;
 
-/// A subscriber of `tracing` for these warnings alone. It enables no span.
-pub(crate) struct SettingsWarningPrinter(pub(crate) CliOutputPrinter);
+const TARGETS: [&str; 2] = ["unisono::cluster::config", "unisono::directory_sync"];
 
-impl Subscriber for SettingsWarningPrinter {
+/// A subscriber of `tracing` for these warnings alone. It enables no span.
+pub(crate) struct WarningPrinter(pub(crate) CliOutputPrinter);
+
+impl Subscriber for WarningPrinter {
     fn enabled(&self, line: &Metadata<'_>) -> bool {
-        line.is_event() && *line.level() == Level::WARN && line.target().starts_with("unisono::cluster::config")
+        line.is_event() && *line.level() == Level::WARN && TARGETS.iter().any(|it| line.target().starts_with(it))
     }
 
     fn event(&self, event: &Event<'_>) {

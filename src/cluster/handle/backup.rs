@@ -103,7 +103,9 @@ impl Cluster {
         tables: &[&str],
     ) -> Result<(W, BackupSummary), ExportError> {
         let export = self.begin_export(tables).await?;
-        run_blocking(move || Ok(export.write(&mut writer).map(|summary| (writer, summary))?)).await
+        let write = move || Ok(export.write(&mut writer).map(|summary| (writer, summary))?);
+        // Another thread would make a simulation depend on the machine.
+        if self.node.is_simulated.load(Ordering::Relaxed) { write() } else { run_blocking(write).await }
     }
 
     /// As [`export`](Self::export), to a file that only its owner can read.
@@ -170,7 +172,7 @@ impl Cluster {
         let name = |reply| if let Reply::Vitals(vitals) = reply { Some(vitals.cluster) } else { None };
         let asked = self.query_engine(Duration::MAX, |request| Command::Vitals { request }, name).await;
         let cluster = asked.map_err(|_| ExportError::Gone(context.node_end_reason()))?;
-        if !context.store.is_open() {
+        if !context.store.is_ready() {
             return Err(ExportError::NotReady);
         }
         Export::new(&context.store, context.now(), cluster, tables)

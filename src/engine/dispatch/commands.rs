@@ -74,7 +74,7 @@ impl Engine {
     fn import_rows(&self, batch: &ImportBatch) -> Result<ImportCounts, Denial> {
         if self.cx.is_leaving() {
             return Err(Denial::Leaving);
-        } else if !self.cx.store.is_open() {
+        } else if !self.cx.is_ready() {
             return Err(Denial::NotReady);
         }
         let mut counts = ImportCounts::default();

@@ -1,11 +1,14 @@
 //! Boots with wrong clocks, and their corrections.
 
+use std::io::Cursor;
+
 use unisono::Event;
 use unisono::config::RecorderConfig;
 use unisono::internal::engine::Features;
 use unisono::testkit::{NodeOptions, Skew, TestCluster};
 
 use crate::support::scratch::ScratchDir;
+use crate::workloads::backups::export;
 use crate::workloads::durable::{flush_and_unplug, settings, start, store_of, with_disk};
 use crate::workloads::wrong_clocks::*;
 use crate::workloads::{LONG, SECOND, sample};
@@ -112,4 +115,27 @@ fn a_recording_with_corrections_replays() {
         node.stop_recording().await;
     });
     assert!(unisono::recorder::replay(scratch.join("n1"), |_| {}).unwrap().steps > 10);
+}
+
+#[test]
+fn a_backup_keeps_its_ttls_between_clusters_with_different_corrections() {
+    TestCluster::run(1, |cluster| async move {
+        let mut backup = None;
+        for (name, skew) in [("n1", Skew::behind(DAY)), ("n2", Skew::ahead(DAY)), ("n3", Skew::ahead(9 * DAY))] {
+            cluster.set_skew(name, skew);
+            let node = start(&cluster, name).await;
+            settings(&node).insert_for(&0, &0, HOUR).unwrap();
+            cluster.set_skew(name, Skew::default());
+            cluster.advance(2 * SECOND).await;
+            if let Some(backup) = backup {
+                node.restore(Cursor::new(backup), &[]).await.unwrap();
+            }
+            assert_ttl(&settings(&node), 0, HOUR);
+            backup = Some(export(&node).await);
+            node.leave().await.unwrap();
+        }
+        let node = start(&cluster, "n4").await;
+        node.import(Cursor::new(backup.unwrap())).await.unwrap();
+        assert_ttl(&settings(&node), 0, HOUR);
+    });
 }
