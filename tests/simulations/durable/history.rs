@@ -31,6 +31,8 @@ pub(super) struct Write {
 pub(super) struct Promises {
     /// Indexes into [`History::writes`].
     pub(super) writes: BTreeSet<usize>,
+    /// After how many clears the archive was last restored.
+    pub(super) restored_after: Option<u32>,
     /// The highest token that a task on the node had.
     pub(super) token: Option<FencingToken>,
     /// The values that the row of the local table may have; `None` if it may have any.
@@ -42,6 +44,9 @@ pub(super) struct History {
     pub(super) writes: Vec<Write>,
     /// The items of [`Kind::Late`] that were written before it was durable on all disks.
     pub(super) early_items: BTreeSet<Item>,
+    /// The sum of the errors of clocks that were set; `None` while all were right. From then on, the limits in
+    /// `docs/time.md` apply to ttls, and to the order of concurrent writes.
+    pub(super) clock_errors: Option<Duration>,
 }
 
 impl History {
@@ -49,11 +54,16 @@ impl History {
         self.writes.iter().filter(move |write| write.kind == kind)
     }
 
+    /// Whether one item of [`Kind::Lww`] may win over another.
+    fn may_outrank(&self, one: Item, other: Item) -> bool {
+        Kind::Lww.key_of(one) == Kind::Lww.key_of(other) && (one > other || self.clock_errors.is_some())
+    }
+
     /// Whether any call, acknowledged or not, may have removed an item.
     pub(super) fn may_be_removed(&self, kind: Kind, item: Item) -> bool {
         let covers = |write: &Write, seen: Item| match kind {
             // A removal also wins over the earlier puts that it did not see.
-            Kind::Lww => write.added.is_none() && seen >= item && kind.key_of(seen) == kind.key_of(item),
+            Kind::Lww => write.added.is_none() && (seen == item || self.may_outrank(seen, item)),
             _ => seen == item,
         };
         self.of_kind(kind).any(|write| write.removed.iter().any(|seen| covers(write, *seen)))
@@ -75,6 +85,7 @@ impl History {
             Kind::Merge => of_key.all(|write| was_seen(write) && had_share(write)),
             // An old disk cannot tell whether such a row was removed, or lost with the memory.
             Kind::Late => !self.early_items.contains(&item),
+            Kind::Leases => self.clock_errors.is_none(),
             _ => true,
         }
     }
@@ -86,17 +97,18 @@ impl History {
             assert!(!items[..at].contains(item), "{kind:?}: {item} counts twice");
             let write = self.of_kind(kind).find(|write| write.added == Some(*item));
             let write = write.unwrap_or_else(|| panic!("{kind:?}: {item} was never written"));
-            assert!(expiry(write).is_none_or(|end| now < end + EXPIRY_MARGIN), "{kind:?}: {item} has not expired");
+            let may_live = self.clock_errors.is_some() || expiry(write).is_none_or(|end| now < end + EXPIRY_MARGIN);
+            assert!(may_live, "{kind:?}: {item} has not expired");
         }
         for write in acknowledged.iter().map(|index| &self.writes[*index]).filter(|write| write.kind == kind) {
             for item in write.removed.iter().filter(|item| self.is_final(write, **item)) {
                 assert!(!items.contains(item), "{kind:?}: {item} came back after {write:?}");
             }
             let Some(item) = write.added else { continue };
-            let replaces =
-                |other: &Item| kind == Kind::Lww && *other > item && kind.key_of(*other) == kind.key_of(item);
+            let replaces = |other: &Item| kind == Kind::Lww && self.may_outrank(*other, item);
             let is_there = items.iter().any(|other| *other == item || replaces(other));
-            let has_expired = expiry(write).is_some_and(|end| now + EXPIRY_MARGIN > end);
+            let has_expired =
+                expiry(write).is_some_and(|end| now + EXPIRY_MARGIN + self.clock_errors.unwrap_or_default() > end);
             assert!(is_there || has_expired || self.may_be_removed(kind, item), "{kind:?}: {item} is lost");
         }
     }

@@ -1,4 +1,5 @@
-//! Trials of durable tables on whole nodes: power cuts, old and bad disks, and starts in any order.
+//! Trials of durable tables on whole nodes: power cuts, old, bad and copied disks, wrong clocks, restores, and
+//! starts in any order.
 //!
 //! ```text
 //!   nemesis ─▶ World: nodes, disks ── writes, `wait_durable` ─▶ History ── after healing ─▶ check of all tables
@@ -7,6 +8,8 @@
 //! `UNISONO_SEEDS=20000 UNISONO_FIRST_SEED=5000 cargo test-long --test simulations durable::` runs more
 //! trials than usual, with other seeds. `UNISONO_SEEDS=1` prints each step.
 
+mod archive;
+mod clocks;
 mod history;
 mod nemesis;
 mod tables;
@@ -51,9 +54,10 @@ fn nothing_acknowledged_is_lost_and_nothing_removed_comes_back() {
     let (collected, forgotten) = (count(|it| it.has_collected), count(|it| it.has_forgotten));
     println!(
         "{seeds} seeds, {} acknowledged writes; {collected} collected tombstones, {forgotten} forgot authors, {} set a \
-         file aside",
+         file aside, {} refused a copy",
         passed().map(|it| it.acknowledged).sum::<usize>(),
         count(|it| it.has_set_aside),
+        count(|it| it.has_refused_copy),
     );
     let failed: Vec<_> = results.iter().filter(|(_, coverage)| coverage.is_none()).map(|(seed, _)| seed).collect();
     assert!(failed.is_empty(), "failing seeds: {failed:?}; repeat one with UNISONO_SEEDS=1 UNISONO_FIRST_SEED=SEED");

@@ -22,12 +22,16 @@ fn is_ready(host: &Host) -> bool {
 impl World {
     pub(super) async fn run(&mut self) {
         self.heal_and_check().await;
+        if self.rng.percent(60) {
+            self.fill_archive().await;
+        }
         for _ in 0..self.rng.between(4, 12) {
             self.write_some().await;
             self.step().await;
             self.pause().await;
         }
         self.heal_and_check().await;
+        self.correct_clocks().await;
         // What the nodes have merged is on their disks too.
         self.stop_all().await;
         let first = self.rng.below(self.hosts.len());
@@ -38,7 +42,7 @@ impl World {
 
     async fn step(&mut self) {
         let host = self.rng.below(self.hosts.len());
-        match self.rng.below(20) {
+        match self.rng.below(24) {
             0..=2 => self.stop(host).await,
             3..=5 => self.start(host).await,
             6..=8 => {
@@ -55,11 +59,45 @@ impl World {
             14 => self.forget_stopped_nodes().await,
             15 => self.declare_late(host),
             16 => self.heal_and_check().await,
+            17 => self.set_clock(host, 30),
+            18 => self.restart_with_min_nodes().await,
+            19 => self.start_a_copy().await,
+            20 => self.restore_archive().await,
             _ => self.harm_disk().await,
         }
     }
 
-    async fn pause(&mut self) {
+    /// The first node that is ready keeps the promises of all disks.
+    async fn restart_with_min_nodes(&mut self) {
+        self.stop_all().await;
+        self.partition = None;
+        for _ in 0..3_000 {
+            for host in self.hosts_where(|host| host.process.is_none()) {
+                self.start_with_min_nodes(host, self.hosts.len()).await;
+            }
+            self.pass(Duration::from_millis(20)).await;
+            let Some(process) = self.hosts.iter().flat_map(|host| &host.process).find(|it| it.is_ready()) else {
+                continue;
+            };
+            for kind in &self.kinds {
+                self.history.check(*kind, &process.tables.read(*kind), &self.acknowledged(), self.cluster.elapsed());
+            }
+            return;
+        }
+        panic!("no node becomes ready");
+    }
+
+    async fn start_a_copy(&mut self) {
+        let [Some(host), Some(original)] = [(); 2].map(|()| self.pick_host(|host| host.has_disk)) else { return };
+        self.stop(host).await;
+        self.log(format_args!("n{host} gets a copy of the disk of n{original}"));
+        self.cluster.disk(NAMES[host]).put_back(&self.cluster.disk(NAMES[original]).copy());
+        self.hosts[host].promises = self.hosts[original].promises.clone();
+        self.has_copied_disk |= host != original;
+        self.start(host).await;
+    }
+
+    pub(super) async fn pause(&mut self) {
         let millis = *self.rng.pick(&[0, 3, 20, 300, 1_500, 4_000]);
         self.pass(Duration::from_millis(millis)).await;
     }
@@ -76,7 +114,7 @@ impl World {
         }
     }
 
-    async fn stop(&mut self, host: usize) {
+    pub(super) async fn stop(&mut self, host: usize) {
         let Some(process) = &self.hosts[host].process else { return };
         let (node, is_ready) = (process.tables.node.clone(), process.is_ready());
         let how = self.rng.below(6);
@@ -182,6 +220,7 @@ impl World {
         self.hosts[host].promises = match (harm, self.backup.clone()) {
             (..5, Some((image, promises))) => {
                 self.log(format_args!("n{host} gets the copy"));
+                self.has_copied_disk = true;
                 disk.put_back(&image);
                 promises
             }

@@ -4,14 +4,17 @@ use std::collections::BTreeSet;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
+use unisono::member::{Ended, Phase};
 use unisono::role::FencingToken;
 use unisono::testkit::{DiskImage, NodeOptions, Partition, Rng, TableName, TestCluster};
 use unisono::{Builder, Lww, RoleContext, RoleSpec};
 
+use super::archive::Archive;
 use super::history::{History, Promises, Write};
 use super::tables::{ITEMS_PER_COUNTER, Item, Kind, Tables, open_durable};
 use crate::workloads::SECOND;
 use crate::workloads::durable::store_of;
+use crate::workloads::returning_disks::with_min_nodes;
 
 /// The index of a node, and the token with which a role has started there.
 type SeenToken = (usize, FencingToken);
@@ -24,6 +27,7 @@ pub(super) struct Coverage {
     pub(super) has_collected: bool,
     pub(super) has_forgotten: bool,
     pub(super) has_set_aside: bool,
+    pub(super) has_refused_copy: bool,
     pub(super) acknowledged: usize,
     pub(super) trace_hash: u64,
 }
@@ -56,8 +60,12 @@ pub(super) struct World {
     pub(super) has_week_passed: bool,
     /// The tables that this trial writes. With few of them, more authors are left without rows.
     pub(super) kinds: Vec<Kind>,
+    pub(super) archive: Archive,
     has_gate: bool,
-    history: History,
+    pub(super) has_wrong_clocks: bool,
+    /// Whether two hosts may have the same directory.
+    pub(super) has_copied_disk: bool,
+    pub(super) history: History,
     last_item: Item,
     /// Whether [`Kind::Late`] was durable on all disks, and no earlier copy exists.
     is_late_durable: bool,
@@ -77,6 +85,9 @@ impl World {
         let (percent, first) = (*rng.pick(&[0, 25, 100]), *rng.pick(&Kind::ALL[..8]));
         Self {
             kinds: Kind::ALL.into_iter().filter(|kind| *kind == first || rng.percent(percent)).collect(),
+            has_wrong_clocks: rng.percent(50),
+            archive: Archive::default(),
+            has_copied_disk: false,
             has_gate: rng.percent(50),
             cluster,
             rng,
@@ -110,11 +121,17 @@ impl World {
 
     /// Starts a node, unless one runs there. A disk that fails is repaired first.
     pub(super) async fn start(&mut self, host: usize) {
+        let min_nodes = if self.rng.percent(10) { 2 } else { 1 };
+        self.start_with_min_nodes(host, min_nodes).await;
+    }
+
+    pub(super) async fn start_with_min_nodes(&mut self, host: usize, min_nodes: usize) {
         if self.hosts[host].process.is_some() {
             return;
         }
         self.cluster.disk(NAMES[host]).repair();
-        let builder = self.with_roles(self.cluster.builder(NAMES[host]), host);
+        self.set_clock(host, 25);
+        let builder = self.with_roles(with_min_nodes(self.cluster.builder(NAMES[host]), min_nodes), host);
         let builder = if self.hosts[host].has_disk { builder.data_dir("/data") } else { builder };
         let tables = Tables::open(builder.start().await.unwrap());
         let set_aside = tables.node.storage().and_then(|status| status.set_aside);
@@ -142,7 +159,26 @@ impl World {
         self.observe();
     }
 
+    /// Empties the directory of each node that was refused as a copy, as its operator would.
+    fn discard_refused_copies(&mut self) {
+        let is_refused = |process: &Process| process.tables.node.ended() == Some(Ended::DirectoryCopied);
+        for host in self.hosts_where(|host| host.process.as_ref().is_some_and(is_refused)) {
+            assert!(self.has_copied_disk, "n{host} is refused, and has no copy");
+            self.log(format_args!("n{host} is refused"));
+            self.cluster.crash(NAMES[host]);
+            self.cluster.disk(NAMES[host]).wipe();
+            self.hosts[host] = Host { has_disk: true, ..Host::default() };
+            self.coverage.has_refused_copy = true;
+        }
+    }
+
+    /// The writes that any disk has promised.
+    pub(super) fn acknowledged(&self) -> BTreeSet<usize> {
+        self.hosts.iter().flat_map(|host| &host.promises.writes).copied().collect()
+    }
+
     pub(super) fn observe(&mut self) {
+        self.discard_refused_copies();
         for (host, token) in self.tokens.1.try_iter() {
             let Host { promises, process: Some(process), .. } = &mut self.hosts[host] else { continue };
             assert!(Some(token) > promises.token, "the token of n{host} goes back: {token:?}, {:?}", promises.token);
@@ -244,10 +280,13 @@ impl World {
         self.hosts[host].process.iter().for_each(|it| drop(open_durable::<Lww<Item>>(&it.tables.node, "late")));
     }
 
-    /// Waits until the nodes that run have converged.
+    /// Waits until all nodes run and have converged.
     pub(super) async fn converge(&mut self) {
         for _ in 0..240 {
             self.pass(SECOND / 2).await;
+            for host in self.hosts_where(|host| host.process.is_none()) {
+                self.start(host).await;
+            }
             if self.cluster.settle_within(Duration::ZERO).await.is_ok() {
                 return;
             }
@@ -264,7 +303,8 @@ impl World {
             self.start(host).await;
         }
         self.converge().await;
-        let acknowledged: BTreeSet<_> = self.hosts.iter().flat_map(|host| &host.promises.writes).copied().collect();
+        self.check_archive();
+        let acknowledged = self.acknowledged();
         self.coverage.acknowledged = acknowledged.len();
         let processes: Vec<_> = self.hosts.iter().flat_map(|host| &host.process).collect();
         for kind in &self.kinds {
@@ -292,7 +332,7 @@ impl World {
 
 impl Process {
     pub(super) fn is_ready(&self) -> bool {
-        self.tables.node.status().phase != unisono::member::Phase::Joining
+        matches!(self.tables.node.status().phase, Phase::Standalone | Phase::Clustered)
     }
 }
 
