@@ -106,12 +106,8 @@ impl Store {
         let is_due = |gap: &&TimeGap| !gap.is_outage && recent.contains(&gap.start_ms) && gap.end_ms < MAX_SKIP_END_MS;
         let Some(&skip) = core.gaps.timeline.gaps_after(time_ms + drift_ms).iter().rfind(is_due) else { return false };
         let delay_ms = time_ms.saturating_sub(skip.start_ms);
-        if delay_ms > drift_ms {
-            // The rows that were written here meanwhile would expire that much too early.
-            self.skip_to(&mut core, now, skip.end_ms + delay_ms, None);
-        } else {
-            core.set_stamp_time(now, skip.end_ms + delay_ms);
-        }
+        // A late follower leaves the rest to the median. If it made a skip of its own, the others would follow that one.
+        core.set_stamp_time(now, skip.end_ms + delay_ms.min(drift_ms));
         true
     }
 
@@ -132,5 +128,50 @@ impl Store {
         for row in rows {
             core.outbox.push(row);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::id::ReplicaId;
+    use crate::store::StoreConfig;
+    use crate::time::Instant;
+
+    fn at_ms(ms: u64) -> Now {
+        Now::new(Instant::ZERO + Duration::from_millis(ms), 1_000_000 + ms)
+    }
+
+    fn open_store(id: u64) -> Store {
+        let store = Store::new(StoreConfig::new(ReplicaId(id), 0));
+        store.open();
+        store
+    }
+
+    #[test]
+    fn following_a_skip_causes_no_other() {
+        for delay_ms in [0, 400, 600, 2_400] {
+            let [first, follower] = [1, 2].map(open_store);
+            first.skip_time(at_ms(0), 3_000);
+            follower.merge(at_ms(delay_ms), first.take_outbox(1).rows);
+            assert!(follower.follow_skip(at_ms(delay_ms)));
+            assert!(!follower.follow_skip(at_ms(delay_ms)));
+            assert!(follower.take_outbox(1).rows.is_empty(), "{delay_ms} ms late");
+        }
+    }
+
+    #[test]
+    fn many_corrections_keep_the_long_gaps_and_the_last_lead() {
+        let store = open_store(1);
+        store.skip_time(at_ms(0), 1_000_000);
+        store.correct_time_of_day(at_ms(1), 1_500_001);
+        for ms in 2..400 {
+            store.skip_time(at_ms(ms), MIN_SKIP_MS);
+        }
+        assert_eq!(store.timeline().gaps_after(0).len(), 256);
+        assert!(store.timeline().is_skipped(1_500_000));
+        assert_eq!(store.lead(at_ms(400)), Stamp::from_millis(500_000));
     }
 }

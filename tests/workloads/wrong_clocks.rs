@@ -65,7 +65,7 @@ fn with_timer(builder: Builder) -> Builder {
 #[track_caller]
 fn assert_timer_ticks(cluster: &TestCluster, node: &Cluster) {
     let slot = Duration::from_millis(last_slot(node).get(&0).unwrap_or(0));
-    assert!(slot.abs_diff(true_time(cluster)) < 4 * SECOND, "the timer is silent or early");
+    assert!(slot.abs_diff(true_time(cluster)) < 4 * SECOND, "the timer is silent or early: {slot:?}");
 }
 
 /// The founder boots in 1970 and is corrected, with an odd seed after the others have joined. Then all restart.

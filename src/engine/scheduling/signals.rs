@@ -191,7 +191,7 @@ mod tests {
         }
         assert!(larry.published_row().is_none());
         assert_eq!(larry.engine.cx.stats.own_writes_refused, 0);
-        larry.engine.become_ready(false);
+        larry.engine.become_member(false);
         larry.run_for(Duration::from_secs(2));
         assert!(larry.published_row().is_some());
     }

@@ -16,7 +16,7 @@ const MAX_DATAGRAM_LIFETIME: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 pub(in crate::engine) struct PeerSyncState {
     pub(in crate::engine) clock: PeerClockEstimator,
-    /// Whether it has ever announced the time that this node kept.
+    /// Whether it has announced the time that this node kept, since the last skip.
     has_shared_time: bool,
     /// When the last answered question was sent, and how many of this
     /// node's writes the peer held then. `None` if the peer was leaving.
@@ -114,6 +114,7 @@ impl PeerSyncStates {
         self.offsets.clear();
         for peer in self.known.values_mut() {
             peer.clock.forget_offset();
+            peer.has_shared_time = false;
         }
     }
 

@@ -175,7 +175,7 @@ fn rows_that_arrive_during_the_first_pull_wait_for_its_end() {
         engine.merge_roster_if_new(Some(PEER), &change);
         assert!(engine.members.roster.is_admitted(OUTSIDER));
         assert!(!engine.cx.store.knows(row.entry.dot) && engine.cx.stats.outside_roster == 0, "{others}");
-        engine.become_ready(false);
+        engine.become_member(false);
         assert!(engine.cx.store.knows(row.entry.dot), "{others}");
     }
 }

@@ -85,7 +85,7 @@ pub(super) fn engine(formed: bool) -> Engine {
     engine.admit_to_roster(&larry(), DepartureProof::Left);
     engine.admit_to_roster(&gary(), DepartureProof::Left);
     if formed {
-        engine.become_ready(false);
+        engine.become_member(false);
     }
     while engine.poll_output().is_some() {}
     engine

@@ -198,6 +198,7 @@ impl World {
             }
             process.held = held;
             let store = store_of(&self.cluster, name);
+            assert!(store.table(&TableName::new("_clock").unwrap()).len() < 200, "the time does not come to rest");
             let forgotten = TableName::new("_forgotten").unwrap();
             self.coverage.has_collected |= store.stats().collected > 0;
             self.coverage.has_forgotten |= store.tables().contains(&forgotten) && !store.table(&forgotten).is_empty();
