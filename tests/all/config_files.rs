@@ -282,12 +282,16 @@ fn a_value_of_any_depth_gets_the_error_of_one_that_is_too_deep() {
 #[test]
 fn storage_is_set_by_a_file_and_by_variables() {
     let scratch = ScratchDir::new("storage-forms");
-    for (form, bytes) in saved_forms("[storage]\ndata_dir = '${NOT_SET:-/var/lib}/café 1'\nadopt_stale = true\n") {
+    for (form, bytes) in
+        saved_forms("[storage]\ndata_dir = '${NOT_SET:-/var/lib}/café 1'\nadopt_stale = true\ndetach = true\n")
+    {
         let storage = load_file(&scratch, bytes).unwrap().storage;
+        assert!(storage.detach, "{form}");
         assert_eq!((storage.data_dir, storage.adopt_stale), (Some("/var/lib/café 1".into()), true), "{form}");
     }
     let data_dir = |value| load_variable("STORAGE_DATA_DIR", value).unwrap().storage.data_dir;
     assert_eq!(["/data", " \"/data\"\r", ""].map(data_dir), [Some("/data".into()), Some("/data".into()), None]);
+    assert!(load_variable("STORAGE_DETACH", "true").unwrap().storage.detach);
     assert!(load_variable("STORAGE_ADOPT_STALE", "Yes").unwrap().storage.adopt_stale);
 }
 

@@ -18,7 +18,6 @@ use crate::support::scratch::ScratchDir;
 use crate::workloads::durable::{self, flush_and_unplug, settings, start, with_disk};
 use crate::workloads::folds::{UNTIL_FOLDED, rows};
 use crate::workloads::recorder::exercise_store_and_gauges;
-use crate::workloads::returning_disks::run_on;
 use crate::workloads::{LONG, SECOND, sample};
 
 const NAMES: [&str; 3] = ["n1", "n2", "n3"];
@@ -240,9 +239,7 @@ fn a_removed_counter_stays_away_although_an_old_disk_has_folded_it() {
         let new = start(&cluster, "new").await;
         let table = passages(&new);
         cluster.advance(20 * SECOND).await;
-        assert_eq!(rows(&new), 2, "the time of a stop does not count for the record of the removal");
-        run_on(&cluster, "new", 11 * 86_400 * SECOND).await;
-        assert_eq!((table.get(&0), rows(&new)), (Some(30), 1), "the record of the removal expires");
+        assert_eq!((table.get(&0), rows(&new)), (Some(30), 2), "a stop does not end the record of the removal");
     });
 }
 

@@ -32,6 +32,7 @@ mod schedule;
 #[path = "../support/scratch.rs"]
 mod scratch;
 mod soak;
+mod stale_disks;
 mod tables;
 mod takeovers;
 mod trials;
