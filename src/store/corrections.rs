@@ -106,7 +106,7 @@ impl Store {
         let is_due = |gap: &&TimeGap| !gap.is_outage && recent.contains(&gap.start_ms) && gap.end_ms < MAX_SKIP_END_MS;
         let Some(&skip) = core.gaps.timeline.gaps_after(time_ms + drift_ms).iter().rfind(is_due) else { return false };
         let delay_ms = time_ms.saturating_sub(skip.start_ms);
-        // A late follower leaves the rest to the median. If it made a skip of its own, the others would follow that one.
+        // A late follower leaves the rest to the median. The others would follow a skip of its own.
         core.set_stamp_time(now, skip.end_ms + delay_ms.min(drift_ms));
         true
     }

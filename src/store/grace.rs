@@ -24,8 +24,8 @@ impl StoreState {
         self.expiry_for_ttl(now, GRACE).next().min(Row::MAX_STAMP)
     }
 
-    /// Whether this cluster comes from disks that were off for longer than the grace, less than a grace ago. Another one
-    /// may have run on, and would no longer recognize the shares in a fold.
+    /// Whether this cluster comes from disks that were off for longer than the grace, less than a grace ago. Another
+    /// one may have run on, and would no longer recognize the shares in a fold.
     pub(super) fn may_be_stale(&self, time_ms: u64) -> bool {
         let since = self.start_of_grace(Stamp::from_millis(time_ms));
         let recent = self.gaps.timeline.gaps_after(since.as_millis());

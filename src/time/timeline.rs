@@ -146,7 +146,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_row_lives_for_its_ttl_outside_the_gaps(gaps in gaps(), at in 0_u64..200, ttl in 1_u64..99, is_grace: bool) {
+        fn a_ttl_passes_only_outside_the_gaps(gaps in gaps(), at in 0_u64..200, ttl in 1_u64..99, is_grace: bool) {
             let stored = Stamp(Stamp::from_millis(at + ttl).0 + u64::from(is_grace));
             let end = Timeline::new(gaps.clone()).expiry(Stamp::from_millis(at), stored).as_millis();
             prop_assert_eq!(counted_ms(&gaps, at..end, is_grace), ttl);

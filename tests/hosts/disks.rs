@@ -144,7 +144,6 @@ fn resumes_after_removal(is_removed: fn(usize) -> bool) {
                     removed.push(key);
                 }
             }
-            println!("round {round}: {} of {} rows are removed", removed.len(), table.len());
             table.remove_many(&removed).unwrap();
             wait_resumed(&larry).await;
         }
