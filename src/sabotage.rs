@@ -397,6 +397,22 @@ rules! {
     ReadyBeforeDisksMerge = "ready-before-disks-merge", "engine/lifecycle/gathering.rs";
     /// A copy of a data directory joins beside its original.
     CopyJoins = "copy-joins", "engine/lifecycle/past.rs";
+    /// A disk is merged although the cluster ran for longer than the grace without it.
+    StaleDiskMerges = "stale-disk-merges", "engine/lifecycle/past.rs";
+    /// A time before 2020 counts for the median of the members.
+    UnsetTimeCounts = "unset-time-counts", "engine/sync/timekeeping.rs";
+    /// Rows that a gap has extended keep their stored expiry beside members that know no gaps.
+    OldMembersExpireEarly = "old-members-expire-early", "engine/sync/timekeeping.rs";
+    /// A stored row ends at once if its stamp is of a clock that was set, and its expiry is not.
+    UnsetExpiriesEnd = "unset-expiries-end", "store/disk_time.rs";
+    /// The expiries of a backup are taken as they are, although only one of the two clocks was set.
+    UnsetBackupTimeCounts = "unset-backup-time-counts", "backup/source.rs";
+    /// A restore keeps the rows that its backup lacks.
+    RestoreKeepsOtherRows = "restore-keeps-other-rows", "backup/restore_table.rs";
+    /// An import takes the record of a counter's removal.
+    ImportRemovesCounter = "import-removes-counter", "typed/backup_shares.rs";
+    /// A disk adopts the types with which a table is opened, whatever it has stored.
+    TypesAlwaysAdopted = "types-always-adopted", "store/stored_types.rs";
     /// The replay window moves before the tag of a datagram is checked.
     ///
     /// Breaks rule 1 of `docs/keyed-wire.md`.

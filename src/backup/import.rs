@@ -35,7 +35,7 @@ impl<R: Read + Seek> Import<R> {
 
     /// The next rows for the engine; `None` after the last.
     pub(crate) fn next_batch(&mut self, now: Now) -> Result<Option<Vec<Row>>, BackupError> {
-        let Some(rows) = self.source.next_rows(self.store.lead(now))? else { return Ok(None) };
+        let Some(rows) = self.source.next_rows(&self.store, now)? else { return Ok(None) };
         let mut batch = Vec::with_capacity(rows.len());
         for rows in rows.chunk_by(are_shares_of_one_key) {
             if has_lineage(&rows[0].table) {

@@ -52,7 +52,7 @@ impl<R: Read + Seek> BackupRestore<R> {
         now: Now,
         write_error: fn(RestoreWriteError) -> E,
     ) -> Result<Option<Vec<Row>>, E> {
-        if let Some(rows) = self.source.next_rows(self.store.lead(now))? {
+        if let Some(rows) = self.source.next_rows(&self.store, now)? {
             return Ok(Some(self.write_rows(now, &rows).map_err(write_error)?));
         }
         if let Some(mut first) = self.tables.first_entry() {

@@ -6,8 +6,9 @@ use std::io::{Read, Seek, SeekFrom};
 use super::error::BackupError;
 use super::format::{BackupReader, BackupSummary};
 use super::memory::MemoryEstimate;
+use crate::sabotage::{Rule, is_broken};
 use crate::store::{Row, Store};
-use crate::time::Stamp;
+use crate::time::{Now, Stamp, is_clock_set};
 use crate::typed::backup_shares::are_shares_of_one_key;
 
 /// The chosen tables of a backup that has passed the check.
@@ -52,8 +53,9 @@ impl<R: Read + Seek> BackupSource<R> {
     }
 
     /// About one block of rows, with all shares of each key; `None` after the last. The declarations of durable tables
-    /// come alone, so that they apply before the first write. Expiries get the `lead` of the store.
-    pub(super) fn next_rows(&mut self, lead: Stamp) -> Result<Option<Vec<Row>>, BackupError> {
+    /// come alone, so that they apply before the first write. Expiries are in the stamp time of the store.
+    pub(super) fn next_rows(&mut self, store: &Store, now: Now) -> Result<Option<Vec<Row>>, BackupError> {
+        let (from, to) = self.expiry_origins(store, now);
         let Some(reader) = &mut self.reader else { return Ok(None) };
         let mut rows = std::mem::take(&mut self.unfinished);
         let Some(block) = reader.next_rows()? else {
@@ -62,7 +64,8 @@ impl<R: Read + Seek> BackupSource<R> {
         };
         for row in block {
             if row.backed_up_table().is_some_and(|table| self.tables.contains(table)) {
-                let expires = row.entry.expires.map(|end| Stamp(end.0.saturating_add(lead.0)).min(Row::MAX_STAMP));
+                let expires = row.entry.expires.map(|end| end.0.saturating_add(to.0).saturating_sub(from.0));
+                let expires = expires.map(|end| Stamp(end).min(Row::MAX_STAMP));
                 rows.push(row.with_expiry(expires));
             }
         }
@@ -71,5 +74,16 @@ impl<R: Read + Seek> BackupSource<R> {
         let complete = if declarations > 0 { declarations } else { rows.len() - of_last_key };
         self.unfinished = rows.split_off(complete);
         Ok(Some(rows))
+    }
+
+    /// One instant, by the clock of the backup and by the stamp time of the store.
+    fn expiry_origins(&self, store: &Store, now: Now) -> (Stamp, Stamp) {
+        let exported_ms = self.summary.at.as_millis();
+        let is_comparable = is_clock_set(exported_ms) == is_clock_set(store.time_of_day(now).as_millis());
+        if is_comparable || is_broken(Rule::UnsetBackupTimeCounts) {
+            return (Stamp::default(), store.lead(now));
+        }
+        // A clock that was not set says nothing about the age of the backup, so each ttl keeps its rest.
+        (Stamp::from_millis(exported_ms), Stamp::from_millis(store.estimated(now).as_millis()))
     }
 }

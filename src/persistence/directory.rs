@@ -149,7 +149,8 @@ impl Volume for Directory {
         let mut names = (1_u64..).map(|number| self.path.join(format!("{label}-{number}.redb")));
         let path = names.find(|path| path.symlink_metadata().is_err()).ok_or(io::ErrorKind::AlreadyExists)?;
         fs::rename(self.path.join(DATA_FILE), &path)?;
-        self.sync().map(|()| path)
+        // `open` follows, and syncs the directory. A failure here would hide that the file is renamed.
+        Ok(path)
     }
 
     fn discard(&self) -> io::Result<()> {

@@ -285,7 +285,12 @@ impl DiskWriter {
     /// Renames the file, which is closed, and reports that.
     fn set_aside(&self, label: &str, reason: SetAsideReason, emit: &impl Fn(Event)) -> Result<(), DataFileError> {
         let Some(volume) = &self.volume else { return Ok(()) };
-        let path = volume.set_aside(label).map(as_unicode).map_err(DataFileError::Io)?;
+        let path = match volume.set_aside(label) {
+            Ok(path) => as_unicode(path),
+            // It was deleted, so each further attempt would fail too.
+            Err(why) if why.kind() == std::io::ErrorKind::NotFound => return Ok(()),
+            Err(why) => return Err(DataFileError::Io(why)),
+        };
         self.disk.progress.send_modify(|it| it.status.set_aside = Some((path.clone(), reason.clone())));
         emit(Event::DataSetAside { path, reason });
         Ok(())
@@ -320,4 +325,27 @@ impl Drop for DiskWriter {
 /// Events and recordings can hold only paths that are valid Unicode.
 fn as_unicode(path: std::path::PathBuf) -> std::path::PathBuf {
     path.to_string_lossy().into_owned().into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::persistence::Directory;
+    use crate::store::StoreConfig;
+
+    #[test]
+    fn a_stale_file_that_is_gone_already_is_replaced() {
+        let path = std::env::temp_dir().join(format!("unisono-stale-file-{}", std::process::id()));
+        let directory = Box::new(Directory::lock(&path, "shop").unwrap());
+        let volume = OpenedVolume::open(directory, "shop", &StorageConfig::default()).unwrap();
+        let store = Arc::new(Store::new(StoreConfig::new(ReplicaId(1), 0)));
+        let owner = Owner { cluster: "shop".to_owned(), node: "larry".to_owned() };
+        let (_, mut writer) = volume.attach(owner, Arc::clone(&store));
+        store.set_stale_disk_age(Some(crate::store::GRACE));
+        std::fs::remove_file(path.join("rows.redb")).unwrap();
+        let is_stored = writer.run_round(Now::new(crate::time::Instant::ZERO, 0), &|_| {});
+        let has_file = path.join("rows.redb").exists();
+        std::fs::remove_dir_all(path).unwrap();
+        assert!(is_stored && has_file);
+    }
 }

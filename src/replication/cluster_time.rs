@@ -106,9 +106,20 @@ impl ClusterTime {
     ///
     /// Between two middle values that are close, the time stays. If they are far apart, the lower one counts, so that
     /// two equal islands both take the earlier time, by which no row expires early.
-    pub fn adjust_to_median(&mut self, now: Instant, peers: impl Iterator<Item = i64>, unmeasured: usize) {
+    ///
+    /// The times that `counts` refuses are left out, unless it refuses all.
+    pub fn adjust_to_median(
+        &mut self,
+        now: Instant,
+        peers: impl Iterator<Item = i64>,
+        unmeasured: usize,
+        counts: impl Fn(i64) -> bool,
+    ) {
         let assumed = std::iter::repeat_n(self.offset_ms, unmeasured.min(MAX_UNMEASURED_PEERS_IN_MEDIAN));
         let mut offsets: Vec<i64> = peers.chain(assumed).chain([self.announced_offset_ms()]).collect();
+        if offsets.iter().any(|offset| counts(*offset)) {
+            offsets.retain(|offset| counts(*offset));
+        }
         offsets.sort_unstable();
         let (low, high) = (offsets[(offsets.len() - 1) / 2], offsets[offsets.len() / 2]);
         let median = if high.abs_diff(low) < MAX_CLOCK_SPREAD_MS { self.offset_ms.clamp(low, high) } else { low };
@@ -132,7 +143,7 @@ mod tests {
     /// The offset a second after it was `offset_ms`.
     fn offset_after_adjustment(offset_ms: i64, peers: &[i64], unmeasured: usize) -> i64 {
         let mut time = ClusterTime { offset_ms, ..ClusterTime::default() };
-        time.adjust_to_median(Instant::ZERO + Duration::from_secs(1), peers.iter().copied(), unmeasured);
+        time.adjust_to_median(Instant::ZERO + Duration::from_secs(1), peers.iter().copied(), unmeasured, |_| true);
         time.offset_ms()
     }
 

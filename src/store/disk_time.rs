@@ -6,6 +6,7 @@ use super::Store;
 use super::core::StoreState;
 use super::corrections::{MAX_SKIP_END_MS, MIN_SKIP_MS};
 use super::disk_log::Checkpoint;
+use super::row::Row;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::{Now, Stamp, TimeGap, is_clock_set};
 
@@ -49,6 +50,29 @@ impl Store {
             self.skip_past_stamps(core, now, Some(lead_ms));
         } else {
             core.set_stamp_time(now, stopped_ms);
+        }
+    }
+
+    /// Keeps the rows whose stamps are of a clock that was set, and whose expiries are of one that was not. Release
+    /// 0.1.1 wrote such rows after a boot without a clock. Their ttls begin again at `resumed`.
+    pub(super) fn skip_unset_time(&self, core: &mut StoreState, now: Now, rows: &[Row], resumed: Stamp) {
+        if !is_clock_set(core.stamp_time_ms(now)) || is_broken(Rule::UnsetExpiriesEnd) {
+            return;
+        }
+        let mut last_written = None;
+        for row in rows.iter().filter(|row| row.entry.expires.is_some() && row.entry.value.is_some()) {
+            let is_unset = |end: Stamp| !is_clock_set(end.as_millis());
+            if is_clock_set(row.entry.stamp.as_millis())
+                && row.entry.meta().expiry(&core.gaps.timeline).is_some_and(is_unset)
+            {
+                last_written = last_written.max(Some(row.entry.stamp));
+            }
+        }
+        let Some(last_written) = last_written else { return };
+        // Only a gap that ends after a write extends its row.
+        let end_ms = resumed.as_millis().max(last_written.as_millis() + 1);
+        if end_ms < MAX_SKIP_END_MS {
+            self.record_gap(core, now, TimeGap { start_ms: 0, end_ms, is_outage: false, lead_ms: None });
         }
     }
 

@@ -141,6 +141,8 @@ impl Store {
         if let Some(checkpoint) = &disk.checkpoint {
             core.clock.advance_to(checkpoint.stamp.min(Self::MAX_GC_FLOOR));
             self.resume_time_alone(&mut core, now, checkpoint.stamp);
+            let resumed = core.clock.estimated_cluster_time(now);
+            self.skip_unset_time(&mut core, now, &disk.rows, resumed);
         }
     }
 
@@ -198,10 +200,15 @@ impl Store {
         if !disk.can_record_gaps {
             return;
         }
-        let Some(founded) = founded else { return self.resume_time_alone(core, now, stopped) };
-        self.record_stop(core, now, stopped, founded.as_millis(), None);
-        self.keep_lead(core, now, lead_ms);
-        self.skip_past_stamps(core, now, None);
+        if let Some(founded) = founded {
+            self.record_stop(core, now, stopped, founded.as_millis(), None);
+            self.keep_lead(core, now, lead_ms);
+            self.skip_past_stamps(core, now, None);
+        } else {
+            self.resume_time_alone(core, now, stopped);
+        }
+        let resumed = founded.unwrap_or_else(|| core.clock.estimated_cluster_time(now));
+        self.skip_unset_time(core, now, &disk.rows, resumed);
     }
 
     fn merge_disk_rows(&self, core: &mut StoreState, now: Now, rows: Vec<Row>, disk: &mut Restore) {

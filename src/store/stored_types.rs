@@ -9,6 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use super::Store;
 use super::core::StoreState;
 use super::disk_log::{DiskChange, RestorePhase, RowTypes, TypesByTable};
+use crate::sabotage::{Rule, is_broken};
 
 /// A table that is open with other types than its rows were stored with.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -95,7 +96,7 @@ impl Store {
             // Until the disk is merged, an empty table may still get rows from it.
             let is_merged = core.disk_log.as_ref().is_some_and(|log| log.phase == RestorePhase::Done);
             let is_emptied = is_merged && !self.has_durable_rows(&core, stored);
-            if is_emptied || accepted.contains(&stored.text) {
+            if is_emptied || accepted.contains(&stored.text) || is_broken(Rule::TypesAlwaysAdopted) {
                 registry.stored.remove(table);
                 registry.is_unwritten = true;
             } else {

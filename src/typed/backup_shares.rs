@@ -6,6 +6,7 @@
 use super::lineage::{ReplicaSharesOfKey, decode_replica_share_lineage};
 use super::share::{RESTORED_NODE_HASH, decode_replica_share, row_key_without_replica, user_key_of_row_key};
 use super::value::{Bag, Counter, MultiValue, Set, TableValue};
+use crate::sabotage::{Rule, is_broken};
 use crate::store::{ImportCounts, Row, TableName};
 use crate::time::Stamp;
 
@@ -107,7 +108,8 @@ pub(crate) fn shares_to_import(held: &[Row], rows: &[Row], is_old: bool, counts:
     let mut news = without_obsolete_shares(held, rows);
     news.retain(|row| !held.iter().any(|held| held.key == row.key && written_at(held) >= written_at(row)));
     // A backup also holds the records of removals, but an import removes no key.
-    if backup.live.is_empty() || merged(held.iter().chain(&news)).live.is_empty() {
+    let removes_key = backup.live.is_empty() || merged(held.iter().chain(&news)).live.is_empty();
+    if removes_key && !is_broken(Rule::ImportRemovesCounter) {
         news.clear();
     }
     if let Some(table) = news.first().map(|row| row.table.clone()).filter(|_| !present.live.is_empty()) {

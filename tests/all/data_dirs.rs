@@ -88,6 +88,12 @@ fn save_fixture(directory: &Path, fixture: &Path) {
     fs::write(fixture.join(ENCODED_DATA_FILE), encode_runs(&fs::read(directory.join(DATA_FILE)).unwrap())).unwrap();
 }
 
+fn copy_fixture(fixture: &Path, directory: &Path) {
+    fs::copy(fixture.join(LABEL_FILE), directory.join(LABEL_FILE)).unwrap();
+    let encoded = fs::read(fixture.join(ENCODED_DATA_FILE)).unwrap();
+    fs::write(directory.join(DATA_FILE), decode_runs(&encoded)).unwrap();
+}
+
 async fn start(directory: &Path) -> Cluster {
     let gate = |context: RoleContext| async move {
         context.stopped().await;
@@ -176,10 +182,34 @@ async fn directories_of_all_formats_and_releases_open_with_every_value() {
         let fixture = entry.unwrap().path();
         println!("{}", fixture.display());
         let copy = ScratchDir::new("data-dir-fixture");
-        fs::copy(fixture.join(LABEL_FILE), copy.join(LABEL_FILE)).unwrap();
-        let encoded = fs::read(fixture.join(ENCODED_DATA_FILE)).unwrap();
-        fs::write(copy.join(DATA_FILE), decode_runs(&encoded)).unwrap();
+        copy_fixture(&fixture, &copy);
         check_directory(&copy).await;
+    }
+}
+
+/// Release 0.1.1 wrote the files in `unset_clock` while its clock showed 1970: the row 1 of a replicated and of a local
+/// table, with a ttl of ten years. The directory `set_before` had run with a right clock before that.
+#[tokio::test]
+async fn what_a_release_stored_without_a_clock_keeps_its_ttls() {
+    let fixtures = fixtures().with_file_name("unset_clock");
+    let assert_row_is_kept = |table: Table<u8, Lww<u8>>| {
+        let left = table.expires_in(&1);
+        assert!(left.is_some_and(|left| left.abs_diff(10 * YEAR) < YEAR / 100), "{left:?}");
+    };
+    for fixture in ["never_set", "set_before"] {
+        let copy = ScratchDir::new("data-dir-unset-clock");
+        copy_fixture(&fixtures.join(fixture), &copy);
+        for _ in 0..2 {
+            let larry = start(&copy).await;
+            assert_row_is_kept(durable(&larry, "ttl"));
+            assert_row_is_kept(local(&larry, "local-ttl"));
+            larry.leave().await.unwrap();
+        }
+        let larry = start(&copy).await;
+        let backup = fixtures.join(fixture).with_extension("backup");
+        assert_eq!(larry.restore_file(backup, &[]).await.unwrap().total().expired, 0);
+        assert_row_is_kept(durable(&larry, "ttl"));
+        larry.leave().await.unwrap();
     }
 }
 

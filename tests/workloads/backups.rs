@@ -1,10 +1,10 @@
-//! Backups that meet a removal on another member. Each scenario panics if the row does not stay.
+//! Backups that meet later changes. Each scenario panics if a row is wrong.
 
 use std::io::Cursor;
 use std::time::Duration;
 
 use unisono::testkit::TestCluster;
-use unisono::{Cluster, Lww, Table, TableConfig};
+use unisono::{Cluster, Counter, Lww, Table, TableConfig};
 
 use super::folds::checked;
 use super::tables::nodes;
@@ -63,5 +63,35 @@ pub(crate) fn restore_beside_a_removal(seed: u64) -> Result<(), String> {
         assert_eq!(larry.restore(Cursor::new(backup), &[]).await.unwrap().total().unchanged, 1);
         split.heal();
         assert_row_stays(&cluster, [&larry, &gary]).await;
+    })
+}
+
+/// A node restores a backup that lacks one of its rows.
+pub(crate) fn restore_beside_a_later_row(seed: u64) -> Result<(), String> {
+    checked(seed, |cluster| async move {
+        let [larry] = nodes(&cluster, ["larry"]).await;
+        prices(&cluster, &larry).insert(&0, &1).unwrap();
+        let backup = export(&larry).await;
+        prices(&cluster, &larry).insert(&1, &1).unwrap();
+        larry.restore(Cursor::new(backup), &[]).await.unwrap();
+        assert_eq!(Vec::from_iter(prices(&cluster, &larry).iter()), [(0, 1)], "the table differs from its backup");
+    })
+}
+
+/// A new cluster imports a counter, and then a backup that was made after its removal.
+pub(crate) fn import_of_a_removed_counter(seed: u64) -> Result<(), String> {
+    checked(seed, |cluster| async move {
+        let passages = |node: &Cluster| node.table::<u8, Counter>(TableConfig::new("passages").durable()).unwrap();
+        let [larry] = nodes(&cluster, ["larry"]).await;
+        passages(&larry).add(&0, 7).unwrap();
+        let before = export(&larry).await;
+        passages(&larry).clear().unwrap();
+        let after = export(&larry).await;
+        cluster.unplug("larry");
+        let [mary] = nodes(&cluster, ["mary"]).await;
+        for backup in [before, after] {
+            mary.import(Cursor::new(backup)).await.unwrap();
+        }
+        assert_eq!(passages(&mary).get(&0), Some(7), "the counter is gone");
     })
 }

@@ -6,7 +6,7 @@ use unisono::config::{FoundingConfig, Preset};
 use unisono::error::WaitError;
 use unisono::member::Ended;
 use unisono::testkit::{NodeOptions, TestCluster};
-use unisono::{Builder, Cluster, Counter, RoleContext, RoleSpec, Table, TableConfig};
+use unisono::{Builder, Cluster, Counter, Lww, RoleContext, RoleSpec, Table, TableConfig};
 
 use super::durable::{flush_and_unplug, settings, start, with_disk};
 use super::folds::{UNTIL_FOLDED, checked};
@@ -159,5 +159,26 @@ pub(crate) fn copy_starts_beside_its_original(seed: u64) -> Result<(), String> {
         // The members take it for alive for some more seconds.
         cluster.unplug("n1");
         assert_eq!(settings(&start(&cluster, "drill").await).get(&0), Some(0));
+    })
+}
+
+/// The cluster runs on for eleven days, and then the old disk joins it.
+pub(crate) fn stale_disk_joins(seed: u64) -> Result<(), String> {
+    checked(seed, |cluster| async move {
+        leave_a_disk_behind(&cluster).await;
+        run_on(&cluster, "new", 11 * DAY).await;
+        let old = start(&cluster, "old").await;
+        assert_eq!(settings(&old).get(&1), None, "the stale disk is merged");
+    })
+}
+
+/// A disk returns to a program with another type of rows.
+pub(crate) fn disk_meets_another_type(seed: u64) -> Result<(), String> {
+    checked(seed, |cluster| async move {
+        settings(&start(&cluster, "n1").await).insert(&0, &100).unwrap();
+        flush_and_unplug(&cluster, &["n1"]).await;
+        let node = start(&cluster, "n1").await;
+        let table = node.table::<u32, Lww<i64>>(TableConfig::new("settings").durable()).unwrap();
+        assert_ne!(table.former_types(), None, "the change is not reported");
     })
 }

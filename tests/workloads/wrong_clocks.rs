@@ -1,13 +1,16 @@
 //! Hosts that boot with wrong clocks, and get the right time later. Each scenario panics if a row or the time is wrong.
 
+use std::io::Cursor;
 use std::time::Duration;
 
 use unisono::doctor::Check;
-use unisono::testkit::{Skew, TestCluster};
+use unisono::internal::engine::Features;
+use unisono::testkit::{NodeOptions, Skew, TestCluster};
 use unisono::timer::Every;
-use unisono::{Builder, Cluster, Lww, RoleContext, RoleSpec, Table, TableConfig};
+use unisono::{Builder, Cluster, Event, Lww, RoleContext, RoleSpec, Table, TableConfig};
 
-use super::durable::{flush_and_unplug, settings, start, with_disk};
+use super::backups::export;
+use super::durable::{flush_and_unplug, settings, start, store_of, with_disk};
 use super::folds::checked;
 use super::{LONG, SECOND};
 
@@ -181,6 +184,8 @@ pub(crate) fn founder_is_an_hour_off(seed: u64) -> Result<(), String> {
             assert_ttl(&settings(node), 0, HOUR / 2);
             assert_timer_ticks(&cluster, node);
         }
+        let has_rewound = nodes.iter().any(|node| node.story().to_string().contains("may repeat its slots"));
+        assert_eq!(has_rewound, cluster.seed() % 2 == 0, "only a step back repeats slots");
         assert!(was_found && !has_time_finding(&nodes[0]).await);
     })
 }
@@ -217,5 +222,106 @@ pub(crate) fn island_has_another_time(seed: u64) -> Result<(), String> {
             }
             assert_time_is_right(&cluster, node);
         }
+    })
+}
+
+/// Nodes without a clock found a cluster, which then meets one node with the right time. With an odd seed they are two.
+pub(crate) fn island_has_no_time(seed: u64) -> Result<(), String> {
+    checked(seed, |cluster| async move {
+        let unset = &["unset-1", "unset-2"][..if cluster.seed() % 2 == 0 { 1 } else { 2 }];
+        for name in unset {
+            cluster.set_skew(name, unset_clock(&cluster));
+        }
+        let mut nodes = Vec::new();
+        for name in unset.iter().chain(&["right"]) {
+            nodes.push(cluster.start(name, with_disk).await.unwrap());
+        }
+        let split = cluster.partition(&[&["right"]]);
+        for (key, node) in (0..).zip(&nodes) {
+            node.wait_ready(LONG).await.unwrap();
+            settings(node).insert_for(&key, &0, HOUR).unwrap();
+        }
+        assert!(time_error(&cluster, &nodes[0]) > DAY);
+        split.heal();
+        cluster.advance(LONG).await;
+        for node in &nodes {
+            assert_time_is_right(&cluster, node);
+            for (key, _) in (0..).zip(&nodes) {
+                assert_ttl(&settings(node), key, HOUR);
+            }
+        }
+    })
+}
+
+/// A node of release 0.1.1 founds a cluster with a clock that is a day behind, leaves, and returns after the correction.
+pub(crate) fn released_member_is_a_day_behind(seed: u64) -> Result<(), String> {
+    checked(seed, |cluster| async move {
+        cluster.set_engine_options("released", NodeOptions::named("released").features(Features::RELEASE_0_1_1));
+        cluster.set_skew("released", Skew::behind(DAY));
+        let released = start(&cluster, "released").await;
+        settings(&released).insert_for(&0, &0, HOUR).unwrap();
+        let [n1, _] = cluster.start_all(["n1", "n2"], with_disk).await.unwrap();
+        cluster.advance(UNTIL_CORRECTED).await;
+        assert!(has_time_finding(&n1).await);
+        released.leave().await.unwrap();
+        let mut events = n1.events();
+        while !matches!(events.next().await.unwrap(), Ok(Event::TimeCorrected { .. })) {}
+        assert_time_is_right(&cluster, &n1);
+        start(&cluster, "released").await;
+        cluster.advance(5 * SECOND).await;
+        // What a node reads that knows no gaps.
+        let mut snapshot = store_of(&cluster, "released").snapshot_for_repair(&Default::default());
+        let rows = snapshot.next_rows(usize::MAX).unwrap();
+        let row = rows.iter().find(|row| row.table.as_str() == "settings").unwrap();
+        let expires = row.entry.expires.unwrap();
+        assert!(expires.as_millis() > n1.now().as_millis(), "the row ends early at {expires:?}");
+        assert_ttl(&settings(&n1), 0, HOUR);
+    })
+}
+
+/// A node of release 0.1.1 runs with the right time, and then without a clock. The seed decides how it is upgraded:
+/// with the right time, without a clock, or beside a node that founds the cluster.
+pub(crate) fn release_boots_without_a_clock(seed: u64) -> Result<(), String> {
+    checked(seed, |cluster| async move {
+        cluster.set_engine_options("n1", NodeOptions::named("n1").features(Features::RELEASE_0_1_1));
+        settings(&start(&cluster, "n1").await).insert(&1, &1).unwrap();
+        flush_and_unplug(&cluster, &["n1"]).await;
+        cluster.set_skew("n1", unset_clock(&cluster));
+        settings(&start(&cluster, "n1").await).insert_for(&0, &0, DAY).unwrap();
+        flush_and_unplug(&cluster, &["n1"]).await;
+        cluster.advance(2 * DAY).await;
+        cluster.set_engine_options("n1", NodeOptions::named("n1"));
+        cluster.set_skew("n1", if cluster.seed() % 3 == 1 { unset_clock(&cluster) } else { Skew::default() });
+        if cluster.seed() % 3 == 2 {
+            start(&cluster, "n2").await;
+        }
+        for _ in 0..2 {
+            let node = start(&cluster, "n1").await;
+            cluster.advance(5 * SECOND).await;
+            assert_ttl(&settings(&node), 0, DAY);
+            flush_and_unplug(&cluster, &["n1"]).await;
+        }
+    })
+}
+
+/// A cluster without a clock exports for one with the right time, or with an odd seed the other way round. Seeds take
+/// turns in pairs to restore and to import.
+pub(crate) fn backup_meets_an_unset_clock(seed: u64) -> Result<(), String> {
+    checked(seed, |cluster| async move {
+        cluster.set_skew(if cluster.seed() % 2 == 0 { "source" } else { "target" }, unset_clock(&cluster));
+        let source = start(&cluster, "source").await;
+        settings(&source).insert_for(&0, &0, DAY).unwrap();
+        let backup = Cursor::new(export(&source).await);
+        source.leave().await.unwrap();
+        let target = start(&cluster, "target").await;
+        if cluster.seed() % 4 < 2 {
+            target.restore(backup, &[]).await.unwrap();
+        } else {
+            target.import(backup).await.unwrap();
+        }
+        cluster.set_skew("target", Skew::default());
+        cluster.advance(5 * SECOND).await;
+        assert_time_is_right(&cluster, &target);
+        assert_ttl(&settings(&target), 0, DAY);
     })
 }

@@ -52,7 +52,7 @@ impl Past {
         self.is_judged = true;
         self.replicated.can_record_gaps = cx.all_members_have(Features::TIMELINE);
         let age = self.replicated.checkpoint.as_ref().and_then(|disk| cx.store.age_if_stale(cx.now, disk));
-        if age.is_some() && !self.adopt_stale {
+        if age.is_some() && !self.adopt_stale && !is_broken(Rule::StaleDiskMerges) {
             cx.store.set_stale_disk_age(age);
             self.replicated = Restore::default();
         }

@@ -118,10 +118,15 @@ impl PeerSyncStates {
         }
     }
 
-    /// The time of the cluster, moved towards the median of the live members.
-    pub(in crate::engine) fn time_after_following_median(&self, now: Instant) -> ClusterTime {
+    /// The time of the cluster, moved towards the median of the live members whose offset `counts`.
+    pub(in crate::engine) fn time_after_following_median(
+        &self,
+        now: Instant,
+        counts: impl Fn(i64) -> bool,
+    ) -> ClusterTime {
         let mut time = self.time;
-        time.adjust_to_median(now, self.offsets.values().copied(), self.live_count.saturating_sub(self.offsets.len()));
+        let unmeasured = self.live_count.saturating_sub(self.offsets.len());
+        time.adjust_to_median(now, self.offsets.values().copied(), unmeasured, counts);
         time
     }
 

@@ -8,6 +8,7 @@
 //!
 //! A member whose clock differs from the time of day says so in an owner row. With right clocks there is no such row.
 
+use std::cell::LazyCell;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -79,7 +80,14 @@ impl Replication {
         let time_ms = cx.store.estimated(cx.now).as_millis();
         let timeline = cx.store.timeline();
         self.peers.time.set_lead_ms(timeline.lead_ms(time_ms));
-        let next = self.peers.time_after_following_median(cx.now.instant);
+        // A member that cannot skip would keep a time that was never set, and must not be left alone with it.
+        let has_old_members = LazyCell::new(|| !cx.all_members_have(Features::TIMELINE));
+        let counts = |offset_ms| {
+            is_clock_set(cx.now.wall_ms.saturating_add_signed(offset_ms))
+                || *has_old_members
+                || is_broken(Rule::UnsetTimeCounts)
+        };
+        let next = self.peers.time_after_following_median(cx.now.instant, counts);
         let change_ms = next.offset_ms().saturating_sub(self.peers.time.offset_ms());
         let is_far = change_ms.unsigned_abs() >= MIN_SKIP_MS;
         if self.timekeeping.step.is_due(cx.now.instant, is_far, STEP_DELAY) {
@@ -182,7 +190,8 @@ impl Timekeeping {
     /// A member without the feature knows no gaps, and would expire the rows that they keep alive.
     fn rewrite_expiries_for_old_members(&mut self, cx: &Context, members: &Members) {
         let roster = Some(members.roster.fingerprint());
-        if self.rewritten_for == roster || cx.store.timeline().gaps_after(0).is_empty() {
+        let has_gaps = !cx.store.timeline().gaps_after(0).is_empty();
+        if self.rewritten_for == roster || !has_gaps || is_broken(Rule::OldMembersExpireEarly) {
             return;
         }
         let old = cx.members_without(Features::TIMELINE);

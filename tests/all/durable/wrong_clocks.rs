@@ -2,14 +2,12 @@
 
 use std::io::Cursor;
 
-use unisono::Event;
 use unisono::config::RecorderConfig;
-use unisono::internal::engine::Features;
-use unisono::testkit::{NodeOptions, Skew, TestCluster};
+use unisono::testkit::{Skew, TestCluster};
 
 use crate::support::scratch::ScratchDir;
 use crate::workloads::backups::export;
-use crate::workloads::durable::{flush_and_unplug, settings, start, store_of, with_disk};
+use crate::workloads::durable::{flush_and_unplug, settings, start, with_disk};
 use crate::workloads::wrong_clocks::*;
 use crate::workloads::{LONG, SECOND, sample};
 
@@ -73,27 +71,28 @@ fn a_member_that_misses_a_correction_keeps_its_ttls() {
 
 #[test]
 fn a_released_member_delays_a_correction_and_gets_the_extended_expiries() {
-    TestCluster::run(1, |cluster| async move {
-        cluster.set_engine_options("released", NodeOptions::named("released").features(Features::RELEASE_0_1_1));
-        cluster.set_skew("released", Skew::behind(DAY));
-        let released = start(&cluster, "released").await;
-        settings(&released).insert_for(&0, &0, HOUR).unwrap();
-        let [n1, _] = cluster.start_all(["n1", "n2"], with_disk).await.unwrap();
-        cluster.advance(UNTIL_CORRECTED).await;
-        assert!(has_time_finding(&n1).await);
-        released.leave().await.unwrap();
-        let mut events = n1.events();
-        while !matches!(events.next().await.unwrap(), Ok(Event::TimeCorrected { .. })) {}
-        assert_time_is_right(&cluster, &n1);
-        start(&cluster, "released").await;
-        cluster.advance(5 * SECOND).await;
-        // What a node reads that knows no gaps.
-        let mut snapshot = store_of(&cluster, "released").snapshot_for_repair(&Default::default());
-        let rows = snapshot.next_rows(usize::MAX).unwrap();
-        let row = rows.iter().find(|row| row.table.as_str() == "settings").unwrap();
-        assert!(row.entry.expires.unwrap().as_millis() > n1.now().as_millis());
-        assert_ttl(&settings(&n1), 0, HOUR);
-    });
+    assert_eq!(released_member_is_a_day_behind(1), Ok(()));
+}
+
+#[test]
+fn a_time_that_was_never_set_does_not_spread() {
+    for seed in sample(0..6) {
+        assert_eq!(island_has_no_time(seed), Ok(()));
+    }
+}
+
+#[test]
+fn rows_that_a_release_wrote_after_a_boot_without_a_clock_keep_their_ttls() {
+    for seed in sample(0..3) {
+        assert_eq!(release_boots_without_a_clock(seed), Ok(()));
+    }
+}
+
+#[test]
+fn a_backup_keeps_its_ttls_between_a_set_clock_and_one_that_is_not() {
+    for seed in 0..4 {
+        assert_eq!(backup_meets_an_unset_clock(seed), Ok(()));
+    }
 }
 
 #[test]
