@@ -69,6 +69,7 @@
 //! | [`discovery`] | how nodes find each other where broadcast does not reach |
 //! | [`security`] | keys that keep other processes out, and their rotation |
 //! | [`recorder`] | what happened on a node: its event log, and recordings that replay |
+//! | [`embedding`] | threads, runtimes, logs, signals and shutdown of the program around a node |
 //! | [`config`] | all settings: in code, from TOML, from the environment |
 //! | [`doctor`] | why nodes do not meet: firewalls, clocks, names, keys |
 //! | [`error`] | what can fail, and what to do then |
@@ -94,6 +95,7 @@
 //! | `signals` | which node gets the next piece of work |
 //! | `job_runner` | a service that loses no job while its processes are killed |
 //! | `flags` | feature flags, with two versions of the program side by side |
+//! | `threads` | a node in a program with a synchronous `main` and threads of its own |
 //! | `inspect --features inspector` | a node with the web page of the inspector |
 //! | `discover -- unisono.toml` | which nodes a configuration finds, without starting a node |
 
@@ -118,7 +120,9 @@ mod directory_sync;
 mod driver;
 mod engine;
 mod id;
+mod log_scope;
 mod membership;
+mod no_sigpipe;
 mod persistence;
 mod recording;
 mod replication;
@@ -128,14 +132,15 @@ mod seal;
 mod signals;
 mod store;
 mod suggest;
+mod sync;
 mod text;
 mod time;
 mod typed;
 mod wire;
 
 pub use facade::{
-    config, doctor, entity, error, guide, load, member, presence, recorder, role, security, server, storage, table,
-    timer, topic,
+    config, doctor, embedding, entity, error, guide, load, member, presence, recorder, role, security, server, storage,
+    table, timer, topic,
 };
 
 #[cfg(feature = "inspector")]

@@ -13,6 +13,7 @@ use tokio::net::TcpStream;
 
 use super::backoff::jittered_pause;
 use crate::blocking::resolve_host;
+use crate::no_sigpipe::NoSigpipe;
 
 pub(super) const HTTP_NOT_FOUND: u16 = 404;
 const HTTP_TOO_MANY_REQUESTS: u16 = 429;
@@ -152,7 +153,7 @@ async fn send_http_request(
     let host = uri.host().filter(|_| uri.scheme_str() == Some("http")).ok_or("it does not begin with http://")?;
     let host = host.trim_start_matches('[').trim_end_matches(']');
     let stream = TcpStream::connect(&resolve_host(host, uri.port_u16().unwrap_or(80)).await?[..]).await?;
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+    let (mut sender, connection) = http1::handshake(TokioIo::new(NoSigpipe(stream))).await?;
     let path = uri.path_and_query().map_or("/", |path| path.as_str());
     let mut request = Request::builder().method(method).uri(path);
     request = request.header(header::HOST, uri.authority().map_or("", |authority| authority.as_str()));

@@ -1,6 +1,7 @@
 //! Names that stand for many nodes: A, AAAA and SRV records.
 
 mod resolver;
+mod sockets;
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -9,11 +9,12 @@
 //! Arriving messages are handed over in the event loop, so a recipient must not block or take long.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, PoisonError, Weak};
 use std::task::{Context, Poll, Waker};
 
 use super::dropped_casts::DroppedCasts;
 use crate::engine::{AppMessage, CastDropReason, MessageEvent};
+use crate::sync::{Mutex, MutexGuard};
 
 /// Limits of the queue to the engine, in messages and in bytes.
 const MAX_QUEUED_APP_MESSAGES: usize = 16_384;

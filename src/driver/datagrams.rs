@@ -9,10 +9,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::net::UdpSocket;
-use tokio::runtime::Handle;
 
 use super::counters::DriverCounters;
-use super::lendable_socket::{Deliveries, LendableSocket};
 use crate::engine::Input;
 use crate::time::Instant;
 use crate::wire::MAX_DATAGRAM_BYTES;
@@ -36,10 +34,9 @@ impl UdpHandles {
 /// Sends and receives datagrams up to the maximum size, and counts the dropped ones.
 pub(super) struct DatagramSocket {
     sender: Arc<std::net::UdpSocket>,
-    receiver: LendableSocket<UdpSocket>,
+    receiver: UdpSocket,
     /// Whether nothing waits for `receiver` yet.
     is_new: bool,
-    pub(super) deliveries: Deliveries,
     counts: Arc<DriverCounters>,
     /// When it was last reported that an address cannot be reached.
     unreachable: BTreeMap<SocketAddr, Instant>,
@@ -52,37 +49,28 @@ impl DatagramSocket {
     /// Maximum number of remembered addresses.
     const MAX_UNREACHABLE_ADDRESSES: usize = 4_096;
 
-    /// `borrower` is the application's runtime, if the node has another one.
-    pub(super) fn new(socket: UdpHandles, counts: Arc<DriverCounters>, borrower: Option<Handle>) -> Self {
-        let deliveries = Deliveries::default();
-        let receiver = LendableSocket::new(socket.receiver, borrower, deliveries.clone());
-        Self { sender: socket.sender, receiver, is_new: false, deliveries, counts, unreachable: BTreeMap::new() }
+    pub(super) fn new(socket: UdpHandles, counts: Arc<DriverCounters>) -> Self {
+        Self { sender: socket.sender, receiver: socket.receiver, is_new: false, counts, unreachable: BTreeMap::new() }
     }
 
     /// Switches to another socket.
     pub(super) fn replace_socket(&mut self, socket: UdpHandles) {
         self.sender = socket.sender;
-        self.receiver.replace(socket.receiver);
+        self.receiver = socket.receiver;
         self.is_new = true;
         self.unreachable.clear();
     }
 
-    /// Whether the socket has changed since the last call, and must be polled anew. Replaces a receiver that was lost.
+    /// Whether the socket has changed since the last call, and must be polled anew.
     pub(super) fn take_is_new(&mut self) -> bool {
-        if self.receiver.get().is_none()
-            && let Ok(receiver) = self.sender.try_clone().and_then(UdpSocket::from_std)
-        {
-            self.receiver.replace(receiver);
-            return true;
-        }
         std::mem::take(&mut self.is_new)
     }
 
     /// Ready when there may be something to receive.
-    pub(super) fn poll_readable(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        match self.receiver.poll_incoming(context, |socket, context| socket.poll_recv_ready(context)) {
+    pub(super) fn poll_readable(&self, context: &mut Context<'_>) -> Poll<()> {
+        match self.receiver.poll_recv_ready(context) {
             Poll::Ready(Ok(())) => Poll::Ready(()),
-            // After an error, the runtime is shutting down or the receiver is lost.
+            // After an error, the runtime is shutting down.
             _ => Poll::Pending,
         }
     }
@@ -91,9 +79,9 @@ impl DatagramSocket {
     /// datagram, and its receiver is unknown.
     pub(super) fn receive(&self, ask: AskForDatagrams) -> DatagramReceiveResult {
         let mut bytes = [0; MAX_DATAGRAM_BYTES + 1];
-        let received = match (ask, self.receiver.get()) {
-            (AskForDatagrams::Runtime, Some(receiver)) => receiver.try_recv_from(&mut bytes),
-            _ => self.sender.recv_from(&mut bytes),
+        let received = match ask {
+            AskForDatagrams::Runtime => self.receiver.try_recv_from(&mut bytes),
+            AskForDatagrams::Kernel => self.sender.recv_from(&mut bytes),
         };
         match received {
             Ok((length, from)) => {
@@ -151,7 +139,7 @@ impl DatagramSocket {
 /// Who is asked whether a datagram has arrived.
 #[derive(Clone, Copy)]
 pub(super) enum AskForDatagrams {
-    /// It knows late if the socket is lent to an application that is busy.
+    /// It costs no system call, but knows only what had arrived when it last looked at its sockets.
     Runtime,
     Kernel,
 }

@@ -8,7 +8,6 @@ use bytes::Bytes;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
-use tracing::Instrument as _;
 
 use super::discovery_tasks::{DiscoveryTasks, run_discovery_strategies, supervise_discovery_strategy};
 use super::state_machine::StateMachine;
@@ -17,6 +16,7 @@ use crate::discovery::{
     BeaconCounts, BeaconIdentity, BeaconOrigin, BeaconSocket, Broadcast, BroadcastBeaconTransport, DiscoveryStatus,
     NodeUdpSocket, Strategy as _, StrategyContext,
 };
+use crate::log_scope::LogScope;
 use crate::wire;
 
 /// Maximum number of addresses, beacon senders and datagrams that the event loop has not taken yet.
@@ -49,6 +49,7 @@ impl RunningDiscovery {
         notes: DiscoveryStatus,
         alone: watch::Receiver<bool>,
         counts: &Arc<BeaconCounts>,
+        log: &LogScope,
         (tasks, runtime): (&mut JoinSet<()>, Option<&Handle>),
     ) -> Self {
         notes.doctor_beacons().is_doctor_only.store(!M::IS_NODE, Ordering::Relaxed);
@@ -67,8 +68,8 @@ impl RunningDiscovery {
         let context = context.with_port_and_status(bound.fixed_port, notes.clone()).with_beacon_identity(own);
         let (finders, next) = DiscoveryTasks::new(notes);
         finders.replace_strategies(std::mem::take(&mut run.strategies));
-        let calls = run.broadcast.then(|| BeaconBroadcastTask::start(bound, own_socket.clone(), &context, tasks));
-        let find = run_discovery_strategies(next, context.clone()).in_current_span();
+        let calls = run.broadcast.then(|| BeaconBroadcastTask::start(bound, own_socket.clone(), &context, log, tasks));
+        let find = log.attach(run_discovery_strategies(next, context.clone()));
         match runtime {
             Some(runtime) => tasks.spawn_on(find, runtime),
             None => tasks.spawn(find),
@@ -78,7 +79,13 @@ impl RunningDiscovery {
 }
 
 impl BeaconBroadcastTask {
-    fn start(bound: &BoundSockets, socket: NodeUdpSocket, context: &StrategyContext, tasks: &mut JoinSet<()>) -> Self {
+    fn start(
+        bound: &BoundSockets,
+        socket: NodeUdpSocket,
+        context: &StrategyContext,
+        log: &LogScope,
+        tasks: &mut JoinSet<()>,
+    ) -> Self {
         let (inbox, unicast) = mpsc::channel(DISCOVERY_QUEUE_CAPACITY);
         let broadcast = Broadcast::new(BroadcastBeaconTransport {
             nets: bound.nets.clone(),
@@ -88,6 +95,6 @@ impl BeaconBroadcastTask {
             beacons: BeaconSocket::new(bound.bound.ip(), bound.cluster_port),
         });
         let context = context.for_permanent_strategy(broadcast.name());
-        Self { task: tasks.spawn(supervise_discovery_strategy(Box::new(broadcast), context).in_current_span()), inbox }
+        Self { task: tasks.spawn(log.attach(supervise_discovery_strategy(Box::new(broadcast), context))), inbox }
     }
 }

@@ -7,11 +7,11 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-use tracing::Instrument as _;
 
 use super::panic_guard::{catch_future_panic, drop_catching_panics};
 use crate::discovery::{DiscoveryStatus, LookupAnswerState, Strategy, StrategyContext, StrategyStatus};
 use crate::engine::{LookupProgress, Status};
+use crate::log_scope::LogScope;
 
 const MIN_DISCOVERY_RESTART_DELAY: Duration = Duration::from_millis(100);
 const MAX_DISCOVERY_RESTART_DELAY: Duration = Duration::from_secs(30);
@@ -128,7 +128,7 @@ pub(crate) async fn run_discovery_strategies(next: Arc<PendingDiscoveryStrategie
         let contexts: Vec<_> = strategies.iter().map(|strategy| context.for_strategy(strategy.as_ref())).collect();
         context.notify_strategies_registered();
         for (strategy, context) in strategies.into_iter().zip(contexts) {
-            running.spawn(supervise_discovery_strategy(strategy, context).in_current_span());
+            running.spawn(LogScope::current().attach(supervise_discovery_strategy(strategy, context)));
         }
     }
 }

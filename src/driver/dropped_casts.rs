@@ -1,10 +1,11 @@
 //! The casts that a node has dropped: their counters, and the events that report them.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::PoisonError;
+use std::sync::atomic::Ordering;
 
 use crate::engine::{CastDropReason, CastDrops, Event};
+use crate::sync::{AtomicBool, Mutex, MutexGuard};
 
 /// Counts dropped casts, from any thread.
 #[derive(Debug, Default)]

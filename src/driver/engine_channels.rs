@@ -19,9 +19,10 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use tokio::runtime::Handle;
 use tokio::sync::{broadcast, mpsc};
 use tokio::time::Sleep;
-use tracing::{Level, Span};
+use tracing::Level;
 
 use super::Driver;
 use super::app_messages::AppMessages;
@@ -31,9 +32,10 @@ use super::counters::DriverCounters;
 use super::discovery_tasks::DiscoveryTasks;
 use super::end_state::{Ended, NodeShutdownState};
 use super::ordered_watch::WatchSender;
-use super::shared_task::{current_caller, wake_on_node_thread};
+use super::spawner::NodeTaskHome;
 use crate::discovery::{BeaconCounts, DiscoveryStatus, FinishedDiscoveryLookup};
 use crate::engine::{Command, Event, Input, MessageEvent, Phase, Reply, RequestId, Status, describe_spec_differences};
+use crate::log_scope::LogScope;
 use crate::recording::EventLogBuffer;
 use crate::text::Escaped;
 
@@ -54,7 +56,7 @@ pub(crate) struct EngineChannels {
     /// The pause after the last report of dropped casts.
     casts_pause: Option<Pin<Box<Sleep>>>,
     end: NodeShutdownState,
-    span: Span,
+    log: LogScope,
 }
 
 /// The application's requests, in order.
@@ -74,7 +76,7 @@ pub(crate) struct DriverParts {
     event_log: Arc<EventLogBuffer>,
     messaging: Arc<AppMessages>,
     end: NodeShutdownState,
-    span: Span,
+    log: LogScope,
 }
 
 impl EngineChannels {
@@ -82,7 +84,10 @@ impl EngineChannels {
     /// handle.
     pub(crate) fn new(cluster: &str, status: Arc<Status>, clock: Clock) -> (Self, EngineRequestReceiver, DriverParts) {
         // A filter for warnings would drop a span of a lower level, and warnings would not name their node.
-        let span = tracing::error_span!("unisono", node = %Escaped(&status.node), cluster = %Escaped(cluster));
+        // It has no parent: the span in which the application starts the node could not close otherwise.
+        let span =
+            tracing::error_span!(parent: None, "unisono", node = %Escaped(&status.node), cluster = %Escaped(cluster));
+        let log = LogScope::new(span);
         let (commander, orders, waiting) = CommandSender::channel();
         let ring = Arc::new(EventLogBuffer::new(status.node.clone(), Box::new(move || clock.now().wall_ms)));
         let status = WatchSender::new(status);
@@ -96,19 +101,10 @@ impl EngineChannels {
             messaging: Arc::clone(&messaging),
             event_log: Arc::clone(&ring),
             end: end.clone(),
-            span: span.clone(),
+            log: log.clone(),
         };
         (
-            Self {
-                status,
-                events,
-                pending_requests: waiting,
-                event_log: ring,
-                messaging,
-                casts_pause: None,
-                end,
-                span,
-            },
+            Self { status, events, pending_requests: waiting, event_log: ring, messaging, casts_pause: None, end, log },
             orders,
             ends,
         )
@@ -119,7 +115,8 @@ impl EngineChannels {
         let is_ousted = is_leaving && status.name_taken_by.is_some();
         // `Event::NameTaken` reports the other case.
         if is_leaving && !is_ousted && self.status.get().phase != Phase::Left {
-            tracing::info!(target: "unisono", parent: &self.span, "this node is leaving the cluster");
+            let span = self.log.span();
+            self.log.in_scope(|| tracing::info!(target: "unisono", parent: span, "this node is leaving the cluster"));
         }
         self.status.set(status);
         if is_ousted {
@@ -133,8 +130,8 @@ impl EngineChannels {
     }
 
     /// The span of this node, with its name and its cluster.
-    pub(crate) fn tracing_span(&self) -> &Span {
-        &self.span
+    pub(crate) fn log_scope(&self) -> &LogScope {
+        &self.log
     }
 
     /// Creates the shared status of the discovery strategies. Each lookup is also sent as an event, which discovery has
@@ -153,7 +150,7 @@ impl EngineChannels {
     }
 
     pub(crate) fn emit_event(&self, event: Event) {
-        log_event(&self.span, &self.status.get(), &self.event_log, &event);
+        log_event(&self.log, &self.status.get(), &self.event_log, &event);
         if matches!(event, Event::DirectoryCopied { .. }) {
             self.end.set_membership_ended(Ended::DirectoryCopied);
         }
@@ -185,10 +182,7 @@ impl EngineChannels {
         // This comes first: it stores the waker that a dropped cast wakes.
         let taken = self.messaging.poll_take_outgoing(context);
         let has_drops = self.messaging.dropped.has_unreported();
-        if has_drops && current_caller().is_some() {
-            // A caller logs no event.
-            wake_on_node_thread(context.waker());
-        } else if has_drops && self.casts_pause.as_mut().is_none_or(|pause| pause.as_mut().poll(context).is_ready()) {
+        if has_drops && self.casts_pause.as_mut().is_none_or(|pause| pause.as_mut().poll(context).is_ready()) {
             self.casts_pause = Some(Box::pin(tokio::time::sleep(DROPPED_CASTS_REPORT_INTERVAL)));
             self.report_dropped_casts();
         }
@@ -228,18 +222,37 @@ impl Drop for EngineChannels {
     }
 }
 
+/// Sends events that do not come from the engine.
+pub(crate) struct EventEmitter {
+    pub(super) events: broadcast::WeakSender<Event>,
+    pub(super) status: super::WatchReceiver<Arc<Status>>,
+    pub(super) event_log: Arc<EventLogBuffer>,
+    pub(super) log: LogScope,
+}
+
+impl EventEmitter {
+    /// Logs and sends an event, unless the node is gone. The caller must hold no lock.
+    pub(crate) fn emit(&self, event: Event) {
+        if let Some(events) = self.events.upgrade() {
+            log_event(&self.log, &self.status.get(), &self.event_log, &event);
+            // An error means that there is no receiver.
+            let _ = events.send(event);
+        }
+    }
+}
+
 /// Logs an event in the story, and as a line of the node with this span and status. An event of a shard for which an
 /// earlier line stands is only logged at the level `debug`.
 ///
 /// Every event passes here once, except [`Event::LookedUp`]: discovery logs lookups, also those without a node.
-pub(super) fn log_event(span: &Span, status: &Status, story: &EventLogBuffer, event: &Event) {
+fn log_event(log: &LogScope, status: &Status, story: &EventLogBuffer, event: &Event) {
     let (level, line) =
         story.log_event(event).map_or_else(|| (Level::DEBUG, event.to_string()), |line| (event.log_level(), line));
     macro_rules! write_line {
         ($level:ident) => {
             tracing::$level!(
                 target: "unisono",
-                parent: span,
+                parent: log.span(),
                 member = event.member().map(|(node, _)| node.as_str()),
                 address = member_address(status, event).map(display),
                 role = event.role(),
@@ -250,11 +263,11 @@ pub(super) fn log_event(span: &Span, status: &Status, story: &EventLogBuffer, ev
             )
         };
     }
-    match level {
+    log.in_scope(|| match level {
         Level::WARN => write_line!(warn),
         Level::INFO => write_line!(info),
         _ => write_line!(debug),
-    }
+    });
 }
 
 /// The address of the member that an event is about. The status knows it: a member joins the view after it was found.
@@ -272,14 +285,14 @@ fn spec_differences(event: &Event) -> Option<String> {
 }
 
 impl DriverParts {
-    /// Builds the handle. It owns `keep_alive`, which ends with it.
+    /// Builds the handle. It owns `keep_alive`, which ends with it. Must be called within the node's runtime.
     pub(crate) fn into_driver(
         self,
         counts: Arc<DriverCounters>,
         beacons: Arc<BeaconCounts>,
         keep_alive: impl NodeLifetimeGuard + 'static,
     ) -> Driver {
-        let Self { status, events, commander, event_log: ring, messaging, end, span } = self;
+        let Self { status, events, commander, event_log: ring, messaging, end, log } = self;
         let (finders, _) = DiscoveryTasks::new(DiscoveryStatus::default());
         Driver {
             status,
@@ -291,7 +304,7 @@ impl DriverParts {
             counts,
             beacons,
             end,
-            span,
+            home: Arc::new(NodeTaskHome { runtime: Handle::current(), log }),
             _keep_alive: Box::new(keep_alive),
         }
     }

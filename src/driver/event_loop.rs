@@ -21,7 +21,6 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
-use tracing::Instrument as _;
 
 use super::address_watcher::OwnAddressChange;
 use super::command::QueuedEngineRequest;
@@ -31,7 +30,6 @@ use super::discovery_start::BeaconBroadcastTask;
 use super::discovery_tasks::DiscoveryTasks;
 use super::engine_channels::EngineChannels;
 use super::role_task::RoleTasks;
-use super::shared_task::current_caller;
 use super::state_machine::EncryptingStateMachine;
 use super::streams::{AcceptedStream, StreamTasks, accept_tcp_streams};
 use super::ticks::Ticker;
@@ -54,8 +52,6 @@ pub(super) struct EventLoop<M> {
     pub(super) channels: EngineChannels,
     /// Inputs that result from outputs. They are handled in the next turn.
     pub(super) pending: VecDeque<Input>,
-    /// An output that a caller's turn has left to the node's thread. All later ones wait behind it.
-    pub(super) held_output: Option<Output>,
     /// The replies to `Command::Leave`, sent when everything is closed.
     pub(super) leave_replies: Vec<(RequestId, Reply)>,
     pub(super) counts: Arc<DriverCounters>,
@@ -98,11 +94,6 @@ impl<M: StateMachine> EventLoop<M> {
     /// carried out before the next is handled.
     pub(super) fn on_stream_input(&mut self, input: Input) {
         let Some(input) = self.streams.drop_input_if_stream_closed(input) else { return };
-        if let Input::Frame { stream, .. } = input
-            && self.machine.is_only_messaging(&input)
-        {
-            self.streams.note_delivery(stream);
-        }
         self.on_input(input);
         self.process_outputs();
     }
@@ -122,7 +113,7 @@ impl<M: StateMachine> EventLoop<M> {
             self.datagrams.replace_socket(udp);
             self.address.accepting.abort();
             let acceptor = accept_tcp_streams(tcp, self.address.accepted_sender.clone());
-            self.address.accepting = self.tasks.spawn(acceptor.in_current_span());
+            self.address.accepting = self.tasks.spawn(self.channels.log_scope().attach(acceptor));
             for closed in self.streams.on_address_change(bound.ip()) {
                 self.on_input(closed);
             }
@@ -152,10 +143,7 @@ impl<M: StateMachine> EventLoop<M> {
                         DriverCounters::increment(&self.counts.beacons_dropped);
                     }
                 }
-                DatagramReceiveResult::Datagram(from, bytes) => {
-                    let input = Input::Datagram { from, bytes };
-                    self.datagrams.deliveries.observe(|| self.machine.handle(self.clock.now(), input));
-                }
+                DatagramReceiveResult::Datagram(from, bytes) => self.on_input(Input::Datagram { from, bytes }),
                 DatagramReceiveResult::Dropped => {}
                 DatagramReceiveResult::Nothing => return false,
             }
@@ -163,18 +151,8 @@ impl<M: StateMachine> EventLoop<M> {
         true
     }
 
-    /// The next output that this thread may carry out. A caller logs no event: it may be the application's logger.
-    fn next_output(&mut self) -> Option<Output> {
-        let output = self.held_output.take().or_else(|| self.machine.poll_output())?;
-        if matches!(output, Output::Datagram { .. } | Output::Frame { .. }) || current_caller().is_none() {
-            return Some(output);
-        }
-        self.held_output = Some(output);
-        None
-    }
-
     pub(super) fn process_outputs(&mut self) {
-        while let Some(output) = self.next_output() {
+        while let Some(output) = self.machine.poll_output() {
             let brought_about = match output {
                 Output::Datagram { to, bytes } => self.datagrams.send(self.clock.now().instant, to, &bytes),
                 Output::Connect { stream, to } => {

@@ -193,7 +193,7 @@ impl<R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamHandshake<'_, R, W> {
     }
 }
 
-/// A frame behind its length. Both leave in one vectored write, without a copy of the frame.
+/// A frame behind its length. Both leave in one write.
 pub(super) fn with_length_prefix(frame: Bytes) -> impl Buf {
     let length = u32::try_from(frame.len()).expect("the event loop refuses frames above MAX_FRAME");
     Buf::chain(io::Cursor::new(length.to_be_bytes()), frame)

@@ -8,6 +8,21 @@
 //! A [`Driver`] is a running node. Dropping it stops the node as a crash would: sockets and streams close, and role
 //! tasks are dropped at their next await. To leave in order, send [`Command::Leave`](crate::engine::Command::Leave).
 //! When its last reply arrives, everything is closed.
+//!
+//! # The rule for threads
+//!
+//! The node is a guest in a program whose threads may hold any lock, have any priority, or be about to end.
+//!
+//! 1. **A thread of the application does no work of the node.** Its call changes the store or a queue, wakes the event
+//!    loop, and returns. It never polls the engine, a stream or a socket: a thread that is preempted or blocked there
+//!    would stop the node. Housekeeping goes to the node's runtime through [`NodeSpawner`].
+//! 2. **A call that does not await logs nothing.** Its caller may be the application's logger, or the destructor of a
+//!    thread-local. So it may hold any lock, except one that the code of rule 4 takes.
+//! 3. **The library holds no lock while it logs or drops a value of the application.** Such code may call the library.
+//! 4. **One exception: the store's write lock.** Indexes, the order of keys and the closures of updates run under it,
+//!    on the thread that writes or merges the row. A write from there is refused, so that it does not wait for itself.
+//!
+//! `tests/realtime/guest` tries to break these rules. `tests/handoffs` checks the wake-ups between threads with `loom`.
 
 mod address_choice;
 pub(crate) mod address_watcher;
@@ -27,12 +42,11 @@ pub(crate) mod engine_channels;
 mod event_loop;
 mod frames;
 mod handshake;
-mod lendable_socket;
 mod ordered_watch;
 pub(crate) mod panic_guard;
 mod role_control;
 pub(crate) mod role_task;
-mod shared_task;
+mod spawner;
 mod start;
 pub(crate) mod state_machine;
 mod stream;
@@ -62,16 +76,16 @@ pub use end_state::Ended;
 #[cfg(feature = "testkit")]
 #[doc(hidden)]
 pub use frames::{read_frames, split_frames};
-pub(crate) use lendable_socket::note_application_wakeup;
 pub use ordered_watch::{WatchReceiver, WatchSender};
 pub use role_control::{RoleNotReadyGuard, RoleTaskControl};
 pub use role_task::{RoleFuture, RoleRunner};
-pub(crate) use shared_task::{Guest, run_woken_tasks};
+pub(crate) use spawner::NodeSpawner;
 use state_machine::{OutboxNotifier, StateMachine};
 
 use crate::discovery::{BeaconCounts, Strategy};
 use crate::engine::{Event, Status};
 use crate::id::ReplicaId;
+use crate::log_scope::LogScope;
 use crate::recording::EventLogBuffer;
 use crate::seal::KeySet;
 
@@ -124,7 +138,7 @@ pub struct Driver {
     counts: Arc<DriverCounters>,
     beacons: Arc<BeaconCounts>,
     end: end_state::NodeShutdownState,
-    span: tracing::Span,
+    home: Arc<spawner::NodeTaskHome>,
     _keep_alive: Box<dyn engine_channels::NodeLifetimeGuard>,
 }
 
@@ -144,18 +158,24 @@ impl Driver {
         }
     }
 
-    /// Sends an event that does not come from the engine.
-    pub(crate) fn emit_event(&self, event: Event) {
-        if let Some(events) = self.events.upgrade() {
-            engine_channels::log_event(&self.span, &self.status.get(), &self.event_log, &event);
-            // An error means that there is no receiver.
-            let _ = events.send(event);
+    /// Sends events that do not come from the engine.
+    pub(crate) fn event_emitter(&self) -> engine_channels::EventEmitter {
+        engine_channels::EventEmitter {
+            events: self.events.clone(),
+            status: self.status.clone(),
+            event_log: Arc::clone(&self.event_log),
+            log: self.log_scope().clone(),
         }
     }
 
-    /// The span of this node, for tasks that do not belong to the event loop.
-    pub(crate) fn tracing_span(&self) -> &tracing::Span {
-        &self.span
+    /// The span and the subscriber of this node, for tasks that do not belong to the event loop.
+    pub(crate) fn log_scope(&self) -> &LogScope {
+        &self.home.log
+    }
+
+    /// Starts tasks on the runtime of the event loop.
+    pub(crate) fn spawner(&self) -> NodeSpawner {
+        NodeSpawner(Arc::downgrade(&self.home))
     }
 
     /// The shared record of how the node ended.

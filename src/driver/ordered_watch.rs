@@ -9,9 +9,11 @@
 //! list. On a simulated network the same seed must wake the same tasks in the same order.
 
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError};
 
 use tokio::sync::Notify;
+
+use crate::sync::{Mutex, MutexGuard};
 
 /// Sets the value. Dropping it closes the channel; the last value stays readable.
 #[derive(Debug)]

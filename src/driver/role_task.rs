@@ -21,12 +21,12 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tracing::Instrument as _;
 
 use super::ordered_watch::{WatchReceiver, WatchSender};
 use super::panic_guard::{catch_future_panic, catch_panic};
 use super::role_control::RoleTaskControl;
 use crate::engine::{Pulse, RoleReport};
+use crate::log_scope::LogScope;
 use crate::roles::{FencingToken, InstanceId, RoleStart};
 
 /// The future that runs a role.
@@ -116,7 +116,7 @@ impl RoleTasks {
             // An error means that the driver is gone.
             let _ = reports.send(start.supervise(task).await).await;
         };
-        let task = task.in_current_span();
+        let task = LogScope::current().attach(task);
         match &self.runtime {
             Some(runtime) => self.tasks.spawn_on(task, runtime),
             None => self.tasks.spawn(task),

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
-use tracing::Instrument as _;
 
 use super::address_watcher::OwnAddressWatcher;
 use super::app_runtime::AppRuntimeWatchdog;
@@ -29,8 +28,7 @@ impl BoundSockets {
         let counts = Arc::<DriverCounters>::default();
         let beacons = Arc::<BeaconCounts>::default();
         let (port, orders, ends) = EngineChannels::new(&run.cluster, run.engine.status(), run.clock.clone());
-        // All tasks of the node log in its span.
-        let _span = port.tracing_span().clone().entered();
+        let log = port.log_scope().clone();
         let alone = watch::Sender::new(run.engine.status().is_alone());
         let mut tasks = JoinSet::new();
         let (application, thread) = run.separate_runtime.take().unzip();
@@ -43,16 +41,16 @@ impl BoundSockets {
             port.new_discovery_status(),
             alone.subscribe(),
             &beacons,
+            &log,
             (&mut tasks, runtime.as_ref()),
         );
         let finders = search.tasks.clone();
 
-        let (streams, inbox) =
-            StreamTasks::new(self.bound.ip(), Arc::clone(&counts), run.keys.clone(), runtime.clone());
+        let (streams, inbox) = StreamTasks::new(self.bound.ip(), Arc::clone(&counts), run.keys.clone(), log.clone());
         let (accepted_sender, accepted) = mpsc::channel(MAX_INPUTS_PER_SOURCE_TURN);
         let (moves_sender, moves) = mpsc::channel(1);
-        tasks.spawn(OwnAddressWatcher::new(&self).run(ticker.subscribe(), moves_sender).in_current_span());
-        let accepting = tasks.spawn(accept_tcp_streams(self.tcp, accepted_sender.clone()).in_current_span());
+        tasks.spawn(log.attach(OwnAddressWatcher::new(&self).run(ticker.subscribe(), moves_sender)));
+        let accepting = tasks.spawn(log.attach(accept_tcp_streams(self.tcp, accepted_sender.clone())));
         let address = AddressChangeListeners {
             own: self.advertised,
             context: search.context,
@@ -71,12 +69,11 @@ impl BoundSockets {
             machine: EncryptingStateMachine { machine: run.engine, gate, keys: run.keys },
             clock: run.clock,
             ticker,
-            datagrams: DatagramSocket::new(self.udp, Arc::clone(&counts), runtime.clone()),
+            datagrams: DatagramSocket::new(self.udp, Arc::clone(&counts)),
             streams,
             roles: RoleTasks::new(run.runner, run.stop_grace).with_runtime(runtime),
             channels: port,
             pending: VecDeque::new(),
-            held_output: None,
             leave_replies: Vec::new(),
             counts: Arc::clone(&counts),
             os_random: run.os_random,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use crate::engine::{DoctorOnlyEngine, Engine, EngineEncryptionLayer, Input, Output, Status};
+use crate::engine::{DoctorOnlyEngine, Engine, EngineEncryptionLayer, Input, Output, Status, StreamId};
 use crate::id::ReplicaId;
 use crate::recording::EngineWithRecorder;
 use crate::seal::KeySet;
@@ -27,13 +27,9 @@ pub trait StateMachine: Send + 'static {
     fn poll_timeout(&self) -> Option<Instant>;
     /// The first status, before any input is handled.
     fn status(&self) -> Arc<Status>;
-    /// Whether an input concerns only application messages, so that handling it takes no lock of the store.
-    fn is_only_messaging(&self, _input: &Input) -> bool {
+    /// Whether a stream carries only application messages.
+    fn carries_only_messages(&self, _stream: StreamId) -> bool {
         false
-    }
-    /// Whether [`Input::StoreChanged`] has few members to send to, and no other work that waits.
-    fn is_sending_rows_quick(&self) -> bool {
-        true
     }
 }
 
@@ -60,12 +56,8 @@ impl StateMachine for Engine {
         Arc::new(Engine::status(self))
     }
 
-    fn is_only_messaging(&self, input: &Input) -> bool {
-        Engine::is_only_messaging(self, input)
-    }
-
-    fn is_sending_rows_quick(&self) -> bool {
-        Engine::is_sending_rows_quick(self)
+    fn carries_only_messages(&self, stream: StreamId) -> bool {
+        Engine::carries_only_messages(self, stream)
     }
 }
 
@@ -106,13 +98,8 @@ impl StateMachine for EngineWithRecorder {
         StateMachine::status(&self.engine)
     }
 
-    /// A recorder takes the store's lock for each input.
-    fn is_only_messaging(&self, input: &Input) -> bool {
-        !self.recorder.is_recording() && self.engine.is_only_messaging(input)
-    }
-
-    fn is_sending_rows_quick(&self) -> bool {
-        self.engine.is_sending_rows_quick()
+    fn carries_only_messages(&self, stream: StreamId) -> bool {
+        self.engine.carries_only_messages(stream)
     }
 }
 
@@ -153,12 +140,8 @@ impl<M: StateMachine> StateMachine for EncryptingStateMachine<M> {
         self.machine.status()
     }
 
-    fn is_only_messaging(&self, input: &Input) -> bool {
-        self.machine.is_only_messaging(input)
-    }
-
-    fn is_sending_rows_quick(&self) -> bool {
-        self.machine.is_sending_rows_quick()
+    fn carries_only_messages(&self, stream: StreamId) -> bool {
+        self.machine.carries_only_messages(stream)
     }
 }
 

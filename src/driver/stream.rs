@@ -22,15 +22,14 @@ use bytes::{Buf, Bytes};
 use socket2::{Domain, Socket, Type};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
-use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::counters::DriverCounters;
 use super::frames::{FrameError, FrameLimits, FrameReader};
 use super::handshake::{HandshakeOutcome, StreamHandshake, StreamKeyWatcher, wait_for_key_change, with_length_prefix};
-use super::lendable_socket::{Deliveries, LendableSocket};
 use crate::engine::{Input, StreamId};
+use crate::no_sigpipe::NoSigpipe;
 use crate::seal::{SealedStreamError, StreamRecordEncryptor};
 
 /// How long a connect may take.
@@ -51,9 +50,6 @@ pub(super) struct StreamTaskContext {
     pub(super) counts: Arc<DriverCounters>,
     pub(super) limits: FrameLimits,
     pub(super) keys: StreamKeyWatcher,
-    /// The application's runtime, if the node has another one.
-    pub(super) application: Option<Handle>,
-    pub(super) deliveries: Deliveries,
 }
 
 impl StreamTaskContext {
@@ -137,7 +133,7 @@ pub(super) enum ConnectionSide {
 
 /// Serves an open stream to its end.
 pub(super) async fn serve_stream(
-    tcp: TcpStream,
+    mut tcp: TcpStream,
     side: ConnectionSide,
     frames: mpsc::Receiver<Bytes>,
     wiring: StreamTaskContext,
@@ -146,12 +142,12 @@ pub(super) async fn serve_stream(
     if let Err(error) = tcp.set_nodelay(true) {
         tracing::debug!(%error, "TCP_NODELAY was refused");
     }
-    let (mut read, mut write) =
-        tokio::io::split(LendableSocket::new(tcp, wiring.application.clone(), wiring.deliveries.clone()));
+    let (mut read, write) = tcp.split();
+    let mut write = NoSigpipe(write);
     if exchange_frames(&mut read, &mut write, side, frames, &wiring).await {
         let _ = timeout(STREAM_CLOSE_LINGER_TIMEOUT, shutdown_and_drain(read, write)).await;
     } else {
-        drop((read, write));
+        drop(tcp);
         wiring.send_to_event_loop(Input::Closed { stream: wiring.stream }).await;
     }
 }
@@ -297,8 +293,6 @@ mod tests {
                 keys,
                 counts: Arc::clone(&counts),
                 limits: FrameLimits::new(counts),
-                application: None,
-                deliveries: Deliveries::default(),
             },
             inputs,
         )

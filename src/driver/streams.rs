@@ -8,21 +8,18 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
-use tracing::Instrument as _;
 
 use super::counters::DriverCounters;
 use super::frames::FrameLimits;
 use super::handshake::StreamKeyWatcher;
-use super::lendable_socket::Deliveries;
-use super::shared_task::share_if;
 use super::stream::{ConnectionSide, StreamTaskContext, connect_and_serve, serve_stream};
 use super::stream_slots::InboundStreamSlots;
 use crate::engine::{Input, StreamId};
 use crate::id::ReplicaId;
+use crate::log_scope::LogScope;
 use crate::seal::KeySet;
 use crate::wire::MAX_FRAME_BYTES;
 
@@ -49,8 +46,7 @@ pub(super) struct StreamTasks {
     counts: Arc<DriverCounters>,
     limits: FrameLimits,
     keys: StreamKeyWatcher,
-    /// The application's runtime, if the node has another one.
-    application: Option<Handle>,
+    log: LogScope,
     has_new_tasks: bool,
 }
 
@@ -59,7 +55,6 @@ struct OpenStream {
     frames: mpsc::Sender<Bytes>,
     limits: FrameLimits,
     keys: StreamKeyWatcher,
-    deliveries: Deliveries,
     /// Whether the engine has got `Input::Accepted` for this stream, or has opened it. With keys, an accepted stream
     /// has to finish its handshake first.
     is_known: bool,
@@ -71,7 +66,7 @@ impl StreamTasks {
         own: IpAddr,
         counts: Arc<DriverCounters>,
         keys: watch::Receiver<KeySet>,
-        application: Option<Handle>,
+        log: LogScope,
     ) -> (Self, mpsc::Receiver<Input>) {
         let (inbox, receiver) = mpsc::channel(MAX_QUEUED_STREAM_INPUTS);
         let streams = Self {
@@ -86,7 +81,7 @@ impl StreamTasks {
             limits: FrameLimits::new(Arc::clone(&counts)),
             keys: StreamKeyWatcher::new(keys),
             counts,
-            application,
+            log,
             has_new_tasks: false,
         };
         (streams, receiver)
@@ -109,18 +104,13 @@ impl StreamTasks {
 
     fn spawn(&mut self, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
         self.has_new_tasks = true;
-        self.tasks.spawn(share_if(self.application.is_some(), task.in_current_span()))
+        self.tasks.spawn(self.log.attach(task))
     }
 
     /// Whether a task was started since the last call. Its end wakes the event loop only after
     /// [`Self::reap_finished`] was called.
     pub(super) fn take_has_new_tasks(&mut self) -> bool {
         std::mem::take(&mut self.has_new_tasks)
-    }
-
-    /// A frame of this stream was for the application.
-    pub(super) fn note_delivery(&self, stream: StreamId) {
-        self.open.get(&stream).into_iter().for_each(|open| open.deliveries.add());
     }
 
     /// Serves a stream that another process opened. If no slot is free, another stream is evicted. Returns the inputs
@@ -235,17 +225,9 @@ impl StreamTasks {
     fn register_stream(&mut self, stream: StreamId, is_known: bool) -> (mpsc::Receiver<Bytes>, StreamTaskContext) {
         let (sender, frames) = mpsc::channel(MAX_QUEUED_OUTGOING_FRAMES);
         let (limits, keys) = (self.limits.for_new_stream(), self.keys.for_new_stream());
-        let deliveries = Deliveries::default();
-        let open = OpenStream {
-            frames: sender,
-            limits: limits.clone(),
-            keys: keys.clone(),
-            deliveries: deliveries.clone(),
-            is_known,
-        };
-        self.open.insert(stream, open);
-        let (inbox, counts, application) = (self.inbox.clone(), Arc::clone(&self.counts), self.application.clone());
-        (frames, StreamTaskContext { stream, inbox, counts, limits, keys, application, deliveries })
+        self.open.insert(stream, OpenStream { frames: sender, limits: limits.clone(), keys: keys.clone(), is_known });
+        let inbox = self.inbox.clone();
+        (frames, StreamTaskContext { stream, inbox, counts: Arc::clone(&self.counts), limits, keys })
     }
 }
 
@@ -282,10 +264,14 @@ pub(super) async fn accept_tcp_streams(listener: TcpListener, accepted: mpsc::Se
 mod tests {
     use super::*;
 
+    fn no_streams() -> (StreamTasks, mpsc::Receiver<Input>) {
+        let keys = watch::channel(KeySet::default()).1;
+        StreamTasks::new(IpAddr::from([127, 0, 0, 1]), Arc::default(), keys, LogScope::current())
+    }
+
     #[tokio::test]
     async fn inputs_of_closed_streams_are_dropped() {
-        let (mut streams, _inbox) =
-            StreamTasks::new(IpAddr::from([127, 0, 0, 1]), Arc::default(), watch::channel(KeySet::default()).1, None);
+        let (mut streams, _inbox) = no_streams();
         let stream = StreamId(2);
         let (_frames, _wiring) = streams.register_stream(stream, true);
         let late = || {
@@ -308,8 +294,7 @@ mod tests {
 
     #[tokio::test]
     async fn every_stream_that_ends_releases_its_slot() {
-        let (mut streams, _inbox) =
-            StreamTasks::new(IpAddr::from([127, 0, 0, 1]), Arc::default(), watch::channel(KeySet::default()).1, None);
+        let (mut streams, _inbox) = no_streams();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut peers = Vec::new();
         for _ in 0..3 {

@@ -1,8 +1,7 @@
-//! The turns of the event loop: which sources it polls, in which order, and what it leaves to the node's own thread.
+//! The turns of the event loop: which sources it polls, and in which order.
 //!
 //! One poll of the task is one turn. It polls only the sources that have woken it. If inputs remain, it wakes itself,
-//! so that the tasks of streams run in between. With a thread of its own, the event loop is a
-//! [shared task](super::shared_task), and a caller's turn only sends what the application has queued.
+//! so that the tasks of streams run in between.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -14,7 +13,6 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 use tokio::time::Sleep;
-use tracing::Instrument as _;
 
 use super::address_watcher::OwnAddressChange;
 use super::app_runtime::AppRuntimeWatchdog;
@@ -24,7 +22,6 @@ use super::end_state::Ended;
 use super::engine_channels::EngineRequestReceiver;
 use super::event_loop::{EventLoop, MAX_INPUTS_PER_SOURCE_TURN};
 use super::panic_guard::{AbortOnDrop, catch_future_panic};
-use super::shared_task::{Guest, current_caller, on_node_thread, share_if, wake_on_node_thread};
 use super::streams::AcceptedStream;
 use super::wake_flag::WakeFlag;
 use super::{NodeThread, OutboxNotifier, StateMachine};
@@ -79,15 +76,12 @@ impl InputSources {
         mut event_loop: EventLoop<M>,
         thread: Option<NodeThread>,
     ) -> AbortOnDrop {
-        let run = async move {
-            let ended = catch_future_panic(self.take_turns(&mut event_loop)).await;
-            on_node_thread(self.finish(event_loop, ended)).await;
-        };
-        let run = share_if(thread.is_some(), run.in_current_span());
-        AbortOnDrop(tokio::spawn(async move {
+        let log = event_loop.channels.log_scope().clone();
+        AbortOnDrop(tokio::spawn(log.attach(async move {
             let _thread = thread;
-            run.await;
-        }))
+            let ended = catch_future_panic(self.take_turns(&mut event_loop)).await;
+            self.finish(event_loop, ended).await;
+        })))
     }
 
     async fn finish<M: StateMachine>(self, event_loop: EventLoop<M>, mut ended: Result<(), String>) {
@@ -148,11 +142,7 @@ struct Turns<'a, M> {
 impl<M: StateMachine> Turns<'_, M> {
     /// Ready when the node has left, or is gone.
     fn poll_turn(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        let caller = current_caller();
-        match caller {
-            Some(caller) => self.take_callers_turn(caller),
-            None => self.take_whole_turn(),
-        }
+        self.take_turn();
         if self.is_gone || !self.node.leave_replies.is_empty() {
             return Poll::Ready(());
         }
@@ -160,11 +150,7 @@ impl<M: StateMachine> Turns<'_, M> {
             self.sources.woken.control.raise();
         }
         if self.poll_timer(context).is_ready() || self.has_inputs() {
-            if caller.is_some() {
-                wake_on_node_thread(context.waker());
-            } else {
-                context.waker().wake_by_ref();
-            }
+            context.waker().wake_by_ref();
         }
         Poll::Pending
     }
@@ -172,24 +158,21 @@ impl<M: StateMachine> Turns<'_, M> {
     fn has_inputs(&self) -> bool {
         self.sources.woken.all().into_iter().any(WakeFlag::is_woken)
             || !self.node.pending.is_empty()
-            || self.node.held_output.is_some()
             || !self.sources.stream_inputs.is_empty()
     }
 
-    fn take_whole_turn(&mut self) {
-        self.node.process_outputs();
+    fn take_turn(&mut self) {
         for input in std::mem::take(&mut self.node.pending) {
             self.node.on_input(input);
         }
         self.receive_datagrams();
         self.node.process_outputs();
         self.take_stream_inputs();
-        if self
-            .sources
-            .stream_inputs
-            .iter()
-            .any(|input| matches!(input, Input::Frame { .. }) && !self.node.machine.is_only_messaging(input))
-        {
+        let is_engine_frame = |input: &Input| match input {
+            Input::Frame { stream, .. } => !self.node.machine.carries_only_messages(*stream),
+            _ => false,
+        };
+        if self.sources.stream_inputs.iter().any(is_engine_frame) {
             // A node that asks for admission must learn of those admitted before it, so datagrams go first.
             let mut batches = 0..MAX_DATAGRAM_BATCHES_PER_TURN;
             while batches.next().is_some() && self.node.receive_datagram_batch(AskForDatagrams::Kernel) {}
@@ -197,8 +180,12 @@ impl<M: StateMachine> Turns<'_, M> {
         while let Some(input) = self.sources.stream_inputs.pop_front() {
             self.node.on_stream_input(input);
         }
-        self.send_rows();
-        if let Some(input) = self.take_messages() {
+        if self.sources.woken.outbox.take().is_some() {
+            self.node.on_input(Input::StoreChanged);
+        }
+        if let Some(mut context) = self.sources.woken.messages.take()
+            && let Poll::Ready(input) = self.node.channels.poll_messages(&mut context)
+        {
             self.node.on_input(input);
         }
         if let Some(mut context) = self.sources.woken.control.take() {
@@ -211,31 +198,6 @@ impl<M: StateMachine> Turns<'_, M> {
         self.node.fire_deadline_if_due();
         if self.node.datagrams.take_is_new() {
             self.sources.woken.datagrams.raise();
-        }
-        self.node.process_outputs();
-    }
-
-    /// Sends what the application has queued, and tells the engine of the frames of messages that are written.
-    fn take_callers_turn(&mut self, caller: Guest) {
-        if !self.node.pending.is_empty() || self.node.held_output.is_some() {
-            return;
-        }
-        if caller == Guest::Writer {
-            if self.node.machine.is_sending_rows_quick() {
-                self.send_rows();
-            }
-        } else {
-            self.take_stream_inputs();
-            while let Some(input @ Input::Flushed { .. }) = self.sources.stream_inputs.front()
-                && self.node.machine.is_only_messaging(input)
-                && let Some(input) = self.sources.stream_inputs.pop_front()
-            {
-                self.node.on_stream_input(input);
-            }
-            match self.take_messages() {
-                Some(input) if self.node.machine.is_only_messaging(&input) => self.node.on_input(input),
-                other => self.node.pending.extend(other),
-            }
         }
         self.node.process_outputs();
     }
@@ -257,19 +219,6 @@ impl<M: StateMachine> Turns<'_, M> {
             self.sources.stream_inputs.push_back(input);
         }
         self.sources.woken.streams.raise();
-    }
-
-    fn send_rows(&mut self) {
-        if self.sources.woken.outbox.take().is_some() {
-            self.node.on_input(Input::StoreChanged);
-        }
-    }
-
-    fn take_messages(&mut self) -> Option<Input> {
-        match self.node.channels.poll_messages(&mut self.sources.woken.messages.take()?) {
-            Poll::Ready(input) => Some(input),
-            Poll::Pending => None,
-        }
     }
 
     /// Ready when the engine's deadline has come.

@@ -1,8 +1,10 @@
 //! Tells a task which of its sources have woken it, so that it polls only those.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Wake, Waker};
+
+use crate::sync::AtomicBool;
 
 /// The waker of one source. It begins as woken.
 pub(super) struct WakeFlag {

@@ -239,18 +239,9 @@ impl Engine {
         self.process_pending_changes();
     }
 
-    /// Whether [`Self::handle`] would only send or deliver application messages for this input.
-    pub(crate) fn is_only_messaging(&self, input: &Input) -> bool {
-        match input {
-            Input::Frame { stream, .. } | Input::Flushed { stream } => self.streams.carries_messages(*stream),
-            other => matches!(other, Input::Messaging(_)),
-        }
-    }
-
-    /// Whether [`Input::StoreChanged`] has few members to send to, and no other work that waits.
-    pub(crate) fn is_sending_rows_quick(&self) -> bool {
-        const MAX_PEERS: usize = 32;
-        self.members.live_roster_peers().len() <= MAX_PEERS && !self.has_unprocessed_changes()
+    /// Whether a stream carries only application messages.
+    pub(crate) fn carries_only_messages(&self, stream: StreamId) -> bool {
+        self.streams.carries_messages(stream)
     }
 
     /// Returns the next output. The driver carries out all outputs in order.

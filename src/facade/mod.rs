@@ -2,6 +2,7 @@
 
 pub mod config;
 pub mod doctor;
+pub mod embedding;
 pub mod entity;
 pub mod error;
 pub mod guide;

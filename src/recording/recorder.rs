@@ -46,10 +46,6 @@ impl Recorder {
         }))
     }
 
-    pub(crate) fn is_recording(&self) -> bool {
-        self.0.as_ref().is_some_and(|steps| steps.is_recording())
-    }
-
     /// Lets the engine handle an input.
     pub(crate) fn run_and_record_input(&self, engine: &mut Engine, now: Now, input: Input) {
         let Some(steps) = self.0.as_ref().filter(|steps| steps.is_recording()) else {

@@ -16,6 +16,7 @@ use super::config::RecorderConfig;
 use super::file::{MAX_RECORDING_BACKLOG_BYTES, append_recording_entry};
 use super::header::RECORDING_HEADER_LINE;
 use super::step::{RecordedEntry, RecordedStep, RecordingEnd, extend_trace_hash};
+use crate::log_scope::LogScope;
 use crate::text::Escaped;
 use crate::time::Now;
 
@@ -81,8 +82,10 @@ impl RecordingWriter {
             hash_values: config.hash_values,
         });
         let writer = Arc::clone(&recording_writer);
+        let log = LogScope::new(tracing::Span::none());
+        let run = move || log.in_scope(|| writer.run_writer_thread(to));
         #[expect(clippy::disallowed_methods, reason = "a slow disk must not block the event loop")]
-        std::thread::Builder::new().name("unisono-record".to_owned()).spawn(move || writer.run_writer_thread(to))?;
+        std::thread::Builder::new().name("unisono-record".to_owned()).spawn(run)?;
         Ok(recording_writer)
     }
 

@@ -17,6 +17,8 @@ mod durable;
 mod durable_server;
 mod fenced;
 mod founding;
+#[cfg(target_os = "linux")]
+mod guest;
 mod keys;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;

@@ -133,10 +133,8 @@ pub struct Config {
     /// seconds, so other nodes do not consider it dead. Roles, handlers and strategies run on the runtime on which the
     /// node is started. If tokio's clock is paused, as in tests, the node always runs there too.
     ///
-    /// Threads of the application save the node's thread a wake-up where they can. A single write, call, cast or answer
-    /// is sent by its caller, which makes a system call for each receiver; for a write, only with up to 32 other
-    /// members. While messages or watched rows arrive more often than every 10 ms, a task on the application's runtime
-    /// receives them. If that runtime then blocks, the node's thread takes over within 20 ms.
+    /// Each message and row then changes its thread once on each side. Turn this off for the lowest latency, if the
+    /// application never blocks its runtime. See [`embedding`](crate::embedding).
     pub own_thread: bool,
     /// How long the application's runtime may be blocked before other nodes take over the roles of this node. Default:
     /// 30 s. After 5 s the node is [stalled](crate::Event::Stalled). Without `own_thread` this setting has no effect:

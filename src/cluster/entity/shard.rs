@@ -9,7 +9,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
-use tracing::Instrument as _;
 
 use super::context::EntityContext;
 use super::spec::EntitySpec;
@@ -81,7 +80,8 @@ where
             // Each task catches the panics of its entity.
             Some(ended) = entities.join_next() => ended?,
             key = shard.inbox.next_due() => {
-                entities.spawn(Arc::clone(&shard).serve_key(key, shard.context.child_guard()).in_current_span());
+                let entity = Arc::clone(&shard).serve_key(key, shard.context.child_guard());
+                entities.spawn(shard.context.cluster().node.log.attach(entity));
             }
         }
     }

@@ -21,6 +21,7 @@ use super::{api, sse};
 use crate::cluster::handle::Cluster;
 use crate::cluster::metrics::Metrics;
 use crate::driver::NodeThread;
+use crate::no_sigpipe::NoSigpipe;
 use crate::text::is_control_or_direction;
 
 /// Maximum number of connections, so that they cannot use up the file descriptors of the node. Beyond it, a new
@@ -250,7 +251,10 @@ async fn accept_http_connections(mut listener: impl Listener, router: Router) {
             routes.call(request)
         });
         open.retain(|(task, _)| !task.is_finished());
-        open.push_back((tokio::spawn(http.serve_connection(TokioIo::new(socket), service)).abort_handle(), admitted));
+        open.push_back((
+            tokio::spawn(http.serve_connection(TokioIo::new(NoSigpipe(socket)), service)).abort_handle(),
+            admitted,
+        ));
         if open.len() > MAX_INSPECTOR_CONNECTIONS {
             let unadmitted: Vec<_> = (0..open.len()).filter(|at| !open[*at].1.get()).collect();
             if let Some((task, _)) =

@@ -343,7 +343,10 @@ impl Inbox {
                 }
                 return Poll::Ready(Some(item));
             }
+            // The `Drop` of the value may send to this inbox.
+            drop(state);
             item.drop_without_reply();
+            state = self.lock();
         }
         if state.open { Poll::Pending } else { Poll::Ready(None) }
     }

@@ -110,20 +110,34 @@ impl KeyQueue {
         }
     }
 
-    /// Drops the first calls, as long as their callers no longer wait. Returns their size.
-    fn drop_abandoned_calls(&mut self) -> usize {
+    /// Moves the first calls to `abandoned`, as long as their callers no longer wait. Returns their size.
+    fn take_abandoned_calls(&mut self, abandoned: &mut AbandonedCalls) -> usize {
         let mut bytes = 0;
         while self.calls.front().is_some_and(|call| !call.should_process(Instant::now())) {
             let Some(call) = self.calls.pop_front() else { break };
             bytes += call.body.encoded_len();
-            run_catching_drop_panic(|| call.drop_without_reply());
+            abandoned.0.push(call);
         }
         bytes
     }
 }
 
+/// Calls whose callers no longer wait. Declare this before the lock is taken, so that it is dropped after the lock is
+/// released: the `Drop` of a value may call an entity.
+#[derive(Default)]
+struct AbandonedCalls(Vec<InboxItem>);
+
+impl Drop for AbandonedCalls {
+    fn drop(&mut self) {
+        for call in self.0.drain(..) {
+            run_catching_drop_panic(|| call.drop_without_reply());
+        }
+    }
+}
+
 impl CallDispatcher for KeyedInbox {
     fn dispatch(&self, key: &MessageKey, call: InboxItem) -> Result<(), (UndeliveredReason, InboxItem)> {
+        let mut abandoned = AbandonedCalls::default();
         let mut guard = self.lock();
         let (state, bytes) = (&mut *guard, call.body.encoded_len());
         if state.is_closed {
@@ -131,7 +145,7 @@ impl CallDispatcher for KeyedInbox {
         }
         // An entity that hangs must not fill the shard with calls for which no caller waits.
         if let Some(queue) = state.queues.get_mut(key) {
-            state.bytes -= queue.drop_abandoned_calls();
+            state.bytes -= queue.take_abandoned_calls(&mut abandoned);
         }
         if state.bytes + bytes > MAX_INBOX_BYTES {
             return Err((UndeliveredReason::Full, call));
@@ -190,9 +204,10 @@ impl KeyedInbox {
         key: &MessageKey,
         permit: OwnedSemaphorePermit,
     ) -> Option<KeyReceiver> {
+        let mut abandoned = AbandonedCalls::default();
         let state = &mut *self.lock();
         let queue = state.queues.get_mut(key)?;
-        state.bytes -= queue.drop_abandoned_calls();
+        state.bytes -= queue.take_abandoned_calls(&mut abandoned);
         if queue.calls.is_empty() || queue.phase != KeyQueuePhase::Taken {
             queue.ask_to_end();
             return None;
@@ -286,6 +301,7 @@ impl KeyReceiver {
     }
 
     fn poll_item(&self, context: &Context<'_>) -> Poll<Option<InboxItem>> {
+        let mut abandoned = AbandonedCalls::default();
         let state = &mut *self.inbox.lock();
         let queue = state.queues.get_mut(&self.key).filter(|queue| queue.generation == self.generation);
         let Some(queue) = queue else { return Poll::Ready(None) };
@@ -293,7 +309,7 @@ impl KeyReceiver {
         if queue.phase != KeyQueuePhase::Running {
             return Poll::Ready(None);
         }
-        state.bytes -= queue.drop_abandoned_calls();
+        state.bytes -= queue.take_abandoned_calls(&mut abandoned);
         let Some(call) = queue.calls.pop_front() else {
             (queue.calls, queue.waker) = (VecDeque::new(), Some(context.waker().clone()));
             return Poll::Pending;

@@ -18,10 +18,7 @@ use super::packet::{self, AppMessageHeader, MAX_BODY_BYTES, MessageTarget, Undel
 use super::pending_casts::PendingCasts;
 use super::topic_transport::TopicTransport;
 use crate::driver::end_state::NodeShutdownState;
-use crate::driver::{
-    AppMessages, Clock, Ended, EnqueueError, Guest, IncomingMessageHandler, RoleTaskControl, WatchReceiver,
-    run_woken_tasks,
-};
+use crate::driver::{AppMessages, Clock, Ended, EnqueueError, IncomingMessageHandler, RoleTaskControl, WatchReceiver};
 use crate::engine::{AppMessage, Arrived, CastDropReason, MessageEvent, Status, Unsent};
 use crate::id::{NodeId, ReplicaId};
 
@@ -105,9 +102,7 @@ pub(in crate::cluster) struct RoleInboxGuard {
 impl RemoteReplySender for MessageRouter {
     fn reply(&self, to: ReplicaId, call: u64, body: &[u8]) {
         match check_body_size(body) {
-            Ok(()) => {
-                run_woken_tasks(Guest::Sender, || self.send_response(to, &AppMessageHeader::Reply { call }, body));
-            }
+            Ok(()) => self.send_response(to, &AppMessageHeader::Reply { call }, body),
             Err(_) => self.refuse(to, call, &format!("the answer has {} bytes, and {MAX_BODY_BYTES} fit", body.len())),
         }
     }
@@ -222,7 +217,7 @@ impl MessageRouter {
         let pending = PendingCall { router: self, number, peer, target, outcome };
         let bytes = packet::encode_app_message(&AppMessageHeader::Call { call: number, to: target }, body);
         let left = until.saturating_duration_since(Instant::now());
-        match run_woken_tasks(Guest::Sender, || self.send(number, peer, Some(left), bytes)) {
+        match self.send(number, peer, Some(left), bytes) {
             Ok(()) => Ok(pending),
             Err(why) => {
                 lock_ignoring_poison(&self.calls).waiting.remove(&number);
@@ -243,8 +238,7 @@ impl MessageRouter {
         check_body_size(body)?;
         let bytes = packet::encode_app_message(&AppMessageHeader::Cast { to: MessageTarget::Role(role) }, body);
         let left = (!is_portable).then_some(REPLY_SEND_TIMEOUT);
-        run_woken_tasks(Guest::Sender, || self.send(cast_id_for_role(role), peer, left, bytes))
-            .map_err(to_undelivered_reason)
+        self.send(cast_id_for_role(role), peer, left, bytes).map_err(to_undelivered_reason)
     }
 
     /// Counts casts for this role or server that had returned `Ok`, and that were dropped.
@@ -260,9 +254,8 @@ impl MessageRouter {
     }
 
     fn send_response(&self, to: ReplicaId, head: &AppMessageHeader<'_>, body: &[u8]) {
-        if let Err(why) = self.send(0, to, Some(REPLY_SEND_TIMEOUT), packet::encode_app_message(head, body)) {
-            tracing::trace!(%to, ?why, "an answer was not sent, so its call will time out");
-        }
+        // An error means that the queue is full or that this node is gone. The call then times out.
+        let _ = self.send(0, to, Some(REPLY_SEND_TIMEOUT), packet::encode_app_message(head, body));
     }
 
     fn send(&self, number: u64, to: ReplicaId, left: Option<Duration>, bytes: Bytes) -> Result<(), EnqueueError> {

@@ -32,9 +32,10 @@ pub(super) use weak_map::WeakMap;
 use super::load::LoadTracker;
 use super::messaging::MessageRouter;
 use super::table::TableContext;
-use crate::driver::{CommandSender, DiscoveryTasks, Driver, Ended, WatchReceiver};
+use crate::driver::{CommandSender, DiscoveryTasks, Driver, Ended, NodeSpawner, WatchReceiver};
 use crate::engine::{Event, Phase, Status, Unsaved};
 use crate::id::{NodeId, ReplicaId};
+use crate::log_scope::LogScope;
 use crate::persistence::Disk;
 use crate::recording::{EventLogBuffer, RecordingWriter};
 use crate::seal::KeySet;
@@ -70,6 +71,8 @@ pub(in crate::cluster) struct Node {
     pub(in crate::cluster) presences: Mutex<BTreeMap<String, Arc<dyn NodePresence>>>,
     /// The runtime on which the application started the node.
     pub(in crate::cluster) runtime: tokio::runtime::Handle,
+    pub(in crate::cluster) spawner: NodeSpawner,
+    pub(in crate::cluster) log: LogScope,
     pub(in crate::cluster) entity_types: Mutex<BTreeMap<String, Arc<HostedEntityType>>>,
     pub(in crate::cluster) router: Arc<MessageRouter>,
     pub(in crate::cluster) keys: watch::Sender<KeySet>,
@@ -126,6 +129,8 @@ impl Node {
             timers: timers::OpenTimers::default(),
             presences: Mutex::default(),
             runtime: tokio::runtime::Handle::current(),
+            spawner: driver.spawner(),
+            log: driver.log_scope().clone(),
             entity_types: Mutex::default(),
             router,
             keys,
@@ -162,8 +167,9 @@ impl Node {
 
     /// Emits an event that does not come from the engine.
     pub(in crate::cluster) fn emit_event(&self, event: Event) {
-        if let Some(driver) = self.driver.lock().unwrap_or_else(PoisonError::into_inner).as_ref() {
-            driver.emit_event(event);
+        let emitter = lock_ignoring_poison(&self.driver).as_ref().map(Driver::event_emitter);
+        if let Some(emitter) = emitter {
+            emitter.emit(event);
         }
     }
 

@@ -5,14 +5,13 @@ use std::sync::{Arc, RwLockReadGuard};
 use std::time::Duration;
 
 use serde::Serialize;
-use tokio::runtime::Handle;
 
 use super::config::PresenceConfig;
 use super::index::{OwnerChange, PresenceIndex, PresenceIndexState};
 use super::row::{MAX_GROUP_BYTES, PresenceId, encode_row_name, table_for_new_entry};
 use crate::cluster::node::Node;
 use crate::cluster::table::{LossyReceiver, SkippedRowCounters, TableContext, WriteError, lossy_channel};
-use crate::driver::WatchReceiver;
+use crate::driver::{NodeSpawner, WatchReceiver};
 use crate::engine::Status;
 use crate::id::ReplicaId;
 use crate::store::{StoreWriteError, StoredTable, TableName, encode_owner_row_key, thread_holds_store_lock};
@@ -30,7 +29,7 @@ pub(in crate::cluster) struct OpenPresence {
     pub(super) skipped: SkippedRowCounters,
     tables: Vec<Arc<StoredTable>>,
     statuses: WatchReceiver<Arc<Status>>,
-    runtime: Handle,
+    spawner: NodeSpawner,
     next_number: AtomicU64,
 }
 
@@ -63,18 +62,18 @@ impl OpenPresence {
         let tables: Vec<_> = tables.iter().map(|name| store.table(name)).collect();
         tables.iter().for_each(|table| store.watch_with_existing_rows(table, Arc::clone(&index) as _));
         let presence = Arc::new(Self {
-            skipped: SkippedRowCounters::new(&format!("@{}", config.name)),
+            skipped: SkippedRowCounters::new(&format!("@{}", config.name), node.spawner.clone()),
             config,
             schema,
             context: Arc::clone(&node.context),
             index,
             tables,
             statuses: node.status_receiver(),
-            runtime: node.runtime.clone(),
+            spawner: node.spawner.clone(),
             next_number: AtomicU64::new(0),
         });
         presence.update_visibility();
-        presence.runtime.spawn(Arc::clone(&presence).follow_status());
+        presence.spawner.spawn(Arc::clone(&presence).follow_status());
         presence
     }
 
@@ -225,6 +224,6 @@ impl Drop for PresenceEntryGuard {
         }
         // Writes cannot nest, so a task removes the row when the present write is over.
         let (presence, table, name) = (Arc::clone(&self.presence), self.table, std::mem::take(&mut self.name));
-        self.presence.runtime.spawn(async move { presence.remove(table, &name) });
+        self.presence.spawner.spawn(async move { presence.remove(table, &name) });
     }
 }

@@ -12,7 +12,6 @@ use super::open::{OpenPresence, PresenceEntryGuard};
 use super::row::{MAX_GROUP_BYTES, PresenceId};
 use crate::cluster::table::{Watch, WriteError};
 use crate::crdt::Value;
-use crate::driver::{Guest, run_woken_tasks};
 use crate::typed::{BorrowKey, Compact, Encoding, RowError, decode_value, encode_key};
 
 /// Entries in groups, each of which lives as long as its guard and its node; see the [module](crate::presence).
@@ -69,7 +68,7 @@ impl<G, V: Serialize + DeserializeOwned + 'static> Presence<G, V> {
         Q: Serialize + ?Sized,
     {
         let (group, value) = (encode_group(group)?, Compact::bytes(value, true)?);
-        let guard = run_woken_tasks(Guest::Writer, || self.shared.track(&group, &value))?;
+        let guard = self.shared.track(&group, &value)?;
         Ok(Tracked { guard, value: PhantomData })
     }
 

@@ -90,7 +90,7 @@ impl Cluster {
         let receiver = DistrServerMailbox::open(&shared, &node.router);
         let mut first = Some(first);
         let build = move || first.take().unwrap_or_else(&mut factory);
-        runtime.spawn(async move {
+        runtime.spawn(node.log.attach(async move {
             let _counted = counted;
             let _last_word = MarkStoppedOnDrop(Arc::clone(&context.shared));
             tokio::select! {
@@ -98,7 +98,7 @@ impl Cluster {
                 () = wait_for_node_end(&context.cluster.node) => {}
                 () = supervise_distr_server(&context, receiver, build, restarts) => {}
             }
-        });
+        }));
         Ok(LocalServer::new(shared))
     }
 }

@@ -109,7 +109,7 @@ pub(super) fn start_node(
         separate_runtime: home.0,
     });
     drop(entered);
-    let span = driver.tracing_span().clone();
+    let log = driver.log_scope().clone();
     let config = handle.monitor;
     let run = StartedNode { node, address, store, board: Arc::clone(&board), clock: clock.clone() };
     let cluster = handle.into_cluster(run, driver);
@@ -122,14 +122,14 @@ pub(super) fn start_node(
         cluster.node.nets.get_or_init(|| nets);
     }
     if let Some(ambiguity) = ambiguity {
-        span.in_scope(|| tracing::warn!("{}", Escaped(&ambiguity)));
+        log.in_scope(|| tracing::warn!("{}", Escaped(&ambiguity)));
         cluster.node.ambiguous_address.get_or_init(|| ambiguity);
     }
     let monitor = Arc::clone(&cluster.node.load.monitor);
     // The monitor runs on the node's runtime, so that it also measures when the application blocks its own.
     let _entered = runtime.as_ref().map(Handle::enter);
-    let setup =
-        task::HardwareMonitorSetup { config, monitor, board, clock, gone: cluster.node.context.node_gone_signal() };
-    span.in_scope(|| task::start(setup));
+    let gone = cluster.node.context.node_gone_signal();
+    let setup = task::HardwareMonitorSetup { config, monitor, board, clock, gone, log: log.clone() };
+    log.in_scope(|| task::start(setup));
     Ok(cluster)
 }

@@ -8,6 +8,7 @@ use crate::cluster::node::lock_ignoring_poison;
 use crate::driver::Clock;
 use crate::engine::{DiskInput, Input};
 use crate::id::NodeId;
+use crate::log_scope::LogScope;
 use crate::persistence::{Directory, Disk, DiskWriter, OpenedVolume, Owner, StorageConfig, StorageError};
 use crate::store::Store;
 
@@ -31,7 +32,11 @@ pub(super) async fn open_data_dir(config: &StorageConfig, cluster: &str) -> Resu
     let config = config.clone();
     let cluster = cluster.to_owned();
     let open = move || OpenedVolume::open(Box::new(Directory::lock(&directory, &cluster)?), &cluster, &config);
-    crate::blocking::run_detached(open).await.map_err(|why| StorageError::Io { path, why })?.map(Some)
+    let log = LogScope::current();
+    crate::blocking::run_detached(move || log.in_scope(open))
+        .await
+        .map_err(|why| StorageError::Io { path, why })?
+        .map(Some)
 }
 
 /// Connects a volume to the store of a new engine. The engine must get the inputs before any other.
@@ -68,6 +73,6 @@ pub(super) fn spawn_writer(cluster: &Cluster, writer: DiskWriter, clock: Clock) 
         gone.wait_for(|gone| *gone).await;
         disk.close();
     });
-    let writing = write_behind(cluster, writer, clock);
+    let writing = cluster.node.log.attach(write_behind(cluster, writer, clock));
     std::thread::Builder::new().name("unisono-disk".to_owned()).spawn(move || runtime.block_on(writing)).map(drop)
 }

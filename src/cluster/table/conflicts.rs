@@ -132,7 +132,7 @@ mod tests {
     fn conflicts_are_a_stream() {
         let gone = WatchSender::new(false);
         let (inlet, conflicts) = lossy_channel(MAX_UNREAD_CONFLICTS, gone.subscribe());
-        let (sink, skipped) = (QueueingConflictSink(inlet), SkippedRowCounters::new("vehicles"));
+        let (sink, skipped) = (QueueingConflictSink(inlet), SkippedRowCounters::new("vehicles", Default::default()));
         let types = std::marker::PhantomData;
         let mut conflicts =
             Conflicts::<String, u32> { conflicts, table: Weak::new(), skipped, decode: decode_value, types };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::error::WriteError;
 use super::open_tables::OpenTables;
 use crate::driver::end_state::NodeShutdownState;
-use crate::driver::{Clock, Ended, WatchReceiver};
+use crate::driver::{Clock, Ended, NodeSpawner, WatchReceiver};
 use crate::id::NodeId;
 use crate::store::{Store, StoreTransaction};
 use crate::time::Now;
@@ -28,9 +28,15 @@ impl TableContext {
         self.clock.now().wall_ms
     }
 
-    pub(in crate::cluster) fn new(store: Arc<Store>, clock: Clock, node: &NodeId, end: NodeShutdownState) -> Self {
+    pub(in crate::cluster) fn new(
+        store: Arc<Store>,
+        clock: Clock,
+        node: &NodeId,
+        end: NodeShutdownState,
+        spawner: NodeSpawner,
+    ) -> Self {
         let author = ReplicaShareAuthor::new(store.replica(), node);
-        let tables = OpenTables::new(Arc::clone(&store));
+        let tables = OpenTables::new(Arc::clone(&store), spawner);
         Self { store, tables, author, clock, end }
     }
 

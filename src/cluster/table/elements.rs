@@ -24,7 +24,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
         let key = encode_key_for_layout(key, T::SHARES)?;
         self.check_key(&key, true)?;
         let now = self.context.now_if_running()?;
-        self.shared.transact(now, |writer| write(&key, writer))
+        self.shared.store.transact(now, |writer| write(&key, writer))
     }
 
     /// Removes the rows of one encoded element, or of all elements of a key. Returns whether there were any.

@@ -7,7 +7,6 @@ use serde::de::DeserializeOwned;
 
 use super::{Table, WriteError};
 use crate::crdt::Value;
-use crate::driver::{Guest, run_woken_tasks};
 use crate::store::RowUpdate;
 use crate::typed::{BorrowKey, EncodedBytes, Encoding, Lww, RowError, check_value_round_trip, encode_key_inline};
 
@@ -91,7 +90,7 @@ where
         self.encode_row(key, value, &mut key_bytes, &mut value_bytes)?;
         let (key, value) = (&*key_bytes, &*value_bytes);
         let now = self.context.now_if_running()?;
-        run_woken_tasks(Guest::Writer, || self.shared.store.put_in_table(now, &self.shared.stored, key, value, ttl))?;
+        self.shared.store.put_in_table(now, &self.shared.stored, key, value, ttl)?;
         Ok(())
     }
 
@@ -156,7 +155,7 @@ where
         };
         let rows: Vec<_> = rows.into_iter().map(encode).collect::<Result<_, RowError>>()?;
         let now = self.context.now_if_running()?;
-        self.shared.transact(now, |writer| {
+        self.shared.store.transact(now, |writer| {
             for (key, value) in &rows {
                 writer.put(self.stored_table(), key, value, self.shared.config.ttl)?;
             }
@@ -178,8 +177,7 @@ where
     {
         let key = encode_key_inline(key)?;
         let now = self.context.now_if_running()?;
-        let old =
-            run_woken_tasks(Guest::Writer, || self.shared.store.remove_from_table(now, &self.shared.stored, &key))?;
+        let old = self.shared.store.remove_from_table(now, &self.shared.stored, &key)?;
         Ok(old.and_then(|bytes| self.skipped.decode_removed_value(|| E::value(&bytes))))
     }
 
@@ -196,7 +194,7 @@ where
     {
         let keys: Vec<_> = keys.into_iter().map(encode_key_inline).collect::<Result<_, RowError>>()?;
         let now = self.context.now_if_running()?;
-        self.shared.transact(now, |writer| {
+        self.shared.store.transact(now, |writer| {
             keys.iter().try_fold(0, |removed, key| {
                 Ok(removed + usize::from(writer.remove(self.stored_table(), key)?.is_some()))
             })
@@ -338,7 +336,7 @@ where
         self.check_key(&key, true)?;
         let now = self.context.now_if_running()?;
         let stored = self.stored_table();
-        self.shared.transact(now, |writer| {
+        self.shared.store.transact(now, |writer| {
             // A row that has expired is not renewed, even if it is still present for a moment.
             let old: Option<Value> = writer.get(stored, &key).filter(|_| !(renews && writer.is_expired(stored, &key)));
             let (mut update, new) = compute_row_update::<V, E>(old.as_deref(), change)?;

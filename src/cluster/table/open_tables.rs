@@ -6,15 +6,12 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use super::closed_tables::{ClosedTables, TableDeclaration, TableTypes};
 use super::config::{Scope, TableConfig};
-use super::error::{MAX_TABLES, TableError, WriteError};
+use super::error::{MAX_TABLES, TableError};
 use super::key_watchers::KeyWatchers;
 use super::row_checks::{KeyCheck, RowChecker, check_rows};
 use super::skipped_rows::SkippedRowCounters;
-use crate::driver::{Guest, run_woken_tasks};
-use crate::store::{
-    ChangeSink, RowTypes, Store, StoreTransaction, StoredTable, SweepSchedule, TableName, thread_holds_store_lock,
-};
-use crate::time::Now;
+use crate::driver::NodeSpawner;
+use crate::store::{ChangeSink, RowTypes, Store, StoredTable, SweepSchedule, TableName, thread_holds_store_lock};
 use crate::typed::{
     ElementIndex, ReplicaShareIndex, ReplicaShareLayout, ReplicaShareRows, TableValue, WatchedElements, describe_schema,
 };
@@ -59,6 +56,7 @@ pub(in crate::cluster) struct OpenTable {
 /// All tables in use on a node.
 pub(in crate::cluster) struct OpenTables {
     store: Arc<Store>,
+    spawner: NodeSpawner,
     slots: Mutex<TableSlots>,
 }
 
@@ -86,8 +84,8 @@ impl TableSlots {
 }
 
 impl OpenTables {
-    pub(in crate::cluster) fn new(store: Arc<Store>) -> Self {
-        Self { store, slots: Mutex::default() }
+    pub(in crate::cluster) fn new(store: Arc<Store>, spawner: NodeSpawner) -> Self {
+        Self { store, spawner, slots: Mutex::default() }
     }
 
     /// The table of that name; set up if it is not in use yet.
@@ -206,7 +204,7 @@ impl OpenTables {
             stored,
             groups,
             elements,
-            skipped: SkippedRowCounters::new(&config.name),
+            skipped: SkippedRowCounters::new(&config.name, self.spawner.clone()),
             config,
             key_watchers: OnceLock::new(),
             encoded_rows: AtomicU64::new(0),
@@ -238,15 +236,6 @@ fn table_name_in_store<T: TableValue>(config: &TableConfig) -> Result<TableName,
 }
 
 impl OpenTable {
-    /// Writes in one step, and sends the rows on this thread if the node is idle.
-    pub(super) fn transact<R>(
-        &self,
-        now: Now,
-        write: impl FnOnce(&mut StoreTransaction<'_>) -> Result<R, WriteError>,
-    ) -> Result<R, WriteError> {
-        run_woken_tasks(Guest::Writer, || self.store.transact(now, write))
-    }
-
     /// Whether the table has no rows, no handle and no watch.
     fn is_unused(self: &Arc<Self>) -> bool {
         let keyed = self.key_watchers.get();

@@ -8,11 +8,12 @@
 
 use std::collections::VecDeque;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError};
 use std::task::{Context, Poll, Waker};
 
 use super::lagged::Lagged;
-use crate::driver::{WatchReceiver, note_application_wakeup};
+use crate::driver::WatchReceiver;
+use crate::sync::{Mutex, MutexGuard};
 
 /// Once it is empty, a queue with a capacity above this number of items frees its memory.
 const MAX_EMPTY_QUEUE_CAPACITY: usize = 32;
@@ -96,7 +97,6 @@ impl<T> LossySender<T> {
         };
         drop(oldest);
         if let Some(reader) = reader {
-            note_application_wakeup();
             reader.wake();
         }
         true

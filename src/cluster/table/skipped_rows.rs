@@ -1,8 +1,11 @@
 //! Counts rows that are not of a table's type. Only the first one is logged, and readers get no error for them.
+//!
+//! A task writes the line: the caller may hold the store's lock, or be the application's logger.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use crate::driver::NodeSpawner;
 use crate::driver::panic_guard::catch_panic;
 use crate::text::Escaped;
 use crate::typed::RowError;
@@ -13,11 +16,12 @@ pub(in crate::cluster) struct SkippedRowCounters {
     table: Arc<str>,
     rows: Arc<AtomicU64>,
     panics: Arc<AtomicU64>,
+    spawner: NodeSpawner,
 }
 
 impl SkippedRowCounters {
-    pub(in crate::cluster) fn new(table: &str) -> Self {
-        Self { table: table.into(), rows: Arc::default(), panics: Arc::default() }
+    pub(in crate::cluster) fn new(table: &str, spawner: NodeSpawner) -> Self {
+        Self { table: table.into(), rows: Arc::default(), panics: Arc::default(), spawner }
     }
 
     /// Returns the decoded item. Counts a failure and returns `None` for it.
@@ -26,10 +30,13 @@ impl SkippedRowCounters {
             Ok(item) => Some(item),
             Err(error) => {
                 if self.rows.fetch_add(1, Ordering::Relaxed) == 0 {
-                    tracing::warn!(
-                        table = &*self.table, error = %Escaped(&error),
-                        "a row was skipped; further rows are only counted"
-                    );
+                    let table = Arc::clone(&self.table);
+                    self.spawner.spawn(async move {
+                        tracing::warn!(
+                            table = &*table, error = %Escaped(&error),
+                            "a row was skipped; further rows are only counted"
+                        );
+                    });
                 }
                 None
             }
@@ -45,12 +52,15 @@ impl SkippedRowCounters {
     /// Counts a panic of application code at a row. The order, index or watch that runs this code leaves the row out.
     pub(super) fn record_panic(&self, why: &str) {
         if self.panics.fetch_add(1, Ordering::Relaxed) == 0 {
-            let table = &*self.table;
-            tracing::error!(
-                table,
-                why,
-                "application code panicked at a row, which is left out; further ones are only counted"
-            );
+            let table = Arc::clone(&self.table);
+            let why = why.to_owned();
+            self.spawner.spawn(async move {
+                tracing::error!(
+                    table = &*table,
+                    why,
+                    "application code panicked at a row, which is left out; further ones are only counted"
+                );
+            });
         }
     }
 

@@ -11,7 +11,13 @@ use crate::typed::{Bag, Compact, Counter, Lww, RowError, encode_key, encode_valu
 fn table_context() -> Arc<TableContext> {
     let store = Store::new(StoreConfig::new(ReplicaId(1), 0));
     store.open();
-    Arc::new(TableContext::new(Arc::new(store), Clock::start(), &node_id(), NodeShutdownState::new()))
+    Arc::new(TableContext::new(
+        Arc::new(store),
+        Clock::start(),
+        &node_id(),
+        NodeShutdownState::new(),
+        Default::default(),
+    ))
 }
 
 fn node_id() -> NodeId {
@@ -126,7 +132,13 @@ fn rows_of_another_type_are_skipped_kept_and_counted() {
 #[test]
 fn writes_fail_before_the_node_is_ready_and_after_it_ended() {
     let store = Arc::new(Store::new(StoreConfig::new(ReplicaId(1), 0)));
-    let local = Arc::new(TableContext::new(Arc::clone(&store), Clock::start(), &node_id(), NodeShutdownState::new()));
+    let local = Arc::new(TableContext::new(
+        Arc::clone(&store),
+        Clock::start(),
+        &node_id(),
+        NodeShutdownState::new(),
+        Default::default(),
+    ));
     let table = vehicles_table(&local);
     let key = "a".to_owned();
     assert_eq!(table.insert(&key, &1), Err(WriteError::NotReady));

@@ -13,7 +13,6 @@ use super::watch::{
     ChangeDecoder, KeyFilter, Watch, WatchDetail, WatchSink, decode_key_presence_change, decode_table_change,
 };
 use super::{Rows, Table, TableSnapshot, WaitError};
-use crate::driver::note_application_wakeup;
 use crate::driver::panic_guard::catch_panic;
 use crate::engine::Blocker;
 use crate::store::{self, ChangeSink, RowsSnapshot};
@@ -301,7 +300,6 @@ struct NotifyOnChange(Weak<Notify>);
 
 impl<V> ChangeSink<V> for NotifyOnChange {
     fn on_change(&self, _: &store::RowChange<V>) -> bool {
-        note_application_wakeup();
         self.0.upgrade().map(|changed| changed.notify_one()).is_some()
     }
 

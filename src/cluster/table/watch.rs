@@ -299,7 +299,7 @@ mod tests {
 
     fn watch_fixture() -> (Watch<String, u32>, WatchSink, WatchSender<bool>, SkippedRowCounters) {
         let gone = WatchSender::new(false);
-        let skipped = SkippedRowCounters::new("vehicles");
+        let skipped = SkippedRowCounters::new("vehicles", Default::default());
         let (watch, sink) = Watch::new(gone.subscribe(), skipped.clone(), None, decode_table_change::<_, Lww<u32>>);
         (watch, sink, gone, skipped)
     }
@@ -380,7 +380,7 @@ mod tests {
         let gone = WatchSender::new(false);
         let (watch, sink) = Watch::<String, ()>::new(
             gone.subscribe(),
-            SkippedRowCounters::new("vehicles"),
+            SkippedRowCounters::new("vehicles", Default::default()),
             Some(wanted),
             decode_key_presence_change::<String>,
         );

@@ -14,6 +14,7 @@ use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
+use super::record::TopicPacket;
 use super::state::TopicHubState;
 use crate::cluster::handle::Cluster;
 use crate::cluster::messaging::TopicTransport;
@@ -23,6 +24,7 @@ use crate::cluster::table::{LossyReceiver, TableContext};
 use crate::driver::{AppMessages, WatchReceiver};
 use crate::engine::Status;
 use crate::id::ReplicaId;
+use crate::wire;
 
 /// The presence whose groups are the topics.
 const INTEREST_PRESENCE: &str = "_topics";
@@ -46,6 +48,7 @@ pub(super) struct TopicHub {
     pub(super) statuses: WatchReceiver<Arc<Status>>,
     messages: Arc<AppMessages>,
     tick_wanted: Notify,
+    /// The application's runtime.
     runtime: Handle,
     node: Weak<Node>,
 }
@@ -84,7 +87,7 @@ impl TopicHub {
         self.interests.get_or_init(|| {
             let status = self.statuses.get();
             self.with_state(|state| state.on_status(&status));
-            self.runtime.spawn(Arc::clone(self).run(status, Arc::clone(&interests), interests.owner_changes()));
+            cluster.node.spawner.spawn(Arc::clone(self).run(status, Arc::clone(&interests), interests.owner_changes()));
             Arc::clone(&interests)
         });
         Some(interests)
@@ -196,7 +199,10 @@ impl TopicHub {
 
 impl TopicTransport for TopicHub {
     fn on_packet(&self, from: ReplicaId, packet: &[u8]) {
-        self.with_state(|state| state.on_packet(from, packet, &self.statuses));
+        let Ok((header, records)) = wire::decode_prefix::<TopicPacket<'_>>(packet) else {
+            return tracing::trace!(%from, "an invalid packet of topics was dropped");
+        };
+        self.with_state(|state| state.on_packet(from, header, records, &self.statuses));
     }
 
     fn send_packets(&self, send: &mut dyn FnMut(ReplicaId, Bytes)) {

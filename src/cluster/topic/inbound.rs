@@ -12,14 +12,17 @@ use super::state::TopicHubState;
 use crate::driver::WatchReceiver;
 use crate::engine::Status;
 use crate::id::ReplicaId;
-use crate::wire::{self, Malformed};
+use crate::wire::Malformed;
 
 impl TopicHubState {
     /// Handles one packet of a peer.
-    pub(super) fn on_packet(&mut self, from: ReplicaId, packet: &[u8], status: &WatchReceiver<Arc<Status>>) {
-        let Ok((header, records)) = wire::decode_prefix::<TopicPacket<'_>>(packet) else {
-            return tracing::trace!(%from, "an invalid packet of topics was dropped");
-        };
+    pub(super) fn on_packet(
+        &mut self,
+        from: ReplicaId,
+        header: TopicPacket<'_>,
+        records: &[u8],
+        status: &WatchReceiver<Arc<Status>>,
+    ) {
         let link = self.links.get_or_create(from);
         let topic = link.receive(header).filter(|topic| topic.len() <= MAX_TOPIC_NAME_BYTES);
         if !matches!(header, TopicPacket::Data { wants_ack: false, .. }) {

@@ -19,7 +19,6 @@ use super::subscription::Subscription;
 use crate::cluster::handle::Cluster;
 use crate::cluster::messaging::encode_message_to_vec;
 use crate::cluster::presence::OpenPresence;
-use crate::driver::{Guest, run_woken_tasks};
 
 /// Messages of type `T` under one name; see the [module](crate::topic).
 ///
@@ -77,14 +76,13 @@ impl<T> Topic<T> {
     /// Runs `act` on the state, with one flow for each peer that is interested now.
     fn with_flows<R>(&self, act: impl FnOnce(&mut TopicHubState) -> R) -> Result<R, TopicError> {
         self.check_running()?;
-        let act = |state: &mut TopicHubState| {
+        self.hub.with_state(|state| {
             if state.is_closed {
                 return Err(TopicError::Gone(self.hub.context.node_end_reason()));
             }
             self.hub.update_flows(state, &self.interests, &self.name);
             Ok(act(state))
-        };
-        run_woken_tasks(Guest::Sender, || self.hub.with_state(act))
+        })
     }
 
     fn full_error(&self, nodes: &[Creditor], after: Duration) -> TopicError {

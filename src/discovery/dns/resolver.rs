@@ -8,15 +8,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hickory_resolver::config::{ConnectionConfig, NameServerConfig, ResolveHosts, ResolverConfig, ResolverOpts};
-use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::net::{DnsError as ResponseError, NetError};
 use hickory_resolver::proto::op::ResponseCode;
 use hickory_resolver::proto::rr::{IntoName, Name, RData, RecordType};
 use hickory_resolver::system_conf::read_system_conf;
-use hickory_resolver::{Hosts, TokioResolver};
+use hickory_resolver::{Hosts, Resolver};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use super::sockets::ResolverSockets;
 use crate::blocking::run_detached;
 use crate::discovery::AddressRecords;
 
@@ -39,7 +39,7 @@ type QueryResult = Result<Vec<RData>, QueryError>;
 /// A resolver for one lookup, without a cache.
 pub(super) struct StubResolver {
     /// One client for each server, in the order in which they are asked.
-    servers: Vec<(IpAddr, TokioResolver)>,
+    servers: Vec<(IpAddr, Resolver<ResolverSockets>)>,
     search_domains: Vec<Name>,
     ndots: usize,
     timeout: Duration,
@@ -73,7 +73,7 @@ impl StubResolver {
         }
         let build_client = |server: NameServerConfig| {
             let (ip, config) = (server.ip, ResolverConfig::from_name_servers(vec![server]));
-            let builder = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default());
+            let builder = Resolver::builder_with_config(config, ResolverSockets::default());
             let mut client = builder.with_options(options.clone()).build()?;
             client.set_hosts(Arc::clone(&hosts));
             Ok((ip, client))

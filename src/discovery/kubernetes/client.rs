@@ -1,16 +1,24 @@
-//! The HTTP client for the API server. It is that of kube, except for its resolver: the default one runs on the
-//! blocking threads of the application, whose runtime then waits at its end for a silent name server.
+//! The HTTP client for the API server. It is that of kube, except for its streams and its resolver: the default one
+//! runs on the blocking threads of the application, whose runtime then waits at its end for a silent name server.
 
 use hyper_timeout::TimeoutConnector;
 use hyper_util::client::legacy::Builder;
-use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::client::legacy::connect::dns::Name;
-use hyper_util::rt::TokioExecutor;
+use hyper_util::client::legacy::connect::{Connected, Connection, HttpConnector};
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use kube::client::{Body, ConfigExt};
 use kube::{Client, Config};
-use tower::{BoxError, ServiceBuilder, service_fn};
+use tokio::net::TcpStream;
+use tower::{BoxError, ServiceBuilder, ServiceExt as _, service_fn};
 
 use crate::blocking::resolve_host;
+use crate::no_sigpipe::NoSigpipe;
+
+impl Connection for NoSigpipe<TcpStream> {
+    fn connected(&self) -> Connected {
+        self.0.connected()
+    }
+}
 
 /// The client uses no proxy, because the API server is inside the cluster.
 pub(super) fn build_kube_client(config: Config) -> Result<Client, kube::Error> {
@@ -18,6 +26,7 @@ pub(super) fn build_kube_client(config: Config) -> Result<Client, kube::Error> {
     let resolver = service_fn(|name: Name| async move { resolve_host(name.as_str(), 0).await.map(Vec::into_iter) });
     let mut tcp = HttpConnector::new_with_resolver(resolver);
     tcp.enforce_http(false);
+    let tcp = tcp.map_response(|stream: TokioIo<TcpStream>| TokioIo::new(NoSigpipe(stream.into_inner())));
     let mut connector = TimeoutConnector::new(config.rustls_https_connector_with_connector(tcp)?);
     connector.set_connect_timeout(config.connect_timeout);
     connector.set_read_timeout(config.read_timeout);

@@ -11,7 +11,6 @@ mod traffic;
 
 use std::collections::VecDeque;
 use std::net::{SocketAddr, UdpSocket};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -31,13 +30,6 @@ use crate::time::{Instant, Now};
 /// How long a test waits before it fails.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The machine treats this as a row that the application watches.
-const WATCHED_DATAGRAM: &[u8] = b"watched";
-
-thread_local! {
-    static ASKED_FOR_RANDOM_NUMBER: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
-}
-
 type RoleBuilderFn = Box<dyn FnMut(Arc<RoleSpec>, RoleTaskControl) -> RoleFuture + Send>;
 
 /// What a test and its machine share.
@@ -48,8 +40,6 @@ struct ScriptState {
     wake: Mutex<Option<Box<dyn Fn() + Send + Sync>>>,
     /// For each input, the thread that has handled it.
     threads: Mutex<VecDeque<std::thread::ThreadId>>,
-    /// Whether frames and messages need the store.
-    needs_store: AtomicBool,
 }
 
 impl OutboxNotifier for ScriptState {
@@ -72,15 +62,8 @@ impl StateMachine for ScriptedMachine {
             assert!(due <= now.instant, "called {:?} early", due.since(now.instant));
         }
         assert!(!matches!(&input, Input::Discovered { address } if address.port() == 1), "told to panic");
-        if matches!(&input, Input::Datagram { bytes, .. } if bytes == WATCHED_DATAGRAM) {
-            super::note_application_wakeup();
-        }
         self.shared.threads.lock().unwrap().push_back(std::thread::current().id());
         let _ = self.inputs.send(input);
-    }
-
-    fn is_only_messaging(&self, input: &Input) -> bool {
-        matches!(input, Input::Messaging(_) | Input::Frame { .. }) && !self.shared.needs_store.load(Ordering::Relaxed)
     }
 
     fn poll_output(&mut self) -> Option<Output> {
@@ -183,10 +166,7 @@ impl Node {
             cluster: setup.cluster,
             strategies: setup.strategies,
             replica,
-            os_random: || {
-                ASKED_FOR_RANDOM_NUMBER.set(true);
-                None
-            },
+            os_random: || None,
             seed: replica.0,
             broadcast: setup.beacon,
             runner: Box::new(FnRoleRunner(setup.build)),

@@ -89,7 +89,7 @@ impl TestClusterApp {
 
 impl SimulatedHostApp for TestClusterApp {
     fn start_role(&mut self, start: RoleStart) -> Option<RoleReport> {
-        self.channels.tracing_span().in_scope(|| self.roles.start(&start))
+        self.channels.log_scope().in_scope(|| self.roles.start(&start))
     }
 
     fn stop_role(&mut self, role: String, started: InstanceId) {

@@ -1,9 +1,9 @@
 //! Applications that block, with real sockets. Each node has a runtime of its own, so a blocking task stops the whole
 //! application.
 
+mod nested_calls;
 mod placement;
 mod processes;
-mod shared_work;
 mod shutdown;
 
 use std::net::SocketAddr;

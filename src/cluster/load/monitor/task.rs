@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::HardwareMonitor;
 use crate::cluster::MonitorConfig;
 use crate::driver::{Clock, WatchReceiver};
+use crate::log_scope::LogScope;
 use crate::signals::GaugeBoard;
 
 /// The parts of a node that the monitor uses.
@@ -16,6 +17,7 @@ pub(in crate::cluster) struct HardwareMonitorSetup {
     pub(in crate::cluster) clock: Clock,
     /// Turns true when the node stops, which ends the task.
     pub(in crate::cluster) gone: WatchReceiver<bool>,
+    pub(in crate::cluster) log: LogScope,
 }
 
 /// Measures from now on until the node stops, if the monitor is enabled.
@@ -37,8 +39,6 @@ pub(in crate::cluster) fn start(setup: HardwareMonitorSetup) {
 #[cfg(any(test, feature = "monitor"))]
 pub(super) mod measuring {
     use std::time::Duration;
-
-    use tracing::Instrument as _;
 
     use super::*;
     use crate::cluster::load::monitor::Usage;
@@ -84,7 +84,7 @@ pub(super) mod measuring {
         setup: HardwareMonitorSetup,
         make: impl FnOnce() -> M + Send + 'static,
     ) {
-        let HardwareMonitorSetup { config, monitor, board, clock, gone } = setup;
+        let HardwareMonitorSetup { config, monitor, board, clock, gone, log } = setup;
         let built_in = [("cpu", config.cpu_weight), ("memory", config.memory_weight)];
         let specs = built_in.map(|(name, weight)| SignalSpec::built_in(name, SignalKind::Percent, weight));
         // No conflict is possible: these names are reserved for the monitor.
@@ -118,7 +118,7 @@ pub(super) mod measuring {
                 );
             }
         };
-        tokio::spawn(task.in_current_span());
+        tokio::spawn(log.attach(task));
     }
 }
 
@@ -161,6 +161,7 @@ mod tests {
             board: Arc::clone(&board),
             clock: Clock::start(),
             gone: gone.subscribe(),
+            log: LogScope::current(),
         };
         let rising = RisingCpuUsage(Arc::clone(&times));
         spawn(setup, move || rising);

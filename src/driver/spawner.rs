@@ -1,0 +1,27 @@
+//! [`NodeSpawner`]: starts work of the library on the node's runtime, from any thread.
+
+use std::sync::Weak;
+
+use tokio::runtime::Handle;
+
+use crate::log_scope::LogScope;
+
+/// Keeps neither the node nor its runtime. After the end of the node, and by default, it drops its tasks.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct NodeSpawner(pub(super) Weak<NodeTaskHome>);
+
+/// Where the tasks of a node run and log. The `Driver` owns it.
+#[derive(Debug)]
+pub(super) struct NodeTaskHome {
+    pub(super) runtime: Handle,
+    pub(super) log: LogScope,
+}
+
+impl NodeSpawner {
+    /// Starts a task. It begins without any lock that the caller holds, so it may log and use the store.
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        if let Some(home) = self.0.upgrade() {
+            home.runtime.spawn(home.log.attach(task));
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! [`LogScope`]: the span and the subscriber in which a node logs, on whatever thread.
+//!
+//! A span belongs to the subscriber that made it, and another subscriber may panic at its id. So the two travel together.
+
+use std::future::poll_fn;
+use std::sync::Arc;
+
+use tracing::{Dispatch, Span, dispatcher};
+
+/// A span, and its subscriber unless that is the global one. Cheap to clone.
+#[derive(Clone, Debug)]
+pub(crate) struct LogScope(Arc<SpanWithSubscriber>);
+
+#[derive(Debug)]
+struct SpanWithSubscriber {
+    span: Span,
+    subscriber: Option<Dispatch>,
+}
+
+impl LogScope {
+    /// The scope of a span that this thread has just made.
+    pub(crate) fn new(span: Span) -> Self {
+        Self(Arc::new(SpanWithSubscriber { span, subscriber: subscriber_of_thread() }))
+    }
+
+    /// The scope in which this thread logs now.
+    pub(crate) fn current() -> Self {
+        Self::new(Span::current())
+    }
+
+    pub(crate) fn span(&self) -> &Span {
+        &self.0.span
+    }
+
+    pub(crate) fn in_scope<T>(&self, run: impl FnOnce() -> T) -> T {
+        let _subscriber = self.0.subscriber.as_ref().map(dispatcher::set_default);
+        self.0.span.in_scope(run)
+    }
+
+    /// Polls a future within this scope.
+    pub(crate) fn attach<F: Future>(&self, future: F) -> impl Future<Output = F::Output> + use<F> {
+        let scope = self.clone();
+        let mut future = Box::pin(future);
+        poll_fn(move |context| scope.in_scope(|| future.as_mut().poll(context)))
+    }
+}
+
+/// The subscriber that was set for this thread alone. The global one is not kept: a program may install it later, and
+/// setting it for a thread would slow down all log calls of the process.
+fn subscriber_of_thread() -> Option<Dispatch> {
+    let current = dispatcher::get_default(Dispatch::clone);
+    // `tracing` tells the two kinds apart nowhere else. The tests in `realtime/guest/subscribers.rs` notice a change.
+    let is_global = format!("{current:?}").contains("Global");
+    if is_global { None } else { Some(current) }
+}

@@ -1,0 +1,3 @@
+//! The files of `cluster` are visible only within a module of that name.
+
+pub(crate) mod table;
