@@ -86,31 +86,31 @@ rules! {
     /// Tombstones are collected by age, at 300 ms.
     ///
     /// Breaks rule 11 of `docs/replicated-map.md`.
-    AgeGc = "age-gc", "store/collect.rs";
+    AgeGc = "age-gc", "store/collection/collect.rs";
     /// Tombstones are collected once every member has seen their dot, without a promise of time.
     ///
     /// Breaks rule 11 of `docs/replicated-map.md`.
-    DotGc = "dot-gc", "store/collect.rs";
+    DotGc = "dot-gc", "store/collection/collect.rs";
     /// Eager rows are accepted from authors in neither roster nor context.
     ///
     /// Breaks rule 15 of `docs/replicated-map.md`.
-    DepartedTaken = "departed-taken", "store/departed.rs";
+    DepartedTaken = "departed-taken", "store/collection/departed.rs";
     /// Rows of departed authors are adopted before everything promised is stable.
     ///
     /// Breaks rule 15 of `docs/replicated-map.md`.
-    HastyAdoption = "hasty-adoption", "store/departed.rs";
+    HastyAdoption = "hasty-adoption", "store/collection/departed.rs";
     /// Reports made under an earlier roster still count.
     ///
     /// Breaks rule 12 of `docs/replicated-map.md`.
-    StaleReports = "stale-reports", "store/stability.rs";
+    StaleReports = "stale-reports", "store/state/stability.rs";
     /// A promise is made outside the lock of the writes: its clock is current, its sequence number is from before.
     ///
     /// Breaks rule 12 of `docs/replicated-map.md`.
-    UnlockedPromise = "unlocked-promise", "store/stability.rs";
+    UnlockedPromise = "unlocked-promise", "store/state/stability.rs";
     /// The receiver of an owner row forgets the dots of the writes that the row replaced.
     ///
     /// Breaks rule 7 of `docs/replicated-map.md`.
-    SwallowedForgotten = "swallowed-forgotten", "store/merge.rs";
+    SwallowedForgotten = "swallowed-forgotten", "store/repair/merge.rs";
     /// Owner rows are deleted when their owner is Down.
     ///
     /// Breaks rule 16 of `docs/replicated-map.md`.
@@ -118,7 +118,7 @@ rules! {
     /// An owner lets its removed rows come back from an island.
     ///
     /// Breaks rule 16 of `docs/replicated-map.md`.
-    OwnerWithoutLastWord = "owner-without-last-word", "store/merge.rs";
+    OwnerWithoutLastWord = "owner-without-last-word", "store/repair/merge.rs";
     /// Islands that meet trust each other's contexts.
     ///
     /// Breaks rule 17 of `docs/replicated-map.md`.
@@ -126,19 +126,19 @@ rules! {
     /// The row that arrives last wins, whatever its rank.
     ///
     /// Breaks rule 4 of `docs/replicated-map.md`.
-    ArrivalWins = "arrival-wins", "store/merge.rs";
+    ArrivalWins = "arrival-wins", "store/repair/merge.rs";
     /// A removal ranks at its own stamp.
     ///
     /// Breaks rule 6 of `docs/replicated-map.md`.
-    OwnStampRemoval = "own-stamp-removal", "store/write.rs";
+    OwnStampRemoval = "own-stamp-removal", "store/writes/write.rs";
     /// A put ranks at its own stamp, whatever it replaces.
     ///
     /// Breaks rule 5 of `docs/replicated-map.md`.
-    OwnStampPut = "own-stamp-put", "store/write.rs";
+    OwnStampPut = "own-stamp-put", "store/writes/write.rs";
     /// Stamps are drawn from the wall clock alone.
     ///
     /// Breaks rule 2 of `docs/replicated-map.md`.
-    WallClockOnly = "wall-clock-only", "store/core.rs";
+    WallClockOnly = "wall-clock-only", "store/state/core.rs";
     /// A share of a value counts beside the share that replaced it.
     ///
     /// Breaks rule 19 of `docs/replicated-map.md`.
@@ -154,7 +154,7 @@ rules! {
     /// An imported row keeps its rank, although a tombstone that was collected here may outrank it elsewhere.
     ///
     /// Breaks rule 28 of `docs/replicated-map.md`.
-    ImportKeepsRank = "import-keeps-rank", "store/import.rs";
+    ImportKeepsRank = "import-keeps-rank", "store/repair/import.rs";
     /// A restore does not write a row that has its value already.
     ///
     /// Breaks rule 29 of `docs/replicated-map.md`.
@@ -162,43 +162,43 @@ rules! {
     /// A row of a disk is merged although the cluster has removed it.
     ///
     /// Breaks rule 25 of `docs/replicated-map.md`.
-    DiskRowsReturn = "disk-rows-return", "store/restore.rs";
+    DiskRowsReturn = "disk-rows-return", "store/disk/restore.rs";
     /// A row of the sponsor stays although the disk knows that it was removed.
     ///
     /// Breaks rule 25 of `docs/replicated-map.md`.
-    DiskRemovalsLost = "disk-removals-lost", "store/restore.rs";
+    DiskRemovalsLost = "disk-removals-lost", "store/disk/restore.rs";
     /// A disk judges no row of a sponsor that knows all of its writes.
     ///
     /// Breaks rule 25 of `docs/replicated-map.md`.
-    KnownDiskIgnored = "known-disk-ignored", "store/restore.rs";
+    KnownDiskIgnored = "known-disk-ignored", "store/disk/restore.rs";
     /// The removals of a disk are sent before its newer rows.
     ///
     /// Breaks rule 25 of `docs/replicated-map.md`.
-    DiskRemovalsFirst = "disk-removals-first", "store/restore.rs";
+    DiskRemovalsFirst = "disk-removals-first", "store/disk/restore.rs";
     /// A share stays at a restart although another share on the disk replaces it.
     ///
     /// Breaks rule 25 of `docs/replicated-map.md`.
-    DiskKeepsReplacedShares = "disk-keeps-replaced-shares", "store/restore.rs";
+    DiskKeepsReplacedShares = "disk-keeps-replaced-shares", "store/disk/restore.rs";
     /// An author is recorded as forgotten although a disk has brought rows of it.
     ///
     /// Breaks rule 26 of `docs/replicated-map.md`.
-    ForgottenWithRows = "forgotten-with-rows", "store/durable_rows.rs";
+    ForgottenWithRows = "forgotten-with-rows", "store/disk/durable_rows.rs";
     /// A removed row of a durable table comes back from an island.
     ///
     /// Breaks rule 25 of `docs/replicated-map.md`.
-    DurableRowsReturn = "durable-rows-return", "store/merge.rs";
+    DurableRowsReturn = "durable-rows-return", "store/repair/merge.rs";
     /// The writes of an author count as unknown once the context has dropped it.
     ///
     /// Breaks rule 26 of `docs/replicated-map.md`.
-    ForgottenIsUnknown = "forgotten-is-unknown", "store/durable.rs";
+    ForgottenIsUnknown = "forgotten-is-unknown", "store/state/durable.rs";
     /// The context of a disk also judges tables that were not on that disk.
     ///
     /// Breaks rule 27 of `docs/replicated-map.md`.
-    MemoryTablesJudged = "memory-tables-judged", "store/durable.rs";
+    MemoryTablesJudged = "memory-tables-judged", "store/state/durable.rs";
     /// The digest does not cover the rows.
     ///
     /// Breaks rule 17 of `docs/replicated-map.md`.
-    BlindDigest = "blind-digest", "store/core.rs";
+    BlindDigest = "blind-digest", "store/state/core.rs";
     /// Bucket repair is never started.
     ///
     /// Breaks rule 17 of `docs/replicated-map.md`.
@@ -218,7 +218,7 @@ rules! {
     /// A stamp advances the clock however far it is in the future.
     ///
     /// Breaks rule 3 of `docs/replicated-map.md`.
-    AnyFuture = "any-future", "store/merge.rs";
+    AnyFuture = "any-future", "store/repair/merge.rs";
     /// A member that is Down is evicted from the roster at once.
     ///
     /// Breaks rule 14 of `docs/replicated-map.md`.
@@ -378,9 +378,9 @@ rules! {
     /// Stamp time stays behind the stamps of a disk or an island.
     StampsStayAhead = "stamps-stay-ahead", "store/corrections.rs";
     /// The clock at the boot is the time, also if it is before that of the disk.
-    BootClockDecides = "boot-clock-decides", "store/disk_time.rs";
+    BootClockDecides = "boot-clock-decides", "store/disk/time.rs";
     /// The time in which all nodes were off counts for the grace.
-    OutageCountsAsRunning = "outage-counts-as-running", "store/disk_time.rs";
+    OutageCountsAsRunning = "outage-counts-as-running", "store/disk/time.rs";
     /// An island takes the later time of another one as if the difference had passed.
     IslandStepsWithoutGap = "island-steps-without-gap", "engine/sync/timekeeping.rs";
     /// The time of the cluster only slews towards the clocks of its members.
@@ -390,9 +390,9 @@ rules! {
     /// A timer waits until the time has reached its last slot again.
     TimerStaysAhead = "timer-stays-ahead", "cluster/timer/ticks.rs";
     /// The writes of a forgotten author are remembered only for the grace.
-    ForgottenExpires = "forgotten-expires", "store/durable_rows.rs";
+    ForgottenExpires = "forgotten-expires", "store/disk/durable_rows.rs";
     /// A disk that was off for longer than the grace folds its counters at once.
-    StaleDiskFolds = "stale-disk-folds", "store/grace.rs";
+    StaleDiskFolds = "stale-disk-folds", "store/collection/grace.rs";
     /// A cluster that is founded with `min_nodes` is ready with the disk of its founder.
     ReadyBeforeDisksMerge = "ready-before-disks-merge", "engine/lifecycle/gathering.rs";
     /// A copy of a data directory joins beside its original.
@@ -404,7 +404,7 @@ rules! {
     /// Rows that a gap has extended keep their stored expiry beside members that know no gaps.
     OldMembersExpireEarly = "old-members-expire-early", "engine/sync/timekeeping.rs";
     /// A stored row ends at once if its stamp is of a clock that was set, and its expiry is not.
-    UnsetExpiriesEnd = "unset-expiries-end", "store/disk_time.rs";
+    UnsetExpiriesEnd = "unset-expiries-end", "store/disk/time.rs";
     /// The expiries of a backup are taken as they are, although only one of the two clocks was set.
     UnsetBackupTimeCounts = "unset-backup-time-counts", "backup/source.rs";
     /// A restore keeps the rows that its backup lacks.
@@ -412,7 +412,7 @@ rules! {
     /// An import takes the record of a counter's removal.
     ImportRemovesCounter = "import-removes-counter", "typed/backup_shares.rs";
     /// A disk adopts the types with which a table is opened, whatever it has stored.
-    TypesAlwaysAdopted = "types-always-adopted", "store/stored_types.rs";
+    TypesAlwaysAdopted = "types-always-adopted", "store/disk/stored_types.rs";
     /// The replay window moves before the tag of a datagram is checked.
     ///
     /// Breaks rule 1 of `docs/keyed-wire.md`.

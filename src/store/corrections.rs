@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, PoisonError};
 
-use super::core::{HashedTableKey, StoreState};
-use super::gap_rows::TIME_GAPS;
+use super::state::core::{HashedTableKey, StoreState};
+use super::state::gap_rows::TIME_GAPS;
 use super::{Store, TableName};
 use crate::sabotage::{Rule, is_broken};
 use crate::time::span::saturating_millis;

@@ -21,92 +21,51 @@
 //! Invariant: a dot in the context means that the store holds an entry of its key with at least its rank, or that this
 //! entry was collected by stable time.
 
-mod batch_lock;
-mod buckets;
-mod bulk;
-mod changes;
-mod collect;
-mod compaction;
-mod confirmations;
-mod confirmed_time;
-mod consistent_reads;
-mod core;
+mod collection;
 mod corrections;
-mod deferred_dots;
-mod departed;
-mod disk_commits;
-mod disk_log;
-mod disk_time;
-mod durable;
-mod durable_rows;
-mod eager_limits;
-mod ended;
-mod expiry;
-mod gap_rows;
-mod grace;
-mod hash;
-mod import;
-mod journal;
-mod journal_edit;
-mod merge;
-mod newcomer;
-mod outbox;
-mod pending_changes;
-mod read_cache;
-mod repair_snapshot;
-mod replica_id_change;
-mod restore;
-mod row;
-mod row_groups;
-mod row_iter;
-mod scan;
+mod disk;
+mod reads;
+mod repair;
+mod rows;
 mod schemas;
-mod set_record;
-mod shard;
-mod stability;
-mod stored_types;
-mod sweep;
-mod table;
-mod transaction;
-mod write;
-mod write_error;
-mod write_lock;
+mod state;
+mod writes;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 
-pub use batch_lock::{ChangeBatchLock, thread_holds_store_lock};
-pub use buckets::{BucketHashes, Digest};
-pub use changes::{ChangeSink, ChangeSinks, Origin, RowChange};
-pub use compaction::Compactor;
+pub use collection::compaction::Compactor;
+pub use collection::grace::GRACE;
 pub use corrections::MIN_SKIP_MS;
-pub use disk_log::{Checkpoint, DiskChange, DiskChanges, DiskWaker, RowTypes, TypesByTable};
-pub use grace::GRACE;
-pub use import::ImportCounts;
-pub(crate) use journal::{Journal, JournalWrite};
-pub(crate) use journal_edit::JournalEdit;
-pub use merge::MergeOutcome;
-pub use outbox::OutboxBatch;
-pub use repair_snapshot::{RepairSnapshot, TombstoneGcGuard};
-pub use restore::Restore;
-pub use row::{MAX_KEY, MAX_VALUE, Row, TableName, TableNameError, encode_owner_row_key, split_owner_key};
-pub use row_groups::RowGroups;
-pub use row_iter::{ChunkedRows, CpuPrefetch, RowIter, prefetch_rows};
-pub(crate) use scan::ScanPosition;
-pub use stability::StabilityReport;
-pub use stored_types::TypeChange;
-pub(crate) use sweep::SweepSchedule;
-pub use table::{ConflictSink, RowConflict, RowsSnapshot, StoredTable};
-pub use transaction::StoreTransaction;
-pub use write::RowUpdate;
-pub use write_error::StoreWriteError;
+pub use disk::restore::Restore;
+pub use disk::stored_types::TypeChange;
+pub(crate) use reads::scan::ScanPosition;
+pub use repair::import::ImportCounts;
+pub use repair::merge::MergeOutcome;
+pub use repair::repair_snapshot::{RepairSnapshot, TombstoneGcGuard};
+pub use rows::batch_lock::{ChangeBatchLock, thread_holds_store_lock};
+pub use rows::changes::{ChangeSink, ChangeSinks, Origin, RowChange};
+pub use rows::row::{MAX_KEY, MAX_VALUE, Row, TableName, TableNameError, encode_owner_row_key, split_owner_key};
+pub use rows::row_iter::{ChunkedRows, CpuPrefetch, RowIter, prefetch_rows};
+pub(crate) use rows::sweep::SweepSchedule;
+pub use rows::table::{ConflictSink, RowConflict, RowsSnapshot, StoredTable};
+pub use state::buckets::{BucketHashes, Digest};
+pub use state::disk_log::{Checkpoint, DiskChange, DiskChanges, DiskWaker, RowTypes, TypesByTable};
+pub(crate) use state::journal_edit::JournalEdit;
+pub use state::outbox::OutboxBatch;
+pub use state::row_groups::RowGroups;
+pub use state::stability::StabilityReport;
+pub(crate) use writes::journal::{Journal, JournalWrite};
+pub use writes::transaction::StoreTransaction;
+pub use writes::write::RowUpdate;
+pub use writes::write_error::StoreWriteError;
 
-use self::core::StoreState;
 use crate::crdt::{CausalContext, Dot, Value};
 pub use crate::crdt::{Record, RowKey};
 use crate::id::ReplicaId;
 use crate::time::Now;
+use state::core::StoreState;
 
 /// The configuration of a store.
 #[derive(Clone, Debug)]
@@ -184,20 +143,20 @@ pub struct Store {
     closed: AtomicBool,
     /// While set, only the system writes.
     holds_application: AtomicBool,
-    timeline: gap_rows::SharedTimeline,
+    timeline: state::gap_rows::SharedTimeline,
     tables: RwLock<BTreeMap<TableName, Arc<StoredTable>>>,
     core: Mutex<StoreState>,
     gc_guards: Arc<AtomicUsize>,
     schemas: schemas::DeclaredSchemas,
-    stored_types: stored_types::StoredTypes,
+    stored_types: disk::stored_types::StoredTypes,
     /// When the next row expires, as a stamp; `u64::MAX` if none does.
     earliest_expiry: AtomicU64,
     /// The store for tables that are never sent; created on first use.
     local_store: OnceLock<Arc<Store>>,
     waker: Arc<Mutex<Option<EngineWaker>>>,
-    compactors: Mutex<Vec<compaction::TableWithCompactor>>,
+    compactors: Mutex<Vec<collection::compaction::TableWithCompactor>>,
     /// Set if the node records, and in a replay.
-    journal: OnceLock<Arc<journal::JournalHandle>>,
+    journal: OnceLock<Arc<writes::journal::JournalHandle>>,
 }
 
 impl Store {
@@ -234,7 +193,7 @@ impl Store {
             core: Mutex::new(core),
             gc_guards: Arc::default(),
             schemas: schemas::DeclaredSchemas::default(),
-            stored_types: stored_types::StoredTypes::default(),
+            stored_types: disk::stored_types::StoredTypes::default(),
             earliest_expiry: AtomicU64::new(u64::MAX),
             local_store: OnceLock::new(),
             waker: Arc::default(),
@@ -349,7 +308,7 @@ impl Store {
     /// The rank of the entry that is held for a key.
     #[cfg(feature = "testkit")]
     pub(crate) fn rank_of(&self, table: &TableName, key: &[u8]) -> Option<crate::crdt::Rank> {
-        core::HashedTableKey::new(&self.table(table), key).meta().map(|meta| meta.rank())
+        state::core::HashedTableKey::new(&self.table(table), key).meta().map(|meta| meta.rank())
     }
 
     /// The causal context: which writes are known.

@@ -1,7 +1,7 @@
 //! The first pull of a newcomer: when its dots become known, and how its shards grow.
 
-use super::shard::{SHARD_COUNT, Shard};
 use super::*;
+use crate::store::rows::shard::{SHARD_COUNT, Shard};
 
 /// A sponsor whose context has writes that no row carries any more.
 fn sponsor(keys: u32) -> Arc<Store> {
@@ -41,7 +41,7 @@ fn a_first_pull_does_not_fragment_the_context() {
 
 #[test]
 fn a_repeated_row_takes_bounded_memory() {
-    use super::deferred_dots::MAX_SURPLUS_DEFERRED_DOTS;
+    use crate::store::repair::deferred_dots::MAX_SURPLUS_DEFERRED_DOTS;
     let (rows, newcomer) = (all_rows(&sponsor(1)), newcomer());
     for _ in 0..3 * MAX_SURPLUS_DEFERRED_DOTS {
         newcomer.merge_first_pull(at_ms(1_000), rows.clone());

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::*;
 use crate::store::StoreWriteError;
-use crate::store::write::RowUpdate;
+use crate::store::writes::write::RowUpdate;
 
 #[test]
 fn a_lone_replica_queues_only_system_rows() {

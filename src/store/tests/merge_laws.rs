@@ -3,6 +3,8 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::store::rows::hash;
+use crate::store::state::buckets;
 
 /// Rows of three authors with a few keys. The dots of each author are distinct.
 fn arbitrary_rows() -> impl Strategy<Value = Vec<Row>> {

@@ -1,0 +1,50 @@
+//! Dots that join the context after their rows, when a store that is not open yet is filled by a pull or from a disk.
+//!
+//! These rows arrive by shard or by key. Adding their dots one by one would split the context into nearly as many
+//! intervals as there are rows. It is safe to know less than is held: a row whose dot is unknown is only sent again.
+
+use crate::crdt::Dot;
+use crate::store::Store;
+use crate::store::state::core::StoreState;
+
+/// Maximum number of deferred dots beyond two for each held row. Only a sponsor that repeats rows gets there.
+pub(in crate::store) const MAX_SURPLUS_DEFERRED_DOTS: usize = 4_096;
+
+#[doc(hidden)]
+impl Store {
+    /// Adds the dots of the rows of a [first pull](Self::merge_first_pull) to the context. Call this after the
+    /// sponsor's context is joined. That usually has all of them, but it may be truncated.
+    pub fn finish_first_pull(&self) {
+        self.lock().add_deferred_dots();
+    }
+
+    /// Whether rows are held whose dots are yet to be added.
+    #[cfg(feature = "testkit")]
+    pub(crate) fn has_deferred_dots(&self) -> bool {
+        !self.lock().deferred_dots.is_empty()
+    }
+}
+
+impl StoreState {
+    pub(in crate::store) fn defer_dots(&mut self, dots: impl Iterator<Item = Dot>) {
+        if self.deferred_dots.len().saturating_sub(MAX_SURPLUS_DEFERRED_DOTS) as u64
+            > 2 * (self.stats.live + self.stats.tombstones)
+        {
+            self.add_deferred_dots();
+        }
+        self.deferred_dots.extend(dots);
+    }
+
+    pub(in crate::store) fn add_deferred_dots(&mut self) {
+        let mut dots = std::mem::take(&mut self.deferred_dots);
+        dots.retain(|dot| !self.context.contains(*dot));
+        if dots.is_empty() {
+            return;
+        }
+        dots.sort_unstable();
+        for run in dots.chunk_by(|dot, next| dot.replica == next.replica && next.seq - dot.seq <= 1) {
+            self.context.add_range(run[0].replica, run[0].seq, run[run.len() - 1].seq);
+        }
+        self.rehash_context();
+    }
+}

@@ -1,0 +1,276 @@
+//! Rows from other replicas: checks them, adds their dots to the context, and merges them by rank.
+
+use std::sync::{Arc, PoisonError};
+use std::time::Duration;
+
+use crate::crdt::{CausalContext, Dot, Entry, EntryMeta, Record};
+use crate::id::ReplicaId;
+use crate::sabotage::{Rule, is_broken};
+use crate::store::Store;
+use crate::store::rows::changes::Origin;
+use crate::store::rows::row::{Row, TableName};
+use crate::store::rows::table::{RowConflict, StoredTable};
+use crate::store::state::core::{HashedTableKey, StoreState};
+use crate::time::Now;
+
+/// For fewer rows, preparing a table costs more than it saves.
+const MIN_ROWS_TO_PREPARE: usize = 16;
+
+/// The result of a merge.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct MergeOutcome {
+    /// The rows whose dots were unknown, in order of arrival. They are worth passing on.
+    pub new_rows: Vec<Row>,
+    /// How many rows were refused: out of bounds, contradictory, or owned by a replica outside the roster.
+    pub refused: usize,
+    /// The author of the row that was furthest ahead of estimated time, and by how much.
+    pub furthest_ahead: Option<(ReplicaId, Duration)>,
+    /// How many values came back whose dot was known: they had been collected as removed here, or lost.
+    pub resurrected: u64,
+}
+
+#[doc(hidden)]
+impl Store {
+    /// Merges the rows of a session. A row whose dot is known is dropped. Of any other row, its dot and the dots it
+    /// replaced become known, and nothing else: a part of a session never claims more than it carries.
+    ///
+    /// Owner rows are refused while their owner is not in the roster, so set the roster first.
+    pub fn merge(&self, now: Now, rows: Vec<Row>) -> MergeOutcome {
+        self.merge_unseen_rows(now, rows, StoredTable::prefetch_held_records, |core, row, _| core.add_row_dots(row))
+    }
+
+    /// As [`merge`](Self::merge), for the first pull of a newcomer. No dot becomes known before
+    /// [`finish_first_pull`](Self::finish_first_pull), and none at all after [`start_over`](Self::start_over).
+    pub fn merge_first_pull(&self, now: Now, rows: Vec<Row>) -> MergeOutcome {
+        self.merge_unseen_rows(now, rows, StoredTable::reserve_like_previous_shard, |core, row, _| {
+            let is_new = !core.context.contains(row.entry.dot);
+            core.defer_dots(replaced_dots(row).chain([row.entry.dot]));
+            is_new
+        })
+    }
+
+    /// Merges the rows of an eager push. Drops the rows of an author that does not belong to the cluster and of which
+    /// nothing is known. That author may have been forgotten: then the row was delayed and replaced long ago, and the
+    /// tombstones that would show this are collected. If the author is new, a session brings its rows. Also drops the
+    /// rows that are beyond the limits in `eager_limits.rs`.
+    pub fn merge_eager(&self, now: Now, rows: Vec<Row>) -> MergeOutcome {
+        self.merge_unseen_rows(now, rows, StoredTable::prefetch_held_records, |core, row, table_exists| {
+            if !core.is_known_author(row.entry.dot.replica) {
+                core.stats.forgotten += 1;
+                return false;
+            }
+            let surplus = self.exceeded_eager_limit(now, core, row, table_exists);
+            surplus.into_iter().for_each(|surplus| core.stats.count_exceeded_limit(surplus));
+            surplus.is_none() && core.add_row_dots(row)
+        })
+    }
+
+    fn merge_unseen_rows(
+        &self,
+        now: Now,
+        rows: Vec<Row>,
+        prepare: fn(&StoredTable, &[Row]),
+        is_new: impl Fn(&mut StoreState, &Row, bool) -> bool,
+    ) -> MergeOutcome {
+        self.merge_valid_rows(rows, prepare, is_new, |core, slot, row, merged| {
+            core.merge_row(now, slot, row, false, merged);
+            true
+        })
+    }
+
+    /// Merges the rows of a bucket repair. Known dots do not matter: the higher rank wins, and a
+    /// present row wins over an absent one. A row that has not expired here wins over its own expiry elsewhere. In a
+    /// [durable](crate::store::state::durable) table, a known row that is absent here is removed again.
+    ///
+    /// This replica's own owner rows are the exception. No other replica writes them, so a row that is missing here was
+    /// removed. If such a row comes back, this replica removes it again, for all replicas that hold it. A row that
+    /// would replace one of its own is forged, and this replica writes over it.
+    pub fn merge_buckets(&self, now: Now, rows: Vec<Row>) -> MergeOutcome {
+        let mut wakes = false;
+        let all = |_: &mut StoreState, _: &Row, _| true;
+        let merged = self.merge_valid_rows(rows, StoredTable::prefetch_held_records, all, |core, slot, row, merged| {
+            let own = row.owner() == Some(core.replica) && !is_broken(Rule::OwnerWithoutLastWord);
+            let was_absent = slot.meta().is_none();
+            if own && was_absent {
+                // A closed store draws no new dot, because no other replica would receive
+                // it; the row goes with its owner.
+                wakes |= !self.is_closed() && core.remove_resurrected_own_row(now, slot, &row.entry);
+                return false;
+            }
+            let held = own.then(|| slot.entry()).flatten();
+            let news = core.add_row_dots(row);
+            core.merge_row(now, slot, row, !news, merged);
+            if let Some(held) = held.filter(|_| !self.is_closed()) {
+                wakes |= core.rewrite_overwritten_own_row(now, slot, held);
+            }
+            if !news && was_absent && slot.meta().is_some_and(|meta| !meta.is_tombstone) {
+                merged.resurrected += 1;
+                core.stats.resurrected += 1;
+            }
+            news
+        });
+        if wakes {
+            self.wake_engine();
+        }
+        merged
+    }
+
+    /// Joins a whole context. Call this only after the last row of the session that it belongs to.
+    pub fn join_context(&self, context: &CausalContext) {
+        self.lock().join_context(context.clone());
+    }
+
+    /// Merges the rows that are valid and that `wants` selects. The table of any other row is not created: its name may
+    /// be invented. The flag of `wants` is set if the table is that of the row merged before, and so exists.
+    /// `merge` returns whether a row is new. `prepare` gets each long run of rows of an existing table beforehand.
+    fn merge_valid_rows(
+        &self,
+        mut rows: Vec<Row>,
+        prepare: fn(&StoredTable, &[Row]),
+        mut wants: impl FnMut(&mut StoreState, &Row, bool) -> bool,
+        mut merge: impl FnMut(&mut StoreState, HashedTableKey<'_>, &Row, &mut MergeOutcome) -> bool,
+    ) -> MergeOutcome {
+        let mut merged = MergeOutcome::default();
+        let mut core = self.lock();
+        // Rows mostly arrive grouped by table.
+        for run in rows.chunk_by(|row, next| row.table.is_same(&next.table)) {
+            let find = || self.tables.read().unwrap_or_else(PoisonError::into_inner).get(&run[0].table).cloned();
+            if let Some(table) = (run.len() >= MIN_ROWS_TO_PREPARE).then(find).flatten() {
+                prepare(&table, run);
+            }
+        }
+        let mut last: Option<(TableName, Arc<StoredTable>)> = None;
+        rows.retain(|row| {
+            if !core.is_acceptable_row(row) {
+                merged.refused += 1;
+                core.stats.refused += 1;
+                return false;
+            }
+            last.take_if(|(name, _)| !name.is_same(&row.table));
+            if !wants(&mut core, row, last.is_some()) {
+                return false;
+            }
+            let (_, table) = last.get_or_insert_with(|| (row.table.clone(), self.table(&row.table)));
+            merge(&mut core, HashedTableKey::new(table, &row.key), row, &mut merged)
+        });
+        self.update_earliest_expiry(&core);
+        MergeOutcome { new_rows: rows, ..merged }
+    }
+}
+
+/// The dots that become known with a row, besides its own.
+fn replaced_dots(row: &Row) -> impl Iterator<Item = Dot> {
+    row.replaced_dots().filter(|_| !is_broken(Rule::SwallowedForgotten))
+}
+
+impl StoreState {
+    fn is_acceptable_row(&self, row: &Row) -> bool {
+        let Dot { replica, seq } = row.entry.dot;
+        // A write of this replica that it did not make: corrupt data, or another process uses the same replica id.
+        let forged = replica == self.replica && seq > self.seq;
+        let owner_is_known = row.owner().is_none_or(|owner| owner == self.replica || self.roster.contains(&owner));
+        row.is_valid() && !forged && owner_is_known
+    }
+
+    /// Adds the dots of a row to the context; returns whether its own dot was unknown. The replaced dots may be added
+    /// too, because this row replaced their entries.
+    fn add_row_dots(&mut self, row: &Row) -> bool {
+        for dot in replaced_dots(row) {
+            self.add_dot(dot);
+        }
+        self.add_dot(row.entry.dot)
+    }
+
+    /// Removes an own row that another replica still held after its tombstone was collected here. Returns whether the
+    /// outbox was empty before.
+    fn remove_resurrected_own_row(&mut self, now: Now, slot: HashedTableKey<'_>, entry: &Entry) -> bool {
+        if entry.is_tombstone() {
+            return false;
+        }
+        let row = self.write_tombstone(now, slot, entry.meta());
+        self.outbox.push(row)
+    }
+
+    /// Writes the value of an own row again if a merge has changed it. Returns whether the outbox was empty before.
+    fn rewrite_overwritten_own_row(&mut self, now: Now, slot: HashedTableKey<'_>, held: Entry) -> bool {
+        let Some(present) = slot.entry().filter(|present| present.value != held.value) else { return false };
+        match held.value {
+            Some(value) => self.put(now, slot, &value).1.is_some_and(|row| self.outbox.push(row)),
+            None => self.remove_resurrected_own_row(now, slot, &present),
+        }
+    }
+
+    /// Merges a row, unless it is a durable one that was removed here. `was_known`: whether the context had its dot.
+    fn merge_row(&mut self, now: Now, slot: HashedTableKey<'_>, row: &Row, was_known: bool, merged: &mut MergeOutcome) {
+        let has_returned = (was_known || self.durability.remembers(row.entry.dot))
+            && self.was_collected(row)
+            && slot.meta().is_none_or(|held| row.entry.rank() > held.rank());
+        if has_returned && !is_broken(Rule::DurableRowsReturn) {
+            self.remove_again(now, slot, row);
+        } else {
+            self.merge_by_rank(now, slot, row, merged);
+        }
+    }
+
+    /// Keeps a row if it wins against the held one. Returns whether it is held now as it came.
+    pub(in crate::store) fn merge_by_rank(
+        &mut self,
+        now: Now,
+        slot: HashedTableKey<'_>,
+        row: &Row,
+        merged: &mut MergeOutcome,
+    ) -> bool {
+        let meta = row.entry.meta();
+        self.observe_remote_stamps(now, meta, merged);
+        let record = self.tombstone_if_expired(now, row.to_record());
+        let wins = |core: &Self, held: &Record| {
+            let (theirs, ours) = (record.meta(), held.meta());
+            // Only a forgery or a copied process gives one write two values. The greater one wins.
+            let outranks = || theirs.beats(&ours) || (!ours.beats(&theirs) && record.value() > held.value());
+            is_broken(Rule::ArrivalWins) || core.resolve_expiry_conflict(now, theirs, ours).unwrap_or_else(outranks)
+        };
+        let has_won = self.set_record_if(slot, &record, Origin::Remote(meta.dot.replica), wins).is_ok();
+        if !has_won {
+            self.report_conflict(slot, row);
+        }
+        has_won && record.is_tombstone() == meta.is_tombstone
+    }
+
+    /// Reports a conflict: a write that this replica had not seen lost against one of its own.
+    ///
+    /// Neither author had seen the other's write. An author that knew this replica's write would have ranked its own
+    /// above it, and its write was unknown here until now. A row whose dot and rank have different authors is skipped:
+    /// it is an old write that got a new dot.
+    fn report_conflict(&mut self, slot: HashedTableKey<'_>, row: &Row) {
+        let (Some(ours), theirs) = (slot.entry(), &row.entry) else { return };
+        let is_new = |entry: &Entry| entry.is_tombstone() || entry.rank_author == entry.dot.replica;
+        let both_removed = ours.is_tombstone() && theirs.is_tombstone();
+        if ours.dot.replica == self.replica && is_new(&ours) && is_new(theirs) && !both_removed {
+            self.stats.conflicts += u64::from(!slot.table.name().is_reserved());
+            if !slot.table.has_conflict_sinks() {
+                return;
+            }
+            let winner = ours.value;
+            let loser = theirs.value.clone();
+            let loser_by = theirs.dot.replica;
+            slot.table.notify_conflict(&RowConflict { key: row.key.clone(), winner, loser, loser_by });
+        }
+    }
+
+    /// Checks rank time and stamp separately. A replica that overwrites an entry from the future sends a correct stamp
+    /// and a rank time far ahead, but its clock is not the wrong one.
+    fn observe_remote_stamps(&mut self, now: Now, entry: EntryMeta, merged: &mut MergeOutcome) {
+        if entry.rank_time != entry.stamp {
+            let _ = self.clock.observe(now, entry.rank_time);
+        }
+        if is_broken(Rule::AnyFuture) {
+            self.clock.advance_to(entry.stamp);
+        }
+        if let Err(ahead) = self.clock.observe(now, entry.stamp) {
+            self.stats.ahead += 1;
+            if merged.furthest_ahead.is_none_or(|(_, most)| most < ahead) {
+                merged.furthest_ahead = Some((entry.dot.replica, ahead));
+            }
+        }
+    }
+}

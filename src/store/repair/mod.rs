@@ -1,0 +1,10 @@
+//! The exchange of rows with other replicas.
+
+pub(super) mod bulk;
+pub(super) mod deferred_dots;
+pub(super) mod eager_limits;
+pub(super) mod import;
+pub(super) mod merge;
+pub(super) mod newcomer;
+pub(super) mod repair_snapshot;
+pub(super) mod replica_id_change;

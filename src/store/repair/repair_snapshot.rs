@@ -1,0 +1,172 @@
+//! The sending side of a repair session: a snapshot, row by row.
+//!
+//! ```text
+//!   snapshot_for_repair ──(write lock)──▶ context + all shards frozen at one instant
+//!   next_rows ──▶ table by table, shard by shard, dot by dot: the rows that the receiver lacks
+//!   None ──▶ only now, the receiver may join the context
+//! ```
+//!
+//! The order is deterministic: it depends only on table names and dots. Rows are sorted by dot so that the receiver's
+//! context grows in few places at a time. A shard is released as soon as its rows are listed, because a write must copy
+//! a shard that is still held.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use crate::crdt::{CausalContext, Dot, Record};
+use crate::store::Store;
+use crate::store::rows::hash;
+use crate::store::rows::row::{Row, TableName};
+use crate::store::rows::row_iter::{ROW_PREFETCH_BATCH, prefetch_rows};
+use crate::store::rows::shard::Shard;
+use crate::store::state::buckets::BucketHashes;
+use crate::store::state::gap_rows::TIME_GAPS;
+
+/// Prevents the collection of tombstones while it exists.
+#[derive(Debug)]
+#[must_use = "tombstones are kept only as long as it lives"]
+pub struct TombstoneGcGuard(Arc<AtomicUsize>);
+
+impl TombstoneGcGuard {
+    fn new(count: &Arc<AtomicUsize>) -> Self {
+        count.fetch_add(1, Ordering::Acquire);
+        Self(Arc::clone(count))
+    }
+}
+
+impl Drop for TombstoneGcGuard {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Release);
+    }
+}
+
+/// Selects the rows that the receiver lacks.
+#[derive(Debug)]
+enum MissingRowFilter {
+    /// Rows whose dots it does not know.
+    Dots(CausalContext),
+    /// All rows in buckets that differ.
+    Buckets { ours: BucketHashes, theirs: BucketHashes },
+}
+
+impl MissingRowFilter {
+    fn includes(&self, table: &TableName, table_hash: u64, dot: Dot, record: &Record) -> bool {
+        match self {
+            Self::Dots(have) => !have.contains(dot),
+            Self::Buckets { ours, theirs } => {
+                let (owner, place) = (table.is_owner(), hash::key_hash(table_hash, record.key()));
+                ours.get(owner, place) != theirs.get(owner, place)
+            }
+        }
+    }
+}
+
+/// A snapshot that is being sent to another replica. No tombstone is collected while it exists.
+#[derive(Debug)]
+pub struct RepairSnapshot {
+    context: CausalContext,
+    filter: MissingRowFilter,
+    shards: VecDeque<(TableName, Arc<Shard>)>,
+    /// The remaining rows of the current shard, last first, and their table.
+    rows: Vec<(Dot, Record)>,
+    table: Option<TableName>,
+    _gc_guard: TombstoneGcGuard,
+}
+
+#[doc(hidden)]
+impl Store {
+    /// Starts a session with a replica that knows `have`. It sends every row whose dot that replica
+    /// lacks, then this replica's context.
+    pub fn snapshot_for_repair(self: &Arc<Self>, have: &CausalContext) -> RepairSnapshot {
+        self.take_repair_snapshot(|_| MissingRowFilter::Dots(have.clone()))
+    }
+
+    /// Starts a bucket repair with a replica that has the sums `have`. It sends every row, including
+    /// tombstones, of the buckets that differ.
+    pub fn snapshot_for_bucket_repair(self: &Arc<Self>, have: &BucketHashes) -> RepairSnapshot {
+        self.take_repair_snapshot(|ours| MissingRowFilter::Buckets { ours: ours.clone(), theirs: have.clone() })
+    }
+
+    /// Keeps tombstones while this replica pulls a bucket repair. The sender's snapshot may still contain rows that are
+    /// removed here meanwhile, and a bucket repair takes rows even if their dots are known.
+    pub fn hold_tombstones(&self) -> TombstoneGcGuard {
+        let _core = self.lock();
+        TombstoneGcGuard::new(&self.gc_guards)
+    }
+
+    fn take_repair_snapshot(&self, lacking: impl FnOnce(&BucketHashes) -> MissingRowFilter) -> RepairSnapshot {
+        let mut serving = {
+            let core = self.lock();
+            // Counted under the lock, under which `collect` checks it.
+            let hold = TombstoneGcGuard::new(&self.gc_guards);
+            let mut tables = self.all_tables();
+            if let Some(gaps) = tables.iter().position(|table| table.name().as_str() == TIME_GAPS) {
+                tables[..=gaps].rotate_right(1);
+            }
+            let shards = tables.into_iter().flat_map(|table| {
+                let snapshot = table.snapshot_shards();
+                snapshot.into_iter().map(move |shard| (table.name().clone(), shard))
+            });
+            RepairSnapshot {
+                context: core.context.clone(),
+                filter: lacking(&core.sums.buckets),
+                shards: shards.filter(|(_, shard)| !shard.is_empty()).collect(),
+                rows: Vec::new(),
+                table: None,
+                _gc_guard: hold,
+            }
+        };
+        serving.load_next_shard();
+        serving
+    }
+}
+
+impl RepairSnapshot {
+    /// The next rows: at least one, and as many more as fit into `max_bytes`. `None` after the last.
+    pub fn next_rows(&mut self, max_bytes: usize) -> Option<Vec<Row>> {
+        let mut rows = Vec::new();
+        let mut bytes = 0;
+        while let (Some(table), Some((_, record))) = (&self.table, self.rows.last()) {
+            if rows.len().is_multiple_of(ROW_PREFETCH_BATCH) {
+                prefetch_rows(self.rows.iter().rev().take(ROW_PREFETCH_BATCH));
+            }
+            let row = Row::from_record(table.clone(), record);
+            bytes += row.max_encoded_bytes();
+            if bytes > max_bytes && !rows.is_empty() {
+                break;
+            }
+            rows.push(row);
+            self.rows.pop();
+            if self.rows.is_empty() {
+                self.load_next_shard();
+            }
+        }
+        if rows.is_empty() { None } else { Some(rows) }
+    }
+
+    /// The context of this replica when the session began. The receiver may join it only after the last row.
+    pub fn context(&self) -> &CausalContext {
+        &self.context
+    }
+
+    /// An upper bound for the number of remaining rows; 0 exactly when none remain.
+    pub fn max_remaining_rows(&self) -> usize {
+        self.rows.len() + self.shards.iter().map(|(_, shard)| shard.len()).sum::<usize>()
+    }
+
+    /// Moves on to the next shard that has rows to send.
+    fn load_next_shard(&mut self) {
+        while self.rows.is_empty() {
+            let Some((table, shard)) = self.shards.pop_front() else { return };
+            let table_hash = hash::table_hash(&table);
+            // A loop that only reads the dots waits for many records at once.
+            let mut rows = Vec::with_capacity(shard.len());
+            shard.iter().for_each(|record| rows.push((record.dot(), record)));
+            rows.retain(|(dot, record)| self.filter.includes(&table, table_hash, *dot, record));
+            self.rows.extend(rows.into_iter().map(|(dot, record)| (dot, record.clone())));
+            self.rows.sort_unstable_by(|(a, one), (b, other)| b.cmp(a).then_with(|| other.key().cmp(one.key())));
+            self.table = Some(table);
+        }
+    }
+}

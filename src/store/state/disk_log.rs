@@ -1,0 +1,148 @@
+//! The changes of durable rows that wait for the disk.
+//!
+//! ```text
+//!   set_record ─▶ DiskLog ── take_disk_changes, under the lock ─▶ rows and checkpoint of one instant ─▶ one commit
+//! ```
+//!
+//! The log never holds more than the store does. If it would, it is dropped, and the next commit writes all rows.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::crdt::{CausalContext, Record, RowKey};
+use crate::id::ReplicaId;
+use crate::store::StoreStats;
+use crate::store::rows::row::TableName;
+use crate::time::Stamp;
+
+/// By how many rows, and how many bytes, the log may exceed the store.
+const MAX_SURPLUS_ROWS: u64 = 4_096;
+const MAX_SURPLUS_BYTES: u64 = 1 << 20;
+
+/// What a disk holds of a store besides the rows. Data directories have these fields in this order.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Checkpoint {
+    /// The replica that wrote it.
+    pub replica: ReplicaId,
+    /// The writes that it knew, to all tables.
+    pub context: CausalContext,
+    /// Up to when tombstones were collected.
+    pub floor: Stamp,
+    /// The highest stamp that it had seen.
+    pub stamp: Stamp,
+    /// The addresses of members, present and former.
+    pub addresses: Vec<SocketAddr>,
+}
+
+/// The types of the rows of a table. Data directories have these fields in this order.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct RowTypes {
+    /// The table that holds the rows. Its name ends with the form of the values.
+    pub in_store: TableName,
+    /// The names of the types, and the schema if one is set.
+    pub text: String,
+}
+
+/// Types by the name that the application gave to the table.
+pub type TypesByTable = BTreeMap<String, RowTypes>;
+
+/// A key of a table with its record, or `None` if it has none any more.
+pub type DiskChange = (TableName, RowKey, Option<Record>);
+
+/// What one commit writes.
+#[derive(Debug)]
+pub struct DiskChanges {
+    /// Whether all rows on the disk are to be deleted first.
+    pub replaces_all: bool,
+    /// The changes in order. A key may occur more than once.
+    pub rows: Vec<DiskChange>,
+    /// The state of the store after the last change.
+    pub checkpoint: Checkpoint,
+    /// The types of all tables that have rows; `None` if the disk has them already.
+    pub types: Option<TypesByTable>,
+}
+
+/// Called under the store's lock when there is something to write.
+pub type DiskWaker = Arc<dyn Fn() + Send + Sync>;
+
+/// How far the rows of the disk have been merged into the store.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub(in crate::store) enum RestorePhase {
+    /// Nothing is logged: the disk may hold newer rows than those that are pulled.
+    #[default]
+    Pulling,
+    /// The disk holds rows that the store lacks, and must not be written.
+    Merging,
+    Done,
+}
+
+/// The state of a store that has a disk.
+#[derive(Default)]
+pub(in crate::store) struct DiskLog {
+    pub(in crate::store) rows: Vec<DiskChange>,
+    pub(in crate::store) bytes: u64,
+    /// The tables that have become durable, of which the disk has no row yet.
+    pub(in crate::store) new_tables: Vec<Box<[u8]>>,
+    pub(in crate::store) replaces_all: bool,
+    /// The age of a stale file. Nothing is committed until the writer has set it aside.
+    pub(in crate::store) stale_age: Option<Duration>,
+    pub(in crate::store) is_due: bool,
+    pub(in crate::store) phase: RestorePhase,
+    pub(in crate::store) addresses: Vec<SocketAddr>,
+    pub(in crate::store) last_checkpoint: Stamp,
+    pub(in crate::store) waker: Option<DiskWaker>,
+}
+
+impl DiskLog {
+    pub(in crate::store) fn push(&mut self, change: DiskChange, store: &StoreStats) {
+        if self.phase == RestorePhase::Pulling {
+            return;
+        }
+        if !self.replaces_all {
+            self.bytes += change.2.as_ref().map_or(change.1.len(), Record::key_value_len) as u64;
+            self.rows.push(change);
+        }
+        let is_too_long = self.rows.len() as u64 > store.live + store.tombstones + MAX_SURPLUS_ROWS;
+        if is_too_long || self.bytes > store.bytes + MAX_SURPLUS_BYTES {
+            self.replace_all();
+        }
+        self.mark_due();
+    }
+
+    pub(in crate::store) fn add_table(&mut self, name: &[u8]) {
+        if self.phase != RestorePhase::Pulling {
+            self.new_tables.push(name.into());
+        }
+    }
+
+    pub(in crate::store) fn begin_merging(&mut self, addresses: Vec<SocketAddr>) {
+        self.addresses = addresses;
+        self.phase = RestorePhase::Merging;
+    }
+
+    pub(in crate::store) fn mark_restored(&mut self) {
+        (self.phase, self.is_due) = (RestorePhase::Done, false);
+        self.mark_due();
+    }
+
+    pub(in crate::store) fn replace_all(&mut self) {
+        (self.rows, self.bytes, self.replaces_all) = (Vec::new(), 0, true);
+    }
+
+    pub(in crate::store) fn mark_due(&mut self) {
+        if !std::mem::replace(&mut self.is_due, true) {
+            self.waker.iter().for_each(|wake| wake());
+        }
+    }
+}
+
+impl fmt::Debug for DiskLog {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("DiskLog").field("rows", &self.rows.len()).finish_non_exhaustive()
+    }
+}

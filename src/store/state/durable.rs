@@ -1,0 +1,144 @@
+//! Durable tables: which rows belong on a disk, and whether a row that comes back from one was removed meanwhile.
+//!
+//! ```text
+//!   `_durable`     the names of the durable tables
+//!   `_forgotten`   the known writes of each author that the context has dropped       for the grace at least
+//!   `_restored`    for each context that came from a disk: the tables on that disk     for the grace
+//! ```
+//!
+//! A disk may be days older than the tombstone of one of its rows. So the context replaces the tombstone: a row whose
+//! dot is known, but which is not held, was removed. That conclusion is wrong for a table whose rows were lost while
+//! the context was kept, because it was not durable yet. `_restored` says where that may be the case.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::gap_rows::TIME_GAPS;
+use crate::crdt::{CausalContext, Dot};
+use crate::id::ReplicaId;
+use crate::sabotage::{Rule, is_broken};
+use crate::store::rows::row::{Row, TableName};
+use crate::time::Stamp;
+
+pub(in crate::store) const DURABLE_TABLES: &str = "_durable";
+pub(in crate::store) const FORGOTTEN_AUTHORS: &str = "_forgotten";
+pub(in crate::store) const RESTORED_CONTEXTS: &str = "_restored";
+
+/// The creation records of the tables of servers, by the name of the table.
+pub(in crate::store) const CREATION_RECORDS: &str = "_tables";
+
+/// The specs of roles. The last byte of a key is 1 if the role was changed at run time.
+const ROLE_SPECS: &str = "_roles";
+
+/// With durable tables, this many departed authors keep their rows. A disk would not recognise an adopted row.
+pub(in crate::store) const MAX_AUTHORS_OF_DURABLE_ROWS: usize = 4_096;
+
+/// The value of a row of `_restored`.
+#[derive(Debug, Serialize, Deserialize)]
+pub(in crate::store) struct RestoredContext {
+    /// The highest stamp of the disk.
+    pub(in crate::store) stamp: Stamp,
+    /// The hashes of the names of its tables.
+    pub(in crate::store) tables: BTreeSet<u64>,
+}
+
+/// The three system tables, decoded, and what this replica knows beyond its context.
+#[derive(Debug, Default)]
+pub(in crate::store) struct Durability {
+    tables: BTreeSet<Box<[u8]>>,
+    /// By the key of the row: author and hash of the value. Islands may each forget other writes of one author.
+    forgotten: BTreeMap<(ReplicaId, u64), CausalContext>,
+    restored: BTreeMap<Box<[u8]>, RestoredContext>,
+    /// The tables that the application declared before the store was open.
+    pub(in crate::store) undeclared: BTreeSet<String>,
+    /// The part of the context of this replica's disk that has not joined the context yet.
+    pub(in crate::store) past_context: CausalContext,
+}
+
+/// The name that the application gave to the table of a row; `None` for rows of the system.
+pub(in crate::store) fn application_table<'a>(table: &'a TableName, key: &'a [u8]) -> Option<&'a [u8]> {
+    match table.as_str() {
+        CREATION_RECORDS => Some(key),
+        _ if table.is_reserved() => None,
+        name => name.as_bytes().split(|byte| *byte == b'|').next(),
+    }
+}
+
+fn parse_forgotten_key(key: &[u8]) -> Option<(ReplicaId, u64)> {
+    let (author, hash) = key.split_first_chunk()?;
+    Some((ReplicaId(u64::from_be_bytes(*author)), u64::from_be_bytes(hash.try_into().ok()?)))
+}
+
+impl Row {
+    /// Whether this row says how other rows are to be judged.
+    pub(in crate::store) fn is_about_durability(&self) -> bool {
+        [DURABLE_TABLES, FORGOTTEN_AUTHORS, RESTORED_CONTEXTS].contains(&self.table.as_str())
+    }
+
+    /// The name of the table that this row declares durable.
+    pub(in crate::store) fn declared_durable_table(&self) -> Option<&[u8]> {
+        (self.table.as_str() == DURABLE_TABLES && !self.entry.is_tombstone()).then_some(&self.key)
+    }
+}
+
+impl Durability {
+    /// Takes the change of a row of a system table. Returns whether it makes a table durable.
+    pub(in crate::store) fn on_system_row(&mut self, table: &TableName, key: &[u8], value: Option<&[u8]>) -> bool {
+        match (table.as_str(), parse_forgotten_key(key)) {
+            // A table stays durable, so that no disk keeps rows whose removal it does not store.
+            (DURABLE_TABLES, _) => return value.is_some() && self.tables.insert(key.into()),
+            (FORGOTTEN_AUTHORS, Some(key)) => {
+                self.forgotten.remove(&key);
+                self.forgotten.extend(value.and_then(|value| Some((key, postcard::from_bytes(value).ok()?))));
+            }
+            (RESTORED_CONTEXTS, _) => {
+                self.restored.remove(key);
+                self.restored.extend(value.and_then(|value| Some((key.into(), postcard::from_bytes(value).ok()?))));
+            }
+            _ => {}
+        }
+        false
+    }
+
+    pub(in crate::store) fn has_tables(&self) -> bool {
+        !self.tables.is_empty()
+    }
+
+    /// Whether this row belongs on the disk.
+    pub(in crate::store) fn is_durable(&self, table: &TableName, key: &[u8]) -> bool {
+        match (application_table(table, key), table.as_str()) {
+            (Some(name), _) => self.tables.contains(name),
+            (None, ROLE_SPECS) => key.last() == Some(&1),
+            (None, name) => {
+                [DURABLE_TABLES, FORGOTTEN_AUTHORS, RESTORED_CONTEXTS, TIME_GAPS, "_ended", "_tokens"].contains(&name)
+            }
+        }
+    }
+
+    /// Whether a write is known although the context lacks it.
+    pub(in crate::store) fn remembers(&self, dot: Dot) -> bool {
+        let is_forgotten = self.forgotten_writes(dot.replica).any(|known| known.contains(dot));
+        self.past_context.contains(dot) || (is_forgotten && !is_broken(Rule::ForgottenIsUnknown))
+    }
+
+    /// Whether all these writes of one author are those that the context has dropped.
+    pub(in crate::store) fn has_forgotten(&self, author: ReplicaId, writes: &CausalContext) -> bool {
+        self.forgotten_writes(author).any(|known| known.includes(writes))
+    }
+
+    fn forgotten_writes(&self, author: ReplicaId) -> impl Iterator<Item = &CausalContext> {
+        self.forgotten.range((author, 0)..=(author, u64::MAX)).map(|(_, writes)| writes)
+    }
+
+    /// Whether the absence of a known row shows that it was removed, and not that it was lost with the memory.
+    pub(in crate::store) fn is_never_lost(&self, row: &Row) -> bool {
+        let Some(name) = application_table(&row.table, &row.key) else {
+            // The other rows of the system expire, or are removed again.
+            return row.table.as_str() == ROLE_SPECS && self.is_durable(&row.table, &row.key);
+        };
+        let has_lost = |disk: &RestoredContext| row.entry.stamp <= disk.stamp && !disk.tables.contains(&xxh3_64(name));
+        is_broken(Rule::MemoryTablesJudged) || (self.tables.contains(name) && !self.restored.values().any(has_lost))
+    }
+}

@@ -1,0 +1,6 @@
+//! The writes of this replica.
+
+pub(super) mod journal;
+pub(super) mod transaction;
+pub(super) mod write;
+pub(super) mod write_error;

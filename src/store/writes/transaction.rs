@@ -1,0 +1,217 @@
+//! Several writes in one batch.
+
+use std::time::Duration;
+
+use super::write::{RowUpdate, check_table_and_key, check_value_len};
+use crate::crdt::{Dot, EntryMeta, Value};
+use crate::id::ReplicaId;
+use crate::store::rows::row::Row;
+use crate::store::rows::table::StoredTable;
+use crate::store::state::core::{HashedTableKey, StoreState};
+use crate::store::state::journal_edit::JournalEdit;
+use crate::store::{Store, StoreWriteError};
+use crate::time::{Now, Stamp};
+
+/// Reads and writes without another write of this node in between; see [`Store::transact`].
+pub struct StoreTransaction<'a> {
+    core: &'a mut StoreState,
+    now: Now,
+    rows: Vec<Row>,
+}
+
+#[doc(hidden)]
+impl Store {
+    /// Runs `write` without another write on this node in between, and sends everything it wrote together. `write` runs
+    /// under the store's lock: it must not use the store in any other way, and should be quick. If it returns an error,
+    /// its earlier writes remain.
+    pub fn transact<R, E: From<StoreWriteError>>(
+        &self,
+        now: Now,
+        write: impl FnOnce(&mut StoreTransaction<'_>) -> Result<R, E>,
+    ) -> Result<R, E> {
+        if !self.is_ready() {
+            return Err(StoreWriteError::NotReady.into());
+        }
+        self.run_local_write(now, |core| {
+            let mut writer = StoreTransaction { core, now, rows: Vec::new() };
+            let result = write(&mut writer);
+            (result, writer.rows)
+        })?
+    }
+}
+
+impl StoreTransaction<'_> {
+    /// The value of a key.
+    pub fn get(&self, table: &StoredTable, key: &[u8]) -> Option<Value> {
+        table.get(key)
+    }
+
+    /// Writes a value, which expires after `ttl`. A put of an equal value is a write as well.
+    ///
+    /// # Errors
+    /// Those of [`Store::put_in_table`].
+    pub fn put(
+        &mut self,
+        table: &StoredTable,
+        key: &[u8],
+        value: &[u8],
+        ttl: Option<Duration>,
+    ) -> Result<Dot, StoreWriteError> {
+        self.put_until(table, key, value, ttl.map(|ttl| self.expiry_for_ttl(ttl)))
+    }
+
+    /// As [`put`](Self::put), for a row that expires at a time of the cluster.
+    ///
+    /// # Errors
+    /// Those of [`Store::put_in_table`].
+    pub fn put_until(
+        &mut self,
+        table: &StoredTable,
+        key: &[u8],
+        value: &[u8],
+        expires: Option<Stamp>,
+    ) -> Result<Dot, StoreWriteError> {
+        self.put_checked(table, key, value, expires, false)
+    }
+
+    /// When a row expires that is put now with this `ttl`.
+    pub fn expiry_for_ttl(&self, ttl: Duration) -> Stamp {
+        self.core.expiry_for_ttl(self.now, ttl)
+    }
+
+    /// Writes a value that replaces other rows. The quota does not apply, because such a value frees space.
+    ///
+    /// # Errors
+    /// Those of [`Store::put_in_table`].
+    pub fn put_removal_marker(
+        &mut self,
+        table: &StoredTable,
+        key: &[u8],
+        value: &[u8],
+    ) -> Result<Dot, StoreWriteError> {
+        self.put_checked(table, key, value, None, true)
+    }
+
+    /// As [`put_until`](Self::put_until), but the quota does not apply.
+    pub(crate) fn put_beyond_quota(
+        &mut self,
+        table: &StoredTable,
+        key: &[u8],
+        value: &[u8],
+        expires: Option<Stamp>,
+    ) -> Result<Dot, StoreWriteError> {
+        self.put_checked(table, key, value, expires, true)
+    }
+
+    /// The expiry of a row that is put now, and lasts for the grace.
+    pub(crate) fn end_of_grace(&self) -> Stamp {
+        self.core.end_of_grace(self.now)
+    }
+
+    /// The stamp since which the cluster has run for the grace at `time`.
+    pub(crate) fn start_of_grace(&self, time: Stamp) -> Stamp {
+        self.core.start_of_grace(time)
+    }
+
+    /// When a live row expires, in stamp time.
+    pub(crate) fn expiry_of(&self, table: &StoredTable, key: &[u8]) -> Option<Stamp> {
+        table.expiry_of(key, &self.core.gaps.timeline)
+    }
+
+    /// Whether the disks of other replicas may hold rows of this table.
+    pub(crate) fn is_durable_and_replicated(&self, table: &StoredTable) -> bool {
+        self.core.is_replicated && self.core.durability.is_durable(table.name(), &[])
+    }
+
+    fn put_checked(
+        &mut self,
+        table: &StoredTable,
+        key: &[u8],
+        value: &[u8],
+        expires: Option<Stamp>,
+        makes_room: bool,
+    ) -> Result<Dot, StoreWriteError> {
+        check_table_and_key(table.name(), false, key.len())?;
+        check_value_len(value)?;
+        let slot = HashedTableKey::new(table, key);
+        if !makes_room {
+            slot.check_quota(value)?;
+        }
+        let (dot, row) = self.core.put_with_expiry(self.now, slot, value, expires);
+        self.rows.extend(row);
+        Ok(dot)
+    }
+
+    /// Removes a key; returns what was there.
+    ///
+    /// # Errors
+    /// Those of [`Store::remove`].
+    pub fn remove(&mut self, table: &StoredTable, key: &[u8]) -> Result<Option<Value>, StoreWriteError> {
+        check_table_and_key(table.name(), false, key.len())?;
+        let (removed, row) = self.core.remove(self.now, HashedTableKey::new(table, key));
+        self.rows.extend(row);
+        Ok(removed)
+    }
+
+    /// Applies an [`RowUpdate`] to a key. With a `ttl`, a written row expires after that time; without one, it keeps
+    /// the expiry of the former row.
+    ///
+    /// # Errors
+    /// Those of [`Store::put_in_table`].
+    pub fn apply_update(
+        &mut self,
+        table: &StoredTable,
+        key: &[u8],
+        update: RowUpdate,
+        ttl: Option<Duration>,
+    ) -> Result<(), StoreWriteError> {
+        match update {
+            RowUpdate::Keep => Ok(()),
+            RowUpdate::Put(value) if ttl.is_some() => self.put(table, key, &value, ttl).map(drop),
+            RowUpdate::Put(value) => self.put_checked(table, key, &value, self.expiry_of(table, key), false).map(drop),
+            RowUpdate::Remove => self.remove(table, key).map(drop),
+        }
+    }
+
+    /// Whether a row has expired but is still present.
+    pub fn is_expired(&self, table: &StoredTable, key: &[u8]) -> bool {
+        self.expiry_of(table, key).is_some_and(|end| end <= self.core.clock.estimated_cluster_time(self.now))
+    }
+
+    /// The replica that writes.
+    pub fn replica(&self) -> ReplicaId {
+        self.core.replica
+    }
+
+    /// Draws a stamp above every stamp seen.
+    pub fn next_stamp(&mut self) -> Stamp {
+        self.core.append_edit_to_journal(|| JournalEdit::Stamp);
+        self.core.next_stamp(self.now)
+    }
+
+    /// Whether every member has everything that was written up to `stamp`.
+    pub fn is_stable(&self, stamp: Stamp) -> bool {
+        self.core.confirmed_time().is_some_and(|stable| stamp <= stable)
+    }
+
+    /// Whether an entry is held for a key: a value or a tombstone.
+    pub fn has_value_or_tombstone(&self, table: &StoredTable, key: &[u8]) -> bool {
+        HashedTableKey::new(table, key).meta().is_some()
+    }
+
+    /// Whether a replica has departed and all members know the same of its writes. Then no
+    /// member sends anything new from it.
+    pub fn has_departed(&self, replica: ReplicaId) -> bool {
+        self.core.has_departed(replica)
+    }
+
+    /// The time up to which every member has everything that was written, if it is known.
+    pub fn stable_time(&self) -> Option<Stamp> {
+        self.core.stable_time()
+    }
+
+    /// The stamp and the rank of the entry that is held for a key: a value or a tombstone.
+    pub fn entry_meta(&self, table: &StoredTable, key: &[u8]) -> Option<EntryMeta> {
+        HashedTableKey::new(table, key).meta()
+    }
+}
