@@ -22,8 +22,8 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use super::end_state::{Ended, NodeShutdownState};
-use super::ordered_watch::WatchReceiver;
+use super::channels::end_state::{Ended, NodeShutdownState};
+use super::channels::ordered_watch::WatchReceiver;
 use super::ticks::{TICK_INTERVAL, TickReceiver, Ticker};
 use crate::engine::Pulse;
 

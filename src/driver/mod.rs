@@ -24,63 +24,45 @@
 //!
 //! `tests/realtime/guest` tries to break these rules. `tests/handoffs` checks the wake-ups between threads with `loom`.
 
-mod address_choice;
-pub(crate) mod address_watcher;
-mod app_messages;
 mod app_runtime;
-mod bind;
-mod bind_error;
+pub(crate) mod channels;
 pub(crate) mod clock;
-mod command;
-mod counters;
-mod datagrams;
-mod discovery_start;
-mod discovery_tasks;
-mod dropped_casts;
-pub(crate) mod end_state;
 pub(crate) mod engine_channels;
 mod event_loop;
-mod frames;
-mod handshake;
-mod ordered_watch;
+pub(crate) mod net;
 pub(crate) mod panic_guard;
-mod role_control;
-pub(crate) mod role_task;
-mod spawner;
 mod start;
 pub(crate) mod state_machine;
-mod stream;
-mod stream_slots;
-mod streams;
+pub(crate) mod tasks;
 #[cfg(test)]
 mod tests;
 mod ticks;
 mod turns;
-mod wake_flag;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{broadcast, watch};
 
-pub use app_messages::{AppMessages, EnqueueError, IncomingMessageHandler};
 pub use app_runtime::{AppRuntime, NodeThread};
-pub use bind::{BindConfig, BoundSockets, bind_node_sockets};
-pub use bind_error::BindError;
+pub use channels::app_messages::{AppMessages, EnqueueError, IncomingMessageHandler};
+pub use channels::command::{CommandSender, EngineReplyReceiver, NodeGone};
+pub use channels::end_state::Ended;
+use channels::end_state::NodeShutdownState;
+pub use channels::ordered_watch::{WatchReceiver, WatchSender};
 pub use clock::Clock;
-pub use command::{CommandSender, EngineReplyReceiver, NodeGone};
-pub use counters::DriverCounters;
-pub use discovery_tasks::DiscoveryTasks;
-pub(crate) use discovery_tasks::run_discovery_strategies;
-pub use end_state::Ended;
+pub use net::bind::{BindConfig, BoundSockets, bind_node_sockets};
+pub use net::bind_error::BindError;
+pub use net::counters::DriverCounters;
 #[cfg(feature = "testkit")]
 #[doc(hidden)]
-pub use frames::{read_frames, split_frames};
-pub use ordered_watch::{WatchReceiver, WatchSender};
-pub use role_control::{RoleNotReadyGuard, RoleTaskControl};
-pub use role_task::{RoleFuture, RoleRunner};
-pub(crate) use spawner::NodeSpawner;
+pub use net::frames::{read_frames, split_frames};
 use state_machine::{OutboxNotifier, StateMachine};
+pub use tasks::discovery_tasks::DiscoveryTasks;
+pub(crate) use tasks::discovery_tasks::run_discovery_strategies;
+pub use tasks::role_control::{RoleNotReadyGuard, RoleTaskControl};
+pub use tasks::role_task::{RoleFuture, RoleRunner};
+pub(crate) use tasks::spawner::NodeSpawner;
 
 use crate::discovery::{BeaconCounts, Strategy};
 use crate::engine::{Event, Status};
@@ -137,8 +119,8 @@ pub struct Driver {
     pub(crate) event_log: Arc<EventLogBuffer>,
     counts: Arc<DriverCounters>,
     beacons: Arc<BeaconCounts>,
-    end: end_state::NodeShutdownState,
-    home: Arc<spawner::NodeTaskHome>,
+    end: NodeShutdownState,
+    home: Arc<tasks::spawner::NodeTaskHome>,
     _keep_alive: Box<dyn engine_channels::NodeLifetimeGuard>,
 }
 
@@ -179,7 +161,7 @@ impl Driver {
     }
 
     /// The shared record of how the node ended.
-    pub(crate) fn shutdown_state(&self) -> end_state::NodeShutdownState {
+    pub(crate) fn shutdown_state(&self) -> NodeShutdownState {
         self.end.clone()
     }
 

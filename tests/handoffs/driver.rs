@@ -1,12 +1,12 @@
 //! From the threads of the application to the event loop, and back.
 
-#[path = "../../src/driver/app_messages.rs"]
+#[path = "../../src/driver/channels/app_messages.rs"]
 mod app_messages;
-#[path = "../../src/driver/dropped_casts.rs"]
+#[path = "../../src/driver/channels/dropped_casts.rs"]
 mod dropped_casts;
-#[path = "../../src/driver/ordered_watch.rs"]
+#[path = "../../src/driver/channels/ordered_watch.rs"]
 mod ordered_watch;
-#[path = "../../src/driver/wake_flag.rs"]
+#[path = "../../src/driver/channels/wake_flag.rs"]
 mod wake_flag;
 
 use std::future::poll_fn;

@@ -17,7 +17,7 @@ use super::inbox::{CallOutcome, CallReplyGuard, Inbox, InboxItem, MessageBody, R
 use super::packet::{self, AppMessageHeader, MAX_BODY_BYTES, MessageTarget, UndeliveredReason};
 use super::pending_casts::PendingCasts;
 use super::topic_transport::TopicTransport;
-use crate::driver::end_state::NodeShutdownState;
+use crate::driver::channels::end_state::NodeShutdownState;
 use crate::driver::{AppMessages, Clock, Ended, EnqueueError, IncomingMessageHandler, RoleTaskControl, WatchReceiver};
 use crate::engine::{AppMessage, Arrived, CastDropReason, MessageEvent, Status, Unsent};
 use crate::id::{NodeId, ReplicaId};

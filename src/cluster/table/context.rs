@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::error::WriteError;
 use super::open_tables::OpenTables;
-use crate::driver::end_state::NodeShutdownState;
+use crate::driver::channels::end_state::NodeShutdownState;
 use crate::driver::{Clock, Ended, NodeSpawner, WatchReceiver};
 use crate::id::NodeId;
 use crate::store::{Store, StoreTransaction};

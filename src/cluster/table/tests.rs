@@ -2,7 +2,7 @@
 
 use super::lww::compute_row_update;
 use super::*;
-use crate::driver::end_state::NodeShutdownState;
+use crate::driver::channels::end_state::NodeShutdownState;
 use crate::driver::{Clock, Ended};
 use crate::id::{NodeId, ReplicaId};
 use crate::store::{self, MAX_KEY, MAX_VALUE, Origin, RowUpdate, Store, StoreConfig, TableName};

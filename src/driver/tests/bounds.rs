@@ -7,8 +7,8 @@ use std::task::{Context, Poll, Waker};
 
 use super::*;
 use crate::driver::NodeGone;
-use crate::driver::command::{CommandSender, MAX_QUEUED_ENGINE_REQUESTS, OpenRequestLimiter};
-use crate::driver::role_task::{MAX_QUEUED_ROLE_TASK_REPORTS, RoleTasks};
+use crate::driver::channels::command::{CommandSender, MAX_QUEUED_ENGINE_REQUESTS, OpenRequestLimiter};
+use crate::driver::tasks::role_task::{MAX_QUEUED_ROLE_TASK_REPORTS, RoleTasks};
 use crate::engine::{Blocker, Command, NotReady, Reply, RequestId, RoleReport};
 use crate::roles::InstanceId;
 use crate::time::Stamp;

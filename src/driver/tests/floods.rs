@@ -10,8 +10,8 @@ use tokio::net::{TcpSocket, TcpStream};
 
 use super::traffic::{expect_closed, expect_frame};
 use super::*;
-use crate::driver::frames::FRAME_READ_PROGRESS_TIMEOUT;
-use crate::driver::stream_slots::MAX_NON_MEMBER_STREAMS;
+use crate::driver::net::frames::FRAME_READ_PROGRESS_TIMEOUT;
+use crate::driver::net::stream_slots::MAX_NON_MEMBER_STREAMS;
 use crate::engine::StreamId;
 use crate::wire::{MAX_CONTROL_FRAME_BYTES, MAX_FRAME_BYTES};
 

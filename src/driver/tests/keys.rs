@@ -7,7 +7,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 
-use super::super::handshake::with_length_prefix;
+use super::super::net::handshake::with_length_prefix;
 use super::*;
 use crate::engine::StreamId;
 use crate::seal::{HandshakeInitiator, Key, KeySet, Mode};

@@ -20,7 +20,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::cluster::Cluster;
 use crate::cluster::start::{ClusterHandleParts, StartedNode};
 use crate::driver::engine_channels::{EngineChannels, EngineRequestReceiver};
-use crate::driver::role_task::RoleTasks;
+use crate::driver::tasks::role_task::RoleTasks;
 use crate::driver::{Clock, RoleRunner};
 use crate::engine::{Event, Input, MessageEvent, Reply, RequestId, RoleReport, Status};
 use crate::recording::Recorder;

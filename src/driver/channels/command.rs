@@ -27,7 +27,7 @@ use super::ordered_watch::{WatchReceiver, WatchSender};
 use crate::engine::{Command, Reply, RequestId};
 
 /// Maximum number of requests that the event loop has not taken yet.
-pub(super) const MAX_QUEUED_ENGINE_REQUESTS: usize = 256;
+pub(in crate::driver) const MAX_QUEUED_ENGINE_REQUESTS: usize = 256;
 
 /// The node does not run any more: it left, its driver was dropped, or its event loop panicked (see the log).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -54,7 +54,7 @@ pub(crate) struct QueuedEngineRequest {
 
 /// The permits of requests that stay open. Each kind has its own.
 #[derive(Clone, Debug)]
-pub(super) struct OpenRequestLimiter {
+pub(in crate::driver) struct OpenRequestLimiter {
     converged: Arc<Semaphore>,
     tables: Arc<Semaphore>,
     replicated: Arc<Semaphore>,
@@ -64,7 +64,7 @@ pub(super) struct OpenRequestLimiter {
 
 impl OpenRequestLimiter {
     /// Maximum number of open requests of one kind. The engine checks each of them after every change.
-    pub(super) const MAX_OPEN_REQUESTS: usize = 1_024;
+    pub(in crate::driver) const MAX_OPEN_REQUESTS: usize = 1_024;
     /// Maximum number of open requests that send probes.
     const MAX_OPEN_PROBE_REQUESTS: usize = 64;
 
@@ -88,7 +88,7 @@ impl OpenRequestLimiter {
 }
 
 impl CommandSender {
-    pub(super) fn channel() -> (Self, mpsc::Receiver<QueuedEngineRequest>, PendingEngineRequests) {
+    pub(in crate::driver) fn channel() -> (Self, mpsc::Receiver<QueuedEngineRequest>, PendingEngineRequests) {
         let (orders, receiver) = mpsc::channel(MAX_QUEUED_ENGINE_REQUESTS);
         // Capacity 1 is enough: after a signal the event loop checks all requests.
         let (dropped, word) = mpsc::channel(1);
@@ -178,7 +178,7 @@ struct EngineReplySenders {
 
 /// The requests that are not answered yet; lives in the event loop.
 #[derive(Debug)]
-pub(super) struct PendingEngineRequests {
+pub(in crate::driver) struct PendingEngineRequests {
     open: BTreeMap<RequestId, EngineReplySenders>,
     dropped: mpsc::Receiver<()>,
     /// Requests whose callers no longer wait, and which the engine does not know of yet.
@@ -187,7 +187,7 @@ pub(super) struct PendingEngineRequests {
 
 impl PendingEngineRequests {
     /// Registers a request and returns its command.
-    pub(super) fn register(&mut self, order: QueuedEngineRequest) -> Command {
+    pub(in crate::driver) fn register(&mut self, order: QueuedEngineRequest) -> Command {
         let QueuedEngineRequest { request, command, replies } = order;
         if replies.answer.is_closed() {
             self.abandoned.push(request);
@@ -198,7 +198,7 @@ impl PendingEngineRequests {
     }
 
     /// The next request whose caller no longer waits.
-    pub(super) fn poll_abandoned(&mut self, context: &mut Context<'_>) -> Poll<RequestId> {
+    pub(in crate::driver) fn poll_abandoned(&mut self, context: &mut Context<'_>) -> Poll<RequestId> {
         while let Poll::Ready(Some(())) = self.dropped.poll_recv(context) {
             self.open.retain(|request, replies| {
                 let waits = !replies.answer.is_closed();
@@ -212,7 +212,7 @@ impl PendingEngineRequests {
     }
 
     /// Passes a reply to the caller, if it still waits. Every reply except `Waiting` ends the request.
-    pub(super) fn reply(&mut self, request: RequestId, reply: Reply) {
+    pub(in crate::driver) fn reply(&mut self, request: RequestId, reply: Reply) {
         if let Reply::Waiting(_) = reply {
             if let Some(replies) = self.open.get(&request) {
                 replies.progress.set(Some(reply));

@@ -35,21 +35,21 @@ use crate::seal::{SealedStreamError, StreamRecordEncryptor};
 /// How long a connect may take.
 const TCP_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a write may stay blocked because the peer does not read.
-pub(super) const WRITE_STALL_TIMEOUT: Duration = Duration::from_secs(30);
+pub(in crate::driver) const WRITE_STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the peer that opened a stream may take to send its first frame.
-pub(super) const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(5);
+pub(in crate::driver) const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the peer that opened a stream may take for the whole handshake, if this node has a key.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a closed stream waits for the peer to close it too.
 const STREAM_CLOSE_LINGER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What the task of a stream needs to report to the event loop.
-pub(super) struct StreamTaskContext {
-    pub(super) stream: StreamId,
-    pub(super) inbox: mpsc::Sender<Input>,
-    pub(super) counts: Arc<DriverCounters>,
-    pub(super) limits: FrameLimits,
-    pub(super) keys: StreamKeyWatcher,
+pub(in crate::driver) struct StreamTaskContext {
+    pub(in crate::driver) stream: StreamId,
+    pub(in crate::driver) inbox: mpsc::Sender<Input>,
+    pub(in crate::driver) counts: Arc<DriverCounters>,
+    pub(in crate::driver) limits: FrameLimits,
+    pub(in crate::driver) keys: StreamKeyWatcher,
 }
 
 impl StreamTaskContext {
@@ -72,7 +72,7 @@ impl StreamTaskContext {
 }
 
 /// Opens a stream from `own` and serves it to its end.
-pub(super) async fn connect_and_serve(
+pub(in crate::driver) async fn connect_and_serve(
     own: IpAddr,
     to: SocketAddr,
     frames: mpsc::Receiver<Bytes>,
@@ -122,7 +122,7 @@ fn source_of_route(to: SocketAddr) -> Option<IpAddr> {
 
 /// Which end of a stream this node is.
 #[derive(Clone, Copy)]
-pub(super) enum ConnectionSide {
+pub(in crate::driver) enum ConnectionSide {
     Connected,
     /// `is_known`: whether the engine has heard of the stream. If not, it does after the handshake.
     Accepted {
@@ -132,7 +132,7 @@ pub(super) enum ConnectionSide {
 }
 
 /// Serves an open stream to its end.
-pub(super) async fn serve_stream(
+pub(in crate::driver) async fn serve_stream(
     mut tcp: TcpStream,
     side: ConnectionSide,
     frames: mpsc::Receiver<Bytes>,

@@ -8,13 +8,13 @@ use crate::log_scope::LogScope;
 
 /// Keeps neither the node nor its runtime. After the end of the node, and by default, it drops its tasks.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct NodeSpawner(pub(super) Weak<NodeTaskHome>);
+pub(crate) struct NodeSpawner(pub(in crate::driver) Weak<NodeTaskHome>);
 
 /// Where the tasks of a node run and log. The `Driver` owns it.
 #[derive(Debug)]
-pub(super) struct NodeTaskHome {
-    pub(super) runtime: Handle,
-    pub(super) log: LogScope,
+pub(in crate::driver) struct NodeTaskHome {
+    pub(in crate::driver) runtime: Handle,
+    pub(in crate::driver) log: LogScope,
 }
 
 impl NodeSpawner {

@@ -31,11 +31,11 @@ const MAX_MEMBER_STREAMS: usize = 1_024;
 const MAX_STREAMS_PER_MEMBER: usize = 8;
 
 /// Maximum number of all other incoming streams.
-pub(super) const MAX_NON_MEMBER_STREAMS: usize = 256;
+pub(in crate::driver) const MAX_NON_MEMBER_STREAMS: usize = 256;
 
 /// The incoming streams that are open.
 #[derive(Debug, Default)]
-pub(super) struct InboundStreamSlots {
+pub(in crate::driver) struct InboundStreamSlots {
     members: BTreeMap<StreamId, ReplicaId>,
     others: BTreeMap<StreamId, NonMemberStream>,
     /// Counts the changes of `others`, to tell their order.
@@ -54,7 +54,7 @@ struct NonMemberStream {
 
 impl InboundStreamSlots {
     /// Gives a new stream a slot. Returns the stream that is evicted for it.
-    pub(super) fn acquire(&mut self, stream: StreamId, from: IpAddr) -> Option<StreamId> {
+    pub(in crate::driver) fn acquire(&mut self, stream: StreamId, from: IpAddr) -> Option<StreamId> {
         let displaced = self.eviction_candidate();
         if let Some(displaced) = displaced {
             self.others.remove(&displaced);
@@ -67,7 +67,7 @@ impl InboundStreamSlots {
 
     /// The engine welcomed a stream, or knows the member at its other end by now. A stream of a member stays in
     /// `others` if no member slot is free.
-    pub(super) fn mark_peer_accepted(&mut self, stream: StreamId, member: Option<ReplicaId>) {
+    pub(in crate::driver) fn mark_peer_accepted(&mut self, stream: StreamId, member: Option<ReplicaId>) {
         let Some(other) = self.others.get_mut(&stream) else { return };
         if !other.is_welcome {
             self.changes += 1;
@@ -83,14 +83,14 @@ impl InboundStreamSlots {
     }
 
     /// A stream has ended.
-    pub(super) fn release(&mut self, stream: StreamId) {
+    pub(in crate::driver) fn release(&mut self, stream: StreamId) {
         self.others.remove(&stream);
         self.members.remove(&stream);
     }
 
     /// The number of occupied slots.
     #[cfg(test)]
-    pub(super) fn occupied_count(&self) -> usize {
+    pub(in crate::driver) fn occupied_count(&self) -> usize {
         self.others.len() + self.members.len()
     }
 
@@ -109,7 +109,7 @@ impl InboundStreamSlots {
 }
 
 /// The part of an address that one host cannot choose freely: of IPv6, it may have a whole /64 (RFC 8273).
-pub(super) fn host_ip_prefix(address: IpAddr) -> IpAddr {
+pub(in crate::driver) fn host_ip_prefix(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
         address @ IpAddr::V4(_) => address,

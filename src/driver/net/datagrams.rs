@@ -17,22 +17,22 @@ use crate::wire::MAX_DATAGRAM_BYTES;
 
 /// Two handles of one socket.
 #[derive(Debug)]
-pub(super) struct UdpHandles {
+pub(in crate::driver) struct UdpHandles {
     /// Not of tokio, which treats a socket as full until its first event, and after a full buffer until the next
     /// event. A send never waits, and the kernel knows whether the buffer is full.
-    pub(super) sender: Arc<std::net::UdpSocket>,
+    pub(in crate::driver) sender: Arc<std::net::UdpSocket>,
     receiver: UdpSocket,
 }
 
 impl UdpHandles {
     /// `socket` must not block. Must be called within the runtime that receives.
-    pub(super) fn new(socket: std::net::UdpSocket) -> io::Result<Self> {
+    pub(in crate::driver) fn new(socket: std::net::UdpSocket) -> io::Result<Self> {
         Ok(Self { receiver: UdpSocket::from_std(socket.try_clone()?)?, sender: Arc::new(socket) })
     }
 }
 
 /// Sends and receives datagrams up to the maximum size, and counts the dropped ones.
-pub(super) struct DatagramSocket {
+pub(in crate::driver) struct DatagramSocket {
     sender: Arc<std::net::UdpSocket>,
     receiver: UdpSocket,
     /// Whether nothing waits for `receiver` yet.
@@ -49,12 +49,12 @@ impl DatagramSocket {
     /// Maximum number of remembered addresses.
     const MAX_UNREACHABLE_ADDRESSES: usize = 4_096;
 
-    pub(super) fn new(socket: UdpHandles, counts: Arc<DriverCounters>) -> Self {
+    pub(in crate::driver) fn new(socket: UdpHandles, counts: Arc<DriverCounters>) -> Self {
         Self { sender: socket.sender, receiver: socket.receiver, is_new: false, counts, unreachable: BTreeMap::new() }
     }
 
     /// Switches to another socket.
-    pub(super) fn replace_socket(&mut self, socket: UdpHandles) {
+    pub(in crate::driver) fn replace_socket(&mut self, socket: UdpHandles) {
         self.sender = socket.sender;
         self.receiver = socket.receiver;
         self.is_new = true;
@@ -62,12 +62,12 @@ impl DatagramSocket {
     }
 
     /// Whether the socket has changed since the last call, and must be polled anew.
-    pub(super) fn take_is_new(&mut self) -> bool {
+    pub(in crate::driver) fn take_is_new(&mut self) -> bool {
         std::mem::take(&mut self.is_new)
     }
 
     /// Ready when there may be something to receive.
-    pub(super) fn poll_readable(&self, context: &mut Context<'_>) -> Poll<()> {
+    pub(in crate::driver) fn poll_readable(&self, context: &mut Context<'_>) -> Poll<()> {
         match self.receiver.poll_recv_ready(context) {
             Poll::Ready(Ok(())) => Poll::Ready(()),
             // After an error, the runtime is shutting down.
@@ -77,7 +77,7 @@ impl DatagramSocket {
 
     /// The next datagram, if there is one. Errors are only counted: they belong to an earlier
     /// datagram, and its receiver is unknown.
-    pub(super) fn receive(&self, ask: AskForDatagrams) -> DatagramReceiveResult {
+    pub(in crate::driver) fn receive(&self, ask: AskForDatagrams) -> DatagramReceiveResult {
         let mut bytes = [0; MAX_DATAGRAM_BYTES + 1];
         let received = match ask {
             AskForDatagrams::Runtime => self.receiver.try_recv_from(&mut bytes),
@@ -103,7 +103,7 @@ impl DatagramSocket {
     }
 
     /// Sends a datagram or drops it. Returns `Unreachable` if the operating system reports that it cannot be delivered.
-    pub(super) fn send(&mut self, now: Instant, to: SocketAddr, bytes: &[u8]) -> Option<Input> {
+    pub(in crate::driver) fn send(&mut self, now: Instant, to: SocketAddr, bytes: &[u8]) -> Option<Input> {
         if bytes.len() > MAX_DATAGRAM_BYTES {
             tracing::trace!(%to, bytes = bytes.len(), "a datagram is too long and was dropped");
             DriverCounters::increment(&self.counts.datagrams_oversized);
@@ -138,14 +138,14 @@ impl DatagramSocket {
 
 /// Who is asked whether a datagram has arrived.
 #[derive(Clone, Copy)]
-pub(super) enum AskForDatagrams {
+pub(in crate::driver) enum AskForDatagrams {
     /// It costs no system call, but knows only what had arrived when it last looked at its sockets.
     Runtime,
     Kernel,
 }
 
 /// The result of an attempt to receive.
-pub(super) enum DatagramReceiveResult {
+pub(in crate::driver) enum DatagramReceiveResult {
     Datagram(SocketAddr, Bytes),
     Dropped,
     Nothing,

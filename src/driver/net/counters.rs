@@ -34,7 +34,7 @@ pub struct DriverCounters {
 }
 
 impl DriverCounters {
-    pub(super) fn increment(counter: &AtomicU64) {
+    pub(in crate::driver) fn increment(counter: &AtomicU64) {
         counter.fetch_add(1, Ordering::Relaxed);
     }
 }

@@ -28,7 +28,7 @@ const KEY_PROOF_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What the task of one stream knows of the keys of its node.
 #[derive(Clone)]
-pub(super) struct StreamKeyWatcher {
+pub(in crate::driver) struct StreamKeyWatcher {
     keys: watch::Receiver<KeySet>,
     /// Shared by all streams of the node.
     rate: Arc<Mutex<HandshakeRateLimiter>>,
@@ -59,21 +59,21 @@ impl HandshakeRateLimiter {
 }
 
 impl StreamKeyWatcher {
-    pub(super) fn new(keys: watch::Receiver<KeySet>) -> Self {
+    pub(in crate::driver) fn new(keys: watch::Receiver<KeySet>) -> Self {
         Self { keys, rate: Arc::default(), refuses_plain: Arc::default() }
     }
 
     /// The keys for one more stream of the same node.
-    pub(super) fn for_new_stream(&self) -> Self {
+    pub(in crate::driver) fn for_new_stream(&self) -> Self {
         Self { refuses_plain: Arc::default(), ..self.clone() }
     }
 
-    pub(super) fn current_keys(&self) -> KeySet {
+    pub(in crate::driver) fn current_keys(&self) -> KeySet {
         self.keys.borrow().clone()
     }
 
     /// A receiver for which the present keys count as a change.
-    pub(super) fn watch(&self) -> watch::Receiver<KeySet> {
+    pub(in crate::driver) fn watch(&self) -> watch::Receiver<KeySet> {
         let mut keys = self.keys.clone();
         keys.mark_changed();
         keys
@@ -81,12 +81,12 @@ impl StreamKeyWatcher {
 
     /// Whether the present keys allow plain traffic. [`Self::wait_until_revoked`] may be polled too late for the next
     /// frame.
-    pub(super) fn allows_plaintext(&self) -> bool {
+    pub(in crate::driver) fn allows_plaintext(&self) -> bool {
         self.keys.borrow().allows_plain()
     }
 
     /// Checks the result of a handshake against the present keys, which may have changed during it.
-    pub(super) fn check_handshake_key_still_valid(
+    pub(in crate::driver) fn check_handshake_key_still_valid(
         &self,
         agreed: HandshakeOutcome,
     ) -> Result<HandshakeOutcome, FrameError> {
@@ -99,17 +99,17 @@ impl StreamKeyWatcher {
     }
 
     /// If this stream is plain, it ends before it writes another frame.
-    pub(super) fn refuse_plaintext(&self) {
+    pub(in crate::driver) fn refuse_plaintext(&self) {
         self.refuses_plain.store(true, Ordering::Release);
     }
 
-    pub(super) fn is_plaintext_refused(&self) -> bool {
+    pub(in crate::driver) fn is_plaintext_refused(&self) -> bool {
         self.refuses_plain.load(Ordering::Acquire)
     }
 
     /// Waits until a stream that began with the keys `first` has to end. A plain stream ends at any change that leaves
     /// the node with a key, since the next stream may be sealed.
-    pub(super) async fn wait_until_revoked(&self, first: &KeySet, sealed: Option<&SealedStream>) {
+    pub(in crate::driver) async fn wait_until_revoked(&self, first: &KeySet, sealed: Option<&SealedStream>) {
         let mut keys = self.watch();
         loop {
             let now = wait_for_key_change(&mut keys).await;
@@ -128,7 +128,7 @@ impl StreamKeyWatcher {
 }
 
 /// Waits for the next keys. Cancel safe.
-pub(super) async fn wait_for_key_change(keys: &mut watch::Receiver<KeySet>) -> KeySet {
+pub(in crate::driver) async fn wait_for_key_change(keys: &mut watch::Receiver<KeySet>) -> KeySet {
     match keys.changed().await {
         Ok(()) => keys.borrow_and_update().clone(),
         Err(_) => std::future::pending().await,
@@ -136,22 +136,22 @@ pub(super) async fn wait_for_key_change(keys: &mut watch::Receiver<KeySet>) -> K
 }
 
 /// The result of a handshake.
-pub(super) enum HandshakeOutcome {
+pub(in crate::driver) enum HandshakeOutcome {
     /// With the first frame for the engine, if that has been read.
     Plain(Option<Bytes>),
     Sealed(SealedStream),
 }
 
 /// A stream during its handshake.
-pub(super) struct StreamHandshake<'a, R, W> {
-    pub(super) reader: &'a mut FrameReader<R>,
-    pub(super) write: &'a mut W,
-    pub(super) limits: &'a FrameLimits,
-    pub(super) keys: &'a KeySet,
+pub(in crate::driver) struct StreamHandshake<'a, R, W> {
+    pub(in crate::driver) reader: &'a mut FrameReader<R>,
+    pub(in crate::driver) write: &'a mut W,
+    pub(in crate::driver) limits: &'a FrameLimits,
+    pub(in crate::driver) keys: &'a KeySet,
 }
 
 impl<R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamHandshake<'_, R, W> {
-    pub(super) async fn connect(mut self) -> Result<HandshakeOutcome, FrameError> {
+    pub(in crate::driver) async fn connect(mut self) -> Result<HandshakeOutcome, FrameError> {
         let Some((offered, offer)) = HandshakeInitiator::new(self.keys) else {
             return Ok(HandshakeOutcome::Plain(None));
         };
@@ -163,7 +163,7 @@ impl<R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamHandshake<'_, R, W> {
         Ok(HandshakeOutcome::Sealed(stream))
     }
 
-    pub(super) async fn accept(
+    pub(in crate::driver) async fn accept(
         mut self,
         from: IpAddr,
         node: &StreamKeyWatcher,
@@ -194,7 +194,7 @@ impl<R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamHandshake<'_, R, W> {
 }
 
 /// A frame behind its length. Both leave in one write.
-pub(super) fn with_length_prefix(frame: Bytes) -> impl Buf {
+pub(in crate::driver) fn with_length_prefix(frame: Bytes) -> impl Buf {
     let length = u32::try_from(frame.len()).expect("the event loop refuses frames above MAX_FRAME");
     Buf::chain(io::Cursor::new(length.to_be_bytes()), frame)
 }

@@ -43,7 +43,7 @@ pub enum EnqueueError {
 pub struct AppMessages {
     outgoing: Mutex<OutgoingMessages>,
     recipient: OnceLock<Weak<dyn IncomingMessageHandler>>,
-    pub(super) dropped: DroppedCasts,
+    pub(in crate::driver) dropped: DroppedCasts,
 }
 
 #[derive(Debug)]
@@ -56,7 +56,7 @@ struct OutgoingMessages {
 }
 
 impl AppMessages {
-    pub(super) fn new() -> Self {
+    pub(in crate::driver) fn new() -> Self {
         let bag =
             OutgoingMessages { messages: Vec::new(), bytes: 0, waker: None, open: true, is_pull_requested: false };
         Self { outgoing: Mutex::new(bag), recipient: OnceLock::new(), dropped: DroppedCasts::default() }
@@ -127,14 +127,14 @@ impl AppMessages {
         if messages.is_empty() { Poll::Pending } else { Poll::Ready(messages) }
     }
 
-    pub(super) fn deliver(&self, event: MessageEvent) {
+    pub(in crate::driver) fn deliver(&self, event: MessageEvent) {
         if let Some(recipient) = self.recipient.get().and_then(Weak::upgrade) {
             recipient.on_message(event);
         }
     }
 
     /// Rejects further messages and informs the recipient.
-    pub(super) fn close(&self) {
+    pub(in crate::driver) fn close(&self) {
         let left = {
             let mut bag = self.lock();
             bag.open = false;

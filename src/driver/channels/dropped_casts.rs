@@ -9,7 +9,7 @@ use crate::sync::{AtomicBool, Mutex, MutexGuard};
 
 /// Counts dropped casts, from any thread.
 #[derive(Debug, Default)]
-pub(super) struct DroppedCasts {
+pub(in crate::driver) struct DroppedCasts {
     state: Mutex<DroppedCastCounts>,
     /// Whether an event is due. The event loop reads this in each turn, without the lock.
     has_unreported: AtomicBool,
@@ -24,7 +24,7 @@ struct DroppedCastCounts {
 
 impl DroppedCasts {
     /// Counts casts for this receiver. Returns whether all earlier ones were reported.
-    pub(super) fn add(&self, to: &str, why: CastDropReason, count: u64) -> bool {
+    pub(in crate::driver) fn add(&self, to: &str, why: CastDropReason, count: u64) -> bool {
         let mut state = self.lock();
         state.total.add(why, count);
         let (last, pending_changes) = state.unreported.entry(why).or_default();
@@ -33,16 +33,16 @@ impl DroppedCasts {
         !self.has_unreported.swap(true, Ordering::AcqRel)
     }
 
-    pub(super) fn total(&self) -> CastDrops {
+    pub(in crate::driver) fn total(&self) -> CastDrops {
         self.lock().total
     }
 
-    pub(super) fn has_unreported(&self) -> bool {
+    pub(in crate::driver) fn has_unreported(&self) -> bool {
         self.has_unreported.load(Ordering::Acquire)
     }
 
     /// One event for each reason for which casts were dropped since the last call.
-    pub(super) fn take_events(&self) -> impl Iterator<Item = Event> + use<> {
+    pub(in crate::driver) fn take_events(&self) -> impl Iterator<Item = Event> + use<> {
         let mut state = self.lock();
         self.has_unreported.store(false, Ordering::Release);
         std::mem::take(&mut state.unreported).into_iter().map(|(why, (to, count))| Event::CastsDropped {

@@ -15,16 +15,16 @@ use std::net::{IpAddr, SocketAddr};
 
 use tokio::sync::mpsc;
 
-use super::BoundSockets;
 use super::bind::{UdpAndTcpSockets, rebind_node_sockets};
-use super::ticks::TickReceiver;
 use crate::discovery::{InterfaceAddress, InterfaceRoutes, LocalAddress, Nets, list_interface_addresses};
+use crate::driver::BoundSockets;
+use crate::driver::ticks::TickReceiver;
 
 /// An address counts as lost when it was missing this many times in a row.
 const MISSED_CHECKS_UNTIL_ADDRESS_LOST: u32 = 2;
 
 /// A change of the node's address.
-pub(super) enum OwnAddressChange {
+pub(in crate::driver) enum OwnAddressChange {
     /// The host has lost the address, and has no other one that fits.
     Lost,
     /// The host has the lost address again.
@@ -36,7 +36,7 @@ pub(super) enum OwnAddressChange {
 
 /// The settings and the state that are needed to find another address.
 #[derive(Clone, Debug)]
-pub(super) struct OwnAddressWatcher {
+pub(in crate::driver) struct OwnAddressWatcher {
     nets: Nets,
     bind: Option<LocalAddress>,
     advertise: Option<(LocalAddress, u16)>,
@@ -62,7 +62,7 @@ enum AddressCheckResult {
 
 impl OwnAddressWatcher {
     /// Creates the watcher of the address that a node has just bound.
-    pub(super) fn new(bound: &BoundSockets) -> Self {
+    pub(in crate::driver) fn new(bound: &BoundSockets) -> Self {
         Self {
             nets: bound.nets.clone(),
             bind: bound.configured_bind.clone(),
@@ -89,7 +89,7 @@ impl OwnAddressWatcher {
     }
 
     /// Checks the address at each tick, until the event loop is gone.
-    pub(super) async fn run(mut self, mut ticks: TickReceiver, moves: mpsc::Sender<OwnAddressChange>) {
+    pub(in crate::driver) async fn run(mut self, mut ticks: TickReceiver, moves: mpsc::Sender<OwnAddressChange>) {
         let mut is_lost = false;
         while self.watched_address().is_some() && ticks.changed().await.is_ok() {
             let Ok(links) = tokio::task::spawn_blocking(list_interface_addresses).await else { continue };

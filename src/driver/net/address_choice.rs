@@ -10,15 +10,15 @@ use crate::discovery::{AmbiguousAddress, LocalAddress, Nets, choose_own_address,
 
 /// The addresses of a node, without their ports.
 #[derive(Debug)]
-pub(super) struct AddressChoice {
-    pub(super) bind: IpAddr,
+pub(in crate::driver) struct AddressChoice {
+    pub(in crate::driver) bind: IpAddr,
     /// The advertised address, if it was configured, and the setting. A host name in it is replaced by its address.
-    pub(super) advertise: Option<(IpAddr, LocalAddress)>,
+    pub(in crate::driver) advertise: Option<(IpAddr, LocalAddress)>,
     /// Set if `bind` was not configured, and other interfaces would fit too.
-    pub(super) ambiguity: Option<AmbiguousAddress>,
+    pub(in crate::driver) ambiguity: Option<AmbiguousAddress>,
 }
 
-pub(super) async fn choose_addresses(
+pub(in crate::driver) async fn choose_addresses(
     nets: &Nets,
     bind: Option<&LocalAddress>,
     advertise: Option<&LocalAddress>,

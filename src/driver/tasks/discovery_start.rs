@@ -10,12 +10,12 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
 
 use super::discovery_tasks::{DiscoveryTasks, run_discovery_strategies, supervise_discovery_strategy};
-use super::state_machine::StateMachine;
-use super::{BoundSockets, DriverConfig};
 use crate::discovery::{
     BeaconCounts, BeaconIdentity, BeaconOrigin, BeaconSocket, Broadcast, BroadcastBeaconTransport, DiscoveryStatus,
     NodeUdpSocket, Strategy as _, StrategyContext,
 };
+use crate::driver::state_machine::StateMachine;
+use crate::driver::{BoundSockets, DriverConfig};
 use crate::log_scope::LogScope;
 use crate::wire;
 
@@ -24,26 +24,26 @@ use crate::wire;
 const DISCOVERY_QUEUE_CAPACITY: usize = 64;
 
 /// The running discovery of a node, and the channels of its results.
-pub(super) struct RunningDiscovery {
-    pub(super) context: StrategyContext,
-    pub(super) own_socket: NodeUdpSocket,
-    pub(super) tasks: DiscoveryTasks,
-    pub(super) broadcast_task: Option<BeaconBroadcastTask>,
-    pub(super) found: mpsc::Receiver<SocketAddr>,
-    pub(super) beacon_senders: mpsc::Receiver<BeaconOrigin>,
+pub(in crate::driver) struct RunningDiscovery {
+    pub(in crate::driver) context: StrategyContext,
+    pub(in crate::driver) own_socket: NodeUdpSocket,
+    pub(in crate::driver) tasks: DiscoveryTasks,
+    pub(in crate::driver) broadcast_task: Option<BeaconBroadcastTask>,
+    pub(in crate::driver) found: mpsc::Receiver<SocketAddr>,
+    pub(in crate::driver) beacon_senders: mpsc::Receiver<BeaconOrigin>,
 }
 
 /// The task that sends and receives beacons on the subnets.
-pub(super) struct BeaconBroadcastTask {
-    pub(super) task: AbortHandle,
+pub(in crate::driver) struct BeaconBroadcastTask {
+    pub(in crate::driver) task: AbortHandle,
     /// Takes the beacons that arrive at the node's own socket.
-    pub(super) inbox: mpsc::Sender<(SocketAddr, Bytes)>,
+    pub(in crate::driver) inbox: mpsc::Sender<(SocketAddr, Bytes)>,
 }
 
 impl RunningDiscovery {
     /// Starts discovery, with its tasks in `tasks`. Takes the strategies out of `run`. They run on the application's
     /// runtime, if that is a separate one.
-    pub(super) fn start<M: StateMachine>(
+    pub(in crate::driver) fn start<M: StateMachine>(
         bound: &BoundSockets,
         run: &mut DriverConfig<M>,
         notes: DiscoveryStatus,

@@ -31,18 +31,18 @@ pub struct BindConfig {
 /// A node's own sockets, not served yet.
 #[derive(Debug)]
 pub struct BoundSockets {
-    pub(super) udp: UdpHandles,
-    pub(super) tcp: TcpListener,
-    pub(super) bound: SocketAddr,
-    pub(super) advertised: SocketAddr,
-    pub(super) nets: Nets,
-    pub(super) cluster_port: u16,
+    pub(in crate::driver) udp: UdpHandles,
+    pub(in crate::driver) tcp: TcpListener,
+    pub(in crate::driver) bound: SocketAddr,
+    pub(in crate::driver) advertised: SocketAddr,
+    pub(in crate::driver) nets: Nets,
+    pub(in crate::driver) cluster_port: u16,
     /// The node's own port, if it was configured.
-    pub(super) fixed_port: Option<u16>,
+    pub(in crate::driver) fixed_port: Option<u16>,
     /// The node's own address, if it was configured.
-    pub(super) configured_bind: Option<LocalAddress>,
+    pub(in crate::driver) configured_bind: Option<LocalAddress>,
     /// The advertised address, if it was configured.
-    pub(super) advertise: Option<(LocalAddress, u16)>,
+    pub(in crate::driver) advertise: Option<(LocalAddress, u16)>,
     ambiguity: Option<AmbiguousAddress>,
 }
 
@@ -105,10 +105,10 @@ pub async fn bind_node_sockets(config: &BindConfig) -> Result<BoundSockets, Bind
 }
 
 /// The UDP and the TCP socket, and the address of both.
-pub(super) type UdpAndTcpSockets = (UdpHandles, TcpListener, SocketAddr);
+pub(in crate::driver) type UdpAndTcpSockets = (UdpHandles, TcpListener, SocketAddr);
 
 /// Binds sockets at another address of the host. They keep the port, unless it is taken there and none was configured.
-pub(super) fn rebind_node_sockets(
+pub(in crate::driver) fn rebind_node_sockets(
     ip: IpAddr,
     port: u16,
     asked: Option<u16>,

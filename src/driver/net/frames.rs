@@ -32,7 +32,7 @@ use crate::seal::{KeySet, MAX_SEALED_RECORD_BYTES, SealedStreamError, StreamReco
 use crate::wire::{MAX_CONTROL_FRAME_BYTES, MAX_FRAME_BYTES};
 
 /// How long the next chunk of a frame may take, once the frame has begun.
-pub(super) const FRAME_READ_PROGRESS_TIMEOUT: Duration = Duration::from_secs(15);
+pub(in crate::driver) const FRAME_READ_PROGRESS_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The bytes that have to arrive within [`FRAME_READ_PROGRESS_TIMEOUT`], or the rest of the frame if that is less.
 /// There is no limit for a whole frame, because many frames may share a link: 20 calls with 1 MiB each take half a
@@ -50,7 +50,7 @@ const _: () = assert!(MAX_FRAME_BYTES <= MAX_LONG_FRAME_MEMORY_BYTES, "a frame w
 
 /// The limits on the length and the memory of the frames that arrive on one stream.
 #[derive(Clone, Debug)]
-pub(super) struct FrameLimits {
+pub(in crate::driver) struct FrameLimits {
     /// The length of the longest frame that the peer may send now, in bytes.
     max_frame_bytes: Arc<AtomicUsize>,
     /// The budget for long frames that all streams of the node share, in bytes.
@@ -60,7 +60,7 @@ pub(super) struct FrameLimits {
 
 impl FrameLimits {
     /// The limits of the first stream of a node.
-    pub(super) fn new(counts: Arc<DriverCounters>) -> Self {
+    pub(in crate::driver) fn new(counts: Arc<DriverCounters>) -> Self {
         Self {
             max_frame_bytes: Self::short_frame_limit(),
             long_frame_budget: Arc::new(Semaphore::new(MAX_LONG_FRAME_MEMORY_BYTES)),
@@ -69,7 +69,7 @@ impl FrameLimits {
     }
 
     /// The limits of one more stream of the same node.
-    pub(super) fn for_new_stream(&self) -> Self {
+    pub(in crate::driver) fn for_new_stream(&self) -> Self {
         Self { max_frame_bytes: Self::short_frame_limit(), ..self.clone() }
     }
 
@@ -78,7 +78,7 @@ impl FrameLimits {
     }
 
     /// Lets the peer send frames of full length from now on.
-    pub(super) fn allow_long_frames(&self) {
+    pub(in crate::driver) fn allow_long_frames(&self) {
         self.max_frame_bytes.store(MAX_FRAME_BYTES, Ordering::Release);
     }
 
@@ -98,7 +98,7 @@ impl FrameLimits {
 
 /// The memory that is reserved for a frame. Released on drop.
 #[derive(Debug)]
-pub(super) struct FrameMemoryReservation<'a> {
+pub(in crate::driver) struct FrameMemoryReservation<'a> {
     counts: &'a DriverCounters,
     bytes: u64,
     _permit: Option<SemaphorePermit<'a>>,
@@ -112,7 +112,7 @@ impl Drop for FrameMemoryReservation<'_> {
 
 /// Why a stream is closed instead of read.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum FrameError {
+pub(in crate::driver) enum FrameError {
     #[error("the connection broke: {0}")]
     Broken(#[from] io::Error),
     #[error("the peer began a frame of {length} bytes, and may send {longest}")]
@@ -124,7 +124,7 @@ pub(super) enum FrameError {
 }
 
 /// Reads the frames of one stream.
-pub(super) struct FrameReader<R> {
+pub(in crate::driver) struct FrameReader<R> {
     read: R,
     codec: LengthDelimitedCodec,
     buffer: BytesMut,
@@ -163,18 +163,22 @@ impl EncryptedRecordReader {
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
-    pub(super) fn new(read: R) -> Self {
+    pub(in crate::driver) fn new(read: R) -> Self {
         Self { read, codec: frame_codec(), buffer: BytesMut::new(), records: None }
     }
 
     /// All bytes after the last frame are records.
-    pub(super) fn enable_decryption(&mut self, opener: StreamRecordDecryptor, keys: watch::Receiver<KeySet>) {
+    pub(in crate::driver) fn enable_decryption(
+        &mut self,
+        opener: StreamRecordDecryptor,
+        keys: watch::Receiver<KeySet>,
+    ) {
         self.records = Some(EncryptedRecordReader { opener, keys, sealed: std::mem::take(&mut self.buffer) });
     }
 
     /// The next frame; `None` when the peer has closed the stream. Keep the memory reserved until the event loop has
     /// the frame. A cancelled call may have lost a part of a frame, so the reader is of no more use then.
-    pub(super) async fn next<'a>(
+    pub(in crate::driver) async fn next<'a>(
         &mut self,
         limits: &'a FrameLimits,
     ) -> Result<Option<(Bytes, FrameMemoryReservation<'a>)>, FrameError> {

@@ -32,7 +32,7 @@ const STREAM_EVICTION_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The streams that the engine knows. A stream that the engine has closed remains only in
 /// `tasks`; its inputs are dropped.
-pub(super) struct StreamTasks {
+pub(in crate::driver) struct StreamTasks {
     own: IpAddr,
     open: BTreeMap<StreamId, OpenStream>,
     tasks: JoinSet<()>,
@@ -62,7 +62,7 @@ struct OpenStream {
 
 impl StreamTasks {
     /// Starts without streams. Also returns the receiver of their inputs.
-    pub(super) fn new(
+    pub(in crate::driver) fn new(
         own: IpAddr,
         counts: Arc<DriverCounters>,
         keys: watch::Receiver<KeySet>,
@@ -89,7 +89,7 @@ impl StreamTasks {
 
     /// Moves to another address: all streams end, and new ones start from `own`. Returns the
     /// `Closed` inputs for the engine.
-    pub(super) fn on_address_change(&mut self, own: IpAddr) -> Vec<Input> {
+    pub(in crate::driver) fn on_address_change(&mut self, own: IpAddr) -> Vec<Input> {
         self.own = own;
         self.tasks.abort_all();
         self.incoming.clear();
@@ -97,7 +97,7 @@ impl StreamTasks {
         std::mem::take(&mut self.open).into_keys().map(|stream| Input::Closed { stream }).collect()
     }
 
-    pub(super) fn connect(&mut self, stream: StreamId, to: SocketAddr) {
+    pub(in crate::driver) fn connect(&mut self, stream: StreamId, to: SocketAddr) {
         let (frames, wiring) = self.register_stream(stream, true);
         self.spawn(connect_and_serve(self.own, to, frames, wiring));
     }
@@ -109,13 +109,13 @@ impl StreamTasks {
 
     /// Whether a task was started since the last call. Its end wakes the event loop only after
     /// [`Self::reap_finished`] was called.
-    pub(super) fn take_has_new_tasks(&mut self) -> bool {
+    pub(in crate::driver) fn take_has_new_tasks(&mut self) -> bool {
         std::mem::take(&mut self.has_new_tasks)
     }
 
     /// Serves a stream that another process opened. If no slot is free, another stream is evicted. Returns the inputs
     /// for the engine.
-    pub(super) fn accept(&mut self, AcceptedStream { tcp, from }: AcceptedStream) -> [Option<Input>; 2] {
+    pub(in crate::driver) fn accept(&mut self, AcceptedStream { tcp, from }: AcceptedStream) -> [Option<Input>; 2] {
         let stream = StreamId(self.next_accepted);
         self.next_accepted += 2;
         let displaced = self.slots.acquire(stream, from.ip());
@@ -142,7 +142,7 @@ impl StreamTasks {
 
     /// The engine knows what a stream is for: see [`Output::Peer`](crate::engine::Output::Peer). `is_sealed`: that
     /// member has sent sealed datagrams, so a plain stream is not its own.
-    pub(super) fn on_peer_identified(
+    pub(in crate::driver) fn on_peer_identified(
         &mut self,
         stream: StreamId,
         member: Option<ReplicaId>,
@@ -159,7 +159,7 @@ impl StreamTasks {
     }
 
     /// Queues a frame. Returns `Closed` if the stream had to be closed for it.
-    pub(super) fn send(&mut self, stream: StreamId, frame: Bytes) -> Option<Input> {
+    pub(in crate::driver) fn send(&mut self, stream: StreamId, frame: Bytes) -> Option<Input> {
         let OpenStream { frames, .. } = self.open.get(&stream)?;
         if frame.len() > MAX_FRAME_BYTES {
             tracing::error!(stream = stream.0, bytes = frame.len(), "a frame is too long, so its stream was closed");
@@ -180,12 +180,12 @@ impl StreamTasks {
     }
 
     /// Closes a stream after its queued frames are written.
-    pub(super) fn close(&mut self, stream: StreamId) {
+    pub(in crate::driver) fn close(&mut self, stream: StreamId) {
         self.open.remove(&stream);
     }
 
     /// Drops an input if the engine has closed its stream.
-    pub(super) fn drop_input_if_stream_closed(&mut self, input: Input) -> Option<Input> {
+    pub(in crate::driver) fn drop_input_if_stream_closed(&mut self, input: Input) -> Option<Input> {
         let known = match &input {
             Input::Closed { stream } | Input::ConnectFailed { stream, .. } => {
                 self.open.remove(stream).is_some_and(|open| open.is_known)
@@ -200,7 +200,7 @@ impl StreamTasks {
     }
 
     /// Releases the slots of the streams that have ended. The end of the next one wakes the task.
-    pub(super) fn reap_finished(&mut self, context: &mut Context<'_>) {
+    pub(in crate::driver) fn reap_finished(&mut self, context: &mut Context<'_>) {
         while let Poll::Ready(Some(result)) = self.tasks.poll_join_next_with_id(context) {
             let task = match result {
                 Ok((task, ())) => task,
@@ -215,7 +215,7 @@ impl StreamTasks {
     }
 
     /// Lets all streams write their queued frames for at most `timeout`, then drops them.
-    pub(super) async fn shutdown(&mut self, timeout: Duration) {
+    pub(in crate::driver) async fn shutdown(&mut self, timeout: Duration) {
         self.open.clear();
         let all = async { while self.tasks.join_next().await.is_some() {} };
         let _ = tokio::time::timeout(timeout, all).await;
@@ -232,13 +232,13 @@ impl StreamTasks {
 }
 
 /// A stream that another process opened to this node.
-pub(super) struct AcceptedStream {
+pub(in crate::driver) struct AcceptedStream {
     tcp: TcpStream,
     from: SocketAddr,
 }
 
 /// Accepts streams until the event loop is gone.
-pub(super) async fn accept_tcp_streams(listener: TcpListener, accepted: mpsc::Sender<AcceptedStream>) {
+pub(in crate::driver) async fn accept_tcp_streams(listener: TcpListener, accepted: mpsc::Sender<AcceptedStream>) {
     let mut backoff = Duration::ZERO;
     loop {
         match listener.accept().await {

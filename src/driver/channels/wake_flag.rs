@@ -7,7 +7,7 @@ use std::task::{Context, Wake, Waker};
 use crate::sync::AtomicBool;
 
 /// The waker of one source. It begins as woken.
-pub(super) struct WakeFlag {
+pub(in crate::driver) struct WakeFlag {
     state: Arc<WakeFlagState>,
     waker: Waker,
 }
@@ -26,26 +26,26 @@ impl Default for WakeFlag {
 
 impl WakeFlag {
     /// Names the task to wake. Call this before the first [`Self::take`].
-    pub(super) fn set_task(&self, task: &Waker) {
+    pub(in crate::driver) fn set_task(&self, task: &Waker) {
         self.state.task.get_or_init(|| task.clone());
     }
 
     /// Lowers the flag. If it was raised, returns the context with which to poll the source.
-    pub(super) fn take(&self) -> Option<Context<'_>> {
+    pub(in crate::driver) fn take(&self) -> Option<Context<'_>> {
         (self.is_woken() && self.state.is_woken.swap(false, Ordering::AcqRel)).then(|| Context::from_waker(&self.waker))
     }
 
-    pub(super) fn is_woken(&self) -> bool {
+    pub(in crate::driver) fn is_woken(&self) -> bool {
         self.state.is_woken.load(Ordering::Acquire)
     }
 
     /// Raises the flag from within the task, which looks at its flags before it waits.
-    pub(super) fn raise(&self) {
+    pub(in crate::driver) fn raise(&self) {
         self.state.is_woken.store(true, Ordering::Release);
     }
 
     /// A function that wakes the source, and does not keep the task's memory.
-    pub(super) fn callback(&self) -> Box<dyn Fn() + Send + Sync> {
+    pub(in crate::driver) fn callback(&self) -> Box<dyn Fn() + Send + Sync> {
         let state = Arc::downgrade(&self.state);
         Box::new(move || Weak::upgrade(&state).into_iter().for_each(Wake::wake))
     }

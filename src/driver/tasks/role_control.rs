@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use tokio::sync::{OwnedRwLockReadGuard, RwLock};
 
-use super::ordered_watch::{WatchReceiver, WatchSender};
+use crate::driver::channels::ordered_watch::{WatchReceiver, WatchSender};
 use crate::roles::FencingToken;
 
 /// The task's end of the channel to its owner. Cheap to clone.
@@ -42,7 +42,11 @@ pub struct RoleNotReadyGuard(Arc<RoleReadinessAndHandoverState>);
 
 impl RoleTaskControl {
     /// Creates the channel. The task is asked to end when `stop` turns true.
-    pub(super) fn new(stop: WatchReceiver<bool>, token: WatchReceiver<FencingToken>, handed: Option<Bytes>) -> Self {
+    pub(in crate::driver) fn new(
+        stop: WatchReceiver<bool>,
+        token: WatchReceiver<FencingToken>,
+        handed: Option<Bytes>,
+    ) -> Self {
         let output = RoleReadinessAndHandoverState {
             handover_state: Mutex::new(None),
             not_ready: Mutex::new(0),
@@ -100,7 +104,7 @@ impl RoleTaskControl {
     }
 
     /// Waits until all [child guards](Self::child_guard) are dropped.
-    pub(super) async fn wait_for_children(&self) {
+    pub(in crate::driver) async fn wait_for_children(&self) {
         drop(self.output.children.write().await);
     }
 
@@ -110,7 +114,7 @@ impl RoleTaskControl {
     }
 
     /// Takes the state that the task left to its successor.
-    pub(super) fn take_handover_state(&self) -> Option<Bytes> {
+    pub(in crate::driver) fn take_handover_state(&self) -> Option<Bytes> {
         lock(&self.output.handover_state).take()
     }
 }

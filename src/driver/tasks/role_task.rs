@@ -22,9 +22,9 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use super::ordered_watch::{WatchReceiver, WatchSender};
-use super::panic_guard::{catch_future_panic, catch_panic};
 use super::role_control::RoleTaskControl;
+use crate::driver::channels::ordered_watch::{WatchReceiver, WatchSender};
+use crate::driver::panic_guard::{catch_future_panic, catch_panic};
 use crate::engine::{Pulse, RoleReport};
 use crate::log_scope::LogScope;
 use crate::roles::{FencingToken, InstanceId, RoleStart};
@@ -42,7 +42,7 @@ pub trait RoleRunner: Send + 'static {
 /// Maximum number of reports that the owner of the tasks has not taken yet. When the queue is full, a task
 /// waits, and its role with it. This cannot deadlock: the owner always takes reports, and waits for tasks only
 /// after it has aborted them all.
-pub(super) const MAX_QUEUED_ROLE_TASK_REPORTS: usize = 64;
+pub(in crate::driver) const MAX_QUEUED_ROLE_TASK_REPORTS: usize = 64;
 
 /// All role tasks of a node; dropping it drops them.
 pub(crate) struct RoleTasks {
@@ -74,13 +74,13 @@ impl RoleTasks {
     }
 
     /// Runs the tasks on another runtime, if there is one.
-    pub(super) fn with_runtime(self, runtime: Option<Handle>) -> Self {
+    pub(in crate::driver) fn with_runtime(self, runtime: Option<Handle>) -> Self {
         Self { runtime, ..self }
     }
 
     /// The runtime of the tasks hangs, or works again. When it hangs, all tasks that were asked to stop
     /// before are reported as aborted.
-    pub(super) fn set_app_runtime_health(&mut self, pulse: Pulse) -> Vec<RoleReport> {
+    pub(in crate::driver) fn set_app_runtime_health(&mut self, pulse: Pulse) -> Vec<RoleReport> {
         self.hung = pulse == Pulse::Hung;
         let asked = self.running.iter().filter(|(_, controls)| self.hung && controls.stop.get());
         let asked: Vec<_> = asked.map(|(start, _)| start.clone()).collect();

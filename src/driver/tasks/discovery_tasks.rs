@@ -8,8 +8,8 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::panic_guard::{catch_future_panic, drop_catching_panics};
 use crate::discovery::{DiscoveryStatus, LookupAnswerState, Strategy, StrategyContext, StrategyStatus};
+use crate::driver::panic_guard::{catch_future_panic, drop_catching_panics};
 use crate::engine::{LookupProgress, Status};
 use crate::log_scope::LogScope;
 
@@ -83,7 +83,7 @@ impl DiscoveryTasks {
     }
 
     /// Ends all strategies permanently: a node that leaves looks for no others.
-    pub(super) fn close(&self) {
+    pub(in crate::driver) fn close(&self) {
         self.replace_strategies(Vec::new());
         self.closed.store(true, Ordering::SeqCst);
     }
@@ -94,7 +94,7 @@ impl DiscoveryTasks {
     }
 
     /// Waits until the lookups may have made progress, and returns it. Cancel safe.
-    pub(super) async fn next_lookup_progress(&self) -> LookupProgress {
+    pub(in crate::driver) async fn next_lookup_progress(&self) -> LookupProgress {
         self.status.lookup_progress_notifier().notified().await;
         match self.status.least_complete_lookup() {
             Some((strategy, LookupAnswerState::Failing(why))) => {
@@ -107,7 +107,7 @@ impl DiscoveryTasks {
     }
 
     /// Passes the addresses of the live members to the lookups, so that they notice a seed that departs.
-    pub(super) fn update_members(&self, status: &Status) {
+    pub(in crate::driver) fn update_members(&self, status: &Status) {
         self.status.set_member_addresses(status.live_addresses());
     }
 
@@ -135,7 +135,7 @@ pub(crate) async fn run_discovery_strategies(next: Arc<PendingDiscoveryStrategie
 
 /// Runs a strategy without end. When it returns or panics, it is started again after a delay that doubles from 100 ms
 /// to 30 s. The delay is reset once the strategy has run for a minute.
-pub(super) async fn supervise_discovery_strategy(mut strategy: Box<dyn Strategy>, context: StrategyContext) {
+pub(in crate::driver) async fn supervise_discovery_strategy(mut strategy: Box<dyn Strategy>, context: StrategyContext) {
     let mut delay = MIN_DISCOVERY_RESTART_DELAY;
     loop {
         let started = Instant::now();

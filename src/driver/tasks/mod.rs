@@ -1,0 +1,7 @@
+//! The tasks that run beside the event loop: those of roles, of discovery, and of housekeeping.
+
+pub(super) mod discovery_start;
+pub(super) mod discovery_tasks;
+pub(super) mod role_control;
+pub(crate) mod role_task;
+pub(super) mod spawner;
