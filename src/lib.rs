@@ -114,6 +114,7 @@ pub mod testkit;
 mod backup;
 mod blocking;
 mod cluster;
+mod configuration;
 mod convergence;
 mod crdt;
 mod directory_sync;
@@ -123,6 +124,8 @@ mod id;
 mod log_scope;
 mod membership;
 mod no_sigpipe;
+mod operator;
+mod patterns;
 mod persistence;
 mod recording;
 mod replication;
@@ -130,6 +133,7 @@ mod roles;
 mod sabotage;
 mod seal;
 mod signals;
+mod start;
 mod store;
 mod suggest;
 mod sync;
@@ -151,10 +155,13 @@ pub use facade::metrics;
 /// The version of `crdts` whose `CvRDT` is the bound of [`table::Merge`].
 pub use crdts;
 
-pub use cluster::{Builder, Cluster, Config, DistrServer, RoleContext, Table, TableConfig};
+pub use cluster::{Cluster, RoleContext, Table, TableConfig};
+pub use configuration::Config;
 pub use engine::{Event, Member, Status};
 pub use id::{NodeId, ReplicaId};
+pub use patterns::DistrServer;
 pub use roles::RoleSpec;
+pub use start::Builder;
 pub use typed::{Counter, Lww, Set};
 
 /// The parts that the library is made of. They are public for its own tests, simulations, fuzz targets and macros only,

@@ -388,7 +388,7 @@ rules! {
     /// One clock is enough to correct the time of the cluster.
     OneClockCorrects = "one-clock-corrects", "engine/sync/timekeeping.rs";
     /// A timer waits until the time has reached its last slot again.
-    TimerStaysAhead = "timer-stays-ahead", "cluster/timer/ticks.rs";
+    TimerStaysAhead = "timer-stays-ahead", "patterns/timer/ticks.rs";
     /// The writes of a forgotten author are remembered only for the grace.
     ForgottenExpires = "forgotten-expires", "store/disk/durable_rows.rs";
     /// A disk that was off for longer than the grace folds its counters at once.

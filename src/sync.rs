@@ -1,4 +1,8 @@
-//! The locks and atomics of the hand-offs between threads. `tests/handoffs` replaces them with those of `loom`.
+//! Locks: how the library treats a poisoned one, and the types that `tests/handoffs` replaces with those of `loom`.
+
+mod poison;
 
 pub(crate) use std::sync::atomic::AtomicBool;
 pub(crate) use std::sync::{Mutex, MutexGuard};
+
+pub(crate) use poison::IgnorePoison;

@@ -17,7 +17,7 @@ mod query;
 mod session;
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use super::lookup::Changed;
@@ -29,6 +29,8 @@ use cache::{KUBERNETES_POLL_INTERVAL, PodCache};
 pub use error::KubernetesError;
 use query::{KubeQuery, has_selector};
 use session::{KubeCredentials, KubeSession};
+
+use crate::sync::IgnorePoison as _;
 
 /// The interval between two lookups while a watch reports no change. They read the token and the cache.
 const KUBERNETES_RESYNC_INTERVAL: Duration = Duration::from_secs(120);
@@ -70,7 +72,7 @@ impl Kubernetes {
 
     fn lock_state(&self) -> MutexGuard<'_, KubernetesState> {
         // Nothing that holds this lock can panic half way through a change.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().ignore_poison()
     }
 
     /// A client for the current service account.

@@ -1,7 +1,9 @@
 //! The node's own UDP socket, which also sends beacons.
 
 use std::net::{SocketAddr, UdpSocket};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, RwLock};
+
+use crate::sync::IgnorePoison as _;
 
 /// The node's own UDP socket. It is replaced when the node moves to another address. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -14,10 +16,10 @@ impl NodeUdpSocket {
 
     /// The socket, and where it is bound.
     pub(crate) fn get(&self) -> (Arc<UdpSocket>, SocketAddr) {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.read().ignore_poison().clone()
     }
 
     pub(crate) fn set(&self, socket: Arc<UdpSocket>, bound: SocketAddr) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = (socket, bound);
+        *self.0.write().ignore_poison() = (socket, bound);
     }
 }

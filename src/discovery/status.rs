@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
+
+use crate::sync::IgnorePoison as _;
 
 /// A strategy by which a node looks for others, and its last result.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -252,7 +254,7 @@ impl DiscoveryStatus {
 
     fn lock_strategies(&self) -> MutexGuard<'_, DiscoveryStrategyStates> {
         // Nothing that holds this lock can panic half way through a change.
-        self.0.strategies.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.strategies.lock().ignore_poison()
     }
 }
 

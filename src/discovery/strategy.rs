@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use super::{BeaconIdentity, BeaconOrigin, DiscoveryStatus, LookupAnswerState};
 use crate::id::ReplicaId;
 use crate::seal::KeySet;
+use crate::sync::IgnorePoison as _;
 use crate::wire;
 
 /// The future of a running strategy. It should never end.
@@ -241,12 +242,12 @@ impl StrategyContext {
     /// The advertised address of this node. If it is found, it is skipped.
     #[doc(alias = "advertised_address")]
     pub fn own(&self) -> SocketAddr {
-        *self.own.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.own.lock().ignore_poison()
     }
 
     /// Sets the new address of this node.
     pub(crate) fn set_own_address(&self, own: SocketAddr) {
-        *self.own.lock().unwrap_or_else(PoisonError::into_inner) = own;
+        *self.own.lock().ignore_poison() = own;
     }
 
     /// The port of hosts that are found without one: this node's own, if that is [fixed](crate::Config::own_port).
@@ -302,7 +303,7 @@ impl StrategyContext {
 
     fn lock_recent_addresses(&self) -> std::sync::MutexGuard<'_, RecentlyDiscoveredAddresses> {
         // Nothing that holds this lock can panic half way through a change.
-        self.recent.lock().unwrap_or_else(PoisonError::into_inner)
+        self.recent.lock().ignore_poison()
     }
 }
 

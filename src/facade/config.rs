@@ -43,11 +43,13 @@
 //!   and roles ([`Cluster::add_role`]).
 
 #[cfg(doc)]
-use crate::{cluster::*, discovery, engine::*, id::*, roles::*, signals::*, typed::*};
-
-pub use crate::cluster::{
-    Config, DiscoveryConfig, DiscoveryKind, MonitorConfig, Plumbing, Preset, SecurityConfig, Settings, TimingConfig,
-    keep_connected,
+use crate::{
+    Builder, cluster::*, configuration::*, discovery, engine::*, id::*, patterns::*, roles::*, signals::*, typed::*,
 };
+
+pub use crate::configuration::{
+    Config, DiscoveryConfig, DiscoveryKind, MonitorConfig, Preset, SecurityConfig, Settings, TimingConfig,
+};
+pub use crate::driver::{Plumbing, keep_connected};
 pub use crate::engine::FoundingConfig;
 pub use crate::recording::RecorderConfig;

@@ -34,4 +34,5 @@
 //! - A node with the same key and another cluster name cannot answer. Its own doctor names that cause.
 //! - A process with another key is reported until 15 s after its last datagram.
 
-pub use crate::cluster::{Check, Finding, RoundTripError, Severity};
+pub use crate::cluster::RoundTripError;
+pub use crate::operator::doctor::{Check, Finding, Severity};

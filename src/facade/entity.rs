@@ -67,4 +67,4 @@
 //! reports [`Event::EntityShardsDiffer`](crate::Event::EntityShardsDiffer). Nodes of a version without entities can be
 //! members; they host no shards.
 
-pub use crate::cluster::{EntityContext, EntityMailbox, EntityRef, EntitySpec};
+pub use crate::patterns::{EntityContext, EntityMailbox, EntityRef, EntitySpec};

@@ -39,20 +39,24 @@
 //! - **A node that has left stays gone.** Its handles return errors that say so. Start a new node.
 
 #[cfg(doc)]
-use crate::{cluster::*, discovery, engine::*, id::*, roles::*, signals::*, typed::*};
-
-pub use crate::cluster::TimerError;
-pub use crate::cluster::{
-    AddRoleError, ArgumentsError, CallError, CastError, ConfigError, EntropyError, ExplainError, HandOverError,
-    HandlerError, KeyringError, LeaveError, MessageError, OperateError, PresenceError, RemoveRoleError, RoundTripError,
-    ServeError, ServerLookupError, StartError, StopError, TableError, TopicError, WaitError, WriteError,
+use crate::{
+    Builder, cluster::*, configuration::*, discovery, engine::*, id::*, patterns::*, roles::*, signals::*, typed::*,
 };
+
+pub use crate::cluster::{
+    AddRoleError, ArgumentsError, ExplainError, HandOverError, HandlerError, KeyringError, LeaveError, MessageError,
+    OperateError, RemoveRoleError, RoundTripError, TableError, WaitError, WriteError,
+};
+pub use crate::configuration::ConfigError;
 pub use crate::engine::{Blocker, Denial, MemberLag, NotReady, RoleLag};
 pub use crate::id::NodeIdError;
+pub use crate::patterns::TimerError;
+pub use crate::patterns::{CallError, CastError, PresenceError, ServeError, ServerLookupError, StopError, TopicError};
 pub use crate::persistence::StorageError;
 pub use crate::roles::{RoleSpecError, WhatIfError};
 pub use crate::seal::KeyError;
 pub use crate::signals::{SampleError, SignalsError};
+pub use crate::start::{EntropyError, StartError};
 pub use crate::store::StoreWriteError;
 pub use crate::typed::RowError;
 pub use crate::{backup::BackupError, cluster::ExportError, cluster::ImportError};

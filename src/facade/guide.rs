@@ -103,4 +103,6 @@
 //! `tests/netsplit.rs` in the repository is a complete example.
 
 #[cfg(doc)]
-use crate::{cluster::*, discovery, engine::*, id::*, roles::*, signals::*, typed::*};
+use crate::{
+    Builder, cluster::*, configuration::*, discovery, engine::*, id::*, patterns::*, roles::*, signals::*, typed::*,
+};

@@ -54,4 +54,4 @@
 //! the pages have no order. Pass `next` as `from` until it is null: a page can be short or empty before that. The pages
 //! are no snapshot, so while the table is written, a row can appear twice or, rarely, not at all.
 
-pub use crate::cluster::inspector::{Inspector, InspectorError, InspectorServer, probes};
+pub use crate::operator::inspector::{Inspector, InspectorError, InspectorServer, probes};

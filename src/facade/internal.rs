@@ -20,7 +20,8 @@ macro_rules! export_with_testkit {
 }
 
 export_with_testkit! {
-    cluster, convergence, crdt, driver, engine, id, membership, persistence, replication, roles, seal, store, time, typed, wire
+    cluster, convergence, crdt, driver, engine, id, membership, patterns, persistence, replication,
+    roles, seal, store, time, typed, wire
 }
 
 #[cfg(feature = "sabotage")]

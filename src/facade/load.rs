@@ -64,7 +64,9 @@
 //! - **A new node has the score 0**, so it comes first.
 
 #[cfg(doc)]
-use crate::{cluster::*, discovery, engine::*, id::*, roles::*, signals::*, typed::*};
+use crate::{
+    Builder, cluster::*, configuration::*, discovery, engine::*, id::*, patterns::*, roles::*, signals::*, typed::*,
+};
 
 pub use crate::cluster::Usage;
 pub use crate::signals::{AllocationList, NodeLoad, Part, SignalKind, Signals};

@@ -60,7 +60,9 @@
 //! the settings for strict deployments.
 
 #[cfg(doc)]
-use crate::{cluster::*, discovery, engine::*, id::*, roles::*, signals::*, typed::*};
+use crate::{
+    Builder, cluster::*, configuration::*, discovery, engine::*, id::*, patterns::*, roles::*, signals::*, typed::*,
+};
 
 pub use crate::cluster::{ClusterSnapshot, Digests, Events, StatusWatch, StoreCounters, TableSummary};
 pub use crate::driver::Ended;

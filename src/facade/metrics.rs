@@ -22,5 +22,5 @@
 //! No label names a member. Of more than 1,000 roles or tables, the rest is summed up as `(other)`. In the repository,
 //! `docs/operations.md` lists all metrics, and `examples/kubernetes/monitoring` has alert rules and a dashboard.
 
-pub use crate::cluster::metrics::{Metric, MetricKind, Metrics, Sample};
+pub use crate::operator::metrics::{Metric, MetricKind, Metrics, Sample};
 pub use crate::time::Histogram;

@@ -59,4 +59,4 @@
 //! `@NAME`, and leave out the entries that they cannot decode. Nodes of a release without presence hold and pass on the
 //! entries. Beyond about 450,000 entries in one presence, these nodes get new ones by repair, which is slower.
 
-pub use crate::cluster::{Presence, PresenceConfig, PresenceError, PresenceId, Tracked};
+pub use crate::patterns::{Presence, PresenceConfig, PresenceError, PresenceId, Tracked};

@@ -39,7 +39,7 @@
 //!   [`ReplayError::Diverged`] names that step and the version that recorded.
 
 #[cfg(doc)]
-use crate::{cluster::*, recording::RecorderConfig};
+use crate::{Builder, cluster::*, configuration::*, patterns::*, recording::RecorderConfig};
 
 pub use crate::recording::{
     Diverged, Recording, RecordingEnd, ReplayError, Replayed, ReplayedStep, Story, StoryEntry, replay,

@@ -154,7 +154,9 @@
 //! [revision](field@RoleSpec::revision).
 
 #[cfg(doc)]
-use crate::{cluster::*, discovery, engine::*, id::*, roles::*, signals::*, typed::*};
+use crate::{
+    Builder, cluster::*, configuration::*, discovery, engine::*, id::*, patterns::*, roles::*, signals::*, typed::*,
+};
 
 pub use crate::cluster::{
     Aborted, AllNodes, HandlerContext, Mailbox, Message, NodeRef, ReadinessGuard, Responder, RoleContext, RoleError,

@@ -67,7 +67,7 @@
 //!   some datagrams and lets a listener forge some.
 
 #[cfg(doc)]
-use crate::{cluster::*, engine::*};
+use crate::{Builder, cluster::*, configuration::*, engine::*, patterns::*};
 
 pub use crate::cluster::Keyring;
 pub use crate::engine::MemberKeys;

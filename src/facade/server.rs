@@ -100,8 +100,10 @@
 //! - **A call never waits longer than its timeout.** [`CallError`] says whether it may have been carried out.
 
 #[cfg(doc)]
-use crate::{cluster::*, discovery, engine::*, id::*, roles::*, signals::*, typed::*};
+use crate::{
+    Builder, cluster::*, configuration::*, discovery, engine::*, id::*, patterns::*, roles::*, signals::*, typed::*,
+};
 
-pub use crate::cluster::{
+pub use crate::patterns::{
     DistrServer, LocalServer, Refusal, ServerConfig, ServerContext, ServerError, ServerResult, ServerState,
 };

@@ -128,7 +128,7 @@
 //! [`Cluster::restore`] and [`Cluster::import`], which need no data directory.
 
 #[cfg(doc)]
-use crate::{cluster::*, engine::Event};
+use crate::{Builder, cluster::*, configuration::*, engine::Event, patterns::*};
 
 pub use crate::backup::{RestoreCounts, RestoreReport};
 pub use crate::engine::SetAsideReason;

@@ -81,7 +81,9 @@
 //! - **A slow watcher misses changes, and is told how many** ([`Lagged`]). Then read the table again.
 
 #[cfg(doc)]
-use crate::{cluster::*, discovery, engine::*, id::*, roles::*, signals::*, typed::*};
+use crate::{
+    Builder, cluster::*, configuration::*, discovery, engine::*, id::*, patterns::*, roles::*, signals::*, typed::*,
+};
 
 pub use crate::cluster::{
     Change, Conflict, Conflicts, Index, Lagged, Ordered, ReadableRow, Rows, Scope, Table, TableConfig, TableSnapshot,

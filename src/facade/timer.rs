@@ -92,6 +92,6 @@
 //! Nodes of release 0.1.0 can be members. They hold the table in memory.
 
 #[cfg(doc)]
-use crate::{cluster::*, roles::*, time::WallTime};
+use crate::{Builder, cluster::*, configuration::*, patterns::*, roles::*, time::WallTime};
 
-pub use crate::cluster::{Every, Schedule, Tick, Ticks, TimerStatus};
+pub use crate::patterns::{Every, Schedule, Tick, Ticks, TimerStatus};

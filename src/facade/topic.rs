@@ -66,4 +66,4 @@
 #[cfg(doc)]
 use crate::Cluster;
 
-pub use crate::cluster::{Missed, PublishOutcome as Sent, Subscription, Topic, TopicError};
+pub use crate::patterns::{Missed, PublishOutcome as Sent, Subscription, Topic, TopicError};

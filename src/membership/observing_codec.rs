@@ -7,12 +7,13 @@
 //! This relies on `foca` 2 encoding each applied update exactly once (`handle_apply_summary`). A test compares the
 //! lists after every step, so it fails if a later `foca` does not. `Cargo.toml` pins the version.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::{Buf, BufMut};
 use foca::{Codec, Header, Member, Message, PostcardCodec};
 
 use super::Identity;
+use crate::sync::IgnorePoison as _;
 use crate::wire;
 
 /// What passed through the codec.
@@ -73,7 +74,7 @@ impl ObservingSwimCodec {
     }
 
     pub(super) fn observations(&self) -> MutexGuard<'_, SwimCodecObservations> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().ignore_poison()
     }
 }
 

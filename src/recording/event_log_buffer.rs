@@ -7,12 +7,13 @@ use std::collections::VecDeque;
 use std::io::{self, Write};
 use std::mem::discriminant;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Once, Weak};
 
 use super::file::{create_private_file, expand_node_placeholder};
 use super::story::{Story, StoryEntry};
 use crate::engine::{Command, Event, EventLines};
 use crate::id::{NodeId, ReplicaId};
+use crate::sync::IgnorePoison as _;
 use crate::text::Escaped;
 use crate::time::WallTime;
 
@@ -56,7 +57,7 @@ impl EventLogBuffer {
     pub(crate) fn log_event(&self, event: &Event) -> Option<String> {
         self.track_problem(event);
         let now_ms = (self.wall_ms)();
-        let text = lock_ignoring_poison(&self.state).lines.line(now_ms, event)?;
+        let text = self.state.lock().ignore_poison().lines.line(now_ms, event)?;
         let parts = match event {
             Event::LookedUp { error: None, .. } => return Some(text),
             Event::Down { .. }
@@ -73,7 +74,7 @@ impl EventLogBuffer {
         let (what, cause) = parts.map_or((&*text, None), |(what, cause)| (what, Some(cause)));
         match event {
             Event::RoleStarted { .. } | Event::RoleMoves { .. } => {
-                let change = lock_ignoring_poison(&self.state).last_change.clone();
+                let change = self.state.lock().ignore_poison().last_change.clone();
                 let recent =
                     change.filter(|(at_ms, _)| (self.wall_ms)().saturating_sub(*at_ms) <= ROLE_MOVE_CAUSE_WINDOW_MS);
                 self.push_entry(what, recent.map(|(_, change)| format!("after {change}")).as_deref());
@@ -92,7 +93,7 @@ impl EventLogBuffer {
         match event {
             Event::AddressLost { .. } | Event::KeyFileIgnored { .. } | Event::FoundedAfterEmptyLookup { .. } => {
                 self.end_problem(|former| discriminant(former) == discriminant(event));
-                lock_ignoring_poison(&self.state).problems.push(event.clone());
+                self.state.lock().ignore_poison().problems.push(event.clone());
             }
             Event::Joined { .. } => self.end_problem(|it| matches!(it, Event::FoundedAfterEmptyLookup { .. })),
             _ => {}
@@ -101,12 +102,12 @@ impl EventLogBuffer {
 
     /// Notes the end of the problems whose events match.
     pub(crate) fn end_problem(&self, is_over: impl Fn(&Event) -> bool) {
-        lock_ignoring_poison(&self.state).problems.retain(|event| !is_over(event));
+        self.state.lock().ignore_poison().problems.retain(|event| !is_over(event));
     }
 
     /// The events of the problems that last, and that no other state shows.
     pub(crate) fn problems(&self) -> Vec<Event> {
-        lock_ignoring_poison(&self.state).problems.clone()
+        self.state.lock().ignore_poison().problems.clone()
     }
 
     /// Logs a command if it changes something.
@@ -123,7 +124,7 @@ impl EventLogBuffer {
     }
 
     fn log_cluster_change(&self, what: &str, cause: Option<&str>) {
-        lock_ignoring_poison(&self.state).last_change = Some(((self.wall_ms)(), truncate_to_line(what)));
+        self.state.lock().ignore_poison().last_change = Some(((self.wall_ms)(), truncate_to_line(what)));
         self.push_entry(what, cause);
     }
 
@@ -133,7 +134,7 @@ impl EventLogBuffer {
             what: truncate_to_line(what),
             cause: cause.map(truncate_to_line),
         };
-        let mut state = lock_ignoring_poison(&self.state);
+        let mut state = self.state.lock().ignore_poison();
         if state.entries.len() == MAX_EVENT_LOG_ENTRIES {
             state.entries.pop_front();
             state.dropped += 1;
@@ -142,18 +143,18 @@ impl EventLogBuffer {
     }
 
     pub(crate) fn snapshot(&self) -> Story {
-        let state = lock_ignoring_poison(&self.state);
+        let state = self.state.lock().ignore_poison();
         Story { node: self.node.clone(), entries: state.entries.iter().cloned().collect(), dropped: state.dropped }
     }
 
     /// Sets where dumps go. Each process has a file of its own.
     pub(crate) fn set_dump_directory(&self, directory: &Path, run: ReplicaId) {
         let name = format!("unisono-{{node}}-{:016x}.story", run.0);
-        *lock_ignoring_poison(&self.path) = Some(directory.join(expand_node_placeholder(name.as_ref(), &self.node)));
+        *self.path.lock().ignore_poison() = Some(directory.join(expand_node_placeholder(name.as_ref(), &self.node)));
     }
 
     pub(crate) fn dump(&self) -> io::Result<PathBuf> {
-        let path = lock_ignoring_poison(&self.path);
+        let path = self.path.lock().ignore_poison();
         let path = path.as_ref().ok_or_else(|| io::Error::other("the node has not started yet"))?;
         create_private_file(path)?.write_all(format!("{}\n", self.snapshot()).as_bytes())?;
         Ok(path.clone())
@@ -171,7 +172,7 @@ impl EventLogBuffer {
         INSTALL_PANIC_HOOK.call_once(|| {
             let former = std::panic::take_hook();
             std::panic::set_hook(Box::new(move |panic| {
-                let rings = lock_ignoring_poison(&LOGS_TO_DUMP_ON_PANIC).clone();
+                let rings = LOGS_TO_DUMP_ON_PANIC.lock().ignore_poison().clone();
                 for ring in rings.iter().filter_map(Weak::upgrade) {
                     // Nothing is logged: the panic may come from the logger.
                     let _ = ring.log_panic_and_dump("a thread of this process failed", &panic.to_string());
@@ -179,7 +180,7 @@ impl EventLogBuffer {
                 former(panic);
             }));
         });
-        let (mut rings, own) = (lock_ignoring_poison(&LOGS_TO_DUMP_ON_PANIC), Arc::downgrade(self));
+        let (mut rings, own) = (LOGS_TO_DUMP_ON_PANIC.lock().ignore_poison(), Arc::downgrade(self));
         rings.retain(|ring| ring.strong_count() > 0 && !ring.ptr_eq(&own));
         rings.push(own);
     }
@@ -196,8 +197,4 @@ fn truncate_to_line(text: &str) -> String {
     let text = Escaped(text).to_string();
     let start = (0..=text.len().min(MAX_EVENT_LOG_TEXT_BYTES)).rev().find_map(|end| text.get(..end));
     start.unwrap_or_default().to_owned()
-}
-
-fn lock_ignoring_poison<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -7,7 +7,7 @@
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -17,6 +17,7 @@ use super::file::{MAX_RECORDING_BACKLOG_BYTES, append_recording_entry};
 use super::header::RECORDING_HEADER_LINE;
 use super::step::{RecordedEntry, RecordedStep, RecordingEnd, extend_trace_hash};
 use crate::log_scope::LogScope;
+use crate::sync::IgnorePoison as _;
 use crate::text::Escaped;
 use crate::time::Now;
 
@@ -169,7 +170,7 @@ impl RecordingWriter {
                 state.recording.end.is_none() && state.unwritten.len() < RECORDING_FLUSH_THRESHOLD_BYTES
             };
             let waited = self.changed.wait_timeout_while(self.lock(), RECORDING_FLUSH_INTERVAL, may_wait);
-            let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+            let (mut state, _) = waited.ignore_poison();
             std::mem::swap(&mut state.unwritten, &mut batch);
             let is_last = state.recording.end.is_some();
             drop(state);
@@ -183,6 +184,6 @@ impl RecordingWriter {
     }
 
     fn lock(&self) -> MutexGuard<'_, RecordingWriterState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().ignore_poison()
     }
 }

@@ -12,7 +12,7 @@
 //! holds. A proof is derived from the hash of the handshake, so it is of no use on another stream (Noise specification,
 //! 11.2).
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::{Buf, BufMut, BytesMut};
 
@@ -20,6 +20,7 @@ use super::crypto::{NoiseHandshake, RecordCipher};
 use super::key::{Key, KeyId, MAX_CLUSTER_KEYS, constant_time_eq};
 use super::key_set::KeySet;
 use super::packet::AUTH_TAG_BYTES;
+use crate::sync::IgnorePoison as _;
 
 /// The longest record, in bytes without its length.
 pub const MAX_SEALED_RECORD_BYTES: usize = 16 << 10;
@@ -89,7 +90,7 @@ impl SealedStream {
     }
 
     fn peer_key_proofs(&self) -> MutexGuard<'_, Vec<u8>> {
-        self.proofs.lock().unwrap_or_else(PoisonError::into_inner)
+        self.proofs.lock().ignore_poison()
     }
 }
 

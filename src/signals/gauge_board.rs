@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use super::gauge::Gauge;
 use super::score::Part;
 use super::spec::SignalSpec;
+use crate::sync::IgnorePoison as _;
 use crate::text::Escaped;
 
 /// Why signals could not be registered. None of them was added.
@@ -108,7 +109,7 @@ impl GaugeBoard {
 
     /// Locks the gauges. A poisoned lock is ignored, because the map is complete at any time.
     fn lock(&self) -> MutexGuard<'_, BTreeMap<&'static str, Arc<Gauge>>> {
-        self.gauges.lock().unwrap_or_else(PoisonError::into_inner)
+        self.gauges.lock().ignore_poison()
     }
 }
 

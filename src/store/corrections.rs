@@ -1,11 +1,12 @@
 //! Corrections of the time of a running store. Each is a gap of the [`Timeline`], so no ttl and no grace ends by it.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use super::state::core::{HashedTableKey, StoreState};
 use super::state::gap_rows::TIME_GAPS;
 use super::{Store, TableName};
 use crate::sabotage::{Rule, is_broken};
+use crate::sync::IgnorePoison as _;
 use crate::time::span::saturating_millis;
 use crate::time::{MAX_CLOCK_DRIFT, Now, Stamp, TimeGap, Timeline, WallTime};
 
@@ -38,7 +39,7 @@ impl StoreState {
 impl Store {
     /// The known gaps. This does not take the store's lock.
     pub(crate) fn timeline(&self) -> Arc<Timeline> {
-        Arc::clone(&self.timeline.lock().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.timeline.lock().ignore_poison())
     }
 
     /// The time of day of the cluster.

@@ -33,7 +33,7 @@ mod writes;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, OnceLock, RwLock};
 
 pub use collection::compaction::Compactor;
 pub use collection::grace::GRACE;
@@ -66,6 +66,8 @@ pub use crate::crdt::{Record, RowKey};
 use crate::id::ReplicaId;
 use crate::time::Now;
 use state::core::StoreState;
+
+use crate::sync::IgnorePoison as _;
 
 /// The configuration of a store.
 #[derive(Clone, Debug)]
@@ -167,12 +169,12 @@ impl Store {
 
     /// The value of a key.
     pub fn get(&self, table: &TableName, key: &[u8]) -> Option<Value> {
-        self.tables.read().unwrap_or_else(PoisonError::into_inner).get(table)?.get(key)
+        self.tables.read().ignore_poison().get(table)?.get(key)
     }
 
     /// The names of all tables, in order.
     pub fn tables(&self) -> Vec<TableName> {
-        self.tables.read().unwrap_or_else(PoisonError::into_inner).keys().cloned().collect()
+        self.tables.read().ignore_poison().keys().cloned().collect()
     }
 }
 
@@ -258,7 +260,7 @@ impl Store {
     /// Sets the function to call when the outbox goes from empty to non-empty, and now and then while more rows are
     /// added. Replaces the previous one.
     pub fn on_outbox(&self, waker: Box<dyn Fn() + Send + Sync>) {
-        *self.waker.lock().unwrap_or_else(PoisonError::into_inner) = Some(waker.into());
+        *self.waker.lock().ignore_poison() = Some(waker.into());
     }
 
     /// Takes the oldest waiting local writes. The remaining ones do not wake the engine again, so call this until it
@@ -269,10 +271,10 @@ impl Store {
 
     /// A table; created empty if it does not exist.
     pub fn table(&self, name: &TableName) -> Arc<StoredTable> {
-        if let Some(table) = self.tables.read().unwrap_or_else(PoisonError::into_inner).get(name) {
+        if let Some(table) = self.tables.read().ignore_poison().get(name) {
             return Arc::clone(table);
         }
-        let mut tables = self.tables.write().unwrap_or_else(PoisonError::into_inner);
+        let mut tables = self.tables.write().ignore_poison();
         let new = || StoredTable::new(name.clone(), self.config.hash_seed, self.config.stripes);
         Arc::clone(tables.entry(name.clone()).or_insert_with(new))
     }
@@ -377,11 +379,11 @@ impl Store {
 
     /// All tables, in order.
     pub fn all_tables(&self) -> Vec<Arc<StoredTable>> {
-        self.tables.read().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
+        self.tables.read().ignore_poison().values().cloned().collect()
     }
 
     fn wake_engine(&self) {
-        let waker = self.waker.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let waker = self.waker.lock().ignore_poison().clone();
         if let Some(waker) = waker {
             waker();
         }

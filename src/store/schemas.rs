@@ -1,9 +1,10 @@
 //! The schemas that the application declares for its tables. The engine sends them to the other members.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use super::Store;
+use crate::sync::IgnorePoison as _;
 
 /// The longest schema that is sent in full, in bytes.
 const MAX_SCHEMA_BYTES: usize = 256;
@@ -25,27 +26,27 @@ impl Store {
             }
             _ => schema.to_owned(),
         };
-        let mut schemas = self.schemas.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut schemas = self.schemas.0.lock().ignore_poison();
         schemas.0.insert(table.to_owned(), schema);
         schemas.1 = true;
     }
 
     /// Removes the declaration of a table.
     pub(super) fn remove_schema(&self, table: &str) {
-        let mut schemas = self.schemas.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut schemas = self.schemas.0.lock().ignore_poison();
         schemas.1 |= schemas.0.remove(table).is_some();
     }
 
     /// All declarations, if any changed since the last call.
     #[doc(alias = "take_changed_schemas")]
     pub fn newly_declared(&self) -> Option<BTreeMap<String, String>> {
-        let mut schemas = self.schemas.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut schemas = self.schemas.0.lock().ignore_poison();
         self.journaled_read(|| std::mem::take(&mut schemas.1).then(|| schemas.0.clone()))
     }
 
     /// Makes the next [`newly_declared`](Self::newly_declared) return all declarations again.
     pub fn declare_again(&self) {
-        self.schemas.0.lock().unwrap_or_else(PoisonError::into_inner).1 = true;
+        self.schemas.0.lock().ignore_poison().1 = true;
     }
 }
 

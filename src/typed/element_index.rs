@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::slice;
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use serde::de::DeserializeOwned;
 
@@ -16,6 +16,7 @@ use super::value::TableValue;
 use crate::store::{
     ChangeSink, ChangeSinks, Compactor, RowChange, RowKey, Store, StoreTransaction, StoreWriteError, StoredTable,
 };
+use crate::sync::IgnorePoison as _;
 
 /// What a change of a key is about. A batch reports each added and each removed element of a key, and then the key as
 /// a whole.
@@ -149,11 +150,11 @@ impl ElementIndex {
 
     /// Takes the lock even if it is poisoned: batches are applied only as a whole.
     fn read_lock(&self) -> RwLockReadGuard<'_, ElementIndexState> {
-        self.state.read().unwrap_or_else(PoisonError::into_inner)
+        self.state.read().ignore_poison()
     }
 
     fn write_lock(&self) -> RwLockWriteGuard<'_, ElementIndexState> {
-        self.state.write().unwrap_or_else(PoisonError::into_inner)
+        self.state.write().ignore_poison()
     }
 
     /// Applies what one batch changed of one key, and appends the changes for watchers to `reports`.

@@ -7,7 +7,7 @@
 //!
 //! So snapshots and unread changes hold a version in constant space, and no write copies the elements for them.
 
-use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
+use std::sync::{Arc, RwLock, RwLockWriteGuard};
 
 use serde::de::DeserializeOwned;
 
@@ -16,6 +16,7 @@ use super::share::{DecodedReplicaShare, ReplicaShareLayout, ReplicaShareRows, de
 use super::value::TableValue;
 use crate::crdt::Value;
 use crate::store::{CpuPrefetch, RowKey};
+use crate::sync::IgnorePoison as _;
 
 /// How many entries a reader copies under one lock. A writer waits for no more than that.
 const MAX_ENTRIES_PER_LOCK: usize = 1_024;
@@ -90,8 +91,7 @@ impl ElementsVersion {
     pub(crate) fn newest_rows(&self, most: usize) -> (ReplicaShareRows, usize) {
         let (mut rows, mut end) = (ReplicaShareRows::new(), self.length);
         while end > 0 && rows.len() < most {
-            let (log, start) =
-                (self.log.read().unwrap_or_else(PoisonError::into_inner), end.saturating_sub(MAX_ENTRIES_PER_LOCK));
+            let (log, start) = (self.log.read().ignore_poison(), end.saturating_sub(MAX_ENTRIES_PER_LOCK));
             let present = log[start..end].iter().rev().filter(|entry| entry.removals_before >= self.removals);
             rows.extend(present.take(most - rows.len()).map(|entry| (entry.row.key.clone(), entry.row.value.clone())));
             end = start;
@@ -104,7 +104,7 @@ impl ElementsVersion {
     fn rows(&self) -> Vec<ElementRow> {
         let mut rows = Vec::with_capacity(self.length - self.removals);
         for start in (0..self.length).step_by(MAX_ENTRIES_PER_LOCK) {
-            let log = self.log.read().unwrap_or_else(PoisonError::into_inner);
+            let log = self.log.read().ignore_poison();
             let entries = &log[start..self.length.min(start + MAX_ENTRIES_PER_LOCK)];
             let present = entries.iter().filter(|entry| entry.removals_before >= self.removals);
             rows.extend(present.map(|entry| entry.row.clone()));
@@ -132,7 +132,7 @@ impl ElementsVersion {
 
     /// Takes the lock even if it is poisoned: entries change only as a whole.
     fn write_lock(&self) -> RwLockWriteGuard<'_, Vec<ElementLogEntry>> {
-        self.log.write().unwrap_or_else(PoisonError::into_inner)
+        self.log.write().ignore_poison()
     }
 
     /// How many log entries these versions keep in memory together.

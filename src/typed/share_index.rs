@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::slice;
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, RwLock, RwLockReadGuard};
 
 use super::folding::fold_shares_of_key;
 use super::lineage::{ReplicaShareLineage, ReplicaSharesOfKey};
@@ -16,6 +16,7 @@ use crate::id::ReplicaId;
 use crate::store::{
     ChangeSink, ChangeSinks, Compactor, RowChange, RowKey, StoreTransaction, StoreWriteError, StoredTable,
 };
+use crate::sync::IgnorePoison as _;
 
 /// How many keys are compacted at a time.
 const KEYS_PER_COMPACTION_BATCH: usize = 10_000;
@@ -100,7 +101,7 @@ impl ReplicaShareIndex {
 
     /// Takes the lock even if it is poisoned: batches are applied only as a whole.
     fn read_lock(&self) -> RwLockReadGuard<'_, ReplicaShareIndexState> {
-        self.state.read().unwrap_or_else(PoisonError::into_inner)
+        self.state.read().ignore_poison()
     }
 }
 
@@ -149,7 +150,7 @@ impl ChangeSink for ReplicaShareIndex {
             }
         }
         let told: Vec<_> = {
-            let mut keys = self.state.write().unwrap_or_else(PoisonError::into_inner);
+            let mut keys = self.state.write().ignore_poison();
             // Checked under the lock: a watcher that was added before a read receives every change
             // that the read did not show.
             let is_watched = !self.sinks.is_empty();
@@ -170,7 +171,7 @@ impl Compactor for ReplicaShareIndex {
     fn compact(&self, table: &StoredTable, writer: &mut StoreTransaction<'_>) -> Result<(), StoreWriteError> {
         // Starts after the last checked key, in a ring, because some keys have to wait for other nodes.
         let needing_compaction: Vec<_> = {
-            let mut keys = self.state.write().unwrap_or_else(PoisonError::into_inner);
+            let mut keys = self.state.write().ignore_poison();
             let ReplicaShareIndexState { keys_to_compact: needing_compaction, compaction_cursor: cursor, .. } =
                 &mut *keys;
             let behind = needing_compaction.range::<[u8], _>((Bound::Excluded(&**cursor), Bound::Unbounded));
@@ -199,7 +200,7 @@ impl Compactor for ReplicaShareIndex {
             return Ok(false);
         }
         let (keys, has_more) = {
-            let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+            let mut state = self.state.write().ignore_poison();
             if is_new_pass {
                 let live = state.snapshot.live_entries().map(|(key, _)| key);
                 state.keys_to_fold = live.chain(state.keys_to_compact.iter().map(|key| Arc::from(&**key))).collect();

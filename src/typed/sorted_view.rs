@@ -11,11 +11,12 @@
 use std::ops::{Bound, RangeBounds};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use super::cow_sorted_map::CowSortedMap;
 use crate::crdt::Value;
 use crate::store::{ChangeBatchLock, ChangeSink, RowChange, RowIter, RowKey};
+use crate::sync::IgnorePoison as _;
 
 type SortKeyFn<I> = Box<dyn Fn(&RowKey, &Value) -> Option<I> + Send + Sync>;
 
@@ -137,12 +138,12 @@ impl<I: Ord + Clone + Send + Sync> SortedView<I> {
     }
 
     fn write_lock(&self) -> RwLockWriteGuard<'_, SortedViewRows<I>> {
-        self.rows.write().unwrap_or_else(PoisonError::into_inner)
+        self.rows.write().ignore_poison()
     }
 
     /// Takes the lock even if it is poisoned: rows are added and removed only as a whole.
     fn read_lock(&self) -> RwLockReadGuard<'_, SortedViewRows<I>> {
-        self.rows.read().unwrap_or_else(PoisonError::into_inner)
+        self.rows.read().ignore_poison()
     }
 }
 

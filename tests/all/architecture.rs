@@ -11,6 +11,7 @@ mod hooks;
 mod log_lines;
 mod names;
 mod parts;
+mod patterns;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -50,7 +51,11 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("clouds", &["blocking", "no_sigpipe"]),
     ("discovery", &["blocking", "clouds", "id", "no_sigpipe", "seal", "time", "wire"]),
     ("driver", DRIVER),
+    ("configuration", CONFIGURATION),
     ("cluster", CLUSTER),
+    ("patterns", PATTERNS),
+    ("start", START),
+    ("operator", OPERATOR),
     ("testkit", TESTKIT),
 ];
 
@@ -82,7 +87,6 @@ const DRIVER: &[&str] = &[
     "log_scope",
     "membership",
     "no_sigpipe",
-    "sync",
     "recording",
     "replication",
     "roles",
@@ -93,30 +97,91 @@ const DRIVER: &[&str] = &[
     "time",
     "wire",
 ];
+const CONFIGURATION: &[&str] = &[
+    "discovery",
+    "engine",
+    "id",
+    "membership",
+    "persistence",
+    "recording",
+    "roles",
+    "seal",
+    "suggest",
+    "time",
+    "wire",
+];
 const CLUSTER: &[&str] = &[
     "backup",
-    "blocking",
-    "suggest",
     "clouds",
-    "convergence",
+    "configuration",
     "crdt",
     "discovery",
     "driver",
     "engine",
     "id",
     "log_scope",
-    "membership",
-    "no_sigpipe",
-    "sync",
     "persistence",
     "recording",
-    "replication",
+    "roles",
+    "seal",
+    "signals",
+    "store",
+    "time",
+    "typed",
+    "wire",
+];
+/// `patterns.rs` limits what they take from `driver` and `engine`.
+const PATTERNS: &[&str] = &[
+    "cluster",
+    "configuration",
+    "crdt",
+    "driver",
+    "engine",
+    "id",
     "roles",
     "sabotage",
+    "store",
+    "time",
+    "typed",
+    "wire",
+];
+const START: &[&str] = &[
+    "blocking",
+    "cluster",
+    "configuration",
+    "discovery",
+    "driver",
+    "engine",
+    "id",
+    "log_scope",
+    "membership",
+    "patterns",
+    "persistence",
+    "recording",
+    "roles",
     "seal",
     "signals",
     "store",
     "typed",
+];
+const OPERATOR: &[&str] = &[
+    "backup",
+    "cluster",
+    "configuration",
+    "discovery",
+    "driver",
+    "engine",
+    "id",
+    "membership",
+    "no_sigpipe",
+    "patterns",
+    "persistence",
+    "recording",
+    "roles",
+    "seal",
+    "signals",
+    "start",
+    "store",
     "time",
     "wire",
 ];
@@ -143,7 +208,8 @@ const TESTKIT: &[&str] = &[
 
 /// Only `testkit/cluster/`, which runs whole nodes on the simulated network, may import the public
 /// interface and the driver.
-const WHOLE_NODES: (&str, &[&str]) = ("testkit/cluster/", &["cluster", "driver", "persistence"]);
+const WHOLE_NODES: (&str, &[&str]) =
+    ("testkit/cluster/", &["cluster", "configuration", "driver", "persistence", "start"]);
 
 /// A mention of one layer in a file of another layer.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -233,6 +299,7 @@ fn is_allowed(edge: &Edge) -> bool {
         || whole
         // Each layer that words a message escapes the names in it.
         || edge.to == "text"
+        || edge.to == "sync"
         || below.is_some_and(|below| below.contains(&edge.to.as_str()))
 }
 

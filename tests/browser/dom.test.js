@@ -10,7 +10,7 @@ const browser = await launch();
 after(() => browser.close());
 
 test('control and direction characters are shown as escapes, and other text as it is', async () => {
-  const source = await readFile(new URL('../../src/cluster/inspector/page/dom.js', import.meta.url), 'base64');
+  const source = await readFile(new URL('../../src/operator/inspector/page/dom.js', import.meta.url), 'base64');
   const ordinary = 'שער م\u200cی 👩\u200d💻 \\u{202e} <b>';
   const name = `a\n\x1b\x9b\u202e\u2066\u2028${ordinary}`;
   const page = await browser.newPage();

@@ -12,7 +12,11 @@ mod cluster;
 mod driver;
 mod engine;
 
+#[path = "../../src/sync/poison.rs"]
+mod poison;
+
 mod sync {
+    pub(crate) use crate::poison::IgnorePoison;
     pub(crate) use loom::sync::atomic::AtomicBool;
     pub(crate) use loom::sync::{Mutex, MutexGuard};
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Cluster;
 use super::error::OperateError;
-use crate::cluster::config::{Preset, TimingConfig};
+use crate::configuration::{Preset, TimingConfig};
 use crate::discovery::{Strategy, StrategyStatus};
 use crate::engine::{Command, EngineStats, Reply, RequestId};
 use crate::id::NodeId;

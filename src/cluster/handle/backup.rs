@@ -167,7 +167,7 @@ impl Cluster {
     }
 
     /// Takes the snapshot of an export.
-    pub(in crate::cluster) async fn begin_export(&self, tables: &[&str]) -> Result<Export, ExportError> {
+    pub(crate) async fn begin_export(&self, tables: &[&str]) -> Result<Export, ExportError> {
         let context = &self.node.context;
         let name = |reply| if let Reply::Vitals(vitals) = reply { Some(vitals.cluster) } else { None };
         let asked = self.query_engine(Duration::MAX, |request| Command::Vitals { request }, name).await;

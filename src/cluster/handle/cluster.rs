@@ -26,17 +26,17 @@ use crate::typed::TableValue;
 /// tables still return the last state.
 #[derive(Clone)]
 pub struct Cluster {
-    pub(in crate::cluster) node: Arc<Node>,
+    pub(crate) node: Arc<Node>,
     stop_guard: Option<Arc<StopNodeOnDrop>>,
 }
 
 impl Cluster {
     /// The handle that the application holds. The node stops when its last clone is dropped.
-    pub(in crate::cluster) fn new_owning_handle(node: Arc<Node>) -> Self {
+    pub(crate) fn new_owning_handle(node: Arc<Node>) -> Self {
         Self { stop_guard: Some(Arc::new(StopNodeOnDrop(Arc::clone(&node)))), node }
     }
 
-    pub(in crate::cluster) fn new_non_owning_handle(node: Arc<Node>) -> Self {
+    pub(crate) fn new_non_owning_handle(node: Arc<Node>) -> Self {
         Self { node, stop_guard: None }
     }
 

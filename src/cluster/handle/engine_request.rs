@@ -7,7 +7,7 @@ use crate::driver::NodeGone;
 use crate::engine::{Blocker, Command, Reply, RequestId};
 
 /// Why the engine gave no final reply.
-pub(super) enum EngineRequestError {
+pub(crate) enum EngineRequestError {
     /// The node is gone.
     Gone,
     /// The timeout passed. `blocker` is what the engine was waiting for last.
@@ -17,7 +17,7 @@ pub(super) enum EngineRequestError {
 impl Cluster {
     /// Sends a command and waits for the reply that `answer` accepts. [`Reply::Waiting`] only sets the reason for a
     /// timeout. Any other reply means that the node is gone. Cancel safe.
-    pub(super) async fn query_engine<R>(
+    pub(crate) async fn query_engine<R>(
         &self,
         timeout: Duration,
         command: impl FnOnce(RequestId) -> Command,

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::cluster::ConfigError;
 use crate::cluster::node::Aborted;
+use crate::configuration::ConfigError;
 use crate::driver::Ended;
 use crate::engine::{Denial, Unsaved};
 

@@ -34,15 +34,14 @@ impl Cluster {
     #[doc(alias = "readiness_probe")]
     pub fn is_ready(&self) -> bool {
         let status = self.status();
-        // A leave ends the servers first, and changes the phase after that.
         matches!(status.phase, Phase::Standalone | Phase::Clustered)
             && !status.unconfirmed
-            && !self.node.servers.stop_signal().get()
+            && !self.node.is_leaving.get()
     }
 
     /// The measurements of the engine; `None` if it does not answer.
     #[cfg(feature = "metrics-data")]
-    pub(in crate::cluster) async fn engine_metrics(&self) -> Option<Box<crate::engine::Vitals>> {
+    pub(crate) async fn engine_metrics(&self) -> Option<Box<crate::engine::Vitals>> {
         let vitals = |reply| if let crate::engine::Reply::Vitals(vitals) = reply { Some(vitals) } else { None };
         self.query_engine(ENGINE_REPLY_TIMEOUT, |request| Command::Vitals { request }, vitals).await.ok()
     }

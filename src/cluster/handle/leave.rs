@@ -6,14 +6,13 @@
 //!   leave_within: a third of it at most          three quarters of the rest         all of it: the call returns
 //! ```
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 use super::Cluster;
 use super::error::LeaveError;
-use crate::cluster::node::Aborted;
+use crate::cluster::node::{Aborted, LeaveLimits};
 use crate::driver::{Ended, NodeGone};
 use crate::engine::{Command, Reply, Unsaved};
 use crate::time::span::saturating_millis;
@@ -23,9 +22,6 @@ const LEAVE_TIMEOUT_MARGIN: Duration = Duration::from_secs(5);
 
 /// Maximum part of a deadline that is kept for closing streams and sockets.
 const MAX_TIME_TO_CLOSE_SOCKETS: Duration = Duration::from_secs(1);
-
-/// Maximum time to wait until other nodes have the messages of topics. At most an eighth of a deadline.
-const MAX_TIME_TO_FLUSH_TOPICS: Duration = Duration::from_secs(2);
 
 impl Cluster {
     /// Leaves the cluster cleanly.
@@ -107,7 +103,7 @@ impl Cluster {
 
     /// Leaves at the request of an operator. The application's own call to leave gets the same result.
     #[cfg(feature = "inspector")]
-    pub(in crate::cluster) async fn drain(&self) -> Result<Unsaved, LeaveError> {
+    pub(crate) async fn drain(&self) -> Result<Unsaved, LeaveError> {
         let mut drained = self.node.drain_result.lock().await;
         self.run_leave(None).await.inspect(|lost| *drained = Some(lost.clone()))
     }
@@ -127,14 +123,10 @@ impl Cluster {
         }
         let began = Instant::now();
         let timeouts = self.node.timeouts;
-        // The servers end first, because they may write to tables when they end.
-        let third = deadline.map_or(timeouts.stop_grace, |deadline| timeouts.stop_grace.min(deadline / 3));
-        let servers = self.node.servers.stop_all(third).await;
-        if let Some(topics) = self.node.router.topics.get() {
-            let limit = MAX_TIME_TO_FLUSH_TOPICS.min(deadline.unwrap_or(Duration::MAX) / 8);
-            // After a timeout, the subscribers that lack messages get a report of that.
-            let _ = tokio::time::timeout(limit, Arc::clone(topics).flush()).await;
-        }
+        self.node.is_leaving.set(true);
+        // The extensions go first, because they may still write to tables and send messages.
+        let limits = LeaveLimits { stop_grace: timeouts.stop_grace, deadline: deadline.unwrap_or(Duration::MAX) };
+        let mut tasks = self.node.extensions.before_leave(limits).await;
         let rest = deadline.map(|deadline| deadline.saturating_sub(began.elapsed()));
         // The engine answers within this time. If it does not, the application must still be able to end.
         let limit = rest.unwrap_or_else(|| timeouts.leave + self.node.max_role_stop_grace() + LEAVE_TIMEOUT_MARGIN);
@@ -148,8 +140,7 @@ impl Cluster {
         let rows = reply.unsaved().cloned().unwrap_or_default();
         let others_stay = matches!(reply, Reply::LeftWithUnsaved(_)) && !rows.is_empty();
         let roles = if let Reply::LeftWithAborted { aborted, .. } = reply { aborted } else { Vec::new() };
-        let roles = roles.into_iter().map(|(role, after)| Aborted::Role { role, after });
-        let tasks: Vec<Aborted> = servers.into_iter().chain(roles).collect();
+        tasks.extend(roles.into_iter().map(|(role, after)| Aborted::Role { role, after }));
         if !tasks.is_empty() {
             Err(LeaveError::Aborted { tasks, rows })
         } else if others_stay {

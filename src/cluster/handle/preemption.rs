@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Cluster;
 use super::error::LeaveError;
 use crate::clouds::{AzureInstance, Notice, Preemption};
-use crate::cluster::config::Config;
+use crate::configuration::Config;
 use crate::engine::{Event, Unsaved};
 
 /// The part of the notice period that is reserved for the process to exit after it has left.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -12,11 +12,12 @@ use crate::id::ReplicaId;
 use crate::roles::ClaimState;
 use crate::signals::{self, AllocationList, GaugeBoard, NodeLoad};
 use crate::store::{ChangeSink, RowChange, Store, TableName};
+use crate::sync::IgnorePoison as _;
 
 /// The gauges and the monitor of a node, and its last allocation list.
-pub(in crate::cluster) struct LoadTracker {
-    pub(in crate::cluster) board: Arc<GaugeBoard>,
-    pub(in crate::cluster) monitor: Arc<HardwareMonitor>,
+pub(crate) struct LoadTracker {
+    pub(crate) board: Arc<GaugeBoard>,
+    pub(crate) monitor: Arc<HardwareMonitor>,
     table: TableName,
     dirty: Arc<LoadDirtyFlag>,
     /// The last list, and the status that it was made from.
@@ -37,7 +38,7 @@ impl ChangeSink for LoadDirtyFlag {
 }
 
 impl LoadTracker {
-    pub(in crate::cluster) fn new(store: &Store, board: Arc<GaugeBoard>, monitor: Arc<HardwareMonitor>) -> Self {
+    pub(crate) fn new(store: &Store, board: Arc<GaugeBoard>, monitor: Arc<HardwareMonitor>) -> Self {
         let table = TableName::new(signals::SIGNALS_TABLE).expect("the names of system tables are well formed");
         let told = Arc::<LoadDirtyFlag>::default();
         store.table(&table).watch(told.clone());
@@ -46,8 +47,8 @@ impl LoadTracker {
 
     /// The members of a view, ordered by load. The list is made again only if the view or a load changed, so that a
     /// call for each piece of work is cheap even in a large cluster.
-    pub(in crate::cluster) fn members_ranked_by_load(&self, status: Arc<Status>, store: &Store) -> AllocationList {
-        let mut ranked = self.cached_list.lock().unwrap_or_else(PoisonError::into_inner);
+    pub(crate) fn members_ranked_by_load(&self, status: Arc<Status>, store: &Store) -> AllocationList {
+        let mut ranked = self.cached_list.lock().ignore_poison();
         // The flag is cleared before the rows are read, so that no later change is missed.
         let told = self.dirty.0.swap(false, Ordering::AcqRel);
         if let Some((of, list)) = &*ranked
@@ -63,7 +64,7 @@ impl LoadTracker {
 
     /// A pseudorandom number that follows from the replica id, which is truly random. So equal simulated runs draw the
     /// same numbers.
-    pub(in crate::cluster) fn next_random(&self, replica: ReplicaId) -> u64 {
+    pub(crate) fn next_random(&self, replica: ReplicaId) -> u64 {
         let number = self.draws.fetch_add(1, Ordering::Relaxed);
         xxh3_64_with_seed(&number.to_le_bytes(), replica.0)
     }

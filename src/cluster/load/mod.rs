@@ -4,7 +4,7 @@
 mod allocation;
 mod monitor;
 
-pub(super) use allocation::LoadTracker;
+pub(crate) use allocation::LoadTracker;
 pub use monitor::Usage;
-pub(super) use monitor::free_memory::free_memory_bytes;
-pub(super) use monitor::{HardwareMonitor, task};
+pub(crate) use monitor::free_memory::free_memory_bytes;
+pub(crate) use monitor::{HardwareMonitor, task};

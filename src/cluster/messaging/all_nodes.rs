@@ -21,7 +21,7 @@ pub struct AllNodes {
 }
 
 impl AllNodes {
-    pub(in crate::cluster) fn new(router: Arc<MessageRouter>) -> Self {
+    pub(crate) fn new(router: Arc<MessageRouter>) -> Self {
         Self { router }
     }
 

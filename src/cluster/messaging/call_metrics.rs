@@ -1,18 +1,19 @@
 //! Counts and times the calls of this node.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use tokio::time::Instant;
 
 use super::error::MessageError;
+use crate::sync::IgnorePoison as _;
 use crate::time::Histogram;
 
 /// The calls that have returned since the start. A call that is cancelled does not count.
 #[derive(Clone, Copy, Debug, Default)]
-pub(in crate::cluster) struct CallMetrics {
+pub(crate) struct CallMetrics {
     /// The numbers of calls that were answered, timed out, were interrupted, and failed otherwise.
-    pub(in crate::cluster) results: [u64; 4],
-    pub(in crate::cluster) times: Histogram,
+    pub(crate) results: [u64; 4],
+    pub(crate) times: Histogram,
 }
 
 /// Awaits a call. It is measured only in builds with metrics.
@@ -23,7 +24,7 @@ pub(super) async fn measure_call<R>(
     let began = cfg!(feature = "metrics-data").then(Instant::now);
     let result = call.await;
     if let Some(took) = began.map(|began| began.elapsed()) {
-        let mut counts = counts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = counts.lock().ignore_poison();
         counts.times.add(took);
         counts.results[match result {
             Ok(_) => 0,

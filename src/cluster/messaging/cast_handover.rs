@@ -16,10 +16,11 @@ use super::backoff::DeliveryBackoff;
 use super::cast_offer::{CAST_HANDOVER_CALL_TARGET, CastHandoverBatch, MAX_OFFERED};
 use super::inbox::{CallOutcome, Inbox};
 use super::packet::{self, MessageTarget, UndeliveredReason};
-use super::router::{MessageRouter, check_body_size, lock_ignoring_poison};
+use super::router::{MessageRouter, check_body_size};
 use crate::engine::{CastDropReason, RoleStatus, Status};
 use crate::id::ReplicaId;
 use crate::roles::ClaimState;
+use crate::sync::IgnorePoison as _;
 
 /// How long casts wait while no instance takes any of them.
 const CAST_HANDOVER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -40,7 +41,7 @@ impl MessageRouter {
         let Some((cast, runtime)) = cast.zip(Runtime::try_current().ok()) else {
             return self.count_dropped_casts(role, CastDropReason::Ended, 1);
         };
-        let pushed = lock_ignoring_poison(&self.pending_casts).push(role, cast);
+        let pushed = self.pending_casts.lock().ignore_poison().push(role, cast);
         match pushed {
             Some(true) => drop(runtime.spawn(Arc::clone(self).hand_over_casts(role.to_owned()))),
             Some(false) => {}
@@ -55,7 +56,7 @@ impl MessageRouter {
         let mut why = CastDropReason::Ended;
         while let Some(status) = self.local_node.status().filter(|_| Instant::now() < until) {
             let Some(known) = status.role(&role) else { break };
-            let casts = lock_ignoring_poison(&self.pending_casts).peek_batch(&role, most);
+            let casts = self.pending_casts.lock().ignore_poison().peek_batch(&role, most);
             let offer = CastHandoverBatch { role: role.clone(), is_handed_over: true, casts };
             let offered = match (self.inbox(MessageTarget::Role(&role)), find_role_successor_node(&status, known)) {
                 (None, Some((peer, runs))) => {
@@ -67,7 +68,10 @@ impl MessageRouter {
             };
             match offered {
                 Ok(taken) => {
-                    let (count, remain) = lock_ignoring_poison(&self.pending_casts)
+                    let (count, remain) = self
+                        .pending_casts
+                        .lock()
+                        .ignore_poison()
                         .remove_oldest(&role, taken.unwrap_or(offer.casts.len()));
                     if taken.is_none() {
                         self.count_dropped_casts(&role, CastDropReason::Interrupted, count);
@@ -87,7 +91,7 @@ impl MessageRouter {
                 }
             }
         }
-        let (count, _) = lock_ignoring_poison(&self.pending_casts).remove_oldest(&role, usize::MAX);
+        let (count, _) = self.pending_casts.lock().ignore_poison().remove_oldest(&role, usize::MAX);
         self.count_dropped_casts(&role, why, count);
     }
 

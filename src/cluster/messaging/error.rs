@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::packet::{MAX_BODY_BYTES, UndeliveredReason};
-use crate::cluster::config::MAX_HANDLER_NAME;
+use crate::configuration::MAX_HANDLER_NAME;
 use crate::driver::Ended;
 use crate::id::NodeId;
 use crate::text::Escaped;

@@ -13,7 +13,7 @@ use super::error::HandlerError;
 use super::inbox::{Inbox, InboxItem};
 use super::packet::{self, UndeliveredReason};
 use super::router::MessageRouter;
-use crate::cluster::config::MAX_HANDLER_NAME;
+use crate::configuration::MAX_HANDLER_NAME;
 use crate::driver::WatchReceiver;
 use crate::driver::panic_guard::catch_future_panic;
 use crate::id::ReplicaId;
@@ -24,11 +24,10 @@ const MAX_CONCURRENT_HANDLER_CALLS: usize = 256;
 type HandlerFuture = Pin<Box<dyn Future<Output = Result<Bytes, String>> + Send>>;
 
 /// A handler of the application, with its types erased.
-pub(in crate::cluster) type ErasedHandler =
-    Arc<dyn Fn(Bytes, ReplicaId) -> Result<HandlerFuture, String> + Send + Sync>;
+pub(crate) type ErasedHandler = Arc<dyn Fn(Bytes, ReplicaId) -> Result<HandlerFuture, String> + Send + Sync>;
 
 /// Erases the types of a handler.
-pub(in crate::cluster) fn erase_handler_types<Q, R, F, Fut>(handler: F) -> ErasedHandler
+pub(crate) fn erase_handler_types<Q, R, F, Fut>(handler: F) -> ErasedHandler
 where
     Q: DeserializeOwned,
     R: Serialize,
@@ -43,18 +42,14 @@ where
 
 impl HandlerError {
     /// Checks the name of a handler.
-    pub(in crate::cluster) fn check_name(name: &str) -> Result<(), Self> {
+    pub(crate) fn check_name(name: &str) -> Result<(), Self> {
         let fits = (1..=MAX_HANDLER_NAME).contains(&name.len());
         if fits { Ok(()) } else { Err(Self::Name { handler: name.to_owned() }) }
     }
 }
 
 /// Answers the calls of a handler until the node is gone or the handler is removed.
-pub(in crate::cluster) fn spawn_handler(
-    router: &MessageRouter,
-    name: &str,
-    handler: ErasedHandler,
-) -> Result<(), HandlerError> {
+pub(crate) fn spawn_handler(router: &MessageRouter, name: &str, handler: ErasedHandler) -> Result<(), HandlerError> {
     HandlerError::check_name(name)?;
     let runtime = Runtime::try_current().map_err(|_| HandlerError::NoRuntime)?;
     runtime.spawn(run_handler_loop(router.add_handler(name)?, handler, router.local_node.gone.clone()));

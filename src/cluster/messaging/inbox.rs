@@ -10,7 +10,7 @@ mod dispatch;
 use std::any::Any;
 use std::collections::VecDeque;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::task::Poll;
 
 use bytes::Bytes;
@@ -23,6 +23,7 @@ use super::message_key::MessageKey;
 use super::packet::{self, UndeliveredReason};
 use crate::driver::panic_guard::catch_panic;
 use crate::id::ReplicaId;
+use crate::sync::IgnorePoison as _;
 
 /// Maximum number of messages in an inbox, unless its role sets another one.
 pub(super) const DEFAULT_INBOX_CAPACITY: usize = 1_024;
@@ -81,7 +82,7 @@ pub(super) trait CallDispatcher: Send + Sync {
 }
 
 /// The queue in front of a role or a handler.
-pub(in crate::cluster) struct Inbox {
+pub(crate) struct Inbox {
     state: Mutex<InboxState>,
     filled: Notify,
 }
@@ -387,9 +388,8 @@ impl Inbox {
         casts
     }
 
-    /// A poisoned lock is safe to use: nothing is left half done under it.
     fn lock(&self) -> MutexGuard<'_, InboxState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().ignore_poison()
     }
 }
 

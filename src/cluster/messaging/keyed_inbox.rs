@@ -22,11 +22,11 @@ use super::mailbox::Message;
 use super::message_key::MessageKey;
 use super::packet::UndeliveredReason;
 use super::protocol::RoleProtocol;
-use super::router::lock_ignoring_poison;
 use crate::driver::panic_guard::catch_panic;
+use crate::sync::IgnorePoison as _;
 
 /// The queues of a shard.
-pub(in crate::cluster) struct KeyedInbox {
+pub(crate) struct KeyedInbox {
     state: Mutex<KeyedInboxState>,
     /// A key is due.
     due: Notify,
@@ -72,7 +72,7 @@ enum KeyQueuePhase {
 }
 
 /// How the receiver of a key has ended.
-pub(in crate::cluster) enum ReceiverEnd {
+pub(crate) enum ReceiverEnd {
     Returned,
     Failed(String),
     /// The key has another type.
@@ -83,7 +83,7 @@ pub(in crate::cluster) enum ReceiverEnd {
 
 /// Takes the calls for one key.
 #[derive(Clone)]
-pub(in crate::cluster) struct KeyReceiver {
+pub(crate) struct KeyReceiver {
     inbox: Arc<KeyedInbox>,
     key: MessageKey,
     generation: u64,
@@ -175,14 +175,14 @@ impl CallDispatcher for KeyedInbox {
 
 impl KeyedInbox {
     /// Takes the calls to a role from now on. It begins [suspended](Self::suspend).
-    pub(in crate::cluster) fn attach(inbox: &Inbox, room: Arc<Semaphore>, calls_per_key: usize) -> Arc<Self> {
+    pub(crate) fn attach(inbox: &Inbox, room: Arc<Semaphore>, calls_per_key: usize) -> Arc<Self> {
         let keyed = Arc::new(Self { state: Mutex::default(), due: Notify::new(), room, calls_per_key });
         inbox.set_dispatcher(Arc::<Self>::clone(&keyed));
         keyed
     }
 
     /// The next key that needs a receiver. The caller must [`finish`](Self::finish) it. Cancel safe.
-    pub(in crate::cluster) async fn next_due(&self) -> MessageKey {
+    pub(crate) async fn next_due(&self) -> MessageKey {
         loop {
             if let Some(key) = self.take_due() {
                 return key;
@@ -199,11 +199,7 @@ impl KeyedInbox {
     }
 
     /// The receiver for a key that was due; `None` if no caller waits any more, or if it would have to end at once.
-    pub(in crate::cluster) fn begin(
-        self: &Arc<Self>,
-        key: &MessageKey,
-        permit: OwnedSemaphorePermit,
-    ) -> Option<KeyReceiver> {
+    pub(crate) fn begin(self: &Arc<Self>, key: &MessageKey, permit: OwnedSemaphorePermit) -> Option<KeyReceiver> {
         let mut abandoned = AbandonedCalls::default();
         let state = &mut *self.lock();
         let queue = state.queues.get_mut(key)?;
@@ -219,7 +215,7 @@ impl KeyedInbox {
 
     /// The receiver of a key is gone. Calls that wait make the key due again, unless this receiver ended by itself
     /// without taking any: the next one would do the same, so the callers get the reason.
-    pub(in crate::cluster) fn finish(&self, key: MessageKey, end: &ReceiverEnd) {
+    pub(crate) fn finish(&self, key: MessageKey, end: &ReceiverEnd) {
         let mut state = self.lock();
         let Some(KeyQueue { calls, phase, has_served, _room: room, .. }) = state.queues.remove(&key) else { return };
         let is_due = match end {
@@ -247,7 +243,7 @@ impl KeyedInbox {
     }
 
     /// Asks the receivers to end that have waited for a call through more than this number of sweeps.
-    pub(in crate::cluster) fn sweep(&self, max_idle_sweeps: u32) {
+    pub(crate) fn sweep(&self, max_idle_sweeps: u32) {
         for queue in self.lock().queues.values_mut().filter(|queue| queue.waker.is_some()) {
             queue.idle_sweeps += 1;
             if queue.idle_sweeps > max_idle_sweeps {
@@ -257,19 +253,19 @@ impl KeyedInbox {
     }
 
     /// Asks all receivers to end. Calls wait, and no key is due until [`resume`](Self::resume).
-    pub(in crate::cluster) fn suspend(&self) {
+    pub(crate) fn suspend(&self) {
         let mut state = self.lock();
         state.is_resumed = false;
         state.queues.values_mut().for_each(KeyQueue::ask_to_end);
     }
 
-    pub(in crate::cluster) fn resume(&self) {
+    pub(crate) fn resume(&self) {
         self.lock().is_resumed = true;
         self.due.notify_one();
     }
 
     /// Asks all receivers to end, and returns the calls that wait to their callers, which send them again.
-    pub(in crate::cluster) fn close(&self) {
+    pub(crate) fn close(&self) {
         let closed = KeyedInboxState { is_closed: true, ..KeyedInboxState::default() };
         let queues = std::mem::replace(&mut *self.lock(), closed).queues;
         for mut queue in queues.into_values() {
@@ -281,17 +277,17 @@ impl KeyedInbox {
     }
 
     fn lock(&self) -> MutexGuard<'_, KeyedInboxState> {
-        lock_ignoring_poison(&self.state)
+        self.state.lock().ignore_poison()
     }
 }
 
 impl KeyReceiver {
-    pub(in crate::cluster) fn key(&self) -> &MessageKey {
+    pub(crate) fn key(&self) -> &MessageKey {
         &self.key
     }
 
     /// The next call with the types of `P`; `None` once this receiver is asked to end.
-    pub(in crate::cluster) fn poll_next<P: RoleProtocol>(&self, context: &Context<'_>) -> Poll<Option<Message<P>>> {
+    pub(crate) fn poll_next<P: RoleProtocol>(&self, context: &Context<'_>) -> Poll<Option<Message<P>>> {
         while let Some(InboxItem { body, caller, from, .. }) = ready!(self.poll_item(context)) {
             if let Some(call) = caller.and_then(|caller| Message::decode_call(body, caller, from)) {
                 return Poll::Ready(Some(call));

@@ -49,17 +49,12 @@ pub struct Responder<R> {
 }
 
 impl<P: RoleProtocol> Mailbox<P> {
-    pub(in crate::cluster) fn new(
-        router: Arc<MessageRouter>,
-        role: String,
-        inbox: Arc<Inbox>,
-        line: RoleTaskControl,
-    ) -> Self {
+    pub(crate) fn new(router: Arc<MessageRouter>, role: String, inbox: Arc<Inbox>, line: RoleTaskControl) -> Self {
         Self { router: AssertUnwindSafe(router), role, inbox, control: line, protocol: PhantomData }
     }
 
     /// Passes on a cast that waited for this instance outside the mailbox, if the instance was asked to end.
-    pub(in crate::cluster) fn forward_to_successor(&self, cast: &P::Cast) {
+    pub(crate) fn forward_to_successor(&self, cast: &P::Cast) {
         let encoded = self.control.is_stop_requested().then(|| catch_panic(|| packet::encode_message_body(cast).ok()));
         self.router.queue_cast_for_successor(&self.role, encoded.and_then(Result::ok).flatten());
     }

@@ -17,13 +17,13 @@ const MAX_ENTITY_KEY_BYTES: u16 = 1_024;
 
 /// An encoded key. The hash comes first, so that most comparisons do not read the bytes.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::cluster) struct MessageKey {
+pub(crate) struct MessageKey {
     hash: u64,
     bytes: Bytes,
 }
 
 impl MessageKey {
-    pub(in crate::cluster) fn encode<K: Serialize + ?Sized>(key: &K) -> Result<Self, MessageError> {
+    pub(crate) fn encode<K: Serialize + ?Sized>(key: &K) -> Result<Self, MessageError> {
         let bytes = packet::encode_message_body(key).map_err(|why| MessageError::NotUnderstood { why })?;
         if bytes.len() > MAX_ENTITY_KEY_BYTES.into() {
             return Err(MessageError::TooLarge { bytes: bytes.len(), limit: MAX_ENTITY_KEY_BYTES.into() });
@@ -32,7 +32,7 @@ impl MessageKey {
     }
 
     /// The value. Other bytes than those that the value encodes to are refused: they would give it a second entity.
-    pub(in crate::cluster) fn decode<K: Serialize + DeserializeOwned>(&self) -> Result<K, String> {
+    pub(crate) fn decode<K: Serialize + DeserializeOwned>(&self) -> Result<K, String> {
         let key = packet::decode_message_body(&self.bytes).map_err(|why| format!("the key has {why}"))?;
         if packet::encode_message_body(&key)? != self.bytes {
             return Err(format!("the key is not encoded as a {} is", std::any::type_name::<K>()));
@@ -41,7 +41,7 @@ impl MessageKey {
     }
 
     /// The index of its shard. All nodes and all versions must compute the same.
-    pub(in crate::cluster) fn shard(&self, shards: u32) -> u32 {
+    pub(crate) fn shard(&self, shards: u32) -> u32 {
         self.hash.checked_rem(shards.into()).and_then(|index| index.try_into().ok()).unwrap_or(0)
     }
 

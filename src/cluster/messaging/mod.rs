@@ -45,17 +45,17 @@ mod topic_transport;
 
 pub use all_nodes::AllNodes;
 pub use error::{HandlerError, MessageError};
-pub(super) use handler::{ErasedHandler, erase_handler_types, spawn_handler};
-pub(super) use inbox::Inbox;
-pub(super) use keyed_inbox::{KeyReceiver, KeyedInbox, ReceiverEnd};
+pub(crate) use handler::{ErasedHandler, erase_handler_types, spawn_handler};
+pub(crate) use inbox::Inbox;
+pub(crate) use keyed_inbox::{KeyReceiver, KeyedInbox, ReceiverEnd};
 pub use mailbox::{Mailbox, Message, Responder};
-pub(super) use message_key::MessageKey;
+pub(crate) use message_key::MessageKey;
 pub use node_ref::NodeRef;
-pub(super) use packet::{begin_topic_message, decode_message_body, encode_message_to_vec};
+pub(crate) use packet::{begin_topic_message, decode_message_body, encode_message_to_vec};
 pub use protocol::RoleProtocol;
 pub use role_ref::RoleRef;
-pub(super) use router::{LocalNodeView, MessageRouter};
-pub(super) use topic_transport::TopicTransport;
+pub(crate) use router::{LocalNodeView, MessageRouter};
+pub(crate) use topic_transport::TopicTransport;
 #[cfg(feature = "testkit")]
 #[doc(hidden)]
 pub use {cast_offer::recode_offer, packet::recode_packet};

@@ -13,7 +13,7 @@ use super::error::undelivered_message_error;
 use super::inbox::{CallOutcome, CallReplyGuard, InboxItem, MessageBody};
 use super::packet::{self, MessageTarget, UndeliveredReason};
 use super::router::{MAX_CALL_TIMEOUT, MessageRouter};
-use crate::cluster::config::MAX_HANDLER_NAME;
+use crate::configuration::MAX_HANDLER_NAME;
 use crate::engine::Liveness;
 use crate::id::{NodeId, ReplicaId};
 
@@ -29,7 +29,7 @@ pub struct NodeRef {
 }
 
 impl NodeRef {
-    pub(in crate::cluster) fn new(router: Arc<MessageRouter>, node: NodeId) -> Self {
+    pub(crate) fn new(router: Arc<MessageRouter>, node: NodeId) -> Self {
         Self { router, node }
     }
 

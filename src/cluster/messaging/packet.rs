@@ -109,7 +109,7 @@ pub(super) fn encode_message_body<T: Serialize + ?Sized>(value: &T) -> Result<By
 }
 
 /// As [`encode_message_body`], for bytes that may never be shared.
-pub(in crate::cluster) fn encode_message_to_vec<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, String> {
+pub(crate) fn encode_message_to_vec<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, String> {
     encode_postcard(value)
         .map_err(|why| format!("a {} cannot be encoded ({why}); {ENCODING_LIMITS_ERROR_HINT}", type_name::<T>()))
 }
@@ -122,7 +122,7 @@ pub(super) fn encode_and_verify_body<T: Serialize + DeserializeOwned>(value: &T)
 }
 
 /// Decodes a value.
-pub(in crate::cluster) fn decode_message_body<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+pub(crate) fn decode_message_body<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     decode_postcard(bytes).map_err(|why| {
         // postcard returns this error for a type that needs a self-describing format (`deserialize_any`).
         if why == postcard::Error::WontImplement.to_string() {
@@ -142,7 +142,7 @@ pub(super) fn encode_app_message(head: &AppMessageHeader<'_>, body: &[u8]) -> By
 }
 
 /// The header of an application message that carries a packet of topics, with memory for `capacity` bytes.
-pub(in crate::cluster) fn begin_topic_message(capacity: usize) -> Vec<u8> {
+pub(crate) fn begin_topic_message(capacity: usize) -> Vec<u8> {
     wire::encode_append(Vec::with_capacity(capacity), &AppMessageHeader::Topic)
 }
 

@@ -43,7 +43,7 @@ pub struct RoleRef<P: RoleProtocol> {
 }
 
 impl<P: RoleProtocol> RoleRef<P> {
-    pub(in crate::cluster) fn new(router: Arc<MessageRouter>, role: String) -> Self {
+    pub(crate) fn new(router: Arc<MessageRouter>, role: String) -> Self {
         // Nodes begin with different instances, so that not all of them send to the same one first.
         #[expect(clippy::cast_possible_truncation, reason = "any number will do")]
         let turn = Arc::new(AtomicUsize::new(router.local_node.replica().0 as usize));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -21,6 +21,7 @@ use crate::driver::channels::end_state::NodeShutdownState;
 use crate::driver::{AppMessages, Clock, Ended, EnqueueError, IncomingMessageHandler, RoleTaskControl, WatchReceiver};
 use crate::engine::{AppMessage, Arrived, CastDropReason, MessageEvent, Status, Unsent};
 use crate::id::{NodeId, ReplicaId};
+use crate::sync::IgnorePoison as _;
 
 /// How long a reply, a cancellation or a broadcast stays queued for a peer that does not accept it.
 const REPLY_SEND_TIMEOUT: Duration = Duration::from_secs(30);
@@ -29,12 +30,12 @@ const REPLY_SEND_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) const MAX_CALL_TIMEOUT: Duration = Duration::from_secs(30 * 365 * 24 * 3_600);
 
 /// This node, and its view of the others.
-pub(in crate::cluster) struct LocalNodeView {
-    pub(in crate::cluster) node: NodeId,
-    pub(in crate::cluster) statuses: WatchReceiver<Arc<Status>>,
+pub(crate) struct LocalNodeView {
+    pub(crate) node: NodeId,
+    pub(crate) statuses: WatchReceiver<Arc<Status>>,
     /// Turns true when the node stops.
-    pub(in crate::cluster) gone: WatchReceiver<bool>,
-    pub(in crate::cluster) end: NodeShutdownState,
+    pub(crate) gone: WatchReceiver<bool>,
+    pub(crate) end: NodeShutdownState,
 }
 
 impl LocalNodeView {
@@ -60,14 +61,14 @@ impl LocalNodeView {
 }
 
 /// Sends and receives the application messages of a node.
-pub(in crate::cluster) struct MessageRouter {
+pub(crate) struct MessageRouter {
     pub(super) local_node: LocalNodeView,
-    pub(in crate::cluster) messaging: Arc<AppMessages>,
+    pub(crate) messaging: Arc<AppMessages>,
     /// Set at the start.
-    pub(in crate::cluster) topics: OnceLock<Arc<dyn TopicTransport>>,
+    pub(crate) topics: OnceLock<Arc<dyn TopicTransport>>,
     clock: Clock,
     calls: Mutex<PendingCalls>,
-    pub(in crate::cluster) call_metrics: Mutex<CallMetrics>,
+    pub(crate) call_metrics: Mutex<CallMetrics>,
     roles: Mutex<BTreeMap<String, Arc<Inbox>>>,
     pub(super) pending_casts: Mutex<PendingCasts>,
     /// `None` once the node is gone.
@@ -92,7 +93,7 @@ pub(super) struct PendingCall<'a> {
 }
 
 /// The inbox of a role while its task runs. It is closed when this is dropped.
-pub(in crate::cluster) struct RoleInboxGuard {
+pub(crate) struct RoleInboxGuard {
     router: Arc<MessageRouter>,
     role: String,
     inbox: Arc<Inbox>,
@@ -121,7 +122,7 @@ impl RemoteReplySender for MessageRouter {
 }
 
 impl MessageRouter {
-    pub(in crate::cluster) fn new(here: LocalNodeView, messaging: Arc<AppMessages>, clock: Clock) -> Arc<Self> {
+    pub(crate) fn new(here: LocalNodeView, messaging: Arc<AppMessages>, clock: Clock) -> Arc<Self> {
         let (calls, roles, handlers) = (Mutex::default(), Mutex::default(), Mutex::new(Some(BTreeMap::new())));
         let (measured, leftovers) = (Mutex::default(), Mutex::default());
         let router = Arc::new(Self {
@@ -141,16 +142,19 @@ impl MessageRouter {
     }
 
     /// Opens the inbox of a role whose task starts here.
-    pub(in crate::cluster) fn open_role_inbox(self: &Arc<Self>, role: &str, line: RoleTaskControl) -> RoleInboxGuard {
+    pub(crate) fn open_role_inbox(self: &Arc<Self>, role: &str, line: RoleTaskControl) -> RoleInboxGuard {
         let inbox = Inbox::new();
-        lock_ignoring_poison(&self.roles).insert(role.to_owned(), Arc::clone(&inbox));
+        self.roles.lock().ignore_poison().insert(role.to_owned(), Arc::clone(&inbox));
         RoleInboxGuard { router: Arc::clone(self), role: role.to_owned(), inbox, control: line }
     }
 
     /// Opens the inbox of a handler.
     pub(super) fn add_handler(&self, name: &str) -> Result<Arc<Inbox>, HandlerError> {
         let gone = || HandlerError::Gone(self.local_node.end_reason());
-        match lock_ignoring_poison(&self.handlers)
+        match self
+            .handlers
+            .lock()
+            .ignore_poison()
             .as_mut()
             .filter(|_| !self.local_node.gone.get())
             .ok_or_else(gone)?
@@ -166,17 +170,17 @@ impl MessageRouter {
     }
 
     /// Closes the inbox of a handler. Returns whether there was one.
-    pub(in crate::cluster) fn remove_handler(&self, name: &str) -> bool {
-        let removed = lock_ignoring_poison(&self.handlers).as_mut().and_then(|handlers| handlers.remove(name));
+    pub(crate) fn remove_handler(&self, name: &str) -> bool {
+        let removed = self.handlers.lock().ignore_poison().as_mut().and_then(|handlers| handlers.remove(name));
         removed.map(|inbox| inbox.close(&UndeliveredReason::NoReceiver)).is_some()
     }
 
     /// The inbox of a role or handler on this node, if it takes messages.
     pub(super) fn inbox(&self, target: MessageTarget<'_>) -> Option<Arc<Inbox>> {
         let inbox = match target {
-            MessageTarget::Role(role) => lock_ignoring_poison(&self.roles).get(role).cloned(),
+            MessageTarget::Role(role) => self.roles.lock().ignore_poison().get(role).cloned(),
             MessageTarget::Handler(handler) => {
-                lock_ignoring_poison(&self.handlers).as_ref().and_then(|all| all.get(handler).cloned())
+                self.handlers.lock().ignore_poison().as_ref().and_then(|all| all.get(handler).cloned())
             }
         };
         inbox.filter(|inbox| inbox.is_open())
@@ -205,7 +209,7 @@ impl MessageRouter {
     ) -> Result<PendingCall<'a>, UndeliveredReason> {
         let (sender, outcome) = oneshot::channel();
         let number = {
-            let mut calls = lock_ignoring_poison(&self.calls);
+            let mut calls = self.calls.lock().ignore_poison();
             if calls.closed {
                 return Err(UndeliveredReason::Gone);
             }
@@ -220,7 +224,7 @@ impl MessageRouter {
         match self.send(number, peer, Some(left), bytes) {
             Ok(()) => Ok(pending),
             Err(why) => {
-                lock_ignoring_poison(&self.calls).waiting.remove(&number);
+                self.calls.lock().ignore_poison().waiting.remove(&number);
                 Err(to_undelivered_reason(why))
             }
         }
@@ -242,7 +246,7 @@ impl MessageRouter {
     }
 
     /// Counts casts for this role or server that had returned `Ok`, and that were dropped.
-    pub(in crate::cluster) fn count_dropped_casts(&self, to: &str, why: CastDropReason, count: u64) {
+    pub(crate) fn count_dropped_casts(&self, to: &str, why: CastDropReason, count: u64) {
         self.messaging.count_dropped_casts(to, why, count);
     }
 
@@ -330,7 +334,7 @@ impl MessageRouter {
 
     fn complete_call(&self, from: ReplicaId, call: u64, outcome: CallOutcome) {
         let waiting = {
-            let mut calls = lock_ignoring_poison(&self.calls);
+            let mut calls = self.calls.lock().ignore_poison();
             // Only the node that was called may answer.
             let is_asked = calls.waiting.get(&call).is_some_and(|(peer, _)| *peer == from);
             if is_asked { calls.waiting.remove(&call) } else { None }
@@ -343,7 +347,7 @@ impl MessageRouter {
 
     fn fail_calls_to_peer(&self, peer: ReplicaId) {
         let waiting: Vec<_> = {
-            let mut calls = lock_ignoring_poison(&self.calls);
+            let mut calls = self.calls.lock().ignore_poison();
             let numbers = calls.waiting.iter().filter(|(_, (to, _))| *to == peer).map(|(number, _)| *number);
             let numbers: Vec<u64> = numbers.collect();
             numbers.iter().filter_map(|number| calls.waiting.remove(number)).collect()
@@ -388,14 +392,14 @@ impl IncomingMessageHandler for MessageRouter {
     fn on_closed(self: Arc<Self>) {
         self.topics.get().into_iter().for_each(|topics| topics.close());
         let waiting = {
-            let mut calls = lock_ignoring_poison(&self.calls);
+            let mut calls = self.calls.lock().ignore_poison();
             calls.closed = true;
             std::mem::take(&mut calls.waiting)
         };
         drop(waiting);
-        let roles = std::mem::take(&mut *lock_ignoring_poison(&self.roles));
-        let handlers = lock_ignoring_poison(&self.handlers).take().unwrap_or_default();
-        let leftovers = std::mem::take(&mut *lock_ignoring_poison(&self.pending_casts));
+        let roles = std::mem::take(&mut *self.roles.lock().ignore_poison());
+        let handlers = self.handlers.lock().ignore_poison().take().unwrap_or_default();
+        let leftovers = std::mem::take(&mut *self.pending_casts.lock().ignore_poison());
         let closed = roles
             .into_iter()
             .chain(handlers)
@@ -415,7 +419,7 @@ impl PendingCall<'_> {
 
 impl Drop for PendingCall<'_> {
     fn drop(&mut self) {
-        if lock_ignoring_poison(&self.router.calls).waiting.remove(&self.number).is_some() {
+        if self.router.calls.lock().ignore_poison().waiting.remove(&self.number).is_some() {
             let head = AppMessageHeader::Cancel { call: self.number, to: self.target };
             // An error means that the queue is full or that this node is gone. The receiver then skips the call after
             // its timeout.
@@ -425,7 +429,7 @@ impl Drop for PendingCall<'_> {
 }
 
 impl RoleInboxGuard {
-    pub(in crate::cluster) fn inbox(&self) -> &Arc<Inbox> {
+    pub(crate) fn inbox(&self) -> &Arc<Inbox> {
         &self.inbox
     }
 }
@@ -433,7 +437,7 @@ impl RoleInboxGuard {
 impl Drop for RoleInboxGuard {
     fn drop(&mut self) {
         self.router.close_inbox(&self.role, &self.inbox, self.control.is_stop_requested());
-        let mut roles = lock_ignoring_poison(&self.router.roles);
+        let mut roles = self.router.roles.lock().ignore_poison();
         if roles.get(&self.role).is_some_and(|inbox| Arc::ptr_eq(inbox, &self.inbox)) {
             roles.remove(&self.role);
         }
@@ -458,9 +462,4 @@ fn to_undelivered_reason(why: EnqueueError) -> UndeliveredReason {
         EnqueueError::Full => UndeliveredReason::Full,
         EnqueueError::Gone => UndeliveredReason::Gone,
     }
-}
-
-/// A poisoned lock is safe to use: nothing is left half done under these locks.
-pub(super) fn lock_ignoring_poison<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

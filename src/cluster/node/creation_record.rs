@@ -6,14 +6,14 @@ use crate::id::{NodeId, ReplicaId};
 
 /// The record of a created table.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(in crate::cluster) struct TableCreationRecord {
+pub(crate) struct TableCreationRecord {
     /// The node that created it.
-    pub(in crate::cluster) node: NodeId,
+    pub(crate) node: NodeId,
     /// The replica id of the process that created or imported it.
-    pub(in crate::cluster) replica: ReplicaId,
+    pub(crate) replica: ReplicaId,
     /// The number of writes of that replica until the record. All rows that `DistrServer::created` wrote are among
     /// them.
-    pub(in crate::cluster) writes: u64,
+    pub(crate) writes: u64,
     /// When it was created, in milliseconds since the Unix epoch by the clock of that node.
-    pub(in crate::cluster) wall_ms: u64,
+    pub(crate) wall_ms: u64,
 }

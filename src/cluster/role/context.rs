@@ -63,7 +63,7 @@ pub struct HandOverError {
 
 impl RoleContext {
     /// While a spawned task holds this, the role has not ended.
-    pub(in crate::cluster) fn child_guard(&self) -> impl Send + use<> {
+    pub(crate) fn child_guard(&self) -> impl Send + use<> {
         self.control.child_guard()
     }
 
@@ -176,7 +176,7 @@ impl RoleContext {
         Mailbox::new(router, self.spec.name.clone(), Arc::clone(&self.inbox), self.control.clone())
     }
 
-    pub(in crate::cluster) fn inbox(&self) -> &Inbox {
+    pub(crate) fn inbox(&self) -> &Inbox {
         &self.inbox
     }
 

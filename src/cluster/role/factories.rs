@@ -13,7 +13,7 @@ use super::context::{RoleContext, RoleResult};
 use super::handler::CallHandlerFactories;
 use super::slow_start::watch_role_start;
 use crate::cluster::Cluster;
-use crate::cluster::config::ConfigError;
+use crate::configuration::ConfigError;
 use crate::driver::panic_guard::drop_catching_panics;
 use crate::driver::{self, RoleRunner, RoleTaskControl, WatchReceiver};
 use crate::roles::{RoleSpec, RoleStart};
@@ -23,21 +23,21 @@ type RoleFactory = Arc<dyn Fn(RoleContext) -> BoxedRoleFuture + Send + Sync>;
 
 /// The factories that a builder collects.
 #[derive(Clone, Default)]
-pub(in crate::cluster) struct RoleFactories {
+pub(crate) struct RoleFactories {
     by_kind: BTreeMap<String, RoleFactory>,
-    pub(in crate::cluster) handlers: CallHandlerFactories,
+    pub(crate) handlers: CallHandlerFactories,
     /// The first kind that was registered a second time; an error when the node starts.
-    pub(in crate::cluster) duplicate_kind: Option<String>,
+    pub(crate) duplicate_kind: Option<String>,
     /// The shards of the entity types. They stay when the configuration is replaced, as their factories do.
-    pub(in crate::cluster) shards: Vec<RoleSpec>,
+    pub(crate) shards: Vec<RoleSpec>,
     /// The error of the first entity type that is not valid; the start of the node returns it.
-    pub(in crate::cluster) entity_error: Option<ConfigError>,
+    pub(crate) entity_error: Option<ConfigError>,
     /// How long a role may be starting.
-    pub(in crate::cluster) start_deadline: Option<Duration>,
+    pub(crate) start_deadline: Option<Duration>,
 }
 
 impl RoleFactories {
-    pub(in crate::cluster) fn add<F, R>(&mut self, kind: String, factory: F)
+    pub(crate) fn add<F, R>(&mut self, kind: String, factory: F)
     where
         F: Fn(RoleContext) -> R + Send + Sync + 'static,
         R: Future<Output = RoleResult> + Send + 'static,
@@ -48,17 +48,17 @@ impl RoleFactories {
         }
     }
 
-    pub(in crate::cluster) fn kinds(&self) -> BTreeSet<String> {
+    pub(crate) fn kinds(&self) -> BTreeSet<String> {
         self.by_kind.keys().cloned().collect()
     }
 
-    pub(in crate::cluster) fn has_kind(&self, kind: &str) -> bool {
+    pub(crate) fn has_kind(&self, kind: &str) -> bool {
         self.by_kind.contains_key(kind)
     }
 
     /// The [`RoleRunner`] for the driver. `cluster` is set later, because a `Cluster` can only be built once the driver
     /// runs.
-    pub(in crate::cluster) fn into_runner(self, cluster: WatchReceiver<Option<Cluster>>) -> FactoryRoleRunner {
+    pub(crate) fn into_runner(self, cluster: WatchReceiver<Option<Cluster>>) -> FactoryRoleRunner {
         FactoryRoleRunner { factories: self.by_kind, cluster, start_deadline: self.start_deadline }
     }
 }
@@ -70,7 +70,7 @@ impl fmt::Debug for RoleFactories {
 }
 
 /// The [`RoleRunner`] that calls the factories of the application.
-pub(in crate::cluster) struct FactoryRoleRunner {
+pub(crate) struct FactoryRoleRunner {
     factories: BTreeMap<String, RoleFactory>,
     cluster: WatchReceiver<Option<Cluster>>,
     start_deadline: Option<Duration>,
@@ -119,7 +119,7 @@ impl RoleRunner for FactoryRoleRunner {
 }
 
 /// An error with its causes, as text, because only text can be published to the other nodes.
-pub(in crate::cluster) fn format_error_chain(error: &dyn Error) -> String {
+pub(crate) fn format_error_chain(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
     while let Some(error) = cause {

@@ -8,8 +8,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::cluster::Cluster;
-use crate::cluster::config::ConfigError;
 use crate::cluster::messaging::{ErasedHandler, HandlerError, erase_handler_types, spawn_handler};
+use crate::configuration::ConfigError;
 use crate::id::ReplicaId;
 
 /// What a handler gets besides the request.
@@ -36,14 +36,14 @@ type CallHandlerFactory = Arc<dyn Fn(Cluster) -> ErasedHandler + Send + Sync>;
 
 /// The handlers that a builder collects.
 #[derive(Clone, Default)]
-pub(in crate::cluster) struct CallHandlerFactories {
+pub(crate) struct CallHandlerFactories {
     by_name: BTreeMap<String, CallHandlerFactory>,
     /// The error of the first handler that cannot be registered; the start of the node returns it.
-    pub(in crate::cluster) first_error: Option<ConfigError>,
+    pub(crate) first_error: Option<ConfigError>,
 }
 
 impl CallHandlerFactories {
-    pub(in crate::cluster) fn add<Q, R, F, Fut>(&mut self, name: String, handler: F)
+    pub(crate) fn add<Q, R, F, Fut>(&mut self, name: String, handler: F)
     where
         Q: DeserializeOwned,
         R: Serialize,
@@ -60,7 +60,7 @@ impl CallHandlerFactories {
     }
 
     /// Serves the handlers until the node is gone.
-    pub(in crate::cluster) fn spawn_all(self, cluster: &Cluster) -> Result<(), HandlerError> {
+    pub(crate) fn spawn_all(self, cluster: &Cluster) -> Result<(), HandlerError> {
         self.by_name
             .iter()
             .try_for_each(|(name, make)| spawn_handler(&cluster.node.router, name, make(cluster.clone_non_owning())))

@@ -14,6 +14,7 @@ mod handler;
 mod slow_start;
 
 pub use context::{ArgumentsError, HandOverError, ReadinessGuard, RoleContext, RoleError, RoleResult};
-pub(super) use factories::{RoleFactories, format_error_chain};
-pub(super) use handler::CallHandlerFactories;
+pub(crate) use factories::{RoleFactories, format_error_chain};
+pub(crate) use handler::CallHandlerFactories;
 pub use handler::HandlerContext;
+pub(crate) use slow_start::SLOW_ROLE_START;

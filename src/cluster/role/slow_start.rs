@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use crate::cluster::doctor::SLOW_ROLE_START;
 use crate::cluster::node::Node;
 use crate::driver::RoleTaskControl;
 use crate::engine::Event;
+
+/// A role that has been starting for this time is reported.
+pub(crate) const SLOW_ROLE_START: Duration = Duration::from_secs(30);
 
 /// Returns the failure of a role that is still starting at its deadline. Otherwise it never returns.
 pub(super) async fn watch_role_start(

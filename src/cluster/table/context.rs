@@ -12,9 +12,9 @@ use crate::time::Now;
 use crate::typed::ReplicaShareAuthor;
 
 /// What a table needs: the store, the clock, and whether the node still runs.
-pub(in crate::cluster) struct TableContext {
-    pub(in crate::cluster) store: Arc<Store>,
-    pub(in crate::cluster) tables: OpenTables,
+pub(crate) struct TableContext {
+    pub(crate) store: Arc<Store>,
+    pub(crate) tables: OpenTables,
     /// The author of this node's shares, with the replica id that the node started with.
     author: ReplicaShareAuthor,
     clock: Clock,
@@ -24,11 +24,11 @@ pub(in crate::cluster) struct TableContext {
 impl TableContext {
     /// The clock of this host, in milliseconds since 1970.
     #[cfg(feature = "metrics-data")]
-    pub(in crate::cluster) fn wall_ms(&self) -> u64 {
+    pub(crate) fn wall_ms(&self) -> u64 {
         self.clock.now().wall_ms
     }
 
-    pub(in crate::cluster) fn new(
+    pub(crate) fn new(
         store: Arc<Store>,
         clock: Clock,
         node: &NodeId,
@@ -41,44 +41,44 @@ impl TableContext {
     }
 
     /// The author of the shares that `writer` puts.
-    pub(in crate::cluster) fn replica_share_author(&self, writer: &StoreTransaction<'_>) -> ReplicaShareAuthor {
+    pub(crate) fn replica_share_author(&self, writer: &StoreTransaction<'_>) -> ReplicaShareAuthor {
         ReplicaShareAuthor { replica: writer.replica(), ..self.author }
     }
 
     /// The time for a write; an error after the node has ended.
-    pub(in crate::cluster) fn now_if_running(&self) -> Result<Now, WriteError> {
+    pub(crate) fn now_if_running(&self) -> Result<Now, WriteError> {
         self.end.membership_end_reason().map_or_else(|| Ok(self.now()), |why| Err(WriteError::Gone(why)))
     }
 
-    pub(in crate::cluster) fn now(&self) -> Now {
+    pub(crate) fn now(&self) -> Now {
         self.clock.now()
     }
 
-    pub(in crate::cluster) fn is_node_stopped(&self) -> bool {
+    pub(crate) fn is_node_stopped(&self) -> bool {
         self.end.is_stopped()
     }
 
     /// Why the node has ended; `None` while it runs.
-    pub(in crate::cluster) fn node_end_reason_if_ended(&self) -> Option<Ended> {
+    pub(crate) fn node_end_reason_if_ended(&self) -> Option<Ended> {
         self.end.membership_end_reason()
     }
 
     /// Why the node has ended. Call this only after it has.
-    pub(in crate::cluster) fn node_end_reason(&self) -> Ended {
+    pub(crate) fn node_end_reason(&self) -> Ended {
         self.end.refusal_reason()
     }
 
     /// Becomes true when the node ends or loses its name.
-    pub(in crate::cluster) fn membership_end_signal(&self) -> WatchReceiver<bool> {
+    pub(crate) fn membership_end_signal(&self) -> WatchReceiver<bool> {
         self.end.watch_membership_ended()
     }
 
     /// Becomes true when the node ends.
-    pub(in crate::cluster) fn node_gone_signal(&self) -> WatchReceiver<bool> {
+    pub(crate) fn node_gone_signal(&self) -> WatchReceiver<bool> {
         self.end.watch_stopped()
     }
 
-    pub(in crate::cluster) fn mark_node_ended(&self, why: Ended) {
+    pub(crate) fn mark_node_ended(&self, why: Ended) {
         self.end.mark_stopped(why);
     }
 }

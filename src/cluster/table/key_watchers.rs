@@ -2,7 +2,7 @@
 //! number of other watchers.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
@@ -10,6 +10,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::watch::WatchSink;
 use crate::store::{ChangeSink, RowChange};
+use crate::sync::IgnorePoison as _;
 
 /// The watchers of single keys, as one sink of the table.
 #[derive(Default)]
@@ -85,7 +86,7 @@ impl KeyWatchers {
 
     /// Takes the lock even if it is poisoned: watchers are added and removed only as a whole.
     fn lock(&self) -> MutexGuard<'_, WatchersByKey> {
-        self.watchers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.watchers.lock().ignore_poison()
     }
 }
 

@@ -47,20 +47,20 @@ use serde::de::DeserializeOwned;
 
 pub use config::{Scope, TableConfig};
 pub use conflicts::{Conflict, Conflicts};
-pub(super) use context::TableContext;
+pub(crate) use context::TableContext;
 pub use error::{TableError, WaitError, WriteError};
 pub use lagged::Lagged;
-pub(super) use open_tables::split_table_name_and_crdt_suffix;
-pub(super) use queue::{LossyReceiver, LossySender, lossy_channel};
+pub(crate) use open_tables::split_table_name_and_crdt_suffix;
+pub(crate) use queue::{LossyReceiver, LossySender, lossy_channel};
 pub(crate) use readable::JsonTable;
 pub use readable::ReadableRow;
 #[cfg(feature = "inspector")]
-pub(super) use readable::{JsonEditError, PageCursor, QueuedChange, escape_bytes};
+pub(crate) use readable::{JsonEditError, PageCursor, QueuedChange, escape_bytes};
 pub use rows::Rows;
-pub(super) use skipped_rows::SkippedRowCounters;
+pub(crate) use skipped_rows::SkippedRowCounters;
 pub use snapshot::TableSnapshot;
 pub use sorted::{Index, Ordered};
-pub(super) use watch::WatchSink;
+pub(crate) use watch::WatchSink;
 pub use watch::{Change, Watch};
 
 use self::closed_tables::TableTypes;
@@ -124,7 +124,7 @@ pub struct Table<K, T> {
 }
 
 impl<K, T: TableValue> Table<K, T> {
-    pub(super) fn new(local: Arc<TableContext>, config: TableConfig) -> Result<Self, TableError> {
+    pub(crate) fn new(local: Arc<TableContext>, config: TableConfig) -> Result<Self, TableError> {
         let is_durable = config.is_durable;
         let opened = local.tables.open::<K, T>(config)?;
         if is_durable {
@@ -142,7 +142,7 @@ impl<K, T: TableValue> Table<K, T> {
     }
 
     /// The node of this table.
-    pub(super) fn context(&self) -> &TableContext {
+    pub(crate) fn context(&self) -> &TableContext {
         &self.context
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use super::closed_tables::{ClosedTables, TableDeclaration, TableTypes};
 use super::config::{Scope, TableConfig};
@@ -12,6 +12,7 @@ use super::row_checks::{KeyCheck, RowChecker, check_rows};
 use super::skipped_rows::SkippedRowCounters;
 use crate::driver::NodeSpawner;
 use crate::store::{ChangeSink, RowTypes, Store, StoredTable, SweepSchedule, TableName, thread_holds_store_lock};
+use crate::sync::IgnorePoison as _;
 use crate::typed::{
     ElementIndex, ReplicaShareIndex, ReplicaShareLayout, ReplicaShareRows, TableValue, WatchedElements, describe_schema,
 };
@@ -20,12 +21,12 @@ use crate::typed::{
 const TABLE_CRDT_SUFFIX_SEPARATOR: char = '|';
 
 /// Splits the name of a table in the store into the name that the application gave, and the form of the values.
-pub(in crate::cluster) fn split_table_name_and_crdt_suffix(in_store: &str) -> (&str, &str) {
+pub(crate) fn split_table_name_and_crdt_suffix(in_store: &str) -> (&str, &str) {
     in_store.split_once(TABLE_CRDT_SUFFIX_SEPARATOR).unwrap_or((in_store, "lww"))
 }
 
 /// A table in use.
-pub(in crate::cluster) struct OpenTable {
+pub(crate) struct OpenTable {
     pub(super) config: TableConfig,
     /// The name as the application gave it.
     pub(super) name: Arc<str>,
@@ -54,7 +55,7 @@ pub(in crate::cluster) struct OpenTable {
 }
 
 /// All tables in use on a node.
-pub(in crate::cluster) struct OpenTables {
+pub(crate) struct OpenTables {
     store: Arc<Store>,
     spawner: NodeSpawner,
     slots: Mutex<TableSlots>,
@@ -84,7 +85,7 @@ impl TableSlots {
 }
 
 impl OpenTables {
-    pub(in crate::cluster) fn new(store: Arc<Store>, spawner: NodeSpawner) -> Self {
+    pub(crate) fn new(store: Arc<Store>, spawner: NodeSpawner) -> Self {
         Self { store, spawner, slots: Mutex::default() }
     }
 
@@ -107,7 +108,7 @@ impl OpenTables {
             type_names: describe_schema::<K, T>,
             check_rows: check_rows::<T>,
         };
-        let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slots = self.slots.lock().ignore_poison();
         let name = wanted.config.name.clone();
         if let Some(opened) = slots.open.get(&name) {
             let same = check_same_config(&opened.config, &opened.schema, opened.stored.name(), &wanted);
@@ -135,7 +136,7 @@ impl OpenTables {
         if thread_holds_store_lock() {
             return None;
         }
-        let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slots = self.slots.lock().ignore_poison();
         if let Some(opened) = slots.open.get(name) {
             return Some(Arc::clone(opened));
         }
@@ -145,7 +146,7 @@ impl OpenTables {
 
     /// The tables in use.
     pub(super) fn all(&self) -> Vec<Arc<OpenTable>> {
-        self.slots.lock().unwrap_or_else(PoisonError::into_inner).open.values().cloned().collect()
+        self.slots.lock().ignore_poison().open.values().cloned().collect()
     }
 
     fn open_in_free_slot(

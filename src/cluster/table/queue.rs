@@ -8,12 +8,12 @@
 
 use std::collections::VecDeque;
 use std::pin::Pin;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use super::lagged::Lagged;
 use crate::driver::WatchReceiver;
-use crate::sync::{Mutex, MutexGuard};
+use crate::sync::{IgnorePoison as _, Mutex, MutexGuard};
 
 /// Once it is empty, a queue with a capacity above this number of items frees its memory.
 const MAX_EMPTY_QUEUE_CAPACITY: usize = 32;
@@ -36,20 +36,17 @@ struct LossyQueueState<T> {
 type NodeGoneFuture = Pin<Box<dyn Future<Output = Option<bool>> + Send + Sync>>;
 
 /// The end that the store holds.
-pub(in crate::cluster) struct LossySender<T>(Arc<LossyQueue<T>>);
+pub(crate) struct LossySender<T>(Arc<LossyQueue<T>>);
 
 /// The end that the reader holds.
-pub(in crate::cluster) struct LossyReceiver<T> {
+pub(crate) struct LossyReceiver<T> {
     queue: Arc<LossyQueue<T>>,
     /// `None` after it completed.
     gone: Option<NodeGoneFuture>,
 }
 
 /// A queue that holds up to `capacity` unread items. It also ends when `gone` turns true.
-pub(in crate::cluster) fn lossy_channel<T>(
-    capacity: usize,
-    gone: WatchReceiver<bool>,
-) -> (LossySender<T>, LossyReceiver<T>) {
+pub(crate) fn lossy_channel<T>(capacity: usize, gone: WatchReceiver<bool>) -> (LossySender<T>, LossyReceiver<T>) {
     let state = LossyQueueState { items: VecDeque::new(), capacity, missed: 0, open: true, reader: None };
     let queue = Arc::new(LossyQueue { state: Mutex::new(state) });
     let gone: NodeGoneFuture = Box::pin(async move { gone.wait_for(|gone| *gone).await });
@@ -59,7 +56,7 @@ pub(in crate::cluster) fn lossy_channel<T>(
 impl<T> LossyQueue<T> {
     /// Takes the lock even if it is poisoned: items are added and removed only as a whole.
     fn lock(&self) -> MutexGuard<'_, LossyQueueState<T>> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().ignore_poison()
     }
 }
 
@@ -84,7 +81,7 @@ impl<T> LossyQueueState<T> {
 
 impl<T> LossySender<T> {
     /// Adds an item; returns whether there is still a reader.
-    pub(in crate::cluster) fn push(&self, item: T) -> bool {
+    pub(crate) fn push(&self, item: T) -> bool {
         let (oldest, reader) = {
             let mut state = self.0.lock();
             if !state.open {
@@ -111,7 +108,7 @@ impl<T> LossySender<T> {
 impl<T> LossyReceiver<T> {
     /// The next item, or how many were dropped before it; `None` after the last item, when no more can arrive. Wakes
     /// the task that polled last.
-    pub(in crate::cluster) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<T, Lagged>>> {
+    pub(crate) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<T, Lagged>>> {
         let former = {
             let mut state = self.queue.lock();
             if let Some(next) = state.pop_next() {

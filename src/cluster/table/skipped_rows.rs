@@ -12,7 +12,7 @@ use crate::typed::RowError;
 
 /// Counters that all handles and watches of a table share.
 #[derive(Clone, Debug)]
-pub(in crate::cluster) struct SkippedRowCounters {
+pub(crate) struct SkippedRowCounters {
     table: Arc<str>,
     rows: Arc<AtomicU64>,
     panics: Arc<AtomicU64>,
@@ -20,12 +20,12 @@ pub(in crate::cluster) struct SkippedRowCounters {
 }
 
 impl SkippedRowCounters {
-    pub(in crate::cluster) fn new(table: &str, spawner: NodeSpawner) -> Self {
+    pub(crate) fn new(table: &str, spawner: NodeSpawner) -> Self {
         Self { table: table.into(), rows: Arc::default(), panics: Arc::default(), spawner }
     }
 
     /// Returns the decoded item. Counts a failure and returns `None` for it.
-    pub(in crate::cluster) fn ok_or_count_decode_error<T>(&self, decoded: Result<T, RowError>) -> Option<T> {
+    pub(crate) fn ok_or_count_decode_error<T>(&self, decoded: Result<T, RowError>) -> Option<T> {
         match decoded {
             Ok(item) => Some(item),
             Err(error) => {
@@ -69,7 +69,7 @@ impl SkippedRowCounters {
         self.panics.load(Ordering::Relaxed)
     }
 
-    pub(in crate::cluster) fn undecodable_row_count(&self) -> u64 {
+    pub(crate) fn undecodable_row_count(&self) -> u64 {
         self.rows.load(Ordering::Relaxed)
     }
 }

@@ -18,21 +18,21 @@ const BATCH_KEYS: usize = 100;
 const MAX_DECODE_TIME: Duration = Duration::from_secs(2);
 
 /// The result of decoding the rows of a table.
-pub(in crate::cluster) struct DecodedSample {
-    pub(in crate::cluster) table: String,
-    pub(in crate::cluster) checked: usize,
-    pub(in crate::cluster) failed: usize,
-    pub(in crate::cluster) first_error: Option<String>,
+pub(crate) struct DecodedSample {
+    pub(crate) table: String,
+    pub(crate) checked: usize,
+    pub(crate) failed: usize,
+    pub(crate) first_error: Option<String>,
 }
 
 impl OpenTables {
     /// The tables whose rows were stored with other types.
-    pub(in crate::cluster) fn type_changes(&self) -> Vec<TypeChange> {
+    pub(crate) fn type_changes(&self) -> Vec<TypeChange> {
         self.all().iter().filter_map(|table| table.store.type_change(&table.name)).collect()
     }
 
     /// Decodes rows of each durable table. Cancel safe.
-    pub(in crate::cluster) async fn decode_durable_rows(&self) -> Vec<DecodedSample> {
+    pub(crate) async fn decode_durable_rows(&self) -> Vec<DecodedSample> {
         let deadline = Instant::now() + MAX_DECODE_TIME;
         let mut tables = self.all();
         tables.retain(|table| !table.stored.is_empty() && table.store.is_durable(&table.name));

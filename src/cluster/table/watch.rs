@@ -125,7 +125,7 @@ impl<K: DeserializeOwned, V> Watch<K, V> {
     }
 
     /// A watch of plain rows in the compact encoding, and its sink.
-    pub(in crate::cluster) fn of_rows(gone: WatchReceiver<bool>, skipped: SkippedRowCounters) -> (Self, WatchSink)
+    pub(crate) fn of_rows(gone: WatchReceiver<bool>, skipped: SkippedRowCounters) -> (Self, WatchSink)
     where
         V: serde::Serialize + DeserializeOwned + 'static,
     {
@@ -133,7 +133,7 @@ impl<K: DeserializeOwned, V> Watch<K, V> {
     }
 
     /// Sets the function that removes the sink when the watch is dropped.
-    pub(in crate::cluster) fn with_unsubscribe(mut self, unhook: impl Fn() + Send + Sync + 'static) -> Self {
+    pub(crate) fn with_unsubscribe(mut self, unhook: impl Fn() + Send + Sync + 'static) -> Self {
         self.unsubscribe = Some(Box::new(unhook));
         self
     }
@@ -243,7 +243,7 @@ impl<K, V> Drop for Watch<K, V> {
 }
 
 /// The end of a watch that the store holds.
-pub(in crate::cluster) struct WatchSink {
+pub(crate) struct WatchSink {
     sender: LossySender<UndecodedTableChange>,
     key_filter: Option<KeyFilter>,
     pub(super) detail: WatchDetail,

@@ -9,12 +9,12 @@
 //! Arriving messages are handed over in the event loop, so a recipient must not block or take long.
 
 use std::fmt;
-use std::sync::{Arc, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Poll, Waker};
 
 use super::dropped_casts::DroppedCasts;
 use crate::engine::{AppMessage, CastDropReason, MessageEvent};
-use crate::sync::{Mutex, MutexGuard};
+use crate::sync::{IgnorePoison as _, Mutex, MutexGuard};
 
 /// Limits of the queue to the engine, in messages and in bytes.
 const MAX_QUEUED_APP_MESSAGES: usize = 16_384;
@@ -146,9 +146,8 @@ impl AppMessages {
         }
     }
 
-    /// A poisoned lock is safe to use: no change is left incomplete.
     fn lock(&self) -> MutexGuard<'_, OutgoingMessages> {
-        self.outgoing.lock().unwrap_or_else(PoisonError::into_inner)
+        self.outgoing.lock().ignore_poison()
     }
 }
 

@@ -1,11 +1,10 @@
 //! The casts that a node has dropped: their counters, and the events that report them.
 
 use std::collections::BTreeMap;
-use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 
 use crate::engine::{CastDropReason, CastDrops, Event};
-use crate::sync::{AtomicBool, Mutex, MutexGuard};
+use crate::sync::{AtomicBool, IgnorePoison as _, Mutex, MutexGuard};
 
 /// Counts dropped casts, from any thread.
 #[derive(Debug, Default)]
@@ -52,8 +51,7 @@ impl DroppedCasts {
         })
     }
 
-    /// A poisoned lock is safe to use: no change is left incomplete.
     fn lock(&self) -> MutexGuard<'_, DroppedCastCounts> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().ignore_poison()
     }
 }

@@ -9,11 +9,11 @@
 //! list. On a simulated network the same seed must wake the same tasks in the same order.
 
 use std::pin::pin;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use tokio::sync::Notify;
 
-use crate::sync::{Mutex, MutexGuard};
+use crate::sync::{IgnorePoison as _, Mutex, MutexGuard};
 
 /// Sets the value. Dropping it closes the channel; the last value stays readable.
 #[derive(Debug)]
@@ -111,9 +111,8 @@ impl<T> Clone for WatchReceiver<T> {
 }
 
 impl<T> WatchChannel<T> {
-    /// A poisoned lock is safe to use: only whole values are put in and copied out.
     fn lock(&self) -> MutexGuard<'_, WatchValue<T>> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().ignore_poison()
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use super::frames::{FrameError, FrameLimits, FrameReader};
 use super::stream_slots::host_ip_prefix;
 use crate::seal::{self, HandshakeAcceptOutcome, HandshakeInitiator, KeySet, SealedStream, SealedStreamError};
+use crate::sync::IgnorePoison as _;
 
 /// Maximum number of handshakes that a node answers in a second. Each takes about 0.15 ms. An offer needs no key, so
 /// the second half is kept for hosts that have had fewer than [`RESERVED_HANDSHAKES_PER_HOST`]: an attacker needs over
@@ -169,7 +170,7 @@ impl<R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamHandshake<'_, R, W> {
         node: &StreamKeyWatcher,
     ) -> Result<HandshakeOutcome, FrameError> {
         let first = self.receive().await?;
-        let may_compute = || node.rate.lock().unwrap_or_else(PoisonError::into_inner).try_admit(from);
+        let may_compute = || node.rate.lock().ignore_poison().try_admit(from);
         Ok(match seal::accept_handshake(self.keys, &first, may_compute)? {
             HandshakeAcceptOutcome::Plain => HandshakeOutcome::Plain(Some(first)),
             HandshakeAcceptOutcome::Declined(choice) => {

@@ -1,7 +1,7 @@
 //! Keeps strategies running. Discovery never stops, and its failures never stop the node.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
 use tokio::sync::Notify;
@@ -12,6 +12,7 @@ use crate::discovery::{DiscoveryStatus, LookupAnswerState, Strategy, StrategyCon
 use crate::driver::panic_guard::{catch_future_panic, drop_catching_panics};
 use crate::engine::{LookupProgress, Status};
 use crate::log_scope::LogScope;
+use crate::sync::IgnorePoison as _;
 
 const MIN_DISCOVERY_RESTART_DELAY: Duration = Duration::from_millis(100);
 const MAX_DISCOVERY_RESTART_DELAY: Duration = Duration::from_secs(30);
@@ -45,7 +46,7 @@ impl PendingDiscoveryStrategies {
 
     /// A poisoned lock is safe to use: only whole lists are put in and taken out.
     fn lock(&self) -> MutexGuard<'_, Option<DiscoveryStrategyList>> {
-        self.strategies.lock().unwrap_or_else(PoisonError::into_inner)
+        self.strategies.lock().ignore_poison()
     }
 }
 

@@ -2,6 +2,7 @@
 
 pub(super) mod discovery_start;
 pub(super) mod discovery_tasks;
+pub(super) mod plumbing;
 pub(super) mod role_control;
 pub(crate) mod role_task;
 pub(super) mod spawner;

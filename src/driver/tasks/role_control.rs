@@ -9,13 +9,14 @@
 //! ```
 
 use std::panic::AssertUnwindSafe;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use tokio::sync::{OwnedRwLockReadGuard, RwLock};
 
 use crate::driver::channels::ordered_watch::{WatchReceiver, WatchSender};
 use crate::roles::FencingToken;
+use crate::sync::IgnorePoison as _;
 
 /// The task's end of the channel to its owner. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -88,12 +89,12 @@ impl RoleTaskControl {
 
     /// Sets the state that is handed over to the successor. The last call counts.
     pub fn set_handover_state(&self, state: Bytes) {
-        *lock(&self.output.handover_state) = Some(state);
+        *self.output.handover_state.lock().ignore_poison() = Some(state);
     }
 
     /// Keeps the role in its start phase until the returned guard is dropped.
     pub fn defer_readiness(&self) -> RoleNotReadyGuard {
-        *lock(&self.output.not_ready) += 1;
+        *self.output.not_ready.lock().ignore_poison() += 1;
         self.output.up.set(false);
         RoleNotReadyGuard(Arc::clone(&self.output))
     }
@@ -115,21 +116,16 @@ impl RoleTaskControl {
 
     /// Takes the state that the task left to its successor.
     pub(in crate::driver) fn take_handover_state(&self) -> Option<Bytes> {
-        lock(&self.output.handover_state).take()
+        self.output.handover_state.lock().ignore_poison().take()
     }
 }
 
 impl Drop for RoleNotReadyGuard {
     fn drop(&mut self) {
-        let mut not_ready = lock(&self.0.not_ready);
+        let mut not_ready = self.0.not_ready.lock().ignore_poison();
         *not_ready -= 1;
         if *not_ready == 0 {
             self.0.up.set(true);
         }
     }
-}
-
-/// A poisoned lock is safe to use: only whole values are put in and taken out.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,12 +1,13 @@
 //! Compaction: removes obsolete rows once every member knows that they are obsolete, and drops unused tables.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use crate::id::ReplicaId;
 use crate::store::rows::table::StoredTable;
 use crate::store::writes::transaction::StoreTransaction;
 use crate::store::{Store, StoreWriteError};
+use crate::sync::IgnorePoison as _;
 use crate::time::Now;
 
 /// Up to this many tables with reserved names stay while they are empty: the system has about ten, and reads them again
@@ -47,7 +48,7 @@ pub(in crate::store) type TableWithCompactor = (Arc<StoredTable>, Arc<dyn Compac
 impl Store {
     /// Registers the compactor of a table. A table has at most one.
     pub fn register_compactor(&self, table: Arc<StoredTable>, compactor: Arc<dyn Compactor>) {
-        self.compactors.lock().unwrap_or_else(PoisonError::into_inner).push((table, compactor));
+        self.compactors.lock().ignore_poison().push((table, compactor));
     }
 
     /// Removes rows that are no longer needed, and tables that are not in use.
@@ -69,7 +70,7 @@ impl Store {
     /// Drops the compactor, the change sinks and the declared schema of a table that the application no longer uses.
     pub fn release_table(&self, table: &Arc<StoredTable>, declared: &str) {
         let _core = self.lock();
-        let mut compactors = self.compactors.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut compactors = self.compactors.lock().ignore_poison();
         if let Some(place) = compactors.iter().position(|(other, _)| Arc::ptr_eq(other, table)) {
             compactors.swap_remove(place);
         }
@@ -82,7 +83,7 @@ impl Store {
     /// Drops the tables that have neither rows nor tombstones and are not in use.
     fn drop_unused_tables(&self) {
         let _core = self.lock();
-        let mut tables = self.tables.write().unwrap_or_else(PoisonError::into_inner);
+        let mut tables = self.tables.write().ignore_poison();
         let is_used = |table: &Arc<StoredTable>| Arc::strong_count(table) > 1 || !table.is_empty_and_unwatched();
         let are_few = tables.keys().filter(|name| name.is_system()).count() <= MAX_EMPTY_RESERVED_TABLES;
         tables.retain(|name, table| (are_few && name.is_system()) || is_used(table));
@@ -90,21 +91,15 @@ impl Store {
 
     /// Whether obsolete rows wait for stable time to be removed.
     pub(in crate::store) fn needs_compaction(&self) -> bool {
-        self.journaled_read(|| {
-            self.compactors
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .iter()
-                .any(|(_, compactor)| compactor.has_work())
-        })
+        self.journaled_read(|| self.compactors.lock().ignore_poison().iter().any(|(_, compactor)| compactor.has_work()))
     }
 
     pub(in crate::store) fn all_compactors(&self) -> Vec<TableWithCompactor> {
-        self.compactors.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.compactors.lock().ignore_poison().clone()
     }
 
     fn tables_needing_compaction(&self) -> Vec<TableWithCompactor> {
-        let compactors = self.compactors.lock().unwrap_or_else(PoisonError::into_inner);
+        let compactors = self.compactors.lock().ignore_poison();
         compactors.iter().filter(|(_, compactor)| compactor.has_work()).cloned().collect()
     }
 }

@@ -4,12 +4,13 @@
 //! them. So a change is reported at each start, and a return to the former program is no change.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use crate::sabotage::{Rule, is_broken};
 use crate::store::Store;
 use crate::store::state::core::StoreState;
 use crate::store::state::disk_log::{DiskChange, RestorePhase, RowTypes, TypesByTable};
+use crate::sync::IgnorePoison as _;
 
 /// A table that is open with other types than its rows were stored with.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -28,7 +29,7 @@ pub(in crate::store) struct StoredTypes(Mutex<Option<TypeRegistry>>);
 
 impl StoredTypes {
     fn lock(&self) -> MutexGuard<'_, Option<TypeRegistry>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().ignore_poison()
     }
 }
 
@@ -155,7 +156,7 @@ impl Store {
     }
 
     fn has_durable_rows(&self, core: &StoreState, types: &RowTypes) -> bool {
-        let tables = self.tables.read().unwrap_or_else(PoisonError::into_inner);
+        let tables = self.tables.read().ignore_poison();
         let has_rows = tables.get(&types.in_store).is_some_and(|table| !table.is_empty());
         has_rows && core.durability.is_durable(&types.in_store, &[])
     }

@@ -7,11 +7,12 @@
 //! The rows of sessions have no such limits. A session with a row that was refused commits nothing, so replicas that
 //! refuse different rows would never become equal.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use crate::store::rows::row::{Row, TableName};
 use crate::store::state::core::StoreState;
 use crate::store::{Store, StoreStats};
+use crate::sync::IgnorePoison as _;
 use crate::time::Now;
 
 /// With this many tables that are not in use here, eager rows that would create another table are dropped. Each table
@@ -43,7 +44,7 @@ impl Store {
     /// Whether a table exists, or eager rows may create it.
     fn has_capacity_for_table(&self, table: &TableName) -> bool {
         self.journaled_read(|| {
-            let tables = self.tables.read().unwrap_or_else(PoisonError::into_inner);
+            let tables = self.tables.read().ignore_poison();
             let mut unused = tables.values().filter(|table| Arc::strong_count(table) == 1);
             tables.len() < MAX_UNUSED_TABLES
                 || tables.contains_key(table)
@@ -68,7 +69,7 @@ impl Store {
             return Some(ExceededEagerRowLimit::Table);
         }
         if core.stats.live >= MAX_SYSTEM_TABLE_ROWS as u64 && row.table.is_system() {
-            let tables = self.tables.read().unwrap_or_else(PoisonError::into_inner);
+            let tables = self.tables.read().ignore_poison();
             if tables
                 .get(&row.table)
                 .is_some_and(|table| table.len() >= MAX_SYSTEM_TABLE_ROWS && !table.contains(&row.key))

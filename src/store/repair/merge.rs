@@ -1,6 +1,6 @@
 //! Rows from other replicas: checks them, adds their dots to the context, and merges them by rank.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::crdt::{CausalContext, Dot, Entry, EntryMeta, Record};
@@ -11,6 +11,7 @@ use crate::store::rows::changes::Origin;
 use crate::store::rows::row::{Row, TableName};
 use crate::store::rows::table::{RowConflict, StoredTable};
 use crate::store::state::core::{HashedTableKey, StoreState};
+use crate::sync::IgnorePoison as _;
 use crate::time::Now;
 
 /// For fewer rows, preparing a table costs more than it saves.
@@ -134,7 +135,7 @@ impl Store {
         let mut core = self.lock();
         // Rows mostly arrive grouped by table.
         for run in rows.chunk_by(|row, next| row.table.is_same(&next.table)) {
-            let find = || self.tables.read().unwrap_or_else(PoisonError::into_inner).get(&run[0].table).cloned();
+            let find = || self.tables.read().ignore_poison().get(&run[0].table).cloned();
             if let Some(table) = (run.len() >= MIN_ROWS_TO_PREPARE).then(find).flatten() {
                 prepare(&table, run);
             }

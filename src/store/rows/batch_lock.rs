@@ -4,7 +4,9 @@
 //! Application code runs within batches. If it called a store from there, it would deadlock.
 
 use std::cell::Cell;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, RwLock};
+
+use crate::sync::IgnorePoison as _;
 
 thread_local! {
     /// Whether this thread holds the lock of a store.
@@ -40,13 +42,13 @@ pub struct ChangeBatchLock(Arc<RwLock<()>>);
 impl ChangeBatchLock {
     /// Runs `read` between two batches; runs it at once if this thread is itself within a batch.
     pub fn read_between_batches<R>(&self, read: impl FnOnce() -> R) -> R {
-        let _between = (!thread_holds_store_lock()).then(|| self.0.read().unwrap_or_else(PoisonError::into_inner));
+        let _between = (!thread_holds_store_lock()).then(|| self.0.read().ignore_poison());
         read()
     }
 
     /// Runs changes that belong together, without a reader in between.
     pub(in crate::store) fn apply_batch<R>(&self, step: impl FnOnce() -> R) -> R {
-        let _within = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let _within = self.0.write().ignore_poison();
         step()
     }
 }

@@ -6,11 +6,12 @@
 //! ```
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use super::sweep::SweepSchedule;
 use crate::crdt::{RowKey, Value};
 use crate::id::ReplicaId;
+use crate::sync::IgnorePoison as _;
 
 /// The author of a change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -86,7 +87,7 @@ pub struct ChangeSinks<V = Value> {
 impl<V> ChangeSinks<V> {
     /// Sends each change to `sink` from now on.
     pub fn add(&self, sink: Arc<dyn ChangeSink<V>>) {
-        let mut list = self.list.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut list = self.list.lock().ignore_poison();
         list.count_change(|sink| sink.is_alive());
         list.sinks.push(sink);
         self.has_sinks.store(true, Ordering::Release);
@@ -105,13 +106,13 @@ impl<V> ChangeSinks<V> {
 
     /// How many sinks still want changes.
     pub fn len(&self) -> usize {
-        let list = self.list.lock().unwrap_or_else(PoisonError::into_inner);
+        let list = self.list.lock().ignore_poison();
         list.sinks.iter().filter(|sink| sink.is_alive()).count()
     }
 
     /// Drops all sinks.
     pub fn clear(&self) {
-        let sinks = std::mem::take(&mut *self.list.lock().unwrap_or_else(PoisonError::into_inner));
+        let sinks = std::mem::take(&mut *self.list.lock().ignore_poison());
         self.has_sinks.store(false, Ordering::Release);
         drop(sinks);
     }
@@ -123,7 +124,7 @@ impl<V> ChangeSinks<V> {
 
     /// Sends the changes of one batch to all sinks. Call this only under the store's write lock.
     pub fn notify(&self, changes: &[RowChange<V>]) {
-        let sinks = &mut self.list.lock().unwrap_or_else(PoisonError::into_inner).sinks;
+        let sinks = &mut self.list.lock().ignore_poison().sinks;
         sinks.retain(|sink| sink.on_change_batch(changes));
         self.has_sinks.store(!sinks.is_empty(), Ordering::Release);
     }

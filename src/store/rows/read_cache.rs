@@ -15,9 +15,10 @@
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, OnceLock, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use super::shard::{SHARD_COUNT, Shard};
+use crate::sync::IgnorePoison as _;
 
 /// A table gets stripes when one of its shards has this many rows. The stripes take a kilobyte or two.
 const MIN_ROWS_FOR_READ_CACHE: usize = 64;
@@ -154,11 +155,11 @@ fn should_fill_cache() -> bool {
 }
 
 fn read_lock<T>(lock: &RwLock<T>) -> RwLockReadGuard<'_, T> {
-    lock.read().unwrap_or_else(PoisonError::into_inner)
+    lock.read().ignore_poison()
 }
 
 fn write_lock<T>(lock: &RwLock<T>) -> RwLockWriteGuard<'_, T> {
-    lock.write().unwrap_or_else(PoisonError::into_inner)
+    lock.write().ignore_poison()
 }
 
 #[cfg(test)]

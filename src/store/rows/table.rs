@@ -7,7 +7,7 @@
 //! ```
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 use super::batch_lock::ChangeBatchLock;
 use super::changes::{ChangeSink, ChangeSinks, RowChange, SinkList};
@@ -18,6 +18,7 @@ use super::row_iter::{ChunkedRows, RowIter};
 use super::shard::{SHARD_COUNT, Shard, shard_of};
 use crate::crdt::{Entry, EntryMeta, Record, RowKey, Value};
 use crate::id::ReplicaId;
+use crate::sync::IgnorePoison as _;
 use crate::time::{Stamp, Timeline};
 
 /// A conflict: two writes to one key, where neither author had seen the other's write.
@@ -162,7 +163,7 @@ impl StoredTable {
 
     /// How many sinks want changes or conflicts.
     pub fn watcher_count(&self) -> usize {
-        let conflicts = self.conflict_sinks.lock().unwrap_or_else(PoisonError::into_inner);
+        let conflicts = self.conflict_sinks.lock().ignore_poison();
         self.sinks.len() + conflicts.sinks.iter().filter(|sink| sink.is_alive()).count()
     }
 
@@ -183,7 +184,7 @@ impl StoredTable {
 
     /// Sends each conflict to `sink` from now on.
     pub fn watch_conflicts(&self, sink: Arc<dyn ConflictSink>) {
-        let mut list = self.conflict_sinks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut list = self.conflict_sinks.lock().ignore_poison();
         list.count_change(|sink| sink.is_alive());
         list.sinks.push(sink);
     }
@@ -197,11 +198,11 @@ impl StoredTable {
 
     /// Whether the table holds a sink of conflicts.
     pub(crate) fn has_conflict_sinks(&self) -> bool {
-        !self.conflict_sinks.lock().unwrap_or_else(PoisonError::into_inner).sinks.is_empty()
+        !self.conflict_sinks.lock().ignore_poison().sinks.is_empty()
     }
 
     pub(in crate::store) fn notify_conflict(&self, conflict: &RowConflict) {
-        let mut list = self.conflict_sinks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut list = self.conflict_sinks.lock().ignore_poison();
         list.sinks.retain(|sink| sink.on_conflict(conflict));
     }
 

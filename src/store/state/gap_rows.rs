@@ -1,8 +1,9 @@
 //! The table `_clock`, decoded: one durable row for each gap of the [`Timeline`].
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
+use crate::sync::IgnorePoison as _;
 use crate::time::{TimeGap, Timeline};
 
 /// The key of a row is the hash of its value. Sessions and disks merge this table before the rows that it keeps alive.
@@ -35,7 +36,7 @@ impl GapRows {
             self.by_key.insert(key.into(), gap);
         }
         self.timeline = Arc::new(Timeline::new(self.by_key.values().copied().collect()));
-        *self.shared.lock().unwrap_or_else(PoisonError::into_inner) = Arc::clone(&self.timeline);
+        *self.shared.lock().ignore_poison() = Arc::clone(&self.timeline);
     }
 
     /// The key of a row to remove, if there are too many. The row with the latest lead stays.

@@ -2,11 +2,12 @@
 //! used a store from there.
 
 use std::ops::{Deref, DerefMut};
-use std::sync::{MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 
 use super::core::StoreState;
 use crate::store::Store;
 use crate::store::rows::batch_lock::{StoreLockHeldMarker, thread_holds_store_lock};
+use crate::sync::IgnorePoison as _;
 
 /// The locked state of a store; dropping this releases the lock.
 pub(in crate::store) struct StoreLockGuard<'a>(MutexGuard<'a, StoreState>, StoreLockHeldMarker);
@@ -24,7 +25,7 @@ impl Store {
             !thread_holds_store_lock(),
             "a table was used by code that runs while it is locked: by a closure of `update`, an index or the order of a key"
         );
-        let core = self.core.lock().unwrap_or_else(PoisonError::into_inner);
+        let core = self.core.lock().ignore_poison();
         StoreLockGuard(core, StoreLockHeldMarker::begin())
     }
 }

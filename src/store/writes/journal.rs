@@ -10,7 +10,7 @@
 //! the application (schemas, gauges, compactors) is recorded when the engine reads it, see [`Store::journaled_read`].
 
 use std::cell::RefCell;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::{Buf, Bytes};
 use serde::de::DeserializeOwned;
@@ -22,6 +22,7 @@ use crate::store::rows::row::Row;
 use crate::store::state::buckets::Digest;
 use crate::store::state::core::{HashedTableKey, StoreState};
 use crate::store::state::journal_edit::JournalEdit;
+use crate::sync::IgnorePoison as _;
 use crate::time::Now;
 
 /// One write or transaction of the application on a store.
@@ -114,9 +115,7 @@ impl Store {
     pub(crate) fn begin_engine_input(&self, repeated: Option<Bytes>) -> EngineInputExclusiveGuard<'_> {
         JOURNAL_READS
             .set(Some(repeated.map_or(RecordedEngineReads::Recording(Vec::new()), RecordedEngineReads::Replaying)));
-        EngineInputExclusiveGuard {
-            _order: self.journal.get().map(|it| it.order_lock.lock().unwrap_or_else(PoisonError::into_inner)),
-        }
+        EngineInputExclusiveGuard { _order: self.journal.get().map(|it| it.order_lock.lock().ignore_poison()) }
     }
 
     /// Reads state that the application changes without a write. The engine must read all such state through this: a
@@ -171,7 +170,7 @@ impl Store {
         {
             return None;
         }
-        let _order = journaled.order_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _order = journaled.order_lock.lock().ignore_poison();
         self.lock().edits = Some(Vec::new());
         Some(JournalWriteGuard { store: self, journal, now, is_queued: false, _order })
     }

@@ -18,7 +18,6 @@ use std::task::{Context, Poll};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::cluster::Cluster;
-use crate::cluster::start::{ClusterHandleParts, StartedNode};
 use crate::driver::engine_channels::{EngineChannels, EngineRequestReceiver};
 use crate::driver::tasks::role_task::RoleTasks;
 use crate::driver::{Clock, RoleRunner};
@@ -27,6 +26,7 @@ use crate::recording::Recorder;
 use crate::roles::{FencingToken, InstanceId, RoleStart};
 use crate::seal::KeySet;
 use crate::signals::GaugeBoard;
+use crate::start::{ClusterHandleParts, StartedNode};
 use crate::testkit::host::SimulatedHost;
 use crate::testkit::hosted_app::{SimulatedAppAction, SimulatedHostApp};
 

@@ -2,7 +2,8 @@
 
 use super::shared_simulation::{HostProcess, TestClusterState};
 use super::{NodeSetup, TestCluster};
-use crate::cluster::{Cluster, StartError};
+use crate::cluster::Cluster;
+use crate::start::StartError;
 use crate::testkit::skew::Skew;
 use crate::testkit::{NodeIndex, Simulation};
 

@@ -40,9 +40,10 @@ pub use settle::Unsettled;
 use shared_simulation::{SharedSimulation, SimulatedHostHandle};
 
 use super::{Network, NodeIndex, NodeOptions, Simulation};
-use crate::cluster::{Builder, Cluster, StartError};
+use crate::cluster::Cluster;
 use crate::driver::panic_guard::AbortOnDrop;
 use crate::id::NodeId;
+use crate::start::{Builder, StartError};
 
 /// The set-up of a node, kept for its next start.
 type NodeSetup = Rc<dyn Fn(Builder) -> Builder>;

@@ -4,18 +4,20 @@
 //! Every access first runs the simulation up to tokio's clock, so that the access happens at the current time.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Waker};
 use std::time::Duration;
 
 use super::application::TestClusterApp;
-#[cfg(feature = "storage")]
-use crate::cluster::start::storage::{attach_volume, write_behind};
-use crate::cluster::start::{NodeStartupPlan, SimulatedNodeStarter};
-use crate::cluster::{Cluster, StartError};
+use crate::cluster::Cluster;
 use crate::driver::clock::SimulatedWallClock;
 use crate::driver::{Clock, WatchSender};
 use crate::persistence::StorageConfig;
+use crate::start::StartError;
+#[cfg(feature = "storage")]
+use crate::start::storage::{attach_volume, write_behind};
+use crate::start::{NodeStartupPlan, SimulatedNodeStarter};
+use crate::sync::IgnorePoison as _;
 use crate::testkit::simulation::SIMULATION_START_WALL_MS;
 use crate::testkit::{NodeIndex, NodeOptions, Simulation, Skew};
 use crate::time::Instant;
@@ -118,7 +120,7 @@ impl SharedSimulation {
 
     /// A poisoned lock is no error here: the caller that saw the panic handles it.
     fn lock(&self) -> MutexGuard<'_, TestClusterState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().ignore_poison()
     }
 }
 

@@ -14,7 +14,7 @@ mod guard;
 mod rule;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use rand::RngExt;
@@ -25,6 +25,7 @@ pub use rule::{Delay, NetworkRule};
 
 use self::rule::NetworkEffect;
 use super::host::NodeIndex;
+use crate::sync::IgnorePoison as _;
 use crate::time::Instant;
 
 /// The network of a [`Simulation`](super::Simulation). Cheap to clone; all clones are the same network.
@@ -160,7 +161,7 @@ impl Network {
 
     fn lock(&self) -> MutexGuard<'_, ActiveNetworkRules> {
         // A panic under the lock cannot leave half a change behind.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().ignore_poison()
     }
 
     /// Arrival time of the last packet in the queues of slow links.

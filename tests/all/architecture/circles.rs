@@ -15,7 +15,7 @@ type Module = Vec<String>;
 
 /// The exception: a server's methods take a context, and the type of the context names the server. No order of the two
 /// files avoids this circle.
-const BOTH_WAYS: [&str; 1] = ["cluster/server/behaviour.rs → cluster/server/context.rs"];
+const BOTH_WAYS: [&str; 1] = ["patterns/server/behaviour.rs → patterns/server/context.rs"];
 
 /// The source as modules with their imports.
 pub(super) struct Modules {

@@ -8,25 +8,7 @@ use super::parts::upward;
 use super::sources;
 
 /// The parts from first to last.
-const ORDER: &[&str] = &[
-    "plumbing",
-    "doctor",
-    "config",
-    "table",
-    "messaging",
-    "load",
-    "node",
-    "handle",
-    "presence",
-    "topic",
-    "role",
-    "timer",
-    "entity",
-    "server",
-    "start",
-    "metrics",
-    "inspector",
-];
+const ORDER: &[&str] = &["table", "messaging", "load", "node", "handle", "role"];
 
 #[test]
 fn parts_import_only_what_comes_before_them() {
@@ -47,11 +29,11 @@ fn every_part_has_its_place_in_the_order() {
 fn planted_imports_of_later_parts_are_found() {
     let file = |name: &str, text: &str| (name.to_owned(), text.to_owned());
     let sources = [
-        file("cluster/mod.rs", "mod handle;\nmod node;\nmod start;\npub use handle::Cluster;\npub use start::Builder;"),
-        file("cluster/start/mod.rs", "mod builder;\npub use builder::Builder;"),
-        file("cluster/start/builder.rs", "use crate::cluster::Cluster;\npub struct Builder;"),
+        file("cluster/mod.rs", "mod handle;\nmod node;\nmod role;\npub use handle::Cluster;\npub use role::Context;"),
+        file("cluster/role/mod.rs", "mod context;\npub use context::Context;"),
+        file("cluster/role/context.rs", "use crate::cluster::Cluster;\npub struct Context;"),
         file("cluster/handle/mod.rs", "use super::node::Node;\npub struct Cluster;"),
-        file("cluster/node/mod.rs", "use crate::cluster::Builder;\npub struct Node;"),
+        file("cluster/node/mod.rs", "use crate::cluster::Context;\npub struct Node;"),
     ];
-    assert_eq!(upward(&Modules::new(&sources), "cluster", ORDER), ["cluster/node/mod.rs → cluster/start/builder.rs"]);
+    assert_eq!(upward(&Modules::new(&sources), "cluster", ORDER), ["cluster/node/mod.rs → cluster/role/context.rs"]);
 }

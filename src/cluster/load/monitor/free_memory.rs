@@ -7,7 +7,7 @@ use super::cgroup::Cgroups;
 
 /// The least that the host, the cgroups and the limits of the process leave, in bytes. Swap does not count. `None` if
 /// the system reports none of them. This blocks.
-pub(in crate::cluster) fn free_memory_bytes() -> Option<u64> {
+pub(crate) fn free_memory_bytes() -> Option<u64> {
     let read = |path| fs::read_to_string(path).unwrap_or_default();
     let limits = read("/proc/self/limits");
     let status = read("/proc/self/status");

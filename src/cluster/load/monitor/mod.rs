@@ -14,15 +14,16 @@ mod cgroup;
 pub(super) mod free_memory;
 #[cfg(feature = "monitor")]
 mod host_sampler;
-pub(in crate::cluster) mod task;
+pub(crate) mod task;
 #[cfg(any(test, feature = "monitor"))]
 mod usage_source;
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use serde::{Deserialize, Serialize};
 
+use crate::sync::IgnorePoison as _;
 use crate::time::WallTime;
 
 /// How much of a host was in use, in percent of what this process may use.
@@ -42,21 +43,21 @@ pub struct Usage {
 
 /// The measurements of this host.
 #[derive(Debug)]
-pub(in crate::cluster) struct HardwareMonitor {
+pub(crate) struct HardwareMonitor {
     #[cfg_attr(not(feature = "monitor"), allow(dead_code, reason = "nothing is measured"))]
     capacity: usize,
     samples: Mutex<CpuAndMemorySamples>,
 }
 
 #[derive(Debug, Default)]
-pub(in crate::cluster) struct CpuAndMemorySamples {
-    pub(in crate::cluster) last: Option<Usage>,
-    pub(in crate::cluster) history: VecDeque<Usage>,
+pub(crate) struct CpuAndMemorySamples {
+    pub(crate) last: Option<Usage>,
+    pub(crate) history: VecDeque<Usage>,
 }
 
 impl HardwareMonitor {
     /// An empty monitor that keeps at most `most` measurements.
-    pub(in crate::cluster) fn new(most: usize) -> Self {
+    pub(crate) fn new(most: usize) -> Self {
         Self { capacity: most, samples: Mutex::default() }
     }
 
@@ -71,8 +72,8 @@ impl HardwareMonitor {
     }
 
     /// A poisoned lock is safe to use: only whole samples are put in.
-    pub(in crate::cluster) fn lock(&self) -> MutexGuard<'_, CpuAndMemorySamples> {
-        self.samples.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn lock(&self) -> MutexGuard<'_, CpuAndMemorySamples> {
+        self.samples.lock().ignore_poison()
     }
 }
 
@@ -108,7 +109,8 @@ mod tests {
     async fn a_node_measures_its_host_unless_the_monitor_is_off() {
         use std::time::Duration;
 
-        use crate::cluster::{Cluster, MonitorConfig};
+        use crate::cluster::Cluster;
+        use crate::configuration::MonitorConfig;
 
         const TIMEOUT: Duration = Duration::from_secs(20);
         let start = async |node: &str, monitor, peer: Option<&Cluster>| {

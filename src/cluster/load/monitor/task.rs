@@ -3,26 +3,26 @@
 use std::sync::Arc;
 
 use super::HardwareMonitor;
-use crate::cluster::MonitorConfig;
+use crate::configuration::MonitorConfig;
 use crate::driver::{Clock, WatchReceiver};
 use crate::log_scope::LogScope;
 use crate::signals::GaugeBoard;
 
 /// The parts of a node that the monitor uses.
 #[cfg_attr(not(feature = "monitor"), allow(dead_code, reason = "nothing is measured"))]
-pub(in crate::cluster) struct HardwareMonitorSetup {
-    pub(in crate::cluster) config: MonitorConfig,
-    pub(in crate::cluster) monitor: Arc<HardwareMonitor>,
-    pub(in crate::cluster) board: Arc<GaugeBoard>,
-    pub(in crate::cluster) clock: Clock,
+pub(crate) struct HardwareMonitorSetup {
+    pub(crate) config: MonitorConfig,
+    pub(crate) monitor: Arc<HardwareMonitor>,
+    pub(crate) board: Arc<GaugeBoard>,
+    pub(crate) clock: Clock,
     /// Turns true when the node stops, which ends the task.
-    pub(in crate::cluster) gone: WatchReceiver<bool>,
-    pub(in crate::cluster) log: LogScope,
+    pub(crate) gone: WatchReceiver<bool>,
+    pub(crate) log: LogScope,
 }
 
 /// Measures from now on until the node stops, if the monitor is enabled.
 #[cfg(feature = "monitor")]
-pub(in crate::cluster) fn start(setup: HardwareMonitorSetup) {
+pub(crate) fn start(setup: HardwareMonitorSetup) {
     if setup.config.enabled {
         measuring::spawn(setup, super::host_sampler::HostUsageSampler::for_this_host);
     }
@@ -30,7 +30,7 @@ pub(in crate::cluster) fn start(setup: HardwareMonitorSetup) {
 
 /// Nothing is measured without the feature `monitor`.
 #[cfg(not(feature = "monitor"))]
-pub(in crate::cluster) fn start(setup: HardwareMonitorSetup) {
+pub(crate) fn start(setup: HardwareMonitorSetup) {
     if setup.config.enabled {
         tracing::debug!("CPU and memory are not measured, because the feature `monitor` is off");
     }

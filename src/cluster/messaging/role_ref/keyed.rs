@@ -19,7 +19,7 @@ use crate::roles::{ShardName, first_shard_role_name, shard_role_name};
 
 impl<P: RoleProtocol> RoleRef<P> {
     /// The shard of a key, and `true`. If the entity type is not known yet: its first shard, and `false`.
-    pub(in crate::cluster) fn for_key(router: &Arc<MessageRouter>, entity: &str, key: &MessageKey) -> (Self, bool) {
+    pub(crate) fn for_key(router: &Arc<MessageRouter>, entity: &str, key: &MessageKey) -> (Self, bool) {
         let shards = router.local_node.statuses.get().shard_count(entity);
         let role = shards.map_or_else(|| first_shard_role_name(entity), |it| shard_role_name(entity, key.shard(it)));
         (Self::new(Arc::clone(router), role), shards.is_some())
@@ -27,7 +27,7 @@ impl<P: RoleProtocol> RoleRef<P> {
 
     /// [`RoleRef::call_within`] for the results of [`RoleRef::for_key`]. A shard returns the keys of other shards, so
     /// the shard is looked up again before each retry.
-    pub(in crate::cluster) async fn call_with_key(
+    pub(crate) async fn call_with_key(
         &self,
         is_located: bool,
         key: &MessageKey,

@@ -18,7 +18,7 @@ use crate::typed::{
 
 /// Why a key was not set or removed.
 #[derive(Debug, thiserror::Error)]
-pub(in crate::cluster) enum JsonEditError {
+pub(crate) enum JsonEditError {
     /// The types of the table are not known, or the value does not fit them.
     #[error("{0}")]
     Types(String),
@@ -39,7 +39,7 @@ impl Serialize for VerbatimKey<'_> {
 
 impl JsonTable {
     /// Writes so that a read on this node returns this value.
-    pub(in crate::cluster) fn set(&self, key: &[u8], text: &str) -> Result<(), JsonEditError> {
+    pub(crate) fn set(&self, key: &[u8], text: &str) -> Result<(), JsonEditError> {
         let (Some(open), Some(encode)) = (&self.open, self.values.and_then(|values| values.encode)) else {
             return Err(JsonEditError::Types(self.types_are_unknown()));
         };
@@ -60,7 +60,7 @@ impl JsonTable {
     }
 
     /// Removes a key, also if its value does not decode. Returns whether it had a value.
-    pub(in crate::cluster) fn remove(&self, key: &[u8]) -> Result<bool, JsonEditError> {
+    pub(crate) fn remove(&self, key: &[u8]) -> Result<bool, JsonEditError> {
         let open = self.open.as_ref().ok_or_else(|| JsonEditError::Types(self.types_are_unknown()))?;
         if self.entry(key, 1).is_none() {
             self.context.now_if_running()?;

@@ -16,11 +16,11 @@ use crate::typed::{ElementsVersion, EncodedValue, ReplicaShareRows, WatchedEleme
 const MAX_QUEUED_ROW_CHANGES: usize = 1_024;
 
 /// A change that is not decoded yet.
-pub(in crate::cluster) struct QueuedChange {
-    pub(in crate::cluster) key: RowKey,
-    pub(in crate::cluster) origin: Origin,
+pub(crate) struct QueuedChange {
+    pub(crate) key: RowKey,
+    pub(crate) origin: Origin,
     /// How many changes were dropped right before this one, because the reader is slow.
-    pub(in crate::cluster) missed: u64,
+    pub(crate) missed: u64,
     new: Option<QueuedValue>,
 }
 
@@ -31,7 +31,7 @@ enum QueuedValue {
 
 impl QueuedChange {
     /// The new bytes, if the value is one row.
-    pub(in crate::cluster) fn row(&self) -> Option<&[u8]> {
+    pub(crate) fn row(&self) -> Option<&[u8]> {
         if let Some(QueuedValue::Encoded(EncodedValue::Row(row))) = &self.new { Some(row) } else { None }
     }
 }
@@ -95,14 +95,14 @@ impl ChangeSink<WatchedElements> for ChangeQueue {
 }
 
 /// The changes that wait for one reader.
-pub(in crate::cluster) struct ChangeFeed {
+pub(crate) struct ChangeFeed {
     changes: mpsc::Receiver<QueuedChange>,
     queue: Arc<ChangeQueue>,
 }
 
 impl ChangeFeed {
     /// Waits for a change, and returns all that wait. If later ones were dropped, the last one counts them.
-    pub(in crate::cluster) async fn next_batch(&mut self) -> Vec<QueuedChange> {
+    pub(crate) async fn next_batch(&mut self) -> Vec<QueuedChange> {
         let mut batch = Vec::new();
         self.changes.recv_many(&mut batch, MAX_QUEUED_ROW_CHANGES).await;
         if let Some(last) = batch.last_mut() {
@@ -114,13 +114,13 @@ impl ChangeFeed {
 
 impl JsonTable {
     /// The same table with the bytes of its single rows.
-    pub(in crate::cluster) fn without_types(mut self) -> Self {
+    pub(crate) fn without_types(mut self) -> Self {
         (self.keys, self.values) = (None, None);
         self
     }
 
     /// The changes from now on: all, or those of one encoded key.
-    pub(in crate::cluster) fn watch(&self, only_key: Option<Vec<u8>>) -> ChangeFeed {
+    pub(crate) fn watch(&self, only_key: Option<Vec<u8>>) -> ChangeFeed {
         let (sender, changes) = mpsc::channel(MAX_QUEUED_ROW_CHANGES);
         let queue = Arc::new(ChangeQueue { sender, only_key, missed: AtomicU64::new(0) });
         match self.indexed() {
@@ -131,7 +131,7 @@ impl JsonTable {
     }
 
     /// The key and the new value of a change, and whether there is a new value. The rest of the row means nothing.
-    pub(in crate::cluster) fn decode_change(&self, change: &QueuedChange) -> (ReadableRow, bool) {
+    pub(crate) fn decode_change(&self, change: &QueuedChange) -> (ReadableRow, bool) {
         let entry = match &change.new {
             Some(QueuedValue::Encoded(value)) => UndecodedEntry::new(&change.key, value.clone()),
             Some(QueuedValue::Elements(elements)) => entry_of_elements(&change.key, elements, MAX_MEMBERS_IN_LIST),

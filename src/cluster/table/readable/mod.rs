@@ -16,12 +16,12 @@ mod row;
 mod view;
 
 #[cfg(feature = "inspector")]
-pub(in crate::cluster) use edits::JsonEditError;
+pub(crate) use edits::JsonEditError;
 #[cfg(feature = "inspector")]
-pub(in crate::cluster) use feed::QueuedChange;
+pub(crate) use feed::QueuedChange;
 #[cfg(feature = "inspector")]
-pub(in crate::cluster) use pages::PageCursor;
+pub(crate) use pages::PageCursor;
 pub use row::ReadableRow;
 #[cfg(feature = "inspector")]
-pub(in crate::cluster) use row::escape_bytes;
+pub(crate) use row::escape_bytes;
 pub(crate) use view::JsonTable;

@@ -24,7 +24,7 @@ const KEYS_PER_INDEX_STEP: usize = 256;
 
 /// Where a page begins: at a slot of the store, or at an encoded key of an index.
 #[derive(Clone)]
-pub(in crate::cluster) enum PageCursor {
+pub(crate) enum PageCursor {
     Slot(ScanPosition),
     Key(Vec<u8>),
 }
@@ -52,15 +52,15 @@ impl FromStr for PageCursor {
 }
 
 /// Some rows of a table.
-pub(in crate::cluster) struct RowsPage {
+pub(crate) struct RowsPage {
     /// Ordered by key, except that the key that equals the search comes first.
-    pub(in crate::cluster) rows: Vec<ReadableRow>,
+    pub(crate) rows: Vec<ReadableRow>,
     /// Whether the first key equals the search.
-    pub(in crate::cluster) has_exact_key: bool,
+    pub(crate) has_exact_key: bool,
     /// `None` at the end of the table.
-    pub(in crate::cluster) next: Option<PageCursor>,
+    pub(crate) next: Option<PageCursor>,
     /// How many keys were looked at.
-    pub(in crate::cluster) searched: usize,
+    pub(crate) searched: usize,
 }
 
 /// Encoded keys with their cursors, and the cursor behind them.
@@ -73,7 +73,7 @@ impl JsonTable {
     }
 
     /// The same table, but with the bytes of single shares if this node has no index that groups them.
-    pub(in crate::cluster) fn for_paging(mut self) -> Self {
+    pub(crate) fn for_paging(mut self) -> Self {
         self.values = self.values.filter(|values| values.layout.is_none() || self.open.is_some());
         if self.values.is_none() && self.form() != "lww" {
             self.keys = None;
@@ -82,7 +82,7 @@ impl JsonTable {
     }
 
     /// What to do if keys or values are shown as bytes.
-    pub(in crate::cluster) fn hint(&self) -> Option<String> {
+    pub(crate) fn hint(&self) -> Option<String> {
         let what = match (self.keys, self.values) {
             (Some(_), Some(_)) => return None,
             (None, Some(_)) => "keys",
@@ -104,7 +104,7 @@ impl JsonTable {
     }
 
     /// How many rows all pages have together.
-    pub(in crate::cluster) fn key_count(&self) -> usize {
+    pub(crate) fn key_count(&self) -> usize {
         match self.indexed() {
             Some(OpenTable { groups: Some(groups), .. }) => groups.len(),
             Some(OpenTable { elements: Some(elements), .. }) => elements.key_count(),
@@ -113,13 +113,13 @@ impl JsonTable {
     }
 
     /// Encodes a key that is given as JSON, or as a string without quotes.
-    pub(in crate::cluster) fn encode_key(&self, text: &str) -> Result<Vec<u8>, String> {
+    pub(crate) fn encode_key(&self, text: &str) -> Result<Vec<u8>, String> {
         let keys = self.keys.ok_or_else(|| self.types_are_unknown())?;
         guarded(|| (keys.encode)(text)).map_err(|why| format!("the key does not fit the table: {why}"))
     }
 
     /// The row of an encoded key.
-    pub(in crate::cluster) fn get(&self, key: &[u8]) -> Option<ReadableRow> {
+    pub(crate) fn get(&self, key: &[u8]) -> Option<ReadableRow> {
         Some(self.decode(&self.entry(key, MAX_MEMBERS_OF_ONE_KEY)?))
     }
 
@@ -138,7 +138,7 @@ impl JsonTable {
 
     /// Up to `limit` rows, at least 1, whose key contains `search` in any case. A page can be short, or even empty,
     /// before the end of the table.
-    pub(in crate::cluster) fn page(&self, from: Option<PageCursor>, search: &str, limit: usize) -> RowsPage {
+    pub(crate) fn page(&self, from: Option<PageCursor>, search: &str, limit: usize) -> RowsPage {
         let exact = self.encode_key(search).ok().filter(|_| !search.is_empty());
         let first = exact.as_ref().filter(|_| from.is_none()).and_then(|key| self.entry(key, MAX_MEMBERS_IN_LIST));
         let mut rows: Vec<_> = first.iter().map(|entry| self.decode(entry)).collect();

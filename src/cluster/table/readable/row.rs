@@ -63,7 +63,7 @@ fn text_of(value: &Value, is_encoded: bool) -> String {
 }
 
 /// Escapes encoded bytes. ASCII text stays readable.
-pub(in crate::cluster) fn escape_bytes(bytes: &[u8]) -> String {
+pub(crate) fn escape_bytes(bytes: &[u8]) -> String {
     format!(
         "{}{}",
         bytes[..bytes.len().min(MAX_KEY_OR_VALUE_PREVIEW_BYTES)].escape_ascii(),

@@ -60,7 +60,7 @@ pub(crate) struct JsonTable {
 
 impl JsonTable {
     /// `stored` is a table of `store`, which is the replicated or the local store of `context`.
-    pub(in crate::cluster) fn new(
+    pub(crate) fn new(
         context: &Arc<TableContext>,
         store: &Arc<Store>,
         stored: Arc<StoredTable>,
@@ -79,18 +79,18 @@ impl JsonTable {
     }
 
     /// The table that the program of this node uses under this name.
-    pub(in crate::cluster) fn in_use(context: &Arc<TableContext>, name: &str, status: Arc<Status>) -> Option<Self> {
+    pub(crate) fn in_use(context: &Arc<TableContext>, name: &str, status: Arc<Status>) -> Option<Self> {
         let open = context.tables.find(name)?;
         Some(Self::new(context, &open.store, Arc::clone(&open.stored), status))
     }
 
     /// The name that the application gave.
-    pub(in crate::cluster) fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         split_table_name_and_crdt_suffix(self.stored.name().as_str()).0
     }
 
     /// The form of the values, such as `lww` or `set`.
-    pub(in crate::cluster) fn form(&self) -> &str {
+    pub(crate) fn form(&self) -> &str {
         split_table_name_and_crdt_suffix(self.stored.name().as_str()).1
     }
 
@@ -106,7 +106,7 @@ impl JsonTable {
     }
 
     /// The rows of the store at one instant.
-    pub(in crate::cluster) fn snapshot(&self) -> RowsSnapshot {
+    pub(crate) fn snapshot(&self) -> RowsSnapshot {
         self.store.consistent_snapshot(&self.stored)
     }
 

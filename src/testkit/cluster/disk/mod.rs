@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 use std::{fmt, io};
@@ -24,6 +24,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::TestCluster;
 use crate::id::ReplicaId;
 use crate::persistence::{OpenedVolume, StorageConfig, StorageError};
+use crate::sync::IgnorePoison as _;
 use crate::testkit::Rng;
 use crate::time::Now;
 
@@ -168,7 +169,7 @@ impl SimulatedDisk {
     }
 
     fn lock(&self) -> MutexGuard<'_, DiskState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().ignore_poison()
     }
 
     fn lock_unused(&self) -> MutexGuard<'_, DiskState> {

@@ -1,0 +1,60 @@
+//! [`Settings`]: a [`Config`], and the settings that do not fit into it.
+
+use serde::{Deserialize, Serialize};
+
+use super::check::check_duration_or_zero;
+use super::error::ConfigError;
+use super::node_config::Config;
+use crate::engine::FoundingConfig;
+use crate::persistence::StorageConfig;
+use crate::wire::MAX_MEMBERS;
+
+/// All settings of a node. New settings are added here, because a new field of [`Config`] would break programs.
+///
+/// In a file, the keys of [`Config`] stand at the top level, and each other field is a table of its name.
+///
+/// ```
+/// use unisono::{Cluster, Config, config::Settings};
+///
+/// let mut settings = Settings::from(Config { net: "10.20.0.0/16".into(), ..Config::default() });
+/// settings.founding.join_only = true;
+/// settings.check()?;
+/// let builder = Cluster::builder().settings(settings);
+/// # Ok::<(), unisono::error::ConfigError>(())
+/// ```
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Settings {
+    /// Names, addresses, discovery, roles, timers and keys.
+    #[serde(flatten)]
+    pub config: Config,
+    /// When a node that finds no cluster founds one.
+    pub founding: FoundingConfig,
+    /// Where the node keeps its durable tables.
+    pub storage: StorageConfig,
+}
+
+impl Settings {
+    /// Checks every setting and the key file, without touching the network or the data directory. Starting a node
+    /// does this too.
+    pub fn check(&self) -> Result<(), ConfigError> {
+        self.config.check()?;
+        check_founding_config(&self.founding)?;
+        self.storage.check().map_err(|error| ConfigError::DataDir { why: error.to_string() })
+    }
+}
+
+impl From<Config> for Settings {
+    fn from(config: Config) -> Self {
+        Self { config, ..Self::default() }
+    }
+}
+
+pub(crate) fn check_founding_config(founding: &FoundingConfig) -> Result<(), ConfigError> {
+    check_duration_or_zero("founding.wait", founding.wait)?;
+    if !(1..=MAX_MEMBERS).contains(&founding.min_nodes) {
+        return Err(ConfigError::MinNodes { value: founding.min_nodes });
+    }
+    Ok(())
+}

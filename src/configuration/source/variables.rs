@@ -1,0 +1,261 @@
+//! The `UNISONO_*` variables: which setting each one is, and how its value may be spelt.
+
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::str::FromStr;
+use std::time::Duration;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::document::{
+    ENV_PREFIX, deserialize_toml_table, parse_toml_table, warn_of_missing_unit, warn_of_missing_units,
+};
+use crate::configuration::error::ConfigError;
+use crate::configuration::node_config::{Config, Preset, fill_default_role_kinds};
+use crate::configuration::security::redact_secret_keys;
+use crate::configuration::settings::Settings;
+use crate::seal::{KeySet, Mode};
+use crate::text::{BOM, Escaped, excerpt, split_list, strip_quotes};
+use crate::time::span;
+
+/// A variable that has the prefix.
+pub(super) struct EnvVariable<'a> {
+    name: &'a str,
+    /// The name without the prefix.
+    key: &'a str,
+    /// The value without the white space around it.
+    raw: &'a str,
+    /// The value without quotes around it either. The env files of Docker and the lists of Compose pass them on.
+    value: &'a str,
+}
+
+/// Calls `set` with each variable that has the prefix and is not empty.
+pub(super) fn read_env_variables<N: AsRef<OsStr>, V: AsRef<OsStr>>(
+    variables: impl IntoIterator<Item = (N, V)>,
+    mut set: impl FnMut(&EnvVariable<'_>) -> Result<(), ConfigError>,
+) -> Result<(), ConfigError> {
+    let is_padding = |letter: char| letter.is_whitespace() || letter == BOM;
+    for (name, value) in variables {
+        let Some(name) = name.as_ref().to_str() else { continue };
+        let meant = name.trim_matches(is_padding).to_ascii_uppercase();
+        let Some(key) = meant.strip_prefix(ENV_PREFIX) else { continue };
+        if name != meant {
+            tracing::warn!("{:?} is ignored; spell it {:?}", excerpt(name), excerpt(&meant));
+            continue;
+        }
+        let value = value.as_ref().to_string_lossy();
+        let raw = value.trim_matches(is_padding);
+        let value = strip_quotes(raw).trim();
+        // An empty key is probably a secret that was not filled in. The node must not run unprotected then.
+        if !value.is_empty() || ["KEYS", "KEY", "KEY_FILE"].contains(&key) {
+            set(&EnvVariable { name, key, raw, value })?;
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn apply_to_settings(settings: &mut Settings, variable: &EnvVariable<'_>) -> Result<(), ConfigError> {
+    match variable.key {
+        "FOUNDING_WAIT" => settings.founding.wait = variable.duration()?,
+        "FOUNDING_JOIN_ONLY" => settings.founding.join_only = variable.boolean()?,
+        "FOUNDING_MIN_NODES" => settings.founding.min_nodes = variable.parse("a number of nodes")?,
+        "FOUNDING_CONFIRM_ALONE" => settings.founding.confirm_alone = variable.boolean()?,
+        "STORAGE_DATA_DIR" => settings.storage.data_dir = Some(variable.value.into()),
+        "STORAGE_DETACH" => settings.storage.detach = variable.boolean()?,
+        "STORAGE_ADOPT_STALE" => settings.storage.adopt_stale = variable.boolean()?,
+        _ => apply_to_config(&mut settings.config, variable)?,
+    }
+    Ok(())
+}
+
+pub(super) fn apply_to_config(config: &mut Config, variable: &EnvVariable<'_>) -> Result<(), ConfigError> {
+    let EnvVariable { name, key, value, .. } = *variable;
+    match key {
+        "CLUSTER" => config.cluster = variable.verbatim(),
+        "NODE" => config.node = Some(variable.verbatim()),
+        "NET" => config.net = split_list(value).collect::<Vec<_>>().join(", "),
+        "PORT" | "OWN_PORT" if variable.is_service_link() => tracing::warn!(
+            "{}={:?} is ignored: Kubernetes sets it for a service of that name; set the variable to a port, or \
+             enableServiceLinks to false",
+            Escaped(name),
+            excerpt(value)
+        ),
+        "PORT" => config.port = variable.parse("a port")?,
+        "OWN_PORT" => config.own_port = Some(variable.parse("a port")?),
+        "BIND" => config.bind = Some(value.to_owned()),
+        "ADVERTISE" => config.advertise = Some(value.to_owned()),
+        "PRESET" => config.preset = Some(variable.parse("`local`, `lan` or `wan`")?),
+        "BALANCE" => config.balance = variable.parse("`even`, `sticky` or `off`")?,
+        "PEERS" => config.peers = split_list(value).map(str::to_owned).collect(),
+        "ROLES" => config.roles = fill_default_role_kinds(variable.toml()?),
+        "DISCOVERY" => config.discovery = variable.toml()?,
+        "TIMING" => config.timing = variable.toml()?,
+        "LABELS" => config.labels = variable.labels()?,
+        "BROADCAST" => config.broadcast = variable.boolean()?,
+        "STOP_GRACE" => config.stop_grace = variable.duration()?,
+        "CONVERGE_TIMEOUT" => config.converge_timeout = variable.duration()?,
+        "LEAVE_TIMEOUT" => config.leave_timeout = variable.duration()?,
+        "OWN_THREAD" => config.own_thread = variable.boolean()?,
+        "STALL_TIMEOUT" => config.stall_timeout = variable.duration()?,
+        "MONITOR" => config.monitor.enabled = variable.boolean()?,
+        "MONITOR_INTERVAL" => config.monitor.interval = variable.duration()?,
+        "MONITOR_HISTORY" => config.monitor.history = variable.parse("a number of samples")?,
+        "MONITOR_CPU_WEIGHT" => config.monitor.cpu_weight = variable.weight()?,
+        "MONITOR_MEMORY_WEIGHT" => config.monitor.memory_weight = variable.weight()?,
+        "KEYS" | "KEY" => {
+            let field = if key == "KEY" { "UNISONO_KEY" } else { "UNISONO_KEYS" };
+            config.security.keys = KeySet::parse(value).map_err(|why| ConfigError::Key { field, why })?;
+        }
+        "RECORD" => config.recorder.file = Some(value.into()),
+        "RECORD_MAX_BYTES" => config.recorder.max_bytes = variable.parse("a number of bytes")?,
+        "RECORD_HASH_VALUES" => config.recorder.hash_values = variable.boolean()?,
+        "STORY_DIR" => config.recorder.story_dir = Some(value.into()),
+        "KEY_FILE" => config.security.key_file = Some(value.into()),
+        "KEY_MODE" => config.security.mode = Some(variable.parse("`require` or `prefer`")?),
+        "FOUNDING_WAIT"
+        | "FOUNDING_JOIN_ONLY"
+        | "FOUNDING_MIN_NODES"
+        | "FOUNDING_CONFIRM_ALONE"
+        | "STORAGE_DATA_DIR"
+        | "STORAGE_DETACH"
+        | "STORAGE_ADOPT_STALE" => {
+            return Err(ConfigError::NeedsSettings { key: name.to_owned(), loader: "with_env" });
+        }
+        // These are for the command `unisono`.
+        "AT" | "TOKEN" => {}
+        // Kubernetes sets these for a service named `unisono` or `unisono-web`.
+        _ if name.contains("_SERVICE_") || name.contains("_PORT_") || variable.is_service_link() => {}
+        _ => tracing::warn!("{} is not a setting and is ignored; check its spelling", Escaped(excerpt(name))),
+    }
+    Ok(())
+}
+
+impl EnvVariable<'_> {
+    /// Kubernetes sets `<SERVICE>_PORT=tcp://10.0.0.1:4870` in every container of the namespace of a service.
+    fn is_service_link(&self) -> bool {
+        self.name.ends_with("_PORT") && ["tcp://", "udp://", "sctp://"].iter().any(|it| self.value.starts_with(it))
+    }
+
+    fn has_comment(&self) -> bool {
+        self.raw.contains(" #") || self.raw.contains("\t#")
+    }
+
+    /// A name, with its quotes: without them, the node would not be in the cluster of nodes that keep them.
+    fn verbatim(&self) -> String {
+        if self.raw != self.value || self.has_comment() {
+            let (name, raw) = (self.name, excerpt(self.raw));
+            tracing::warn!(
+                "{}: quotes and comments are part of the name {raw:?}; remove them if they are not meant",
+                Escaped(name)
+            );
+        }
+        self.raw.to_owned()
+    }
+
+    /// A number, or a word in any case.
+    fn parse<T: FromStr>(&self, wanted: &'static str) -> Result<T, ConfigError> {
+        self.value.to_ascii_lowercase().parse().map_err(|_| self.error(wanted))
+    }
+
+    fn boolean(&self) -> Result<bool, ConfigError> {
+        match self.value.to_ascii_lowercase().as_str() {
+            "true" | "yes" | "on" | "1" => Ok(true),
+            "false" | "no" | "off" | "0" => Ok(false),
+            _ => Err(self.error("`true` or `false`")),
+        }
+    }
+
+    fn weight(&self) -> Result<f64, ConfigError> {
+        self.value
+            .parse()
+            .ok()
+            .filter(|weight: &f64| !weight.is_nan())
+            .ok_or_else(|| self.error("a number such as 0.5"))
+    }
+
+    fn duration(&self) -> Result<Duration, ConfigError> {
+        if let Ok(millis) = self.value.parse() {
+            warn_of_missing_unit(self.name, millis);
+        }
+        span::parse_duration(self.value).ok_or_else(|| self.error(span::EXPECTED_DURATION_FORMAT))
+    }
+
+    /// Labels, as in `zone=a,disk=ssd`. Only commas separate them, because a value may hold spaces.
+    fn labels(&self) -> Result<BTreeMap<String, String>, ConfigError> {
+        let wrong = || self.error("labels as in `zone=a,disk=ssd`, each given once");
+        let mut labels = BTreeMap::new();
+        for part in self.value.split(',').map(str::trim).filter(|part| !part.is_empty()) {
+            let (label, value) = part.split_once('=').ok_or_else(wrong)?;
+            let (label, value) = (label.trim(), value.trim());
+            if label.is_empty() || value.is_empty() || labels.insert(label.to_owned(), value.to_owned()).is_some() {
+                return Err(wrong());
+            }
+            if let Some(several) = respell_as_several_labels(value) {
+                let (name, one, several) = (self.name, excerpt(part), excerpt(&format!("{label}={several}")));
+                tracing::warn!("{}: {one:?} is one label; for several, write {several:?}", Escaped(name));
+            }
+        }
+        Ok(labels)
+    }
+
+    /// A value that is written as in TOML.
+    fn toml<T: Serialize + DeserializeOwned>(&self) -> Result<T, ConfigError> {
+        let text = format!("{} = {}", self.name, self.value);
+        let wrong = |message| ConfigError::Toml { key: self.name.to_owned(), message };
+        let read = parse_toml_table(&text).and_then(|table| deserialize_toml_table(&text, table));
+        let read: BTreeMap<String, T> = read.map_err(|error| match error {
+            ConfigError::Toml { message, .. } => wrong(message),
+            other => other,
+        })?;
+        warn_of_missing_units(&text, &read);
+        let mut values = read.into_values();
+        values
+            .next()
+            .filter(|_| values.len() == 0)
+            .ok_or_else(|| wrong(format!("{} has more than one value", self.name)))
+    }
+
+    fn error(&self, wanted: &'static str) -> ConfigError {
+        let hint = if self.has_comment() { "; in an env file, a comment needs a line of its own" } else { "" };
+        let value = excerpt(&redact_secret_keys(self.raw));
+        ConfigError::Variable { variable: self.name.to_owned(), value, wanted, hint }
+    }
+}
+
+/// `a,disk=ssd` for the value `a disk=ssd`. `None` if the value does not look as if it held further labels.
+fn respell_as_several_labels(value: &str) -> Option<String> {
+    let is_separator = |letter: char| letter.is_whitespace() || letter == ';';
+    let (before, last) = value.rsplit_once('=')?;
+    let pieces = before.split('=').map(|piece| match piece.trim().rsplit_once(is_separator) {
+        Some((value, label)) => format!("{},{label}", value.trim_end_matches(is_separator)),
+        None => piece.trim().to_owned(),
+    });
+    let respelt = pieces.chain([last.trim().to_owned()]).collect::<Vec<_>>().join("=");
+    respelt.contains(',').then_some(respelt)
+}
+
+impl FromStr for Mode {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match text {
+            "require" => Ok(Self::Require),
+            "prefer" => Ok(Self::Prefer),
+            _ => Err("no such mode; there are `require` and `prefer`"),
+        }
+    }
+}
+
+impl FromStr for Preset {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match text {
+            "local" => Ok(Self::Local),
+            "lan" => Ok(Self::Lan),
+            "wan" => Ok(Self::Wan),
+            _ => Err("no such preset; there are `local`, `lan` and `wan`"),
+        }
+    }
+}

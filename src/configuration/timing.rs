@@ -1,0 +1,223 @@
+//! [`TimingConfig`]: single timers, for a network that no preset fits.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::check::check_duration_up_to;
+use super::error::ConfigError;
+use crate::engine::Timing;
+
+/// Timers that differ from those of the [preset](crate::config::Preset). `None` keeps the value of the preset. Where
+/// the description of a timer names three values, they are those of `local`, `lan` and `wan`.
+///
+/// All nodes of a cluster should have the same timers. They are checked against each other when a node starts, and by
+/// [`Config::check`](crate::Config::check): for example, a suspect can refute only if it is probed within the time that
+/// it has.
+///
+/// In a file they are the table `[timing]`:
+///
+/// ```
+/// use unisono::Config;
+///
+/// let config = Config::from_toml_str(
+///     r#"
+///     preset = "lan"
+///
+///     [timing]
+///     suspicion = "3s"
+///     "#,
+/// )?;
+/// assert!(config.check().is_ok());
+/// let hasty = Config::from_toml_str("[timing]\nsuspicion = \"200ms\"").unwrap();
+/// assert!(hasty.check().unwrap_err().to_string().contains("at least 300ms"));
+/// # Ok::<(), unisono::error::ConfigError>(())
+/// ```
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct TimingConfig {
+    /// How often one member is probed, and how long a probe may take with its indirect stage: 150 ms (`local`), 200 ms
+    /// (`lan`) or 2 s (`wan`). At least twice `probe_timeout`. Shorter detects silent hosts sooner and costs two
+    /// datagrams per node and period.
+    #[serde(with = "crate::time::span::option")]
+    pub probe_period: Option<Duration>,
+    /// How long the direct answer to a probe may take before others are asked to probe as well: 50, 70 or 800 ms. Use
+    /// the slowest of a hundred round trips. Shorter causes unnecessary indirect probes; longer leaves them too little
+    /// of the period.
+    #[serde(with = "crate::time::span::option")]
+    pub probe_timeout: Option<Duration>,
+    /// How long a suspect may take to refute before it is Down: 500 ms, 1.4 s or 6 s. At least twice `probe_period`,
+    /// and twice `gossip_interval`. Shorter declares busy members Down and moves their roles. Longer leaves the roles
+    /// of a dead host without a host for longer.
+    #[serde(with = "crate::time::span::option")]
+    #[doc(alias = "suspicion_timeout")]
+    pub suspicion: Option<Duration>,
+    /// How often news about members is sent on, while there is news: 40, 80 or 300 ms. News needs about log(members)
+    /// rounds.
+    #[serde(with = "crate::time::span::option")]
+    pub gossip_interval: Option<Duration>,
+    /// How often this node announces itself to a member that is Down, which heals partitions: 1 s.
+    #[serde(with = "crate::time::span::option")]
+    pub announce_down: Option<Duration>,
+    /// How often the member list is exchanged with a member whose list differs: 10 s.
+    #[serde(with = "crate::time::span::option")]
+    pub push_pull: Option<Duration>,
+    /// How long a Down member stays in the list: an hour. At least ten times `suspicion`: if a dead member is forgotten
+    /// early, late datagrams bring it back.
+    #[serde(with = "crate::time::span::option")]
+    pub forget_down: Option<Duration>,
+    /// How many members are asked to probe a member that did not answer. News is also sent to this many members at a
+    /// time. Default: 3. With 1, one lost datagram becomes an accusation.
+    pub indirect_probes: Option<u8>,
+    /// How many datagrams carry one piece of news: 10, 10 or 15. About three times log2(members).
+    pub transmissions: Option<u8>,
+    /// Minimum time that a new node looks for a cluster before it founds its own: 150 ms, 150 ms or 1 s. The time is
+    /// drawn between this and `alone_after_most`, so that one of several nodes started at once is first. A node with
+    /// peers or strategies [waits longer](crate::config::FoundingConfig), and asks an address again after this time.
+    #[serde(with = "crate::time::span::option")]
+    #[doc(alias = "min_bootstrap_delay")]
+    pub alone_after_least: Option<Duration>,
+    /// Maximum of that time: 300 ms, 300 ms or 2 s.
+    #[serde(with = "crate::time::span::option")]
+    #[doc(alias = "max_bootstrap_delay")]
+    pub alone_after_most: Option<Duration>,
+    /// How long agreement must last to count as converged: 20, 100 or 500 ms. It must be longer than a datagram takes
+    /// to reach all members; otherwise roles move although the view is about to change. Every move waits for it.
+    #[serde(with = "crate::time::span::option")]
+    pub settle: Option<Duration>,
+    /// How long to wait for agreement before roles that no member runs are started without it: 10 s. At least twice
+    /// `settle`.
+    #[serde(with = "crate::time::span::option")]
+    pub agreement_timeout: Option<Duration>,
+    /// The pause between digests while nothing changes: 1 s, 1 s or 2 s. Each costs two datagrams of about 120 bytes,
+    /// or 500 bytes while tombstones wait to be collected.
+    #[serde(with = "crate::time::span::option")]
+    pub digest_idle: Option<Duration>,
+    /// The pause between digests shortly after a change: 50, 100 or 400 ms. Two digests find a loss that no member
+    /// noticed.
+    #[serde(with = "crate::time::span::option")]
+    pub digest_busy: Option<Duration>,
+    /// How long a missing write may be overtaken by later writes of its author before it is fetched: 50, 50 or 200 ms,
+    /// or three round trips if that is longer.
+    #[serde(with = "crate::time::span::option")]
+    pub gap_timeout: Option<Duration>,
+    /// How long a member stays Down before it is evicted from the roster: an hour. Until then tombstones are kept for
+    /// it. At least twice `suspicion`. Shorter frees memory sooner, but a member that returns later may bring removed
+    /// rows back.
+    #[serde(with = "crate::time::span::option")]
+    pub evict_after: Option<Duration>,
+}
+
+/// Maximum duration of any timer in [`TimingConfig`].
+const MAX_TIMING_CONFIG_DURATION: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+
+impl TimingConfig {
+    /// Applies these timers to a preset, and checks the result.
+    pub(crate) fn apply_to_preset(&self, mut timing: Timing) -> Result<Timing, ConfigError> {
+        let membership = &mut timing.membership;
+        for (field, value, timer) in [
+            ("timing.probe_period", self.probe_period, &mut membership.probe_period),
+            ("timing.probe_timeout", self.probe_timeout, &mut membership.probe_timeout),
+            ("timing.suspicion", self.suspicion, &mut membership.suspicion),
+            ("timing.gossip_interval", self.gossip_interval, &mut membership.gossip_interval),
+            ("timing.announce_down", self.announce_down, &mut membership.announce_down),
+            ("timing.push_pull", self.push_pull, &mut membership.push_pull),
+            ("timing.forget_down", self.forget_down, &mut membership.forget_down),
+            ("timing.alone_after_least", self.alone_after_least, &mut timing.alone_after.0),
+            ("timing.alone_after_most", self.alone_after_most, &mut timing.alone_after.1),
+            ("timing.settle", self.settle, &mut timing.settle),
+            ("timing.agreement_timeout", self.agreement_timeout, &mut timing.agreement_timeout),
+            ("timing.digest_idle", self.digest_idle, &mut timing.digest_idle),
+            ("timing.digest_busy", self.digest_busy, &mut timing.digest_busy),
+            ("timing.gap_timeout", self.gap_timeout, &mut timing.gap_timeout),
+            ("timing.evict_after", self.evict_after, &mut timing.evict_after),
+        ] {
+            if let Some(value) = value {
+                *timer = check_duration_up_to(MAX_TIMING_CONFIG_DURATION, field, value)?;
+            }
+        }
+        membership.indirect_probes = self.indirect_probes.unwrap_or(membership.indirect_probes);
+        membership.transmissions = self.transmissions.unwrap_or(membership.transmissions);
+        timing.validate()?;
+        Ok(timing)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn without_settings_the_preset_applies() {
+        for preset in [Timing::local(), Timing::lan(), Timing::wan()] {
+            assert_eq!(TimingConfig::default().apply_to_preset(preset.clone()), Ok(preset));
+        }
+    }
+
+    #[test]
+    fn timers_that_are_set_replace_those_of_the_preset() {
+        let slow = TimingConfig {
+            suspicion: Some(Duration::from_secs(4)),
+            transmissions: Some(12),
+            ..TimingConfig::default()
+        };
+        let mut expected = Timing::local();
+        expected.membership.suspicion = Duration::from_secs(4);
+        expected.membership.transmissions = 12;
+        assert_eq!(slow.apply_to_preset(Timing::local()), Ok(expected));
+    }
+
+    #[test]
+    fn each_timer_sets_its_own_field() {
+        // All values differ, so that the test notices two timers in the wrong place.
+        let ms = Duration::from_millis;
+        let all = TimingConfig {
+            probe_period: Some(ms(501)),
+            probe_timeout: Some(ms(202)),
+            suspicion: Some(ms(1_503)),
+            gossip_interval: Some(ms(104)),
+            announce_down: Some(ms(1_005)),
+            push_pull: Some(ms(10_006)),
+            forget_down: Some(ms(3_600_007)),
+            indirect_probes: Some(4),
+            transmissions: Some(9),
+            alone_after_least: Some(ms(158)),
+            alone_after_most: Some(ms(309)),
+            settle: Some(ms(110)),
+            agreement_timeout: Some(ms(10_011)),
+            digest_idle: Some(ms(1_012)),
+            digest_busy: Some(ms(113)),
+            gap_timeout: Some(ms(54)),
+            evict_after: Some(ms(3_600_015)),
+        };
+        let timing = all.apply_to_preset(Timing::wan()).unwrap();
+        let membership = &timing.membership;
+        assert_eq!((membership.probe_period, membership.probe_timeout), (ms(501), ms(202)));
+        assert_eq!((membership.suspicion, membership.gossip_interval), (ms(1_503), ms(104)));
+        assert_eq!((membership.announce_down, membership.push_pull), (ms(1_005), ms(10_006)));
+        assert_eq!((membership.forget_down, membership.indirect_probes), (ms(3_600_007), 4));
+        assert_eq!((membership.transmissions, timing.alone_after), (9, (ms(158), ms(309))));
+        assert_eq!((timing.settle, timing.agreement_timeout), (ms(110), ms(10_011)));
+        assert_eq!((timing.digest_idle, timing.digest_busy), (ms(1_012), ms(113)));
+        assert_eq!((timing.gap_timeout, timing.evict_after), (ms(54), ms(3_600_015)));
+    }
+
+    #[test]
+    fn a_wrong_timer_is_refused_by_name() {
+        let error = |change: fn(&mut TimingConfig)| {
+            let mut timing = TimingConfig::default();
+            change(&mut timing);
+            timing.apply_to_preset(Timing::lan()).unwrap_err()
+        };
+        for (error, field) in [
+            (error(|timing| timing.settle = Some(Duration::ZERO)), "timing.settle"),
+            (error(|timing| timing.agreement_timeout = Some(Duration::MAX)), "timing.agreement_timeout"),
+            (error(|timing| timing.transmissions = Some(0)), "timing"),
+            (error(|timing| timing.suspicion = Some(Duration::from_millis(399))), "timing"),
+            (error(|timing| timing.evict_after = Some(Duration::from_millis(2_799))), "timing"),
+        ] {
+            assert_eq!(error.field(), field, "{error}");
+            assert!(error.to_string().starts_with(field), "{error}");
+        }
+    }
+}

@@ -1,0 +1,199 @@
+//! Findings about other processes: their names, keys, clusters and clocks, and those that do not answer.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use super::finding::{Check, Finding, Severity};
+use super::network_paths::{DoctorLocalNode, NetworkPathEndpoint, diagnose_network_path, is_missing_beacons};
+use crate::engine::{
+    Event, Examination, ExaminedAddressOrigin, JoinObstacle, NetworkPathProbeResults, StreamConnectResult,
+};
+use crate::id::NodeId;
+use crate::seal::KeyId;
+use crate::time::MAX_CLOCK_DRIFT;
+
+const DUPLICATE_NODE_NAME_ADVICE: &str = "give each process a different name in `node`";
+
+type ObservedPath<'a> = (NetworkPathEndpoint<'a>, &'a NetworkPathProbeResults);
+
+pub(crate) fn diagnose_peers(own: &DoctorLocalNode, examination: &Examination) -> Vec<Finding> {
+    let paths =
+        examination.paths.iter().map(|(address, seen)| (NetworkPathEndpoint(seen.node.as_ref(), *address), seen));
+    let (mut answered, others): (Vec<ObservedPath<'_>>, Vec<_>) = paths.partition(|(_, seen)| seen.replica.is_some());
+    let mut findings = diagnose_duplicate_names(own, &answered, examination);
+    for (there, _) in answered.iter().filter(|(_, seen)| seen.has_same_address) {
+        let why = JoinObstacle::SameAddress { advertised: own.address };
+        let event = Event::CannotJoin { address: there.1, why };
+        findings.push(Check::Advertise.finding_from_message(Severity::Error, &event.to_string()));
+    }
+    answered.retain(|(_, seen)| !seen.is_alias);
+    let mut refused = diagnose_key_mismatches(own, examination, &mut findings);
+    // A process whose name is taken ends, so its silence is no second problem.
+    let name_holder = |event: &Event| if let Event::NameTaken { address, .. } = event { Some(*address) } else { None };
+    refused.extend(examination.refusals.iter().filter_map(name_holder));
+    for (there, seen) in others.into_iter().filter(|(there, _)| !refused.contains(&there.1)) {
+        findings.extend(if seen.is_foreign {
+            Some(foreign_cluster_finding(own, there, seen))
+        } else {
+            diagnose_silent_peer(own, there, seen)
+        });
+    }
+    findings.extend(answered.iter().flat_map(|(there, seen)| diagnose_network_path(own, *there, seen)));
+    findings.extend(diagnose_clock_skew(&answered));
+    findings.extend(diagnose_broadcast(own, &answered));
+    // One node on loopback is the usual first step, and needs no remark.
+    if findings.is_empty() && answered.is_empty() && own.broadcasts && !own.address.ip().is_loopback() {
+        let remedy = "if other nodes run, compare `net`, `port` and the keys, or name them in `peers` or by DNS";
+        findings.push(Check::Broadcast.finding(
+            Severity::Note,
+            "no other node answers the beacons of this node",
+            remedy,
+        ));
+    }
+    if examination.skipped > 0 {
+        let problem = format!("{} members were not examined", examination.skipped);
+        findings.push(Check::Incomplete.finding(Severity::Note, problem, "run the doctor again for another sample"));
+    }
+    findings
+}
+
+pub(crate) fn duplicate_name_finding(node: &NodeId, one: SocketAddr, other: SocketAddr) -> Finding {
+    let problem = format!("the processes at {one} and {other} both have the name {node}");
+    Check::DuplicateName.finding(Severity::Error, problem, DUPLICATE_NODE_NAME_ADVICE)
+}
+
+fn diagnose_duplicate_names(
+    own: &DoctorLocalNode,
+    answered: &[ObservedPath<'_>],
+    examination: &Examination,
+) -> Vec<Finding> {
+    let mut holders = BTreeMap::from([(&own.node, (Some(own.replica), own.address))]);
+    let (mut findings, mut told) = (Vec::new(), BTreeSet::new());
+    for (NetworkPathEndpoint(node, address), seen) in answered {
+        let Some(node) = node else { continue };
+        let (replica, first) = *holders.entry(node).or_insert((seen.replica, *address));
+        if replica != seen.replica {
+            findings.push(duplicate_name_finding(node, first, *address));
+        }
+        told.insert(address);
+    }
+    for event in &examination.refusals {
+        if let Event::NameTaken { node, address, .. } = event
+            && !told.contains(address)
+        {
+            let problem = format!("a second process at {address} has claimed the name {node} in the last ten minutes");
+            findings.push(Check::DuplicateName.finding(Severity::Warning, problem, DUPLICATE_NODE_NAME_ADVICE));
+        }
+    }
+    findings
+}
+
+/// Adds a finding for each address without a common key, unless it has answered since. Returns these addresses.
+fn diagnose_key_mismatches(
+    own: &DoctorLocalNode,
+    examination: &Examination,
+    findings: &mut Vec<Finding>,
+) -> BTreeSet<SocketAddr> {
+    let mut refused = BTreeSet::new();
+    for event in &examination.refusals {
+        let (Event::NotAuthentic { address, .. } | Event::KeyRefused { address, .. }) = event else { continue };
+        let seen = examination.paths.get(address);
+        if seen.is_none_or(|seen| seen.replica.is_none()) && refused.insert(*address) {
+            let is_wanted = seen.is_some_and(|seen| seen.lead > ExaminedAddressOrigin::ReportedByPeer);
+            let severity = if is_wanted { Severity::Error } else { Severity::Warning };
+            let mut finding = Check::OtherKey.finding_from_message(severity, &event.to_string());
+            if matches!(event, Event::NotAuthentic { .. }) && !own.keys.is_empty() {
+                finding.problem += &format!(" (this node holds {})", KeyId::format_list(&own.keys));
+            }
+            findings.push(finding);
+        }
+    }
+    refused
+}
+
+fn foreign_cluster_finding(
+    own: &DoctorLocalNode,
+    there: NetworkPathEndpoint<'_>,
+    seen: &NetworkPathProbeResults,
+) -> Finding {
+    let theirs = seen.cluster.as_ref().map_or("another cluster".to_owned(), |name| format!("the cluster {name:?}"));
+    let problem = format!("the node at {} belongs to {theirs}, and this node to {:?}", there.1, own.cluster);
+    let severity = if seen.lead == ExaminedAddressOrigin::ReportedByPeer { Severity::Note } else { Severity::Warning };
+    Check::OtherCluster.finding(severity, problem, "give both the same `cluster`, or each cluster a `port` of its own")
+}
+
+fn diagnose_silent_peer(
+    own: &DoctorLocalNode,
+    there: NetworkPathEndpoint<'_>,
+    seen: &NetworkPathProbeResults,
+) -> Option<Finding> {
+    let open = format!("open UDP and TCP port {} to {}", there.1.port(), there.1.ip());
+    let (what, remedy) = match (seen.lead, seen.stream_out) {
+        (ExaminedAddressOrigin::ReportedByPeer, _) => return None,
+        (ExaminedAddressOrigin::Discovered, StreamConnectResult::Refused)
+            if own.scans_local_ports && there.1.ip() == own.address.ip() =>
+        {
+            return None;
+        }
+        (lead, _) if there.1.is_ipv4() != own.address.is_ipv4() => {
+            let problem = format!("{there} and this node ({}) use different versions of IP", own.address);
+            let remedy = "give all nodes the same version in `net`, `advertise` and `peers`";
+            return Some(if lead == ExaminedAddressOrigin::Advertised {
+                Check::Advertise.finding(Severity::Error, problem, remedy)
+            } else {
+                Check::Unreachable.finding(Severity::Warning, problem, remedy)
+            });
+        }
+        (_, StreamConnectResult::Opened | StreamConnectResult::Pending | StreamConnectResult::Untried) => {
+            let remedy = "check that a node of this version runs there with the same `cluster`, and is not overloaded";
+            return Some(Check::Incomplete.finding(
+                Severity::Note,
+                format!("{there} has not answered in time"),
+                remedy,
+            ));
+        }
+        (ExaminedAddressOrigin::Advertised, _) => {
+            let problem = format!("a running node advertises {there}, and nothing answers there");
+            let remedy = format!("set `advertise` on that node to an address that leads to it, or {open}");
+            return Some(Check::Advertise.finding(Severity::Error, problem, remedy));
+        }
+        (ExaminedAddressOrigin::Member, StreamConnectResult::Refused) => {
+            ("refuses connections", "start the node, or forget it".to_owned())
+        }
+        (_, StreamConnectResult::Refused) => {
+            ("refuses connections", "start a node there, or correct the address".to_owned())
+        }
+        (_, StreamConnectResult::Silent) => {
+            ("answers neither by UDP nor by TCP", format!("check that the host runs, and {open}"))
+        }
+    };
+    Some(Check::Unreachable.finding(Severity::Warning, format!("{there} {what}"), remedy))
+}
+
+/// The other clock was read at some time during the round trip. So a slow answer can hide an offset, but not cause one.
+fn diagnose_clock_skew(answered: &[ObservedPath<'_>]) -> Vec<Finding> {
+    let differs = |(there, seen): &ObservedPath<'_>| {
+        let (round_trip, ahead_ms) = seen.clock?;
+        let offset = Duration::from_millis(ahead_ms.unsigned_abs());
+        let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
+        let problem = format!("the clock of {there} is {:.1} s {side} that of this node", offset.as_secs_f64());
+        (offset > MAX_CLOCK_DRIFT + round_trip / 2).then_some(problem)
+    };
+    let problems: Vec<String> = answered.iter().filter_map(differs).collect();
+    let hosts = if problems.len() > 1 && problems.len() == answered.len() { "this host first" } else { "both hosts" };
+    let remedy = format!("synchronize the clock by NTP on {hosts}");
+    problems.into_iter().map(|problem| Check::Clock.finding(Severity::Warning, problem, &remedy)).collect()
+}
+
+fn diagnose_broadcast(own: &DoctorLocalNode, answered: &[ObservedPath<'_>]) -> Option<Finding> {
+    let missed = answered.iter().filter(|(_, seen)| own.broadcasts && is_missing_beacons(seen));
+    let missed: Vec<String> = missed.map(|(there, _)| there.to_string()).collect();
+    let (severity, remedy) = if own.has_lookups {
+        (Severity::Note, "keep using `peers` or DNS on all nodes, and set `broadcast` to false")
+    } else {
+        (Severity::Warning, "name other nodes in `peers` or by DNS, or let UDP broadcasts to `port` pass")
+    };
+    let problem = format!("the beacons of this node do not reach {}", missed.join(", "));
+    (!missed.is_empty()).then(|| Check::Broadcast.finding(severity, problem, remedy))
+}

@@ -1,0 +1,105 @@
+//! Findings about roles. The shards of an entity type share one finding of each check.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::finding::{Check, Finding, Severity};
+use crate::cluster::role::SLOW_ROLE_START;
+use crate::engine::{Event, RoleHost, RoleStatus, Status, Unplaced, describe_spec_differences};
+use crate::roles::{ClaimState, RoleOrigin, ShardName};
+use crate::time::{Timeline, WallTime};
+
+/// `problems` are those that last, and `now` is the time of the cluster.
+pub(crate) fn diagnose_roles(status: &Status, problems: &[Event], now: WallTime, timeline: &Timeline) -> Vec<Finding> {
+    let of_status = status.roles.iter().flat_map(|role| {
+        let name = role.spec.name.as_str();
+        let of_hosts = role.hosts.iter().filter_map(move |host| diagnose_instance(name, host, now, timeline));
+        diagnose_placement(role).into_iter().chain(of_hosts).map(move |finding| (name, finding))
+    });
+    let of_problems = problems.iter().filter_map(|event| Some((event.role()?, diagnose_role_problem(status, event)?)));
+    merge_shards(of_status.chain(of_problems))
+}
+
+fn diagnose_placement(role: &RoleStatus) -> Option<Finding> {
+    let (why, spec) = (role.unplaced?, &role.spec);
+    let remedy = match (why, &role.meant) {
+        (Unplaced::NoKind, Some(meant)) => format!("correct the kind, probably to {meant}"),
+        (Unplaced::NoKind, None) => "start a node that registers this kind, or remove the role".to_owned(),
+        (Unplaced::NoLabels, _) => {
+            let labels: Vec<_> = spec.requires.iter().map(|(label, value)| format!("{label}={value}")).collect();
+            format!("give a node with this kind the labels {}", labels.join(","))
+        }
+        (Unplaced::AllFailed, _) => "remove the cause of its failures; it is tried again by itself".to_owned(),
+        (Unplaced::Partition, _) => "start the missing nodes, or repair the network".to_owned(),
+        (Unplaced::Apart, _) => "add a node, or shorten `apart_from`".to_owned(),
+    };
+    let problem = format!("role {} of kind {} runs nowhere: {why}", spec.name, spec.kind);
+    Some(Check::RoleUnplaced.finding(Severity::Error, problem, remedy))
+}
+
+fn diagnose_instance(
+    role: &str,
+    RoleHost { node, started, state, .. }: &RoleHost,
+    now: WallTime,
+    timeline: &Timeline,
+) -> Option<Finding> {
+    let lasted = now.since(timeline.time_of_day(started.stamp));
+    let (check, problem, remedy) = match state {
+        ClaimState::Failed { why, .. } => (
+            Check::RoleFails,
+            format!("{node} gave up role {role}, because it failed too often: {why}"),
+            "remove the cause of this error; the node may run the role again after a while".to_owned(),
+        ),
+        ClaimState::Backoff => (
+            Check::RoleFails,
+            format!("role {role} has failed on {node}, and waits for its restart"),
+            format!("read its error in the events of {node}"),
+        ),
+        ClaimState::Starting if lasted >= SLOW_ROLE_START => (
+            Check::RoleStartSlow,
+            format!("role {role} is starting or restarting on {node}, where it began {lasted:.0?} ago"),
+            "if it lasts, look at what its task waits for; with `role_start_deadline`, such a start fails".to_owned(),
+        ),
+        _ => return None,
+    };
+    Some(check.finding(Severity::Warning, problem, remedy))
+}
+
+fn diagnose_role_problem(status: &Status, event: &Event) -> Option<Finding> {
+    match event {
+        // A role without a place has a finding already.
+        Event::RoleGap { role, .. } | Event::RoleOverlap { role, .. } if status.role(role)?.unplaced.is_none() => {
+            let remedy = "see what it waits for with `unisono explain`";
+            Some(Check::RoleCount.finding(Severity::Warning, event.to_string(), remedy))
+        }
+        Event::RoleRemoved { .. } => {
+            let remedy = "take it out of the configuration, or raise its `revision` there";
+            Some(Check::SettingDiffers.finding(Severity::Warning, event.to_string(), remedy))
+        }
+        Event::RoleSpecDiffers { standing, declared, origin, .. } => {
+            // A higher revision and a change at run time are intended.
+            let is_chance = standing.revision == declared.revision && *origin == RoleOrigin::Configuration;
+            let severity = if is_chance { Severity::Warning } else { Severity::Note };
+            let problem = format!("{event} ({})", describe_spec_differences(standing, declared));
+            let remedy = "make the configurations equal, and give a changed spec a higher `revision`";
+            Some(Check::SettingDiffers.finding(severity, problem, remedy))
+        }
+        _ => None,
+    }
+}
+
+/// Keeps the first finding of each entity type and check, and adds the number of its shards.
+fn merge_shards<'a>(all: impl Iterator<Item = (&'a str, Finding)>) -> Vec<Finding> {
+    let (mut findings, mut of_shards) = (Vec::new(), BTreeMap::new());
+    for (role, finding) in all {
+        if let Some(ShardName { entity, index, .. }) = ShardName::parse(role) {
+            of_shards.entry((entity, finding.check)).or_insert_with(|| (finding, BTreeSet::new())).1.insert(index);
+        } else {
+            findings.push(finding);
+        }
+    }
+    findings.extend(of_shards.into_iter().map(|((entity, check), (first, shards))| {
+        let problem = format!("entity type {entity}, in {} of its shards: {}", shards.len(), first.problem);
+        check.finding(first.severity, problem, first.remedy)
+    }));
+    findings
+}

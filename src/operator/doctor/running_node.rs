@@ -1,0 +1,154 @@
+//! The doctor of a running node: collects what the node observes.
+
+use std::time::Duration;
+
+use crate::cluster::handle::{Cluster, OperateError, PROBE_REPLY_TIMEOUT};
+use crate::cluster::table::split_table_name_and_crdt_suffix;
+use crate::driver::DiscoveryTasks;
+use crate::engine::{Command, Event, Reply};
+use crate::operator::doctor;
+use crate::operator::doctor::{Check, DoctorLocalNode, Finding, Severity};
+use crate::patterns::entity::HostedEntityTypes;
+use crate::patterns::timer::OpenTimers;
+use crate::sync::IgnorePoison as _;
+
+impl Cluster {
+    /// Checks this node, its paths to other nodes, the members and the roles. Returns the problems that last, the most
+    /// severe one first. See [`doctor`](crate::doctor) for an example.
+    ///
+    /// It takes half a second if all probes pass, and at most 5 s. The node does not have to be ready. Calls at the
+    /// same time share their probes.
+    ///
+    /// # Errors
+    ///
+    /// [`OperateError::Gone`], unless the node has ended because its name is taken: that is a finding. Cancel safe.
+    #[doc(alias = "diagnose")]
+    pub async fn doctor(&self) -> Result<Vec<Finding>, OperateError> {
+        let examined = tokio::time::timeout(PROBE_REPLY_TIMEOUT, async {
+            Some((self.diagnose_network().await?, self.problems_of_engine().await?))
+        });
+        let examined = async { tokio::join!(examined, self.diagnose_table_types()) };
+        #[cfg(feature = "clouds")]
+        let (examined, provider) = tokio::join!(examined, self.diagnose_cloud_metadata());
+        #[cfg(not(feature = "clouds"))]
+        let (examined, provider) = (examined.await, None);
+        let (examined, table_types) = examined;
+        let taken =
+            self.status().name_taken_by.map(|other| doctor::duplicate_name_finding(self.node(), self.address(), other));
+        let (mut findings, problems) = match examined {
+            Ok(Some(found)) => found,
+            Ok(None) => {
+                return taken
+                    .map(|taken| vec![taken])
+                    .ok_or_else(|| OperateError::Gone(self.node.context.node_end_reason()));
+            }
+            Err(_) => {
+                let problem = "this node has not completed its probes within 5 s";
+                let finding = Check::Incomplete.finding(Severity::Warning, problem, "look at the load of this host");
+                (vec![finding], Vec::new())
+            }
+        };
+        findings.extend([taken, provider].into_iter().flatten());
+        findings.extend(doctor::diagnose_discovery(&self.discovery(), 3));
+        if let Some(Err(why)) = self.node.nets.get().map(|nets| crate::discovery::own_address(nets, None)) {
+            findings.push(doctor::no_interface_finding(&why));
+        }
+        findings.extend(self.node.ambiguous_address.get().map(doctor::ambiguous_address_finding));
+        findings.extend(self.diagnose_storage());
+        findings.extend(table_types);
+        findings.extend(self.diagnose_state(problems, &findings));
+        Ok(doctor::sort_by_severity(findings))
+    }
+
+    /// `None` if the node is gone.
+    async fn problems_of_engine(&self) -> Option<Vec<Event>> {
+        let answer = |reply| if let Reply::Problems(problems) = reply { Some(problems) } else { None };
+        self.query_engine(Duration::MAX, |request| Command::Problems { request }, answer).await.ok()
+    }
+
+    /// What this node knows without probes.
+    fn diagnose_state(&self, mut problems: Vec<Event>, probed: &[Finding]) -> Vec<Finding> {
+        let (node, status, now) = (&self.node, self.status(), self.node.cluster_time());
+        problems.extend(node.event_log.problems());
+        let mut findings = doctor::diagnose_members(&status, &problems, probed);
+        findings.extend(doctor::diagnose_roles(&status, &problems, now, &node.context.store.timeline()));
+        findings.extend(problems.iter().filter_map(doctor::problem_finding));
+        for (timer, owed) in OpenTimers::of(node).owed.lock().ignore_poison().iter() {
+            findings.extend(doctor::overdue_timer_finding(timer, *owed, now));
+        }
+        for presence in self.open_presences() {
+            findings.extend(doctor::presence_full_finding(presence.name(), presence.bytes_and_quota()));
+        }
+        for (entity, hosted) in HostedEntityTypes::of(node).0.lock().ignore_poison().iter() {
+            let (permits, limit) = &hosted.active;
+            findings.extend((permits.available_permits() == 0).then(|| doctor::entities_full_finding(entity, *limit)));
+        }
+        findings
+    }
+
+    async fn diagnose_table_types(&self) -> Vec<Finding> {
+        let tables = &self.node.context.tables;
+        let mut findings: Vec<_> = tables.type_changes().into_iter().map(doctor::type_change_finding).collect();
+        for sample in tables.decode_durable_rows().await {
+            if let Some(why) = &sample.first_error {
+                findings.push(doctor::undecodable_rows_finding(&sample.table, sample.failed, sample.checked, why));
+            }
+        }
+        findings
+    }
+
+    fn diagnose_storage(&self) -> Vec<Finding> {
+        if let Some(storage) = self.storage() {
+            return doctor::diagnose_disk(&storage);
+        }
+        let store = &self.node.context.store;
+        let durable = [store, store.unsent()].into_iter().flat_map(|store| {
+            let tables = store.all_tables().into_iter();
+            let names = tables.map(|table| split_table_name_and_crdt_suffix(table.name().as_str()).0.to_owned());
+            names.filter(|name| store.is_durable(name))
+        });
+        doctor::no_data_dir_finding(&durable.collect()).into_iter().collect()
+    }
+
+    /// Probes the peers, and turns the observations into findings. `None` if the node is gone.
+    async fn diagnose_network(&self) -> Option<Vec<Finding>> {
+        let strategies = self.discovery();
+        let beacons = strategies.iter().any(doctor::is_broadcast_strategy);
+        let answer = |reply| if let Reply::Examined(examination) = reply { Some(examination) } else { None };
+        let asked = self.query_engine(Duration::MAX, |request| Command::Examine { request, beacons }, answer);
+        let examination = send_doctor_beacons_during(&self.node.discovery_tasks, asked).await.ok()?;
+        let members = self.keyring().members().await.ok()?;
+        let keys = self.node.keys.borrow().clone();
+        let own = DoctorLocalNode {
+            cluster: keys.cluster_name().to_owned(),
+            node: self.node().clone(),
+            replica: self.replica(),
+            address: self.address(),
+            keys: keys.ids(),
+            broadcasts: beacons,
+            has_lookups: !strategies.iter().all(doctor::is_broadcast_strategy),
+            scans_local_ports: strategies.iter().any(|strategy| strategy.name == "local"),
+        };
+        Some([doctor::diagnose_peers(&own, &examination), doctor::diagnose_encryption(&keys, &members)].concat())
+    }
+
+    #[cfg(feature = "clouds")]
+    async fn diagnose_cloud_metadata(&self) -> Option<Finding> {
+        let problem = "the metadata service of AWS answers, but its tokens do not arrive, so notices are missed";
+        let remedy = "set the hop limit to 2: aws ec2 modify-instance-metadata-options --instance-id ID \
+                      --http-put-response-hop-limit 2";
+        let is_lost = self.node.preemption.get()?.is_imds_token_blocked().await;
+        is_lost.then(|| Check::HopLimit.finding(Severity::Warning, problem, remedy))
+    }
+}
+
+/// Sends beacons of the doctor while an examination is awaited.
+pub(super) async fn send_doctor_beacons_during<T>(finders: &DiscoveryTasks, examination: impl Future<Output = T>) -> T {
+    let mut examination = std::pin::pin!(examination);
+    loop {
+        finders.send_doctor_beacon();
+        if let Ok(result) = tokio::time::timeout(Duration::from_millis(200), &mut examination).await {
+            return result;
+        }
+    }
+}

@@ -1,0 +1,193 @@
+//! The routes. The page `inspector` of the documentation lists them.
+
+use std::num::NonZeroUsize;
+use std::sync::Arc;
+
+use axum::extract::{Query, State};
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::IntoResponse;
+use axum::routing::{get, post};
+use axum::{Json, Router, middleware};
+use serde_json::{Value, json};
+
+use super::state::{InspectorApiError, InspectorState, InspectorStateExtractor};
+use super::views::as_millis_f64;
+use super::{access, backup, page, rows, sse};
+use crate::cluster::handle::{Cluster, LeaveError};
+use crate::driver::Ended;
+use crate::id::NodeId;
+use crate::roles::{NewNode, WhatIf};
+use crate::sync::IgnorePoison as _;
+
+type JsonResult = Result<Json<Value>, InspectorApiError>;
+type UrlQueryPairs = Query<Vec<(String, String)>>;
+
+/// Only `/alive` and `/ready`, for a web server of your own. They answer 200 or 503, as [`Cluster::is_alive`] and
+/// [`Cluster::is_ready`] say. The router is a service of `tower`, so `hyper` can serve it, too. It does not keep the
+/// node alive.
+pub fn probes(cluster: &Cluster) -> Router {
+    let answer = |yes| if yes { (StatusCode::OK, "yes\n") } else { (StatusCode::SERVICE_UNAVAILABLE, "no\n") };
+    Router::new()
+        .route("/alive", get(move |cluster: State<Cluster>| async move { answer(cluster.is_alive().await) }))
+        .route("/ready", get(move |cluster: State<Cluster>| async move { answer(cluster.is_ready()) }))
+        .with_state(cluster.clone_non_owning())
+}
+
+pub(super) fn inspector_api_router(shared: Arc<InspectorState>) -> Router {
+    let mut api = Router::new();
+    let application = ["presences", "topics", "entities", "timers"];
+    for part in ["members", "roles", "moves", "tables", "load", "discovery"].into_iter().chain(application) {
+        let view = move |shared: InspectorStateExtractor| async move { Json(shared.state_json().await[part].take()) };
+        api = api.route(&format!("/api/{part}"), get(view));
+    }
+    let open = probes(&shared.cluster).merge(page::web_page_router());
+    api.route("/metrics", get(get_metrics))
+        .route("/api/state", get(|shared: InspectorStateExtractor| async move { Json(shared.state_json().await) }))
+        .route(
+            "/api/live",
+            get(|shared: InspectorStateExtractor| async move { sse::stream_events_over_sse(&shared, true) }),
+        )
+        .route(
+            "/api/events",
+            get(|shared: InspectorStateExtractor| async move {
+                Json(shared.history.lock().ignore_poison().events_after(&mut 0))
+            }),
+        )
+        .route(
+            "/api/events/live",
+            get(|shared: InspectorStateExtractor| async move { sse::stream_events_over_sse(&shared, false) }),
+        )
+        .route("/api/load/history", get(get_load_history))
+        .route("/api/explain", get(get_placement_explanation))
+        .route("/api/what-if", get(get_placement_what_if))
+        .route("/api/doctor", get(get_doctor_findings))
+        .route("/api/rtt", get(get_peer_round_trip_time))
+        .route("/api/story", get(|shared: InspectorStateExtractor| async move { Json(shared.cluster.story()) }))
+        .route("/api/rows", get(rows::get_encoded_rows))
+        .route("/api/entries", get(rows::get_entries))
+        .route("/api/get", get(rows::get_key))
+        .route("/api/set", post(rows::post_set))
+        .route("/api/remove", post(rows::post_remove))
+        .route("/api/watch", get(rows::watch_table))
+        .route("/api/export", get(backup::get_export))
+        .route("/api/import", post(backup::post_import))
+        .route("/api/restore", post(backup::post_restore))
+        .route("/api/drain", post(post_drain_node))
+        .route("/api/forget", post(post_forget_node))
+        .route_layer(middleware::from_fn_with_state(Arc::clone(&shared), access::auth_middleware))
+        .with_state(shared)
+        .merge(open)
+}
+
+fn required_query_parameter<'a>(parameters: &'a UrlQueryPairs, name: &str) -> Result<&'a str, InspectorApiError> {
+    let found = parameters.iter().find(|(given, _)| given == name).map(|(_, value)| value.as_str());
+    found.ok_or_else(|| InspectorApiError::missing_parameter(name))
+}
+
+fn parse_node_id(name: &str) -> Result<NodeId, InspectorApiError> {
+    NodeId::new(name).map_err(InspectorApiError::bad_request)
+}
+
+async fn get_metrics(
+    shared: InspectorStateExtractor,
+    headers: HeaderMap,
+) -> Result<impl IntoResponse, InspectorApiError> {
+    let mut metrics = shared.cluster.metrics().await.map_err(InspectorApiError::unavailable)?;
+    shared.options.metrics.iter().for_each(|add| add(&mut metrics));
+    let accepted = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
+    let (kind, page) = if accepted.is_some_and(|accepted| accepted.contains("application/openmetrics-text")) {
+        ("application/openmetrics-text; version=1.0.0; charset=utf-8", metrics.into_openmetrics())
+    } else {
+        ("text/plain; version=0.0.4; charset=utf-8", metrics.into_text())
+    };
+    Ok(([(header::CONTENT_TYPE, kind)], page))
+}
+
+/// One sample for each change of the loads. `?after=AT_MS` selects the later samples, and `?limit=NUMBER` downsamples
+/// evenly.
+async fn get_load_history(shared: InspectorStateExtractor, parameters: UrlQueryPairs) -> JsonResult {
+    let after: u64 = required_query_parameter(&parameters, "after")
+        .map_or(Ok(0), str::parse)
+        .map_err(InspectorApiError::bad_request)?;
+    let limit = required_query_parameter(&parameters, "limit")
+        .map_or(Ok(NonZeroUsize::MAX), str::parse)
+        .map_err(InspectorApiError::bad_request)?;
+    let loads: Vec<_> =
+        shared.history.lock().ignore_poison().loads.iter().filter(|(at_ms, _)| *at_ms > after).cloned().collect();
+    let loads = loads.iter().step_by(loads.len().div_ceil(limit.get()).max(1));
+    Ok(Json(loads.map(|(at_ms, load)| json!({ "at_ms": at_ms, "load": load })).collect()))
+}
+
+async fn get_placement_explanation(shared: InspectorStateExtractor, parameters: UrlQueryPairs) -> JsonResult {
+    let explanation = shared
+        .cluster
+        .explain(required_query_parameter(&parameters, "role")?)
+        .await
+        .map_err(InspectorApiError::bad_request)?;
+    let is_full = explanation.assigned >= explanation.wanted;
+    let reasons: Vec<_> = explanation.candidates.iter().map(|candidate| candidate.reason_text(is_full)).collect();
+    let (text, held_back) = (explanation.to_string(), explanation.policy_block.as_ref().map(ToString::to_string));
+    Ok(Json(json!({ "text": text, "data": explanation, "reasons": reasons, "held_back": held_back })))
+}
+
+async fn get_placement_what_if(shared: InspectorStateExtractor, parameters: UrlQueryPairs) -> JsonResult {
+    let (status, mut change) = (shared.cluster.status(), WhatIf::new());
+    for (name, value) in parameters.iter() {
+        let count =
+            value.rsplit_once('=').and_then(|(role, count)| Some((role, crate::roles::parse_role_count(count)?)));
+        change = match (name.as_str(), count) {
+            ("without", _) => change.without_node(parse_node_id(value)?),
+            ("with", _) => {
+                change.with_node(NewNode::new(parse_node_id(value)?, status.roles.iter().map(|it| &it.spec.kind)))
+            }
+            ("count", Some((role, count))) => change.count(role, count),
+            _ => {
+                return Err(InspectorApiError::bad_request(format!(
+                    "{name} {value}: give without=NODE, with=NODE, count=ROLE=NUMBER or count=ROLE=all"
+                )));
+            }
+        };
+    }
+    Ok(Json(json!(shared.cluster.what_if(change).await.map_err(InspectorApiError::bad_request)?)))
+}
+
+async fn get_doctor_findings(shared: InspectorStateExtractor) -> JsonResult {
+    Ok(Json(json!(shared.cluster.doctor().await.map_err(InspectorApiError::unavailable)?)))
+}
+
+async fn get_peer_round_trip_time(shared: InspectorStateExtractor, parameters: UrlQueryPairs) -> JsonResult {
+    let (from, to) = (
+        parse_node_id(required_query_parameter(&parameters, "from")?)?,
+        parse_node_id(required_query_parameter(&parameters, "to")?)?,
+    );
+    let took = as_millis_f64(shared.cluster.round_trip(&from, &to).await.map_err(InspectorApiError::bad_request)?);
+    Ok(Json(json!({ "round_trip_ms": took, "text": format!("from {from} to {to} and back: {took:.3} ms") })))
+}
+
+async fn post_drain_node(shared: InspectorStateExtractor) -> JsonResult {
+    let cluster = shared.cluster.clone();
+    // The node goes on leaving if the caller hangs up.
+    let left = tokio::spawn(async move { cluster.drain().await }).await.map_err(InspectorApiError::unavailable)?;
+    let node = shared.cluster.node();
+    let text = match left {
+        Ok(lost) if lost.is_empty() => format!("{node} has left, and no row is lost"),
+        Ok(lost) => format!("{node} has left as the last node, so {} rows are lost", lost.rows),
+        Err(LeaveError::Gone(Ended::Left)) => format!("{node} has already ended, or is leaving"),
+        Err(LeaveError::Gone(why)) => {
+            return Err(InspectorApiError::unavailable(format!("{node} has ended without a drain: {why}")));
+        }
+        Err(why) if shared.options.shows_rows => return Err(InspectorApiError::unavailable(why)),
+        Err(why) => {
+            let (tasks, rows) = (why.aborted().len(), why.unsaved().map_or(0, |lost| lost.rows));
+            let how = format!("{tasks} tasks were aborted, and {rows} rows are known to be lost; read its log");
+            return Err(InspectorApiError::unavailable(format!("{node} has not left in order: {how}")));
+        }
+    };
+    Ok(Json(json!({ "text": text })))
+}
+
+async fn post_forget_node(shared: InspectorStateExtractor, parameters: UrlQueryPairs) -> JsonResult {
+    let node = parse_node_id(required_query_parameter(&parameters, "node")?)?;
+    shared.cluster.forget(&node).await.map_err(InspectorApiError::bad_request)?;
+    Ok(Json(json!({ "text": format!("{node} is forgotten") })))
+}

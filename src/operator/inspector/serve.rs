@@ -1,0 +1,273 @@
+//! [`Inspector`]: its settings, and the server that runs it.
+
+use std::collections::VecDeque;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fmt, io};
+
+use axum::Router;
+use axum::serve::Listener;
+use hyper::service::{Service, service_fn};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::service::TowerToHyperService;
+use tokio::sync::Semaphore;
+use tokio::task::AbortHandle;
+
+use super::access::{ConnectionAuthorizedFlag, MIN_TOKEN_BYTES};
+use super::history::InspectorHistory;
+use super::state::{InspectorOptions, InspectorState, MAX_ROW_THREADS};
+use super::{api, sse};
+use crate::cluster::handle::Cluster;
+use crate::driver::NodeThread;
+use crate::no_sigpipe::NoSigpipe;
+use crate::operator::metrics::Metrics;
+use crate::text::is_control_or_direction;
+
+/// Maximum number of connections, so that they cannot use up the file descriptors of the node. Beyond it, a new
+/// connection closes an old one. If the new one waited instead, idle connections would fail the probes, and have the
+/// process restarted.
+const MAX_INSPECTOR_CONNECTIONS: usize = 128;
+
+/// While more connections than this have had no authorized request, the oldest of them is the one that is closed. So a
+/// client without the token cannot close an event stream or a drain, and probes and first requests always get a slot.
+const MAX_UNAUTHORIZED_CONNECTIONS: usize = 32;
+
+/// How long a connection may take to send the complete head of a request.
+const HTTP_REQUEST_READ_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The settings of an [inspector](crate::inspector). By default it is read-only, and shows no rows.
+#[must_use = "it does nothing before `serve` or `router`"]
+pub struct Inspector {
+    cluster: Cluster,
+    options: InspectorOptions,
+}
+
+/// Why an inspector did not start.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum InspectorError {
+    /// Other hosts could reach the address, and there is no token.
+    #[error("other hosts can reach {0}; give the inspector a token, or let it listen on 127.0.0.1")]
+    NeedsToken(SocketAddr),
+    /// [`Inspector::router`] was called, and there is no token.
+    #[error("other hosts may reach this router; give the inspector a token, or use `Inspector::router_without_token`")]
+    RouterNeedsToken,
+    /// The token could be guessed, or does not fit a header.
+    #[error("a token needs {MIN_TOKEN_BYTES} or more visible ASCII characters; make one with `openssl rand -hex 16`")]
+    Token,
+    /// The socket or the thread could not be made.
+    #[error("the inspector cannot listen at {at}: {why}; choose another address")]
+    Listen {
+        /// The address or the path.
+        at: String,
+        /// What the operating system said.
+        why: io::Error,
+    },
+    /// There is no tokio runtime.
+    #[error("no tokio runtime is running here; make the router from within one")]
+    NoRuntime,
+}
+
+/// A running inspector. It stops when this is dropped, and does not keep its node alive.
+#[derive(Debug)]
+#[must_use = "the inspector stops when this is dropped"]
+pub struct InspectorServer {
+    at: String,
+    _thread: NodeThread,
+}
+
+impl InspectorServer {
+    /// Where it listens: `http://127.0.0.1:4869`, or the path of its socket. The command `unisono` takes this as
+    /// `--at`.
+    pub fn at(&self) -> &str {
+        &self.at
+    }
+}
+
+impl Inspector {
+    /// Where the command `unisono` looks by default: port 4869 on loopback.
+    pub const ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 4_869);
+
+    /// An inspector of this node.
+    pub fn new(cluster: &Cluster) -> Self {
+        Self { cluster: cluster.clone_non_owning(), options: InspectorOptions::default() }
+    }
+
+    /// Requires this token for everything except the probes and the empty page. It travels in clear, so use a proxy
+    /// with TLS on a network that others can read. Never use a key of the cluster for it.
+    pub fn token(mut self, token: impl Into<String>) -> Self {
+        self.options.token = Some(token.into());
+        self
+    }
+
+    /// Also shows the keys and values of rows, and allows an [export](Cluster::export). They are JSON if their
+    /// table is [readable](crate::Table::readable), and encoded bytes otherwise.
+    pub fn show_rows(mut self) -> Self {
+        self.options.shows_rows = true;
+        self
+    }
+
+    /// Allows `drain`, which lets the node [leave](Cluster::leave), [`forget`](Cluster::forget),
+    /// [`import`](Cluster::import), [`restore`](Cluster::restore), and `set` and `remove` of keys of
+    /// [readable](crate::Table::readable) tables. A backup is stored in the temporary directory while it is read.
+    pub fn allow_changes(mut self) -> Self {
+        self.options.allows_changes = true;
+        self
+    }
+
+    /// Adds the metrics of the application at each scrape.
+    pub fn metrics(mut self, add: impl Fn(&mut Metrics) + Send + Sync + 'static) -> Self {
+        self.options.metrics = Some(Box::new(add));
+        self
+    }
+
+    /// Adds a link to the page, for example to a page of the application.
+    ///
+    /// The address begins with `http://` or `https://`, or is relative to the host of the page, as `/shop` is. It has
+    /// no backslash, no control character and no leading blank. Any other link is left out, with a warning.
+    pub fn link(mut self, name: impl Into<String>, url: impl Into<String>) -> Self {
+        let (name, url) = (name.into(), url.into());
+        if is_http_or_relative(&url) {
+            self.options.links.push((name, url));
+        } else {
+            tracing::warn!(?name, ?url, "a link is left out of the page; begin it with http:// or https://, or a path");
+        }
+        self
+    }
+
+    /// All routes, to nest in a router of your own under a path that ends with `/`. This needs a [token](Self::token),
+    /// because the inspector cannot know which hosts reach that server.
+    ///
+    /// # Errors
+    ///
+    /// [`InspectorError::RouterNeedsToken`], [`InspectorError::Token`], [`InspectorError::NoRuntime`].
+    pub fn router(self) -> Result<Router, InspectorError> {
+        if self.options.token.is_none() {
+            return Err(InspectorError::RouterNeedsToken);
+        }
+        self.router_without_token()
+    }
+
+    /// Like [`router`](Self::router), but a token is optional. If one is set, requests still need it.
+    ///
+    /// **Use this only for a server that listens on loopback.** Without a token, only the headers `Host` and
+    /// `Sec-Fetch-ChurnFixture` are checked, which keeps the scripts of other sites out and no other client.
+    ///
+    /// # Errors
+    ///
+    /// [`InspectorError::Token`], [`InspectorError::NoRuntime`].
+    pub fn router_without_token(self) -> Result<Router, InspectorError> {
+        let Self { cluster, options } = self;
+        let is_good = |token: &String| token.len() >= MIN_TOKEN_BYTES && token.bytes().all(|it| it.is_ascii_graphic());
+        if !options.token.iter().all(is_good) {
+            return Err(InspectorError::Token);
+        }
+        let (history, fill) = InspectorHistory::new_with_collector_task(cluster.clone());
+        tokio::runtime::Handle::try_current().map_err(|_| InspectorError::NoRuntime)?.spawn(fill);
+        let [stream_slots, row_slots] = [sse::MAX_SSE_STREAMS, MAX_ROW_THREADS].map(Semaphore::new).map(Arc::new);
+        Ok(api::inspector_api_router(Arc::new(InspectorState { cluster, options, history, stream_slots, row_slots })))
+    }
+
+    /// Listens at an address; port 0 is any free one. The server has a thread of its own, so it also answers while the
+    /// application is blocked.
+    ///
+    /// # Errors
+    ///
+    /// [`InspectorError`].
+    pub fn serve(self, address: SocketAddr) -> Result<InspectorServer, InspectorError> {
+        if !address.ip().is_loopback() && self.options.token.is_none() {
+            return Err(InspectorError::NeedsToken(address));
+        }
+        self.spawn_server(&address.to_string(), || {
+            let listener = std::net::TcpListener::bind(address)?;
+            listener.set_nonblocking(true)?;
+            Ok((format!("http://{}", listener.local_addr()?), tokio::net::TcpListener::from_std(listener)?))
+        })
+    }
+
+    /// Serves on a Unix socket that only the user of this process may use. A socket that a former process left at the
+    /// path is replaced.
+    ///
+    /// # Errors
+    ///
+    /// [`InspectorError`].
+    #[cfg(unix)]
+    pub fn serve_unix(self, path: impl AsRef<std::path::Path>) -> Result<InspectorServer, InspectorError> {
+        use std::os::unix::fs::{FileTypeExt, PermissionsExt};
+
+        let (path, at) = (path.as_ref(), path.as_ref().display().to_string());
+        self.spawn_server(&at, || {
+            let is_socket = path.symlink_metadata().is_ok_and(|file| file.file_type().is_socket());
+            let is_dead = |why: io::Error| why.kind() == io::ErrorKind::ConnectionRefused;
+            if is_socket && std::os::unix::net::UnixStream::connect(path).is_err_and(is_dead) {
+                std::fs::remove_file(path)?;
+            }
+            let socket = tokio::net::UnixSocket::new_stream()?;
+            socket.bind(path)?;
+            std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600))?;
+            Ok((at.clone(), socket.listen(128)?))
+        })
+    }
+
+    fn spawn_server<L: Listener>(
+        self,
+        asked: &str,
+        bind: impl FnOnce() -> io::Result<(String, L)>,
+    ) -> Result<InspectorServer, InspectorError> {
+        let error = |why| InspectorError::Listen { at: asked.to_owned(), why };
+        let thread = NodeThread::start().map_err(error)?;
+        let runtime = thread.runtime().clone();
+        let _entered = runtime.enter();
+        let router = self.router_without_token()?;
+        let (at, listener) = bind().map_err(error)?;
+        runtime.spawn(accept_http_connections(listener, router));
+        Ok(InspectorServer { at, _thread: thread })
+    }
+}
+
+/// Browsers drop leading blanks, tabs and line ends, read a backslash as a slash, and `//name` as another host.
+fn is_http_or_relative(url: &str) -> bool {
+    if url.starts_with(char::is_whitespace) || url.contains(|it| it == '\\' || is_control_or_direction(it)) {
+        return false;
+    }
+    match url.split_once(':').filter(|(scheme, _)| !scheme.contains(['/', '?', '#'])) {
+        Some((scheme, rest)) => matches!(&*scheme.to_ascii_lowercase(), "http" | "https") && rest.starts_with("//"),
+        None => !url.starts_with("//"),
+    }
+}
+
+/// `axum::serve` would limit neither the number of connections nor the time for a request.
+async fn accept_http_connections(mut listener: impl Listener, router: Router) {
+    let mut open = VecDeque::<(AbortHandle, ConnectionAuthorizedFlag)>::new();
+    let mut http = hyper::server::conn::http1::Builder::new();
+    http.timer(TokioTimer::new()).header_read_timeout(HTTP_REQUEST_READ_TIMEOUT).max_buf_size(64 << 10);
+    loop {
+        let (socket, _) = listener.accept().await;
+        let (routes, admitted) = (TowerToHyperService::new(router.clone()), ConnectionAuthorizedFlag::default());
+        let meta = admitted.clone();
+        let service = service_fn(move |mut request: hyper::Request<hyper::body::Incoming>| {
+            request.extensions_mut().insert(meta.clone());
+            routes.call(request)
+        });
+        open.retain(|(task, _)| !task.is_finished());
+        open.push_back((
+            tokio::spawn(http.serve_connection(TokioIo::new(NoSigpipe(socket)), service)).abort_handle(),
+            admitted,
+        ));
+        if open.len() > MAX_INSPECTOR_CONNECTIONS {
+            let unadmitted: Vec<_> = (0..open.len()).filter(|at| !open[*at].1.get()).collect();
+            if let Some((task, _)) =
+                open.remove(if unadmitted.len() > MAX_UNAUTHORIZED_CONNECTIONS { unadmitted[0] } else { 0 })
+            {
+                task.abort();
+            }
+        }
+    }
+}
+
+impl fmt::Debug for Inspector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Inspector").field("cluster", &self.cluster).finish_non_exhaustive()
+    }
+}

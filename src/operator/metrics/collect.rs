@@ -1,0 +1,269 @@
+//! Reads all metrics. `docs/operations.md` says what to do about each, and a test compares the two lists.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use super::data::{Metrics, Sample};
+use crate::cluster::handle::{Cluster, OperateError};
+use crate::cluster::table::split_table_name_and_crdt_suffix;
+use crate::driver::DriverCounters;
+use crate::engine::{DatagramCounts, EngineStats, Liveness, Phase, Status, Tally, Vitals};
+use crate::persistence::StorageStatus;
+use crate::roles::ShardName;
+use crate::sync::IgnorePoison as _;
+use crate::wire::MAX_PROTOCOL_VERSION;
+
+/// Maximum number of values of a label that the application chooses. The rest is summed up under
+/// [`METRIC_OVERFLOW_LABEL`].
+const MAX_METRIC_LABEL_CARDINALITY: usize = 1_000;
+const METRIC_OVERFLOW_LABEL: &str = "(other)";
+
+/// The name of a metric, and its help.
+type MetricNameAndHelp = (&'static str, &'static str);
+
+impl Cluster {
+    /// The [metrics](crate::metrics) of this node now. Cancel safe.
+    ///
+    /// # Errors
+    ///
+    /// [`OperateError::Gone`], or [`OperateError::NoAnswer`] if the event loop does not answer within 5 s.
+    pub async fn metrics(&self) -> Result<Metrics, OperateError> {
+        let vitals = self
+            .engine_metrics()
+            .await
+            .ok_or_else(|| self.ended().map_or(OperateError::NoAnswer, OperateError::Gone))?;
+        let (mut all, status) = (Metrics::default(), self.status());
+        all.add_member_metrics(&status, &vitals);
+        all.add_role_metrics(&status, &vitals.tally);
+        all.add_timer_metrics(&self.node);
+        self.node
+            .with_driver_counters(|counts| all.add_traffic_metrics(&vitals, counts))
+            .ok_or_else(|| OperateError::Gone(self.node.context.node_end_reason()))?;
+        all.add_table_metrics(self, &vitals);
+        all.add_presence_metrics(self);
+        self.storage().iter().for_each(|storage| all.add_storage_metrics(storage));
+        all.add_entity_metrics(self);
+        all.add_discovery_metrics(self);
+        all.add_call_and_load_metrics(self, &vitals.stats);
+        all.add_topic_metrics(self);
+        Ok(all)
+    }
+}
+
+fn read_atomic_counter(counter: &AtomicU64) -> u64 {
+    counter.load(Ordering::Relaxed)
+}
+
+impl Metrics {
+    fn add_labeled_counts(
+        &mut self,
+        (name, help): MetricNameAndHelp,
+        label: &'static str,
+        counts: impl IntoIterator<Item = (&'static str, u64)>,
+    ) {
+        self.add_by(name, help, label, counts.into_iter().map(|(of, count)| (of, count as f64)));
+    }
+
+    /// Adds several metrics with one label of the application's choice. Equal values of the label are summed up.
+    pub(super) fn add_with_bounded_label<'a, const N: usize>(
+        &mut self,
+        metrics: [MetricNameAndHelp; N],
+        label: &'static str,
+        rows: impl Iterator<Item = (&'a str, [f64; N])>,
+    ) {
+        let mut sums = BTreeMap::new();
+        for (of, values) in rows {
+            let of = if sums.len() < MAX_METRIC_LABEL_CARDINALITY || sums.contains_key(of) {
+                of
+            } else {
+                METRIC_OVERFLOW_LABEL
+            };
+            sums.entry(of).or_insert([0.0; N]).iter_mut().zip(values).for_each(|(sum, value)| *sum += value);
+        }
+        for (at, (name, help)) in metrics.into_iter().enumerate() {
+            self.add_by(name, help, label, sums.iter().map(|(of, sums)| ((*of).to_owned(), sums[at])));
+        }
+    }
+
+    fn add_member_metrics(&mut self, status: &Status, vitals: &Vitals) {
+        let Vitals { tally, probes, .. } = vitals;
+        let labels =
+            vec![("version", env!("CARGO_PKG_VERSION").into()), ("protocol", MAX_PROTOCOL_VERSION.to_string().into())];
+        self.push("unisono_build_info", "The version of the library.", vec![Sample { labels, value: 1.0 }]);
+        let phases = [Phase::Joining, Phase::Standalone, Phase::Clustered, Phase::Left];
+        let is_now = phases.map(|phase| u64::from(phase == status.phase));
+        let phases = ["joining", "standalone", "clustered", "left"].into_iter().zip(is_now);
+        self.add_labeled_counts(("unisono_phase", "1 for the phase of this node."), "phase", phases);
+        let count = |liveness| status.members.iter().filter(|member| member.liveness == liveness).count() as u64;
+        let states = ["alive", "suspect", "down"]
+            .into_iter()
+            .zip([Liveness::Alive, Liveness::Suspect, Liveness::Down].map(count));
+        self.add_labeled_counts(("unisono_members", "Members, with this node."), "state", states);
+        let events = Tally::MEMBER_EVENTS.into_iter().zip(tally.member_events);
+        self.add_labeled_counts(("unisono_member_events_total", "Events about members."), "event", events);
+        self.add("unisono_health_score", "Local health, from 0 (well) to 4.", probes.health.into());
+        self.add("unisono_agreed", "1 if all members see the same members and roles.", status.agreed.into());
+        self.add_histogram("unisono_convergence_seconds", "Time until the members agreed again.", tally.convergence);
+        self.add_histogram("unisono_probe_rtt_seconds", "Round trips of probes.", probes.round_trips);
+        self.add("unisono_probes_failed_total", "Probes without any answer.", probes.failed as f64);
+        self.add("unisono_suspicions_refuted_total", "Suspects that proved to be alive.", tally.refuted as f64);
+        let offset = vitals.clock_offset_ms as f64 / 1e3;
+        self.add("unisono_clock_offset_seconds", "This clock minus the time of the cluster.", offset);
+    }
+
+    fn add_role_metrics(&mut self, status: &Status, tally: &Tally) {
+        let metrics = [
+            ("unisono_role_wanted", "Instances that are asked for."),
+            ("unisono_role_assigned", "Instances that have a node."),
+            ("unisono_role_running", "Instances that run, on all members."),
+        ];
+        let rows = status.roles.iter().map(|role| {
+            // A role that its partition policy holds back is still asked for.
+            let wanted = match (role.spec.is_on_every_node(), role.unplaced) {
+                (false, _) => role.spec.count.into(),
+                (true, Some(crate::engine::Unplaced::Partition)) => role.candidates as f64,
+                (true, _) => role.wanted.into(),
+            };
+            let name = ShardName::parse(&role.spec.name).map_or(role.spec.name.as_str(), |shard| shard.kind);
+            (name, [wanted, role.assigned.len() as f64, role.running().count() as f64])
+        });
+        self.add_with_bounded_label(metrics, "role", rows);
+        self.add("unisono_role_moves_total", "Instances that this node handed over.", tally.role_moves as f64);
+        self.add("unisono_role_failures_total", "Tasks that failed on this node.", tally.role_failures as f64);
+        self.add_histogram("unisono_role_takeover_seconds", "Time until a lost instance ran again.", tally.gaps);
+        self.add("unisono_role_overlap_seconds_total", "Time with too many instances.", tally.overlap.as_secs_f64());
+        self.add("unisono_role_gap_seconds_total", "Time with too few instances.", tally.gaps.sum().as_secs_f64());
+    }
+
+    fn add_traffic_metrics(&mut self, vitals: &Vitals, counts: &DriverCounters) {
+        let Vitals { tally, stats, .. } = vitals;
+        let samples = |at: usize| {
+            let of = |(direction, counts): (&'static str, DatagramCounts)| {
+                DatagramCounts::KINDS.into_iter().zip(counts.0).map(move |(kind, numbers)| Sample {
+                    labels: vec![("direction", direction.into()), ("kind", kind.into())],
+                    value: numbers[at] as f64,
+                })
+            };
+            [("sent", tally.sent), ("received", tally.received)].into_iter().flat_map(of).collect()
+        };
+        self.push("unisono_datagrams_total", "Datagrams, without beacons.", samples(0));
+        self.push("unisono_datagram_bytes_total", "Their bytes, without headers and sealing.", samples(1));
+        let dropped = ("unisono_datagrams_dropped_total", "Datagrams and frames that were dropped.");
+        self.add_labeled_counts(dropped, "reason", dropped_traffic_counts(stats, counts));
+        self.add("unisono_streams_open", "Open streams.", vitals.streams_open as f64);
+        let results = [
+            ("connected", tally.streams_connected),
+            ("accepted", tally.streams_accepted),
+            ("failed", tally.streams_failed),
+            (
+                "refused",
+                stats.hellos_refused
+                    + read_atomic_counter(&counts.streams_refused)
+                    + read_atomic_counter(&counts.frames_oversized),
+            ),
+            (
+                "stalled",
+                stats.streams_silent
+                    + read_atomic_counter(&counts.streams_stalled)
+                    + read_atomic_counter(&counts.frames_late),
+            ),
+            ("not_authentic", read_atomic_counter(&counts.streams_not_authentic)),
+        ];
+        self.add_labeled_counts(("unisono_streams_total", "Streams that began, or ended badly."), "result", results);
+    }
+
+    fn add_table_metrics(&mut self, cluster: &Cluster, vitals: &Vitals) {
+        let store = &cluster.node.context.store;
+        let tables = store.all_tables();
+        let rows = tables.iter().filter(|table| !table.name().is_reserved()).map(|table| {
+            (
+                split_table_name_and_crdt_suffix(table.name().as_str()).0,
+                [table.len() as f64, table.bytes() as f64, table.tombstones() as f64],
+            )
+        });
+        let metrics = [
+            ("unisono_table_rows", "Rows of a replicated table."),
+            ("unisono_table_bytes", "Bytes of its keys and values."),
+            ("unisono_table_tombstones", "Its removed rows that are still kept."),
+        ];
+        self.add_with_bounded_label(metrics, "table", rows);
+        let conflicts = store.stats().conflicts as f64;
+        self.add("unisono_table_conflicts_total", "Concurrent writes that lost against one of this node.", conflicts);
+        let lag = vitals.members.values().map(|member| member.lag).max().unwrap_or_default().as_secs_f64();
+        self.add("unisono_replication_lag_seconds", "Age of the oldest own write that a live member lacks.", lag);
+        self.add("unisono_repair_sessions_total", "Sessions that pulled missing rows.", vitals.stats.pulls as f64);
+    }
+
+    fn add_storage_metrics(&mut self, storage: &StorageStatus) {
+        let lag = storage.lag.as_secs_f64();
+        self.add("unisono_storage_lag_seconds", "Age of the oldest change that the disk lacks.", lag);
+        self.add("unisono_storage_backlog_rows", "Changes that wait for the next commit.", storage.backlog as f64);
+        self.add("unisono_storage_file_bytes", "Length of the data file.", storage.file_bytes as f64);
+        self.add("unisono_storage_commits_total", "Commits that succeeded.", storage.commits as f64);
+        self.add("unisono_storage_failures_total", "Commits that failed.", storage.failures as f64);
+        let set_aside = storage.set_aside.is_some().into();
+        self.add("unisono_storage_set_aside", "1 if this process has set a data file aside.", set_aside);
+    }
+
+    fn add_discovery_metrics(&mut self, cluster: &Cluster) {
+        let now = cluster.node.context.wall_ms() as f64 / 1e3;
+        // Two strategies may have one name.
+        let mut by_name = BTreeMap::<String, [f64; 4]>::new();
+        for strategy in cluster.discovery().into_iter().take(MAX_METRIC_LABEL_CARDINALITY) {
+            let [succeeded, failed, found, last] = by_name.entry(strategy.name).or_default();
+            *succeeded += strategy.succeeded as f64;
+            *failed += strategy.failed as f64;
+            *found += strategy.found.len() as f64;
+            *last = strategy.found_ago.map_or(*last, |ago| last.max(now - ago.as_secs_f64()));
+        }
+        let column = |at: usize| by_name.iter().map(move |(name, values)| (name.clone(), values[at]));
+        let lookups = ["ok", "error"].into_iter().enumerate().flat_map(|(at, result)| {
+            column(at).map(move |(name, value)| Sample {
+                labels: vec![("strategy", name.into()), ("result", result.into())],
+                value,
+            })
+        });
+        self.push("unisono_discovery_lookups_total", "Lookups of other nodes.", lookups.collect());
+        self.add_by("unisono_discovery_addresses", "Addresses that were found last.", "strategy", column(2));
+        let name = "unisono_discovery_last_success_timestamp_seconds";
+        self.add_by(name, "When that was; 0 if never.", "strategy", column(3));
+    }
+
+    fn add_call_and_load_metrics(&mut self, cluster: &Cluster, stats: &EngineStats) {
+        let calls = *cluster.node.router.call_metrics.lock().ignore_poison();
+        let results = ["ok", "timeout", "interrupted", "error"].into_iter().zip(calls.results);
+        self.add_labeled_counts(
+            ("unisono_calls_total", "Calls of this node to roles and handlers."),
+            "result",
+            results,
+        );
+        self.add_histogram("unisono_call_seconds", "How long these calls took.", calls.times);
+        let dropped = ("unisono_casts_dropped_total", "Casts that were accepted, and then dropped on this node.");
+        self.add_labeled_counts(dropped, "reason", stats.casts_dropped.named_counters());
+        let own =
+            cluster.allocation_list().iter().find(|load| load.replica == cluster.replica()).map(|load| load.score);
+        self.add("unisono_score", "How busy this node is; new work goes to the lowest.", own.unwrap_or_default());
+        let signals = cluster.node.load.board.parts().into_iter().map(|part| (part.name.to_string(), part.value));
+        self.add_by("unisono_signal", "The signals of this node.", "signal", signals);
+    }
+}
+
+fn dropped_traffic_counts(stats: &EngineStats, counts: &DriverCounters) -> [(&'static str, u64); 15] {
+    [
+        ("malformed", stats.malformed + stats.seal.malformed),
+        ("other_cluster", stats.foreign_cluster),
+        ("other_protocol", stats.other_protocol),
+        ("not_a_member", stats.outside_roster),
+        ("over_rate", stats.over_rate),
+        ("withheld", stats.answers_withheld),
+        ("oversized", stats.oversized + read_atomic_counter(&counts.datagrams_oversized)),
+        ("misdirected", stats.misdirected + stats.seal.misdirected),
+        ("late", stats.late),
+        ("unknown_key", stats.seal.unknown_key),
+        ("bad_tag", stats.seal.bad_tag),
+        ("replayed", stats.seal.replayed),
+        ("plain", stats.seal.plain_refused),
+        ("buffer_full", read_atomic_counter(&counts.datagrams_blocked)),
+        ("socket_error", read_atomic_counter(&counts.datagram_errors)),
+    ]
+}

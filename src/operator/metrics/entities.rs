@@ -1,0 +1,22 @@
+//! The metrics of entity types. The metrics of roles count their shards.
+
+use super::data::Metrics;
+use crate::cluster::handle::Cluster;
+use crate::patterns::entity::{EntityTypeSummary, entity_summaries};
+
+/// Maximum number of entity types that have series.
+const MAX_ENTITY_TYPES_WITH_METRICS: usize = 1_000;
+
+impl Metrics {
+    pub(super) fn add_entity_metrics(&mut self, cluster: &Cluster) {
+        let types = entity_summaries(cluster);
+        let mut add = |name, help, value: fn(&EntityTypeSummary) -> f64| {
+            let values = types.iter().take(MAX_ENTITY_TYPES_WITH_METRICS).map(|it| (it.name.clone(), value(it)));
+            self.add_by(name, help, "entity", values);
+        };
+        add("unisono_entities_active", "Entities on this node.", |it| it.active as f64);
+        add("unisono_entities_starting", "Entities that have not asked for a call yet.", |it| it.starting as f64);
+        add("unisono_entity_starts_total", "Entities that started on this node.", |it| it.starts as f64);
+        add("unisono_entity_failures_total", "Entities that failed on this node.", |it| it.failures as f64);
+    }
+}

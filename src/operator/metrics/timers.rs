@@ -1,0 +1,25 @@
+//! The metrics of the timers that run on this node.
+
+use std::sync::atomic::Ordering;
+
+use super::data::Metrics;
+use crate::cluster::node::Node;
+use crate::patterns::timer::OpenTimers;
+use crate::sync::IgnorePoison as _;
+use crate::time::WallTime;
+
+impl Metrics {
+    pub(super) fn add_timer_metrics(&mut self, node: &Node) {
+        let timers = OpenTimers::of(node);
+        let now = node.cluster_time();
+        let [ticks, missed] = [&timers.ticks, &timers.missed].map(|count| count.load(Ordering::Relaxed) as f64);
+        self.add("unisono_timer_ticks_total", "Ticks that were done on this node.", ticks);
+        self.add("unisono_timer_missed_total", "Slots that these ticks skipped.", missed);
+        let overdue = |((role, name), [owed, _]): (&(String, String), &[Option<WallTime>; 2])| {
+            (format!("{role}/{name}"), owed.map_or(0.0, |slot| now.since(slot).as_secs_f64()))
+        };
+        let overdue: Vec<_> = timers.owed.lock().ignore_poison().iter().map(overdue).collect();
+        let metric = ("unisono_timer_overdue_seconds", "Age of the oldest slot that is due and not done.");
+        self.add_with_bounded_label([metric], "timer", overdue.iter().map(|(timer, age)| (timer.as_str(), [*age])));
+    }
+}

@@ -1,0 +1,27 @@
+//! Entities by key: tasks that start with their first call, in shards that are ordinary roles.
+//!
+//! ```text
+//!   EntityRef ─ hash of the key ─▶ role of the shard ─▶ KeyedInbox ─▶ EntityMailbox ─▶ task of the entity
+//!                                                          │ key is due                     ▲
+//!                                                          └──────▶ task of the shard ──────┘ starts, awaits
+//! ```
+//!
+//! An entity has no row. Placement, fencing tokens, retries of calls and the wait for the writes of the previous host
+//! are those of roles.
+
+mod context;
+mod entity_ref;
+mod hosted;
+mod shard;
+mod spec;
+mod staleness;
+#[cfg(feature = "metrics-data")]
+mod summary;
+
+pub use context::{EntityContext, EntityMailbox};
+pub use entity_ref::EntityRef;
+pub(crate) use hosted::HostedEntityTypes;
+pub(crate) use shard::run_shard;
+pub use spec::EntitySpec;
+#[cfg(feature = "metrics-data")]
+pub(crate) use summary::{EntityTypeSummary, entity_summaries};

@@ -1,0 +1,133 @@
+//! [`EntitySpec`]: the name of an entity type, its shards and its bounds.
+
+use std::time::Duration;
+
+use crate::configuration::ConfigError;
+use crate::roles::{PartitionPolicy, RoleSpec, entity_role_kind, shard_role_name};
+
+/// Maximum length of the name of a type, in bytes. It leaves room for the rest of the name of a shard's role.
+const MAX_ENTITY_NAME_BYTES: usize = 100;
+const MAX_SHARDS: u32 = 4_096;
+/// Maximum of each number of entities or calls. A semaphore holds as many permits on all platforms.
+const MAX_ENTITY_BOUND: usize = 100_000_000;
+
+/// An entity type, for [`Builder::entity_kind`](crate::Builder::entity_kind).
+///
+/// Give all nodes the same shards, labels, partition policy and stop grace. The other settings apply to each node by
+/// itself. A setting out of range fails the start of the node with [`ConfigError::Entity`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[must_use]
+#[non_exhaustive]
+pub struct EntitySpec {
+    pub(super) name: String,
+    shards: u32,
+    pub(super) idle: Duration,
+    pub(super) max_active: usize,
+    pub(super) max_starting: usize,
+    pub(super) mailbox_capacity: usize,
+    /// What the specs of all shards have in common.
+    role: RoleSpec,
+}
+
+impl EntitySpec {
+    /// A type with this name, of 1 to 100 bytes, and the default settings.
+    pub fn new(name: impl Into<String>) -> Self {
+        let name = name.into();
+        Self {
+            role: RoleSpec::new(entity_role_kind(&name)),
+            name,
+            shards: 256,
+            idle: Duration::from_secs(120),
+            max_active: 100_000,
+            max_starting: 64,
+            mailbox_capacity: 1_024,
+        }
+    }
+
+    /// Sets the number of shards: 1 to 4,096, by default 256. Take about ten for each node that the cluster may get.
+    ///
+    /// Each shard is one of the [`RoleSpec::MAX_ROLES`]. The number changes only with a stop of all nodes; see
+    /// [`Event::EntityShardsDiffer`](crate::Event::EntityShardsDiffer).
+    pub fn shards(mut self, shards: u32) -> Self {
+        self.shards = shards;
+        self
+    }
+
+    /// Sets how long an entity waits for a call before its mailbox ends: by default two minutes. It may wait up to a
+    /// quarter longer. With [`Duration::MAX`], no entity ends for this reason.
+    #[doc(alias("passivation", "collection_age"))]
+    pub fn idle(mut self, idle: Duration) -> Self {
+        self.idle = idle;
+        self
+    }
+
+    /// Sets the maximum number of entities on this node, with those that wait for their start: by default 100,000.
+    /// Calls for further keys wait for room, and then fail with
+    /// [`MessageError::Full`](crate::error::MessageError::Full).
+    pub fn max_active(mut self, entities: usize) -> Self {
+        self.max_active = entities;
+        self
+    }
+
+    /// Sets how many entities may start at once on this node: by default 64. The others wait for their turn.
+    ///
+    /// An entity is starting until it first asks its mailbox for a call. So this limits the concurrent loads from a
+    /// database. An entity that is starting should not call its own type: the callee may have to wait for the caller.
+    pub fn max_starting(mut self, entities: usize) -> Self {
+        self.max_starting = entities;
+        self
+    }
+
+    /// Sets how many calls can wait for one entity: by default 1,024. Further calls wait for room, and then fail with
+    /// [`MessageError::Full`](crate::error::MessageError::Full). A shard holds 16 MiB of calls from other nodes.
+    pub fn mailbox_capacity(mut self, calls: usize) -> Self {
+        self.mailbox_capacity = calls;
+        self
+    }
+
+    /// Restricts the entities to nodes that have this label with this value.
+    pub fn only_on(mut self, label: impl Into<String>, value: impl Into<String>) -> Self {
+        self.role = self.role.only_on(label, value);
+        self
+    }
+
+    /// Sets on which sides of a partition the entities run: by default on all.
+    pub fn partition(mut self, policy: PartitionPolicy) -> Self {
+        self.role = self.role.partition(policy);
+        self
+    }
+
+    /// Sets how long the entities of a shard may take to end when it moves, see
+    /// [`RoleSpec::stop_grace`](field@RoleSpec::stop_grace).
+    pub fn stop_grace(mut self, grace: Duration) -> Self {
+        self.role = self.role.stop_grace(grace);
+        self
+    }
+
+    pub(crate) fn role_kind(&self) -> String {
+        self.role.kind.clone()
+    }
+
+    /// The specs of the shards, if all settings are valid.
+    pub(crate) fn shard_specs(&self) -> Result<Vec<RoleSpec>, ConfigError> {
+        let invalid = |why| Err(ConfigError::Entity { entity: self.name.clone(), why });
+        if !(1..=MAX_ENTITY_NAME_BYTES).contains(&self.name.len()) {
+            return invalid(format!("give it a name of 1 to {MAX_ENTITY_NAME_BYTES} bytes"));
+        }
+        if self.idle.is_zero() {
+            return invalid("idle is zero; give it a longer time".to_owned());
+        }
+        let numbers = [
+            ("shards", self.shards as usize, MAX_SHARDS as usize),
+            ("max_active", self.max_active, MAX_ENTITY_BOUND),
+            ("max_starting", self.max_starting, MAX_ENTITY_BOUND),
+            ("mailbox_capacity", self.mailbox_capacity, MAX_ENTITY_BOUND),
+        ];
+        if let Some((setting, value, most)) = numbers.into_iter().find(|(_, value, most)| !(1..=*most).contains(value))
+        {
+            return invalid(format!("{setting} is {value}; give it 1 to {most}"));
+        }
+        let common = self.role.clone().arguments(self.shards.to_string());
+        Ok((0..self.shards).map(|it| RoleSpec { name: shard_role_name(&self.name, it), ..common.clone() }).collect())
+    }
+}

@@ -1,0 +1,52 @@
+//! [`EntityTypeSummary`]: an entity type in numbers, for the metrics and the inspector.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+
+use serde::Serialize;
+
+use super::hosted::HostedEntityTypes;
+use crate::cluster::handle::Cluster;
+use crate::roles::ShardName;
+use crate::sync::IgnorePoison as _;
+
+/// An entity type of the cluster, and its entities on this node.
+#[derive(Clone, Debug, Default, Serialize)]
+pub(crate) struct EntityTypeSummary {
+    pub(crate) name: String,
+    /// The number of its shards, of those that run on any node, and of those that run on this node.
+    pub(crate) shards: usize,
+    pub(crate) shards_running: usize,
+    pub(crate) shards_here: usize,
+    /// The entities on this node, with those that are starting or wait for their start.
+    pub(crate) active: usize,
+    pub(crate) starting: usize,
+    /// Counted on this node since its start.
+    pub(crate) starts: u64,
+    pub(crate) failures: u64,
+}
+
+/// One entry for each entity type that has roles, also if this node does not host it. Ordered by name.
+pub(crate) fn entity_summaries(cluster: &Cluster) -> Vec<EntityTypeSummary> {
+    let status = cluster.status();
+    let mut types = BTreeMap::<&str, EntityTypeSummary>::new();
+    for role in &status.roles {
+        let Some(ShardName { entity, .. }) = ShardName::parse(&role.spec.name) else { continue };
+        let summary = types.entry(entity).or_default();
+        summary.shards += 1;
+        summary.shards_running += usize::from(role.running().next().is_some());
+        summary.shards_here += usize::from(role.running().any(|host| host.replica == status.replica));
+    }
+    let hosted = HostedEntityTypes::of(&cluster.node);
+    let hosted = hosted.0.lock().ignore_poison();
+    let complete = |(name, mut summary): (&str, EntityTypeSummary)| {
+        name.clone_into(&mut summary.name);
+        if let Some(here) = hosted.get(name) {
+            [summary.active, summary.starting] =
+                [&here.active, &here.starting].map(|(permits, all)| all - permits.available_permits());
+            [summary.starts, summary.failures] = [&here.starts, &here.failures].map(|it| it.load(Ordering::Relaxed));
+        }
+        summary
+    };
+    types.into_iter().map(complete).collect()
+}

@@ -1,0 +1,31 @@
+//! What applications build most often, made of the tables, roles and messages of [`Cluster`](crate::Cluster).
+//!
+//! | Pattern | Made of |
+//! |---|---|
+//! | `presence` | owner rows, hidden while their owner is outside the view |
+//! | `topic` | a presence entry for each interested node; a link with credits to each |
+//! | `timer` | a loop in a role; a row with the last slot |
+//! | `entity` | a role for each shard, whose inbox has a queue for each key |
+//! | `server` | a loop over a mailbox; a table, and a record of its creation |
+//!
+//! A pattern reaches its node only through the handle, and keeps its state in the node's extensions. Nothing below this
+//! module knows of it. Two distributed protocols run here: go-back-N for topics, and Lamport's mutual exclusion, which
+//! chooses the node that fills a server's new table.
+
+pub(crate) mod entity;
+pub(crate) mod presence;
+pub(crate) mod server;
+pub(crate) mod timer;
+pub(crate) mod topic;
+
+pub use entity::{EntityContext, EntityMailbox, EntityRef, EntitySpec};
+pub use presence::{Presence, PresenceConfig, PresenceError, PresenceId, Tracked};
+pub use server::{
+    CallError, CastError, DistrServer, LocalServer, Refusal, ServeError, ServerConfig, ServerContext, ServerError,
+    ServerLookupError, ServerResult, ServerState, StopError,
+};
+pub use timer::{Every, Schedule, Tick, Ticks, TimerError, TimerStatus};
+pub use topic::{Missed, PublishOutcome, Subscription, Topic, TopicError};
+#[cfg(feature = "testkit")]
+#[doc(hidden)]
+pub use {server::read_creations, topic::recode_topic_packet};

@@ -1,0 +1,228 @@
+//! A presence that is open on a node, with groups and values as bytes: its writes, and the task that follows the view.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, RwLockReadGuard};
+use std::time::Duration;
+
+use serde::Serialize;
+
+use super::config::PresenceConfig;
+use super::index::{OwnerChange, PresenceIndex, PresenceIndexState};
+use super::row::{MAX_GROUP_BYTES, PresenceId, encode_row_name, table_for_new_entry};
+use crate::cluster::node::Node;
+use crate::cluster::table::{LossyReceiver, SkippedRowCounters, TableContext, WriteError, lossy_channel};
+use crate::driver::{NodeSpawner, WatchReceiver};
+use crate::engine::Status;
+use crate::id::ReplicaId;
+use crate::store::{StoreWriteError, StoredTable, TableName, encode_owner_row_key, thread_holds_store_lock};
+use crate::typed::RowError;
+
+/// Maximum number of unread [`OwnerChange`]s.
+const MAX_UNREAD_OWNER_CHANGES: usize = 16_384;
+
+/// What all handles, guards and watches of one presence share. It does not keep the node alive.
+pub(crate) struct OpenPresence {
+    pub(super) config: PresenceConfig,
+    pub(super) schema: String,
+    pub(super) context: Arc<TableContext>,
+    pub(super) index: Arc<PresenceIndex>,
+    pub(super) skipped: SkippedRowCounters,
+    tables: Vec<Arc<StoredTable>>,
+    statuses: WatchReceiver<Arc<Status>>,
+    spawner: NodeSpawner,
+    next_number: AtomicU64,
+}
+
+/// The sizes of one presence on this node.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub(crate) struct PresenceSummary {
+    pub(crate) name: String,
+    /// Entries that this node shows, its own included.
+    pub(crate) visible: usize,
+    /// Entries of members outside the view.
+    pub(crate) hidden: usize,
+    /// Entries that this node tracks.
+    pub(crate) tracked: usize,
+    /// Groups with a visible or a hidden entry.
+    pub(crate) groups: usize,
+    pub(crate) watchers: usize,
+    /// The bytes that count towards the quota.
+    pub(crate) bytes: u64,
+    pub(crate) quota: u64,
+    pub(crate) tombstones: u64,
+    /// How often a reader left out an entry that is not of its type.
+    pub(crate) skipped: u64,
+}
+
+impl OpenPresence {
+    /// Indexes the rows that the store has, and starts the task. The caller must not hold the store's lock.
+    pub(super) fn attach(node: &Node, config: PresenceConfig, schema: String, tables: &[TableName]) -> Arc<Self> {
+        let store = &node.context.store;
+        let index = Arc::new(PresenceIndex::new(Arc::downgrade(store), config.linger_or_default()));
+        let tables: Vec<_> = tables.iter().map(|name| store.table(name)).collect();
+        tables.iter().for_each(|table| store.watch_with_existing_rows(table, Arc::clone(&index) as _));
+        let presence = Arc::new(Self {
+            skipped: SkippedRowCounters::new(&format!("@{}", config.name), node.spawner.clone()),
+            config,
+            schema,
+            context: Arc::clone(&node.context),
+            index,
+            tables,
+            statuses: node.status_receiver(),
+            spawner: node.spawner.clone(),
+            next_number: AtomicU64::new(0),
+        });
+        presence.update_visibility();
+        presence.spawner.spawn(Arc::clone(&presence).follow_status());
+        presence
+    }
+
+    /// Shows and hides owners until the node ends.
+    async fn follow_status(self: Arc<Self>) {
+        let gone = self.context.node_gone_signal();
+        loop {
+            let status = self.statuses.get();
+            let expiry = self.update_visibility();
+            tokio::select! {
+                biased;
+                _ = gone.wait_for(|gone| *gone) => return,
+                next = self.statuses.wait_for(|next| !Arc::ptr_eq(next, &status)) => if next.is_none() { return },
+                () = tokio::time::sleep(expiry.unwrap_or_default()), if expiry.is_some() => {}
+            }
+        }
+    }
+
+    /// Applies the newest status. Returns the time until the next lingering owner is hidden.
+    fn update_visibility(&self) -> Option<Duration> {
+        let mut state = self.index.write();
+        // Read under the lock, so that no thread applies an older status or replica id after a newer one.
+        let (status, own, now) = (self.statuses.get(), self.context.store.replica(), self.context.now().instant);
+        for owner in state.visibility.update(status, own, now) {
+            state.on_visibility_changed(owner);
+        }
+        state.visibility.next_expiry(now)
+    }
+
+    /// Applies the status that the caller may have seen, if the task has not done so yet.
+    pub(super) fn catch_up(&self) {
+        if !self.index.read().visibility.is_as_of(&self.statuses.get()) {
+            self.update_visibility();
+        }
+    }
+
+    /// The index, as of the newest status.
+    pub(super) fn read(&self) -> RwLockReadGuard<'_, PresenceIndexState> {
+        self.catch_up();
+        self.index.read()
+    }
+
+    /// Adds an entry of this node to a group.
+    pub(crate) fn track(self: &Arc<Self>, group: &[u8], value: &[u8]) -> Result<PresenceEntryGuard, WriteError> {
+        if group.len() > MAX_GROUP_BYTES {
+            return Err(RowError::KeyTooLong { bytes: group.len(), most: MAX_GROUP_BYTES }.into());
+        }
+        let number = self.next_number.fetch_add(1, Ordering::Relaxed);
+        let (table, name) = (table_for_new_entry(number, self.tables[0].len()), encode_row_name(number, group));
+        self.put(table, &name, value, size_of::<u64>() + name.len() + value.len())?;
+        Ok(PresenceEntryGuard { presence: Arc::clone(self), table, number, name })
+    }
+
+    /// Writes a row by which the presence grows by `growth` bytes.
+    fn put(&self, table: usize, name: &[u8], value: &[u8], growth: usize) -> Result<(), WriteError> {
+        let now = self.context.now_if_running()?;
+        let (needed, bytes, quota) = (growth as u64, self.bytes(), self.config.quota_or_default());
+        if needed > 0 && bytes + needed > quota {
+            return Err(StoreWriteError::Quota { table: self.tables[0].name().clone(), needed, bytes, quota }.into());
+        }
+        self.context.store.put_own(now, self.tables[table].name(), name, value)?;
+        Ok(())
+    }
+
+    fn remove(&self, table: usize, name: &[u8]) {
+        // This fails only if the node has ended or leaves. Then the members delete all its rows.
+        if let Ok(now) = self.context.now_if_running() {
+            let _ = self.context.store.remove_own(now, self.tables[table].name(), name);
+        }
+    }
+
+    fn bytes(&self) -> u64 {
+        self.tables.iter().map(|table| table.bytes()).sum()
+    }
+
+    /// Visits each replica that has an entry in a group, in the order of their ids. Allocates nothing.
+    ///
+    /// `visit` runs under a read lock for which the store waits: it must not block, and must use neither a table nor
+    /// this presence.
+    pub(crate) fn for_each_owner(&self, group: &[u8], visit: impl FnMut(ReplicaId)) {
+        self.index.read().owners(group).for_each(visit);
+    }
+
+    /// The groups that have an entry, visible or not.
+    pub(crate) fn groups(&self) -> Vec<Box<[u8]>> {
+        self.index.read().groups.keys().cloned().collect()
+    }
+
+    /// The changes of the owners of all groups, from now on.
+    pub(crate) fn owner_changes(&self) -> LossyReceiver<OwnerChange> {
+        let (sender, receiver) = lossy_channel(MAX_UNREAD_OWNER_CHANGES, self.context.node_gone_signal());
+        self.index.write().owner_watchers.push(sender);
+        receiver
+    }
+
+    pub(crate) fn summary(&self) -> PresenceSummary {
+        let (state, own) = (self.read(), self.context.store.replica());
+        PresenceSummary {
+            name: self.config.name.clone(),
+            visible: state.entry_count(|owner| state.visibility.is_visible(owner)),
+            hidden: state.entry_count(|owner| !state.visibility.is_visible(owner)),
+            tracked: state.entry_count(|owner| owner == own),
+            groups: state.group_count(),
+            watchers: state.watcher_count(),
+            bytes: self.bytes(),
+            quota: self.config.quota_or_default(),
+            tombstones: self.tables.iter().map(|table| table.tombstones()).sum(),
+            skipped: self.skipped.undecodable_row_count(),
+        }
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        &self.config.name
+    }
+
+    /// The bytes of its entries, and its quota.
+    pub(crate) fn bytes_and_quota(&self) -> (u64, u64) {
+        (self.bytes(), self.config.quota_or_default())
+    }
+}
+
+/// An entry of this node. Dropping it removes the entry.
+pub(crate) struct PresenceEntryGuard {
+    presence: Arc<OpenPresence>,
+    /// The place of its table.
+    table: usize,
+    number: u64,
+    name: Box<[u8]>,
+}
+
+impl PresenceEntryGuard {
+    pub(super) fn id(&self) -> PresenceId {
+        PresenceId { replica: self.presence.context.store.replica(), number: self.number }
+    }
+
+    pub(super) fn update(&self, value: &[u8]) -> Result<(), WriteError> {
+        let key = encode_owner_row_key(self.id().replica, &self.name);
+        let former = self.presence.tables[self.table].get(&key).map_or(0, |former| former.len());
+        self.presence.put(self.table, &self.name, value, value.len().saturating_sub(former))
+    }
+}
+
+impl Drop for PresenceEntryGuard {
+    fn drop(&mut self) {
+        if !thread_holds_store_lock() {
+            return self.presence.remove(self.table, &self.name);
+        }
+        // Writes cannot nest, so a task removes the row when the present write is over.
+        let (presence, table, name) = (Arc::clone(&self.presence), self.table, std::mem::take(&mut self.name));
+        self.presence.spawner.spawn(async move { presence.remove(table, &name) });
+    }
+}

@@ -1,0 +1,106 @@
+//! The servers of one node.
+
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use tokio::sync::OwnedMutexGuard;
+
+use super::weak_map::WeakMap;
+use crate::cluster::node::{Aborted, Extension, LeaveFuture, LeaveLimits, Node};
+use crate::driver::{WatchReceiver, WatchSender};
+use crate::sync::IgnorePoison as _;
+
+/// How long to wait until aborted tasks are dropped, which happens at their next `await`.
+const SERVER_TASK_ABORT_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// The servers of a node, and the state that they share.
+pub(super) struct DistrServerRegistry {
+    /// Turns true when the servers that still run are aborted.
+    abort: WatchSender<bool>,
+    /// The tables of the running servers that are not roles, by the number of the server.
+    tables: Mutex<BTreeMap<u64, String>>,
+    /// The number of entries in `tables`.
+    running: WatchSender<usize>,
+    /// The servers that were aborted when all were asked to end.
+    aborted: Mutex<Vec<Aborted>>,
+    /// The id of the next server.
+    next_id: AtomicU64,
+    /// The servers that are roles, by role. Each is a `SharedDistrServerState` of its type.
+    pub(super) roles: Mutex<WeakMap<dyn Any + Send + Sync>>,
+    /// A lock per table: one server of this node at a time tries to create it.
+    creation_locks: Mutex<WeakMap<tokio::sync::Mutex<()>>>,
+}
+
+impl Extension for DistrServerRegistry {
+    fn before_leave(self: Arc<Self>, limits: LeaveLimits) -> Option<LeaveFuture> {
+        let grace = limits.stop_grace.min(limits.deadline / 3);
+        Some(Box::pin(async move { self.wait_for_all(grace).await }))
+    }
+}
+
+impl DistrServerRegistry {
+    pub(super) fn of(node: &Node) -> Arc<Self> {
+        node.extensions.get_or_insert_with(|| Self {
+            abort: WatchSender::new(false),
+            tables: Mutex::default(),
+            running: WatchSender::new(0),
+            aborted: Mutex::default(),
+            next_id: AtomicU64::new(0),
+            roles: Mutex::default(),
+            creation_locks: Mutex::default(),
+        })
+    }
+
+    /// Waits for the servers that are not roles, which end when the node leaves. Aborts those that still run after
+    /// `grace`. Returns the aborted servers when no server is left, or when the rest cannot be aborted.
+    async fn wait_for_all(&self, grace: Duration) -> Vec<Aborted> {
+        let running = self.running.subscribe();
+        let ended = || running.wait_for(|running| *running == 0);
+        if tokio::time::timeout(grace, ended()).await.is_err() {
+            self.abort.set(true);
+            if tokio::time::timeout(SERVER_TASK_ABORT_TIMEOUT, ended()).await.is_err() {
+                // These tasks never reach an `await`, at which they could be dropped.
+                let stuck = self.tables.lock().ignore_poison().values().cloned().collect::<Vec<_>>();
+                stuck.into_iter().for_each(|table| self.record_aborted(table, grace));
+            }
+        }
+        std::mem::take(&mut *self.aborted.lock().ignore_poison())
+    }
+
+    /// Notes a server that did not end in time when all were asked to end.
+    pub(super) fn record_aborted(&self, table: String, after: Duration) {
+        self.aborted.lock().ignore_poison().push(Aborted::Server { table, after });
+    }
+
+    /// Turns true when the servers that still run are aborted.
+    pub(super) fn abort_signal(&self) -> WatchReceiver<bool> {
+        self.abort.subscribe()
+    }
+
+    /// A number that no other server of this node has.
+    pub(super) fn next_server_id(&self) -> u64 {
+        self.next_id.fetch_add(1, Ordering::Relaxed)
+    }
+
+    pub(super) fn update_running_servers(&self, change: impl FnOnce(&mut BTreeMap<u64, String>)) {
+        let mut tables = self.tables.lock().ignore_poison();
+        change(&mut tables);
+        self.running.set(tables.len());
+    }
+
+    /// Waits until no other server of this node is trying to create the table.
+    pub(super) async fn lock_table_creation(&self, table: &str) -> OwnedMutexGuard<()> {
+        let turn = {
+            let mut turns = self.creation_locks.lock().ignore_poison();
+            turns.get(table).unwrap_or_else(|| {
+                let turn = Arc::<tokio::sync::Mutex<()>>::default();
+                turns.insert(table, &turn);
+                turn
+            })
+        };
+        turn.lock_owned().await
+    }
+}

@@ -1,0 +1,133 @@
+//! A server as a role: it runs where the role runs, and the role's supervision restarts it.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::context::DistrServerStopSignal;
+use super::endpoint::{DistrServerMailboxMessage, ReplyTo, RoleCallResponder};
+use super::node_servers::DistrServerRegistry;
+use super::receiver::{DistrServerMailbox, RoleMessageSource};
+use super::run::run_distr_server_without_restart;
+use super::{CallError, DistrServer, LocalServer, ServerContext, ServerLookupError, ServerState};
+use crate::cluster::messaging::{self, Mailbox, Responder, RoleProtocol};
+use crate::cluster::{Cluster, RoleContext, RoleResult};
+
+/// Opens the mailbox of a role as a source of messages for its server.
+pub(crate) struct RoleMessageSourceFactory<S: DistrServer>(fn(&RoleContext) -> Box<dyn RoleMessageSource<S>>);
+
+/// The factory for a server whose messages can be encoded, so that other nodes can send them.
+pub(crate) fn role_message_source_factory<S: DistrServer>() -> RoleMessageSourceFactory<S>
+where
+    S::Call: Serialize + DeserializeOwned,
+    S::Reply: Serialize + DeserializeOwned,
+    S::Cast: Serialize + DeserializeOwned,
+{
+    RoleMessageSourceFactory(|context| Box::new(context.mailbox::<S>()))
+}
+
+impl<S: DistrServer> RoleProtocol for S
+where
+    S::Call: Serialize + DeserializeOwned,
+    S::Reply: Serialize + DeserializeOwned,
+    S::Cast: Serialize + DeserializeOwned,
+{
+    type Call = S::Call;
+    type Reply = S::Reply;
+    type Cast = S::Cast;
+}
+
+impl<S: DistrServer> RoleMessageSource<S> for Mailbox<S>
+where
+    S::Call: Serialize + DeserializeOwned,
+    S::Reply: Serialize + DeserializeOwned,
+    S::Cast: Serialize + DeserializeOwned,
+{
+    fn next(&mut self) -> Pin<Box<dyn Future<Output = Option<DistrServerMailboxMessage<S>>> + Send + '_>> {
+        Box::pin(async {
+            let message = Mailbox::next(self).await?;
+            Some(match message {
+                messaging::Message::Call(call, responder) => {
+                    DistrServerMailboxMessage::Call(call, ReplyTo::Role(Box::new(responder)))
+                }
+                messaging::Message::Cast(cast) => DistrServerMailboxMessage::Cast(cast),
+            })
+        })
+    }
+
+    fn forward_to_successor(&self, cast: &S::Cast) {
+        Mailbox::forward_to_successor(self, cast);
+    }
+}
+
+impl<R: Serialize + Send + 'static> RoleCallResponder<R> for Responder<R> {
+    fn is_gone(&self) -> bool {
+        Responder::is_gone(self)
+    }
+
+    fn answer(self: Box<Self>, answer: Result<R, CallError>) {
+        match answer {
+            Ok(reply) => self.reply(reply),
+            Err(CallError::Refused { why }) => self.refuse(why),
+            Err(error) => self.refuse(error.to_string()),
+        }
+    }
+}
+
+/// The task of a role that is a server. With `reached`, the server also gets the messages to the role.
+pub(crate) async fn run_server_as_role<S, F>(
+    factory: Arc<F>,
+    reached: Option<RoleMessageSourceFactory<S>>,
+    context: RoleContext,
+) -> RoleResult
+where
+    S: DistrServer,
+    F: Fn(&RoleContext) -> S,
+{
+    let starting = context.starting();
+    let cluster = context.cluster().clone();
+    let server = factory(&context);
+    let config = server.config();
+    config.check()?;
+    let table = cluster.table(config.table().clone())?.readable();
+    let node = &cluster.node;
+    let shared = DistrServerRegistry::of(node).register_role_server(
+        context.role(),
+        config,
+        table,
+        node.context.node_gone_signal(),
+    );
+    let receiver = DistrServerMailbox::open(&shared, &node.router)
+        .with_role_message_source(reached.map(|RoleMessageSourceFactory(reached)| reached(&context)));
+    let context = ServerContext { cluster: cluster.clone(), shared, stop: DistrServerStopSignal::Role(context) };
+    let judge = |why: &str| ServerState::Restarting { why: why.to_owned() };
+    let endpoints = context.shared.watch_state_and_mailbox();
+    let up = async {
+        let _ = endpoints.wait_for(|endpoint| endpoint.state == ServerState::Running).await;
+        drop(starting);
+        std::future::pending().await
+    };
+    tokio::select! {
+        biased;
+        ended = run_distr_server_without_restart(&context, receiver, || server, judge) => Ok(ended?),
+        never = up => never,
+    }
+}
+
+impl Cluster {
+    /// A handle to the server of a role, while the role runs on this node; see
+    /// [`Builder::server_kind`](crate::Builder::server_kind). The handle stays valid when the role restarts on this
+    /// node. When the role has moved to another node, calls return an error that says so.
+    ///
+    /// The lookup searches a sorted map, so it costs log n among n servers. Keep the handle for repeated calls.
+    ///
+    /// # Errors
+    ///
+    /// [`ServerLookupError`] if the role does not run here now, or if its server is not an `S`.
+    pub fn server<S: DistrServer>(&self, role: &str) -> Result<LocalServer<S>, ServerLookupError> {
+        DistrServerRegistry::of(&self.node).find_role_server(role).map(LocalServer::new)
+    }
+}

@@ -1,0 +1,181 @@
+//! Servers that are not roles: started by the application, restarted here.
+//!
+//! ```text
+//!   serve ─▶ run_distr_server_without_restart ─ fails ─▶ pause ─▶ again …   too many failures in the window ─▶ GaveUp
+//!             └── asked to end ── ends, or the stop grace is over and it is dropped ─▶ Stopped
+//! ```
+
+use std::sync::Arc;
+
+use super::context::DistrServerStopSignal;
+use super::endpoint::SharedDistrServerState;
+use super::node_servers::DistrServerRegistry;
+use super::receiver::DistrServerMailbox;
+use super::registry::RunningDistrServerGuard;
+use super::restarts::DistrServerFailureHistory;
+use super::run::run_distr_server_without_restart;
+use super::{DistrServer, LocalServer, ServeError, ServerContext, ServerState};
+use crate::cluster::Cluster;
+use crate::cluster::node::Node;
+use crate::engine::Phase;
+
+impl Cluster {
+    /// Runs a [`DistrServer`] on this node, until [`LocalServer::stop`] or the end of the node.
+    ///
+    /// `factory` builds the server, now and at each restart. After an error or a panic, the server is started again
+    /// after a pause, which grows. If it fails too often, it gives up; see [`ServerConfig`](super::ServerConfig).
+    ///
+    /// This returns at once. The server begins when this node is ready and its table is created; calls wait for that.
+    ///
+    /// All servers that wait for their tables watch the same two system tables, and each compares every change there
+    /// with its own name. So a small part of the cost of a start grows with the number of servers that start with it.
+    ///
+    /// # Errors
+    ///
+    /// [`ServeError`] if the server's configuration is wrong, or if this node has left. A panic of `factory` in this
+    /// call is passed on to the caller.
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let cluster = unisono::Cluster::builder().name("doc-serve").port(0).start().await?;
+    /// use unisono::{DistrServer, Lww, server::{ServerConfig, ServerContext, ServerResult}};
+    ///
+    /// struct Visits;
+    ///
+    /// impl DistrServer for Visits {
+    ///     type Call = String;
+    ///     type Reply = u64;
+    ///     type Cast = std::convert::Infallible;
+    ///     type Key = String;
+    ///     type Value = Lww<u64>;
+    ///
+    ///     fn config(&self) -> ServerConfig {
+    ///         ServerConfig::new("visits")
+    ///     }
+    ///
+    ///     async fn handle_call(&mut self, page: String, context: &ServerContext<Self>) -> ServerResult<u64> {
+    ///         let visits = context.table().update(&page, |visits| Some(visits.unwrap_or(0) + 1))?;
+    ///         Ok(visits.unwrap_or(0))
+    ///     }
+    /// }
+    ///
+    /// let visits = cluster.serve(|| Visits)?;
+    /// assert_eq!(visits.call("index".into()).await?, 1);
+    /// assert_eq!(visits.call("index".into()).await?, 2);
+    /// visits.stop().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn serve<S, F>(&self, mut factory: F) -> Result<LocalServer<S>, ServeError>
+    where
+        S: DistrServer,
+        F: FnMut() -> S + Send + 'static,
+    {
+        let runtime = tokio::runtime::Handle::try_current().map_err(|_| ServeError::NoRuntime)?;
+        let node = &self.node;
+        if node.context.is_node_stopped() || node.is_leaving.get() || node.status().phase == Phase::Left {
+            return Err(ServeError::Gone(self.node.context.node_end_reason()));
+        }
+        let first = factory();
+        let config = first.config();
+        config.check()?;
+        let table = self.table(config.table().clone())?.readable();
+        let number = DistrServerRegistry::of(node).next_server_id();
+        let restarts = DistrServerFailureHistory::new(config.limits, node.replica().0 ^ number);
+        let shared = SharedDistrServerState::new(config, table, None, node.context.node_gone_signal());
+        let stop =
+            DistrServerStopSignal::Standalone { server: shared.stop_signal(), node: node.is_leaving.subscribe() };
+        let context = ServerContext { cluster: self.clone_non_owning(), shared: Arc::clone(&shared), stop };
+        let counted = RunningDistrServerGuard::new(node, number, context.table().name());
+        // From now on, calls wait for the server.
+        let receiver = DistrServerMailbox::open(&shared, &node.router);
+        let mut first = Some(first);
+        let build = move || first.take().unwrap_or_else(&mut factory);
+        runtime.spawn(node.log.attach(async move {
+            let _counted = counted;
+            let _last_word = MarkStoppedOnDrop(Arc::clone(&context.shared));
+            tokio::select! {
+                biased;
+                () = wait_for_node_end(&context.cluster.node) => {}
+                () = supervise_distr_server(&context, receiver, build, restarts) => {}
+            }
+        }));
+        Ok(LocalServer::new(shared))
+    }
+}
+
+/// Waits until no other node receives the writes of this node any more.
+async fn wait_for_node_end(node: &Node) {
+    let gone = node.context.node_gone_signal();
+    let statuses = node.status_receiver();
+    tokio::select! {
+        biased;
+        _ = gone.wait_for(|gone| *gone) => {}
+        _ = statuses.wait_for(|status| status.phase == Phase::Left) => {}
+    }
+}
+
+async fn supervise_distr_server<S: DistrServer>(
+    context: &ServerContext<S>,
+    mut receiver: DistrServerMailbox<S>,
+    mut build: impl FnMut() -> S,
+    mut restarts: DistrServerFailureHistory,
+) {
+    let node = &context.cluster.node;
+    loop {
+        let mut pause = None;
+        let table = context.table().name();
+        let judge = |why: &str| match restarts.record_and_get_restart_delay(node.context.now().instant) {
+            Ok(span) => {
+                tracing::warn!(table, why, "a server failed and will be started again");
+                pause = Some(span);
+                ServerState::Restarting { why: why.to_owned() }
+            }
+            Err(failures) => {
+                tracing::error!(table, failures, why, "a server failed too often and stays down");
+                ServerState::GaveUp { failures, why: why.to_owned() }
+            }
+        };
+        tokio::select! {
+            biased;
+            _ = run_distr_server_without_restart(context, receiver, &mut build, judge) => {}
+            () = wait_for_stop_grace_expiry(context) => return,
+        }
+        let Some(pause) = pause else { return };
+        tokio::select! {
+            biased;
+            () = context.stop.wait_requested() => return,
+            () = tokio::time::sleep(pause) => {}
+        }
+        receiver = DistrServerMailbox::open(&context.shared, &node.router);
+    }
+}
+
+/// Waits until the server was asked to end and its stop grace is over.
+async fn wait_for_stop_grace_expiry<S: DistrServer>(context: &ServerContext<S>) {
+    let node = &context.cluster.node;
+    context.stop.wait_requested().await;
+    let asked = tokio::time::Instant::now();
+    let abort = DistrServerRegistry::of(node).abort_signal();
+    // `None` means that the node is gone. Then the wait ends too.
+    let aborted = tokio::time::timeout(node.timeouts.stop_grace, abort.wait_for(|abort| *abort)).await;
+    let grace = aborted.map_or(node.timeouts.stop_grace, |_| asked.elapsed());
+    let table = context.table().name();
+    tracing::warn!(table, ?grace, "a server was dropped, because it did not end within its stop grace");
+    context.shared.record_stop_grace_exceeded(grace);
+    if node.is_leaving.get() {
+        DistrServerRegistry::of(node).record_aborted(table.to_owned(), grace);
+    }
+}
+
+/// Marks the server as stopped when its task ends for any reason.
+struct MarkStoppedOnDrop<S: DistrServer>(Arc<SharedDistrServerState<S>>);
+
+impl<S: DistrServer> Drop for MarkStoppedOnDrop<S> {
+    fn drop(&mut self) {
+        if !matches!(self.0.lifecycle_state(), ServerState::GaveUp { .. }) {
+            self.0.close_mailbox(ServerState::Stopped);
+        }
+    }
+}

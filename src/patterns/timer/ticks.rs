@@ -1,0 +1,247 @@
+//! [`Ticks`] and [`Tick`]: waiting for the slots of one timer, and recording them.
+
+use std::fmt;
+use std::time::Duration;
+
+use crdts::CvRDT;
+
+use super::error::TimerError;
+use super::open_timers::OpenTimers;
+use super::rows::{TimerKey, TimerProgress, TimerTable, make_room_for_timer, open_timer_table};
+use super::schedule::Schedule;
+use crate::cluster::node::Node;
+use crate::cluster::role::RoleContext;
+use crate::cluster::table::WaitError;
+use crate::engine::Event;
+use crate::roles::RoleSpec;
+use crate::sabotage::{Rule, is_broken};
+use crate::text::Escaped;
+use crate::time::{Instant, WallTime};
+
+/// The longest sleep of a timer. The time of the cluster may be corrected, and rows of other instances may arrive.
+const MAX_TIMER_SLEEP: Duration = Duration::from_secs(1);
+
+/// A slot that is done, and further ahead than this, shows that the time went back: members differ by less.
+const MAX_PROGRESS_AHEAD: Duration = Duration::from_secs(3);
+
+/// The pause after a tick that was dropped without being done.
+const TICK_RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// The ticks of one timer, from [`RoleContext::ticks`]. Dropping it keeps the timer's last slot.
+#[must_use = "a timer ticks only while `next` is awaited"]
+pub struct Ticks {
+    context: RoleContext,
+    table: TimerTable,
+    key: TimerKey,
+    schedule: Box<dyn Schedule>,
+    /// All that this instance knows of the row, and has done itself.
+    progress: TimerProgress,
+    /// No tick is returned before this instant.
+    retry_at: Instant,
+}
+
+/// One slot to work on. Call [`done`](Self::done) after the work.
+///
+/// If it is dropped instead, the slot is still owed: the timer ticks again after one second, with the slot that is the
+/// newest by then.
+#[derive(Debug)]
+#[must_use = "the slot is repeated until `done` is called"]
+pub struct Tick<'a> {
+    ticks: &'a mut Ticks,
+    slot: WallTime,
+    missed: u64,
+}
+
+/// What a timer does next.
+enum TimerStep {
+    Tick { slot: WallTime, missed: u64 },
+    Sleep(Duration),
+}
+
+impl RoleContext {
+    /// Opens a [timer](crate::timer) of this role. The name has 1 to 128 bytes, and is unique within the role.
+    ///
+    /// A new timer begins with the first slot after this call. A timer that the cluster remembers continues after its
+    /// last finished slot, also if the schedule is another one now.
+    ///
+    /// # Errors
+    /// [`TimerError`].
+    #[doc(alias("timer", "reminder", "cron"))]
+    pub fn ticks(&self, name: &str, schedule: impl Schedule) -> Result<Ticks, TimerError> {
+        if !RoleSpec::is_valid_name(name) {
+            return Err(TimerError::Name { bytes: name.len() });
+        }
+        let (node, table) = (&self.cluster().node, open_timer_table(self.cluster())?);
+        let status = node.status();
+        let key = TimerKey::new(&status, self.role(), name, self.spec().count);
+        if !table.contains_key(&key) {
+            make_room_for_timer(&table, &status)?;
+        }
+        if !OpenTimers::of(node).open(self.role(), name) {
+            return Err(TimerError::InUse { role: key.role, name: key.name });
+        }
+        let progress = TimerProgress { started: Some(node.cluster_time()), finished: None };
+        let (context, schedule) = (self.clone(), Box::new(schedule));
+        let mut ticks = Ticks { context, table, key, schedule, progress, retry_at: Instant::ZERO };
+        // A schedule that is refused leaves no row.
+        ticks.oldest_owed_slot()?;
+        ticks.sync_row()?;
+        ticks.oldest_owed_slot()?;
+        Ok(ticks)
+    }
+}
+
+impl Ticks {
+    /// Waits until a slot is due, and returns the newest one that is. Cancel safe.
+    ///
+    /// Returns `None` once the role is asked to end. After the last slot of a schedule, it waits for that.
+    ///
+    /// It also returns `None`, and logs the reason, if the timer cannot go on: the schedule does not advance, or the
+    /// node has ended. A task that then returns has failed, and its next [`RoleContext::ticks`] returns the error.
+    pub async fn next(&mut self) -> Option<Tick<'_>> {
+        // Work that is slower than the period always finds a slot, and must not keep other tasks from running.
+        tokio::task::coop::consume_budget().await;
+        while !self.context.is_stopped() {
+            match self.next_step() {
+                Ok(TimerStep::Tick { slot, missed }) => return Some(Tick { ticks: self, slot, missed }),
+                Ok(TimerStep::Sleep(span)) => {
+                    let _ = tokio::time::timeout(span.min(MAX_TIMER_SLEEP), self.context.stopped()).await;
+                }
+                Err(why) => {
+                    let TimerKey { name, role, .. } = &self.key;
+                    tracing::warn!("the timer {name:?} of the role {role:?} ends: {}", Escaped(why));
+                    break;
+                }
+            }
+        }
+        None
+    }
+
+    /// Makes the cluster forget this timer. If it is opened again, it is a new one.
+    ///
+    /// # Errors
+    /// [`TimerError::Write`].
+    pub fn remove(self) -> Result<(), TimerError> {
+        self.table.remove(&self.key)?;
+        Ok(())
+    }
+
+    fn node(&self) -> &Node {
+        &self.context.cluster().node
+    }
+
+    fn next_step(&mut self) -> Result<TimerStep, TimerError> {
+        self.sync_row()?;
+        let Some(oldest) = self.oldest_owed_slot()? else { return Ok(TimerStep::Sleep(MAX_TIMER_SLEEP)) };
+        let now = self.node().cluster_time();
+        let wait = oldest.since(now).max(self.retry_at.since(self.node().context.now().instant));
+        if !wait.is_zero() {
+            return Ok(TimerStep::Sleep(wait));
+        }
+        let (slot, missed) = self.schedule.catch_up(oldest, now);
+        Ok(TimerStep::Tick { slot: slot.clamp(oldest, now), missed })
+    }
+
+    /// Merges the row and the progress of this instance, in both directions. The count of a role can change while its
+    /// instances run; the progress then goes to the row for the new count.
+    fn sync_row(&mut self) -> Result<(), TimerError> {
+        let status = self.node().status();
+        self.key = TimerKey::new(&status, &self.key.role, &self.key.name, self.context.spec().count);
+        let mut stored = self.table.get(&self.key).unwrap_or_default();
+        let now = self.node().cluster_time();
+        let is_ahead = |progress: TimerProgress| {
+            progress.settled_until().since(now) > MAX_PROGRESS_AHEAD && !is_broken(Rule::TimerStaysAhead)
+        };
+        if is_ahead(self.progress) {
+            self.progress = TimerProgress { started: Some(now), finished: None };
+        }
+        if is_ahead(stored) {
+            // A merge would keep the later slot.
+            self.table.remove(&self.key)?;
+            let TimerKey { role, name, .. } = self.key.clone();
+            self.node().emit_event(Event::TimerRewound { role, name, until: stored.settled_until() });
+            stored = TimerProgress::default();
+        }
+        self.progress.merge(stored);
+        if self.progress != stored {
+            self.table.merge(&self.key, self.progress)?;
+        }
+        Ok(())
+    }
+
+    /// The first slot that is not done, whether or not it is due. Notes it for the metrics.
+    fn oldest_owed_slot(&self) -> Result<Option<WallTime>, TimerError> {
+        let after = self.progress.settled_until();
+        let slot = self.schedule.next_after(after);
+        if slot.is_some_and(|slot| slot <= after) {
+            return Err(TimerError::NotAdvancing { name: self.key.name.clone(), after });
+        }
+        let slots = [slot, slot.and_then(|slot| self.schedule.next_after(slot))];
+        OpenTimers::of(self.node()).set_owed_slots(&self.key.role, &self.key.name, slots);
+        Ok(slot)
+    }
+}
+
+impl Drop for Ticks {
+    fn drop(&mut self) {
+        OpenTimers::of(self.node()).close(&self.key.role, &self.key.name);
+    }
+}
+
+impl fmt::Debug for Ticks {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Ticks").field("role", &self.key.role).field("name", &self.key.name).finish_non_exhaustive()
+    }
+}
+
+impl Tick<'_> {
+    /// The scheduled time. It is the same on all nodes, however late the tick is, so it serves as an idempotency key.
+    pub fn slot(&self) -> WallTime {
+        self.slot
+    }
+
+    /// How many slots between the last finished one and this one are skipped. With a closure as the schedule, the count
+    /// ends at 10,000.
+    pub fn missed(&self) -> u64 {
+        self.missed
+    }
+
+    /// Records that this slot, and all before it, are done. This is a write to a table: it returns at once, and reaches
+    /// the other nodes and the disks in the background.
+    ///
+    /// # Errors
+    /// [`TimerError::Write`] if the node has ended. Another instance then repeats the slot.
+    pub fn done(mut self) -> Result<(), TimerError> {
+        self.record()
+    }
+
+    /// As [`done`](Self::done), and then waits until the record is on the disk of this node. On a node without a
+    /// [data directory](crate::Builder::data_dir), it does not wait.
+    ///
+    /// # Errors
+    /// As `done`, or [`TimerError::Disk`]: the slot is done, and reaches the disk when that works again.
+    pub async fn done_durable(mut self, timeout: Duration) -> Result<(), TimerError> {
+        self.record()?;
+        match self.ticks.context.cluster().wait_durable(timeout).await {
+            Ok(()) | Err(WaitError::NoDataDir) => Ok(()),
+            Err(why) => Err(why.into()),
+        }
+    }
+
+    fn record(&mut self) -> Result<(), TimerError> {
+        self.ticks.progress.finished = Some(self.slot);
+        self.ticks.sync_row()?;
+        OpenTimers::of(self.ticks.node()).count_tick(self.missed);
+        // For the metrics. The next wait reports a schedule that does not advance.
+        let _ = self.ticks.oldest_owed_slot();
+        Ok(())
+    }
+}
+
+impl Drop for Tick<'_> {
+    fn drop(&mut self) {
+        if self.ticks.progress.finished < Some(self.slot) {
+            self.ticks.retry_at = self.ticks.node().context.now().instant + TICK_RETRY_PAUSE;
+        }
+    }
+}

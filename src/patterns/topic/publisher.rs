@@ -1,0 +1,175 @@
+//! [`Topic`]: the handle with which an application publishes and subscribes.
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::time::Instant;
+
+use super::error::TopicError;
+use super::hub::TopicHub;
+use super::log::Creditor;
+use super::outbound::PublishOutcome;
+use super::record::{MAX_TOPIC_MESSAGE_BYTES, MAX_TOPIC_NAME_BYTES};
+use super::state::TopicHubState;
+use super::subscription::Subscription;
+use crate::cluster::handle::Cluster;
+use crate::cluster::messaging::encode_message_to_vec;
+use crate::patterns::presence::OpenPresence;
+
+/// Messages of type `T` under one name; see the [module](crate::topic).
+///
+/// Get it from [`Cluster::topic`]. Cloning is cheap. It does not keep its node alive.
+#[doc(alias("PubSub", "channel"))]
+pub struct Topic<T> {
+    name: Arc<str>,
+    cluster: Cluster,
+    hub: Arc<TopicHub>,
+    interests: Arc<OpenPresence>,
+    message: PhantomData<fn(T) -> T>,
+}
+
+impl Cluster {
+    /// The [topic](crate::topic) with this name. Every node must use the same type `T` for a name.
+    ///
+    /// A topic is not created or declared: this call is cheap, and sends nothing.
+    ///
+    /// # Errors
+    /// [`TopicError::Name`] unless the name has 1 to 255 bytes. [`TopicError::Nested`] within a write to a table.
+    pub fn topic<T>(&self, name: impl AsRef<str>) -> Result<Topic<T>, TopicError> {
+        let name = name.as_ref();
+        if !(1..=MAX_TOPIC_NAME_BYTES).contains(&name.len()) {
+            return Err(TopicError::Name { bytes: name.len(), limit: MAX_TOPIC_NAME_BYTES });
+        }
+        let hub = TopicHub::of(self);
+        let interests = hub.open(self).ok_or(TopicError::Nested)?;
+        Ok(Topic { name: name.into(), cluster: self.clone_non_owning(), hub, interests, message: PhantomData })
+    }
+}
+
+impl<T> Topic<T> {
+    /// The name.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Subscribes to the messages from now on. Those of this node arrive at once, and those of all nodes after
+    /// [`Subscription::ready`].
+    ///
+    /// # Errors
+    /// [`TopicError::Interest`] if the node has not joined yet, or has too many topics. [`TopicError::Gone`].
+    pub fn subscribe(&self) -> Result<Subscription<T>, TopicError>
+    where
+        T: DeserializeOwned,
+    {
+        self.check_running()?;
+        Subscription::start(self.cluster.clone(), Arc::clone(&self.hub), Arc::clone(&self.name), &self.interests)
+    }
+
+    fn check_running(&self) -> Result<(), TopicError> {
+        self.cluster.ended().map_or(Ok(()), |why| Err(TopicError::Gone(why)))
+    }
+
+    /// Runs `act` on the state, with one flow for each peer that is interested now.
+    fn with_flows<R>(&self, act: impl FnOnce(&mut TopicHubState) -> R) -> Result<R, TopicError> {
+        self.check_running()?;
+        self.hub.with_state(|state| {
+            if state.is_closed {
+                return Err(TopicError::Gone(self.hub.context.node_end_reason()));
+            }
+            self.hub.update_flows(state, &self.interests, &self.name);
+            Ok(act(state))
+        })
+    }
+
+    fn full_error(&self, nodes: &[Creditor], after: Duration) -> TopicError {
+        let status = self.cluster.status();
+        let name = |node: &Creditor| match node {
+            Creditor::Local => status.node.to_string(),
+            Creditor::Peer(peer) => {
+                let member = status.members.iter().find(|member| member.replica == *peer);
+                member.map_or_else(|| peer.to_string(), |member| member.node.to_string())
+            }
+        };
+        TopicError::Full { nodes: nodes.iter().map(name).collect(), after }
+    }
+}
+
+fn encode<T: Serialize>(message: &T) -> Result<Vec<u8>, TopicError> {
+    let bytes = encode_message_to_vec(message).map_err(|why| TopicError::Encode { why })?;
+    if bytes.len() > MAX_TOPIC_MESSAGE_BYTES {
+        return Err(TopicError::TooLarge { bytes: bytes.len(), limit: MAX_TOPIC_MESSAGE_BYTES });
+    }
+    Ok(bytes)
+}
+
+impl<T: Serialize> Topic<T> {
+    /// Publishes a message, and never waits. Where there is no room, messages are dropped, and the subscribers there
+    /// get [`Missed`](crate::topic::Missed).
+    ///
+    /// # Errors
+    /// [`TopicError::TooLarge`] above 64 KiB, [`TopicError::Encode`] and [`TopicError::Gone`].
+    pub fn publish(&self, message: &T) -> Result<PublishOutcome, TopicError> {
+        let message = encode(message)?;
+        self.with_flows(|state| state.publish(&self.name, message, false))
+    }
+
+    /// Waits until all subscribers on all nodes have room for a message, and then publishes it. So a publisher goes at
+    /// the pace of the slowest subscriber, and loses nothing.
+    ///
+    /// Each subscriber has room for 1,024 such messages or 1 MiB from each node, in addition to its
+    /// [capacity](Subscription::with_capacity). Room returns in steps of a quarter of that. The call does not wait for
+    /// the message to arrive, nor for a node that is Down: [`Sent::refused`](PublishOutcome::refused) counts those.
+    ///
+    /// **A subscriber that never reads** makes each further call on this topic fail after its timeout, until it reads
+    /// or is dropped, or its node is Down. It affects neither [`Topic::publish`] nor other topics.
+    ///
+    /// Cancel safe: the message is published to all, or not at all.
+    ///
+    /// # Errors
+    /// [`TopicError::Full`] names the nodes that had no room. Otherwise as [`Topic::publish`].
+    pub async fn publish_within(&self, message: &T, timeout: Duration) -> Result<PublishOutcome, TopicError> {
+        let (mut message, mut began) = (encode(message)?, None);
+        // A loop that always finds room must still let other tasks run.
+        tokio::task::coop::consume_budget().await;
+        loop {
+            let attempt = self.with_flows(|state| {
+                let nodes = state.nodes_without_room(&self.name, message.len());
+                if nodes.is_empty() {
+                    return Ok(state.publish(&self.name, std::mem::take(&mut message), true));
+                }
+                let room = state.topics.entry(Arc::clone(&self.name)).or_default().room.get_or_insert_default();
+                Err((nodes, Arc::clone(room).notified_owned()))
+            });
+            let (nodes, room) = match attempt? {
+                Ok(sent) => return Ok(sent),
+                Err(full) => full,
+            };
+            let left = timeout.saturating_sub(began.get_or_insert_with(Instant::now).elapsed());
+            if left.is_zero() || tokio::time::timeout(left, room).await.is_err() {
+                return Err(self.full_error(&nodes, timeout));
+            }
+        }
+    }
+}
+
+impl<T> Clone for Topic<T> {
+    fn clone(&self) -> Self {
+        Self {
+            name: Arc::clone(&self.name),
+            cluster: self.cluster.clone(),
+            hub: Arc::clone(&self.hub),
+            interests: Arc::clone(&self.interests),
+            message: PhantomData,
+        }
+    }
+}
+
+impl<T> fmt::Debug for Topic<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Topic").field("name", &self.name).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,177 @@
+//! [`Subscription`]: one reader of a topic.
+
+use std::fmt;
+use std::future::poll_fn;
+use std::marker::PhantomData;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use futures_core::Stream;
+use serde::de::DeserializeOwned;
+use tokio::time::Instant;
+
+use super::error::{Missed, TopicError};
+use super::hub::TopicHub;
+use super::local::{LocalTopic, SharedTopicLog};
+use super::log::TopicCursor;
+use crate::cluster::handle::Cluster;
+use crate::cluster::messaging::decode_message_body;
+use crate::cluster::table::WaitError;
+use crate::engine::ReplicateTo;
+use crate::patterns::presence::OpenPresence;
+
+const DEFAULT_SUBSCRIPTION_CAPACITY: usize = 1_024;
+
+/// The messages of a topic, from [`Topic::subscribe`](crate::topic::Topic::subscribe). Dropping it unsubscribes.
+///
+/// It is a [`Stream`] of `Result<T, Missed>`, and ends after the node has ended. It does not keep its node alive.
+#[must_use = "it unsubscribes when it is dropped"]
+pub struct Subscription<T> {
+    topic: Arc<str>,
+    cluster: Cluster,
+    hub: Arc<TopicHub>,
+    log: SharedTopicLog,
+    cursor: TopicCursor,
+    /// The place of the interest among the declarations of this node.
+    declaration: u64,
+    has_logged_decode_error: bool,
+    message: PhantomData<fn() -> T>,
+}
+
+impl<T> Subscription<T> {
+    pub(super) fn start(
+        cluster: Cluster,
+        hub: Arc<TopicHub>,
+        topic: Arc<str>,
+        interests: &Arc<OpenPresence>,
+    ) -> Result<Self, TopicError> {
+        let joined = hub.with_state(|state| {
+            let entry = (!state.is_closed).then(|| state.topics.entry(Arc::clone(&topic)).or_default())?;
+            let local = entry.local.get_or_insert_with(|| LocalTopic::new(&hub.statuses.get()));
+            let cursor = local.log.lock().subscribe(DEFAULT_SUBSCRIPTION_CAPACITY);
+            Some((local.log.clone(), cursor, local.interest.as_ref().map(|(_, declaration)| *declaration)))
+        });
+        let (log, cursor, declared) = joined.ok_or_else(|| TopicError::Gone(hub.context.node_end_reason()))?;
+        let (declaration, message) = (declared.unwrap_or_default(), PhantomData);
+        let mut this = Self { topic, cluster, hub, log, cursor, declaration, has_logged_decode_error: false, message };
+        if declared.is_none() {
+            // If another subscriber has declared the interest meanwhile, this entry is dropped, outside the lock.
+            let mut entry = Some(interests.track(this.topic.as_bytes(), &[]).map_err(TopicError::Interest)?);
+            this.declaration = this.hub.with_state(|state| {
+                state.declarations += 1;
+                let local = state.topics.get_mut(&this.topic).and_then(|entry| entry.local.as_mut());
+                if let Some(local) = local.filter(|local| local.interest.is_none()) {
+                    local.interest = entry.take().map(|entry| (entry, state.declarations));
+                }
+                state.declarations
+            });
+        }
+        Ok(this)
+    }
+
+    /// Sets how many messages of [`Topic::publish`](crate::topic::Topic::publish) may be unread: 1,024 by default, and
+    /// at least 1. Beyond that, the oldest unread messages are dropped, and the subscriber gets [`Missed::Count`].
+    pub fn with_capacity(mut self, capacity: usize) -> Self {
+        self.log.lock().set_capacity(&mut self.cursor, capacity);
+        self
+    }
+
+    /// Waits until the subscription is in force: each message that is published after this returns arrives, or is
+    /// reported as [`Missed`].
+    ///
+    /// This takes about one round trip to all members of the view, and no time if the topic was ready on this node
+    /// before. Concurrent calls share their waits. A member that goes Down meanwhile is not waited for. Cancel safe.
+    ///
+    /// # Errors
+    /// [`WaitError::Timeout`] names the members that have not confirmed; the subscription stays, so call again.
+    /// [`WaitError::Stopped`] if the node has ended.
+    pub async fn ready(&self, timeout: Duration) -> Result<(), WaitError> {
+        if let Some(why) = self.cluster.ended() {
+            return Err(WaitError::Stopped { why });
+        }
+        let (began, confirmed) = (Instant::now(), &self.hub.confirmed_declarations);
+        let is_confirmed = || confirmed.load(Ordering::Acquire) >= self.declaration;
+        if is_confirmed() {
+            return Ok(());
+        }
+        // After half of its time a caller waits by itself, so that its error can name the members.
+        let _turn = tokio::time::timeout(timeout / 2, self.hub.confirmation_turn.lock()).await;
+        if is_confirmed() {
+            return Ok(());
+        }
+        let declarations = self.hub.with_state(|state| state.declarations);
+        match self.cluster.wait_replicated(ReplicateTo::All, timeout.saturating_sub(began.elapsed())).await {
+            Ok(()) | Err(WaitError::Down { .. }) => {
+                confirmed.fetch_max(declarations, Ordering::AcqRel);
+                Ok(())
+            }
+            Err(WaitError::Timeout { blocker, .. }) => Err(WaitError::Timeout { after: timeout, blocker }),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+impl<T: DeserializeOwned> Subscription<T> {
+    /// The next message, or a report of missed ones. `None` after the node has ended. Cancel safe.
+    pub async fn next(&mut self) -> Option<Result<T, Missed>> {
+        poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
+    }
+
+    fn decode(&mut self, message: &[u8]) -> Result<T, Missed> {
+        decode_message_body(message).map_err(|why| {
+            if !std::mem::replace(&mut self.has_logged_decode_error, true) {
+                tracing::warn!(topic = &*self.topic, why, "a subscriber cannot decode a message");
+            }
+            Missed::Undecodable
+        })
+    }
+}
+
+impl<T: DeserializeOwned> Stream for Subscription<T> {
+    type Item = Result<T, Missed>;
+
+    fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        // A busy topic must still let other tasks run.
+        let budget = ready!(tokio::task::coop::poll_proceed(context));
+        let this = self.get_mut();
+        let mut log = this.log.lock();
+        let (next, due) = (log.poll_next(&mut this.cursor, context.waker()), std::mem::take(&mut log.due));
+        drop(log);
+        if !due.is_empty() {
+            this.hub.with_state(|state| state.return_credit(&this.topic, due));
+        }
+        let Some(next) = ready!(next) else { return Poll::Ready(None) };
+        budget.made_progress();
+        let next = next.and_then(|message| this.decode(&message));
+        if next.is_err() {
+            this.hub.with_state(|state| state.counters.missed += 1);
+        }
+        Poll::Ready(Some(next))
+    }
+}
+
+impl<T> Drop for Subscription<T> {
+    fn drop(&mut self) {
+        self.hub.with_state(|state| {
+            let mut log = self.log.lock();
+            state.wakeups.subscribers.extend(log.unsubscribe(&mut self.cursor));
+            let (due, was_last) = (std::mem::take(&mut log.due), log.subscribers() == 0);
+            drop(log);
+            state.return_credit(&self.topic, due);
+            if was_last && let Some(local) = state.topics.get_mut(&self.topic).and_then(|entry| entry.local.as_mut()) {
+                local.last_unsubscribed_at = Instant::now();
+                state.lingering.push_back((local.last_unsubscribed_at, Arc::clone(&self.topic)));
+                state.start_ticking();
+            }
+        });
+    }
+}
+
+impl<T> fmt::Debug for Subscription<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Subscription").field("topic", &self.topic).finish_non_exhaustive()
+    }
+}

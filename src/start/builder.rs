@@ -1,0 +1,465 @@
+//! [`Builder`]: from settings to a running node.
+//!
+//! ```text
+//!   Config ── check ─▶ ValidatedConfig ─ bind ─▶ address ─▶ Identity ─┐
+//!   operating system ── StartupRandomSeeds (replica, seeds) ──────────┼─▶ Store, Engine ──▶ driver runs ──▶ Cluster
+//!   RoleFactories ── kinds ──▶ NodeStartupPlan ───────────────────────┘
+//! ```
+//!
+//! With the feature `testkit` a builder may come from a simulated host. It checks its settings as usual, and then gives
+//! its [`NodeStartupPlan`] to that host instead of binding ports.
+
+mod entities;
+mod recorder;
+mod role_start;
+mod storage;
+
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::entropy::StartupRandomSeeds;
+use super::error::StartError;
+use super::plan::NodeStartupPlan;
+#[cfg(feature = "testkit")]
+use super::plan::SimulatedNodeStarter;
+use super::run::{DiscoverySetup, NodeRuntime, start_node};
+use crate::cluster::Cluster;
+use crate::cluster::role::{HandlerContext, RoleContext, RoleFactories, RoleResult};
+use crate::configuration::{
+    Config, ConfigError, MonitorConfig, Preset, Settings, TimingConfig, check_duration, check_founding_config,
+};
+use crate::discovery::Strategy;
+use crate::driver::panic_guard::catch_panic;
+use crate::engine::{FoundingConfig, LookupProgress};
+use crate::patterns::server::{DistrServer, role_message_source_factory, run_server_as_role};
+use crate::persistence::StorageConfig;
+use crate::roles::{Balance, RoleSpec};
+use crate::seal::{Key, Mode};
+
+/// Sets up a node; begin with [`Cluster::builder`]. Every setting has a default, see [`Config`].
+///
+/// ```
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// use unisono::{Cluster, RoleContext, RoleSpec};
+///
+/// let cluster = Cluster::builder()
+///     .name("doc-builder")
+///     .node("larry")
+///     .net("127.0.0.0/8")
+///     .port(0)
+///     .role_kind("gate", |context: RoleContext| async move {
+///         // Serve the gate named in the arguments until the role is moved elsewhere.
+///         context.stopped().await;
+///         Ok(())
+///     })
+///     .role(RoleSpec::new("gate-1").kind("gate").arguments("north"))
+///     .start()
+///     .await?;
+/// assert_eq!(cluster.node().as_str(), "larry");
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Default)]
+#[must_use = "a builder does nothing before `start`"]
+pub struct Builder {
+    config: Config,
+    founding: FoundingConfig,
+    storage: StorageConfig,
+    factories: RoleFactories,
+    strategies: Vec<Box<dyn Strategy>>,
+    #[cfg(feature = "testkit")]
+    host: Option<Box<dyn SimulatedNodeStarter>>,
+}
+
+impl Cluster {
+    /// Sets up a node.
+    pub fn builder() -> Builder {
+        Builder::default()
+    }
+}
+
+impl Builder {
+    /// Replaces all settings made so far, but not the role factories and strategies. Keys, their mode and the data
+    /// directory stay unless `settings` has its own, so that the order of calls cannot leave a node unprotected.
+    pub fn settings(self, settings: Settings) -> Self {
+        let Settings { config, founding, mut storage } = settings;
+        storage.data_dir = storage.data_dir.or_else(|| self.storage.data_dir.clone());
+        Self { storage, ..self.config(config).founding(founding) }
+    }
+
+    /// When this node founds a cluster if it finds none, see [`FoundingConfig`].
+    pub fn founding(mut self, founding: FoundingConfig) -> Self {
+        self.founding = founding;
+        self
+    }
+
+    /// As [`Builder::settings`], for the settings in a [`Config`]. The others stay as they are.
+    pub fn config(mut self, config: Config) -> Self {
+        let before = std::mem::replace(&mut self.config, config).security;
+        self.config.security.fill_unset_from(before);
+        self
+    }
+
+    /// One more key, less preferred than those before it. See [`security`](crate::security).
+    pub fn key(mut self, key: Key) -> Self {
+        self.config.security.keys.push(key);
+        self
+    }
+
+    /// A file with the keys, see [`SecurityConfig::key_file`](crate::config::SecurityConfig::key_file).
+    pub fn key_file(mut self, path: impl Into<PathBuf>) -> Self {
+        self.config.security.key_file = Some(path.into());
+        self
+    }
+
+    /// Whether the node also speaks with nodes without a key.
+    pub fn key_mode(mut self, mode: Mode) -> Self {
+        self.config.security.mode = Some(mode);
+        self
+    }
+
+    /// The name of the cluster, see [`Config::cluster`].
+    pub fn name(mut self, cluster: impl Into<String>) -> Self {
+        self.config.cluster = cluster.into();
+        self
+    }
+
+    /// The name of this node, see [`Config::node`].
+    pub fn node(mut self, node: impl ToString) -> Self {
+        self.config.node = Some(node.to_string());
+        self
+    }
+
+    /// The subnet, see [`Config::net`].
+    pub fn net(mut self, net: impl ToString) -> Self {
+        self.config.net = net.to_string();
+        self
+    }
+
+    /// The cluster port, see [`Config::port`].
+    pub fn port(mut self, port: u16) -> Self {
+        self.config.port = port;
+        self
+    }
+
+    /// The node's own port, see [`Config::own_port`].
+    pub fn own_port(mut self, port: u16) -> Self {
+        self.config.own_port = Some(port);
+        self
+    }
+
+    /// The address to listen on, see [`Config::bind`].
+    pub fn bind(mut self, host: impl ToString) -> Self {
+        self.config.bind = Some(host.to_string());
+        self
+    }
+
+    /// The address at which other nodes reach this one, see [`Config::advertise`].
+    pub fn advertise(mut self, address: impl ToString) -> Self {
+        self.config.advertise = Some(address.to_string());
+        self
+    }
+
+    /// The timers, by kind of network, see [`Config::preset`].
+    pub fn preset(mut self, preset: Preset) -> Self {
+        self.config.preset = Some(preset);
+        self
+    }
+
+    /// Timers that differ from those of the preset, see [`Config::timing`].
+    pub fn timing(mut self, timing: TimingConfig) -> Self {
+        self.config.timing = timing;
+        self
+    }
+
+    /// One more address or host of another node, see [`Config::peers`].
+    pub fn peer(mut self, host: impl ToString) -> Self {
+        self.config.peers.push(host.to_string());
+        self
+    }
+
+    /// Whether to look for other nodes by broadcast, see [`Config::broadcast`].
+    pub fn broadcast(mut self, broadcast: bool) -> Self {
+        self.config.broadcast = broadcast;
+        self
+    }
+
+    /// How long a role's task may take to end, see [`Config::stop_grace`].
+    pub fn stop_grace(mut self, stop_grace: Duration) -> Self {
+        self.config.stop_grace = stop_grace;
+        self
+    }
+
+    /// How long [`Cluster::converged`] waits, see [`Config::converge_timeout`].
+    pub fn converge_timeout(mut self, timeout: Duration) -> Self {
+        self.config.converge_timeout = timeout;
+        self
+    }
+
+    /// How long [`Cluster::leave`] tries to hand over, see [`Config::leave_timeout`].
+    pub fn leave_timeout(mut self, timeout: Duration) -> Self {
+        self.config.leave_timeout = timeout;
+        self
+    }
+
+    /// Whether the node runs on a thread of its own, see [`Config::own_thread`].
+    pub fn own_thread(mut self, own_thread: bool) -> Self {
+        self.config.own_thread = own_thread;
+        self
+    }
+
+    /// How long the application may be blocked before other nodes take over its roles, see [`Config::stall_timeout`].
+    pub fn stall_timeout(mut self, timeout: Duration) -> Self {
+        self.config.stall_timeout = timeout;
+        self
+    }
+
+    /// Whether and how the node measures its own host, see [`Config::monitor`].
+    pub fn monitor(mut self, monitor: MonitorConfig) -> Self {
+        self.config.monitor = monitor;
+        self
+    }
+
+    /// One more role that the cluster should keep running.
+    pub fn role(mut self, spec: RoleSpec) -> Self {
+        self.config.roles.push(spec);
+        self
+    }
+
+    /// Whether running roles are moved so that the nodes host similar numbers, see [`Config::balance`].
+    pub fn balance(mut self, balance: Balance) -> Self {
+        self.config.balance = balance;
+        self
+    }
+
+    /// One more label of this node, see [`Config::labels`].
+    pub fn label(mut self, label: impl Into<String>, value: impl Into<String>) -> Self {
+        self.config.labels.insert(label.into(), value.into());
+        self
+    }
+
+    /// Registers a kind of role. This node can then host all roles of this kind, whichever node declared them.
+    ///
+    /// The factory is called at each start of such a role on this node, and its future runs as a task. The task must
+    /// run until [`RoleContext::stopped`]. If it ends earlier, fails or panics, it counts as failed, and is started
+    /// again with growing pauses.
+    ///
+    /// Run code that blocks (a synchronous client, a long computation, `std::thread::sleep`) in
+    /// [`spawn_blocking`](tokio::task::spawn_blocking). Elsewhere it blocks a worker of the runtime, and other tasks
+    /// with it: calls to roles of this node time out. If all workers are blocked, the node is
+    /// [stalled](crate::Event::Stalled) after 5 seconds and new roles avoid it, and after [`Config::stall_timeout`] it
+    /// loses the roles that it has. A task that blocks cannot be aborted either: after the request to end, it continues
+    /// until its next `await`, with a [token](RoleContext::token) that is too low by then.
+    pub fn role_kind<F, R>(mut self, kind: impl Into<String>, factory: F) -> Self
+    where
+        F: Fn(RoleContext) -> R + Send + Sync + 'static,
+        R: Future<Output = RoleResult> + Send + 'static,
+    {
+        self.factories.add(kind.into(), factory);
+        self
+    }
+
+    /// Registers a [`DistrServer`] as a kind of role, as [`Builder::role_kind`] does for tasks. The factory is called
+    /// at each start and can read the role's arguments. [`Cluster::server`] returns a handle to the server that runs on
+    /// this node.
+    ///
+    /// ```no_run
+    /// # use unisono::{DistrServer, Lww, RoleSpec, server::{ServerConfig, ServerContext, ServerResult}};
+    /// # struct Visits;
+    /// # impl DistrServer for Visits {
+    /// #     type Call = String;
+    /// #     type Reply = u64;
+    /// #     type Cast = ();
+    /// #     type Key = String;
+    /// #     type Value = Lww<u64>;
+    /// #     fn config(&self) -> ServerConfig {
+    /// #         ServerConfig::new("visits")
+    /// #     }
+    /// #     async fn handle_call(&mut self, _: String, _: &ServerContext<Self>) -> ServerResult<u64> {
+    /// #         Ok(1)
+    /// #     }
+    /// # }
+    /// let builder = unisono::Cluster::builder()
+    ///     .server_kind("visits", |_| Visits)
+    ///     .role(RoleSpec::new("visits"));
+    /// ```
+    pub fn server_kind<S, F>(self, kind: impl Into<String>, factory: F) -> Self
+    where
+        S: DistrServer,
+        F: Fn(&RoleContext) -> S + Send + Sync + 'static,
+    {
+        let factory = Arc::new(factory);
+        self.role_kind(kind, move |context| run_server_as_role(Arc::clone(&factory), None, context))
+    }
+
+    /// [`Builder::server_kind`] for a server that all nodes can call: `cluster.role::<Visits>("visits").call(..)`. The
+    /// server type is the [`RoleProtocol`](crate::role::RoleProtocol) of its role, so it must be possible to encode its
+    /// messages.
+    ///
+    /// Messages from other nodes wait in the [mailbox](crate::role::Mailbox) of the role. They take turns with messages
+    /// from handles.
+    pub fn reachable_server_kind<S, F>(self, kind: impl Into<String>, factory: F) -> Self
+    where
+        S: DistrServer,
+        S::Call: Serialize + DeserializeOwned,
+        S::Reply: Serialize + DeserializeOwned,
+        S::Cast: Serialize + DeserializeOwned,
+        F: Fn(&RoleContext) -> S + Send + Sync + 'static,
+    {
+        let factory = Arc::new(factory);
+        self.role_kind(kind, move |context| {
+            run_server_as_role(Arc::clone(&factory), Some(role_message_source_factory()), context)
+        })
+    }
+
+    /// Registers a function that other nodes call by name, see [`Cluster::on_node`].
+    ///
+    /// It gets the request, and a [`HandlerContext`] with the caller and the node that it runs on. Up to 256 calls run
+    /// at once, each as a task; 1,024 more wait, and further ones are refused. If the function panics, the caller gets
+    /// an error. [`Cluster::add_handler`] registers a function while the node runs.
+    ///
+    /// ```no_run
+    /// let builder =
+    ///     unisono::Cluster::builder().handler("free spaces", |deck: String, _| async move { deck.len() as u32 });
+    /// ```
+    pub fn handler<Q, R, F, Fut>(mut self, name: impl Into<String>, handler: F) -> Self
+    where
+        Q: DeserializeOwned,
+        R: Serialize,
+        F: Fn(Q, HandlerContext) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = R> + Send + 'static,
+    {
+        self.factories.handlers.add(name.into(), handler);
+        self
+    }
+
+    /// One more strategy to find other nodes, besides broadcast, [`Config::peers`] and [`Config::discovery`]. Several
+    /// can run at once.
+    pub fn discovery(mut self, strategy: impl Strategy) -> Self {
+        self.strategies.push(Box::new(strategy));
+        self
+    }
+
+    /// Checks the settings, binds the ports and starts the node.
+    ///
+    /// The node runs on a thread of its own (see [`Config::own_thread`]). Its roles, handlers and strategies run on the
+    /// current tokio runtime. This returns before the node has joined; await [`Cluster::wait_ready`] for that.
+    ///
+    /// # Errors
+    ///
+    /// [`StartError`]; nothing is left running or bound. Cancel safe: dropping the future leaves nothing behind either.
+    pub async fn start(self) -> Result<Cluster, StartError> {
+        tokio::runtime::Handle::try_current().map_err(|_| StartError::NoRuntime)?;
+        // tokio panics if the runtime has no timers.
+        catch_panic(|| drop(tokio::time::sleep(Duration::ZERO))).map_err(|_| StartError::NoRuntime)?;
+        #[cfg(feature = "testkit")]
+        if self.host.is_some() {
+            return self.start_simulated();
+        }
+        let settings = self.config.to_validated()?;
+        check_founding_config(&self.founding)?;
+        self.check_role_factories()?;
+        self.config.check_ports(&self.strategies)?;
+        self.storage.check()?;
+        let draw = StartupRandomSeeds::new()?;
+        let config = settings.bind_config(&self.config);
+        let home = NodeRuntime::choose(self.config.own_thread, settings.stall_timeout).await?;
+        // Before the ports are bound: other nodes would take a silent port for a node that hangs.
+        #[cfg(feature = "storage")]
+        let volume = super::storage::open_data_dir(&self.storage, &self.config.cluster).await?;
+        let bound = home.bind(config).await?;
+        let Self { config, founding, factories, mut strategies, .. } = self;
+        let starts_at_once = strategies.is_empty() && config.can_found_cluster_immediately();
+        strategies.extend(config.strategies()?);
+        let lookups = (!starts_at_once).then(|| initial_lookup_progress(&strategies));
+        let plan = NodeStartupPlan {
+            founding,
+            lookups,
+            #[cfg(feature = "storage")]
+            volume,
+            ..NodeStartupPlan::new(&config, &settings, factories)
+        };
+        start_node(
+            plan,
+            DiscoverySetup { strategies, broadcast: config.broadcast && config.port > 0 },
+            draw,
+            bound,
+            home,
+        )
+    }
+
+    fn check_role_factories(&self) -> Result<(), ConfigError> {
+        self.factories.start_deadline.map(|deadline| check_duration("role_start_deadline", deadline)).transpose()?;
+        if let Some(kind) = &self.factories.duplicate_kind {
+            return Err(ConfigError::KindTwice { kind: kind.clone() });
+        }
+        if let Some(kind) = self.factories.kinds().into_iter().find(|kind| !RoleSpec::is_valid_name(kind)) {
+            return Err(ConfigError::Kind { kind });
+        }
+        if let Some(error) = self.factories.handlers.first_error.as_ref().or(self.factories.entity_error.as_ref()) {
+            return Err(error.clone());
+        }
+        if !self.factories.shards.is_empty() {
+            RoleSpec::validate_all(&[&self.config.roles[..], &self.factories.shards[..]].concat())?;
+        }
+        for role in self.config.roles.iter().filter(|role| !self.factories.has_kind(&role.kind)) {
+            tracing::info!(role = role.name, kind = role.kind, "this role has to run on another node");
+        }
+        Ok(())
+    }
+
+    /// A builder whose node runs on a simulated host.
+    #[cfg(feature = "testkit")]
+    pub(crate) fn on_simulated_host(host: Box<dyn SimulatedNodeStarter>) -> Self {
+        // Not a loopback network, so that the timers are those of `lan` unless others are set.
+        let config = Config { net: "10.0.0.0/8".to_owned(), ..Config::default() };
+        Self { config, host: Some(host), ..Self::default() }
+    }
+
+    #[cfg(feature = "testkit")]
+    fn start_simulated(mut self) -> Result<Cluster, StartError> {
+        let host = self.host.take().expect("asked for only where there is a host");
+        self.config.node = Some(host.node().to_owned());
+        let settings = self.config.to_validated()?;
+        check_founding_config(&self.founding)?;
+        self.check_role_factories()?;
+        self.storage.check()?;
+        let plan = NodeStartupPlan {
+            founding: self.founding,
+            ..NodeStartupPlan::new(&self.config, &settings, self.factories)
+        };
+        let cluster = host.start(plan, &self.storage)?;
+        cluster.node.is_simulated.store(true, std::sync::atomic::Ordering::Relaxed);
+        Ok(cluster)
+    }
+}
+
+/// The progress of these strategies before any of them has run.
+fn initial_lookup_progress(strategies: &[Box<dyn Strategy>]) -> LookupProgress {
+    match strategies.iter().find(|strategy| strategy.is_lookup()) {
+        Some(lookup) => LookupProgress::Unanswered { strategy: lookup.name().to_owned(), error: None },
+        None => LookupProgress::Answered,
+    }
+}
+
+impl fmt::Debug for Builder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let strategies: Vec<_> = self.strategies.iter().map(|strategy| strategy.name()).collect();
+        f.debug_struct("Builder")
+            .field("config", &self.config)
+            .field("founding", &self.founding)
+            .field("storage", &self.storage)
+            .field("kinds", &self.factories)
+            .field("strategies", &strategies)
+            .finish()
+    }
+}
+
+#[cfg(test)]
+mod tests;

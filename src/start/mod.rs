@@ -1,0 +1,22 @@
+//! From settings to a running node: [`Builder`], the plan that it makes, and the random numbers and the default name of
+//! a node.
+
+mod builder;
+mod discovery_dry_run;
+pub(crate) mod entropy;
+mod error;
+pub(crate) mod host_name;
+mod key_file;
+mod plan;
+mod run;
+#[cfg(feature = "storage")]
+pub(crate) mod storage;
+#[cfg(test)]
+mod tests;
+
+pub use builder::Builder;
+pub use entropy::EntropyError;
+pub use error::StartError;
+pub(crate) use plan::NodeStartupPlan;
+#[cfg(feature = "testkit")]
+pub(crate) use plan::{ClusterHandleParts, SimulatedNodeStarter, StartedNode};

@@ -1,0 +1,216 @@
+//! [`NodeStartupPlan`]: everything that a node needs to start, on the sockets of this host or on a simulated host.
+//!
+//! ```text
+//!   Builder ── checked ──▶ NodeStartupPlan ─┬─▶ engine_config ─▶ the engine
+//!                                           ├─▶ runner        ─▶ the tasks of roles
+//!                                           └─▶ handle        ─▶ Cluster, once the node runs
+//! ```
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use super::error::StartError;
+use super::key_file;
+use crate::cluster::Cluster;
+use crate::cluster::load::HardwareMonitor;
+use crate::cluster::load::LoadTracker;
+use crate::cluster::messaging::{LocalNodeView, MessageRouter};
+use crate::cluster::node::{ClusterHandleTimeouts, Node, NodeConstructorArgs};
+use crate::cluster::role::{CallHandlerFactories, RoleFactories};
+use crate::cluster::table::TableContext;
+use crate::configuration::{Config, MonitorConfig, ValidatedConfig};
+use crate::driver::{BindConfig, Clock, Driver, RoleRunner, WatchSender};
+use crate::engine::{EngineConfig, FoundingConfig, LookupProgress, Timing};
+use crate::id::NodeId;
+use crate::membership::Identity;
+use crate::recording::{RecorderConfig, RecordingWriter, file};
+use crate::roles::{Balance, RoleSpec};
+use crate::seal::KeySet;
+use crate::signals::GaugeBoard;
+use crate::store::Store;
+
+/// A checked set-up of a node.
+pub(crate) struct NodeStartupPlan {
+    /// The name of the cluster.
+    pub(crate) cluster: String,
+    /// The name of the node, if one was given.
+    pub(crate) node: Option<NodeId>,
+    /// Its timers.
+    pub(crate) timing: Timing,
+    /// When it founds a cluster.
+    pub(crate) founding: FoundingConfig,
+    /// The progress of its lookups at the start; `None` if it does not wait for discovery.
+    pub(crate) lookups: Option<LookupProgress>,
+    /// The kinds of roles that it can build.
+    pub(crate) kinds: BTreeSet<String>,
+    /// Its labels.
+    pub(crate) labels: BTreeMap<String, String>,
+    /// Whether running roles are moved for balance.
+    pub(crate) balance: Balance,
+    /// The roles that it asks for.
+    pub(crate) roles: Vec<RoleSpec>,
+    /// Builds the tasks of its roles. The tasks wait for the handle.
+    pub(crate) runner: Box<dyn RoleRunner>,
+    /// The stop grace of tasks whose role sets none.
+    pub(crate) stop_grace: Duration,
+    /// The content of its data directory.
+    #[cfg(feature = "storage")]
+    pub(crate) volume: Option<crate::persistence::OpenedVolume>,
+    /// Makes the application's handle.
+    pub(crate) handle: ClusterHandleParts,
+}
+
+/// The parts from which the [`Cluster`] handle is built once the driver runs.
+pub(crate) struct ClusterHandleParts {
+    timeouts: ClusterHandleTimeouts,
+    pub(super) monitor: MonitorConfig,
+    handlers: CallHandlerFactories,
+    pub(crate) keys: watch::Sender<KeySet>,
+    key_file: Option<PathBuf>,
+    recorder: RecorderConfig,
+    pub(crate) recording_writer: Option<Arc<RecordingWriter>>,
+    cluster_sender: WatchSender<Option<Cluster>>,
+}
+
+/// A node that was started from a plan.
+pub(crate) struct StartedNode {
+    pub(crate) node: NodeId,
+    pub(crate) address: SocketAddr,
+    pub(crate) store: Arc<Store>,
+    pub(crate) board: Arc<GaugeBoard>,
+    pub(crate) clock: Clock,
+}
+
+/// A simulated host, which exists only in tests and runs the plan of a builder.
+#[cfg(feature = "testkit")]
+pub(crate) trait SimulatedNodeStarter: Send {
+    /// The name of the node. It replaces the name in the settings.
+    fn node(&self) -> &str;
+
+    /// Runs a node on this host. The plan is checked already.
+    fn start(&self, plan: NodeStartupPlan, storage: &crate::persistence::StorageConfig) -> Result<Cluster, StartError>;
+}
+
+impl NodeStartupPlan {
+    pub(crate) fn new(config: &Config, settings: &ValidatedConfig, mut factories: RoleFactories) -> Self {
+        let handlers = std::mem::take(&mut factories.handlers);
+        let made = WatchSender::new(None);
+        let timeouts = ClusterHandleTimeouts {
+            converge: settings.converge_timeout,
+            leave: settings.leave_timeout,
+            stop_grace: settings.stop_grace,
+        };
+        let (keys, key_file) = (watch::Sender::new(settings.keys.clone()), config.security.key_file.clone());
+        Self {
+            cluster: config.cluster.clone(),
+            node: settings.node.clone(),
+            timing: settings.timing.clone(),
+            founding: FoundingConfig::default(),
+            lookups: None,
+            kinds: factories.kinds(),
+            labels: config.labels.clone(),
+            balance: config.balance,
+            roles: config.roles.iter().chain(&factories.shards).cloned().collect(),
+            runner: Box::new(factories.into_runner(made.subscribe())),
+            stop_grace: settings.stop_grace,
+            #[cfg(feature = "storage")]
+            volume: None,
+            handle: ClusterHandleParts {
+                timeouts,
+                monitor: settings.monitor,
+                handlers,
+                keys,
+                key_file,
+                recorder: config.recorder.clone(),
+                recording_writer: None,
+                cluster_sender: made,
+            },
+        }
+    }
+
+    /// Creates the file of the recording, if the node records. Nothing may fail after this.
+    pub(crate) fn create_recording_file(&mut self, node: &NodeId) -> Result<(), StartError> {
+        let ClusterHandleParts { recorder, recording_writer, .. } = &mut self.handle;
+        if let Some(path) = recorder.file.as_ref().map(|path| file::expand_node_placeholder(path, node)) {
+            *recording_writer = Some(
+                RecordingWriter::create(path.clone(), recorder).map_err(|why| StartError::Recorder { path, why })?,
+            );
+        }
+        Ok(())
+    }
+
+    pub(crate) fn engine_config(&self, identity: Identity, seed: u64) -> EngineConfig {
+        EngineConfig {
+            kinds: self.kinds.clone(),
+            labels: self.labels.clone(),
+            balance: self.balance,
+            roles: self.roles.clone(),
+            founding: self.founding.clone(),
+            lookups: self.lookups.clone(),
+            ..EngineConfig::new(&self.cluster, identity, self.timing.clone(), seed)
+        }
+    }
+}
+
+impl ValidatedConfig {
+    /// Where the node is to listen.
+    pub(crate) fn bind_config(&self, config: &Config) -> BindConfig {
+        BindConfig {
+            nets: self.nets.clone(),
+            cluster_port: config.port,
+            bind: self.bind.clone(),
+            port: config.own_port.or((config.port == 0).then_some(0)),
+            advertise: self.advertise.clone(),
+        }
+    }
+}
+
+impl ClusterHandleParts {
+    /// Makes the application's handle to the running node.
+    pub(crate) fn into_cluster(self, run: StartedNode, driver: Driver) -> Cluster {
+        let StartedNode { node, address, store, board, clock } = run;
+        driver
+            .event_log
+            .set_dump_directory(&self.recorder.story_dir.unwrap_or_else(std::env::temp_dir), store.replica());
+        let load = LoadTracker::new(&store, board, Arc::new(HardwareMonitor::new(self.monitor.history)));
+        let local = TableContext::new(store, clock.clone(), &node, driver.shutdown_state(), driver.spawner());
+        let here = LocalNodeView {
+            node: node.clone(),
+            statuses: driver.status(),
+            gone: local.node_gone_signal(),
+            end: driver.shutdown_state(),
+        };
+        let router = MessageRouter::new(here, driver.messaging(), clock);
+        let parts = NodeConstructorArgs {
+            node,
+            address,
+            timeouts: self.timeouts,
+            context: local,
+            load,
+            router,
+            keys: self.keys,
+            recording_writer: self.recording_writer,
+        };
+        let cluster = Cluster::new_owning_handle(Arc::new(Node::new(parts, driver)));
+        crate::patterns::topic::install_topic_hub(&cluster);
+        // An error does no harm: the names were checked before, and a node that is gone answers no calls.
+        let _ = self.handlers.spawn_all(&cluster);
+        if let Some(path) = self.key_file {
+            key_file::spawn_key_file_reloader(&cluster, path);
+        }
+        self.cluster_sender.set(Some(cluster.clone_non_owning()));
+        cluster
+    }
+}
+
+impl fmt::Debug for NodeStartupPlan {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Plan").field("cluster", &self.cluster).field("node", &self.node).finish_non_exhaustive()
+    }
+}
