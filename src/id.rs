@@ -1,4 +1,3 @@
-//! *Internal.*
 //! Identities: the stable name of a node, and the id of one of its processes.
 //!
 //! A [`NodeId`] is what people configure and read in logs; it survives restarts. A [`ReplicaId`] is drawn anew each

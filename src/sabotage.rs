@@ -1,4 +1,3 @@
-//! *Internal.*
 //! Rules that tests break on purpose, to prove that a broken rule is noticed.
 //!
 //! Each [`Rule`] can be broken at the place in the product where it is followed. The code there calls
@@ -70,7 +69,7 @@ rules! {
     ///
     /// The rule: the last holder of rows tries the addresses that it knows before it leaves, and a cluster there pulls
     /// its rows.
-    LastHolderGoes = "last-holder-goes", "engine/lifecycle/leave.rs";
+    LastHolderGoes = "last-holder-goes", "engine/lifecycle/saving_rows.rs";
     /// A node keeps a replica id that another process uses, too.
     ///
     /// Breaks rule 23 of `docs/replicated-map.md`.

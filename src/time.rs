@@ -1,4 +1,3 @@
-//! *Internal.*
 //! Time as data: the engine never reads a clock; its caller passes the time in.
 //!
 //! [`Instant`] is monotone and drives timers. [`Stamp`] is a reading of the hybrid logical clock (Kulkarni et al.,

@@ -1,4 +1,3 @@
-//! *Internal.*
 //! Backups: tables in a file, with the ranks of their rows.
 //!
 //! ```text

@@ -1,4 +1,3 @@
-//! *Internal.*
 //! Agreement and convergence: fingerprints of the assignment input, and a state machine that compares them.
 //!
 //! Input: this node's own fingerprint, the view, and the fingerprint that each member reports. Output: whether this

@@ -1,4 +1,3 @@
-//! *Internal.*
 //! The IO of a node: sockets, streams, the clock and role tasks.
 //!
 //! Input: bytes, addresses that discovery found, and the application's commands. Output: bytes, statuses, events

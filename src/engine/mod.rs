@@ -1,4 +1,3 @@
-//! *Internal.*
 //! The engine: one state machine for production and for simulation. All subsystems meet here.
 //!
 //! ```text

@@ -1,4 +1,3 @@
-//! *Internal.*
 //! Finds out which members are alive: SWIM through `foca`, plus what `foca` lacks.
 //!
 //! ```text

@@ -1,4 +1,3 @@
-//! *Internal.*
 //! The data directory of a node: durable rows in a file, written behind the store.
 //!
 //! ```text

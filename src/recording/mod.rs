@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   driver ─▶ Recorder ─▶ Engine         application ─▶ Store
-//!                └────────▶ RecordingWriter ◀─────────────┘
+//!                └────────▶ RecordingWriter ◀────────────┘
 //!                             └─ own thread ─▶ file ─▶ replay: a fresh engine, compared after each step
 //!   events, commands ─▶ EventLogBuffer ─▶ Story
 //! ```

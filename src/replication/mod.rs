@@ -1,4 +1,3 @@
-//! *Internal.*
 //! The transport of rows: eagerly in datagrams, and in repair sessions over streams if that failed.
 //!
 //! ```text

@@ -1,10 +1,9 @@
-//! *Internal.*
 //! Which node runs what: a pure assignment, claims, and the state machine that starts and stops role tasks.
 //!
 //! ```text
-//!  view, specs, claims ─▶ PlacementInput ─▶ assign ─▶ Assignment ─┐
-//!                                └────────────────────────────────┴─▶ RoleSupervisor ─▶ own claims, start, stop
-//!                                                 reports of role tasks ──▲
+//!  view, specs, claims ─▶ PlacementInput ─▶ assign_roles ─▶ Assignment ─┐
+//!                                └──────────────────────────────────────┴─▶ RoleSupervisor ─▶ own claims, start, stop
+//!                                                       reports of role tasks ──▲
 //! ```
 //!
 //! Input: the members of the view and the role kinds that each can build, the role specs, the claims of these

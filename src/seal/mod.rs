@@ -1,4 +1,3 @@
-//! *Internal.*
 //! The keyed wire: only processes that hold a key of the cluster can read or write its traffic.
 //!
 //! ```text

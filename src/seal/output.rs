@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::key::KeyId;
 
-/// An output of an [`SealEndpoint`](super::SealEndpoint).
+/// An output of a [`SealEndpoint`](super::SealEndpoint).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SealOutput {
     /// Send these bytes to this address.

@@ -1,4 +1,3 @@
-//! *Internal.*
 //! How busy each node is: samples of the application, the score computed from them, when to publish it, and
 //! which node should get work.
 //!

@@ -1,4 +1,3 @@
-//! *Internal.*
 //! The tables of one replica: writes and merges come in, changes go out.
 //!
 //! ```text

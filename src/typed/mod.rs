@@ -1,4 +1,3 @@
-//! *Internal.*
 //! The typed layer over the store: how keys and values become bytes, and how rows make up a value.
 //!
 //! ```text

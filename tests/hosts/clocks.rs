@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use unisono::{Cluster, Event, Lww, Table, TableConfig};
 
+use crate::support::child::{rerun, test_name};
 use crate::support::print_uncaptured;
 use crate::support::scratch::ScratchDir;
 
@@ -59,8 +60,7 @@ fn a_node_follows_a_clock_that_is_set_and_keeps_its_ttls_across_restarts() {
     let scratch = ScratchDir::new("set-clock");
     let clock = scratch.join("clock");
     set_clock(&clock, "+0d");
-    let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["--exact", std::thread::current().name().unwrap()]);
+    let mut command = rerun(&test_name());
     command.env("LD_PRELOAD", String::from_utf8(library.stdout).unwrap().trim()).env(CLOCK_FILE_ENV, &clock);
     command.env("FAKETIME_NO_CACHE", "1").env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
     let output = String::from_utf8(command.output().unwrap().stdout).unwrap();

@@ -9,6 +9,7 @@ use unisono::error::{StartError, StorageError};
 use unisono::storage::check_backup;
 use unisono::{Builder, Cluster, Lww, TableConfig};
 
+use crate::support::child::{rerun, test_name};
 use crate::support::scratch::ScratchDir;
 
 /// In the environment of the child: its directory.
@@ -42,8 +43,7 @@ fn with_failing_sync(errno: &str, warnings: usize, test: impl AsyncFnOnce(&Path)
     compiler.args(["-shared", "-fPIC", "-o", "fsync.so", "fsync.c"]).current_dir(&*directory);
     assert!(compiler.status().unwrap().success());
 
-    let mut child = Command::new(std::env::current_exe().unwrap());
-    child.args(["--exact", std::thread::current().name().unwrap()]);
+    let mut child = rerun(&test_name());
     let output = child.env(CHILD_ENV, &*directory).env("LD_PRELOAD", directory.join("fsync.so")).output().unwrap();
     let output = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert!(output.contains("ok. 1 passed"), "{output}");

@@ -2,6 +2,7 @@
 
 #![allow(dead_code, reason = "each test target uses a part of it")]
 
+pub(crate) mod child;
 pub(crate) mod lab;
 #[path = "../../examples/parking_lot/line.rs"]
 pub(crate) mod line;

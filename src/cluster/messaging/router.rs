@@ -1,5 +1,7 @@
 //! [`MessageRouter`]: the calls that a node has sent, and the inboxes of its roles and handlers.
 
+mod incoming;
+
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
@@ -11,15 +13,14 @@ use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::call_metrics::CallMetrics;
-use super::cast_offer::{CAST_HANDOVER_CALL_TARGET, CastHandoverBatch};
 use super::error::{HandlerError, MessageError};
-use super::inbox::{CallOutcome, CallReplyGuard, Inbox, InboxItem, MessageBody, RemoteReplySender};
+use super::inbox::{CallOutcome, Inbox, RemoteReplySender};
 use super::packet::{self, AppMessageHeader, MAX_BODY_BYTES, MessageTarget, UndeliveredReason};
 use super::pending_casts::PendingCasts;
 use super::topic_transport::TopicTransport;
 use crate::driver::channels::end_state::NodeShutdownState;
-use crate::driver::{AppMessages, Clock, Ended, EnqueueError, IncomingMessageHandler, RoleTaskControl, WatchReceiver};
-use crate::engine::{AppMessage, Arrived, CastDropReason, MessageEvent, Status, Unsent};
+use crate::driver::{AppMessages, Clock, Ended, EnqueueError, RoleTaskControl, WatchReceiver};
+use crate::engine::{AppMessage, CastDropReason, Status};
 use crate::id::{NodeId, ReplicaId};
 use crate::sync::IgnorePoison as _;
 
@@ -250,13 +251,6 @@ impl MessageRouter {
         self.messaging.count_dropped_casts(to, why, count);
     }
 
-    /// Counts casts that the engine dropped. `number` belongs to the last of them, and identifies the role.
-    fn count_casts_lost_by_engine(&self, number: u64, why: CastDropReason, count: u64) {
-        let status = self.local_node.statuses.get();
-        let mut roles = status.roles.iter().map(|role| role.spec.name.as_str());
-        self.count_dropped_casts(roles.find(|role| cast_id_for_role(role) == number).unwrap_or_default(), why, count);
-    }
-
     fn send_response(&self, to: ReplicaId, head: &AppMessageHeader<'_>, body: &[u8]) {
         // An error means that the queue is full or that this node is gone. The call then times out.
         let _ = self.send(0, to, Some(REPLY_SEND_TIMEOUT), packet::encode_app_message(head, body));
@@ -265,148 +259,6 @@ impl MessageRouter {
     fn send(&self, number: u64, to: ReplicaId, left: Option<Duration>, bytes: Bytes) -> Result<(), EnqueueError> {
         let until = left.map(|left| self.clock.now().instant + left);
         self.messaging.send(AppMessage { number, to, until, bytes })
-    }
-
-    fn on_app_message(self: &Arc<Self>, from: ReplicaId, message: &Arrived) {
-        let Ok((head, body)) = packet::decode_app_message(&message.bytes) else {
-            tracing::trace!(%from, "an invalid application message was dropped");
-            return;
-        };
-        let until = message.left.map(|left| Instant::now() + left);
-        match head {
-            AppMessageHeader::Call { call, to } => {
-                let answers: Weak<Self> = Arc::downgrade(self);
-                let caller = CallReplyGuard::for_remote_caller(answers, from, call);
-                if to == CAST_HANDOVER_CALL_TARGET {
-                    self.on_cast_handover_batch(from, &body, caller);
-                } else if let Err((why, InboxItem { caller: Some(caller), .. })) =
-                    self.push_to_inbox(to, InboxItem::call(MessageBody::Bytes(body), caller, from, until))
-                {
-                    caller.reply_undelivered(why, None);
-                }
-            }
-            AppMessageHeader::Cast { to: to @ MessageTarget::Role(role) } => {
-                let portable = until.is_none().then(|| body.clone());
-                match self.push_to_inbox(to, InboxItem::cast(MessageBody::Bytes(body), from, portable)) {
-                    Ok(()) => {}
-                    Err((UndeliveredReason::Full, _)) => self.count_dropped_casts(role, CastDropReason::Full, 1),
-                    Err((_, item)) => self.queue_cast_for_successor(role, item.forwardable),
-                }
-            }
-            AppMessageHeader::Cast { to: MessageTarget::Handler(handler) } => {
-                self.count_dropped_casts(handler, CastDropReason::NotUnderstood, 1);
-            }
-            AppMessageHeader::Cancel { call, to } => {
-                if let Some(inbox) = self.inbox(to) {
-                    inbox.cancel_call(from, call);
-                }
-            }
-            AppMessageHeader::Reply { call } => {
-                self.complete_call(from, call, CallOutcome::Reply(MessageBody::Bytes(body)));
-            }
-            AppMessageHeader::Refused { call } => {
-                self.complete_call(from, call, CallOutcome::Refused(String::from_utf8_lossy(&body).into_owned()));
-            }
-            AppMessageHeader::NotBegun { call, why } => {
-                self.complete_call(from, call, CallOutcome::NotBegun(why, None));
-            }
-            AppMessageHeader::Topic => self.topics.get().into_iter().for_each(|topics| topics.on_packet(from, &body)),
-        }
-    }
-
-    #[expect(clippy::result_large_err, reason = "a box would cost an allocation for each refused message")]
-    fn push_to_inbox(&self, to: MessageTarget<'_>, item: InboxItem) -> Result<(), (UndeliveredReason, InboxItem)> {
-        match self.inbox(to) {
-            Some(inbox) => inbox.push(item),
-            None => Err((UndeliveredReason::NoReceiver, item)),
-        }
-    }
-
-    fn on_cast_handover_batch(&self, from: ReplicaId, body: &Bytes, caller: CallReplyGuard) {
-        let offer = packet::decode_message_body::<CastHandoverBatch>(body).map_err(UndeliveredReason::NotUnderstood);
-        match offer
-            .and_then(|offer| offer.push_into_inbox(self.inbox(MessageTarget::Role(&offer.role)).as_deref(), from))
-        {
-            Ok(taken) => caller.reply(taken),
-            Err(why) => caller.reply_undelivered(why, None),
-        }
-    }
-
-    fn complete_call(&self, from: ReplicaId, call: u64, outcome: CallOutcome) {
-        let waiting = {
-            let mut calls = self.calls.lock().ignore_poison();
-            // Only the node that was called may answer.
-            let is_asked = calls.waiting.get(&call).is_some_and(|(peer, _)| *peer == from);
-            if is_asked { calls.waiting.remove(&call) } else { None }
-        };
-        if let Some((_, waiting)) = waiting {
-            // An error means that the caller no longer waits.
-            let _ = waiting.send(outcome);
-        }
-    }
-
-    fn fail_calls_to_peer(&self, peer: ReplicaId) {
-        let waiting: Vec<_> = {
-            let mut calls = self.calls.lock().ignore_poison();
-            let numbers = calls.waiting.iter().filter(|(_, (to, _))| *to == peer).map(|(number, _)| *number);
-            let numbers: Vec<u64> = numbers.collect();
-            numbers.iter().filter_map(|number| calls.waiting.remove(number)).collect()
-        };
-        for (_, waiting) in waiting {
-            let _ = waiting.send(CallOutcome::Interrupted);
-        }
-    }
-}
-
-impl IncomingMessageHandler for MessageRouter {
-    fn on_message(self: Arc<Self>, event: MessageEvent) {
-        match event {
-            MessageEvent::Arrived { from, messages } => {
-                messages.iter().for_each(|message| self.on_app_message(from, message));
-            }
-            MessageEvent::Returned { to, numbers, why } => {
-                let why = match why {
-                    Unsent::Full => UndeliveredReason::Full,
-                    Unsent::NoMember | Unsent::NotReachable | Unsent::TooLarge => UndeliveredReason::NotReachable,
-                };
-                let (casts, calls): (Vec<_>, Vec<_>) =
-                    numbers.into_iter().partition(|number| *number >= AppMessage::CAST);
-                if let Some(last) = casts.last() {
-                    self.count_casts_lost_by_engine(*last, why.to_cast_drop_reason(), casts.len() as u64);
-                }
-                for number in calls.into_iter().filter(|number| *number > 0) {
-                    self.complete_call(to, number, CallOutcome::NotBegun(why.clone(), None));
-                }
-            }
-            MessageEvent::CastsLost { number, count, why } => self.count_casts_lost_by_engine(number, why, count),
-            MessageEvent::Interrupted { peer } => self.fail_calls_to_peer(peer),
-        }
-    }
-
-    fn pull_outgoing(&self, messages: &mut Vec<AppMessage>) {
-        let Some(topics) = self.topics.get() else { return };
-        let until = Some(self.clock.now().instant + REPLY_SEND_TIMEOUT);
-        topics.send_packets(&mut |to, bytes| messages.push(AppMessage { number: 0, to, until, bytes }));
-    }
-
-    fn on_closed(self: Arc<Self>) {
-        self.topics.get().into_iter().for_each(|topics| topics.close());
-        let waiting = {
-            let mut calls = self.calls.lock().ignore_poison();
-            calls.closed = true;
-            std::mem::take(&mut calls.waiting)
-        };
-        drop(waiting);
-        let roles = std::mem::take(&mut *self.roles.lock().ignore_poison());
-        let handlers = self.handlers.lock().ignore_poison().take().unwrap_or_default();
-        let leftovers = std::mem::take(&mut *self.pending_casts.lock().ignore_poison());
-        let closed = roles
-            .into_iter()
-            .chain(handlers)
-            .map(|(to, inbox)| (to, inbox.close(&UndeliveredReason::Ended).len() as u64));
-        closed
-            .chain(leftovers.into_counts_by_role())
-            .for_each(|(to, casts)| self.count_dropped_casts(&to, CastDropReason::Ended, casts));
     }
 }
 

@@ -1,4 +1,4 @@
-//! Leaving: hand over the roles, wait until another member holds every own write, say goodbye.
+//! The stages of a leave, and the first of them: the roles are handed over. `saving_rows` and `goodbye` follow.
 
 use std::time::Duration;
 
@@ -6,10 +6,8 @@ use super::leave_stages::{LeaveProgress, LeaveStage, LeaveTimeouts};
 use super::unsaved_rows::find_unreplicated_rows;
 use crate::engine::context::{Context, OwnDepartureState};
 use crate::engine::members::Members;
-use crate::engine::members::roster::MAX_ROSTER_ENTRIES_PER_DATAGRAM;
 use crate::engine::messaging::Messaging;
 use crate::engine::net_context::NetContext;
-use crate::engine::protocol::message::DatagramMessage;
 use crate::engine::scheduling::RoleManager;
 use crate::engine::sync::Replication;
 use crate::engine::timers::EngineTimer;
@@ -20,10 +18,6 @@ use crate::time::Instant;
 
 /// How often other members are asked how much they hold.
 const LEAVE_REPLICATION_POLL_INTERVAL: Duration = Duration::from_millis(20);
-
-/// How long members have to acknowledge the goodbye. A member that misses it finds this node Down, and
-/// considers it dead.
-const GOODBYE_ACK_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// What the driver may need beyond a stop grace to report that a task was aborted. A task that
 /// never reaches an await is not waited for any longer.
@@ -49,7 +43,7 @@ pub(in crate::engine) enum LeaveStep {
 pub(in crate::engine) struct LeaveState {
     pub(super) progress: Option<LeaveProgress>,
     /// Whether this node has begun to look for another cluster that could take its rows.
-    has_searched: bool,
+    pub(super) has_searched: bool,
 }
 
 impl LeaveState {
@@ -91,7 +85,7 @@ impl LeaveState {
     }
 
     /// Ends the present stage at this time, or earlier if the deadline requires it.
-    fn set_stage_timeout(&self, cx: &mut Context, until: Instant) {
+    pub(super) fn set_stage_timeout(&self, cx: &mut Context, until: Instant) {
         let limit = self.progress.as_ref().and_then(|leaving| leaving.stage_deadline(cx.now.instant));
         cx.timers.set(EngineTimer::LeaveTimeout, limit.map_or(until, |limit| limit.min(until)));
     }
@@ -160,17 +154,6 @@ impl LeaveState {
         self.set_stage_timeout(cx, until);
     }
 
-    /// Waits until another member holds what was written here. The time that tasks took to end
-    /// does not shorten this wait.
-    fn enter_replicate_writes_stage(&mut self, net: &mut NetContext<'_>, replication: &mut Replication) {
-        let Some(leaving) = &mut self.progress else { return };
-        leaving.stage = LeaveStage::SavingRows(net.cx.store.base_of(net.cx.own_id));
-        let timeout = leaving.timeouts.hand_over;
-        let until = (leaving.since + timeout).max(net.cx.now.instant + timeout / 2);
-        self.set_stage_timeout(net.cx, until);
-        self.poll_members_for_acks(net, replication);
-    }
-
     /// Another process has superseded this node permanently. Members no longer count on this node, so it must run
     /// no role and send nothing.
     pub(in crate::engine) fn withdraw_after_being_superseded(
@@ -235,80 +218,6 @@ impl LeaveState {
         }
     }
 
-    /// Refuses further writes. The application or a compaction may have written rows after the first `held` writes.
-    /// Returns whether the stage goes on for these.
-    fn close_store_and_await_last_writes(&mut self, cx: &Context, members: &Members, held: u64) -> bool {
-        cx.store.close();
-        let written = cx.store.base_of(cx.own_id);
-        let has_more = written > held && !find_unreplicated_rows(cx, members, held, false).is_empty();
-        if has_more && let Some(leaving) = &mut self.progress {
-            leaving.stage = LeaveStage::SavingRows(written);
-        }
-        has_more
-    }
-
-    /// Looks for another cluster if this node is the last holder of rows. Returns whether the search goes on.
-    ///
-    /// A node that is found joins or merges, pulls all rows, and then holds the writes of this node as any member.
-    fn search_for_row_recipient(
-        &mut self,
-        net: &mut NetContext<'_>,
-        roles: &mut RoleManager,
-        replication: &Replication,
-    ) -> bool {
-        let is_last = self.are_all_live_members_leaving(net.members, replication) && net.cx.store.holds_rows();
-        if !is_last || !net.cx.has_joined_or_founded_cluster() || is_broken(Rule::LastHolderGoes) {
-            return false;
-        }
-        if !std::mem::replace(&mut self.has_searched, true) {
-            // The new declaration keeps roles away from this node. It also replaces a write, so another node knows
-            // all own writes only after the last row of a session, and not when it has some of the rows.
-            roles.publish_member_info(net.cx, net.members);
-            net.transport.ping_known_addresses(net.cx, net.members);
-        }
-        net.transport.retry_contact_pings(net.cx, net.members)
-    }
-
-    /// The largest number of this node's writes that any live member holds. Members that leave do
-    /// not count. Neither do answers from before this leave began: if two nodes leave at once, each
-    /// would hold the other's writes and take them along.
-    pub(super) fn most_own_writes_held_by_a_peer(&self, members: &Members, replication: &Replication) -> u64 {
-        let Some(leaving) = &self.progress else { return 0 };
-        let held = members
-            .live_roster_peers()
-            .iter()
-            .filter_map(|peer| replication.peers.writes_acked_by(*peer, leaving.since));
-        held.flatten().max().unwrap_or(0)
-    }
-
-    /// Whether all other members leave too or have ended, so that none comes back. Then there is nothing to wait for. A
-    /// node of another island that was just met counts as staying: it takes over the rows when the islands merge.
-    fn are_all_others_leaving_or_dead(&self, cx: &Context, members: &Members, replication: &Replication) -> bool {
-        let Some(leaving) = &self.progress else { return false };
-        // A process that ends during the leave may be restarting, and its successor can take the rows.
-        let had_ended = |member: &ReplicaId| {
-            members.known_dead.contains(member) && members.down_since.get(member).is_some_and(|at| *at <= leaving.since)
-        };
-        let mut others = members.roster.members().filter(|member| *member != cx.own_id && !had_ended(member));
-        // A process that was refused, because a live member has its name, takes over nothing.
-        let is_refused = |run| {
-            members.swim.member(run).is_some_and(|(identity, _)| members.is_name_held_by_live_member(&identity.node))
-        };
-        let mut met = members.live_peers_incl_unadmitted().iter().filter(|run| !members.leavers.contains_key(run));
-        // An entry in the roster is not enough. When the rosters merge, the node may be listed as evicted, or as
-        // superseded by a former process with its name, until it has learned that and admitted itself again.
-        met.all(|run| members.roster.is_admitted(*run) || is_refused(*run))
-            && others.all(|member| replication.peers.writes_acked_by(member, leaving.since) == Some(None))
-    }
-
-    /// Whether every live member leaves too. A Down member or its successor may still come back and save the rows.
-    fn are_all_live_members_leaving(&self, members: &Members, replication: &Replication) -> bool {
-        let leaves = |since| {
-            members.live_roster_peers().iter().all(|peer| replication.peers.writes_acked_by(*peer, since) == Some(None))
-        };
-        self.progress.as_ref().is_some_and(|leaving| leaves(leaving.since))
-    }
-
     /// The timeout of a stage is over. The next stage begins, even if other members do not hold everything yet.
     pub(in crate::engine) fn on_stage_timeout(
         &mut self,
@@ -348,10 +257,7 @@ impl LeaveState {
         let peers: Vec<ReplicaId> = net.members.live_roster_peers().iter().copied().collect();
         for peer in peers {
             match leaving.stage {
-                LeaveStage::Goodbye { .. } => {
-                    net.send_to_member(peer, &DatagramMessage::Leave);
-                    send_own_roster_admissions(net, replication, peer);
-                }
+                LeaveStage::Goodbye { .. } => Self::send_goodbye(net, replication, peer),
                 LeaveStage::YieldingName { until, .. } => replication.send_row_offer(net, peer, until),
                 _ => {}
             }
@@ -359,96 +265,4 @@ impl LeaveState {
         }
         net.cx.timers.set_if_earlier(EngineTimer::QueryMembers, net.cx.now.instant + LEAVE_REPLICATION_POLL_INTERVAL);
     }
-
-    /// Evicts this node from the roster, and announces that. Membership follows last: reports of a death travel
-    /// separately, and must not overtake the news that the node left on purpose.
-    fn enter_goodbye_stage(&mut self, cx: &mut Context, members: &Members, replication: &Replication) -> LeaveStep {
-        cx.store.close();
-        let alone = self.are_all_live_members_leaving(members, replication)
-            || self.are_all_others_leaving_or_dead(cx, members, replication);
-        let unsaved =
-            find_unreplicated_rows(cx, members, self.most_own_writes_held_by_a_peer(members, replication), alone);
-        if let Some(leaving) = &mut self.progress {
-            let until = cx.now.instant + GOODBYE_ACK_TIMEOUT;
-            let until = leaving.deadline.map_or(until, |deadline| deadline.min(until));
-            leaving.stage = LeaveStage::Goodbye { until, unsaved, alone, acknowledged_at: None };
-            cx.departure = OwnDepartureState::Goodbye;
-        }
-        LeaveStep::EvictSelf
-    }
-
-    /// This node has evicted itself from the roster. Announces the goodbye to the other members.
-    pub(in crate::engine) fn on_self_evicted(&mut self, net: &mut NetContext<'_>, replication: &mut Replication) {
-        if let Some(LeaveProgress { stage: LeaveStage::Goodbye { until, .. }, .. }) = &self.progress {
-            net.cx.timers.set(EngineTimer::LeaveTimeout, *until);
-        }
-        self.poll_members_for_acks(net, replication);
-    }
-
-    /// Whether all members have acknowledged the goodbye, and messages sent to this node before have arrived and
-    /// been answered.
-    fn can_finish(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        replication: &Replication,
-        messaging: &Messaging,
-        noted: Option<Instant>,
-    ) -> bool {
-        if !members.live_roster_peers().iter().all(|peer| has_acknowledged_goodbye(members, replication, *peer)) {
-            return false;
-        }
-        let now = cx.now.instant;
-        let settle = cx.config.timing.settle;
-        if messaging.is_idle() || noted.is_some_and(|noted| now.since(noted) >= settle) {
-            return true;
-        }
-        if noted.is_none()
-            && let Some(LeaveProgress { stage: LeaveStage::Goodbye { until, acknowledged_at: noted, .. }, .. }) =
-                &mut self.progress
-        {
-            *noted = Some(now);
-            *until = (*until).min(now + settle);
-            cx.timers.set(EngineTimer::LeaveTimeout, *until);
-        }
-        false
-    }
-
-    fn finish(&mut self, cx: &mut Context) -> Option<LeaveStep> {
-        let leaving = self.progress.as_mut()?;
-        let LeaveStage::Goodbye { unsaved, alone, .. } = std::mem::replace(&mut leaving.stage, LeaveStage::Gone) else {
-            return None;
-        };
-        cx.departure = OwnDepartureState::Gone;
-        cx.timers.stop(EngineTimer::LeaveTimeout);
-        if !unsaved.is_empty() {
-            cx.emit_event(Event::RowsLost { rows: unsaved.rows });
-        }
-        let aborted = std::mem::take(&mut leaving.aborted);
-        let reply = if !aborted.is_empty() {
-            Reply::LeftWithAborted { aborted, unsaved }
-        } else if unsaved.is_empty() {
-            Reply::Left
-        } else if alone {
-            Reply::LeftLast(unsaved)
-        } else {
-            Reply::LeftWithUnsaved(unsaved)
-        };
-        Some(LeaveStep::Finish { request: leaving.request, reply })
-    }
-}
-
-/// Members can no longer fetch the admissions of this node, so it sends them to members that may have missed some. In a
-/// large cluster, the members forward them to each other.
-fn send_own_roster_admissions(net: &mut NetContext<'_>, replication: &Replication, peer: ReplicaId) {
-    if !has_acknowledged_goodbye(net.members, replication, peer) && net.members.uses_direct_broadcast() {
-        for part in net.members.roster.admitted_subset().split_into_chunks(MAX_ROSTER_ENTRIES_PER_DATAGRAM) {
-            net.send_to_member(peer, &DatagramMessage::RosterDelta(part));
-        }
-    }
-}
-
-fn has_acknowledged_goodbye(members: &Members, replication: &Replication, peer: ReplicaId) -> bool {
-    let last = replication.peers.get(peer).and_then(|peer| peer.last_answer.as_ref());
-    last.is_some_and(|(_, last)| last.roster_fingerprint == members.roster.fingerprint())
 }

@@ -3,6 +3,7 @@
 
 pub(super) mod confirmation;
 pub(super) mod gathering;
+mod goodbye;
 pub(super) mod join;
 mod join_answers;
 mod join_backoff;
@@ -11,5 +12,6 @@ pub(super) mod leave_stages;
 #[cfg(test)]
 mod leave_tests;
 pub(super) mod past;
+mod saving_rows;
 mod unsaved_rows;
 mod yield_name;

@@ -152,7 +152,7 @@ impl Inspector {
     /// Like [`router`](Self::router), but a token is optional. If one is set, requests still need it.
     ///
     /// **Use this only for a server that listens on loopback.** Without a token, only the headers `Host` and
-    /// `Sec-Fetch-ChurnFixture` are checked, which keeps the scripts of other sites out and no other client.
+    /// `Sec-Fetch-Site` are checked, which keeps the scripts of other sites out and no other client.
     ///
     /// # Errors
     ///

@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::eligibility::CandidateIndex;
 use super::eligibility::{self, Obstacle};
-use super::planner::{PlacementPlanner, PlacementReason, RemovalReason};
+use super::planner::PlacementPlanner;
+use super::reasons::{PlacementReason, RemovalReason};
 use super::{Balance, ClaimState, FencingToken, InstanceId, PartitionPolicy, PlacementInput, RoleSpec};
 use crate::id::{NodeId, ReplicaId};
 

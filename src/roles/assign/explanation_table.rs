@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::eligibility::Obstacle;
 use super::explain::{Explanation, PolicyBlock, RankedCandidate};
-use super::planner::{PlacementReason, RemovalReason};
+use super::reasons::{PlacementReason, RemovalReason};
 use super::{Balance, ClaimState, PartitionPolicy};
 use crate::text::Escaped;
 

@@ -7,7 +7,8 @@
 
 use std::collections::BTreeSet;
 
-use super::planner::{PlacedInstance, PlacementPlanner, RolePlacementPlan, fair_share};
+use super::planner::{PlacementPlanner, fair_share};
+use super::role_plan::{PlacedInstance, RolePlacementPlan};
 use super::{Assignment, AssignmentComputationInfo, Candidate, PlacementInput, RoleSpec, run_placement_steps};
 
 /// What the next run of the planner has to know about the last one.

@@ -61,8 +61,10 @@ mod explanation_table;
 mod incremental;
 mod place_missing;
 mod planner;
+mod reasons;
 mod rebalance;
 mod remove_surplus;
+mod role_plan;
 mod score;
 
 use std::borrow::Cow;
@@ -73,7 +75,7 @@ pub use eligibility::Obstacle;
 pub(crate) use explain::explain_placement;
 pub use explain::{ClaimInfo, Explanation, PolicyBlock, RankedCandidate};
 use planner::PlacementPlanner;
-pub use planner::{PlacementReason, RemovalReason};
+pub use reasons::{PlacementReason, RemovalReason};
 
 use super::placement_input::has_successor_taken_over;
 use super::{

@@ -4,7 +4,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use super::eligibility::CandidateIndex;
-use super::planner::{PlacementPlanner, RemovalReason};
+use super::planner::PlacementPlanner;
+use super::reasons::RemovalReason;
 use super::{Balance, PlacementReason};
 
 /// The rank of a candidate; the lowest is the best. In order: the number of instances in its zone; whether its node has

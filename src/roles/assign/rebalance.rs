@@ -5,7 +5,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::eligibility::CandidateIndex;
-use super::planner::{PlacedInstance, PlacementPlanner, RemovalReason};
+use super::planner::PlacementPlanner;
+use super::reasons::RemovalReason;
+use super::role_plan::PlacedInstance;
 use super::{Balance, PlacementReason};
 
 /// The order in which a node gives roles up: the role that suits it least comes first.

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::eligibility::CandidateIndex;
-use super::planner::{PlacementPlanner, RemovalReason};
+use super::planner::PlacementPlanner;
+use super::reasons::RemovalReason;
 use super::{InstanceId, PlacementReason};
 
 /// The order of age: running instances come before instances that are on their way, then the older first.

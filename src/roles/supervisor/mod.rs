@@ -240,7 +240,7 @@ impl RoleSupervisor {
             .all(|i| matches!(i.phase, RoleInstancePhase::Stopped { .. } | RoleInstancePhase::Excluded { .. }))
     }
 
-    /// Whether this node is [`is_idle`](Self::is_idle) and every successor has claimed its role.
+    /// Whether this node is [idle](Self::is_idle) and every successor has claimed its role.
     pub fn has_handed_over_all(&self) -> bool {
         self.instances.values().all(|i| matches!(i.phase, RoleInstancePhase::Excluded { .. }))
     }

@@ -5,6 +5,8 @@ use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
 use super::*;
+use crate::configuration::ConfigError;
+use crate::start::StartError;
 
 async fn start_error(builder: Builder) -> StartError {
     builder.start().await.expect_err("this must not start")

@@ -153,7 +153,7 @@ impl StoreTransaction<'_> {
         Ok(removed)
     }
 
-    /// Applies an [`RowUpdate`] to a key. With a `ttl`, a written row expires after that time; without one, it keeps
+    /// Applies a [`RowUpdate`] to a key. With a `ttl`, a written row expires after that time; without one, it keeps
     /// the expiry of the former row.
     ///
     /// # Errors

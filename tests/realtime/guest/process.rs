@@ -1,10 +1,11 @@
 //! The processes of a test. Each is this test program, started again.
 
 use std::io::{BufRead, BufReader, Read};
-use std::process::{Child, Command, Stdio};
+use std::process::Stdio;
 use std::sync::mpsc;
 
 use super::*;
+use crate::support::child::{KillOnDrop, rerun, test_name};
 
 /// In the environment of a child: `test` or `peer`.
 const PART_ENV: &str = "UNISONO_GUEST_PART";
@@ -13,19 +14,9 @@ const TEST_ENV: &str = "UNISONO_GUEST_TEST";
 /// Marks the address of a peer within the output of the test harness.
 const ADDRESS_PREFIX: &str = "address: ";
 
-/// A child that is killed when this is dropped.
-struct KillOnDrop(Child);
-
-impl Drop for KillOnDrop {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 fn start_child(test: &str, part: &str) -> KillOnDrop {
-    let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["--exact", test, "--nocapture"]).env(TEST_ENV, test).env(PART_ENV, part);
+    let mut command = rerun(test);
+    command.env(TEST_ENV, test).env(PART_ENV, part);
     KillOnDrop(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap())
 }
 
@@ -44,7 +35,7 @@ pub(super) fn in_own_process(body: impl FnOnce()) {
         }
         Ok(_) => single_threaded().block_on(run_peer()),
         Err(_) => {
-            let mut child = start_child(std::thread::current().name().unwrap(), "test");
+            let mut child = start_child(&test_name(), "test");
             let mut output = child.0.stdout.take().unwrap();
             let (sender, ended) = mpsc::channel();
             std::thread::spawn(move || {

@@ -1,11 +1,12 @@
 //! An application that blocks in a process of its own. That process is this test program, started again.
 
 use std::io::{BufRead, BufReader, Lines, Write};
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{ChildStdout, Stdio};
 
 use unisono::config::TimingConfig;
 
 use super::*;
+use crate::support::child::{KillOnDrop, rerun, test_name};
 
 /// Set in the environment of the child process.
 const CHILD_ENV: &str = "UNISONO_STALLED_CHILD";
@@ -41,7 +42,7 @@ fn run_child() -> ! {
 
 /// The child process, which is killed when this is dropped.
 struct ChildProcess {
-    child: Child,
+    child: KillOnDrop,
     output: Lines<BufReader<ChildStdout>>,
 }
 
@@ -51,11 +52,11 @@ impl ChildProcess {
         if std::env::var_os(CHILD_ENV).is_some() {
             run_child();
         }
-        let mut command = Command::new(std::env::current_exe().unwrap());
-        command.args(["--exact", std::thread::current().name().unwrap(), "--nocapture"]).env(CHILD_ENV, "1");
+        let mut command = rerun(&test_name());
+        command.env(CHILD_ENV, "1");
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let output = BufReader::new(child.stdout.take().unwrap()).lines();
-        Self { child, output }
+        Self { child: KillOnDrop(child), output }
     }
 
     fn report(&mut self) -> String {
@@ -66,15 +67,8 @@ impl ChildProcess {
 
     /// Returns when the application has begun to block.
     fn block(&mut self, span: Duration) {
-        writeln!(self.child.stdin.as_ref().unwrap(), "{}", span.as_secs()).unwrap();
+        writeln!(self.child.0.stdin.as_ref().unwrap(), "{}", span.as_secs()).unwrap();
         assert_eq!(self.report(), "blocked");
-    }
-}
-
-impl Drop for ChildProcess {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

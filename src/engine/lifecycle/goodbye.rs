@@ -1,0 +1,126 @@
+//! The last stage of a leave: the node evicts itself, and waits until the members know that.
+
+use std::time::Duration;
+
+use super::leave::{LeaveState, LeaveStep};
+use super::leave_stages::{LeaveProgress, LeaveStage};
+use super::unsaved_rows::find_unreplicated_rows;
+use crate::engine::context::{Context, OwnDepartureState};
+use crate::engine::members::Members;
+use crate::engine::members::roster::MAX_ROSTER_ENTRIES_PER_DATAGRAM;
+use crate::engine::messaging::Messaging;
+use crate::engine::net_context::NetContext;
+use crate::engine::protocol::message::DatagramMessage;
+use crate::engine::sync::Replication;
+use crate::engine::timers::EngineTimer;
+use crate::engine::{Event, Reply};
+use crate::id::ReplicaId;
+use crate::time::Instant;
+
+/// How long members have to acknowledge the goodbye. A member that misses it finds this node Down, and
+/// considers it dead.
+const GOODBYE_ACK_TIMEOUT: Duration = Duration::from_millis(500);
+
+impl LeaveState {
+    /// Evicts this node from the roster, and announces that. Membership follows last: reports of a death travel
+    /// separately, and must not overtake the news that the node left on purpose.
+    pub(super) fn enter_goodbye_stage(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        replication: &Replication,
+    ) -> LeaveStep {
+        cx.store.close();
+        let alone = self.are_all_live_members_leaving(members, replication)
+            || self.are_all_others_leaving_or_dead(cx, members, replication);
+        let unsaved =
+            find_unreplicated_rows(cx, members, self.most_own_writes_held_by_a_peer(members, replication), alone);
+        if let Some(leaving) = &mut self.progress {
+            let until = cx.now.instant + GOODBYE_ACK_TIMEOUT;
+            let until = leaving.deadline.map_or(until, |deadline| deadline.min(until));
+            leaving.stage = LeaveStage::Goodbye { until, unsaved, alone, acknowledged_at: None };
+            cx.departure = OwnDepartureState::Goodbye;
+        }
+        LeaveStep::EvictSelf
+    }
+
+    /// This node has evicted itself from the roster. Announces the goodbye to the other members.
+    pub(in crate::engine) fn on_self_evicted(&mut self, net: &mut NetContext<'_>, replication: &mut Replication) {
+        if let Some(LeaveProgress { stage: LeaveStage::Goodbye { until, .. }, .. }) = &self.progress {
+            net.cx.timers.set(EngineTimer::LeaveTimeout, *until);
+        }
+        self.poll_members_for_acks(net, replication);
+    }
+
+    /// Whether all members have acknowledged the goodbye, and messages sent to this node before have arrived and
+    /// been answered.
+    pub(super) fn can_finish(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        replication: &Replication,
+        messaging: &Messaging,
+        noted: Option<Instant>,
+    ) -> bool {
+        if !members.live_roster_peers().iter().all(|peer| has_acknowledged_goodbye(members, replication, *peer)) {
+            return false;
+        }
+        let now = cx.now.instant;
+        let settle = cx.config.timing.settle;
+        if messaging.is_idle() || noted.is_some_and(|noted| now.since(noted) >= settle) {
+            return true;
+        }
+        if noted.is_none()
+            && let Some(LeaveProgress { stage: LeaveStage::Goodbye { until, acknowledged_at: noted, .. }, .. }) =
+                &mut self.progress
+        {
+            *noted = Some(now);
+            *until = (*until).min(now + settle);
+            cx.timers.set(EngineTimer::LeaveTimeout, *until);
+        }
+        false
+    }
+
+    pub(super) fn finish(&mut self, cx: &mut Context) -> Option<LeaveStep> {
+        let leaving = self.progress.as_mut()?;
+        let LeaveStage::Goodbye { unsaved, alone, .. } = std::mem::replace(&mut leaving.stage, LeaveStage::Gone) else {
+            return None;
+        };
+        cx.departure = OwnDepartureState::Gone;
+        cx.timers.stop(EngineTimer::LeaveTimeout);
+        if !unsaved.is_empty() {
+            cx.emit_event(Event::RowsLost { rows: unsaved.rows });
+        }
+        let aborted = std::mem::take(&mut leaving.aborted);
+        let reply = if !aborted.is_empty() {
+            Reply::LeftWithAborted { aborted, unsaved }
+        } else if unsaved.is_empty() {
+            Reply::Left
+        } else if alone {
+            Reply::LeftLast(unsaved)
+        } else {
+            Reply::LeftWithUnsaved(unsaved)
+        };
+        Some(LeaveStep::Finish { request: leaving.request, reply })
+    }
+
+    pub(super) fn send_goodbye(net: &mut NetContext<'_>, replication: &Replication, peer: ReplicaId) {
+        net.send_to_member(peer, &DatagramMessage::Leave);
+        send_own_roster_admissions(net, replication, peer);
+    }
+}
+
+/// Members can no longer fetch the admissions of this node, so it sends them to members that may have missed some. In a
+/// large cluster, the members forward them to each other.
+fn send_own_roster_admissions(net: &mut NetContext<'_>, replication: &Replication, peer: ReplicaId) {
+    if !has_acknowledged_goodbye(net.members, replication, peer) && net.members.uses_direct_broadcast() {
+        for part in net.members.roster.admitted_subset().split_into_chunks(MAX_ROSTER_ENTRIES_PER_DATAGRAM) {
+            net.send_to_member(peer, &DatagramMessage::RosterDelta(part));
+        }
+    }
+}
+
+fn has_acknowledged_goodbye(members: &Members, replication: &Replication, peer: ReplicaId) -> bool {
+    let last = replication.peers.get(peer).and_then(|peer| peer.last_answer.as_ref());
+    last.is_some_and(|(_, last)| last.roster_fingerprint == members.roster.fingerprint())
+}

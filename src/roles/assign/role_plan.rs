@@ -1,0 +1,132 @@
+//! The placement of one role while an assignment is computed. It begins with the claims on that role.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::eligibility::{self, CandidateIndex};
+use super::reasons::{PlacementReason, RemovalReason};
+use super::{ClaimWithHolder, InstanceId, RoleSpec, has_successor_taken_over};
+use crate::id::ReplicaId;
+
+/// An instance that the planner has placed on a candidate.
+#[derive(Clone, Debug)]
+pub(super) struct PlacedInstance {
+    /// The instance id of its claim, or of the claim that names it as successor.
+    pub(super) started: InstanceId,
+    pub(super) why: PlacementReason,
+    pub(super) pinned: bool,
+}
+
+impl PlacedInstance {
+    pub(super) fn is_incumbent(&self) -> bool {
+        self.why == PlacementReason::Incumbent
+    }
+
+    /// Whether the instance runs or is being handed over. Newly placed and moved instances are not settled.
+    pub(super) fn is_running_or_handing_over(&self) -> bool {
+        matches!(self.why, PlacementReason::Incumbent | PlacementReason::Reserved)
+    }
+
+    /// Whether the instance may be moved for balance: it is neither pinned nor being handed over.
+    pub(super) fn can_rebalance(&self) -> bool {
+        !self.pinned && self.why != PlacementReason::Reserved
+    }
+}
+
+/// The placement of one role. The index of a role in `PlacementPlanner::rows` is called `row`.
+pub(super) struct RolePlacementPlan<'a> {
+    pub(super) spec: &'a RoleSpec,
+    /// The candidates that can build it, have the labels and are not excluded.
+    pub(super) eligible: Vec<CandidateIndex>,
+    /// The lowest load of the candidates that have the kind and the labels.
+    pub(super) lowest_load: u8,
+    /// The number of instances that can run: at most one per eligible node.
+    pub(super) wanted: usize,
+    /// The number of suitable nodes that are not eligible, because they gave the role up.
+    pub(super) excluded_nodes: usize,
+    /// Whether the partition policy prevents it from running on this side.
+    pub(super) policy_block: bool,
+    pub(super) hosts: BTreeMap<CandidateIndex, PlacedInstance>,
+    /// Candidates that get the role as soon as another role has left their node.
+    pub(super) waits: BTreeSet<CandidateIndex>,
+    /// Candidates that have the role and must give it up, each with the reason.
+    pub(super) given_up: BTreeMap<CandidateIndex, RemovalReason>,
+    /// The index of its label in `PlacementPlanner::zones`, if the role is spread.
+    pub(super) spread_label: Option<usize>,
+}
+
+impl RolePlacementPlan<'_> {
+    /// How many instances are asked for and have no node. A role on every node does not ask for the nodes that it is
+    /// kept apart from.
+    pub(super) fn missing_instances(&self) -> u32 {
+        let saturate = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
+        if self.spec.is_on_every_node() {
+            saturate(self.excluded_nodes + self.waits.len())
+        } else {
+            self.spec.count.saturating_sub(saturate(self.hosts.len()))
+        }
+    }
+}
+
+/// The number of nodes that these candidates belong to.
+pub(super) fn count_distinct_nodes(able: &[CandidateIndex], node_of: &[usize]) -> usize {
+    able.chunk_by(|a, b| node_of[*a] == node_of[*b]).count()
+}
+
+pub(super) fn role_plan_from_claims<'a>(
+    spec: &'a RoleSpec,
+    suited: Vec<CandidateIndex>,
+    claims: &[ClaimWithHolder],
+    seat_of: &BTreeMap<ReplicaId, CandidateIndex>,
+    node_of: &[usize],
+    policy_block: bool,
+) -> RolePlacementPlan<'a> {
+    let excluded: BTreeSet<CandidateIndex> = eligibility::replicas_that_gave_up_role(claims)
+        .iter()
+        .filter_map(|holder| seat_of.get(holder).copied())
+        .collect();
+    let suited_nodes = if excluded.is_empty() { 0 } else { count_distinct_nodes(&suited, node_of) };
+    let able: Vec<CandidateIndex> =
+        suited.into_iter().filter(|candidate_index| !excluded.contains(candidate_index)).collect();
+    let able_nodes = count_distinct_nodes(&able, node_of);
+    let wanted = if policy_block { 0 } else { able_nodes.min(spec.count as usize) };
+    let candidate_index = |replica: &ReplicaId| {
+        seat_of.get(replica).copied().filter(|candidate_index| able.binary_search(candidate_index).is_ok())
+    };
+
+    let mut hosts = BTreeMap::new();
+    for holding in claims.iter().filter(|h| h.claim.intends_to_keep_role()) {
+        if let Some(candidate_index) = candidate_index(&holding.holder) {
+            let (started, pinned) = (holding.claim.started, holding.claim.pinned);
+            hosts.insert(candidate_index, PlacedInstance { started, why: PlacementReason::Incumbent, pinned });
+        }
+    }
+    for holding in claims {
+        let started = holding.claim.started;
+        let Some(to) = holding.claim.successor().filter(|to| !has_successor_taken_over(claims, started, *to)) else {
+            continue;
+        };
+        if seat_of.contains_key(&holding.holder)
+            && let Some(candidate_index) = candidate_index(&to)
+        {
+            let reserved = hosts.entry(candidate_index).or_insert(PlacedInstance {
+                started,
+                why: PlacementReason::Reserved,
+                pinned: false,
+            });
+            reserved.started = reserved.started.min(started);
+        }
+    }
+    let (waits, given_up) = (BTreeSet::new(), BTreeMap::new());
+    RolePlacementPlan {
+        spec,
+        eligible: able,
+        lowest_load: 0,
+        wanted,
+        excluded_nodes: suited_nodes.saturating_sub(able_nodes),
+        policy_block,
+        hosts,
+        waits,
+        given_up,
+        spread_label: None,
+    }
+}

@@ -1,0 +1,120 @@
+//! [`Builder::start`]: checks the settings, and starts the node on this host or on a simulated one.
+
+use std::time::Duration;
+
+use super::Builder;
+use crate::cluster::Cluster;
+use crate::configuration::{Config, ConfigError, check_duration, check_founding_config};
+use crate::discovery::Strategy;
+use crate::driver::panic_guard::catch_panic;
+use crate::engine::LookupProgress;
+use crate::roles::RoleSpec;
+use crate::start::entropy::StartupRandomSeeds;
+use crate::start::error::StartError;
+use crate::start::plan::NodeStartupPlan;
+#[cfg(feature = "testkit")]
+use crate::start::plan::SimulatedNodeStarter;
+use crate::start::run::{DiscoverySetup, NodeRuntime, start_node};
+
+impl Builder {
+    /// Checks the settings, binds the ports and starts the node.
+    ///
+    /// The node runs on a thread of its own (see [`Config::own_thread`]). Its roles, handlers and strategies run on the
+    /// current tokio runtime. This returns before the node has joined; await [`Cluster::wait_ready`] for that.
+    ///
+    /// # Errors
+    ///
+    /// [`StartError`]; nothing is left running or bound. Cancel safe: dropping the future leaves nothing behind either.
+    pub async fn start(self) -> Result<Cluster, StartError> {
+        tokio::runtime::Handle::try_current().map_err(|_| StartError::NoRuntime)?;
+        // tokio panics if the runtime has no timers.
+        catch_panic(|| drop(tokio::time::sleep(Duration::ZERO))).map_err(|_| StartError::NoRuntime)?;
+        #[cfg(feature = "testkit")]
+        if self.host.is_some() {
+            return self.start_simulated();
+        }
+        let settings = self.config.to_validated()?;
+        check_founding_config(&self.founding)?;
+        self.check_role_factories()?;
+        self.config.check_ports(&self.strategies)?;
+        self.storage.check()?;
+        let draw = StartupRandomSeeds::new()?;
+        let config = settings.bind_config(&self.config);
+        let home = NodeRuntime::choose(self.config.own_thread, settings.stall_timeout).await?;
+        // Before the ports are bound: other nodes would take a silent port for a node that hangs.
+        #[cfg(feature = "storage")]
+        let volume = crate::start::storage::open_data_dir(&self.storage, &self.config.cluster).await?;
+        let bound = home.bind(config).await?;
+        let Self { config, founding, factories, mut strategies, .. } = self;
+        let starts_at_once = strategies.is_empty() && config.can_found_cluster_immediately();
+        strategies.extend(config.strategies()?);
+        let lookups = (!starts_at_once).then(|| initial_lookup_progress(&strategies));
+        let plan = NodeStartupPlan {
+            founding,
+            lookups,
+            #[cfg(feature = "storage")]
+            volume,
+            ..NodeStartupPlan::new(&config, &settings, factories)
+        };
+        start_node(
+            plan,
+            DiscoverySetup { strategies, broadcast: config.broadcast && config.port > 0 },
+            draw,
+            bound,
+            home,
+        )
+    }
+
+    fn check_role_factories(&self) -> Result<(), ConfigError> {
+        self.factories.start_deadline.map(|deadline| check_duration("role_start_deadline", deadline)).transpose()?;
+        if let Some(kind) = &self.factories.duplicate_kind {
+            return Err(ConfigError::KindTwice { kind: kind.clone() });
+        }
+        if let Some(kind) = self.factories.kinds().into_iter().find(|kind| !RoleSpec::is_valid_name(kind)) {
+            return Err(ConfigError::Kind { kind });
+        }
+        if let Some(error) = self.factories.handlers.first_error.as_ref().or(self.factories.entity_error.as_ref()) {
+            return Err(error.clone());
+        }
+        if !self.factories.shards.is_empty() {
+            RoleSpec::validate_all(&[&self.config.roles[..], &self.factories.shards[..]].concat())?;
+        }
+        for role in self.config.roles.iter().filter(|role| !self.factories.has_kind(&role.kind)) {
+            tracing::info!(role = role.name, kind = role.kind, "this role has to run on another node");
+        }
+        Ok(())
+    }
+
+    /// A builder whose node runs on a simulated host.
+    #[cfg(feature = "testkit")]
+    pub(crate) fn on_simulated_host(host: Box<dyn SimulatedNodeStarter>) -> Self {
+        // Not a loopback network, so that the timers are those of `lan` unless others are set.
+        let config = Config { net: "10.0.0.0/8".to_owned(), ..Config::default() };
+        Self { config, host: Some(host), ..Self::default() }
+    }
+
+    #[cfg(feature = "testkit")]
+    fn start_simulated(mut self) -> Result<Cluster, StartError> {
+        let host = self.host.take().expect("asked for only where there is a host");
+        self.config.node = Some(host.node().to_owned());
+        let settings = self.config.to_validated()?;
+        check_founding_config(&self.founding)?;
+        self.check_role_factories()?;
+        self.storage.check()?;
+        let plan = NodeStartupPlan {
+            founding: self.founding,
+            ..NodeStartupPlan::new(&self.config, &settings, self.factories)
+        };
+        let cluster = host.start(plan, &self.storage)?;
+        cluster.node.is_simulated.store(true, std::sync::atomic::Ordering::Relaxed);
+        Ok(cluster)
+    }
+}
+
+/// The progress of these strategies before any of them has run.
+fn initial_lookup_progress(strategies: &[Box<dyn Strategy>]) -> LookupProgress {
+    match strategies.iter().find(|strategy| strategy.is_lookup()) {
+        Some(lookup) => LookupProgress::Unanswered { strategy: lookup.name().to_owned(), error: None },
+        None => LookupProgress::Answered,
+    }
+}
