@@ -13,7 +13,7 @@ versus [WORD...] [OPTION...]
   --only SIDE,SIDE  only these sides: unisono, no-thread, keyed, floor, chitchat, valkey, etcd
   --rounds N        this many rounds for each row
   --smoke           one round at a tenth of the sizes: checks that the rows work, and gives no valid figures
-  --write           also put the tables into docs/performance.md, and the chart beside it
+  --write           also put the figures, without their aims, into docs/performance.md and the chart beside it
   --list            print the words and the rows, and measure nothing
 
 Valkey or Redis, and etcd, are taken from PATH. Data directories are in TMPDIR.";

@@ -23,8 +23,10 @@ pub struct Line<'a> {
 #[derive(Default)]
 pub struct Results<'a> {
     pub lines: Vec<Line<'a>>,
-    /// Versions of the servers, and the reasons for empty cells.
+    /// Versions of the servers, and what the machine cannot measure.
     pub notes: Vec<String>,
+    /// The error of each side that has failed in a scenario.
+    pub failures: Vec<String>,
 }
 
 /// The figures of all rounds of one side.
@@ -91,7 +93,7 @@ pub fn run<'a>(scenarios: &'a [Scenario], options: &Options) -> Result<Results<'
         eprintln!("{}: {:.1?}", scenario.word, began.elapsed());
         let failures = || samples.iter().filter_map(|(side, samples)| Some((*side, samples.failure.as_ref()?)));
         for (side, error) in failures() {
-            results.notes.push(format!("`{}` has failed for {side}: {error:#}.", scenario.word));
+            results.failures.push(format!("`{}` has failed for {side}: {error:#}.", scenario.word));
         }
         results.lines.extend(scenario.rows.iter().enumerate().map(|(at, row)| Line {
             word: &scenario.word,

@@ -1,26 +1,27 @@
-//! One SVG chart: a bar for each aim, from the aim to the figure, on a logarithmic scale.
+//! One SVG chart: a bar for each figure of another side, with its ratio to that of unisono on a logarithmic scale.
 //!
 //! It has its own background, because a page does not tell an image whether it is light or dark.
 
-use super::numbers::{number, quantity};
-use super::verdict::{Verdict, basis_name, bound};
+use super::comparison::{self, Comparison};
+use super::numbers::quantity;
 use crate::rounds::Line;
-use crate::row::Aim;
-use crate::sides::Side;
+use crate::row::{Row, Unit};
+
+pub const TITLE: &str = "unisono beside the other sides";
 
 const WIDTH: f64 = 980.0;
 const TOP: f64 = 78.0;
 const ROW_HEIGHT: f64 = 22.0;
-/// Where the aim is, and how far from it a factor of 2 is.
+/// Where both figures are equal, and how far from there a factor of 10 is.
 const AXIS: f64 = 550.0;
-const OCTAVE: f64 = 50.0;
+const DECADE: f64 = 55.0;
 /// Longer bars are cut.
-const MAX_OCTAVES: f64 = 2.4;
+const MAX_DECADES: f64 = 2.2;
 
 const STYLE: &str = "\
-svg{--page:#fff;--ink:#1f2328;--muted:#59636e;--grid:#d8dee4;--met:#2a78d6;--missed:#d9541e}\
+svg{--page:#fff;--ink:#1f2328;--muted:#59636e;--grid:#d8dee4;--better:#2a78d6;--worse:#d9541e}\
 @media(prefers-color-scheme:dark){\
-svg{--page:#0d1117;--ink:#e6edf3;--muted:#9da7b3;--grid:#30363d;--met:#4493f8;--missed:#f0803c}}\
+svg{--page:#0d1117;--ink:#e6edf3;--muted:#9da7b3;--grid:#30363d;--better:#4493f8;--worse:#f0803c}}\
 text{font:13px system-ui,sans-serif;fill:var(--ink)}.muted{fill:var(--muted)}.bold{font-weight:600}";
 
 fn text(x: f64, y: f64, anchor: &str, class: &str, content: &str) -> String {
@@ -33,40 +34,85 @@ fn rectangle([x, y, width, height]: [f64; 4], colour: &str) -> String {
     format!("<rect {place} style=\"fill:var(--{colour})\"/>\n")
 }
 
-fn bar(line: &Line<'_>, aim: Aim, verdict: &Verdict, y: f64) -> String {
-    let length = verdict.excess.log2().clamp(-MAX_OCTAVES, MAX_OCTAVES) * OCTAVE;
-    let (colour, class) = if verdict.is_met() { ("met", "muted") } else { ("missed", "bold") };
-    let figure = match basis_name(aim) {
-        Some(basis) => format!("{} × {basis}", number(verdict.ratio)),
-        None => quantity(line.figures[&Side::Unisono].value, line.row.unit),
-    };
-    let label = format!("{figure}; aim {}", bound(aim, line.row.unit));
-    [
-        text(AXIS - MAX_OCTAVES * OCTAVE - 12.0, y + 15.0, "end", "", &line.row.name),
-        rectangle([AXIS + length.min(0.0), y + 4.0, length.abs().max(2.0), 14.0], colour),
-        text(AXIS + MAX_OCTAVES * OCTAVE + 12.0, y + 15.0, "start", class, &label),
-    ]
-    .concat()
+/// True for a rate, except one that has an upper limit, such as wake-ups.
+fn is_more_better(row: &Row) -> bool {
+    let has_upper_limit = row.aims.iter().any(|aim| aim.is_upper_limit);
+    row.unit == Unit::PerSecond && !has_upper_limit
+}
+
+/// Negative if unisono is better.
+fn bar_length(row: &Row, ratio: f64) -> f64 {
+    let length = ratio.log10().clamp(-MAX_DECADES, MAX_DECADES) * DECADE;
+    if is_more_better(row) { -length } else { length }
+}
+
+fn bar(row: &Row, comparison: &Comparison, y: f64) -> String {
+    let length = bar_length(row, comparison.ratio());
+    let colour = if length < 0.0 { "better" } else { "worse" };
+    let ours = quantity(comparison.ours, row.unit);
+    let theirs = quantity(comparison.theirs, row.unit);
+    let label = format!("{}: {theirs}; unisono: {ours}", comparison.name);
+    let mut svg = rectangle([AXIS + length.min(0.0), y + 4.0, length.abs().max(2.0), 14.0], colour);
+    svg += &text(AXIS + MAX_DECADES * DECADE + 12.0, y + 15.0, "start", "muted", &label);
+    svg
 }
 
 pub fn draw(lines: &[Line<'_>]) -> String {
-    let aims = lines.iter().flat_map(|line| line.row.aims.iter().map(move |aim| (line, *aim)));
-    let bars: Vec<_> = aims.filter_map(|(line, aim)| Some((line, aim, Verdict::new(line, aim)?))).collect();
-    let (met, plot_height) = (bars.iter().filter(|bar| bar.2.is_met()).count(), bars.len() as f64 * ROW_HEIGHT);
-    let (title, height) = (format!("unisono meets {met} of {} aims", bars.len()), TOP + plot_height + 14.0);
+    let mut bars = String::new();
+    let mut y = TOP;
+    for line in lines {
+        let comparisons = comparison::with_sides(line);
+        if !comparisons.is_empty() {
+            bars += &text(AXIS - MAX_DECADES * DECADE - 12.0, y + 15.0, "end", "", &line.row.name);
+        }
+        for comparison in &comparisons {
+            bars += &bar(line.row, comparison, y);
+            y += ROW_HEIGHT;
+        }
+    }
+    let plot_height = y - TOP;
+    let height = y + 14.0;
     let mut svg = format!("<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {height}\" role=\"img\">\n");
-    svg += &format!("<title>{title}</title>\n<style>{STYLE}</style>\n");
+    svg += &format!("<title>{TITLE}</title>\n<style>{STYLE}</style>\n");
     svg += &rectangle([0.0, 0.0, WIDTH, height], "page");
-    svg += &text(AXIS, 22.0, "middle", "bold", &title);
-    svg += &text(AXIS - 14.0, TOP - 28.0, "end", "", "← better: met");
-    svg += &text(AXIS + 14.0, TOP - 28.0, "start", "", "worse: missed →");
-    for (octaves, label) in [(-2.0, "4 ×"), (-1.0, "2 ×"), (0.0, "aim"), (1.0, "2 ×"), (2.0, "4 ×")] {
-        let x = AXIS + octaves * OCTAVE;
+    svg += &text(AXIS, 22.0, "middle", "bold", TITLE);
+    svg += &text(AXIS - 14.0, TOP - 28.0, "end", "", "← unisono is better");
+    svg += &text(AXIS + 14.0, TOP - 28.0, "start", "", "the other side is better →");
+    for (decades, label) in [(-2.0, "100 ×"), (-1.0, "10 ×"), (0.0, "equal"), (1.0, "10 ×"), (2.0, "100 ×")] {
+        let x = AXIS + decades * DECADE;
         svg += &text(x, TOP - 8.0, "middle", "muted", label);
-        svg += &rectangle([x - 0.5, TOP, 1.0, plot_height], if octaves == 0.0 { "muted" } else { "grid" });
+        svg += &rectangle([x - 0.5, TOP, 1.0, plot_height], if decades == 0.0 { "muted" } else { "grid" });
     }
-    for (at, (line, aim, verdict)) in bars.iter().enumerate() {
-        svg += &bar(line, *aim, verdict, TOP + at as f64 * ROW_HEIGHT);
-    }
+    svg += &bars;
     svg + "</svg>\n"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::row::{Aim, Figure};
+    use crate::sides::Side;
+
+    fn row(unit: Unit, aims: &[Aim]) -> Row {
+        Row { name: "calls".into(), unit, aims: aims.to_vec() }
+    }
+
+    #[test]
+    fn a_bar_points_left_if_unisono_is_better() {
+        assert!(bar_length(&row(Unit::Nanoseconds, &[]), 0.5) < 0.0);
+        assert!(bar_length(&row(Unit::PerSecond, &[]), 2.0) < 0.0);
+        assert!(bar_length(&row(Unit::PerSecond, &[Aim::at_most(25.0)]), 2.0) > 0.0);
+    }
+
+    #[test]
+    fn only_a_side_with_a_finite_figure_has_a_bar() {
+        let row = row(Unit::Count, &[]);
+        let mut line = Line { word: "", row: &row, figures: Default::default(), failed: Vec::new() };
+        line.figures.insert(Side::Unisono, Figure::new(6.0));
+        line.figures.insert(Side::Floor, Figure::new(3.0));
+        line.figures.insert(Side::Etcd, Figure::new(f64::INFINITY));
+        let svg = draw(&[line]);
+        assert!(svg.contains("floor: 3; unisono: 6"), "{svg}");
+        assert!(!svg.contains("etcd"), "{svg}");
+    }
 }

@@ -1,6 +1,7 @@
 //! The results as Markdown tables and as a chart, and their place on the page about performance.
 
 mod chart;
+mod comparison;
 mod numbers;
 mod table;
 mod verdict;
@@ -21,7 +22,7 @@ const CHART: &str = "performance.svg";
 pub fn write_page(results: &Results<'_>) -> Result<()> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/performance.md");
     let page = std::fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
-    let text = format!("\n![Each figure against its aim]({CHART})\n\n{}\n", tables(results));
+    let text = format!("\n![{}]({CHART})\n\n{}\n", chart::TITLE, table::page_tables(results));
     std::fs::write(&path, splice(&page, &text).context("docs/performance.md lacks its markers")?)?;
     Ok(std::fs::write(path.with_file_name(CHART), chart::draw(&results.lines))?)
 }
