@@ -39,19 +39,42 @@
 //!   [interrupted](crate::error::MessageError::Interrupted). Only calls that await each other have an order.
 //! - **A successor reads what its predecessor wrote to tables**, after an idle end, a move for balance and a
 //!   [leave](crate::Cluster::leave). [`Event::HandoverIncomplete`](crate::Event::HandoverIncomplete) reports the
-//!   exception. If a node dies, writes that had not left it are lost; to prevent that, await
-//!   [`wait_replicated`](crate::Cluster::wait_replicated) with `Count(1)` before the answer. Memory never moves.
+//!   exception. After a crash, it [may not](#what-state-in-a-table-risks). Memory never moves.
 //! - **No entity outlives a heal** if its shard may have run on the other side. The exception: the shard started here
 //!   after the other side was evicted, and its older instance there ended before the heal. Calls wait until the other
 //!   instance has ended, and then up to 3 s for its writes.
-//! - **A split can lose updates.** Tables do not check tokens: of the two sides, the later write to an
-//!   [`Lww`](crate::Lww) row wins. Write with each call and not at the end, or a stale entity makes that write. To lose
-//!   no update, pass the [token](EntityContext::token) to a store that checks it.
 //! - **A failure costs one entity.** After an error or a panic, the call in hand is
 //!   [refused](crate::error::MessageError::Refused), and the calls that wait go to a new entity. If it fails before it
 //!   takes any call, those that wait are refused with the reason. The log has at most one warning a second for a type.
 //! - **Bounds.** [`EntitySpec`] limits the entities on a node, their concurrent starts, and the calls that wait for
 //!   each. An entity that waits for a call has no row, no timer and no traffic.
+//!
+//! # What state in a table risks
+//!
+//! **An entity like the cart above can lose updates that it has answered**, and no error or event reports the loss.
+//! Tables do not check tokens: the later write to an [`Lww`](crate::Lww) row wins, also if it comes from an entity with
+//! an old state. That happens in three ways:
+//!
+//! - **The host pauses** until it is found Down, which takes a few seconds: a stopped process, a suspended machine. A
+//!   successor starts and answers calls. When the host wakes, the old entity can take a call before it learns of that.
+//!   Its write erases all updates of the successor. Neither `wait_replicated` nor `Majority` prevents this.
+//! - **The host crashes, and the successor starts on a member that lacks the last write.** The successor does not wait
+//!   for that write. It goes on from the older row, and overwrites the newer one. Awaiting
+//!   [`wait_replicated`](crate::Cluster::wait_replicated) with `Count(1)` before the answer does not prevent this: the
+//!   member that confirms may be another one. That wait also fails on a node that is alone.
+//! - **The network splits.** Each side runs the entity, and after the heal only the row of one side stays. With
+//!   [`Majority`](crate::role::PartitionPolicy::Majority), the smaller side still answers until it has noticed the
+//!   split, so updates can be lost too.
+//!
+//! So choose by what a loss costs:
+//!
+//! - If a rare loss is acceptable, write the row with each call. A write at the end of the task may be that of a stale
+//!   entity.
+//! - If the updates are additions, write each to a [`Counter`](crate::Counter) or a [`Set`](crate::Set). These merge,
+//!   so a stale entity erases no addition. Its answers can be stale, and a crash loses writes that reached no other
+//!   node.
+//! - To lose no update, keep the state in a store that checks the [token](EntityContext::token), and answer after that
+//!   store has accepted the write.
 //!
 //! # Shards
 //!

@@ -93,7 +93,8 @@
 //! - **Two servers with one table do not wait for each other.** Each node updates its own copy. For a number to which
 //!   several nodes add, use a [`Counter`]; for one server in the whole cluster, use a role.
 //! - **A server that is a role goes on from its last row after a move or a leave**, but perhaps not after a crash: the
-//!   last writes may be lost with the node. See [`guide`](crate::guide#what-is-promised-of-roles).
+//!   last writes may be lost with the node. See [`guide`](crate::guide#what-is-promised-of-roles). A pause of its host
+//!   or a split can lose answered updates too, [as for an entity](crate::entity#what-state-in-a-table-risks).
 //! - **`created` fills a new table on one node of the cluster**, not on each. After a network split, both sides may
 //!   have done it: see [When the table is new](DistrServer#when-the-table-is-new). After a stop of all nodes it runs
 //!   again, unless the table is [durable](ServerConfig::durable).
