@@ -11,8 +11,8 @@
 //! ```
 //!
 //! Give the key to all nodes: as a file with [`Builder::key_file`], with [`Builder::key`], or as `UNISONO_KEYS` through
-//! [`Config::with_env`]. Datagrams, beacons and streams are then encrypted and authenticated, and replays are refused.
-//! `docs/keyed-wire.md` in the repository specifies the protocol.
+//! [`Settings::with_env`]. Datagrams, beacons and streams are then encrypted and authenticated, and replays are
+//! refused. `docs/keyed-wire.md` in the repository specifies the protocol.
 //!
 //! # Rotation
 //!
