@@ -52,11 +52,18 @@
 //!
 //! # Where to read on
 //!
-//! Read [`guide`] before you go to production: it says what is not promised.
+//! | Question | Page |
+//! |---|---|
+//! | Which tool for my job? | [`choosing`] |
+//! | How do I build something? | [`tutorial`] |
+//! | What must I know before production? | [`guide`] |
+//! | Something is wrong. What now? | [`troubleshooting`] |
+//!
+//! Each subject has its own page:
 //!
 //! | Module | Subject |
 //! |---|---|
-//! | [`member`] | which nodes are there, their names, and what happens to them |
+//! | [`member`] | which nodes are there, their names, what happens to them, and when they have converged |
 //! | [`table`] | replicated tables: reads, writes, watches, indexes, concurrent writes |
 //! | [`storage`] | durable tables, which outlast a stop of all nodes (feature `storage`) |
 //! | [`role`] | work that runs on a given number of nodes, and calls to it |
@@ -73,7 +80,6 @@
 //! | [`config`] | all settings: in code, from TOML, from the environment |
 //! | [`doctor`] | why nodes do not meet: firewalls, clocks, names, keys |
 //! | [`error`] | what can fail, and what to do then |
-//! | [`guide`] | convergence, what is not promised, limits, tests of your application |
 //! | `testkit` | whole clusters on virtual time, for your tests (feature `testkit`; its page needs `cargo doc --features testkit`) |
 //! | `metrics`, `inspector` | metrics for Prometheus; a web page with probes (features of these names) |
 //! | `clouds` | notices that the provider preempts a machine (feature `clouds`) |
@@ -143,8 +149,8 @@ mod typed;
 mod wire;
 
 pub use facade::{
-    config, doctor, embedding, entity, error, guide, load, member, presence, recorder, role, security, server, storage,
-    table, timer, topic,
+    choosing, config, doctor, embedding, entity, error, guide, load, member, presence, recorder, role, security,
+    server, storage, table, timer, topic, troubleshooting, tutorial,
 };
 
 #[cfg(feature = "inspector")]

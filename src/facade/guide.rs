@@ -1,31 +1,94 @@
-//! What the cluster guarantees, what it does not, and its limits. Read this before you go to production.
+//! What you must know before production: a checklist, what each feature does not promise, and the limits.
 //!
-//! # Convergence
+//! There is no leader and no quorum. When the network splits, each side goes on by itself, and the sides merge when
+//! they meet again. A host that pauses for some seconds is such a side too. Most of this page follows from that.
 //!
-//! A cluster *has converged* when all members of the view see the same members, hold the same tables, and run the roles
-//! where they belong. [`Cluster::converged`] waits for that. If it takes too long, the error names what is missing. In
-//! tests, wait for this instead of sleeping. To compare two nodes, compare the `tables` of their
-//! [`Cluster::snapshot`]s. The snapshots as a whole are never equal.
+//! # Checklist
 //!
-//! ```
-//! # use std::time::Duration;
-//! # use unisono::{Cluster, config::Preset, error::{Blocker, WaitError}};
-//! # #[tokio::main(flavor = "current_thread")]
-//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! # let larry = Cluster::builder().name("doc-converge").port(0).node("larry").preset(Preset::Wan).start().await?;
-//! // The node has just started, and still looks for others. On a busy host, it may not even answer that quickly.
-//! let error = larry.wait_converged(Duration::from_millis(1)).await.unwrap_err();
-//! let WaitError::Timeout { blocker, .. } = error else { panic!("{error}") };
-//! assert!(matches!(blocker, Blocker::NotReady { .. } | Blocker::NoAnswer { .. }), "{blocker}");
+//! 1. **Set a [key](crate::security).** Without one, nothing is encrypted or authenticated, and any process that
+//!    reaches a node can join. With one, all of its holders are trusted.
+//! 2. **Set [`Config::net`], and open the ports**: UDP 4870, and UDP and TCP 4871. Where broadcast does not reach, use
+//!    [`discovery`]. Across continents, use the [`Preset`] `wan`.
+//! 3. **Await [`Cluster::wait_ready`] at the start, and [`Cluster::leave`] on SIGTERM.** Any other end is a crash.
+//! 4. **Decide what must outlast a stop of all nodes.** Make those tables [durable](crate::storage), give each node a
+//!    data directory, and keep an [export](Cluster::export).
+//! 5. **Decide for each role what a second instance would do.** If it does harm, use a [`FencingToken`].
+//! 6. **Give each table that grows** a [ttl](TableConfig::ttl) or a [quota](TableConfig::quota).
+//! 7. **Run NTP**, and start the service after the clock is synchronized.
+//! 8. **Install a subscriber of `tracing`**, and serve the inspector (feature `inspector`): it has the probes and the
+//!    metrics, and [troubleshooting](crate::troubleshooting) needs it. What needs a person is logged at `warn`.
+//! 9. **Upgrade one node at a time**, and wait for [`Cluster::is_ready`] on the new one. If the type of a row changes,
+//!    use [`Named`]. If the spec of a role changes, raise its [revision](field@RoleSpec::revision).
+//! 10. **Test a netsplit and a crash** with the feature `testkit`, as in the [tutorial](crate::tutorial). In tests,
+//!     wait for [convergence](crate::member#convergence) instead of sleeping.
 //!
-//! larry.converged().await?;
-//! # Ok(())
-//! # }
-//! ```
+//! # What is not promised
 //!
-//! `converged` does not wait for a role that no member can run, or that failed everywhere. While all nodes write all
-//! the time, there may be no moment at which all tables are equal. [`Event::Converged`] says less than `converged`: the
-//! members agree on members and roles, but tables may still differ.
+//! ## Tables
+//!
+//! - **A write is not on all nodes when it returns.** [`Cluster::wait_replicated`] waits for that.
+//! - **Of two concurrent writes to one [`Lww`] row, one is lost.** [`Table::update`] and [`Table::insert_many`] are
+//!   atomic on their own node only. Other nodes may see a part of the rows for a moment.
+//! - **A removed [`Counter`] can come back.** If another node counts at the same time, the counter returns with all
+//!   that the other node ever counted. The same holds for the other values that keep one share for each writing node.
+//! - **A removed row can come back** with a node that kept running and returns after its eviction.
+//! - **A row in memory outlasts its node only if a second node holds it.** [`Cluster::leave`] waits for that, a crash
+//!   does not. The last node that leaves takes such tables with it, unless it finds another cluster at an address that
+//!   it knows. `leave` returns how many rows were lost.
+//!
+//! ## Durable tables
+//!
+//! - **A write returns before it is on the disk.** [`Cluster::wait_durable`] waits for the disk of this node only.
+//! - **After a stop of all, the first node shows its own disk**, which may be old, until the others have joined.
+//! - **A disk is set aside** if the cluster ran for ten days without it. The files are not encrypted.
+//! - **Rows are never converted.** Read [changing types](crate::storage#changing-types) before you change one.
+//!
+//! ## Roles, servers and calls
+//!
+//! - **A role is not exclusive across a split.** Each side runs the full count. With [`PartitionPolicy::Majority`] at
+//!   most one side does, within the limits [below](#what-is-promised-of-roles).
+//! - **A role may run too often for a moment within one side**: until all members agree, and during a handover with
+//!   [`MakeBeforeBreak`](Handover::MakeBeforeBreak).
+//! - **A call that failed may have been carried out**, but never twice. If [`MessageError::is_safe_to_retry`] is true,
+//!   it certainly was not. A call fails after 5 seconds without an answer; `call_within` takes another time. A cast may
+//!   be lost. The node that drops it counts it ([`Event::CastsDropped`]).
+//! - **A state that one instance hands to the next may be lost** with the node that was to take it. A table is safer.
+//!
+//! ## Entities
+//!
+//! - **An [entity](crate::entity) that keeps its state in a table can lose updates that it has answered**: after a
+//!   pause of its host, a crash or a split. `wait_replicated` and `Majority` do not rule that out. The same holds for a
+//!   role or a [server](crate::server). Read [what such a state risks](crate::entity#what-state-in-a-table-risks).
+//! - **The number of shards changes only with a stop of all nodes.** The default is 256; take about ten for each node.
+//!
+//! ## Timers
+//!
+//! - **A slot of a [timer](crate::timer) can run twice**, for example after a crash or in a split. Use the slot as an
+//!   idempotency key.
+//! - **Only the newest due slot runs.** Older ones are skipped and counted. Without a data directory, a stop of all
+//!   nodes makes the timer a new one.
+//!
+//! ## Topics and presence
+//!
+//! - **A [topic](crate::topic) has no history, and can lose messages**: at a slow subscriber, or when a member goes
+//!   Down. The subscriber is told. It should then read the state again, for example from a table.
+//! - **An entry of a [presence](crate::presence) is no lock.** Each side of a split shows its own entries. Those of a
+//!   silent host stay for some seconds.
+//!
+//! ## Time
+//!
+//! - **Clocks decide the later of two writes, ttls and timers.** The time of a cluster begins as the clock of its
+//!   founder, and a node that joins takes it over before it reads or writes a row. When most hosts' clocks agree on
+//!   another time, the cluster follows them, and each ttl keeps its rest.
+//! - **After a stop of all, a founder whose clock is ahead expires rows early.** See [`Cluster::now`], and
+//!   `docs/time.md` in the repository.
+//!
+//! ## Your program around the node
+//!
+//! - **A blocked runtime loses its roles** after [`Config::stall_timeout`], by default 30 s. Put code that blocks into
+//!   `spawn_blocking`.
+//! - **An index and the closure of an update run while the tables are locked.** If they wait for a lock of yours, use
+//!   no table while you hold it. [`embedding`](crate::embedding) has this and the other traps.
 //!
 //! # What is promised of roles
 //!
@@ -51,38 +114,9 @@
 //! While a node of release 0.1.0 is in the view, starts and moves wait until no role changes, and evicted
 //! nodes do not count. Such a node keeps none of these promises for the roles that it hosts.
 //!
-//! # What is not promised
-//!
-//! The network can split, and then each side goes on by itself. No setting changes what follows from that:
-//!
-//! - **A role is not exclusive across a split.** Each side runs the full count. With [`PartitionPolicy::Majority`] at
-//!   most one side does, within the limits above. [`FencingToken`] says how to protect a resource.
-//! - **A role may run too often for a moment within one side**: until all members agree, and during a handover with
-//!   [`MakeBeforeBreak`](Handover::MakeBeforeBreak).
-//! - **A call that failed may have been carried out**, but never twice. If [`MessageError::is_safe_to_retry`] is true,
-//!   it certainly was not. A call fails after 5 seconds without an answer; `call_within` takes another time. A cast may
-//!   be lost. The node that drops it counts it ([`Event::CastsDropped`]).
-//! - **A state that one instance hands to the next may be lost** with the node that was to take it. Put what must not
-//!   be lost into a table.
-//! - **A write is not on all nodes when it returns.** [`Cluster::wait_replicated`] waits for that.
-//! - **Of two concurrent writes to one [`Lww`] row, one is lost.** [`Table::update`] and [`Table::insert_many`] are
-//!   atomic on their own node only. Other nodes may see a part of the rows for a moment.
-//! - **A removed [`Counter`] can come back.** If another node counts at the same time, the counter returns with all
-//!   that the other node ever counted. The same holds for the other values that keep one share for each writing node.
-//! - **Only [durable](crate::storage) tables are on disk**, and a write returns before it is there:
-//!   [`Cluster::wait_durable`] waits for that. A row of another table is safe when a second node holds it.
-//!   [`Cluster::leave`] waits for that, a crash does not. The last node that leaves takes such tables with it, unless
-//!   it finds another cluster at an address that it knows. `leave` returns how many rows were lost.
-//! - **Clocks matter a little.** Of two writes the later one wins. The time of a cluster begins as the clock of its
-//!   founder, and a node that joins takes it over before it reads or writes a row. When most hosts' clocks agree on
-//!   another time, the cluster follows them, and each ttl keeps its rest. After a stop of all, a founder whose clock is
-//!   ahead expires rows early. See [`Cluster::now`], and `docs/time.md` in the repository.
-//! - **Without a key, nothing is encrypted or authenticated.** With one, all of its holders are trusted: see
-//!   [`security`](crate::security).
-//!
 //! # Limits
 //!
-//! The supported size of a cluster is the measured one: 200 members.
+//! Every node holds every table and presence in memory. The supported size of a cluster is the measured one.
 //!
 //! | | Maximum | Beyond it |
 //! |---|---|---|
@@ -92,15 +126,13 @@
 //! | a key | about 1 KiB ([`TableConfig::MAX_KEY`], [`TableConfig::MAX_SHARED_KEY`]) | [`RowError`] |
 //! | a value | 64 KiB ([`TableConfig::MAX_VALUE`]) | [`RowError`] |
 //! | rows of a table | memory, or [`TableConfig::quota`] | [`WriteError`] |
+//! | a call or a cast | about 1 MiB | [`MessageError::TooLarge`] |
+//! | a message of a topic | 64 KiB | [`TooLarge`](crate::topic::TopicError::TooLarge) |
+//! | entities of a type on a node | 100,000 by default | [`MessageError::Full`] |
+//! | entries of a presence | 64 MiB by default | writes fail |
+//! | timers of a cluster | 20,000 | [`TooMany`](crate::error::TimerError::TooMany) |
 //!
 //! In the repository, `docs/limits.md` has the other limits, and `docs/performance.md` the measured sizes of clusters.
-//!
-//! # Test your application against a netsplit
-//!
-//! With the feature `testkit` in your development dependencies, `testkit::TestCluster` runs your roles in complete
-//! nodes, on a simulated network and virtual time. Its page is a tutorial. Write one
-//! `fn set_up(builder: Builder) -> Builder` that registers your roles, and use it both in `main` and in the test.
-//! `tests/netsplit.rs` in the repository is a complete example.
 
 #[cfg(doc)]
 use crate::{

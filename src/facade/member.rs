@@ -49,6 +49,33 @@
 //!   sooner for a node that will not come back.
 //! - **Clusters with different names ignore each other**, also on one subnet ([`Event::OtherCluster`]).
 //!
+//! # Convergence
+//!
+//! A cluster *has converged* when all members of the view see the same members, hold the same tables, and run the roles
+//! where they belong. [`Cluster::converged`] waits for that. If it takes too long, the error names what is missing. In
+//! tests, wait for this instead of sleeping. To compare two nodes, compare the `tables` of their
+//! [`Cluster::snapshot`]s. The snapshots as a whole are never equal.
+//!
+//! ```
+//! # use std::time::Duration;
+//! # use unisono::{Cluster, config::Preset, error::{Blocker, WaitError}};
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! # let larry = Cluster::builder().name("doc-converge").port(0).node("larry").preset(Preset::Wan).start().await?;
+//! // The node has just started, and still looks for others. On a busy host, it may not even answer that quickly.
+//! let error = larry.wait_converged(Duration::from_millis(1)).await.unwrap_err();
+//! let WaitError::Timeout { blocker, .. } = error else { panic!("{error}") };
+//! assert!(matches!(blocker, Blocker::NotReady { .. } | Blocker::NoAnswer { .. }), "{blocker}");
+//!
+//! larry.converged().await?;
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! `converged` does not wait for a role that no member can run, or that failed everywhere. While all nodes write all
+//! the time, there may be no moment at which all tables are equal. [`Event::Converged`] says less than `converged`: the
+//! members agree on members and roles, but tables may still differ.
+//!
 //! # Where broadcast does not reach
 //!
 //! Give each node the address of one other node with its port, as in `10.20.0.5:4871` ([`Config::peers`]), or a

@@ -1,5 +1,6 @@
 //! The public modules: what an application names, by subject. They hold documentation and re-exports, and no code.
 
+pub mod choosing;
 pub mod config;
 pub mod doctor;
 pub mod embedding;
@@ -22,3 +23,5 @@ pub mod storage;
 pub mod table;
 pub mod timer;
 pub mod topic;
+pub mod troubleshooting;
+pub mod tutorial;

@@ -1,0 +1,3 @@
+//! A tutorial: a small service in five steps, from one process to a test with a netsplit.
+//!
+#![doc = include_str!("tutorial.md")]
