@@ -1,6 +1,7 @@
 //! A node in a program with a synchronous `main` and threads of its own: `cargo run --example threads`.
 //!
-//! Four threads count words in a replicated table, and ask a role for the number of each line. See `unisono::embedding`.
+//! Four threads count words in a replicated table, and ask a role for the number of each line. See
+//! `unisono::embedding`.
 
 #![allow(clippy::print_stdout, reason = "an example")]
 

@@ -1,6 +1,7 @@
 //! [`LogScope`]: the span and the subscriber in which a node logs, on whatever thread.
 //!
-//! A span belongs to the subscriber that made it, and another subscriber may panic at its id. So the two travel together.
+//! A span belongs to the subscriber that made it, and another subscriber may panic at its id. So the two travel
+//! together.
 
 use std::future::poll_fn;
 use std::sync::Arc;

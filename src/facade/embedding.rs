@@ -49,22 +49,24 @@
 //! lock of yours, the node waits too, and so does each thread that uses a table. Therefore:
 //!
 //! - Hold that lock briefly. After a second or so, the other nodes suspect this one.
-//! - **Use no table while you hold it**: that deadlocks. A lock that is held across an await also counts as held by all
-//!   other tasks of that thread. The lock of your logger is such a lock, if the logger writes to a table and an index logs.
+//! - **Use no table while you hold it**, nor `Cluster::now`: that deadlocks. A lock that is held across an await also
+//!   counts as held by all other tasks of that thread. The lock of your logger is such a lock, if the logger writes to
+//!   a table and an index logs.
 //!
 //! Elsewhere the library holds no lock while it logs, or drops a message of yours.
 //!
 //! # The log
 //!
-//! A node logs through `tracing`, in a span `unisono` that names it and has no parent. If the thread that starts the node
-//! has a subscriber of its own, the node and its roles keep that one. Otherwise they use the global subscriber. If you
-//! install that after the start, it gets the lines, but without the span.
+//! A node logs through `tracing`, in a span `unisono` that names it and has no parent. If the thread that starts the
+//! node has a subscriber of its own, the node and its roles keep that one. Otherwise they use the global subscriber. If
+//! you install that after the start, it gets the lines, but without the span.
 //!
 //! A subscriber runs on the node's thread, so it must not block for long.
 //!
 //! # Signals
 //!
-//! The library installs no handler, and raises no SIGPIPE. One exception needs Rust 1.90: the inspector on a Unix socket.
+//! The library installs no handler, and raises no SIGPIPE. One exception needs Rust 1.90: the inspector on a Unix
+//! socket.
 //!
 //! # Shutdown
 //!
@@ -73,8 +75,8 @@
 //!
 //! # Three traps
 //!
-//! **`call` and `leave` panic without tokio's timers**: on another executor, or on a runtime without `enable_time`. Hand
-//! the future to a runtime that has them. Any executor can await the result.
+//! **`call` and `leave` panic without tokio's timers**: on another executor, or on a runtime without `enable_time`.
+//! Hand the future to a runtime that has them. Any executor can await the result.
 //!
 //! ```
 //! # async fn leave(runtime: tokio::runtime::Handle, cluster: unisono::Cluster) -> Result<(), Box<dyn std::error::Error>> {
@@ -102,5 +104,5 @@
 //! # }
 //! ```
 //!
-//! Requests that still run then find the node gone. If they must finish, end your streams first instead, for example with
-//! `take_until` of the crate `futures`, and leave last.
+//! Requests that still run then find the node gone. If they must finish, end your streams first instead, for example
+//! with `take_until` of the crate `futures`, and leave last.

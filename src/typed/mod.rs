@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Input: values of the application, or the bytes of rows. Output: the reverse, or a [`RowError`]. Nothing
-//! here awaits, or knows which node it runs on. [`cluster::Table`](crate::Table) adds the name of the table,
+//! here awaits, or knows which node it runs on. [`Table`](crate::Table) adds the name of the table,
 //! the store and the clock.
 
 pub(crate) mod backup_shares;

@@ -1,4 +1,5 @@
-//! Checks the hand-offs between threads with `loom`, which tries each order of their steps with up to three preemptions.
+//! Checks the hand-offs between threads with `loom`, which tries each order of their steps with up to three
+//! preemptions.
 //!
 //! ```text
 //! cargo run --locked --manifest-path tests/handoffs/Cargo.toml

@@ -253,7 +253,8 @@ pub(crate) fn island_has_no_time(seed: u64) -> Result<(), String> {
     })
 }
 
-/// A node of release 0.1.1 founds a cluster with a clock that is a day behind, leaves, and returns after the correction.
+/// A node of release 0.1.1 founds a cluster with a clock that is a day behind, leaves, and returns after the
+/// correction.
 pub(crate) fn released_member_is_a_day_behind(seed: u64) -> Result<(), String> {
     checked(seed, |cluster| async move {
         cluster.set_engine_options("released", NodeOptions::named("released").features(Features::RELEASE_0_1_1));
