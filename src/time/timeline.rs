@@ -37,6 +37,12 @@ pub struct TimeGap {
 }
 
 impl TimeGap {
+    /// The instant at which ttls begin again whose expiries are of a clock that was not set, although their stamps
+    /// are. It is an empty outage without a lead, so it changes nothing else.
+    pub fn resumption(at_ms: u64) -> Self {
+        Self { start_ms: at_ms, end_ms: at_ms, is_outage: true, lead_ms: None }
+    }
+
     /// Its length.
     pub fn length_ms(&self) -> u64 {
         self.end_ms.saturating_sub(self.start_ms)
@@ -84,6 +90,19 @@ impl Timeline {
 
     /// When a row with this stamp and this stored expiry ends. An expiry with a counter is that of a grace.
     pub fn expiry(&self, written: Stamp, stored: Stamp) -> Stamp {
+        let end = self.extend_by_gaps(written, stored);
+        if is_clock_set(stored.as_millis()) || !is_clock_set(written.as_millis()) {
+            return end;
+        }
+        let later = self.gaps_after(written.as_millis());
+        let Some(resumption) = later.iter().rfind(|gap| **gap == TimeGap::resumption(gap.end_ms)) else { return end };
+        let resumed = Stamp::from_millis(resumption.end_ms);
+        let restarted =
+            Stamp(resumed.0.saturating_add(stored.0)).min(Stamp::from_millis(MAX_ACCEPTED_PEER_TIME_MS - 1));
+        end.max(self.extend_by_gaps(resumed, restarted))
+    }
+
+    fn extend_by_gaps(&self, written: Stamp, stored: Stamp) -> Stamp {
         let counter = stored.0 - Stamp::from_millis(stored.as_millis()).0;
         let gaps = if counter == 0 { &self.skipped } else { &self.idle };
         if gaps.is_empty() || is_broken(Rule::SkipsCountForTtl) {
@@ -158,6 +177,16 @@ mod tests {
             let start = Timeline::new(gaps.clone()).before_running_for(at, span);
             prop_assert_eq!(counted_ms(&gaps, start..at, true), span.min(counted_ms(&gaps, 0..at, true)));
         }
+    }
+
+    #[test]
+    fn a_resumption_changes_only_the_expiries_of_a_clock_that_was_not_set() {
+        const TODAY_MS: u64 = 1_800_000_000_000;
+        let timeline = Timeline::new(vec![TimeGap::resumption(TODAY_MS)]);
+        let expiry = |written, stored| timeline.expiry(Stamp::from_millis(written), Stamp::from_millis(stored));
+        assert_eq!(expiry(TODAY_MS - 900, 30), Stamp::from_millis(TODAY_MS + 30));
+        assert_eq!(expiry(TODAY_MS - 900, TODAY_MS - 870), Stamp::from_millis(TODAY_MS - 870));
+        assert_eq!(timeline.before_running_for(TODAY_MS + 10, 100), TODAY_MS - 90, "a stale disk stays stale");
     }
 
     #[test]

@@ -142,7 +142,7 @@ impl Store {
             core.clock.advance_to(checkpoint.stamp.min(Self::MAX_GC_FLOOR));
             self.resume_time_alone(&mut core, now, checkpoint.stamp);
             let resumed = core.clock.estimated_cluster_time(now);
-            self.skip_unset_time(&mut core, now, &disk.rows, resumed);
+            self.resume_unset_ttls(&mut core, now, &disk.rows, resumed);
         }
     }
 
@@ -208,7 +208,7 @@ impl Store {
             self.resume_time_alone(core, now, stopped);
         }
         let resumed = founded.unwrap_or_else(|| core.clock.estimated_cluster_time(now));
-        self.skip_unset_time(core, now, &disk.rows, resumed);
+        self.resume_unset_ttls(core, now, &disk.rows, resumed);
     }
 
     fn merge_disk_rows(&self, core: &mut StoreState, now: Now, rows: Vec<Row>, disk: &mut Restore) {

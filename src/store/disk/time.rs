@@ -55,7 +55,7 @@ impl Store {
 
     /// Keeps the rows whose stamps are of a clock that was set, and whose expiries are of one that was not. Release
     /// 0.1.1 wrote such rows after a boot without a clock. Their ttls begin again at `resumed`.
-    pub(in crate::store) fn skip_unset_time(&self, core: &mut StoreState, now: Now, rows: &[Row], resumed: Stamp) {
+    pub(in crate::store) fn resume_unset_ttls(&self, core: &mut StoreState, now: Now, rows: &[Row], resumed: Stamp) {
         if !is_clock_set(core.stamp_time_ms(now)) || is_broken(Rule::UnsetExpiriesEnd) {
             return;
         }
@@ -72,7 +72,7 @@ impl Store {
         // Only a gap that ends after a write extends its row.
         let end_ms = resumed.as_millis().max(last_written.as_millis() + 1);
         if end_ms < MAX_SKIP_END_MS {
-            self.record_gap(core, now, TimeGap { start_ms: 0, end_ms, is_outage: false, lead_ms: None });
+            self.record_gap(core, now, TimeGap::resumption(end_ms));
         }
     }
 
