@@ -4,9 +4,9 @@
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # let cluster = unisono::Cluster::builder().name("doc-presence").port(0).start().await?;
-//! # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
 //! use unisono::presence::Presence;
 //!
+//! cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
 //! let online: Presence<String, String> = cluster.presence("online")?; // room and user
 //! let entry = online.track("lobby", &"ada".to_owned())?; // keep it with the connection
 //!

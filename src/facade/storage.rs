@@ -2,7 +2,7 @@
 //!
 //! A node with a [data directory](Builder::data_dir) keeps a copy of each [durable](TableConfig::durable) table on its
 //! disk. Reads and writes still use memory, and never wait for the disk. This needs the feature `storage`, and that
-//! feature needs Rust 1.90.
+//! feature needs Rust 1.90: `cargo add --path ../unisono --features storage`.
 //!
 //! ```no_run
 //! # async fn f(timeout: std::time::Duration) -> Result<(), Box<dyn std::error::Error>> {

@@ -6,7 +6,7 @@
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # let cluster = unisono::Cluster::builder().name("doc-topics").port(0).start().await?;
 //! # let timeout = Duration::from_secs(10);
-//! # cluster.wait_ready(timeout).await?;
+//! cluster.wait_ready(timeout).await?;
 //! let room = cluster.topic::<String>("room:7")?;
 //! let mut lines = room.subscribe()?;
 //! lines.ready(timeout).await?; // in force on all nodes

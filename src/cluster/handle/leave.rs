@@ -32,6 +32,7 @@ impl Cluster {
     /// rows that are lost with it all the same, and is empty otherwise. It does not wait for the restart of members
     /// that were already Down because their hosts refused connections. A silent member may only be cut off: if there
     /// are rows to save, the node waits for it for at most [`Config::leave_timeout`](crate::Config::leave_timeout).
+    /// It also waits that long if the last other member dies during the leave, even with all rows on its own disk.
     ///
     /// The application may write during the leave. Near its end, writes fail with
     /// [`WriteError::Gone`](crate::error::WriteError::Gone); those that succeeded are handed over like earlier ones.

@@ -108,7 +108,7 @@ fn encode<T: Serialize>(message: &T) -> Result<Vec<u8>, TopicError> {
 
 impl<T: Serialize> Topic<T> {
     /// Publishes a message, and never waits. Where there is no room, messages are dropped, and the subscribers there
-    /// get [`Missed`](crate::topic::Missed).
+    /// get [`Missed`](crate::topic::Missed). The result is exported as [`topic::Sent`](crate::topic::Sent).
     ///
     /// # Errors
     /// [`TopicError::TooLarge`] above 64 KiB, [`TopicError::Encode`] and [`TopicError::Gone`].
