@@ -29,10 +29,6 @@ impl LogScope {
         Self::new(Span::current())
     }
 
-    pub(crate) fn span(&self) -> &Span {
-        &self.0.span
-    }
-
     pub(crate) fn in_scope<T>(&self, run: impl FnOnce() -> T) -> T {
         let _subscriber = self.0.subscriber.as_ref().map(dispatcher::set_default);
         self.0.span.in_scope(run)

@@ -115,8 +115,7 @@ impl EngineChannels {
         let is_ousted = is_leaving && status.name_taken_by.is_some();
         // `Event::NameTaken` reports the other case.
         if is_leaving && !is_ousted && self.status.get().phase != Phase::Left {
-            let span = self.log.span();
-            self.log.in_scope(|| tracing::info!(target: "unisono", parent: span, "this node is leaving the cluster"));
+            self.log.in_scope(|| tracing::info!(target: "unisono", "this node is leaving the cluster"));
         }
         self.status.set(status);
         if is_ousted {
@@ -252,7 +251,6 @@ fn log_event(log: &LogScope, status: &Status, story: &EventLogBuffer, event: &Ev
         ($level:ident) => {
             tracing::$level!(
                 target: "unisono",
-                parent: log.span(),
                 member = event.member().map(|(node, _)| node.as_str()),
                 address = member_address(status, event).map(display),
                 role = event.role(),

@@ -49,9 +49,10 @@
 //! lock of yours, the node waits too, and so does each thread that uses a table. Therefore:
 //!
 //! - Hold that lock briefly. After a second or so, the other nodes suspect this one.
-//! - **Use no table while you hold it**, nor `Cluster::now`: that deadlocks. A lock that is held across an await also
-//!   counts as held by all other tasks of that thread. The lock of your logger is such a lock, if the logger writes to
-//!   a table and an index logs.
+//! - **Use no table while you hold it**, nor `Cluster::now`: that deadlocks. The lock of your logger is such a lock, if
+//!   the logger writes to a table and an index logs.
+//! - A lock that is held across an await counts as held by all other tasks of that thread. Entities, servers and timers
+//!   are such tasks, and use tables by themselves.
 //!
 //! Elsewhere the library holds no lock while it logs, or drops a message of yours.
 //!

@@ -73,6 +73,6 @@ pub(super) fn spawn_writer(cluster: &Cluster, writer: DiskWriter, clock: Clock) 
         gone.wait_for(|gone| *gone).await;
         disk.close();
     });
-    let writing = cluster.node.log.attach(write_behind(cluster, writer, clock));
+    let writing = cluster.node.spawner.log_scope().attach(write_behind(cluster, writer, clock));
     std::thread::Builder::new().name("unisono-disk".to_owned()).spawn(move || runtime.block_on(writing)).map(drop)
 }

@@ -28,7 +28,6 @@ use super::table::TableContext;
 use crate::driver::{CommandSender, DiscoveryTasks, Driver, Ended, NodeSpawner, WatchReceiver, WatchSender};
 use crate::engine::{Event, Phase, Status, Unsaved};
 use crate::id::{NodeId, ReplicaId};
-use crate::log_scope::LogScope;
 use crate::persistence::Disk;
 use crate::recording::{EventLogBuffer, RecordingWriter};
 use crate::seal::KeySet;
@@ -56,10 +55,7 @@ pub(crate) struct Node {
     pub(crate) extensions: Extensions,
     /// Turns true when a leave begins, which is before the phase changes.
     pub(crate) is_leaving: WatchSender<bool>,
-    /// The runtime on which the application started the node.
-    pub(crate) runtime: tokio::runtime::Handle,
     pub(crate) spawner: NodeSpawner,
-    pub(crate) log: LogScope,
     pub(crate) router: Arc<MessageRouter>,
     pub(crate) keys: watch::Sender<KeySet>,
     /// Set at the start, if the host is simulated.
@@ -113,9 +109,7 @@ impl Node {
             discovery_tasks: driver.discovery_tasks(),
             extensions: Extensions::default(),
             is_leaving: WatchSender::new(false),
-            runtime: tokio::runtime::Handle::current(),
             spawner: driver.spawner(),
-            log: driver.log_scope().clone(),
             router,
             keys,
             nets: OnceLock::new(),

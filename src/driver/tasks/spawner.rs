@@ -18,6 +18,11 @@ pub(in crate::driver) struct NodeTaskHome {
 }
 
 impl NodeSpawner {
+    /// For tasks on other runtimes. Handles do not keep the scope: the end of a span may write a line.
+    pub(crate) fn log_scope(&self) -> LogScope {
+        self.0.upgrade().map_or_else(LogScope::current, |home| home.log.clone())
+    }
+
     /// Starts a task. It begins without any lock that the caller holds, so it may log and use the store.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         if let Some(home) = self.0.upgrade() {

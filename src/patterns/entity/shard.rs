@@ -81,7 +81,7 @@ where
             Some(ended) = entities.join_next() => ended?,
             key = shard.inbox.next_due() => {
                 let entity = Arc::clone(&shard).serve_key(key, shard.context.child_guard());
-                entities.spawn(shard.context.cluster().node.log.attach(entity));
+                entities.spawn(shard.context.cluster().node.spawner.log_scope().attach(entity));
             }
         }
     }
@@ -153,8 +153,12 @@ impl<F> RunningShard<F> {
         self.hosted.failures.fetch_add(1, Ordering::Relaxed);
         let (entity, role, now) = (self.spec.name.as_str(), self.context.role(), Instant::now());
         let mut warned_at = self.hosted.warned_at.lock().ignore_poison();
-        if warned_at.is_none_or(|at| now >= at + FAILURE_WARNING_INTERVAL) {
+        let is_due = warned_at.is_none_or(|at| now >= at + FAILURE_WARNING_INTERVAL);
+        if is_due {
             *warned_at = Some(now);
+        }
+        drop(warned_at);
+        if is_due {
             tracing::warn!(target: "unisono", role, "an entity of type {} failed: {}", Escaped(entity), Escaped(why));
         } else {
             tracing::debug!(target: "unisono", role, "an entity of type {} failed: {}", Escaped(entity), Escaped(why));

@@ -8,7 +8,6 @@ use std::task::Waker;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
@@ -18,7 +17,7 @@ use crate::cluster::handle::Cluster;
 use crate::cluster::messaging::TopicTransport;
 use crate::cluster::node::{Extension, LeaveFuture, LeaveLimits, Node};
 use crate::cluster::table::{LossyReceiver, TableContext};
-use crate::driver::{AppMessages, WatchReceiver};
+use crate::driver::{AppMessages, NodeSpawner, WatchReceiver};
 use crate::engine::Status;
 use crate::id::ReplicaId;
 use crate::patterns::presence::{OpenPresence, OwnerChange};
@@ -34,8 +33,19 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum time to wait until other nodes have the messages of topics. At most an eighth of a deadline.
 const MAX_TIME_TO_FLUSH_TOPICS: Duration = Duration::from_secs(2);
 
-/// A task wakes the subscribers if they are more than this. So many of them delay neither publisher nor event loop.
+/// A task wakes the subscribers if they are more than this. So many of them would delay the publisher.
 const MAX_SUBSCRIBERS_WOKEN_INLINE: usize = 256;
+
+/// Wakes its tasks also if the task that was to do so ends with the node.
+struct WakeOnDrop(Vec<Waker>);
+
+impl Drop for WakeOnDrop {
+    fn drop(&mut self) {
+        for waker in self.0.drain(..) {
+            waker.wake();
+        }
+    }
+}
 
 /// The topics of one node. Its lock is never held while the store's lock is taken.
 pub(super) struct TopicHub {
@@ -50,8 +60,7 @@ pub(super) struct TopicHub {
     pub(super) statuses: WatchReceiver<Arc<Status>>,
     messages: Arc<AppMessages>,
     tick_wanted: Notify,
-    /// The application's runtime.
-    runtime: Handle,
+    spawner: NodeSpawner,
     node: Weak<Node>,
 }
 
@@ -72,7 +81,7 @@ impl TopicHub {
             statuses: node.status_receiver(),
             messages: Arc::clone(&node.router.messaging),
             tick_wanted: Notify::new(),
-            runtime: node.runtime.clone(),
+            spawner: node.spawner.clone(),
             node: Arc::downgrade(node),
         })
     }
@@ -86,7 +95,7 @@ impl TopicHub {
         self.interests.get_or_init(|| {
             let status = self.statuses.get();
             self.with_state(|state| state.on_status(&status));
-            cluster.node.spawner.spawn(Arc::clone(self).run(status, Arc::clone(&interests), interests.owner_changes()));
+            self.spawner.spawn(Arc::clone(self).run(status, Arc::clone(&interests), interests.owner_changes()));
             Arc::clone(&interests)
         });
         Some(interests)
@@ -101,10 +110,11 @@ impl TopicHub {
         if wakeups.event_loop {
             self.messages.request_pull();
         }
-        if wakeups.subscribers.len() > MAX_SUBSCRIBERS_WOKEN_INLINE {
-            self.runtime.spawn(async move { wakeups.subscribers.into_iter().for_each(Waker::wake) });
+        let subscribers = WakeOnDrop(wakeups.subscribers);
+        if subscribers.0.len() > MAX_SUBSCRIBERS_WOKEN_INLINE {
+            self.spawner.spawn(async move { drop(subscribers) });
         } else {
-            wakeups.subscribers.into_iter().for_each(Waker::wake);
+            drop(subscribers);
         }
         wakeups.waiters.iter().for_each(|waiters| waiters.notify_waiters());
         if wakeups.task {

@@ -35,6 +35,39 @@ fn calls_of_workers_do_not_involve_the_main_runtime() {
 }
 
 #[test]
+fn many_subscribers_of_a_worker_do_not_need_the_main_runtime() {
+    in_own_process(|| {
+        let main = single_threaded();
+        let cluster = main.block_on(start(node("server")));
+        let topic = cluster.topic::<u32>("news").unwrap();
+        let worker = single_threaded();
+        let (sender, mut received) = tokio::sync::mpsc::unbounded_channel();
+        let mut readers = tokio::task::JoinSet::new();
+        for _ in 0..300 {
+            let mut subscription = topic.subscribe().unwrap();
+            let sender = sender.clone();
+            let read = async move {
+                sender.send(None).unwrap();
+                while let Some(message) = subscription.next().await {
+                    sender.send(message.ok()).unwrap();
+                }
+            };
+            readers.spawn_on(read, worker.handle());
+        }
+        let mut all_receive = |message| {
+            for _ in 0..300 {
+                assert_eq!(worker.block_on(received.recv()), Some(message));
+            }
+        };
+        all_receive(None);
+        topic.publish(&7).unwrap();
+        all_receive(Some(7));
+        drop(main);
+        worker.block_on(readers.join_all());
+    });
+}
+
+#[test]
 fn a_worker_without_timers_calls_and_leaves_through_the_main_runtime() {
     in_own_process(|| {
         let peer = PeerProcess::start();
