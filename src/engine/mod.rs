@@ -50,7 +50,7 @@ use std::time::Duration;
 
 pub use api::app_message::{AppMessage, Arrived, MAX_APP_MESSAGE, MessageEvent, Unsent};
 pub use api::blocker::{Blocker, MemberLag, NotReady, RoleLag};
-pub use api::cast_drops::*;
+pub use api::cast_drops::{CastDropReason, CastDrops};
 pub use api::config::{EngineConfig, Timing};
 pub use api::disk::{DiskInput, DiskSummary, SetAsideReason};
 pub use api::event::Event;
