@@ -162,7 +162,21 @@ impl RepairScheduler {
         if let Some(difference) = self.mismatches.get_mut(&peer) {
             difference.is_changing = ripe && !stands;
         }
-        ripe.then_some(due)
+        if !ripe {
+            return None;
+        }
+        let has_equal_contexts = own.digest.context == theirs.digest.context;
+        if due == RepairKind::Rows && has_equal_contexts && self.is_turn_of_buckets(peer) {
+            return Some(RepairKind::Buckets);
+        }
+        Some(due)
+    }
+
+    /// Whether sessions by contexts have changed nothing. Then every second one compares buckets: this node may know
+    /// the dot of a departed author's row, and lack the row. No session by contexts brings that.
+    fn is_turn_of_buckets(&self, peer: ReplicaId) -> bool {
+        let count = self.attempts.get(&peer).map_or(0, |tried| tried.count);
+        count > MAX_IMMEDIATE_REPAIR_ATTEMPTS && count.is_multiple_of(2)
     }
 
     /// Whether a session may start beside those in progress. These get time to bring the missing rows first, because
@@ -287,6 +301,23 @@ mod tests {
             }
         }
         sessions
+    }
+
+    #[test]
+    fn rows_of_departed_authors_that_no_session_brings_are_looked_for_in_buckets() {
+        use RepairKind::{Buckets, Rows};
+
+        let own = digests_with_roster(1);
+        let theirs = StateDigests { digest: Digest { departed: 7, root: 7, ..own.digest }, ..own };
+        let mut scheduler = RepairScheduler::new(MS);
+        let mut kinds = Vec::new();
+        for ms in 1..3_500 {
+            if let Some(kind) = scheduler.compare_digests(Instant::ZERO + ms * MS, ReplicaId(2), [own, theirs], false) {
+                kinds.push(kind);
+                scheduler.on_session_ended(ReplicaId(2));
+            }
+        }
+        assert_eq!(kinds, [Rows, Rows, Rows, Buckets, Rows, Buckets]);
     }
 
     #[test]

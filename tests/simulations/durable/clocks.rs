@@ -17,9 +17,10 @@ impl World {
             let errors = self.history.clock_errors.get_or_insert_default();
             if skew != unset {
                 *errors += error;
-            } else if self.has_week_passed {
-                // Such a founder goes on at the time of its disk, which may be from before the week.
-                *errors = (*errors).max(8 * DAY);
+            } else {
+                // Such a founder goes on at the time of its disk, which may be from before any stop.
+                let stops = if self.has_week_passed { 8 * DAY } else { self.cluster.elapsed() };
+                *errors = (*errors).max(stops);
             }
         }
         self.log(format_args!("the clock of n{host} has {skew:?}"));
