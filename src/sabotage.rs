@@ -398,6 +398,8 @@ rules! {
     CopyJoins = "copy-joins", "engine/lifecycle/past.rs";
     /// A disk is merged although the cluster ran for longer than the grace without it.
     StaleDiskMerges = "stale-disk-merges", "engine/lifecycle/past.rs";
+    /// A disk without a table counts as having lost its older rows, also those of authors that it never knew.
+    AnyDiskMayHaveLost = "any-disk-may-have-lost", "store/state/durable.rs";
     /// A time before 2020 counts for the median of the members.
     UnsetTimeCounts = "unset-time-counts", "engine/sync/timekeeping.rs";
     /// Rows that a gap has extended keep their stored expiry beside members that know no gaps.

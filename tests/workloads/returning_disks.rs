@@ -182,3 +182,23 @@ pub(crate) fn disk_meets_another_type(seed: u64) -> Result<(), String> {
         assert_ne!(table.former_types(), None, "the change is not reported");
     })
 }
+
+/// A disk that never had the table meets the cluster. Then a disk returns with a row that was removed meanwhile.
+pub(crate) fn unrelated_disk_joins_before_an_old_one(seed: u64) -> Result<(), String> {
+    checked(seed, |cluster| async move {
+        let [new, _] = cluster.start_all(["new", "old"], with_disk).await.unwrap();
+        cluster.assert_converged().await;
+        settings(&new).insert(&0, &0).unwrap();
+        cluster.advance(SECOND).await;
+        flush_and_unplug(&cluster, &["new", "old"]).await;
+        start(&cluster, "unrelated").await.table::<u32, Lww<u32>>(TableConfig::new("other").durable()).unwrap();
+        flush_and_unplug(&cluster, &["unrelated"]).await;
+        let new = start(&cluster, "new").await;
+        start(&cluster, "unrelated").await;
+        settings(&new).remove(&0).unwrap();
+        cluster.advance(LONG).await;
+        start(&cluster, "old").await;
+        cluster.assert_converged().await;
+        assert_eq!(settings(&new).get(&0), None, "the row came back");
+    })
+}

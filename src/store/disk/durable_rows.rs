@@ -10,7 +10,9 @@ use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
 use crate::store::rows::row::{Row, TableName};
 use crate::store::state::core::{HashedTableKey, StoreState};
-use crate::store::state::durable::{DURABLE_TABLES, FORGOTTEN_AUTHORS, RESTORED_CONTEXTS, RestoredContext};
+use crate::store::state::durable::{
+    DURABLE_TABLES, FORGOTTEN_AUTHORS, RESTORED_CONTEXTS, RestoredAuthors, RestoredContext,
+};
 use crate::store::{Store, StoreWriteError};
 use crate::time::{Now, Stamp};
 
@@ -87,17 +89,18 @@ impl Store {
         self.run_with_journaled_writes(now, || self.write_durable_declarations(now));
     }
 
-    /// Notes that a context comes from a disk with these tables and this highest stamp.
+    /// Notes that a context comes from a disk with these tables and authors, and this highest stamp.
     pub(in crate::store) fn record_restored_context(
         &self,
         core: &mut StoreState,
         now: Now,
         stamp: Stamp,
         tables: &BTreeSet<RowKey>,
+        authors: RestoredAuthors,
     ) {
         let restored = RestoredContext { stamp, tables: tables.iter().map(|name| xxh3_64(name)).collect() };
         let (table, key) = (self.table(&TableName::system(RESTORED_CONTEXTS)), core.replica.0.to_be_bytes());
-        core.put_system_row(now, HashedTableKey::new(&table, &key), &restored, Some(core.end_of_grace(now)));
+        core.put_system_row(now, HashedTableKey::new(&table, &key), &(restored, authors), Some(core.end_of_grace(now)));
     }
 
     /// Notes the writes of the authors that the context is about to drop. Returns whether the outbox was empty before.

@@ -22,7 +22,7 @@ use crate::store::rows::row_iter::prefetch_rows;
 use crate::store::rows::shard::Shard;
 use crate::store::state::core::{HashedTableKey, StoreState};
 use crate::store::state::disk_log::Checkpoint;
-use crate::store::state::durable::application_table;
+use crate::store::state::durable::{FORGOTTEN_AUTHORS, RestoredAuthors, application_table};
 use crate::store::state::gap_rows::TIME_GAPS;
 use crate::time::Now;
 
@@ -34,6 +34,9 @@ const RESTORE_PREFETCH_ROWS: usize = 256;
 
 /// With more intervals than this, the context of the disk is joined at once: the context must stay small enough to send.
 const MAX_INTERVALS_BEFORE_JOIN: usize = 8_192;
+
+/// A row of `_restored` lists at most this many authors, so that it fits into a datagram.
+const MAX_RESTORED_AUTHORS: usize = 32;
 
 /// The content of a disk, while it is merged into a store.
 #[derive(Debug, Default)]
@@ -79,6 +82,13 @@ impl Restore {
         if !is_broken(Rule::DiskKeepsReplacedShares) {
             self.obsolete = select(&self.rows);
         }
+    }
+
+    /// The authors of whom the disk knows writes, if they are few and its context has them all.
+    fn known_authors(&self) -> RestoredAuthors {
+        let authors: BTreeSet<_> = self.checkpoint.as_ref()?.context.replicas().collect();
+        let has_forgotten = self.first_rows.iter().any(|row| row.table.as_str() == FORGOTTEN_AUTHORS);
+        if has_forgotten || authors.len() > MAX_RESTORED_AUTHORS { None } else { Some(authors) }
     }
 
     /// Whether the disk has stored this row or its removal.
@@ -186,7 +196,7 @@ impl Store {
         };
         if !checkpoint.context.replicas().all(is_known) {
             disk.news = checkpoint.context.clone();
-            self.record_restored_context(core, now, checkpoint.stamp, &disk.tables);
+            self.record_restored_context(core, now, checkpoint.stamp, &disk.tables, disk.known_authors());
         }
         self.merge_disk_rows(core, now, std::mem::take(&mut disk.first_rows), disk);
     }

@@ -44,13 +44,22 @@ pub(in crate::store) struct RestoredContext {
     pub(in crate::store) tables: BTreeSet<u64>,
 }
 
+/// What may follow a [`RestoredContext`] in its row: the only authors of whom that disk knew writes. Without it, the
+/// disk may have known any. Release 0.1.1 neither writes nor reads it.
+pub(in crate::store) type RestoredAuthors = Option<BTreeSet<ReplicaId>>;
+
+fn decode_restored(value: &[u8]) -> Option<(RestoredContext, RestoredAuthors)> {
+    let (context, rest) = postcard::take_from_bytes(value).ok()?;
+    Some((context, postcard::from_bytes(rest).unwrap_or(None)))
+}
+
 /// The three system tables, decoded, and what this replica knows beyond its context.
 #[derive(Debug, Default)]
 pub(in crate::store) struct Durability {
     tables: BTreeSet<Box<[u8]>>,
     /// By the key of the row: author and hash of the value. Islands may each forget other writes of one author.
     forgotten: BTreeMap<(ReplicaId, u64), CausalContext>,
-    restored: BTreeMap<Box<[u8]>, RestoredContext>,
+    restored: BTreeMap<Box<[u8]>, (RestoredContext, RestoredAuthors)>,
     /// The tables that the application declared before the store was open.
     pub(in crate::store) undeclared: BTreeSet<String>,
     /// The part of the context of this replica's disk that has not joined the context yet.
@@ -95,7 +104,7 @@ impl Durability {
             }
             (RESTORED_CONTEXTS, _) => {
                 self.restored.remove(key);
-                self.restored.extend(value.and_then(|value| Some((key.into(), postcard::from_bytes(value).ok()?))));
+                self.restored.extend(value.and_then(|value| Some((key.into(), decode_restored(value)?))));
             }
             _ => {}
         }
@@ -138,7 +147,11 @@ impl Durability {
             // The other rows of the system expire, or are removed again.
             return row.table.as_str() == ROLE_SPECS && self.is_durable(&row.table, &row.key);
         };
-        let has_lost = |disk: &RestoredContext| row.entry.stamp <= disk.stamp && !disk.tables.contains(&xxh3_64(name));
+        let has_lost = |(disk, authors): &(RestoredContext, RestoredAuthors)| {
+            let may_have_known = authors.as_ref().is_none_or(|authors| authors.contains(&row.entry.dot.replica))
+                || is_broken(Rule::AnyDiskMayHaveLost);
+            may_have_known && row.entry.stamp <= disk.stamp && !disk.tables.contains(&xxh3_64(name))
+        };
         is_broken(Rule::MemoryTablesJudged) || (self.tables.contains(name) && !self.restored.values().any(has_lost))
     }
 }

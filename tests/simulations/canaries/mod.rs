@@ -136,6 +136,11 @@ const CANARIES: &[Canary] = &[
         Workload::Scenario(returning_disks::disks_start_with_min_nodes),
         "without all disks",
     ),
+    canary(
+        Rule::AnyDiskMayHaveLost,
+        Workload::Scenario(returning_disks::unrelated_disk_joins_before_an_old_one),
+        "the row came back",
+    ),
     canary(Rule::StaleDiskMerges, Workload::Scenario(returning_disks::stale_disk_joins), "the stale disk is merged"),
     canary(Rule::TypesAlwaysAdopted, Workload::Scenario(returning_disks::disk_meets_another_type), "is not reported"),
     canary(Rule::UnsetTimeCounts, Workload::Scenario(wrong_clocks::island_has_no_time), "the time is wrong"),
