@@ -8,7 +8,7 @@ use tracing::{Event, Level, Metadata, Subscriber};
 
 use super::output::CliOutputPrinter;
 
-const TARGETS: [&str; 2] = ["unisono::cluster::config", "unisono::directory_sync"];
+const TARGETS: [&str; 2] = ["unisono::configuration", "unisono::directory_sync"];
 
 /// A subscriber of `tracing` for these warnings alone. It enables no span.
 pub(crate) struct WarningPrinter(pub(crate) CliOutputPrinter);
