@@ -1,5 +1,6 @@
 //! [`NodeSpawner`]: starts work of the library on the node's runtime, from any thread.
 
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Weak;
 
 use tokio::runtime::Handle;
@@ -9,6 +10,10 @@ use crate::log_scope::LogScope;
 /// Keeps neither the node nor its runtime. After the end of the node, and by default, it drops its tasks.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NodeSpawner(pub(in crate::driver) Weak<NodeTaskHome>);
+
+// A `TableSnapshot` holds one and is unwind safe. A panic cannot leave a spawner half changed: nothing changes it.
+impl UnwindSafe for NodeSpawner {}
+impl RefUnwindSafe for NodeSpawner {}
 
 /// Where the tasks of a node run and log. The `Driver` owns it.
 #[derive(Debug)]
