@@ -211,6 +211,12 @@ impl CausalContext {
         self.replicas.get(&replica).map_or(0, |seen| seen.base)
     }
 
+    /// The highest known sequence number of this replica, also after a gap.
+    pub(crate) fn last_seq(&self, replica: ReplicaId) -> u64 {
+        let Some(seen) = self.replicas.get(&replica) else { return 0 };
+        seen.extra.last_key_value().map_or(seen.base, |(_, last)| *last)
+    }
+
     /// How many writes are known, without those after a gap. The number wraps around, since a forged write may have the
     /// highest sequence number. So compare two of them by their difference.
     pub fn contiguous_dot_count(&self) -> u64 {

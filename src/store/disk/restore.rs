@@ -35,8 +35,8 @@ const RESTORE_PREFETCH_ROWS: usize = 256;
 /// With more intervals than this, the context of the disk is joined at once: the context must stay small enough to send.
 const MAX_INTERVALS_BEFORE_JOIN: usize = 8_192;
 
-/// A row of `_restored` lists at most this many authors, so that it fits into a datagram.
-const MAX_RESTORED_AUTHORS: usize = 32;
+/// A row of `_restored` lists at most this many authors, with about 12 bytes each.
+const MAX_RESTORED_AUTHORS: usize = 1_024;
 
 /// The content of a disk, while it is merged into a store.
 #[derive(Debug, Default)]
@@ -84,11 +84,12 @@ impl Restore {
         }
     }
 
-    /// The authors of whom the disk knows writes, if they are few and its context has them all.
-    fn known_authors(&self) -> RestoredAuthors {
-        let authors: BTreeSet<_> = self.checkpoint.as_ref()?.context.replicas().collect();
+    /// The writes that the context of the disk knows.
+    fn known_authors(&self, context: &CausalContext) -> RestoredAuthors {
+        let listed = context.replicas().take(MAX_RESTORED_AUTHORS);
+        let last_seqs = listed.map(|author| (author, context.last_seq(author))).collect();
         let has_forgotten = self.first_rows.iter().any(|row| row.table.as_str() == FORGOTTEN_AUTHORS);
-        if has_forgotten || authors.len() > MAX_RESTORED_AUTHORS { None } else { Some(authors) }
+        RestoredAuthors { last_seqs, is_complete: !has_forgotten && context.replicas().count() <= MAX_RESTORED_AUTHORS }
     }
 
     /// Whether the disk has stored this row or its removal.
@@ -196,7 +197,8 @@ impl Store {
         };
         if !checkpoint.context.replicas().all(is_known) {
             disk.news = checkpoint.context.clone();
-            self.record_restored_context(core, now, checkpoint.stamp, &disk.tables, disk.known_authors());
+            let authors = disk.known_authors(&checkpoint.context);
+            self.record_restored_context(core, now, checkpoint.stamp, &disk.tables, authors);
         }
         self.merge_disk_rows(core, now, std::mem::take(&mut disk.first_rows), disk);
     }

@@ -44,13 +44,19 @@ pub(in crate::store) struct RestoredContext {
     pub(in crate::store) tables: BTreeSet<u64>,
 }
 
-/// What may follow a [`RestoredContext`] in its row: the only authors of whom that disk knew writes. Without it, the
-/// disk may have known any. Release 0.1.1 neither writes nor reads it.
-pub(in crate::store) type RestoredAuthors = Option<BTreeSet<ReplicaId>>;
+/// What may follow a [`RestoredContext`] in its row: which writes that disk knew. Its stamp does not say that, because a
+/// replica knows writes whose stamps were too far ahead for its clock. Release 0.1.1 neither writes nor reads this.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(in crate::store) struct RestoredAuthors {
+    /// The highest known sequence number of each author.
+    pub(in crate::store) last_seqs: BTreeMap<ReplicaId, u64>,
+    /// Whether the disk knew no other author.
+    pub(in crate::store) is_complete: bool,
+}
 
 fn decode_restored(value: &[u8]) -> Option<(RestoredContext, RestoredAuthors)> {
     let (context, rest) = postcard::take_from_bytes(value).ok()?;
-    Some((context, postcard::from_bytes(rest).unwrap_or(None)))
+    Some((context, postcard::from_bytes(rest).unwrap_or_default()))
 }
 
 /// The three system tables, decoded, and what this replica knows beyond its context.
@@ -148,9 +154,12 @@ impl Durability {
             return row.table.as_str() == ROLE_SPECS && self.is_durable(&row.table, &row.key);
         };
         let has_lost = |(disk, authors): &(RestoredContext, RestoredAuthors)| {
-            let may_have_known = authors.as_ref().is_none_or(|authors| authors.contains(&row.entry.dot.replica))
-                || is_broken(Rule::AnyDiskMayHaveLost);
-            may_have_known && row.entry.stamp <= disk.stamp && !disk.tables.contains(&xxh3_64(name))
+            let may_have_known = match authors.last_seqs.get(&row.entry.dot.replica) {
+                Some(last) => row.entry.dot.seq <= *last,
+                None if authors.is_complete && !is_broken(Rule::AnyDiskMayHaveLost) => false,
+                None => row.entry.stamp <= disk.stamp,
+            };
+            may_have_known && !disk.tables.contains(&xxh3_64(name))
         };
         is_broken(Rule::MemoryTablesJudged) || (self.tables.contains(name) && !self.restored.values().any(has_lost))
     }

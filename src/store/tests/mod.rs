@@ -3,6 +3,7 @@
 mod first_pull;
 mod local_writes;
 mod merge_laws;
+mod restored_contexts;
 mod sessions;
 mod stable_time;
 mod zero_copy;
