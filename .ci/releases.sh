@@ -27,6 +27,13 @@ cargo_of() {
     fi
     tree=$(mktemp -d "$scratch/tree.XXXXXX")
     git archive "$commit" | tar -x -m -C "$tree"
+    cargo_in "$tree" "$@"
+}
+
+# `cargo_in DIRECTORY ARGUMENTS` does the same for files that are there already.
+cargo_in() {
+    local tree=$1
+    shift
     local profile=(debug=false build-override.debug-assertions=false package.unisono.codegen-units=15)
     (cd "$tree" && cargo "${profile[@]/#/--config=profile.dev.}" "$@" --target-dir "$target")
 }

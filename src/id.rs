@@ -183,6 +183,25 @@ pub(crate) mod word {
     }
 }
 
+/// Stands for a set of members: equal sets have equal ids, whatever the order. Stored rows have it, so the hash must not
+/// change.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct MemberSetId(u64);
+
+impl MemberSetId {
+    /// The id of this set with one more member.
+    #[must_use]
+    pub(crate) fn with(self, member: ReplicaId) -> Self {
+        self.with_named(&member.0.to_be_bytes())
+    }
+
+    /// As [`with`](Self::with), for what has no replica id.
+    #[must_use]
+    pub(crate) fn with_named(self, name: &[u8]) -> Self {
+        Self(self.0.wrapping_add(xxhash_rust::xxh3::xxh3_64(name)))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

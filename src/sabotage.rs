@@ -315,8 +315,50 @@ rules! {
     /// A successor starts although its node lacks writes of the previous host.
     ///
     /// The rule: a successor starts when its causal context has no gap below the row that released the claim. It waits
-    /// at most 3 s, and not for a host that crashed.
+    /// at most 3 s.
     HastySuccessor = "hasty-successor", "engine/scheduling/predecessors.rs";
+    /// After a crash, a successor starts without the writes that other members hold of the previous host.
+    CrashedHostNotFetched = "crashed-host-not-fetched", "engine/scheduling/absent_hosts.rs";
+    /// A saved entity answers before another member holds its version.
+    ///
+    /// Breaks rule 1 of `docs/saved-entities.md`.
+    AnswerBeforeCopy = "answer-before-copy", "engine/witnesses/round.rs";
+    /// A member confirms the writes of an instance although it knows a higher token.
+    ///
+    /// Breaks rule 2 of `docs/saved-entities.md`.
+    WitnessNeverRefuses = "witness-never-refuses", "engine/witnesses/knowledge.rs";
+    /// A takeover is granted although this node lacks writes that a witness holds.
+    ///
+    /// Breaks rule 3 of `docs/saved-entities.md`.
+    TakeoverWithoutFetch = "takeover-without-fetch", "engine/witnesses/round.rs";
+    /// A witness says what it holds before it has the token of the successor.
+    ///
+    /// Breaks rule 4 of `docs/saved-entities.md`.
+    ReportBeforePromise = "report-before-promise", "engine/witnesses/answering.rs";
+    /// A save replaces all versions that the node holds, also those that the entity has not read.
+    ///
+    /// Breaks rule 5 of `docs/saved-entities.md`.
+    SaveReplacesUnread = "save-replaces-unread", "cluster/table/saved.rs";
+    /// Of two versions of a saved state, the one with the later stamp wins.
+    ///
+    /// Breaks rule 6 of `docs/saved-entities.md`.
+    LaterVersionWins = "later-version-wins", "typed/saved.rs";
+    /// A saved entity carries out a repeated call again.
+    ///
+    /// Breaks rule 7 of `docs/saved-entities.md`.
+    RepeatedCallRunsAgain = "repeated-call-runs-again", "patterns/entity/saved/call_log.rs";
+    /// A process confirms copies before it has fetched the promises that its predecessor made.
+    ///
+    /// Breaks rule 8 of `docs/saved-entities.md`.
+    NewWitnessConfirms = "new-witness-confirms", "engine/witnesses/answering.rs";
+    /// Each version with a lower token counts as never acknowledged, and is dropped.
+    ///
+    /// Breaks rule 9 of `docs/saved-entities.md`.
+    LowerTokensDropped = "lower-tokens-dropped", "typed/saved.rs";
+    /// After a stop of all, a takeover does not wait for the other disks.
+    ///
+    /// Breaks rule 10 of `docs/saved-entities.md`.
+    TakeoverBeforeDisks = "takeover-before-disks", "engine/witnesses/mod.rs";
     /// A successor starts before the other instance has stopped.
     ///
     /// The rule: a role stops on one node before it starts on the next, unless its spec says `MakeBeforeBreak`.

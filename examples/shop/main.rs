@@ -3,21 +3,21 @@
 //! ```text
 //! cargo run --example shop             # kills, pauses, replaces and stops the nodes, and checks each promise
 //! cargo run --example shop -- --web    # keeps the nodes running; each serves a page
-//! cargo run --example shop -- upgrade --other OLD    # a rolling upgrade from the executable OLD, and a downgrade
+//! cargo run --example shop -- upgrade OLD REBUILT    # a rolling upgrade between two builds of a released shop
 //! ```
 //!
 //! | The shop has | made of |
 //! |---|---|
 //! | who is online in a room | presence |
 //! | the lines of a room | a topic |
-//! | a cart for each user | an entity, and a durable table |
+//! | a cart for each user | a saved entity |
 //! | a rate limit | counters that expire |
 //! | a report every two seconds | a timer in a role |
 //! | a directory of its nodes | a role on every node, and presence |
 //! | settings | a durable table |
 //!
-//! The inspector of each node shows the tables as JSON. Try `unisono --at ADDRESS tables carts`, or change the settings
-//! with `unisono --at ADDRESS set settings shop '{"banner": "Sale", "limit": 10, "window_seconds": 10}'`.
+//! The inspector of each node shows the tables as JSON. Try `unisono --at ADDRESS tables entity:saved-cart`, or
+//! `unisono --at ADDRESS set settings shop '{"banner": "Sale", "limit": 10, "window_seconds": 10}'`.
 //!
 //! Read `service.rs`: it is the whole service, and the only file that uses the library. The rest starts its processes
 //! ([`fleet`]), and uses them from outside as a browser does ([`script`], [`upgrade`]).
@@ -71,7 +71,7 @@ async fn main() -> ExitCode {
             Err("give cargo `--features inspector,storage`".into())
         }
         [] => unless_interrupted(script::run()).await,
-        ["upgrade", "--other", other] => unless_interrupted(upgrade::run(other.as_ref())).await,
+        ["upgrade", old, rebuilt] => unless_interrupted(upgrade::run(old.as_ref(), rebuilt.as_ref())).await,
         ["--web"] => tokio::select! {
             biased;
             result = shutdown_signal() => result.map_err(Into::into),
@@ -84,7 +84,7 @@ async fn main() -> ExitCode {
             std::process::exit(result.inspect_err(|why| eprintln!("{name}: {why}")).is_err().into());
         }
         _ => {
-            eprintln!("usage: shop [--web | upgrade --other OLD]");
+            eprintln!("usage: shop [--web | upgrade OLD REBUILT]");
             return ExitCode::from(2);
         }
     };

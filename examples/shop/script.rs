@@ -91,7 +91,6 @@ impl Script {
         Ok(())
     }
 
-    /// After `kill -9`, the last writes of the node may be lost. So a cart may have less than was added, but not more.
     async fn kill_one(&mut self) -> Result {
         let victim = self.report_host().await?;
         let survivor = self.fleet.nodes().into_iter().find(|node| node.name != victim.name).ok_or("no other node")?;
@@ -105,9 +104,9 @@ impl Script {
         self.check_online(None).await?;
         for user in &users {
             let apples = until(async || count_apples(survivor, user).await).await?;
-            ensure!(apples <= 1, "{user} has {apples} apples, and added one");
+            ensure!(apples == 1, "{user} has {apples} apples, and added one");
         }
-        self.passed(&format!("carts: all {CARTS} answer again"));
+        self.passed(&format!("carts: all {CARTS} answer again, and none has lost its apple"));
         self.check_reports(survivor).await?;
 
         self.step(&format!("{} starts again, and its user returns", victim.name));

@@ -14,9 +14,8 @@ use futures_util::{SinkExt as _, StreamExt as _};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::{net::TcpListener, time::timeout};
-use unisono::entity::{EntityContext, EntitySpec};
+use unisono::entity::{EntitySpec, SavedContext, SavedEntity};
 use unisono::presence::Presence;
-use unisono::role::{Message, RoleProtocol};
 use unisono::{Builder, Cluster, Counter, Lww, NodeId, RoleContext, RoleSpec, Table, TableConfig};
 use unisono::{config::Preset, inspector::Inspector, member::ReplicateTo, timer::Every};
 
@@ -39,7 +38,7 @@ pub(crate) async fn run(
     let registrar = move |context| run_registrar(context, listing.clone());
 
     let builder = Cluster::builder().name(cluster).node(node).port(0).preset(Preset::Lan).data_dir(data_dir);
-    let builder = peers.iter().fold(builder, Builder::peer).entity_kind(EntitySpec::new("cart").shards(16), run_cart);
+    let builder = peers.iter().fold(builder, Builder::peer).saved_entity::<Cart>(EntitySpec::new(CARTS).shards(16));
     let builder = builder.role_kind("registrar", registrar).role(RoleSpec::new("registrar").on_every_node());
     let cluster = builder.role_kind("report", run_report).role(RoleSpec::new("report")).start().await?;
     cluster.wait_ready(TIMEOUT).await?;
@@ -67,7 +66,6 @@ struct Shop {
     cluster: Cluster,
     /// The users of each room.
     online: Presence<Name, Name>,
-    carts: Table<Name, Lww<Cart>>,
     /// How often each user has changed the cart in the present window.
     changes: Table<Name, Counter>,
     settings: Table<String, Lww<Settings>>,
@@ -81,7 +79,6 @@ impl Shop {
         Ok(Self {
             cluster: cluster.clone(),
             online: cluster.presence("online")?,
-            carts: cluster.table(TableConfig::new("carts").durable())?.readable(),
             changes: cluster.table("changes")?.readable(),
             settings: cluster.table(TableConfig::new("settings").durable())?.readable(),
             reports: cluster.table(TableConfig::new("reports").durable().ttl(900 * SECOND))?.readable(),
@@ -149,7 +146,9 @@ async fn chat(shop: Shop, Visit { room, user }: Visit, socket: WebSocket) -> Res
     }
 }
 
-// Carts: an entity for each user, behind a rate limit.
+// Carts: a saved entity for each user, behind a rate limit.
+
+const CARTS: &str = "saved-cart";
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Cart(BTreeMap<Item, u32>);
@@ -168,29 +167,21 @@ enum CartCall {
     Empty,
 }
 
-impl RoleProtocol for Cart {
+impl SavedEntity for Cart {
+    type Key = Name;
     type Call = CartCall;
     /// The cart after the call, and the node that runs it.
     type Reply = (Cart, NodeId);
-    type Cast = ();
-}
 
-/// Starts with the first call for a user, on one node. It takes one call at a time, so no change overwrites another.
-async fn run_cart(context: EntityContext<Name>) -> Result {
-    let (shop, user, mut mailbox) = (Shop::open(context.cluster())?, context.key(), context.mailbox::<Cart>());
-    let mut cart = shop.carts.get(user).unwrap_or_default();
-    while let Some(Message::Call(call, caller)) = mailbox.next().await {
+    /// Runs on one node, one call at a time. The caller gets the reply when a second node has the cart.
+    async fn call(&mut self, call: CartCall, context: &mut SavedContext<Self>) -> Result<(Cart, NodeId)> {
         match call {
             CartCall::Look => {}
-            CartCall::Add(item) => *cart.0.entry(item).or_default() += 1,
-            CartCall::Empty => cart.0.clear(),
+            CartCall::Add(item) => *self.0.entry(item).or_default() += 1,
+            CartCall::Empty => self.0.clear(),
         }
-        if !matches!(call, CartCall::Look) {
-            shop.carts.insert(user, &cart)?;
-        }
-        caller.reply((cart.clone(), shop.cluster.node().clone()));
+        Ok((self.clone(), context.cluster().node().clone()))
     }
-    Ok(())
 }
 
 async fn call_cart(State(shop): State<Shop>, Query(User { user }): Query<User>, Json(call): Json<CartCall>) -> Answer {
@@ -201,7 +192,7 @@ async fn call_cart(State(shop): State<Shop>, Query(User { user }): Query<User>, 
             return Err(Refusal(StatusCode::TOO_MANY_REQUESTS, format!("At most {limit} changes in {window:?}.")));
         }
     }
-    let (cart, node) = shop.cluster.entity::<Cart>("cart", &user)?.call_within(call, TIMEOUT).await?;
+    let (cart, node) = shop.cluster.saved_entity::<Cart>(CARTS, &user)?.call_within(call, TIMEOUT).await?;
     Ok(Json(json!({ "items": cart, "node": node })))
 }
 
@@ -217,8 +208,9 @@ struct Report {
 async fn run_report(context: RoleContext) -> Result {
     let (shop, mut ticks) = (Shop::open(context.cluster())?, context.ticks("report", Every::new(REPORT_PERIOD))?);
     while let Some(tick) = ticks.next().await {
+        let carts = shop.cluster.saved_keys::<Cart>(CARTS)?.len();
         // The slot is the key, so a slot that runs again after a crash makes no second report.
-        shop.reports.insert(&tick.slot().as_millis(), &Report { missed: tick.missed(), carts: shop.carts.len() })?;
+        shop.reports.insert(&tick.slot().as_millis(), &Report { missed: tick.missed(), carts })?;
         // The report must not die with this node once the slot is done. A node that leaves meanwhile gives an error.
         let _ = shop.cluster.wait_replicated(ReplicateTo::All, TIMEOUT).await;
         tick.done()?;

@@ -1,17 +1,18 @@
-//! A rolling upgrade from another version of this program, and a rolling downgrade back. Chat, presence, carts, the
-//! report and the settings must work at each step, and each version must start from the disks of the other. No node is
-//! killed or paused.
+//! A rolling upgrade of a released shop to the same source with this library, and a rolling downgrade back. Chat,
+//! presence, carts, the report and the settings must work at each step, and each build must start from the disks of the
+//! other. Then two nodes run this program, whose carts are saved. No node is killed or paused.
 
 use std::path::Path;
+use std::time::Duration;
 
 use crate::Result;
 use crate::fleet::NAMES;
+use crate::requests::{add_apple, count_apples};
 use crate::script::Script;
 use crate::shoppers::Shoppers;
 
-pub(crate) async fn run(other: &Path) -> Result {
-    let this = std::env::current_exe()?;
-    let changes = [("upgraded", this.as_path()), ("downgraded", other)];
+pub(crate) async fn run(other: &Path, rebuilt: &Path) -> Result {
+    let changes = [("upgraded", rebuilt), ("downgraded", other)];
     let mut script = Script::new()?;
     script.fleet.program = other.to_owned();
     script.start().await?;
@@ -35,7 +36,26 @@ pub(crate) async fn run(other: &Path) -> Result {
         script.fleet.program = program.to_owned();
         script.stop_all(&settings, &counts).await?;
     }
+    introduce_saved_carts(&mut script).await?;
     println!("all promises hold");
+    Ok(())
+}
+
+/// Released nodes cannot confirm a save, so the first upgraded node answers only beside a second one.
+async fn introduce_saved_carts(script: &mut Script) -> Result {
+    script.step("two nodes get saved carts");
+    script.fleet.program = std::env::current_exe()?;
+    script.fleet.stop(NAMES[0]).await?;
+    let first = script.fleet.start(NAMES[0], 0)?;
+    if let Ok(answer) = tokio::time::timeout(Duration::from_secs(2), count_apples(first, "ann")).await {
+        return Err(format!("the first upgraded node answers {answer:?}").into());
+    }
+    script.fleet.stop(NAMES[1]).await?;
+    script.fleet.start(NAMES[1], 0)?;
+    if add_apple(first, "ann").await? != 1 {
+        return Err("the saved cart has another number of apples than one".into());
+    }
+    script.passed("carts: the first upgraded node waits for the second, and then answers beside a released one");
     Ok(())
 }
 

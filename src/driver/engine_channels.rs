@@ -302,7 +302,12 @@ impl DriverParts {
             counts,
             beacons,
             end,
-            home: Arc::new(NodeTaskHome { runtime: Handle::current(), log }),
+            home: Arc::new(NodeTaskHome {
+                runtime: Handle::current(),
+                log,
+                #[cfg(feature = "testkit")]
+                freezer: Arc::default(),
+            }),
             _keep_alive: Box::new(keep_alive),
         }
     }

@@ -18,8 +18,8 @@
 //! of randomness is the seed. The same inputs at the same times give the same outputs.
 //!
 //! [`Engine`] owns the state of all parts. A part imports and borrows only the parts before it in this order: context,
-//! members, transport, scheduling, sync, messaging, admission, lifecycle, queries, doctor. `NetContext` lends the first
-//! three, with the streams, as one value. The methods of a type stand in the part that defines it, but many fields are
+//! members, transport, scheduling, sync, witnesses, messaging, admission, lifecycle, queries, doctor. `NetContext` lends
+//! the first three, with the streams, as one value. The methods of a type stand in the part that defines it, but many fields are
 //! open to the whole engine: later parts and `dispatch` read them and write them. The sets that `Members` derives are
 //! private. `dispatch` passes inputs, and the results of each part, to the parts that they concern. No part has a
 //! method on the whole engine.
@@ -44,6 +44,7 @@ mod scheduling;
 mod sync;
 mod timers;
 mod transport;
+mod witnesses;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -65,6 +66,8 @@ pub(crate) use api::shard_events::EventLines;
 pub use api::stats::EngineStats;
 pub use api::status::{Liveness, Member, MemberKeys, Phase, RoleHost, RoleStatus, Status, Unplaced};
 pub use api::vitals::{DatagramCounts, MemberVitals, Tally, Vitals};
+pub(crate) use api::witness::MemberSets;
+pub use api::witness::{Quorum, Verdict, WitnessGoal};
 pub(crate) use dispatch::doctor::DoctorOnlyEngine;
 pub use gate::EngineEncryptionLayer;
 #[cfg(feature = "testkit")]
@@ -77,6 +80,7 @@ pub(crate) use protocol::probe::StreamConnectResult;
 #[cfg(feature = "testkit")]
 #[doc(hidden)]
 pub use protocol::traffic_labels::datagram_traffic_label;
+pub use protocol::witness::Term;
 pub(crate) use scheduling::registry::describe_spec_differences;
 
 pub use crate::roles::{RoleReport, RoleStart};
@@ -100,6 +104,7 @@ pub struct Engine {
     backoff: backoff::TimerBackoff,
     members: members::Members,
     replication: sync::Replication,
+    witnesses: witnesses::Witnesses,
     streams: transport::stream_table::StreamTable,
     join: lifecycle::join::JoinState,
     /// The content of the data directory, until the node is ready.
@@ -139,6 +144,7 @@ impl Engine {
             backoff: backoff::TimerBackoff::new(config.timing.clone()),
             members: members::Members::new(&config),
             replication: sync::Replication::new(now.instant, &config),
+            witnesses: witnesses::Witnesses::default(),
             streams: transport::stream_table::StreamTable::default(),
             join: lifecycle::join::JoinState::default(),
             past: None,
@@ -311,6 +317,7 @@ impl Engine {
             let moved = self.drain_membership_outputs()
                 | self.send_locally_written_rows()
                 | self.roles.reconcile(&mut self.cx, &mut self.members)
+                | self.witnesses.poll(net!(self), &mut self.roles, &mut self.replication)
                 | self.poll_name_holder_checks();
             if !moved {
                 break;

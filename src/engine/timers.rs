@@ -37,6 +37,8 @@ pub(super) enum EngineTimer {
     Housekeeping,
     /// Ask the members whose answer is awaited: by a caller that waits for convergence, or by this node if it leaves.
     QueryMembers,
+    /// Ask witnesses again.
+    Witnesses,
     /// Check message streams that show no sign of life, and broken links.
     LinkCheck,
     /// End the time for which this node is unready after flapping.

@@ -90,4 +90,7 @@
 //! reports [`Event::EntityShardsDiffer`](crate::Event::EntityShardsDiffer). Nodes of a version without entities can be
 //! members; they host no shards.
 
-pub use crate::patterns::{EntityContext, EntityMailbox, EntityRef, EntitySpec};
+pub use crate::patterns::{
+    EntityContext, EntityKey, EntityMailbox, EntityRef, EntitySpec, KeptVersion, SavedContext, SavedEntity, SavedRef,
+    merge_versions,
+};

@@ -5,7 +5,7 @@
 //! | `presence` | owner rows, hidden while their owner is outside the view |
 //! | `topic` | a presence entry for each interested node; a link with credits to each |
 //! | `timer` | a loop in a role; a row with the last slot |
-//! | `entity` | a role for each shard, whose inbox has a queue for each key |
+//! | `entity` | a role for each shard, whose inbox has a queue for each key; if saved, a table of versions |
 //! | `server` | a loop over a mailbox; a table, and a record of its creation |
 //!
 //! A pattern reaches its node only through the handle, and keeps its state in the node's extensions. Nothing below this
@@ -18,6 +18,7 @@ pub(crate) mod server;
 pub(crate) mod timer;
 pub(crate) mod topic;
 
+pub use entity::saved::{EntityKey, KeptVersion, SavedContext, SavedEntity, SavedRef, merge_versions};
 pub use entity::{EntityContext, EntityMailbox, EntityRef, EntitySpec};
 pub use presence::{Presence, PresenceConfig, PresenceError, PresenceId, Tracked};
 pub use server::{

@@ -144,6 +144,11 @@ impl IssuedFencingTokens {
         tokens.find(|(_, instance)| !lives(**instance)).map(|(token, _)| *token)
     }
 
+    /// The highest token of a role.
+    pub(crate) fn highest(&self, role: &str) -> Option<FencingToken> {
+        self.roles.get(role)?.last_key_value().map(|(token, _)| *token)
+    }
+
     /// Whether a token has a row.
     pub(crate) fn contains(&self, role: &str, token: FencingToken) -> bool {
         self.roles.get(role).is_some_and(|tokens| tokens.contains_key(&token))

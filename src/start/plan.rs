@@ -22,7 +22,7 @@ use crate::cluster::load::HardwareMonitor;
 use crate::cluster::load::LoadTracker;
 use crate::cluster::messaging::{LocalNodeView, MessageRouter};
 use crate::cluster::node::{ClusterHandleTimeouts, Node, NodeConstructorArgs};
-use crate::cluster::role::{CallHandlerFactories, RoleFactories};
+use crate::cluster::role::{CallHandlerFactories, RoleFactories, StartHook};
 use crate::cluster::table::TableContext;
 use crate::configuration::{Config, MonitorConfig, ValidatedConfig};
 use crate::driver::{BindConfig, Clock, Driver, RoleRunner, WatchSender};
@@ -71,6 +71,8 @@ pub(crate) struct ClusterHandleParts {
     timeouts: ClusterHandleTimeouts,
     pub(super) monitor: MonitorConfig,
     handlers: CallHandlerFactories,
+    on_start: Vec<StartHook>,
+    has_data_dir: bool,
     pub(crate) keys: watch::Sender<KeySet>,
     key_file: Option<PathBuf>,
     recorder: RecorderConfig,
@@ -100,6 +102,8 @@ pub(crate) trait SimulatedNodeStarter: Send {
 impl NodeStartupPlan {
     pub(crate) fn new(config: &Config, settings: &ValidatedConfig, mut factories: RoleFactories) -> Self {
         let handlers = std::mem::take(&mut factories.handlers);
+        let on_start = std::mem::take(&mut factories.on_start);
+        let has_data_dir = factories.has_data_dir;
         let made = WatchSender::new(None);
         let timeouts = ClusterHandleTimeouts {
             converge: settings.converge_timeout,
@@ -125,6 +129,8 @@ impl NodeStartupPlan {
                 timeouts,
                 monitor: settings.monitor,
                 handlers,
+                on_start,
+                has_data_dir,
                 keys,
                 key_file,
                 recorder: config.recorder.clone(),
@@ -199,6 +205,9 @@ impl ClusterHandleParts {
         };
         let cluster = Cluster::new_owning_handle(Arc::new(Node::new(parts, driver)));
         crate::patterns::topic::install_topic_hub(&cluster);
+        for hook in &self.on_start {
+            hook(&cluster, self.has_data_dir);
+        }
         // An error does no harm: the names were checked before, and a node that is gone answers no calls.
         let _ = self.handlers.spawn_all(&cluster);
         if let Some(path) = self.key_file {

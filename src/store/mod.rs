@@ -332,6 +332,20 @@ impl Store {
         self.lock().context.replicas_with_gaps().collect()
     }
 
+    /// A hash of the known writes of all authors but the `present` members. Equal on replicas that know the same ones.
+    pub(crate) fn hash_of_absent_writes(&self, present: &std::collections::BTreeSet<ReplicaId>) -> u64 {
+        let core = self.lock();
+        let absent = core.roster.iter().filter(|member| !present.contains(member));
+        absent.fold(core.departed_hash, |hash, member| hash.wrapping_add(core.context.replica_hash(*member)))
+    }
+
+    /// For how long the cluster has existed. Call this before the rows of a disk are merged.
+    pub(crate) fn age_of_cluster(&self, now: Now) -> std::time::Duration {
+        let time = self.estimated(now);
+        let founded = self.oldest_system_stamp().unwrap_or(time);
+        std::time::Duration::from_millis(time.as_millis().saturating_sub(founded.as_millis()))
+    }
+
     /// The sums of all buckets.
     pub fn bucket_hashes(&self) -> BucketHashes {
         self.lock().sums.buckets.clone()

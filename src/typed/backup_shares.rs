@@ -4,6 +4,7 @@
 //! share, and an import compares the shares of a key with those that the node holds.
 
 use super::lineage::{ReplicaSharesOfKey, decode_replica_share_lineage};
+use super::saved::Saved;
 use super::share::{RESTORED_NODE_HASH, decode_replica_share, row_key_without_replica, user_key_of_row_key};
 use super::value::{Bag, Counter, MultiValue, Set, TableValue};
 use crate::sabotage::{Rule, is_broken};
@@ -11,7 +12,7 @@ use crate::store::{ImportCounts, Row, TableName};
 use crate::time::Stamp;
 
 /// The suffixes of the tables whose shares replace each other.
-const SUFFIXES_WITH_LINEAGE: [&str; 3] = ["counter", "multi", "merge"];
+const SUFFIXES_WITH_LINEAGE: [&str; 4] = ["counter", "multi", "merge", "saved"];
 
 fn suffix(table: &TableName) -> Option<&str> {
     table.as_str().split_once('|').map(|(_, suffix)| suffix)
@@ -113,7 +114,7 @@ pub(crate) fn shares_to_import(held: &[Row], rows: &[Row], is_old: bool, counts:
         news.clear();
     }
     if let Some(table) = news.first().map(|row| row.table.clone()).filter(|_| !present.live.is_empty()) {
-        if holds::<MultiValue<()>>(&table) {
+        if holds::<MultiValue<()>>(&table) || holds::<Saved<()>>(&table) {
             // A newer value may have replaced an older one, and no longer say so.
             let newest = held.iter().filter(|row| present.live.contains_key(&row.key)).map(written_at).max();
             news.retain(|row| Some(written_at(row)) > newest);

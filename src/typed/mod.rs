@@ -30,6 +30,7 @@ mod lineage;
 mod removal_record;
 pub(crate) mod restored_shares;
 mod row_codec;
+pub(crate) mod saved;
 mod schema;
 mod share;
 mod share_index;

@@ -7,14 +7,17 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
+
 use super::backup_shares::{holds, merged};
 use super::fold::MAX_FOLDED_AUTHORS;
 use super::folds_of_key::ReplacedVersions;
 use super::lineage::{ReplicaShareLineage, ReplicaSharesOfKey};
 use super::row_codec::{RowError, decode_value, encode_value};
+use super::saved::{Saved, SavedVersion, ranked_versions};
 use super::share::{
-    RESTORED_NODE_HASH, ReplicaShareAuthor, decode_replica_share, replica_share_row_key, replica_share_row_value,
-    user_key_of_row_key,
+    RESTORED_NODE_HASH, ReplicaShareAuthor, ReplicaShareRows, decode_replica_share, replica_share_row_key,
+    replica_share_row_value, user_key_of_row_key,
 };
 use super::share_index::{decode_replica_shares, merge_replica_shares};
 use super::value::{Counter, MultiValue};
@@ -60,6 +63,9 @@ pub(crate) fn comparable_value(rows: &[Row]) -> Option<ComparableValue> {
     {
         return Some(ComparableValue::Sum(sum));
     }
+    if holds::<Saved<()>>(&rows[0].table) {
+        return Some(ComparableValue::Payloads([saved_state(&live)?.to_vec()].into()));
+    }
     let shares = decode_replica_shares::<MultiValue<()>>(&live).unwrap_or_default();
     Some(ComparableValue::Payloads(shares.iter().map(|share| share.payload.to_vec()).collect()))
 }
@@ -80,9 +86,14 @@ pub(crate) fn restore_shares(
     let Some(key) = held.iter().chain(wanted).find_map(|row| user_key_of_row_key(&row.key)) else { return Ok(()) };
     let present = merged(&held);
     let backup = merged(wanted);
-    let shares = shares_by_author(&backup, wanted)?;
+    let mut shares = shares_by_author(&backup, wanted)?;
     if shares.is_empty() && present.live.is_empty() {
         return Ok(());
+    }
+    if holds::<Saved<()>>(table.name()) {
+        // Under its former author, the version would lose against the next save of a running entity.
+        let payload = SavedVersion::by_operator(&present.live, saved_state(&backup.live)).encode()?;
+        shares = [(writer.replica(), RestoredShare { node: 0, payload, expires: None })].into();
     }
     let mut kept = BTreeSet::new();
     for author in shares.keys() {
@@ -106,6 +117,11 @@ pub(crate) fn restore_shares(
         }
     }
     Ok(())
+}
+
+/// The state of the winning version of a saved entity.
+fn saved_state(live: &ReplicaShareRows) -> Option<Bytes> {
+    ranked_versions(live).ok()?.into_iter().next()?.state
 }
 
 /// The shares that make up the value of a backup. Leaves out rows that are no shares.

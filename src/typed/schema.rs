@@ -5,7 +5,7 @@ use super::value::TableValue;
 /// Describes the types of a table by their names without paths: `String -> Lww<Car>`. Two programs that use the same
 /// names are assumed to mean the same types.
 pub fn describe_schema<K, T: TableValue>() -> String {
-    format!("{} -> {}", strip_module_paths(std::any::type_name::<K>()), strip_module_paths(std::any::type_name::<T>()))
+    format!("{} -> {}", strip_module_paths(std::any::type_name::<K>()), strip_module_paths(T::type_name()))
 }
 
 /// The name of a type without paths: of names joined by `::`, only the last one remains.

@@ -8,6 +8,7 @@ use std::sync::{Arc, RwLock, RwLockReadGuard};
 use super::folding::fold_shares_of_key;
 use super::lineage::{ReplicaShareLineage, ReplicaSharesOfKey};
 use super::row_codec::RowError;
+use super::saved::{SAVED_LAYOUT, is_unsettled};
 use super::share::{self, DecodedReplicaShare, ReplicaShareLayout, ReplicaShareRows};
 use super::shares_snapshot::ReplicaShareSnapshot;
 use super::value::{Counter, TableValue};
@@ -41,6 +42,8 @@ struct ReplicaShareIndexState {
     compaction_cursor: Box<[u8]>,
     /// The keys that the present pass of folding has not checked yet.
     keys_to_fold: Vec<Arc<[u8]>>,
+    /// In a table of saved states: the keys that are [unsettled](is_unsettled).
+    unsettled_keys: BTreeSet<Arc<[u8]>>,
 }
 
 impl ReplicaShareIndex {
@@ -79,6 +82,11 @@ impl ReplicaShareIndex {
         self.read_lock().snapshot.shares.keys_from(first, most)
     }
 
+    /// The keys of saved states with several versions, or of deleted ones.
+    pub(crate) fn unsettled_keys(&self) -> Vec<Arc<[u8]>> {
+        self.read_lock().unsettled_keys.iter().cloned().collect()
+    }
+
     /// A snapshot of the shares of all keys.
     pub fn snapshot(&self) -> ReplicaShareSnapshot {
         self.read_lock().snapshot.clone()
@@ -106,6 +114,14 @@ impl ReplicaShareIndex {
 }
 
 impl ReplicaShareIndexState {
+    fn note_whether_unsettled(&mut self, key: &[u8]) {
+        if self.snapshot.all_crdt_shares_of_key(key).is_some_and(|shares| is_unsettled(&shares.live)) {
+            self.unsettled_keys.insert(key.into());
+        } else {
+            self.unsettled_keys.remove(key);
+        }
+    }
+
     /// Applies what one batch changed of one key. Returns the change of its value if `is_watched`.
     fn apply_changes(
         &mut self,
@@ -154,7 +170,14 @@ impl ChangeSink for ReplicaShareIndex {
             // Checked under the lock: a watcher that was added before a read receives every change
             // that the read did not show.
             let is_watched = !self.sinks.is_empty();
-            by_key.iter().filter_map(|(key, changes)| keys.apply_changes(is_watched, key, changes)).collect()
+            let mut told = Vec::new();
+            for (key, changes) in &by_key {
+                told.extend(keys.apply_changes(is_watched, key, changes));
+                if self.layout == SAVED_LAYOUT {
+                    keys.note_whether_unsettled(key);
+                }
+            }
+            told
         };
         if !told.is_empty() {
             self.sinks.notify(&told);

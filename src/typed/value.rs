@@ -175,6 +175,12 @@ pub trait TableValue: sealed::SealedValue + 'static {
     #[doc(hidden)]
     const SUFFIX: Option<&'static str> = None;
 
+    /// What nodes and disks compare to notice another type.
+    #[doc(hidden)]
+    fn type_name() -> &'static str {
+        std::any::type_name::<Self>()
+    }
+
     /// Decodes the value of a key from its row.
     #[doc(hidden)]
     fn read_row(row: &[u8]) -> Result<Self::Value, RowError> {
@@ -365,6 +371,6 @@ impl fmt::Debug for Counter {
 
 impl sealed::SealedValue for Counter {}
 
-mod sealed {
+pub(super) mod sealed {
     pub trait SealedValue {}
 }

@@ -123,6 +123,7 @@ const CLUSTER: &[&str] = &[
     "persistence",
     "recording",
     "roles",
+    "sabotage",
     "seal",
     "signals",
     "store",

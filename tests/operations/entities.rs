@@ -1,6 +1,6 @@
 //! The inspector and the command show an entity type as one line, also on a node that does not host it.
 
-use unisono::entity::{EntityContext, EntitySpec};
+use unisono::entity::{EntityContext, EntitySpec, SavedContext, SavedEntity};
 
 use super::command::{assert_output, json};
 use super::*;
@@ -32,4 +32,35 @@ async fn an_entity_type_is_one_line() {
     let events = json(server.at(), "events").await;
     let unplaced = events.as_array().unwrap().iter().filter(|event| event["data"]["event"] == "role_unplaced");
     assert_eq!(unplaced.count(), 1);
+}
+
+#[derive(Default, serde::Serialize, serde::Deserialize)]
+struct Account {
+    balance: u64,
+}
+
+impl SavedEntity for Account {
+    type Key = String;
+    type Call = u64;
+    type Reply = u64;
+
+    async fn call(&mut self, amount: u64, _: &mut SavedContext<Self>) -> Result<u64, unisono::role::RoleError> {
+        self.balance += amount;
+        Ok(self.balance)
+    }
+}
+
+#[tokio::test]
+async fn get_set_and_remove_reach_the_state_of_a_running_entity() {
+    let larry = Cluster::builder().node("larry").port(0).saved_entity::<Account>(EntitySpec::new("account").shards(2));
+    let larry = larry.start().await.unwrap();
+    let server = serve(Inspector::new(&larry).show_rows().allow_changes());
+    let account = larry.saved_entity::<Account>("account", "ann").unwrap();
+    assert_eq!(account.call_within(100, TIMEOUT).await, Ok(100));
+    assert_eq!(json(server.at(), "get entity:account ann").await["value"]["balance"], 100);
+    assert_output(server.at(), r#"set entity:account ann {"balance":7}"#, 0, r#"= {"balance":7}"#).await;
+    assert_eq!(account.call(1).await, Ok(8));
+    assert_output(server.at(), r#"set entity:account ann {"balance":"x"}"#, 2, "does not fit").await;
+    assert_output(server.at(), "remove entity:account ann", 0, "").await;
+    assert_eq!(account.call(1).await, Ok(1));
 }

@@ -28,6 +28,8 @@ mod parking_web;
 #[path = "../support/ports.rs"]
 mod ports;
 mod recorder;
+#[cfg(all(unix, feature = "storage"))]
+mod saved;
 mod stalled;
 #[path = "../support/mod.rs"]
 mod support;

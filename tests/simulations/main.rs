@@ -26,11 +26,15 @@ mod overload;
 mod placement;
 mod presence;
 mod role_cost;
+#[cfg(feature = "storage")]
+mod saved;
 mod scenarios;
 mod schedule;
 #[allow(dead_code, reason = "other suites use the rest")]
 #[path = "../support/scratch.rs"]
 mod scratch;
+#[cfg(feature = "storage")]
+mod seeds;
 mod soak;
 mod stale_disks;
 mod tables;

@@ -16,6 +16,8 @@ pub(crate) mod messages;
 pub(crate) mod recorder;
 pub(crate) mod returning_disks;
 pub(crate) mod roles;
+#[cfg(feature = "storage")]
+pub(crate) mod saved;
 pub(crate) mod scenarios;
 pub(crate) mod successors;
 pub(crate) mod tables;

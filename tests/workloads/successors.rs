@@ -67,3 +67,12 @@ pub(crate) fn handover_overtakes_row(seed: u64, handover: Handover) -> Result<()
 pub(crate) fn claim_overtakes_a_row(seed: u64) -> Result<(), String> {
     handover_overtakes_row(seed, Handover::BreakBeforeMake)
 }
+
+/// Only the third node has the last row when the host is killed.
+pub(crate) fn host_dies_after_a_lost_row(seed: u64) -> Result<(), String> {
+    let (mut simulation, [host, next, _]) = start(seed, Handover::BreakBeforeMake);
+    write_without_push(&mut simulation, host, next);
+    simulation.kill(host);
+    await_start(&mut simulation, next);
+    has_last_row(&simulation, next)
+}

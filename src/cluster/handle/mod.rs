@@ -26,6 +26,7 @@ mod status_watch;
 mod storage;
 mod wait_replicated;
 mod waiting;
+mod witnesses;
 
 pub use backup::{ExportError, ImportError};
 pub use cluster::Cluster;

@@ -171,6 +171,7 @@ mod tests {
             name_taken_by: None,
             unconfirmed: false,
             aliases: Vec::new(),
+            member_sets: Default::default(),
         };
         let (mut port, _orders, parts) = EngineChannels::new("parking", Arc::new(status), clock.clone());
         let driver = parts.into_driver(Arc::default(), Arc::default(), ());

@@ -108,6 +108,24 @@ pub enum MessageError {
     /// This node does not run any more. Messages that were under way may have been processed.
     #[error("this node does not run any more, or is leaving: {0}; use another node")]
     Gone(Ended),
+    /// The stored state of a [saved entity](crate::entity) does not decode as its type. The state is left as it is. Not
+    /// begun.
+    #[error(
+        "the saved state is not understood: {why}; give new fields `#[serde(default)]`, or correct it with `unisono set`",
+        why = Escaped(.why)
+    )]
+    StateNotUnderstood {
+        /// What is wrong, in words.
+        why: String,
+    },
+    /// The call would have made the state of a [saved entity](crate::entity) too large. The former state stays.
+    #[error("the state would have {bytes} bytes, and no more than {limit} fit; spread it over several entities")]
+    StateTooLarge {
+        /// Its size in bytes.
+        bytes: usize,
+        /// The maximum size in bytes.
+        limit: usize,
+    },
 }
 
 impl MessageError {
@@ -121,8 +139,13 @@ impl MessageError {
             | Self::NotReachable { .. }
             | Self::Full { .. }
             | Self::TooLarge { .. }
-            | Self::NotUnderstood { .. } => true,
-            Self::Refused { .. } | Self::Interrupted { .. } | Self::Timeout { .. } | Self::Gone(_) => false,
+            | Self::NotUnderstood { .. }
+            | Self::StateNotUnderstood { .. } => true,
+            Self::Refused { .. }
+            | Self::Interrupted { .. }
+            | Self::Timeout { .. }
+            | Self::Gone(_)
+            | Self::StateTooLarge { .. } => false,
         }
     }
 }

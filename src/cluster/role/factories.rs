@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::fmt;
 use std::future::{Future, poll_fn};
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
@@ -21,6 +21,9 @@ use crate::roles::{RoleSpec, RoleStart};
 type BoxedRoleFuture = Pin<Box<dyn Future<Output = RoleResult> + Send>>;
 type RoleFactory = Arc<dyn Fn(RoleContext) -> BoxedRoleFuture + Send + Sync>;
 
+/// Gets the node, and whether it has a data directory.
+pub(crate) type StartHook = Arc<dyn Fn(&Cluster, bool) + Send + Sync>;
+
 /// The factories that a builder collects.
 #[derive(Clone, Default)]
 pub(crate) struct RoleFactories {
@@ -34,6 +37,12 @@ pub(crate) struct RoleFactories {
     pub(crate) entity_error: Option<ConfigError>,
     /// How long a role may be starting.
     pub(crate) start_deadline: Option<Duration>,
+    /// What the types of saved entities do before the first role starts.
+    pub(crate) on_start: Vec<StartHook>,
+    /// The first entity type that waits for the disk.
+    pub(crate) needs_data_dir: Option<String>,
+    /// Set when the node starts.
+    pub(crate) has_data_dir: bool,
 }
 
 impl RoleFactories {
@@ -102,7 +111,7 @@ impl RoleRunner for FactoryRoleRunner {
             let context =
                 RoleContext { spec: Arc::clone(&spec), control: line.clone(), cluster: cluster.clone(), inbox };
             // The factory is called within the task, so that its panic fails the task and not the driver.
-            let mut task = factory(context);
+            let mut task = pin!(cluster.node.spawner.freezable(factory(context)));
             let polled = poll_fn(|context| Poll::Ready(task.as_mut().poll(context))).await;
             drop(not_ready);
             let ended = match polled {

@@ -75,7 +75,9 @@ where
     F: Fn(Q, HandlerContext) -> Fut + Send + Sync + 'static,
     Fut: Future<Output = R> + Send + 'static,
 {
-    erase_handler_types(move |request, from| handler(request, HandlerContext { cluster: cluster.clone(), from }))
+    erase_handler_types(move |request, from| {
+        cluster.node.spawner.freezable(handler(request, HandlerContext { cluster: cluster.clone(), from }))
+    })
 }
 
 impl Cluster {

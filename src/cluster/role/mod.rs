@@ -14,7 +14,7 @@ mod handler;
 mod slow_start;
 
 pub use context::{ArgumentsError, HandOverError, ReadinessGuard, RoleContext, RoleError, RoleResult};
-pub(crate) use factories::{RoleFactories, format_error_chain};
+pub(crate) use factories::{RoleFactories, StartHook, format_error_chain};
 pub(crate) use handler::CallHandlerFactories;
 pub use handler::HandlerContext;
 pub(crate) use slow_start::SLOW_ROLE_START;

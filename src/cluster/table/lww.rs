@@ -94,6 +94,18 @@ where
         Ok(())
     }
 
+    /// Puts a value that is encoded already.
+    pub(crate) fn insert_encoded(&self, key: &K, value: &[u8]) -> Result<(), WriteError> {
+        let now = self.context.now_if_running()?;
+        self.shared.store.put_in_table(now, &self.shared.stored, &crate::typed::encode_key(key)?, value, None)?;
+        Ok(())
+    }
+
+    /// The bytes of the value of a key.
+    pub(crate) fn get_encoded(&self, key: &K) -> Option<crate::crdt::Value> {
+        self.shared.stored.get(&crate::typed::encode_key(key).ok()?)
+    }
+
     /// Encodes a key and a value, and refuses what readers could not decode.
     #[inline]
     fn encode_row(

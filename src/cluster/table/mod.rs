@@ -27,6 +27,7 @@ mod readable;
 mod reads;
 mod row_checks;
 mod rows;
+mod saved;
 mod shares;
 mod skipped_rows;
 mod snapshot;
@@ -57,6 +58,7 @@ pub use readable::ReadableRow;
 #[cfg(feature = "inspector")]
 pub(crate) use readable::{JsonEditError, PageCursor, QueuedChange, escape_bytes};
 pub use rows::Rows;
+pub(crate) use saved::SavedTable;
 pub(crate) use skipped_rows::SkippedRowCounters;
 pub use snapshot::TableSnapshot;
 pub use sorted::{Index, Ordered};

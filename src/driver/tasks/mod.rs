@@ -2,6 +2,8 @@
 
 pub(super) mod discovery_start;
 pub(super) mod discovery_tasks;
+#[cfg(feature = "testkit")]
+mod freezer;
 pub(super) mod plumbing;
 pub(super) mod role_control;
 pub(crate) mod role_task;

@@ -20,6 +20,8 @@ impl RefUnwindSafe for NodeSpawner {}
 pub(in crate::driver) struct NodeTaskHome {
     pub(in crate::driver) runtime: Handle,
     pub(in crate::driver) log: LogScope,
+    #[cfg(feature = "testkit")]
+    pub(in crate::driver) freezer: std::sync::Arc<super::freezer::Freezer>,
 }
 
 impl NodeSpawner {
@@ -31,7 +33,25 @@ impl NodeSpawner {
     /// Starts a task. It begins without any lock that the caller holds, so it may log and use the store.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         if let Some(home) = self.0.upgrade() {
-            home.runtime.spawn(home.log.attach(task));
+            home.runtime.spawn(home.log.attach(self.freezable(task)));
         }
+    }
+
+    /// A task that belongs to this node, for a runtime of the application.
+    pub(crate) fn attach<F: Future>(&self, task: F) -> impl Future<Output = F::Output> + use<F> {
+        self.log_scope().attach(self.freezable(task))
+    }
+
+    /// Lets a test cluster stop a task together with its node.
+    #[cfg_attr(not(feature = "testkit"), expect(clippy::unused_self, reason = "only a test cluster freezes"))]
+    pub(crate) fn freezable<F: Future>(&self, task: F) -> impl Future<Output = F::Output> + use<F> {
+        #[cfg(feature = "testkit")]
+        let task = self.freezer().hold_while_frozen(task);
+        task
+    }
+
+    #[cfg(feature = "testkit")]
+    pub(crate) fn freezer(&self) -> std::sync::Arc<super::freezer::Freezer> {
+        self.0.upgrade().map(|home| std::sync::Arc::clone(&home.freezer)).unwrap_or_default()
     }
 }

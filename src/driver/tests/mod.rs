@@ -145,6 +145,7 @@ fn joining_status(replica: ReplicaId) -> Arc<Status> {
         name_taken_by: None,
         unconfirmed: false,
         aliases: Vec::new(),
+        member_sets: Default::default(),
     })
 }
 

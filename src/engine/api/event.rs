@@ -592,4 +592,14 @@ pub enum Event {
         /// The types that this node uses.
         ours: String,
     },
+    /// [Saved entities](crate::entity) on this node had several versions, as after a netsplit. Reported at most once a
+    /// second for a type.
+    EntityConflicts {
+        /// The type.
+        entity: String,
+        /// The number of entities whose type resolved the versions.
+        resolved: u64,
+        /// The number of versions that lost, and are kept for an operator.
+        kept: u64,
+    },
 }

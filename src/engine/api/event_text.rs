@@ -155,6 +155,11 @@ fn fmt_role_event(f: &mut fmt::Formatter<'_>, event: &Event) -> fmt::Result {
             "this side has no majority, because evicted nodes still count: {}; forget those that will not come back",
             format_node_name_list(nodes)
         ),
+        Event::EntityConflicts { entity, resolved, kept } => write!(
+            f,
+            "saved entities of type {entity} had several versions: {resolved} resolved, {kept} kept in the table \
+             entity:{entity}/kept"
+        ),
         Event::HandoverIncomplete { role, replica, waited } => {
             write!(
                 f,
@@ -265,7 +270,9 @@ impl Event {
             }
             // While a cluster starts, it is smaller than the partition policy of some roles asks for.
             Self::RoleUnplaced { why: Unplaced::Partition, .. } => Level::INFO,
+            Self::EntityConflicts { kept: 0, .. } => Level::INFO,
             Self::Down { .. }
+            | Self::EntityConflicts { .. }
             | Self::Stalled { .. }
             | Self::RoleGaveUp { .. }
             | Self::RoleStartSlow { .. }

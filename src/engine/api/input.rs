@@ -279,6 +279,17 @@ pub enum Command {
         /// The number that the reply carries.
         request: RequestId,
     },
+    /// Wait for the verdict of the other members on a term of this node.
+    AskWitnesses {
+        /// The number that the reply carries.
+        request: RequestId,
+        /// The role and its token.
+        term: crate::engine::Term,
+        /// What is asked for.
+        goal: crate::engine::WitnessGoal,
+        /// How many members must confirm.
+        quorum: crate::engine::Quorum,
+    },
 }
 
 /// Which members must hold the writes.

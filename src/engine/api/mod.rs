@@ -19,3 +19,4 @@ pub(super) mod shard_events;
 pub(super) mod stats;
 pub(super) mod status;
 pub(super) mod vitals;
+pub(super) mod witness;

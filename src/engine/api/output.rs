@@ -205,6 +205,9 @@ pub enum Reply {
     /// The problems that last, each as the event that reports it.
     #[doc(hidden)]
     Problems(Vec<Event>),
+    /// What the witnesses say.
+    #[doc(hidden)]
+    Verdict(crate::engine::Verdict),
 }
 
 impl Reply {

@@ -236,6 +236,8 @@ pub struct Status {
     /// The addresses that a strategy named, and that lead to a live member which advertises another one.
     #[serde(skip)]
     pub(crate) aliases: Vec<SocketAddr>,
+    #[serde(skip)]
+    pub(crate) member_sets: crate::engine::MemberSets,
 }
 
 impl Status {

@@ -35,7 +35,13 @@ impl Engine {
                 self.place_changed_roles();
                 self.roles.on_placement_what_if_request(&mut self.cx, request);
             }
-            Command::Forget { request } => self.queries.cancel_request(request),
+            Command::AskWitnesses { request, term, goal, quorum } => {
+                self.witnesses.add_request(&self.cx, request, term, goal, quorum);
+            }
+            Command::Forget { request } => {
+                self.queries.cancel_request(request);
+                self.witnesses.cancel_request(request);
+            }
             // The doctor has taken them.
             Command::Examine { .. } | Command::RoundTrip { .. } => {}
             Command::SetTiming { request, timing } => {

@@ -63,6 +63,8 @@ impl Engine {
             let Self { roles, replication, messaging, queries, .. } = self;
             queries.request_digests_for_waiters(net!(self), roles, replication, messaging);
         }
+        // The end of the turn polls the witnesses.
+        self.cx.timers.take_due(EngineTimer::Witnesses, now);
         if self.cx.timers.take_due(EngineTimer::LinkCheck, now) {
             self.messaging.check_links(net!(self));
         }

@@ -58,6 +58,7 @@ impl Engine {
         self.members.swim.change_replica_id(now.instant, new);
         self.roles.on_replica_id_changed(&self.cx);
         self.queries.on_replica_id_changed(&self.cx);
+        self.witnesses.on_replica_id_changed(&self.cx);
         self.cx.status.mark_urgent();
     }
 }

@@ -65,6 +65,9 @@ impl Engine {
                     return self.cx.timers.set(EngineTimer::Join, self.cx.now.instant + RIVAL_QUERY_INTERVAL);
                 }
                 past.judge(&self.cx);
+                if let Some(disk) = &past.replicated.checkpoint {
+                    self.witnesses.await_disks(&self.cx, disk.addresses.clone());
+                }
             }
             let is_done = self.cx.store.restore(self.cx.now, &mut past.replicated);
             self.replication.adopt_time_of_store(&self.cx);

@@ -42,6 +42,9 @@ impl Features {
     /// The member announces the id of its data directory, if it has one.
     pub const DIRECTORY_IDS: Self = Self(128);
 
+    /// The member answers as a witness: it confirms writes, and refuses those of an instance that was replaced.
+    pub const WITNESS: Self = Self(256);
+
     /// The features of a node of release 0.1.1.
     pub const RELEASE_0_1_1: Self = Self(63);
 
@@ -54,7 +57,8 @@ impl Features {
             | Self::DIRECT_JOINS.0
             | Self::COMPACT_PROBES.0
             | Self::TIMELINE.0
-            | Self::DIRECTORY_IDS.0,
+            | Self::DIRECTORY_IDS.0
+            | Self::WITNESS.0,
     );
 
     /// Whether this set has all features of the other one.

@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::witness::{WitnessAnswer, WitnessQuery};
 use crate::crdt::{CausalContext, Dot, Roster, codec};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::{Identity, MemberRecord};
@@ -91,6 +92,10 @@ pub(in crate::engine) enum DatagramMessage {
     NewcomerAdmitted(Roster, Box<MemberRecord>),
     /// The same for several newcomers. Only for members with [`Features::DIRECT_JOINS`](super::features::Features).
     NewcomersAdmitted(Roster, Vec<MemberRecord>),
+    /// Asks a member to confirm writes and terms.
+    WitnessQuery(Box<WitnessQuery>),
+    /// Its answer.
+    WitnessAnswer(Box<WitnessAnswer>),
 }
 
 /// The state of a node.

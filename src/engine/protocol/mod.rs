@@ -6,3 +6,4 @@ pub(super) mod probe;
 pub(super) mod roster_parts;
 #[cfg(feature = "testkit")]
 pub(super) mod traffic_labels;
+pub(super) mod witness;

@@ -69,5 +69,6 @@ pub(in crate::engine) fn build_status(
         name_taken_by: names.name_taken_by(cx).map(|identity| identity.address),
         unconfirmed: cx.founding.is_unconfirmed,
         aliases: transport.member_aliases(members).collect(),
+        member_sets: input.member_sets,
     }
 }

@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 
 use crate::convergence::Fingerprint;
-use crate::engine::Event;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::protocol::features::Features;
@@ -12,7 +11,8 @@ use crate::engine::protocol::message::MemberInfo;
 use crate::engine::scheduling::RoleManager;
 use crate::engine::scheduling::fingerprints::PlacementFingerprints;
 use crate::engine::scheduling::system_table_cache::SystemTableCache;
-use crate::id::ReplicaId;
+use crate::engine::{Event, MemberSets};
+use crate::id::{MemberSetId, ReplicaId};
 use crate::membership::SwimState;
 use crate::roles::{
     self, AffectedRoles, Assignment, AssignmentComputationInfo, Balance, Candidate, Claim, ClaimWithHolder,
@@ -32,6 +32,7 @@ pub(in crate::engine) struct RoleAssignmentInput {
     pub(in crate::engine) roles: Vec<RoleSpec>,
     pub(in crate::engine) holdings: Vec<ClaimWithHolder>,
     pub(in crate::engine) roster_size: usize,
+    pub(in crate::engine) member_sets: MemberSets,
     pub(in crate::engine) balance: Balance,
     pub(in crate::engine) allows_rebalance: bool,
     /// Whether all members of the view have [`Features::ROLE_AGREEMENT`].
@@ -188,6 +189,7 @@ impl RoleManager {
         self.input.has_role_agreement = common.contains(Features::ROLE_AGREEMENT);
         members.all_have_direct_joins = common.contains(Features::DIRECT_JOINS);
         let roster = self.update_quorum_denominator(members);
+        self.input.member_sets = self.member_sets(members, &in_view);
         let input = &mut self.input;
         let is_same = (input.roster_size, input.balance, input.allows_rebalance) == (roster, balance, calm)
             && input.live_outside_view == outside
@@ -216,6 +218,15 @@ impl RoleManager {
             }
         }
         !is_same
+    }
+
+    fn member_sets(&self, members: &Members, in_view: &BTreeSet<ReplicaId>) -> MemberSets {
+        let view = in_view.iter().copied().fold(MemberSetId::default(), MemberSetId::with);
+        let mut roster = members.roster.members().fold(MemberSetId::default().with_named(b""), MemberSetId::with);
+        for node in self.absent.nodes() {
+            roster = roster.with_named(node.as_str().as_bytes());
+        }
+        MemberSets { view, roster }
     }
 
     /// Reads the loads that members published. Returns whether the assignment may depend on a

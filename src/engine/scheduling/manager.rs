@@ -9,6 +9,7 @@ use crate::engine::api::config::EngineConfig;
 use crate::engine::context::Context;
 use crate::engine::protocol::message::MemberInfo;
 use crate::engine::scheduling::RoleManager;
+use crate::engine::scheduling::absent_hosts::AwaitedAbsentHosts;
 use crate::engine::scheduling::absent_nodes::EvictedNodesInQuorum;
 use crate::engine::scheduling::assignment_input::RoleAssignmentInput;
 use crate::engine::scheduling::availability::RoleAvailabilityTracker;
@@ -61,6 +62,7 @@ impl RoleManager {
             majority_loss: MajorityLoss::default(),
             absent: EvictedNodesInQuorum::default(),
             predecessors: AwaitedPreviousRoleHosts::default(),
+            absent_hosts: AwaitedAbsentHosts::default(),
             supervisor: RoleSupervisor::new(own, seed),
             input: RoleAssignmentInput::default(),
             system: SystemTableCache::new(),
@@ -153,7 +155,8 @@ impl RoleManager {
 
     pub(in crate::engine) fn poll_timeout(&self) -> Option<Instant> {
         let permits = [self.agreement.poll_timeout(), self.proposals.due, self.majority_loss.poll_timeout()];
-        permits.into_iter().chain([self.predecessors.due, self.supervisor.poll_timeout()]).flatten().min()
+        let starts = [self.predecessors.due, self.absent_hosts.deadline, self.supervisor.poll_timeout()];
+        permits.into_iter().chain(starts).flatten().min()
     }
 
     /// This node has a new replica id. Its tasks go on under new claims.

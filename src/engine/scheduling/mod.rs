@@ -1,5 +1,6 @@
 //! Decides which roles run where: the assignment input, the system tables, and the reports about roles.
 
+mod absent_hosts;
 mod absent_nodes;
 mod application_stall;
 pub(super) mod assignment_input;
@@ -50,6 +51,7 @@ pub(in crate::engine) struct RoleManager {
     majority_loss: permits::MajorityLoss,
     absent: absent_nodes::EvictedNodesInQuorum,
     predecessors: predecessors::AwaitedPreviousRoleHosts,
+    absent_hosts: absent_hosts::AwaitedAbsentHosts,
     supervisor: RoleSupervisor,
     pub(in crate::engine) input: assignment_input::RoleAssignmentInput,
     pub(in crate::engine) system: system_table_cache::SystemTableCache,

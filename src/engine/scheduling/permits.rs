@@ -5,7 +5,7 @@
 //! | the permit of all roles | the members agree on the fingerprint of all roles: the usual case |
 //! | the permit that it waits for | all members approve its step, see [`proposals`](super::proposals) |
 //! | `Move`, to stop | its spec was removed, or Down members have cost it the majority for `settle` |
-//! | none, to start | this node lacks writes of the previous host, see [`predecessors`](super::predecessors) |
+//! | none, to start | this node lacks writes of the previous host, see `predecessors` and `absent_hosts` |
 //! | none, to start | it needs a majority, and this node is unconfirmed: an older cluster may run it |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -79,6 +79,7 @@ impl RoleManager {
         due.extend(approved.keys().cloned());
         let mut groups: BTreeMap<AllowedRoleActions, BTreeSet<String>> = BTreeMap::new();
         for role in due {
+            self.await_absent_host(cx, &role);
             let permit = if !self.supervisor.has_instance(&role) && self.should_delay_start(cx, &role) {
                 AllowedRoleActions::Wait
             } else if common < AllowedRoleActions::Move && self.should_stop_without_agreement(cx, &role) {
@@ -108,19 +109,23 @@ impl RoleManager {
 
     /// The permit that a role waits for. A start that waits for the writes of the previous host needs none yet.
     pub(super) fn permit_awaited_by_role(&self, role: &str) -> Option<AllowedRoleActions> {
-        let Self { input, system, supervisor, predecessors, .. } = self;
+        let Self { input, system, supervisor, .. } = self;
         let awaited =
             input.with_supervisor_input(system, AllowedRoleActions::Wait, &AffectedRoles::All, |supervisor_input| {
                 supervisor.permit_needed_for_next_action(role, supervisor_input)
             });
-        awaited.filter(|permit| *permit != AllowedRoleActions::Start || !predecessors.is_blocking_start(role))
+        awaited.filter(|permit| *permit != AllowedRoleActions::Start || !self.awaits_previous_host(role))
+    }
+
+    fn awaits_previous_host(&self, role: &str) -> bool {
+        self.predecessors.is_blocking_start(role) || self.absent_hosts.is_blocking_start(role)
     }
 
     /// Whether a role must not start here yet, whatever the other members know.
     fn should_delay_start(&self, cx: &Context, role: &str) -> bool {
         let needs_majority =
             || self.input.placement_input().spec(role).is_some_and(|spec| spec.partition == PartitionPolicy::Majority);
-        self.predecessors.is_blocking_start(role) || (cx.founding.is_unconfirmed && needs_majority())
+        self.awaits_previous_host(role) || (cx.founding.is_unconfirmed && needs_majority())
     }
 
     /// Whether a role must stop here, whatever the other members know.

@@ -6,9 +6,10 @@
 //! If a member leaves and the release never arrives, the number of its writes is unknown here. The start then waits for
 //! stable time, which exists only while all members know the same of departed authors.
 //!
-//! No start waits for a member that is Down without a goodbye, and none waits longer than the timeout.
+//! No start waits longer than the timeout. For a member that is Down, see [`absent_hosts`](super::absent_hosts).
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use crate::engine::Event;
 use crate::engine::context::Context;
@@ -26,6 +27,11 @@ const ROLE_HANDOVER_TIMEOUT_FACTOR: u32 = 60;
 
 /// The sequence number that is awaited of a member that left, if that of its last write is unknown.
 const UNKNOWN_LAST_WRITE_SEQ: u64 = u64::MAX;
+
+/// How long a start waits for the writes of the previous host.
+pub(super) fn role_handover_timeout(cx: &Context) -> Duration {
+    cx.config.timing.gap_timeout.saturating_mul(ROLE_HANDOVER_TIMEOUT_FACTOR)
+}
 
 /// The previous hosts of roles, as long as this node lacks writes that they made before their release.
 #[derive(Debug, Default)]
@@ -124,7 +130,7 @@ impl RoleManager {
             }
             member.releases.retain(|role, (seq, since)| {
                 let (lacks, waited) = (base < *seq, now.since(*since));
-                if lacks && waited < pause.saturating_mul(ROLE_HANDOVER_TIMEOUT_FACTOR) {
+                if lacks && waited < role_handover_timeout(cx) {
                     return true;
                 }
                 if lacks && input.assignment().wants(role, cx.own_id) && !supervisor.has_instance(role) {

@@ -105,6 +105,7 @@ impl RoleManager {
     /// the supervisor act on it. Returns whether a row was written or an action requested.
     pub(in crate::engine) fn reconcile(&mut self, cx: &mut Context, members: &mut Members) -> bool {
         self.poll_previous_hosts(cx, members);
+        self.expire_wait_for_absent_hosts(cx);
         if !cx.is_ready() {
             return false;
         }

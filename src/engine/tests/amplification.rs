@@ -11,6 +11,7 @@
 
 #![allow(clippy::print_stdout, reason = "the figures are for the reader")]
 
+use crate::engine::protocol::witness::{QueryId, WitnessAnswer, WitnessQuery};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
@@ -131,6 +132,18 @@ fn sample_messages() -> Vec<DatagramMessage> {
         DatagramMessage::Pong(u64::MAX),
         DatagramMessage::NewcomerAdmitted(roster.clone(), Box::new(alive_record(phantom_named_in_datagram()))),
         DatagramMessage::NewcomersAdmitted(roster, vec![alive_record(phantom_named_in_datagram())]),
+        DatagramMessage::WitnessQuery(Box::new(WitnessQuery {
+            id: QueryId { asker: OUTSIDER, witness: OWN, number: 1 },
+            writes: 0,
+            terms: Vec::new(),
+            absent: None,
+        })),
+        DatagramMessage::WitnessAnswer(Box::new(WitnessAnswer {
+            id: QueryId { asker: OWN, witness: PEER, number: 1 },
+            superseded: Vec::new(),
+            writes: 0,
+            absent: None,
+        })),
     ]
 }
 

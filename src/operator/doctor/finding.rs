@@ -121,6 +121,8 @@ pub enum Check {
     StoredTypesDiffer,
     /// Rows of a durable table do not decode as the types that this node uses.
     UndecodableRows,
+    /// Versions of saved entities have lost a conflict, and no one has dismissed them.
+    KeptVersions,
 }
 
 impl Check {

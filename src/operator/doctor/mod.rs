@@ -19,7 +19,8 @@ pub(crate) use local_setup::{
 pub(crate) use network_paths::DoctorLocalNode;
 pub(crate) use peers::{diagnose_peers, duplicate_name_finding};
 pub(crate) use problems::{
-    diagnose_members, entities_full_finding, overdue_timer_finding, presence_full_finding, problem_finding,
+    diagnose_members, entities_full_finding, kept_versions_finding, overdue_timer_finding, presence_full_finding,
+    problem_finding,
 };
 pub(crate) use roles::diagnose_roles;
 pub(crate) use storage::{diagnose_disk, no_data_dir_finding};

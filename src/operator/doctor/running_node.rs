@@ -9,6 +9,7 @@ use crate::engine::{Command, Event, Reply};
 use crate::operator::doctor;
 use crate::operator::doctor::{Check, DoctorLocalNode, Finding, Severity};
 use crate::patterns::entity::HostedEntityTypes;
+use crate::patterns::entity::saved::SavedTypes;
 use crate::patterns::timer::OpenTimers;
 use crate::sync::IgnorePoison as _;
 
@@ -82,6 +83,9 @@ impl Cluster {
         for (entity, hosted) in HostedEntityTypes::of(node).0.lock().ignore_poison().iter() {
             let (permits, limit) = &hosted.active;
             findings.extend((permits.available_permits() == 0).then(|| doctor::entities_full_finding(entity, *limit)));
+        }
+        for saved in SavedTypes::of(node).all() {
+            findings.extend(doctor::kept_versions_finding(&saved.name, saved.kept.len()));
         }
         findings
     }

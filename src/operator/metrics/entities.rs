@@ -2,7 +2,7 @@
 
 use super::data::Metrics;
 use crate::cluster::handle::Cluster;
-use crate::patterns::entity::{EntityTypeSummary, entity_summaries};
+use crate::patterns::entity::{EntityTypeSummary, SavedTypeSummary, entity_summaries};
 
 /// Maximum number of entity types that have series.
 const MAX_ENTITY_TYPES_WITH_METRICS: usize = 1_000;
@@ -18,5 +18,19 @@ impl Metrics {
         add("unisono_entities_starting", "Entities that have not asked for a call yet.", |it| it.starting as f64);
         add("unisono_entity_starts_total", "Entities that started on this node.", |it| it.starts as f64);
         add("unisono_entity_failures_total", "Entities that failed on this node.", |it| it.failures as f64);
+        let mut add = |name, help, value: fn(&SavedTypeSummary) -> f64| {
+            let shown = types.iter().take(MAX_ENTITY_TYPES_WITH_METRICS);
+            self.add_by(
+                name,
+                help,
+                "entity",
+                shown.filter_map(|it| Some((it.name.clone(), value(it.saved.as_ref()?)))),
+            );
+        };
+        add("unisono_entity_states", "Saved states in the cluster.", |it| it.states as f64);
+        add("unisono_entity_kept_versions", "Versions that lost a conflict.", |it| it.kept_versions as f64);
+        add("unisono_entity_saves_total", "Versions that this node wrote.", |it| it.saves as f64);
+        add("unisono_entity_repeated_calls_total", "Calls that had been carried out.", |it| it.repeated_calls as f64);
+        add("unisono_entity_conflicts_total", "Conflicts that this node settled.", |it| it.conflicts as f64);
     }
 }

@@ -67,7 +67,12 @@ impl<P: RoleProtocol> EntityRef<P> {
     /// The role of the entity's shard, for [`Cluster::lookup`] and [`Cluster::explain`]. `None` if this node did not
     /// know the type when it made this handle.
     pub fn shard(&self) -> Option<&str> {
-        self.is_located.then(|| self.shard.name())
+        self.is_located.then(|| self.role())
+    }
+
+    /// The role that an error names.
+    pub(super) fn role(&self) -> &str {
+        self.shard.name()
     }
 }
 

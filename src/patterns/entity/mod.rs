@@ -6,12 +6,13 @@
 //!                                                          └──────▶ task of the shard ──────┘ starts, awaits
 //! ```
 //!
-//! An entity has no row. Placement, fencing tokens, retries of calls and the wait for the writes of the previous host
-//! are those of roles.
+//! A plain entity has no row. Placement, fencing tokens, retries of calls and the wait for the writes of the previous host
+//! are those of roles. [`saved`] adds a state that the library keeps.
 
 mod context;
 mod entity_ref;
 mod hosted;
+pub(crate) mod saved;
 mod shard;
 mod spec;
 mod staleness;
@@ -21,7 +22,7 @@ mod summary;
 pub use context::{EntityContext, EntityMailbox};
 pub use entity_ref::EntityRef;
 pub(crate) use hosted::HostedEntityTypes;
-pub(crate) use shard::run_shard;
+pub(crate) use shard::run_plain_shard;
 pub use spec::EntitySpec;
 #[cfg(feature = "metrics-data")]
-pub(crate) use summary::{EntityTypeSummary, entity_summaries};
+pub(crate) use summary::{EntityTypeSummary, SavedTypeSummary, entity_summaries};

@@ -46,14 +46,34 @@ impl Drop for CloseKeyedInboxOnDrop<'_> {
     }
 }
 
-/// Runs a shard until it is asked to end and all its entities have ended.
+/// Runs a shard of entities that keep their state themselves.
 ///
 /// It does not wait for replication: the next host of a role starts only when it has the writes of this one.
-pub(crate) async fn run_shard<K, F, R>(spec: Arc<EntitySpec>, factory: Arc<F>, context: RoleContext) -> RoleResult
+pub(crate) async fn run_plain_shard<K, F, R>(spec: Arc<EntitySpec>, factory: Arc<F>, context: RoleContext) -> RoleResult
 where
     K: Serialize + DeserializeOwned + Send + 'static,
     F: Fn(EntityContext<K>) -> R + Send + Sync + 'static,
     R: Future<Output = RoleResult> + Send + 'static,
+{
+    let watched = context.clone();
+    let name = spec.name.clone();
+    let gate = |inbox: Arc<KeyedInbox>| async move { suspend_while_state_may_be_stale(&watched, &name, &inbox).await };
+    run_shard(spec, factory, context, gate).await
+}
+
+/// Runs a shard until it is asked to end and all its entities have ended. `gate` resumes and suspends the inbox, and
+/// returns when the node is gone.
+pub(super) async fn run_shard<K, F, R, G>(
+    spec: Arc<EntitySpec>,
+    factory: Arc<F>,
+    context: RoleContext,
+    gate: impl FnOnce(Arc<KeyedInbox>) -> G,
+) -> RoleResult
+where
+    K: Serialize + DeserializeOwned + Send + 'static,
+    F: Fn(EntityContext<K>) -> R + Send + Sync + 'static,
+    R: Future<Output = RoleResult> + Send + 'static,
+    G: Future<Output = ()>,
 {
     let hosted = Arc::clone(
         HostedEntityTypes::of(&context.cluster().node)
@@ -70,18 +90,18 @@ where
     let shard = Arc::new(RunningShard { spec, factory, context, hosted, inbox });
     let mut entities = JoinSet::new();
     let close = CloseKeyedInboxOnDrop(&shard.inbox);
-    let mut staleness = pin!(suspend_while_state_may_be_stale(&shard.context, &shard.spec.name, &shard.inbox));
+    let mut gate = pin!(gate(Arc::clone(&shard.inbox)));
     loop {
         tokio::select! {
             biased;
             () = shard.context.stopped() => break,
-            () = &mut staleness => break,
+            () = &mut gate => break,
             _ = sweeps.tick(), if !entities.is_empty() => shard.inbox.sweep(SWEEPS_PER_IDLE_TIME),
             // Each task catches the panics of its entity.
             Some(ended) = entities.join_next() => ended?,
             key = shard.inbox.next_due() => {
                 let entity = Arc::clone(&shard).serve_key(key, shard.context.child_guard());
-                entities.spawn(shard.context.cluster().node.spawner.log_scope().attach(entity));
+                entities.spawn(shard.context.cluster().node.spawner.attach(entity));
             }
         }
     }

@@ -11,7 +11,8 @@ const MAX_SHARDS: u32 = 4_096;
 /// Maximum of each number of entities or calls. A semaphore holds as many permits on all platforms.
 const MAX_ENTITY_BOUND: usize = 100_000_000;
 
-/// An entity type, for [`Builder::entity_kind`](crate::Builder::entity_kind).
+/// An entity type, for [`Builder::saved_entity`](crate::Builder::saved_entity) and
+/// [`Builder::entity_kind`](crate::Builder::entity_kind).
 ///
 /// Give all nodes the same shards, labels, partition policy and stop grace. The other settings apply to each node by
 /// itself. A setting out of range fails the start of the node with [`ConfigError::Entity`].
@@ -19,12 +20,14 @@ const MAX_ENTITY_BOUND: usize = 100_000_000;
 #[must_use]
 #[non_exhaustive]
 pub struct EntitySpec {
-    pub(super) name: String,
+    pub(crate) name: String,
     shards: u32,
     pub(super) idle: Duration,
     pub(super) max_active: usize,
     pub(super) max_starting: usize,
     pub(super) mailbox_capacity: usize,
+    pub(super) requires_copy: bool,
+    pub(crate) waits_for_disk: bool,
     /// What the specs of all shards have in common.
     role: RoleSpec,
 }
@@ -41,6 +44,8 @@ impl EntitySpec {
             max_active: 100_000,
             max_starting: 64,
             mailbox_capacity: 1_024,
+            requires_copy: false,
+            waits_for_disk: false,
         }
     }
 
@@ -104,13 +109,47 @@ impl EntitySpec {
         self
     }
 
+    /// Forbids answers with only one copy: a saved entity on a node that sees no other member takes no calls.
+    pub fn require_copy(mut self) -> Self {
+        self.requires_copy = true;
+        self
+    }
+
+    /// Lets a saved entity answer only when its state is also on the disk of its host, so that a power cut of all nodes
+    /// loses nothing. That costs one sync of the disk, which concurrent calls share. The node needs a
+    /// [data directory](crate::storage).
+    #[doc(alias("durable", "fsync"))]
+    pub fn wait_for_disk(mut self) -> Self {
+        self.waits_for_disk = true;
+        self
+    }
+
     pub(crate) fn role_kind(&self) -> String {
         self.role.kind.clone()
     }
 
-    /// The specs of the shards, if all settings are valid.
-    pub(crate) fn shard_specs(&self) -> Result<Vec<RoleSpec>, ConfigError> {
-        let invalid = |why| Err(ConfigError::Entity { entity: self.name.clone(), why });
+    /// The specs of the shards, if all settings are valid for entities that are not saved.
+    pub(crate) fn plain_shard_specs(&self) -> Result<Vec<RoleSpec>, ConfigError> {
+        if self.requires_copy || self.waits_for_disk {
+            return Err(self.error("`require_copy` and `wait_for_disk` apply only to saved entities".to_owned()));
+        }
+        self.shard_specs()
+    }
+
+    /// The same for saved entities, whose name is also that of a table.
+    pub(crate) fn saved_shard_specs(&self) -> Result<Vec<RoleSpec>, ConfigError> {
+        if self.name.contains(['|', '/']) {
+            return Err(self.error("the name of a saved type cannot contain `|` or `/`".to_owned()));
+        }
+        self.shard_specs()
+    }
+
+    fn error(&self, why: String) -> ConfigError {
+        ConfigError::Entity { entity: self.name.clone(), why }
+    }
+
+    fn shard_specs(&self) -> Result<Vec<RoleSpec>, ConfigError> {
+        let invalid = |why| Err(self.error(why));
         if !(1..=MAX_ENTITY_NAME_BYTES).contains(&self.name.len()) {
             return invalid(format!("give it a name of 1 to {MAX_ENTITY_NAME_BYTES} bytes"));
         }

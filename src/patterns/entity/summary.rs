@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use serde::Serialize;
 
 use super::hosted::HostedEntityTypes;
+use super::saved::SavedTypes;
 use crate::cluster::handle::Cluster;
 use crate::roles::ShardName;
 use crate::sync::IgnorePoison as _;
@@ -24,6 +25,30 @@ pub(crate) struct EntityTypeSummary {
     /// Counted on this node since its start.
     pub(crate) starts: u64,
     pub(crate) failures: u64,
+    /// Set if this node has registered the type as saved.
+    pub(crate) saved: Option<SavedTypeSummary>,
+}
+
+/// The states of a saved type in the cluster, and what this node has counted since its start.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct SavedTypeSummary {
+    pub(crate) states: usize,
+    pub(crate) kept_versions: usize,
+    pub(crate) saves: u64,
+    pub(crate) repeated_calls: u64,
+    pub(crate) conflicts: u64,
+}
+
+fn saved_summary(cluster: &Cluster, name: &str) -> Option<SavedTypeSummary> {
+    let saved = SavedTypes::of(&cluster.node).get(name)?;
+    let counters = &saved.counters;
+    Some(SavedTypeSummary {
+        states: saved.states.len(),
+        kept_versions: saved.kept.len(),
+        saves: counters.saves.load(Ordering::Relaxed),
+        repeated_calls: counters.repeats.load(Ordering::Relaxed),
+        conflicts: counters.resolved.load(Ordering::Relaxed) + counters.kept.load(Ordering::Relaxed),
+    })
 }
 
 /// One entry for each entity type that has roles, also if this node does not host it. Ordered by name.
@@ -41,6 +66,7 @@ pub(crate) fn entity_summaries(cluster: &Cluster) -> Vec<EntityTypeSummary> {
     let hosted = hosted.0.lock().ignore_poison();
     let complete = |(name, mut summary): (&str, EntityTypeSummary)| {
         name.clone_into(&mut summary.name);
+        summary.saved = saved_summary(cluster, name);
         if let Some(here) = hosted.get(name) {
             [summary.active, summary.starting] =
                 [&here.active, &here.starting].map(|(permits, all)| all - permits.available_permits());

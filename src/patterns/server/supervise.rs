@@ -92,7 +92,7 @@ impl Cluster {
         let receiver = DistrServerMailbox::open(&shared, &node.router);
         let mut first = Some(first);
         let build = move || first.take().unwrap_or_else(&mut factory);
-        runtime.spawn(node.spawner.log_scope().attach(async move {
+        runtime.spawn(node.spawner.attach(async move {
             let _counted = counted;
             let _last_word = MarkStoppedOnDrop(Arc::clone(&context.shared));
             tokio::select! {

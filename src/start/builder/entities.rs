@@ -7,7 +7,10 @@ use serde::de::DeserializeOwned;
 
 use super::Builder;
 use crate::cluster::role::RoleResult;
-use crate::patterns::entity::{EntityContext, EntitySpec, run_shard};
+use crate::configuration::ConfigError;
+use crate::patterns::entity::saved::{SavedEntity, host_type, run_saved_shard};
+use crate::patterns::entity::{EntityContext, EntitySpec, run_plain_shard};
+use crate::roles::RoleSpec;
 
 impl Builder {
     /// Registers a type of [entities](crate::entity), and declares its shards. This node can then host them. A node
@@ -24,14 +27,45 @@ impl Builder {
         F: Fn(EntityContext<K>) -> R + Send + Sync + 'static,
         R: Future<Output = RoleResult> + Send + 'static,
     {
-        match spec.shard_specs() {
-            Ok(shards) => self.factories.shards.extend(shards),
+        if !self.declare_shards(spec.plain_shard_specs()) {
+            return self;
+        }
+        let spec = Arc::new(spec);
+        let factory = Arc::new(factory);
+        self.role_kind(spec.role_kind(), move |context| {
+            run_plain_shard(Arc::clone(&spec), Arc::clone(&factory), context)
+        })
+    }
+
+    /// Registers a type of [saved entities](crate::entity), and declares its shards. This node can then host them. A
+    /// node that only calls them does not need this.
+    ///
+    /// The states are the table `entity:NAME`. It is [durable](crate::storage) if a node that hosts the type has a data
+    /// directory.
+    pub fn saved_entity<E: SavedEntity>(mut self, spec: EntitySpec) -> Self {
+        if !self.declare_shards(spec.saved_shard_specs()) {
+            return self;
+        }
+        if spec.waits_for_disk {
+            self.factories.needs_data_dir.get_or_insert_with(|| spec.name.clone());
+        }
+        let name = spec.name.clone();
+        self.factories.on_start.push(Arc::new(move |cluster, is_durable| host_type::<E>(cluster, &name, is_durable)));
+        let spec = Arc::new(spec);
+        self.role_kind(spec.role_kind(), move |context| run_saved_shard::<E>(Arc::clone(&spec), context))
+    }
+
+    /// Returns whether the shards are valid. If not, the start of the node returns the error.
+    fn declare_shards(&mut self, shards: Result<Vec<RoleSpec>, ConfigError>) -> bool {
+        match shards {
+            Ok(shards) => {
+                self.factories.shards.extend(shards);
+                true
+            }
             Err(error) => {
                 self.factories.entity_error.get_or_insert(error);
-                return self;
+                false
             }
         }
-        let (spec, factory) = (Arc::new(spec), Arc::new(factory));
-        self.role_kind(spec.role_kind(), move |context| run_shard(Arc::clone(&spec), Arc::clone(&factory), context))
     }
 }

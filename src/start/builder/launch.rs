@@ -25,10 +25,11 @@ impl Builder {
     /// # Errors
     ///
     /// [`StartError`]; nothing is left running or bound. Cancel safe: dropping the future leaves nothing behind either.
-    pub async fn start(self) -> Result<Cluster, StartError> {
+    pub async fn start(mut self) -> Result<Cluster, StartError> {
         tokio::runtime::Handle::try_current().map_err(|_| StartError::NoRuntime)?;
         // tokio panics if the runtime has no timers.
         catch_panic(|| drop(tokio::time::sleep(Duration::ZERO))).map_err(|_| StartError::NoRuntime)?;
+        self.factories.has_data_dir = self.storage.data_dir.is_some();
         #[cfg(feature = "testkit")]
         if self.host.is_some() {
             return self.start_simulated();
@@ -75,6 +76,10 @@ impl Builder {
         }
         if let Some(error) = self.factories.handlers.first_error.as_ref().or(self.factories.entity_error.as_ref()) {
             return Err(error.clone());
+        }
+        if let Some(entity) = self.factories.needs_data_dir.clone().filter(|_| !self.factories.has_data_dir) {
+            let why = "it waits for the disk, and this node has no data directory; set `data_dir`".to_owned();
+            return Err(ConfigError::Entity { entity, why });
         }
         if !self.factories.shards.is_empty() {
             RoleSpec::validate_all(&[&self.config.roles[..], &self.factories.shards[..]].concat())?;

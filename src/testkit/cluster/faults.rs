@@ -35,7 +35,9 @@ impl TestCluster {
     fn end_process(&self, name: &str, how: fn(&mut Simulation, NodeIndex)) {
         let ended = self.with_running_node(name, |stage, index| {
             // Do this before the process ends: otherwise its end would look like the shutdown of a runtime.
-            stage.processes.get(name).iter().for_each(|place| place.node.mark_stopped());
+            let node = &stage.processes[name].node;
+            node.mark_stopped();
+            node.node.spawner.freezer().thaw();
             #[cfg(feature = "storage")]
             stage.disk(name).end_process();
             how(&mut stage.simulation, index);
@@ -79,8 +81,8 @@ impl TestCluster {
         keep.unwrap_or_else(|| panic!("{name:?} was released before: its handles are yours"))
     }
 
-    /// Pauses a node, like a starved or suspended process: it processes no input. The application's own tasks
-    /// on the node continue, but see no changes.
+    /// Pauses the engine of a node, as if its thread were starved: it processes no input. The application's own tasks
+    /// on the node continue, but see no changes. [`TestCluster::freeze`] stops them too.
     ///
     /// # Panics
     ///
@@ -89,13 +91,30 @@ impl TestCluster {
         self.with_running_node(name, |stage, index| stage.simulation.pause(index));
     }
 
-    /// Resumes a paused node.
+    /// Stops the whole process of a node, as SIGSTOP or a suspended machine does: its engine, its disk, and its roles,
+    /// entities, servers and handlers. Time goes on. Tasks that you started with `tokio::spawn` are not stopped.
+    ///
+    /// # Panics
+    ///
+    /// If it does not run.
+    #[doc(alias("sigstop", "suspend"))]
+    pub fn freeze(&self, name: &str) {
+        self.with_running_node(name, |stage, index| {
+            stage.processes[name].node.node.spawner.freezer().freeze();
+            stage.simulation.pause(index);
+        });
+    }
+
+    /// Resumes a node that is paused or frozen.
     ///
     /// # Panics
     ///
     /// If it does not run.
     pub fn resume(&self, name: &str) {
-        self.with_running_node(name, |stage, index| stage.simulation.resume(index));
+        self.with_running_node(name, |stage, index| {
+            stage.processes[name].node.node.spawner.freezer().thaw();
+            stage.simulation.resume(index);
+        });
     }
 
     /// Sets the error of the wall clock of a host. If no node runs there, the next one boots with that clock.

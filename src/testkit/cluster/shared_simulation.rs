@@ -201,7 +201,7 @@ impl TestClusterState {
         if let Some(volume) = volume {
             let (inputs, writer) = attach_volume(volume, (&plan.cluster, cluster.node()), &host.store);
             inputs.for_each(|input| self.simulation.feed_engine(index.0, input));
-            self.disk(name).spawn_writer(write_behind(&cluster, writer, clock));
+            self.disk(name).spawn_writer(cluster.node.spawner.freezable(write_behind(&cluster, writer, clock)));
         }
         self.processes.insert(
             name.to_owned(),

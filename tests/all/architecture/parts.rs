@@ -23,6 +23,7 @@ const ORDER: &[&str] = &[
     "net_context",
     "scheduling",
     "sync",
+    "witnesses",
     "messaging",
     "admission",
     "lifecycle",

@@ -4,6 +4,10 @@ mod bounds;
 mod lifecycle;
 mod moves;
 mod reports;
+#[cfg(feature = "storage")]
+mod saved_faults;
+#[cfg(feature = "storage")]
+mod saved_states;
 
 use std::time::Duration;
 

@@ -57,11 +57,35 @@ fn the_wait_ends_after_three_seconds_with_an_event() {
 }
 
 #[test]
-fn after_a_crash_the_successor_does_not_wait() {
+fn after_a_crash_the_successor_fetches_what_another_member_holds() {
+    for seed in crate::workloads::sample(0..20) {
+        crate::workloads::successors::host_dies_after_a_lost_row(seed).unwrap();
+    }
+}
+
+#[test]
+fn after_a_crash_the_successor_starts_anyway_if_it_cannot_fetch() {
+    let (mut simulation, [host, next, third]) = start(1, Handover::BreakBeforeMake);
+    let _no_repair = simulation.network().add(NetworkRule::no_streams().between(&[next], &[third]));
+    write_without_push(&mut simulation, host, next);
+    simulation.kill(host);
+    simulation.run_until(LONG, |simulation| simulation.view(next).len() == 2).unwrap();
+    let waited = await_start(&mut simulation, next);
+    assert!(
+        (2 * SECOND..4 * SECOND).contains(&waited) && reported_incomplete_handover(&simulation, next),
+        "{waited:?}"
+    );
+}
+
+#[test]
+fn after_a_crash_the_successor_does_not_wait_for_a_row_that_no_member_has() {
     let takeover = |with_gap: bool| {
         let (mut simulation, [host, next, _]) = start(1, Handover::BreakBeforeMake);
         if with_gap {
-            write_without_push(&mut simulation, host, next);
+            let lost = simulation.network().add(NetworkRule::no_datagrams().from(&[host]));
+            simulation.put(host, &table(), b"last", b"417").unwrap();
+            simulation.run_for(Duration::from_millis(2));
+            lost.heal();
         }
         simulation.put(host, &table(), b"later", b"418").unwrap();
         simulation.run_for(Duration::from_millis(2));
@@ -73,14 +97,15 @@ fn after_a_crash_the_successor_does_not_wait() {
 }
 
 #[test]
-fn a_crash_during_the_handover_ends_the_wait() {
+fn after_a_crash_during_the_handover_another_member_ends_the_wait() {
     let (mut simulation, nodes @ [host, next, _]) = start(1, Handover::BreakBeforeMake);
-    let _rule = block_repair(&simulation, nodes);
+    let rule = block_repair(&simulation, nodes);
     write_without_push(&mut simulation, host, next);
     simulation.leave(host, LONG);
     simulation.run_for(SECOND / 5);
     assert_eq!(simulation.running("gate"), []);
     simulation.kill(host);
+    rule.heal();
     simulation.run_until(LONG, |simulation| simulation.view(next).len() == 2).unwrap();
     assert!(await_start(&mut simulation, next) < SECOND / 5 && !reported_incomplete_handover(&simulation, next));
 }

@@ -36,8 +36,9 @@ use crate::workloads::joining::silent_sponsor;
 use crate::workloads::keys;
 use crate::workloads::majority::minority_waits;
 use crate::workloads::roles::{count_changed, lower_revision_came_later, role_removed};
+use crate::workloads::saved::rules as saved;
 use crate::workloads::scenarios::claim_given_up;
-use crate::workloads::successors::claim_overtakes_a_row;
+use crate::workloads::successors::{claim_overtakes_a_row, host_dies_after_a_lost_row};
 use crate::workloads::{returning_disks, wrong_clocks};
 
 /// What runs while a rule is broken.
@@ -190,6 +191,21 @@ const CANARIES: &[Canary] = &[
     canary(Rule::AllRolesWait, Workload::Scenario(handover_under_churn), "held up"),
     canary(Rule::EvictedNotCounted, Workload::Scenario(minority_waits), "the minority runs the role"),
     canary(Rule::HastySuccessor, Workload::Scenario(claim_overtakes_a_row), "without the last row"),
+    canary(Rule::CrashedHostNotFetched, Workload::Scenario(host_dies_after_a_lost_row), "without the last row"),
+    canary(Rule::AnswerBeforeCopy, Workload::Scenario(saved::host_dies_before_its_row_has_left), "is lost"),
+    canary(Rule::WitnessNeverRefuses, Workload::Scenario(saved::host_is_frozen), "is lost"),
+    canary(Rule::TakeoverWithoutFetch, Workload::Scenario(saved::successor_lacks_the_last_row), "is lost"),
+    canary(Rule::ReportBeforePromise, Workload::Scenario(saved::witness_misses_the_token), "is lost"),
+    canary(Rule::SaveReplacesUnread, Workload::Scenario(saved::host_is_frozen_within_a_call), "is lost"),
+    canary(Rule::LaterVersionWins, Workload::Scenario(saved::host_is_frozen), "is lost"),
+    canary(
+        Rule::RepeatedCallRunsAgain,
+        Workload::Scenario(saved::host_dies_before_its_answer_has_left),
+        "counts twice",
+    ),
+    canary(Rule::NewWitnessConfirms, Workload::Scenario(saved::newcomer_joins_the_replaced_host), "is lost"),
+    canary(Rule::LowerTokensDropped, Workload::Scenario(saved::both_sides_answer), "is lost"),
+    canary(Rule::TakeoverBeforeDisks, Workload::Scenario(saved::oldest_disk_starts_first), "is lost"),
     canary(Rule::StartBeforeStopped, Workload::Scenario(fault_free::grow_without_faults), "instances of"),
     canary(Rule::TokenNotAbove, Workload::Engines(Plan::Hurt), "was started with"),
     canary(Rule::SurvivorNotRaised, Workload::Engines(Plan::Hurt), "has ended"),

@@ -15,16 +15,9 @@ mod nemesis;
 mod tables;
 mod world;
 
-use std::panic::catch_unwind;
-use std::sync::atomic::{AtomicU64, Ordering};
-
 use unisono::internal::sabotage::break_rules;
 use unisono::testkit::TestCluster;
 use world::{Coverage, World};
-
-fn env_number(name: &str) -> Option<u64> {
-    std::env::var(name).ok().and_then(|value| value.parse().ok())
-}
 
 fn run_trial(seed: u64) -> Coverage {
     let _broken = break_rules(&crate::workloads::broken_rules());
@@ -37,30 +30,17 @@ fn run_trial(seed: u64) -> Coverage {
 
 #[test]
 fn nothing_acknowledged_is_lost_and_nothing_removed_comes_back() {
-    let (first, seeds) = (env_number("UNISONO_FIRST_SEED").unwrap_or(0), env_number("UNISONO_SEEDS").unwrap_or(300));
-    let next = AtomicU64::new(first);
-    let work = || -> Vec<_> {
-        let seeds =
-            std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed)).take_while(|it| *it < first + seeds);
-        seeds.map(|seed| (seed, catch_unwind(|| run_trial(seed)).ok())).collect()
-    };
-    let results: Vec<_> = std::thread::scope(|scope| {
-        let workers: Vec<_> =
-            (0..std::thread::available_parallelism().unwrap().get()).map(|_| scope.spawn(work)).collect();
-        workers.into_iter().flat_map(|worker| worker.join().unwrap()).collect()
-    });
-    let passed = || results.iter().filter_map(|(_, coverage)| coverage.as_ref());
-    let count = |has: fn(&Coverage) -> bool| passed().filter(|it| has(it)).count() as u64;
+    let results = crate::seeds::run_all(300, run_trial);
+    let seeds = results.len();
+    let count = |has: fn(&Coverage) -> bool| results.iter().filter(|it| has(it)).count();
     let (collected, forgotten) = (count(|it| it.has_collected), count(|it| it.has_forgotten));
     println!(
         "{seeds} seeds, {} acknowledged writes; {collected} collected tombstones, {forgotten} forgot authors, {} set a \
          file aside, {} refused a copy",
-        passed().map(|it| it.acknowledged).sum::<usize>(),
+        results.iter().map(|it| it.acknowledged).sum::<usize>(),
         count(|it| it.has_set_aside),
         count(|it| it.has_refused_copy),
     );
-    let failed: Vec<_> = results.iter().filter(|(_, coverage)| coverage.is_none()).map(|(seed, _)| seed).collect();
-    assert!(failed.is_empty(), "failing seeds: {failed:?}; repeat one with UNISONO_SEEDS=1 UNISONO_FIRST_SEED=SEED");
     assert!(seeds < 100 || (collected > seeds / 2 && forgotten > seeds / 4), "the trials are too tame");
 }
 

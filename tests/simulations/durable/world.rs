@@ -105,7 +105,7 @@ impl World {
 
     /// Prints a step, if a single seed runs.
     pub(super) fn log(&self, step: std::fmt::Arguments<'_>) {
-        if super::env_number("UNISONO_SEEDS") == Some(1) {
+        if crate::seeds::is_single_seed() {
             println!("{:>12.3} {step}", self.cluster.elapsed().as_secs_f64());
         }
     }

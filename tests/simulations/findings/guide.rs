@@ -6,7 +6,8 @@ use super::*;
 const GUIDE: &str = include_str!("../../../docs/operations.md");
 
 /// The conditions that need real time, the feature `storage` or a real interface, and the test that provokes each.
-const PROVOKED_ELSEWHERE: [(&str, Check, &str); 7] = [
+const PROVOKED_ELSEWHERE: [(&str, Check, &str); 8] = [
+    ("EntityConflicts", Check::KeptVersions, include_str!("../../all/entities/saved_faults.rs")),
     ("clock_offset_seconds", Check::ClusterTime, include_str!("../../workloads/wrong_clocks.rs")),
     ("Stalled", Check::Stalled, include_str!("../../realtime/stalled/mod.rs")),
     ("StorageFailed", Check::DiskFails, include_str!("../../all/durable/bad_disks.rs")),

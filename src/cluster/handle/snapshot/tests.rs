@@ -49,6 +49,7 @@ fn example_snapshot() -> ClusterSnapshot {
         name_taken_by: None,
         unconfirmed: false,
         aliases: Vec::new(),
+        member_sets: Default::default(),
     };
     let content = Some(BTreeMap::from([("0a".into(), "ff".into())]));
     let vehicles = TableSummary {

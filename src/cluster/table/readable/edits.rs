@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use serde::ser::{Serialize, SerializeTuple, Serializer};
 
 use super::view::{JsonTable, guarded};
@@ -11,6 +12,7 @@ use crate::cluster::table::elements::multiset_element_hash;
 use crate::cluster::table::open_tables::OpenTable;
 use crate::cluster::table::{Table, WriteError};
 use crate::store::RowUpdate;
+use crate::typed::saved::{Saved, SavedVersion};
 use crate::typed::{
     Counter, EncodedParts, MultiValue, Set, TableValue, decode_value, merge_replica_shares, part_of_row_key,
     replica_share_row_key,
@@ -54,6 +56,7 @@ impl JsonTable {
                     table.replace_replica_shares(writer, key, all, |_| true, &parts.concat())
                 })?;
             }
+            "saved" => self.set_saved_state(open, key, Some(parts.concat().into()))?,
             _ => self.update_row(open, key, RowUpdate::Put(parts.concat()))?,
         }
         Ok(())
@@ -70,6 +73,7 @@ impl JsonTable {
             "set" | "bag" => self.replace_elements(open, key, &Vec::new())?,
             "counter" => self.remove_shares::<Counter>(open, key)?,
             "multi" | "merge" => self.remove_shares::<MultiValue<()>>(open, key)?,
+            "saved" => self.set_saved_state(open, key, None)?,
             _ => self.update_row(open, key, RowUpdate::Remove)?,
         }
         Ok(true)
@@ -85,6 +89,14 @@ impl JsonTable {
         let table = self.handle::<T>(open);
         table.update_replica_shares(&VerbatimKey(key), |key, writer, all| {
             table.remove_live_replica_shares(writer, key, all)
+        })
+    }
+
+    fn set_saved_state(&self, open: &Arc<OpenTable>, key: &[u8], state: Option<Bytes>) -> Result<(), WriteError> {
+        let table = self.handle::<Saved<()>>(open);
+        table.update_replica_shares(&VerbatimKey(key), |key, writer, all| {
+            let version = SavedVersion::by_operator(&all.live, state);
+            table.replace_replica_shares(writer, key, all, |_| true, &version.encode()?)
         })
     }
 

@@ -75,7 +75,7 @@ export const application = {
         'Nodes sent to': (it) => number(it.peers),
         Unsent: (it) => bytes(it.backlog_bytes),
       }),
-      list('Entity types', entities, 'Entities, starts and failures are those of this node.', {
+      list('Entity types', entities, 'Entities, starts, failures and saves are those of this node.', {
         Type: (it) => it.name,
         Shards: ({ shards, shards_running: running }) =>
           badge(`${number(running)} of ${number(shards)}`, running < shards ? 'warn' : 'good'),
@@ -83,6 +83,9 @@ export const application = {
         Entities: (it) => [number(it.active), it.starting > 0 && h('p.muted', `${number(it.starting)} starting`)],
         Starts: (it) => number(it.starts),
         Failures: (it) => number(it.failures),
+        'Saved states': ({ saved }) => saved && [number(saved.states), h('p.muted', `${number(saved.saves)} saves`)],
+        'Kept versions': ({ saved }) =>
+          saved && badge(number(saved.kept_versions), saved.kept_versions > 0 ? 'warn' : 'good'),
       }),
       list('Timers', timers, 'Up to 200 that the cluster remembers.', {
         Timer: (it) => [it.name, it.node && h('p.muted', `on ${it.node}`)],

@@ -10,10 +10,10 @@ use super::{Commands, answer, unknown};
 use crate::sides::unisono as node;
 use crate::{TIMEOUT, median, now};
 
-const CALLERS: usize = 64;
+pub const CALLERS: usize = 64;
 
 /// The answer is the id of the process.
-struct Locate;
+pub struct Locate;
 
 impl RoleProtocol for Locate {
     type Call = ();
@@ -37,7 +37,7 @@ async fn entity(context: EntityContext<u64>) -> RoleResult {
     Ok(())
 }
 
-fn configure(builder: Builder, is_first: bool) -> Builder {
+pub fn configure(builder: Builder, is_first: bool) -> Builder {
     let builder = builder.entity_kind(EntitySpec::new("entity").max_active(1_000_000).idle(10 * TIMEOUT), entity);
     if is_first { builder.role_kind("role", role).role(RoleSpec::new("role")) } else { builder }
 }
@@ -59,7 +59,7 @@ pub async fn serve(mut commands: Commands) -> Result<()> {
 }
 
 /// Waits until all are members, and this node has its part of the shards.
-async fn converge(cluster: &Cluster, count: usize) -> Result<()> {
+pub async fn converge(cluster: &Cluster, count: usize) -> Result<()> {
     let is_balanced = |status: &Status| {
         let hosts = status.roles.iter().flat_map(|role| role.running());
         let own = hosts.filter(|host| host.replica == status.replica).count();
@@ -70,7 +70,7 @@ async fn converge(cluster: &Cluster, count: usize) -> Result<()> {
 }
 
 /// Those of 1,000 keys whose entities are on this process.
-async fn find(cluster: &Cluster, process: u64) -> Result<Vec<u64>> {
+pub async fn find(cluster: &Cluster, process: u64) -> Result<Vec<u64>> {
     let mut found = Vec::new();
     for key in 0..1_000 {
         if cluster.entity::<Locate>("entity", &key)?.call(()).await? == process {

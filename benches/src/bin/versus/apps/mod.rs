@@ -10,6 +10,7 @@ mod load;
 mod local;
 mod presence;
 mod roles;
+mod saved;
 mod stream;
 mod table;
 mod topics;
@@ -98,6 +99,8 @@ async fn serve(app: String, side: Side) -> Result<()> {
         ("local", _) => local::serve(commands).await,
         ("presence", _) => presence::serve(commands).await,
         ("roles", _) => roles::serve(commands).await,
+        ("saved", Side::Valkey) => saved::serve_valkey(commands).await,
+        ("saved", _) => saved::serve(commands).await,
         ("topics", _) => topics::serve(side, commands).await,
         // These three differ only in the gossip interval of chitchat.
         ("table" | "bulk" | "members", Side::Floor) => table::serve::<Floor>(side, commands).await,

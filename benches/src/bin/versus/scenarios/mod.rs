@@ -7,6 +7,7 @@ mod local;
 mod members;
 mod patterns;
 mod roles;
+mod saved;
 mod topics;
 mod writes;
 
@@ -16,8 +17,17 @@ const MILLISECOND: f64 = 1e6;
 
 /// In the order of the table.
 pub fn all() -> Vec<Scenario> {
-    let parts =
-        [calls::all, writes::all, members::all, topics::all, patterns::all, durable::all, roles::all, local::all];
+    let parts = [
+        calls::all,
+        writes::all,
+        members::all,
+        topics::all,
+        patterns::all,
+        saved::all,
+        durable::all,
+        roles::all,
+        local::all,
+    ];
     parts.into_iter().flat_map(|part| part()).collect()
 }
 

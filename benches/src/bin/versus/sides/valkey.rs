@@ -84,6 +84,37 @@ impl Writer for Pipeline {
     }
 }
 
+/// A client whose increments wait for one replica.
+pub struct ReplicatedCounter {
+    connection: Connection,
+    commands: Vec<u8>,
+}
+
+impl ReplicatedCounter {
+    pub async fn add_replica(primary: u16, replica: u16) -> Result<()> {
+        let mut commands = Pipeline::connect(replica).await?;
+        commands.push(&[b"REPLICAOF", b"127.0.0.1", primary.to_string().as_bytes()]);
+        commands.flush().await
+    }
+
+    pub async fn connect(port: u16, key: u64) -> Result<Self> {
+        let mut commands = Vec::new();
+        put_command(&mut commands, &[b"INCR", &key.to_le_bytes()]);
+        put_command(&mut commands, &[b"WAIT", b"1", b"0"]);
+        Ok(Self { connection: Connection::open(port).await?, commands })
+    }
+
+    pub async fn increment(&mut self) -> Result<()> {
+        self.connection.send(&self.commands).await?;
+        let is_replicated = |rest: &mut &[u8]| {
+            take_item(rest)?;
+            Some(matches!(take_item(rest)?, Item::Integer(1..)))
+        };
+        ensure!(self.connection.inbox.take(is_replicated).await?, "no replica has the write");
+        Ok(())
+    }
+}
+
 pub struct Subscriber(Connection);
 
 impl Subscriber {

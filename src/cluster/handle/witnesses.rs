@@ -1,0 +1,23 @@
+//! Asks the other members for their verdict on a term of this node.
+
+use super::Cluster;
+use crate::engine::{Command, Quorum, Reply, Term, Verdict, WitnessGoal};
+use crate::roles::FencingToken;
+
+impl Cluster {
+    /// Waits for the verdict, without a limit. `None` if the node is gone. Cancel safe.
+    pub(crate) async fn ask_witnesses(
+        &self,
+        role: &str,
+        token: FencingToken,
+        goal: WitnessGoal,
+        quorum: Quorum,
+    ) -> Option<Verdict> {
+        let term = Term { role: role.to_owned(), token };
+        let command = |request| Command::AskWitnesses { request, term, goal, quorum };
+        match self.node.commander.request(command).await.ok()?.next().await? {
+            Reply::Verdict(verdict) => Some(verdict),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! [`SavedTable`]: the versions of saved entities, by encoded key. A write replaces only what its caller has read.
+
+use std::marker::PhantomData;
+use std::sync::Arc;
+
+use super::{Table, WriteError};
+use crate::sabotage::{Rule, is_broken};
+use crate::store::StoreTransaction;
+use crate::typed::saved::{Saved, SavedVersion};
+use crate::typed::{ReplicaShareRows, ReplicaSharesOfKey, replica_share_row_key, replica_share_row_value};
+
+/// A table of saved states, without its types.
+#[derive(Clone)]
+pub(crate) struct SavedTable(Table<(), Saved<()>>);
+
+impl<K, V> From<Table<K, Saved<V>>> for SavedTable {
+    fn from(table: Table<K, Saved<V>>) -> Self {
+        let Table { context, shared, skipped, .. } = table;
+        Self(Table { context, shared, skipped, checks_keys: false, checks_values: false, types: PhantomData })
+    }
+}
+
+impl SavedTable {
+    /// The rows of the versions that no other one replaces.
+    pub(crate) fn read(&self, key: &[u8]) -> ReplicaShareRows {
+        self.0.shared.groups.as_ref().map(|groups| groups.live_crdt_shares_of_key(key)).unwrap_or_default()
+    }
+
+    /// Whether the key still has the rows that were read.
+    pub(crate) fn is_unchanged(&self, key: &[u8], read: &ReplicaShareRows) -> bool {
+        are_same(&self.read(key), read)
+    }
+
+    /// The keys with several versions, and those of deleted entities.
+    pub(crate) fn unsettled_keys(&self) -> Vec<Arc<[u8]>> {
+        self.0.shared.groups.as_ref().map(|groups| groups.unsettled_keys()).unwrap_or_default()
+    }
+
+    /// The number of keys, with those of entities that were just deleted.
+    #[cfg(feature = "metrics-data")]
+    pub(crate) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Replaces the rows that were read by a version. Returns the new rows; `None` if the key has changed since.
+    pub(crate) fn replace(
+        &self,
+        key: &[u8],
+        read: &ReplicaShareRows,
+        version: &SavedVersion,
+    ) -> Result<Option<ReplicaShareRows>, WriteError> {
+        let payload = version.encode()?;
+        self.write_if_unchanged(key, read, |writer, shares| {
+            let stored = self.0.stored_table();
+            let lineage = shares.lineage_for_new_share(key, (stored, &mut *writer), |_| true);
+            let author = self.0.context.replica_share_author(writer);
+            let row_key = replica_share_row_key(key, &[], author.replica)?;
+            let row_value = replica_share_row_value(author, &lineage.encode_with_payload(&payload)?);
+            writer.put(stored, &row_key, &row_value, None)?;
+            Ok([(row_key[..].into(), row_value[..].into())].into())
+        })
+    }
+
+    /// Removes the rows that were read, unless the key has changed since.
+    pub(crate) fn remove(&self, key: &[u8], read: &ReplicaShareRows) -> Result<(), WriteError> {
+        self.write_if_unchanged(key, read, |writer, shares| self.0.remove_live_replica_shares(writer, key, shares))?;
+        Ok(())
+    }
+
+    fn write_if_unchanged<R>(
+        &self,
+        key: &[u8],
+        read: &ReplicaShareRows,
+        write: impl FnOnce(&mut StoreTransaction<'_>, &ReplicaSharesOfKey) -> Result<R, WriteError>,
+    ) -> Result<Option<R>, WriteError> {
+        self.0.shared.store.transact(self.0.context.now_if_running()?, |writer| {
+            let shares = self.0.replica_shares_of_key(key);
+            if are_same(&shares.live, read) { write(writer, &shares).map(Some) } else { Ok(None) }
+        })
+    }
+}
+
+fn are_same(live: &ReplicaShareRows, read: &ReplicaShareRows) -> bool {
+    live == read || is_broken(Rule::SaveReplacesUnread)
+}

@@ -1,0 +1,41 @@
+//! [`Freezer`]: stops all tasks of a simulated node, as a signal stops all threads of a process.
+
+use std::future::poll_fn;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::task::{Poll, Waker};
+
+use crate::sync::IgnorePoison as _;
+
+/// Only a test cluster freezes, and it runs on one thread.
+#[derive(Debug, Default)]
+pub(crate) struct Freezer {
+    is_frozen: AtomicBool,
+    /// The tasks that were due meanwhile.
+    due: Mutex<Vec<Waker>>,
+}
+
+impl Freezer {
+    pub(crate) fn freeze(&self) {
+        self.is_frozen.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn thaw(&self) {
+        self.is_frozen.store(false, Ordering::Relaxed);
+        let due = std::mem::take(&mut *self.due.lock().ignore_poison());
+        for task in due {
+            task.wake();
+        }
+    }
+
+    pub(super) fn hold_while_frozen<F: Future>(self: Arc<Self>, task: F) -> impl Future<Output = F::Output> {
+        let mut task = Box::pin(task);
+        poll_fn(move |context| {
+            if self.is_frozen.load(Ordering::Relaxed) {
+                self.due.lock().ignore_poison().push(context.waker().clone());
+                return Poll::Pending;
+            }
+            task.as_mut().poll(context)
+        })
+    }
+}

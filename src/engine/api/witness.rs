@@ -1,0 +1,53 @@
+//! What the task of a role asks of the other members, and what it is told.
+
+use serde::{Deserialize, Serialize};
+
+use crate::id::MemberSetId;
+
+/// How many other members must confirm.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Quorum {
+    /// One, or none if the view has no other member.
+    OneUnlessAlone,
+    /// One.
+    One,
+    /// With this node, more than half of the roster.
+    Majority,
+}
+
+/// What the witnesses are asked for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum WitnessGoal {
+    /// All of them refuse earlier terms from now on, and this node holds all that they hold.
+    Takeover,
+    /// A quorum among these members holds all writes of this node.
+    Copy(MemberSetId),
+}
+
+/// The outcome of a [`WitnessGoal`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+pub enum Verdict {
+    /// The goal is reached, among these members.
+    Granted(MemberSetId),
+    /// A higher token of the role exists.
+    Superseded,
+    /// The members are no longer those of the goal, but these.
+    MembersChanged(MemberSetId),
+}
+
+/// The members among which each kind of [`Quorum`] is counted.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct MemberSets {
+    pub(crate) view: MemberSetId,
+    /// With the evicted nodes that still count. It never equals a view.
+    pub(crate) roster: MemberSetId,
+}
+
+impl MemberSets {
+    pub(crate) fn of(self, quorum: Quorum) -> MemberSetId {
+        match quorum {
+            Quorum::OneUnlessAlone | Quorum::One => self.view,
+            Quorum::Majority => self.roster,
+        }
+    }
+}

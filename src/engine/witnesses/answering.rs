@@ -1,0 +1,121 @@
+//! The side of the witness: it holds each query until it can answer.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use super::knowledge::{absent_writes, first_pause, is_superseded};
+use crate::engine::net_context::NetContext;
+use crate::engine::protocol::message::DatagramMessage;
+use crate::engine::protocol::witness::{WitnessAnswer, WitnessQuery};
+use crate::engine::scheduling::RoleManager;
+use crate::engine::sync::Replication;
+use crate::id::ReplicaId;
+use crate::replication::RepairKind;
+use crate::sabotage::{Rule, is_broken};
+use crate::time::Instant;
+
+/// Beyond this number, the oldest query is dropped. Its asker repeats it.
+const MAX_HELD_QUERIES: usize = 256;
+/// The same after this time.
+const MAX_HOLD_TIME: Duration = Duration::from_secs(5);
+
+/// The queries that this node has not answered yet, oldest first.
+#[derive(Debug, Default)]
+pub(super) struct HeldQueries(VecDeque<HeldQuery>);
+
+#[derive(Debug)]
+struct HeldQuery {
+    query: WitnessQuery,
+    /// The asker, or the member that passed the query on.
+    sender: ReplicaId,
+    since: Instant,
+}
+
+/// What this node may answer.
+#[derive(Clone, Copy)]
+pub(super) struct Readiness {
+    pub(super) has_caught_up: bool,
+    pub(super) awaits_disks: bool,
+}
+
+impl HeldQueries {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn has_query_for_copy(&self) -> bool {
+        self.0.iter().any(|held| held.query.absent.is_none())
+    }
+
+    /// A query that comes again shows that its rows are overdue, so they are pulled.
+    pub(super) fn add(
+        &mut self,
+        net: &mut NetContext<'_>,
+        replication: &mut Replication,
+        sender: ReplicaId,
+        query: WitnessQuery,
+    ) {
+        let now = net.cx.now.instant;
+        let Some(held) = self.0.iter_mut().find(|held| held.query.id == query.id) else {
+            if self.0.len() == MAX_HELD_QUERIES {
+                self.0.pop_front();
+            }
+            return self.0.push_back(HeldQuery { query, sender, since: now });
+        };
+        if now.since(held.since) >= first_pause(net.cx) && net.cx.store.base_of(query.id.asker) < query.writes {
+            replication.pull_from(net, sender, RepairKind::Rows);
+        }
+        held.query = query;
+        held.sender = sender;
+    }
+
+    pub(super) fn answer(
+        &mut self,
+        net: &mut NetContext<'_>,
+        roles: &RoleManager,
+        replication: &mut Replication,
+        readiness: Readiness,
+    ) {
+        self.0.retain(|held| {
+            if !held.can_be_answered(net, readiness) {
+                return net.cx.now.instant.since(held.since) < MAX_HOLD_TIME;
+            }
+            held.answer(net, roles, replication);
+            false
+        });
+    }
+}
+
+impl HeldQuery {
+    fn can_be_answered(&self, net: &NetContext<'_>, readiness: Readiness) -> bool {
+        let query = &self.query;
+        if !net.cx.is_ready() || net.cx.has_announced_own_departure() {
+            return false;
+        }
+        let holds_writes = net.cx.store.base_of(query.id.asker) >= query.writes;
+        if query.absent.is_none() {
+            return holds_writes && (readiness.has_caught_up || is_broken(Rule::NewWitnessConfirms));
+        }
+        let is_takeover = !query.terms.is_empty();
+        (holds_writes || is_broken(Rule::ReportBeforePromise)) && !(is_takeover && readiness.awaits_disks)
+    }
+
+    fn answer(&self, net: &mut NetContext<'_>, roles: &RoleManager, replication: &mut Replication) {
+        let query = &self.query;
+        let mut superseded = Vec::new();
+        for (position, term) in (0..=u8::MAX).zip(&query.terms) {
+            if is_superseded(roles, term) {
+                superseded.push(position);
+            }
+        }
+        let absent = query.absent.map(|_| absent_writes(net.cx, roles));
+        if let (Some(ours), Some(theirs)) = (absent, query.absent)
+            && ours.view == theirs.view
+            && ours.hash != theirs.hash
+        {
+            replication.pull_from(net, self.sender, RepairKind::Rows);
+        }
+        let answer = WitnessAnswer { id: query.id, superseded, writes: net.cx.store.base_of(net.cx.own_id), absent };
+        net.send_to_member(self.sender, &DatagramMessage::WitnessAnswer(Box::new(answer)));
+    }
+}

@@ -1,0 +1,215 @@
+//! Witnesses: members that confirm the writes of a role's instance, and refuse those of an instance that was replaced.
+//!
+//! ```text
+//!   host, token 1          witness               successor, token 2
+//!     row, query ─────────▶ holds the row
+//!     granted    ◀───────── answer
+//!                           holds token 2 ◀───── token row, query
+//!                           what it holds ─────▶ fetches what it lacks; granted
+//!     row, query ─────────▶ holds the row
+//!     superseded ◀───────── answer
+//! ```
+//!
+//! A witness answers only when it holds the asker's writes, and the row of a token is one of them. So that row is the
+//! promise to refuse lower tokens, and it is made before the witness says what it holds. No other state is needed.
+//!
+//! - A **copy** needs a [`Quorum`] of answers.
+//! - A **takeover** needs the answers of all witnesses of the view. This node must then hold their own writes, and the
+//!   same writes of all other authors as each of them.
+//! - A **fetch** is a takeover without a term and without a quorum. It serves the start of any role after a crash.
+//!
+//! A process that has just started may have lost the promises and copies of its predecessor. So it confirms no copy
+//! before it has completed a takeover or a fetch.
+
+mod answering;
+mod knowledge;
+mod round;
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use self::answering::{HeldQueries, Readiness};
+use self::round::{Purpose, Round};
+use crate::engine::context::Context;
+use crate::engine::net_context::NetContext;
+use crate::engine::protocol::message::DatagramMessage;
+use crate::engine::protocol::witness::{WitnessAnswer, WitnessQuery};
+use crate::engine::scheduling::RoleManager;
+use crate::engine::sync::Replication;
+use crate::engine::timers::EngineTimer;
+use crate::engine::{Quorum, Reply, RequestId, Term, Verdict, WitnessGoal};
+use crate::id::ReplicaId;
+use crate::sabotage::{Rule, is_broken};
+use crate::time::Instant;
+
+/// For how long after a start of all nodes a takeover waits for the members that a disk names.
+const DISK_WAIT: Duration = Duration::from_secs(10);
+
+/// The questions of this node, and those to it.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Witnesses {
+    /// Oldest first.
+    rounds: Vec<Round>,
+    last_number: u64,
+    /// The witness that confirmed a copy last. It is asked first.
+    quickest: Option<ReplicaId>,
+    held: HeldQueries,
+    /// Whether this process has completed a takeover or a fetch.
+    has_caught_up: bool,
+    /// The addresses that the disk names, and until when they are awaited.
+    awaited_disks: Option<(Vec<SocketAddr>, Instant)>,
+}
+
+impl Witnesses {
+    pub(in crate::engine) fn add_request(
+        &mut self,
+        cx: &Context,
+        request: RequestId,
+        term: Term,
+        goal: WitnessGoal,
+        quorum: Quorum,
+    ) {
+        let purpose = Purpose::Terms(goal, quorum);
+        if !self.rounds.iter().any(|round| round.has_room_for(purpose, &term)) {
+            self.begin_round(cx, purpose);
+        }
+        if let Some(round) = self.rounds.iter_mut().find(|round| round.has_room_for(purpose, &term)) {
+            round.add(cx, request, term);
+        }
+    }
+
+    /// Drops a request whose caller no longer waits.
+    pub(in crate::engine) fn cancel_request(&mut self, request: RequestId) {
+        for round in &mut self.rounds {
+            round.cancel(request);
+        }
+    }
+
+    /// Lets takeovers wait for the members at these addresses, if the cluster is new: their disks may be newer.
+    pub(in crate::engine) fn await_disks(&mut self, cx: &Context, addresses: Vec<SocketAddr>) {
+        let rest = DISK_WAIT.saturating_sub(cx.store.age_of_cluster(cx.now));
+        self.awaited_disks = Some((addresses, cx.now.instant + rest));
+    }
+
+    /// The writes of this node have new numbers, so all rounds begin anew.
+    pub(in crate::engine) fn on_replica_id_changed(&mut self, cx: &Context) {
+        self.held = HeldQueries::default();
+        for round in &mut self.rounds {
+            self.last_number += 1;
+            round.restart(cx, self.last_number);
+        }
+    }
+
+    pub(in crate::engine) fn on_query(
+        &mut self,
+        net: &mut NetContext<'_>,
+        replication: &mut Replication,
+        sender: ReplicaId,
+        query: Box<WitnessQuery>,
+    ) {
+        if query.id.witness == net.cx.own_id {
+            self.held.add(net, replication, sender, *query);
+        } else if query.id.asker == sender {
+            net.send_to_member(query.id.witness, &DatagramMessage::WitnessQuery(query));
+        }
+    }
+
+    pub(in crate::engine) fn on_answer(
+        &mut self,
+        net: &mut NetContext<'_>,
+        sender: ReplicaId,
+        answer: Box<WitnessAnswer>,
+    ) {
+        let id = answer.id;
+        if id.asker != net.cx.own_id {
+            if id.witness == sender {
+                net.send_to_member(id.asker, &DatagramMessage::WitnessAnswer(answer));
+            }
+            return;
+        }
+        let Some(round) = self.rounds.iter_mut().find(|round| round.number == id.number) else { return };
+        if round.is_copy() && !round.has_answers() {
+            self.quickest = Some(id.witness);
+        }
+        for position in &answer.superseded {
+            if let Some(request) = round.take_request(usize::from(*position)) {
+                net.cx.reply_to_command(request, Reply::Verdict(Verdict::Superseded));
+            }
+        }
+        round.record(*answer);
+    }
+
+    /// Answers, asks and decides what is due. Returns whether roles may start now.
+    pub(in crate::engine) fn poll(
+        &mut self,
+        net: &mut NetContext<'_>,
+        roles: &mut RoleManager,
+        replication: &mut Replication,
+    ) -> bool {
+        let awaits_writes = roles.awaits_absent_writes();
+        if self.rounds.is_empty() && self.held.is_empty() && !awaits_writes {
+            return false;
+        }
+        roles.refresh_system_tables(net.cx);
+        self.end_wait_for_disks(net, roles);
+        let needs_fetch = awaits_writes || (!self.has_caught_up && self.held.has_query_for_copy());
+        self.rounds.retain(|round| if round.purpose == Purpose::Fetch { needs_fetch } else { round.has_requests() });
+        if needs_fetch && !self.rounds.iter().any(|round| round.purpose == Purpose::Fetch) {
+            self.begin_round(net.cx, Purpose::Fetch);
+        }
+        let has_fetched = self.decide_rounds(net.cx, roles);
+        let readiness = Readiness { has_caught_up: self.has_caught_up, awaits_disks: self.awaited_disks.is_some() };
+        self.held.answer(net, roles, replication, readiness);
+        self.ask_due_rounds(net, roles, replication);
+        if has_fetched {
+            roles.on_absent_writes_fetched();
+        }
+        has_fetched && awaits_writes
+    }
+
+    fn begin_round(&mut self, cx: &Context, purpose: Purpose) {
+        self.last_number += 1;
+        self.rounds.push(Round::new(cx, self.last_number, purpose));
+    }
+
+    fn end_wait_for_disks(&mut self, net: &NetContext<'_>, roles: &RoleManager) {
+        let Some((addresses, until)) = &mut self.awaited_disks else { return };
+        addresses.retain(|address| !roles.view().any(|member| net.members.address_of(member) == Some(*address)));
+        if addresses.is_empty() || *until <= net.cx.now.instant || is_broken(Rule::TakeoverBeforeDisks) {
+            self.awaited_disks = None;
+        }
+    }
+
+    /// Ends the rounds that have a verdict. Returns whether one was a takeover or a fetch.
+    fn decide_rounds(&mut self, cx: &mut Context, roles: &RoleManager) -> bool {
+        let mut has_fetched = false;
+        let awaits_disks = self.awaited_disks.is_some();
+        self.rounds.retain_mut(|round| {
+            if awaits_disks && round.is_takeover() {
+                return true;
+            }
+            let Some(verdict) = round.verdict(cx, roles) else { return true };
+            has_fetched |= !round.is_copy();
+            round.reply_to_superseded(cx, roles);
+            round.reply_to_all(cx, verdict);
+            false
+        });
+        self.has_caught_up |= has_fetched;
+        has_fetched
+    }
+
+    /// New copies wait while an earlier one is on its first way, so that one query serves all saves of a round trip.
+    fn ask_due_rounds(&mut self, net: &mut NetContext<'_>, roles: &RoleManager, replication: &mut Replication) {
+        let now = net.cx.now.instant;
+        let is_copy_under_way = self.rounds.iter().any(|round| round.is_copy() && round.is_on_first_way(now));
+        for round in &mut self.rounds {
+            if round.is_copy() && !round.was_asked() && is_copy_under_way {
+                continue;
+            }
+            if round.ask_at <= now {
+                round.ask(net, roles, replication, self.quickest);
+            }
+            net.cx.timers.set_if_earlier(EngineTimer::Witnesses, round.ask_at);
+        }
+    }
+}

@@ -1,0 +1,220 @@
+//! The side of the asker: one question for several terms, and the answers to it.
+
+use std::collections::BTreeMap;
+
+use rand::seq::IndexedRandom;
+
+use super::knowledge::{absent_writes, first_pause, is_superseded, is_witness};
+use crate::engine::context::Context;
+use crate::engine::net_context::NetContext;
+use crate::engine::protocol::message::DatagramMessage;
+use crate::engine::protocol::witness::{AbsentWrites, QueryId, WitnessAnswer, WitnessQuery};
+use crate::engine::scheduling::RoleManager;
+use crate::engine::sync::Replication;
+use crate::engine::{Quorum, Reply, RequestId, Term, Verdict, WitnessGoal};
+use crate::id::ReplicaId;
+use crate::replication::RepairKind;
+use crate::sabotage::{Rule, is_broken};
+use crate::time::Instant;
+use crate::wire::{self, MAX_DATAGRAM_BODY_BYTES};
+
+/// The room for terms in a datagram, beside the other fields of a query.
+const MAX_TERM_BYTES: usize = MAX_DATAGRAM_BODY_BYTES - 80;
+/// The pause between two queries doubles this often.
+const MAX_PAUSE_DOUBLINGS: u32 = 5;
+/// After this many queries, each also goes over another member: the direct link may be broken.
+const ASKS_BEFORE_RELAY: u32 = 3;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Purpose {
+    Fetch,
+    Terms(WitnessGoal, Quorum),
+}
+
+#[derive(Debug)]
+pub(super) struct Round {
+    pub(super) number: u64,
+    pub(super) purpose: Purpose,
+    pub(super) ask_at: Instant,
+    /// The witnesses must hold this many writes of this node.
+    writes: u64,
+    terms: Vec<Term>,
+    term_bytes: usize,
+    /// The request of each term, until it is answered or cancelled.
+    requests: Vec<Option<RequestId>>,
+    answers: BTreeMap<ReplicaId, WitnessAnswer>,
+    asks: u32,
+}
+
+impl Round {
+    pub(super) fn new(cx: &Context, number: u64, purpose: Purpose) -> Self {
+        Self {
+            number,
+            purpose,
+            ask_at: cx.now.instant,
+            writes: 0,
+            terms: Vec::new(),
+            term_bytes: 0,
+            requests: Vec::new(),
+            answers: BTreeMap::new(),
+            asks: 0,
+        }
+    }
+
+    pub(super) fn is_copy(&self) -> bool {
+        matches!(self.purpose, Purpose::Terms(WitnessGoal::Copy(_), _))
+    }
+
+    pub(super) fn is_takeover(&self) -> bool {
+        matches!(self.purpose, Purpose::Terms(WitnessGoal::Takeover, _))
+    }
+
+    pub(super) fn was_asked(&self) -> bool {
+        self.asks > 0
+    }
+
+    pub(super) fn is_on_first_way(&self, now: Instant) -> bool {
+        self.asks == 1 && now < self.ask_at
+    }
+
+    pub(super) fn has_answers(&self) -> bool {
+        !self.answers.is_empty()
+    }
+
+    pub(super) fn has_requests(&self) -> bool {
+        self.requests.iter().any(Option::is_some)
+    }
+
+    pub(super) fn has_room_for(&self, purpose: Purpose, term: &Term) -> bool {
+        self.purpose == purpose && !self.was_asked() && self.term_bytes + wire::encoded_len(term) <= MAX_TERM_BYTES
+    }
+
+    pub(super) fn add(&mut self, cx: &Context, request: RequestId, term: Term) {
+        self.writes = cx.store.base_of(cx.own_id);
+        self.term_bytes += wire::encoded_len(&term);
+        self.terms.push(term);
+        self.requests.push(Some(request));
+    }
+
+    pub(super) fn cancel(&mut self, request: RequestId) {
+        for open in &mut self.requests {
+            open.take_if(|open| *open == request);
+        }
+    }
+
+    pub(super) fn take_request(&mut self, position: usize) -> Option<RequestId> {
+        self.requests.get_mut(position)?.take()
+    }
+
+    pub(super) fn restart(&mut self, cx: &Context, number: u64) {
+        self.number = number;
+        self.writes = cx.store.base_of(cx.own_id);
+        self.answers.clear();
+        self.asks = 0;
+        self.ask_at = cx.now.instant;
+    }
+
+    /// The promise came with the first answer, so the writes after that are not awaited.
+    pub(super) fn record(&mut self, mut answer: WitnessAnswer) {
+        if let Some(first) = self.answers.get(&answer.id.witness) {
+            answer.writes = answer.writes.min(first.writes);
+        }
+        self.answers.insert(answer.id.witness, answer);
+    }
+
+    pub(super) fn verdict(&self, cx: &Context, roles: &RoleManager) -> Option<Verdict> {
+        let sets = roles.assignment_input().member_sets;
+        let Purpose::Terms(goal, quorum) = self.purpose else {
+            return self.has_fetched(cx, roles).then_some(Verdict::Granted(sets.view));
+        };
+        let members = sets.of(quorum);
+        let is_granted = match goal {
+            WitnessGoal::Copy(asked) if asked != members => return Some(Verdict::MembersChanged(members)),
+            WitnessGoal::Copy(_) => self.has_quorum(roles, quorum) || is_broken(Rule::AnswerBeforeCopy),
+            WitnessGoal::Takeover => self.has_quorum(roles, quorum) && self.has_fetched(cx, roles),
+        };
+        is_granted.then_some(Verdict::Granted(members))
+    }
+
+    fn has_quorum(&self, roles: &RoleManager, quorum: Quorum) -> bool {
+        let input = roles.assignment_input();
+        let needed = match quorum {
+            Quorum::OneUnlessAlone => usize::from(input.in_view.len() > 1),
+            Quorum::One => 1,
+            Quorum::Majority => input.roster_size / 2,
+        };
+        self.answers.keys().filter(|member| is_witness(roles, **member)).count() >= needed
+    }
+
+    fn has_fetched(&self, cx: &Context, roles: &RoleManager) -> bool {
+        if !other_witnesses(cx, roles).all(|witness| self.answers.contains_key(&witness)) {
+            return false;
+        }
+        let ours = absent_writes(cx, roles);
+        other_witnesses(cx, roles).all(|witness| self.holds_writes_of(cx, witness, ours))
+    }
+
+    /// Whether this node holds all that a witness held when it answered.
+    fn holds_writes_of(&self, cx: &Context, witness: ReplicaId, ours: AbsentWrites) -> bool {
+        let Some(answer) = self.answers.get(&witness) else { return false };
+        (answer.absent == Some(ours) && cx.store.base_of(witness) >= answer.writes)
+            || is_broken(Rule::TakeoverWithoutFetch)
+    }
+
+    /// Asks the witnesses whose answer is missing, and pulls from those that hold more.
+    pub(super) fn ask(
+        &mut self,
+        net: &mut NetContext<'_>,
+        roles: &RoleManager,
+        replication: &mut Replication,
+        quickest: Option<ReplicaId>,
+    ) {
+        self.reply_to_superseded(net.cx, roles);
+        let witnesses: Vec<_> = other_witnesses(net.cx, roles).collect();
+        let absent = (!self.is_copy()).then(|| absent_writes(net.cx, roles));
+        let needs_one = matches!(self.purpose, Purpose::Terms(_, Quorum::OneUnlessAlone | Quorum::One));
+        let only = quickest.filter(|it| self.is_copy() && needs_one && !self.was_asked() && witnesses.contains(it));
+        for &witness in &witnesses {
+            if let Some(answer) = self.answers.get(&witness) {
+                let Some(ours) = absent.filter(|ours| !self.holds_writes_of(net.cx, witness, *ours)) else { continue };
+                if answer.absent.is_some_and(|theirs| theirs.view == ours.view) {
+                    replication.pull_from(net, witness, RepairKind::Rows);
+                }
+            } else if only.is_some_and(|only| only != witness) {
+                continue;
+            }
+            let id = QueryId { asker: net.cx.own_id, witness, number: self.number };
+            let query = WitnessQuery { id, writes: self.writes, terms: self.terms.clone(), absent };
+            let query = DatagramMessage::WitnessQuery(Box::new(query));
+            net.send_to_member(witness, &query);
+            if self.asks >= ASKS_BEFORE_RELAY
+                && let Some(&relay) = witnesses.choose(&mut net.cx.random)
+                && relay != witness
+            {
+                net.send_to_member(relay, &query);
+            }
+        }
+        self.ask_at = net.cx.now.instant + first_pause(net.cx).saturating_mul(1 << self.asks.min(MAX_PAUSE_DOUBLINGS));
+        self.asks = self.asks.saturating_add(1);
+    }
+
+    /// This node is a witness of its own terms.
+    pub(super) fn reply_to_superseded(&mut self, cx: &mut Context, roles: &RoleManager) {
+        for (term, open) in self.terms.iter().zip(&mut self.requests) {
+            if let Some(request) = open.take_if(|_| is_superseded(roles, term)) {
+                cx.reply_to_command(request, Reply::Verdict(Verdict::Superseded));
+            }
+        }
+    }
+
+    pub(super) fn reply_to_all(&mut self, cx: &mut Context, verdict: Verdict) {
+        for request in self.requests.drain(..).flatten() {
+            cx.reply_to_command(request, Reply::Verdict(verdict));
+        }
+    }
+}
+
+fn other_witnesses(cx: &Context, roles: &RoleManager) -> impl Iterator<Item = ReplicaId> {
+    let own = cx.own_id;
+    roles.view().filter(move |member| *member != own && is_witness(roles, *member))
+}

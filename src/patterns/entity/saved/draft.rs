@@ -1,0 +1,97 @@
+//! [`Draft`]: the next version of an entity, and the answers that wait for it.
+
+use bytes::Bytes;
+
+use super::call_log::CallLog;
+use super::protocol::{Answer, Caller};
+use crate::store::MAX_VALUE;
+use crate::time::Stamp;
+use crate::typed::ReplicaShareRows;
+use crate::typed::saved::{Mandate, SavedVersion};
+
+/// Maximum size of an encoded state. The rest of a row is for its header and the shortest log of calls.
+pub(super) const MAX_STATE_BYTES: usize = MAX_VALUE - (2 << 10);
+/// The room in a row that the state and the log of calls share.
+const STATE_AND_LOG_BYTES: usize = MAX_VALUE - (1 << 10);
+/// Maximum size of the log of calls.
+const MAX_LOG_BYTES: usize = 16 << 10;
+/// How many takeovers a version names. A version from before them may be taken for a conflict.
+const MAX_TAKEOVERS: usize = 3;
+
+/// What the task of an entity and its saver share.
+#[derive(Default)]
+pub(super) struct Draft {
+    /// `None` if the rows must be read first.
+    pub(super) content: Option<DraftContent>,
+    /// Counts how often the content was discarded. A call that began before that is repeated.
+    pub(super) generation: u64,
+    /// The answers that may be sent when the content is safe.
+    pub(super) waiting: Vec<(Caller, Answer)>,
+    /// Whether the saver holds answers.
+    pub(super) is_saving: bool,
+    /// Whether the task takes no more calls.
+    pub(super) is_closed: bool,
+}
+
+pub(super) struct DraftContent {
+    /// The rows that this entity has read or written last. A save replaces these and no others.
+    pub(super) rows: ReplicaShareRows,
+    pub(super) state: Option<Bytes>,
+    pub(super) calls: CallLog,
+    takeovers: Vec<Mandate>,
+    /// The versions in `rows` that must be kept before they are replaced.
+    pub(super) losers: Vec<SavedVersion>,
+    /// Whether the type has made `state` of several versions in `rows`.
+    pub(super) is_resolved: bool,
+    /// Whether it differs from `rows`.
+    pub(super) is_changed: bool,
+}
+
+impl Draft {
+    /// Drops all that is not written. The callers that wait repeat their calls.
+    pub(super) fn discard(&mut self) {
+        self.content = None;
+        self.generation += 1;
+        self.waiting.clear();
+    }
+
+    pub(super) fn content_of(&mut self, generation: u64) -> Option<&mut DraftContent> {
+        if self.generation == generation { self.content.as_mut() } else { None }
+    }
+
+    pub(super) fn is_changed(&self) -> bool {
+        self.content.as_ref().is_some_and(|content| content.is_changed)
+    }
+}
+
+impl DraftContent {
+    /// Goes on from the first of the ranked versions in `rows`.
+    pub(super) fn new(rows: ReplicaShareRows, versions: Vec<SavedVersion>, now: Stamp) -> Self {
+        let mut versions = versions.into_iter();
+        let winner = versions.next().unwrap_or_default();
+        let losers = versions.filter(|other| other.state != winner.state && !winner.rules_out(other)).collect();
+        Self {
+            is_changed: rows.len() > 1,
+            rows,
+            calls: CallLog::decode(&winner.calls, now),
+            state: winner.state,
+            takeovers: winner.takeovers,
+            losers,
+            is_resolved: false,
+        }
+    }
+
+    pub(super) fn next_version(&mut self, takeover: Mandate, writer: Mandate, now: Stamp) -> SavedVersion {
+        // An earlier takeover among the same members rules out nothing more.
+        self.takeovers.retain(|earlier| earlier.members != takeover.members);
+        self.takeovers.insert(0, takeover);
+        self.takeovers.truncate(MAX_TAKEOVERS);
+        let room = STATE_AND_LOG_BYTES.saturating_sub(self.state.as_ref().map_or(0, Bytes::len));
+        SavedVersion {
+            state: self.state.clone(),
+            writer: Some(writer),
+            takeovers: self.takeovers.clone(),
+            calls: self.calls.encode_within(room.min(MAX_LOG_BYTES), now),
+        }
+    }
+}

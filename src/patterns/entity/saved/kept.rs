@@ -1,0 +1,98 @@
+//! The versions that lost a conflict. They stay in a table until an operator dismisses them.
+
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Deserializer, Serialize};
+use xxhash_rust::xxh3::Xxh3;
+
+use super::behaviour::SavedEntity;
+use crate::cluster::handle::Cluster;
+use crate::cluster::table::{Table, TableConfig, TableError, WriteError};
+use crate::typed::saved::SavedVersion;
+use crate::typed::{Encoding, Lww, Named, RowError};
+
+/// A version of a saved entity that lost a conflict; from [`Cluster::kept_versions`].
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct KeptVersion<K, E> {
+    /// Its key in the table of kept versions, and for [`Cluster::dismiss_kept_version`].
+    pub id: String,
+    /// The key of the entity.
+    pub key: K,
+    /// The state; `None` if this version had deleted the entity.
+    pub state: Result<Option<E>, RowError>,
+}
+
+/// The table of one type. Its rows are `{"key": …, "state": …}`, whatever these types are.
+pub(crate) struct KeptVersions(Table<String, Lww<AnyValue, Named>>);
+
+/// Reads any value with names, and keeps nothing of it.
+#[derive(Serialize)]
+pub(super) struct AnyValue;
+
+impl<'de> Deserialize<'de> for AnyValue {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        IgnoredAny::deserialize(deserializer).map(|_| Self)
+    }
+}
+
+#[derive(Deserialize)]
+struct KeyField<K> {
+    key: K,
+}
+
+#[derive(Deserialize)]
+struct StateField<E> {
+    state: Option<E>,
+}
+
+impl KeptVersions {
+    pub(super) fn open(cluster: &Cluster, entity: &str, is_durable: bool) -> Result<Self, TableError> {
+        let config = TableConfig::new(format!("entity:{entity}/kept"));
+        cluster.table(if is_durable { config.durable() } else { config }).map(Self)
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Keeps a version. `key` is encoded with names. All nodes give the same version the same id.
+    pub(super) fn insert(&self, key: &[u8], version: &SavedVersion) -> Result<(), WriteError> {
+        // MessagePack: a map of two fields, and `nil`.
+        let row = [b"\x82\xa3key", key, b"\xa5state", version.state.as_deref().unwrap_or(b"\xc0")].concat();
+        let mut id = Xxh3::new();
+        id.update(key);
+        id.update(&version.encode()?);
+        self.0.insert_encoded(&format!("{:016x}", id.digest()), &row)
+    }
+}
+
+impl Cluster {
+    /// The versions of [saved entities](crate::entity#conflicts) of this type that lost a conflict, and that no one has
+    /// dismissed. They may have acknowledged changes that the present state lacks.
+    ///
+    /// # Errors
+    ///
+    /// [`TableError`] if their table, `entity:NAME/kept`, cannot be opened.
+    pub fn kept_versions<E: SavedEntity>(&self, entity: &str) -> Result<Vec<KeptVersion<E::Key, E>>, TableError> {
+        let KeptVersions(table) = KeptVersions::open(self, entity, false)?;
+        let mut versions = Vec::new();
+        for (id, AnyValue) in table.iter() {
+            let Some(row) = table.get_encoded(&id) else { continue };
+            let Ok(KeyField { key }) = Named::value(&row) else { continue };
+            let state = Named::value::<StateField<E>>(&row).map(|row| row.state);
+            versions.push(KeptVersion { id, key, state });
+        }
+        versions.sort_by(|one, other| one.id.cmp(&other.id));
+        Ok(versions)
+    }
+
+    /// Removes a [kept version](Self::kept_versions) on all nodes. Returns whether there was one.
+    ///
+    /// # Errors
+    ///
+    /// [`WriteError`]; nothing was changed.
+    pub fn dismiss_kept_version(&self, entity: &str, id: &str) -> Result<bool, WriteError> {
+        let Ok(KeptVersions(table)) = KeptVersions::open(self, entity, false) else { return Ok(false) };
+        Ok(table.remove(id)?.is_some())
+    }
+}

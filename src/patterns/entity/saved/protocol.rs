@@ -1,0 +1,76 @@
+//! What a caller and a saved entity exchange. Nodes of all releases must encode it alike.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::messaging::{Responder, RoleProtocol};
+use crate::id::ReplicaId;
+use crate::time::Stamp;
+
+pub(super) enum SavedProtocol {}
+
+impl RoleProtocol for SavedProtocol {
+    type Call = Request;
+    type Reply = Answer;
+    type Cast = ();
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum Request {
+    /// A call of the application, encoded.
+    Call(CallId, Bytes),
+    /// Resolve the versions of the key, or remove the row of a deleted entity.
+    Settle,
+}
+
+/// What makes a repeated call recognizable.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct CallId {
+    pub(super) caller: ReplicaId,
+    pub(super) number: u64,
+    /// The caller repeats no call to this entity with a lower number.
+    pub(super) oldest_open: u64,
+    pub(super) issued: Stamp,
+    /// The caller does not repeat the call after this.
+    pub(super) deadline: Stamp,
+    /// Whether an earlier attempt may still arrive somewhere.
+    pub(super) is_repeat: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum Answer {
+    Reply(Bytes),
+    /// The call returned an error or panicked, and changed nothing.
+    Failed(String),
+    CallNotUnderstood(String),
+    StateNotUnderstood(String),
+    /// With this number of bytes.
+    StateTooLarge(u64),
+    /// This instance cannot make the call safe.
+    Repeat,
+    /// The call may have been carried out before, and its reply is not known.
+    Forgotten,
+}
+
+/// A caller that waits. If this is dropped without an answer, the caller repeats its call.
+pub(super) struct Caller(Option<Responder<Answer>>);
+
+impl Caller {
+    pub(super) fn new(responder: Responder<Answer>) -> Self {
+        Self(Some(responder))
+    }
+
+    pub(super) fn answer(mut self, answer: Answer) {
+        if let Some(responder) = self.0.take() {
+            responder.reply(answer);
+        }
+    }
+}
+
+impl Drop for Caller {
+    fn drop(&mut self) {
+        if let Some(responder) = self.0.take() {
+            responder.reply(Answer::Repeat);
+        }
+    }
+}

@@ -1,0 +1,206 @@
+//! [`SavedRef`]: calls to a saved entity, repeated until they have an answer.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::marker::PhantomData;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::Serialize;
+use tokio::time::{Instant, timeout_at};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use super::behaviour::SavedEntity;
+use super::draft::MAX_STATE_BYTES;
+use super::protocol::{Answer, CallId, Request, SavedProtocol};
+use crate::cluster::handle::Cluster;
+use crate::cluster::messaging::{MessageError, RoleRef, decode_message_body, encode_message_to_vec};
+use crate::cluster::node::Extension;
+use crate::cluster::table::TableContext;
+use crate::driver::WatchReceiver;
+use crate::engine::{Phase, Status};
+use crate::patterns::entity::EntityRef;
+use crate::sync::IgnorePoison as _;
+use crate::time::Stamp;
+use crate::time::span::saturating_millis;
+use crate::typed::saved::SAVED_LAYOUT;
+use crate::typed::{BorrowKey, RowError, encode_key_for_layout};
+
+/// A call is repeated for at most this long, whatever its timeout. So long its entity may have to remember it.
+const MAX_REPEAT_TIME: Duration = Duration::from_secs(3_600);
+/// The pause before a call is repeated.
+const REPEAT_PAUSE: Duration = Duration::from_millis(5);
+
+/// A handle that calls one saved entity from any node; from [`Cluster::saved_entity`]. Cloning is cheap. It keeps
+/// neither the entity nor the node alive.
+#[non_exhaustive]
+pub struct SavedRef<E> {
+    target: UntypedRef,
+    entity: PhantomData<fn() -> E>,
+}
+
+/// A [`SavedRef`] without its types.
+#[derive(Clone)]
+struct UntypedRef {
+    entity: EntityRef<SavedProtocol>,
+    /// A hash of the type and the key.
+    hash: u64,
+    open_calls: Arc<OpenCalls>,
+    context: Arc<TableContext>,
+    statuses: WatchReceiver<Arc<Status>>,
+}
+
+/// The calls of this node that may still be repeated.
+#[derive(Default)]
+struct OpenCalls(Mutex<OpenCallNumbers>);
+
+#[derive(Default)]
+struct OpenCallNumbers {
+    last: u64,
+    /// By the hash of the target.
+    open: BTreeSet<(u64, u64)>,
+}
+
+impl Extension for OpenCalls {}
+
+/// The call is open until this is dropped.
+struct OpenCall<'a> {
+    target: &'a UntypedRef,
+    number: u64,
+}
+
+impl Drop for OpenCall<'_> {
+    fn drop(&mut self) {
+        self.target.open_calls.0.lock().ignore_poison().open.remove(&(self.target.hash, self.number));
+    }
+}
+
+impl Cluster {
+    /// The [saved entity](crate::entity) of this type with this key, to call it. This starts nothing, and this node
+    /// need not have registered the type.
+    ///
+    /// # Errors
+    ///
+    /// [`MessageError::NotUnderstood`] if the key cannot be encoded, and [`MessageError::TooLarge`] if it has more than
+    /// [`TableConfig::MAX_SHARED_KEY`](crate::TableConfig::MAX_SHARED_KEY) bytes then.
+    pub fn saved_entity<E: SavedEntity>(
+        &self,
+        entity: &str,
+        key: &(impl EntityKey<E::Key> + ?Sized),
+    ) -> Result<SavedRef<E>, MessageError> {
+        let encoded = encode_key_for_layout(key, Some(SAVED_LAYOUT)).map_err(|why| match why {
+            RowError::KeyTooLong { bytes, most } => MessageError::TooLarge { bytes, limit: most },
+            why => MessageError::NotUnderstood { why: why.to_string() },
+        })?;
+        let target = UntypedRef {
+            entity: self.entity(entity, key)?,
+            hash: xxh3_64_with_seed(&encoded, xxh3_64(entity.as_bytes())),
+            open_calls: self.node.extensions.get_or_default(),
+            context: Arc::clone(&self.node.context),
+            statuses: self.node.status_receiver(),
+        };
+        Ok(SavedRef { target, entity: PhantomData })
+    }
+}
+
+/// A form in which a key of type `K` can be given: `K` itself, or such as `str` for `String`. See [`BorrowKey`].
+pub trait EntityKey<K>: Serialize {}
+
+impl<K: BorrowKey<Q>, Q: Serialize + ?Sized> EntityKey<K> for Q {}
+
+impl<E: SavedEntity> SavedRef<E> {
+    /// Calls the entity, and waits until its reply is safe, for at most [`RoleRef::CALL_TIMEOUT`].
+    ///
+    /// If the host fails meanwhile, the call is repeated on its successor, and changes the state once.
+    ///
+    /// # Errors
+    ///
+    /// After [`Timeout`](MessageError::Timeout), [`Interrupted`](MessageError::Interrupted) and
+    /// [`Gone`](MessageError::Gone), the call has changed the state once or not at all. `Interrupted` means that it was
+    /// repeated and its reply was not remembered. After [`Refused`](MessageError::Refused) by an error of the entity,
+    /// and after all other errors, the state is unchanged.
+    ///
+    /// Cancel safe: the call changes the state once or not at all.
+    pub async fn call(&self, call: E::Call) -> Result<E::Reply, MessageError> {
+        self.call_within(call, RoleRef::<SavedProtocol>::CALL_TIMEOUT).await
+    }
+
+    /// [`SavedRef::call`] with this timeout, or one hour if that is shorter.
+    pub async fn call_within(&self, call: E::Call, timeout: Duration) -> Result<E::Reply, MessageError> {
+        let call = encode_message_to_vec(&call).map_err(|why| MessageError::NotUnderstood { why })?;
+        let reply = self.target.call(call.into(), timeout.min(MAX_REPEAT_TIME)).await?;
+        decode_message_body(&reply)
+            .map_err(|why| MessageError::Refused { why: format!("the answer is not understood: {why}") })
+    }
+
+    /// As [`EntityRef::shard`].
+    pub fn shard(&self) -> Option<&str> {
+        self.target.entity.shard()
+    }
+}
+
+impl UntypedRef {
+    async fn call(&self, call: Bytes, timeout: Duration) -> Result<Bytes, MessageError> {
+        let until = Instant::now() + timeout;
+        // Until then, this node does not know the time of the cluster.
+        let is_ready = |status: &Arc<Status>| status.phase != Phase::Joining;
+        if !self.context.store.is_ready() && timeout_at(until, self.statuses.wait_for(is_ready)).await.is_err() {
+            return Err(MessageError::NoInstance { role: self.entity.role().to_owned(), after: timeout });
+        }
+        let (_open, mut id) = self.open_call(timeout);
+        let mut host = None;
+        loop {
+            let left = until.saturating_duration_since(Instant::now());
+            match self.entity.call_within(Request::Call(id, call.clone()), left).await {
+                Ok(Answer::Reply(reply)) => return Ok(reply),
+                Ok(Answer::Repeat) => {}
+                Ok(Answer::Forgotten) => {
+                    return Err(MessageError::Interrupted { node: host.unwrap_or_else(|| "the host".to_owned()) });
+                }
+                Err(MessageError::Interrupted { node }) => host = Some(node),
+                Ok(Answer::Failed(why)) => return Err(MessageError::Refused { why }),
+                Ok(Answer::CallNotUnderstood(why)) => return Err(MessageError::NotUnderstood { why }),
+                Ok(Answer::StateNotUnderstood(why)) => return Err(MessageError::StateNotUnderstood { why }),
+                Ok(Answer::StateTooLarge(bytes)) => {
+                    let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+                    return Err(MessageError::StateTooLarge { bytes, limit: MAX_STATE_BYTES });
+                }
+                Err(MessageError::Timeout { .. }) => return Err(MessageError::Timeout { after: timeout }),
+                // An earlier attempt may have been carried out.
+                Err(why) if id.is_repeat && why.is_safe_to_retry() => {}
+                Err(why) => return Err(why),
+            }
+            id.is_repeat = true;
+            if Instant::now() + REPEAT_PAUSE >= until {
+                return Err(MessageError::Timeout { after: timeout });
+            }
+            tokio::time::sleep(REPEAT_PAUSE).await;
+        }
+    }
+
+    fn open_call(&self, timeout: Duration) -> (OpenCall<'_>, CallId) {
+        let store = &self.context.store;
+        let issued = store.estimated(self.context.now());
+        let deadline = Stamp::from_millis(issued.as_millis().saturating_add(saturating_millis(timeout)));
+        let mut numbers = self.open_calls.0.lock().ignore_poison();
+        numbers.last += 1;
+        let number = numbers.last;
+        numbers.open.insert((self.hash, number));
+        let oldest_open = numbers.open.range((self.hash, 0)..).next().map_or(number, |(_, oldest)| *oldest);
+        let id = CallId { caller: store.replica(), number, oldest_open, issued, deadline, is_repeat: false };
+        (OpenCall { target: self, number }, id)
+    }
+}
+
+impl<E> Clone for SavedRef<E> {
+    fn clone(&self) -> Self {
+        Self { target: self.target.clone(), entity: PhantomData }
+    }
+}
+
+impl<E> fmt::Debug for SavedRef<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SavedRef").field("shard", &self.target.entity.shard()).finish_non_exhaustive()
+    }
+}

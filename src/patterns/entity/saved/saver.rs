@@ -1,0 +1,209 @@
+//! [`Saver`]: writes the draft of one entity, and sends its answers when the witnesses have confirmed it.
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use tokio::sync::Notify;
+
+use super::draft::Draft;
+use super::protocol::{Answer, Caller};
+use super::terms::SavedShard;
+use crate::cluster::table::{WaitError, WriteError};
+use crate::engine::Verdict;
+use crate::sync::IgnorePoison as _;
+use crate::time::Stamp;
+use crate::typed::saved::Mandate;
+
+/// With this many answers in the draft, the entity takes no further call.
+const MAX_WAITING_ANSWERS: usize = 1_024;
+/// How long a save may still take after its shard was asked to end. Then the callers turn to the successor.
+const LAST_SAVE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The pause before a disk that has failed is asked again.
+const DISK_RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// The part of an entity that does not know its type.
+pub(super) struct Saver {
+    pub(super) shard: Arc<SavedShard>,
+    /// The key of the entity in the table of states.
+    pub(super) key: Vec<u8>,
+    /// The same with names, for kept versions.
+    named_key: Vec<u8>,
+    draft: Mutex<Draft>,
+    has_work: Notify,
+    has_room: Notify,
+}
+
+/// Why a draft is not safe.
+enum SaveFailure {
+    /// Another instance or an operator has taken over. The callers repeat their calls.
+    Replaced,
+    Write(WriteError),
+}
+
+impl From<WriteError> for SaveFailure {
+    fn from(why: WriteError) -> Self {
+        Self::Write(why)
+    }
+}
+
+impl Saver {
+    pub(super) fn new(shard: Arc<SavedShard>, key: Vec<u8>, named_key: Vec<u8>) -> Self {
+        Self { shard, key, named_key, draft: Mutex::default(), has_work: Notify::new(), has_room: Notify::new() }
+    }
+
+    pub(super) fn draft(&self) -> MutexGuard<'_, Draft> {
+        self.draft.lock().ignore_poison()
+    }
+
+    pub(super) fn now(&self) -> Stamp {
+        let context = &self.shard.context.cluster().node.context;
+        context.store.estimated(context.now())
+    }
+
+    /// Sends an answer when all that it may show is safe.
+    pub(super) fn answer_when_safe(&self, draft: &mut Draft, caller: Caller, answer: Answer) {
+        if draft.is_saving || draft.is_changed() || !draft.waiting.is_empty() {
+            draft.waiting.push((caller, answer));
+            self.has_work.notify_one();
+        } else {
+            caller.answer(answer);
+        }
+    }
+
+    pub(super) async fn wait_for_room(&self) {
+        while self.draft().waiting.len() >= MAX_WAITING_ANSWERS {
+            self.has_room.notified().await;
+        }
+    }
+
+    /// Lets [`run`](Self::run) end after the last answer.
+    pub(super) fn close(&self) {
+        self.draft().is_closed = true;
+        self.has_work.notify_one();
+    }
+
+    pub(super) async fn run(&self) {
+        while let Some((generation, answers)) = self.next_answers().await {
+            let saved = tokio::select! {
+                biased;
+                saved = self.save(generation) => saved,
+                () = self.last_save_timeout() => Err(SaveFailure::Replaced),
+            };
+            let mut draft = self.draft();
+            draft.is_saving = false;
+            match saved {
+                Ok(()) => {
+                    drop(draft);
+                    for (caller, answer) in answers {
+                        caller.answer(answer);
+                    }
+                }
+                Err(SaveFailure::Write(WriteError::Row(why))) => {
+                    draft.discard();
+                    for (caller, _) in answers {
+                        caller.answer(Answer::Failed(format!("the state was not saved: {why}")));
+                    }
+                }
+                Err(_) => draft.discard(),
+            }
+        }
+    }
+
+    /// The answers that wait, and the generation of their content. `None` when the entity has ended.
+    async fn next_answers(&self) -> Option<(u64, Vec<(Caller, Answer)>)> {
+        loop {
+            self.has_room.notify_one();
+            {
+                let mut draft = self.draft();
+                if !draft.waiting.is_empty() {
+                    draft.is_saving = true;
+                    return Some((draft.generation, std::mem::take(&mut draft.waiting)));
+                }
+                if draft.is_closed {
+                    return None;
+                }
+            }
+            self.has_work.notified().await;
+        }
+    }
+
+    async fn last_save_timeout(&self) {
+        self.shard.context.stopped().await;
+        tokio::time::sleep(LAST_SAVE_TIMEOUT).await;
+    }
+
+    async fn save(&self, generation: u64) -> Result<(), SaveFailure> {
+        let takeover = self.shard.takeover().ok_or(SaveFailure::Replaced)?;
+        if !self.draft().is_changed() {
+            return Ok(());
+        }
+        let mut writer = Mandate { token: takeover.token, members: self.shard.members() };
+        // The losers must be safe before a version replaces them. And an instance that was replaced must write no
+        // version for other members than before: its successor could not rule that version out.
+        let mut may_write = !self.keep_losers(generation)? && self.shard.was_granted_by(writer.members);
+        loop {
+            if may_write {
+                self.write(generation, takeover, writer)?;
+            }
+            let is_granted = self.confirm(&mut writer).await?;
+            if is_granted && may_write {
+                return Ok(());
+            }
+            may_write = is_granted;
+        }
+    }
+
+    /// Returns whether there were any.
+    fn keep_losers(&self, generation: u64) -> Result<bool, SaveFailure> {
+        let losers = std::mem::take(&mut self.draft().content_of(generation).ok_or(SaveFailure::Replaced)?.losers);
+        let saved = &self.shard.saved;
+        for loser in &losers {
+            saved.kept.insert(&self.named_key, loser)?;
+            saved.counters.kept.fetch_add(1, Ordering::Relaxed);
+        }
+        Ok(!losers.is_empty())
+    }
+
+    fn write(&self, generation: u64, takeover: Mandate, writer: Mandate) -> Result<(), SaveFailure> {
+        let now = self.now();
+        let saved = &self.shard.saved;
+        let mut draft = self.draft();
+        let content = draft.content_of(generation).ok_or(SaveFailure::Replaced)?;
+        let version = content.next_version(takeover, writer, now);
+        content.rows = saved.states.replace(&self.key, &content.rows, &version)?.ok_or(SaveFailure::Replaced)?;
+        content.is_changed = false;
+        saved.counters.saves.fetch_add(1, Ordering::Relaxed);
+        if std::mem::take(&mut content.is_resolved) {
+            saved.counters.resolved.fetch_add(1, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+
+    /// Waits until all writes of this node are safe. Returns `false` if the members have changed: a version names those
+    /// that may confirm it, so it must be written again with the changed `writer`.
+    async fn confirm(&self, writer: &mut Mandate) -> Result<bool, SaveFailure> {
+        let (verdict, disk) = tokio::join!(self.shard.ask_for_copy(*writer), self.wait_for_disk());
+        match verdict {
+            Some(Verdict::Granted(_)) => disk.map(|()| true),
+            Some(Verdict::MembersChanged(members)) => {
+                writer.members = members;
+                Ok(false)
+            }
+            Some(Verdict::Superseded) | None => Err(SaveFailure::Replaced),
+        }
+    }
+
+    async fn wait_for_disk(&self) -> Result<(), SaveFailure> {
+        if !self.shard.waits_for_disk {
+            return Ok(());
+        }
+        loop {
+            match self.shard.context.cluster().wait_durable(Duration::MAX).await {
+                Ok(()) => return Ok(()),
+                Err(WaitError::Stopped { .. }) => return Err(SaveFailure::Replaced),
+                Err(_) => tokio::time::sleep(DISK_RETRY_PAUSE).await,
+            }
+        }
+    }
+}

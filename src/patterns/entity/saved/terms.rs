@@ -1,0 +1,114 @@
+//! [`SavedShard`]: a shard takes calls only within a term, which begins when the witnesses grant a takeover.
+
+use std::sync::{Arc, Mutex};
+
+use tokio::sync::Notify;
+
+use super::saved_type::SavedType;
+use crate::cluster::messaging::KeyedInbox;
+use crate::cluster::role::RoleContext;
+use crate::engine::{Quorum, Verdict, WitnessGoal};
+use crate::id::MemberSetId;
+use crate::patterns::entity::EntitySpec;
+use crate::roles::{FencingToken, PartitionPolicy};
+use crate::sync::IgnorePoison as _;
+use crate::typed::saved::Mandate;
+
+/// What the entities of one shard share.
+pub(super) struct SavedShard {
+    pub(super) saved: Arc<SavedType>,
+    pub(super) context: RoleContext,
+    pub(super) waits_for_disk: bool,
+    quorum: Quorum,
+    /// The takeover that began the present term, if there is one.
+    takeover: Mutex<Option<Mandate>>,
+    /// The members that granted the last takeover or copy.
+    granted_by: Mutex<MemberSetId>,
+    term_ended: Notify,
+}
+
+impl SavedShard {
+    pub(super) fn new(spec: &EntitySpec, saved: Arc<SavedType>, context: RoleContext) -> Self {
+        let quorum = match context.spec().partition {
+            PartitionPolicy::Majority => Quorum::Majority,
+            _ if spec.requires_copy => Quorum::One,
+            _ => Quorum::OneUnlessAlone,
+        };
+        let waits_for_disk = spec.waits_for_disk;
+        Self {
+            saved,
+            context,
+            waits_for_disk,
+            quorum,
+            takeover: Mutex::new(None),
+            granted_by: Mutex::default(),
+            term_ended: Notify::new(),
+        }
+    }
+
+    pub(super) fn takeover(&self) -> Option<Mandate> {
+        *self.takeover.lock().ignore_poison()
+    }
+
+    /// The members among which a quorum is counted now.
+    pub(super) fn members(&self) -> MemberSetId {
+        self.context.cluster().status().member_sets.of(self.quorum)
+    }
+
+    /// Whether these members have confirmed this term before.
+    pub(super) fn was_granted_by(&self, members: MemberSetId) -> bool {
+        *self.granted_by.lock().ignore_poison() == members
+    }
+
+    /// Waits until a quorum holds all writes of this node. Ends the term if a witness knows a higher token.
+    pub(super) async fn ask_for_copy(&self, writer: Mandate) -> Option<Verdict> {
+        let (stamp, replica) = writer.token;
+        let verdict = self.ask(FencingToken { stamp, replica }, WitnessGoal::Copy(writer.members)).await?;
+        if verdict == Verdict::Superseded
+            && self.takeover.lock().ignore_poison().take_if(|takeover| takeover.token == writer.token).is_some()
+        {
+            self.term_ended.notify_one();
+        }
+        Some(verdict)
+    }
+
+    /// Begins a term with each token of this instance, and lets calls in while it lasts. Returns when the node is gone.
+    pub(super) async fn hold_terms(&self, inbox: &KeyedInbox) {
+        loop {
+            let token = self.context.token();
+            tokio::select! {
+                biased;
+                _ = self.context.token_changed(token) => {}
+                () = self.hold_term(token, inbox) => return,
+            }
+            self.end_term(inbox);
+        }
+    }
+
+    async fn hold_term(&self, token: FencingToken, inbox: &KeyedInbox) {
+        let Some(verdict) = self.ask(token, WitnessGoal::Takeover).await else { return };
+        if let Verdict::Granted(members) = verdict {
+            *self.takeover.lock().ignore_poison() = Some(Mandate { token: (token.stamp, token.replica), members });
+            inbox.resume();
+            while self.takeover().is_some() {
+                self.term_ended.notified().await;
+            }
+            self.end_term(inbox);
+        }
+        // This instance is stopped, or its token is raised when the other one has ended.
+        std::future::pending::<()>().await;
+    }
+
+    fn end_term(&self, inbox: &KeyedInbox) {
+        *self.takeover.lock().ignore_poison() = None;
+        inbox.suspend();
+    }
+
+    async fn ask(&self, token: FencingToken, goal: WitnessGoal) -> Option<Verdict> {
+        let verdict = self.context.cluster().ask_witnesses(self.context.role(), token, goal, self.quorum).await?;
+        if let Verdict::Granted(members) = verdict {
+            *self.granted_by.lock().ignore_poison() = members;
+        }
+        Some(verdict)
+    }
+}

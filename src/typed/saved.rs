@@ -1,0 +1,129 @@
+//! The versions of a saved entity's state: which one wins, and which others may have been acknowledged.
+//!
+//! Each version is a share, as in a [`MultiValue`](super::MultiValue). `docs/saved-entities.md` has the rules.
+
+use std::cmp::Reverse;
+use std::marker::PhantomData;
+
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::encoding::{Encoding, Named};
+use super::from_json::parse_value;
+use super::lineage::ReplicaShareLineage;
+use super::row_codec::{RowError, decode_value, encode_value};
+use super::share::{DecodedReplicaShare, ReplicaShareLayout, ReplicaShareRows, decode_replica_share};
+use super::to_json::to_json;
+use super::value::{TableValue, sealed::SealedValue};
+use crate::id::{MemberSetId, ReplicaId};
+use crate::sabotage::{Rule, is_broken};
+use crate::time::Stamp;
+
+pub(crate) const SAVED_LAYOUT: ReplicaShareLayout =
+    ReplicaShareLayout { table_suffix: "saved", has_lineage: true, extra_key_bytes: 0 };
+
+/// The form of a table of saved states of type `V`. A key reads as the state of its winning version.
+pub(crate) struct Saved<V>(PhantomData<fn() -> V>);
+
+/// A fencing token, and the members among which its instance counted a quorum.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct Mandate {
+    pub(crate) token: (Stamp, ReplicaId),
+    pub(crate) members: MemberSetId,
+}
+
+/// One version. Data directories and backups have these fields in this order.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct SavedVersion {
+    /// With field names. `None` if the entity is deleted.
+    pub(crate) state: Option<Bytes>,
+    /// `None` if an operator has set or restored the state.
+    pub(crate) writer: Option<Mandate>,
+    /// The last takeovers that this version follows. It includes all that their members had confirmed.
+    pub(crate) takeovers: Vec<Mandate>,
+    /// The calls that may be repeated, as the entity encodes them.
+    pub(crate) calls: Bytes,
+}
+
+impl SavedVersion {
+    /// The version with which an operator replaces these shares. It wins over versions that are written meanwhile.
+    pub(crate) fn by_operator(replaced: &ReplicaShareRows, state: Option<Bytes>) -> Self {
+        let winner = ranked_versions(replaced).unwrap_or_default().into_iter().next().unwrap_or_default();
+        Self { state, writer: None, ..winner }
+    }
+
+    pub(crate) fn encode(&self) -> Result<Vec<u8>, RowError> {
+        encode_value(self)
+    }
+
+    /// Whether `other`, which this version does not replace, was certainly never acknowledged.
+    ///
+    /// That is so if a takeover has asked the members that could have confirmed it, and did not find it. These are the
+    /// members that its writer counted, with or without the writer.
+    pub(crate) fn rules_out(&self, other: &Self) -> bool {
+        let Some(Mandate { token, members }) = other.writer else { return false };
+        let has_asked_all = |takeover: &Mandate| {
+            members == takeover.members
+                || members == takeover.members.with(token.1)
+                || is_broken(Rule::LowerTokensDropped)
+        };
+        self.takeovers.iter().any(|takeover| token < takeover.token && has_asked_all(takeover))
+    }
+
+    fn rank(&self) -> impl Ord + use<> {
+        (self.writer.is_none(), self.writer.map(|writer| writer.token))
+    }
+}
+
+/// The versions in the live shares of a key, the winner first.
+pub(crate) fn ranked_versions(live: &ReplicaShareRows) -> Result<Vec<SavedVersion>, RowError> {
+    let mut versions = Vec::with_capacity(live.len());
+    for (key, value) in live {
+        let (lineage, payload) = ReplicaShareLineage::split_from_payload(decode_replica_share(key, value)?.payload)?;
+        versions.push((lineage.version(), decode_value::<SavedVersion>(payload)?));
+    }
+    versions.sort_by_key(|(written, _)| Reverse(*written));
+    if !is_broken(Rule::LaterVersionWins) {
+        versions.sort_by_key(|(_, version)| Reverse(version.rank()));
+    }
+    Ok(versions.into_iter().map(|(_, version)| version).collect())
+}
+
+/// Whether the host of a key has work without a call: the key has several versions, or its entity is deleted.
+pub(super) fn is_unsettled(live: &ReplicaShareRows) -> bool {
+    live.len() > 1 || live.iter().any(|(key, value)| is_deleted(key, value).unwrap_or(false))
+}
+
+fn is_deleted(row_key: &[u8], row_value: &[u8]) -> Result<bool, RowError> {
+    let (_, payload) = ReplicaShareLineage::split_from_payload(decode_replica_share(row_key, row_value)?.payload)?;
+    // The first byte is the tag of `SavedVersion::state`.
+    Ok(payload.first() == Some(&0))
+}
+
+impl<V> SealedValue for Saved<V> {}
+
+impl<V: Serialize + DeserializeOwned + 'static> TableValue for Saved<V> {
+    type Value = Option<V>;
+    const SHARES: Option<ReplicaShareLayout> = Some(SAVED_LAYOUT);
+
+    /// Without `V`: the state has field names, so its type may be renamed.
+    fn type_name() -> &'static str {
+        "Saved"
+    }
+
+    fn value_to_json(value: &Option<V>) -> Result<serde_json::Value, String> {
+        to_json(value)
+    }
+
+    fn encode_json(text: &str) -> Result<Vec<Vec<u8>>, String> {
+        let state = parse_value::<V>(text)?;
+        Named::bytes(&state, true).map(|bytes| vec![bytes.to_vec()]).map_err(|why| why.to_string())
+    }
+
+    fn fold(shares: &[DecodedReplicaShare<'_>]) -> Result<Option<V>, RowError> {
+        let versions: Result<Vec<SavedVersion>, _> = shares.iter().map(|share| decode_value(share.payload)).collect();
+        let winner = versions?.into_iter().max_by_key(SavedVersion::rank);
+        winner.and_then(|winner| winner.state).map(|state| Named::value(&state)).transpose()
+    }
+}

@@ -1,0 +1,108 @@
+//! A topic and a timer that run through all faults of a trial.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use unisono::timer::Every;
+use unisono::{Builder, Cluster, RoleContext, RoleSpec};
+
+use crate::workloads::SECOND;
+
+/// The number of a process, and of its message.
+type Line = (u32, u32);
+
+/// What the subscribers and the timer have seen.
+#[derive(Clone, Default)]
+pub(super) struct Bystanders(Arc<Mutex<Seen>>);
+
+#[derive(Default)]
+struct Seen {
+    faults: Vec<String>,
+    ticks: u64,
+    /// The number of messages that each process has published.
+    published: BTreeMap<u32, u32>,
+    /// By subscriber and publisher: the last message, and whether a loss was reported since.
+    received: BTreeMap<(u32, u32), (u32, bool)>,
+}
+
+impl Bystanders {
+    pub(super) fn with_timer(&self, builder: Builder, has_wrong_clocks: bool) -> Builder {
+        let seen = Arc::clone(&self.0);
+        let timer = move |context: RoleContext| {
+            let seen = Arc::clone(&seen);
+            async move {
+                let mut ticks = context.ticks("beat", Every::new(SECOND))?;
+                let mut last = None;
+                while let Some(tick) = ticks.next().await {
+                    let slot = Some(tick.slot());
+                    let is_early = tick.slot() > context.cluster().now();
+                    // It fails while the node leaves.
+                    let is_done = tick.done().is_ok();
+                    let mut seen = seen.lock().unwrap();
+                    if (slot <= last || is_early) && !has_wrong_clocks {
+                        seen.faults.push(format!("the timer ticks {slot:?} after {last:?}"));
+                    }
+                    seen.ticks += 1;
+                    if is_done {
+                        last = slot;
+                    }
+                }
+                Ok(())
+            }
+        };
+        builder.role_kind("timer", timer).role(RoleSpec::new("timer"))
+    }
+
+    pub(super) fn subscribe(&self, node: &Cluster, process: u32) {
+        let node = node.clone();
+        let seen = Arc::clone(&self.0);
+        tokio::spawn(async move {
+            if node.wait_ready(std::time::Duration::MAX).await.is_err() {
+                return;
+            }
+            let Ok(mut lines) = node.topic::<Line>("lines").and_then(|topic| topic.subscribe()) else { return };
+            while let Some(line) = lines.next().await {
+                seen.lock().unwrap().receive(process, line.ok());
+            }
+        });
+    }
+
+    pub(super) fn publish(&self, node: &Cluster, process: u32) {
+        let number = self.0.lock().unwrap().published.get(&process).map_or(1, |last| last + 1);
+        if node.topic::<Line>("lines").is_ok_and(|topic| topic.publish(&(process, number)).is_ok()) {
+            self.0.lock().unwrap().published.insert(process, number);
+        }
+    }
+
+    pub(super) fn ticks(&self) -> u64 {
+        self.0.lock().unwrap().ticks
+    }
+
+    /// Requires that these processes have the last messages of each other.
+    pub(super) fn check(&self, processes: &[u32]) {
+        let seen = self.0.lock().unwrap();
+        assert_eq!(seen.faults, [""; 0]);
+        for subscriber in processes {
+            for publisher in processes {
+                let last = seen.received.get(&(*subscriber, *publisher)).map(|(last, _)| last);
+                assert_eq!(last, seen.published.get(publisher), "the topic from {publisher} to {subscriber}");
+            }
+        }
+    }
+}
+
+impl Seen {
+    /// `None` is the report of a loss.
+    fn receive(&mut self, subscriber: u32, line: Option<Line>) {
+        let Some((publisher, number)) = line else {
+            for (_, (_, is_reported)) in self.received.range_mut((subscriber, 0)..=(subscriber, u32::MAX)) {
+                *is_reported = true;
+            }
+            return;
+        };
+        let Some((last, is_reported)) = self.received.insert((subscriber, publisher), (number, false)) else { return };
+        if number <= last || (number > last + 1 && !is_reported) {
+            self.faults.push(format!("{subscriber} gets message {number} of {publisher} after {last}"));
+        }
+    }
+}

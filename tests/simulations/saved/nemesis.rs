@@ -1,0 +1,164 @@
+//! The faults of a trial. Within the promise, each is over before the next begins.
+
+use std::time::Duration;
+
+use unisono::testkit::{NetworkRule, Skew};
+
+use super::world::{Disks, EVICT_AFTER, NAMES, World};
+use crate::workloads::SECOND;
+use crate::workloads::wrong_clocks::{DAY, HOUR};
+
+const MS: Duration = Duration::from_millis(1);
+
+impl World {
+    pub(super) async fn run(&mut self) {
+        self.log(format_args!("{:?}", self.setup));
+        self.recover().await;
+        let network = self.cluster.network();
+        let _loss = self.rng.percent(40).then(|| network.add(NetworkRule::loss(0.05)));
+        let _late = self.rng.percent(30).then(|| network.add(NetworkRule::reordering(0.2, 50 * MS)));
+        let _twice = self.rng.percent(20).then(|| network.add(NetworkRule::duplication(0.1)));
+        let mut split = None;
+        for _ in 0..self.rng.between(1, 4) {
+            self.pass(10 * MS).await;
+            if !self.setup.is_within_promise && self.rng.percent(70) {
+                let side = self.pick_hosts(self.setup.nodes / 2);
+                self.log(format_args!("apart: {side:?}"));
+                split = Some(self.cluster.partition(&[&side.iter().map(|host| NAMES[*host]).collect::<Vec<_>>()]));
+                self.wait().await;
+            }
+            self.fault().await;
+            self.pass(10 * MS).await;
+            if self.setup.is_within_promise || self.rng.percent(50) {
+                split = None;
+                self.recover().await;
+            }
+        }
+        drop(split);
+    }
+
+    async fn fault(&mut self) {
+        let host = self.rng.below(self.setup.nodes);
+        if self.setup.has_wrong_clocks {
+            let error = *self.rng.pick(&[Duration::ZERO, HOUR, 2 * DAY]);
+            let skew = if self.rng.percent(50) { Skew::ahead(error) } else { Skew::behind(error) };
+            self.log(format_args!("the clock of n{host} has {skew:?}"));
+            self.cluster.set_skew(NAMES[host], skew);
+        }
+        // Beyond the promise, a node that ends may have the only copy.
+        let may_stop = self.setup.is_within_promise || self.setup.disks == Disks::Awaited;
+        match self.rng.below(10) {
+            0..=2 if may_stop => self.crash(host).await,
+            3 if may_stop => self.deploy().await,
+            4 if may_stop => self.crash_behind_a_silent_link(host).await,
+            5 | 6 if self.setup.needs_majority => self.cut_off_a_minority().await,
+            7 if self.setup.disks == Disks::Awaited => self.cut_all_power().await,
+            8 => self.reset_streams().await,
+            _ => self.freeze(host).await,
+        }
+    }
+
+    /// Up to this many hosts, and at least one.
+    fn pick_hosts(&mut self, most: usize) -> Vec<usize> {
+        let first = self.rng.below(self.setup.nodes);
+        (0..self.rng.between(1, most)).map(|step| (first + step) % self.setup.nodes).collect()
+    }
+
+    /// Lets a time pass in which the others may or may not notice a fault.
+    async fn wait(&mut self) {
+        let span = *self.rng.pick(&[3 * MS, 300 * MS, 2 * SECOND, 4 * SECOND, 7 * SECOND]);
+        self.pass(span).await;
+    }
+
+    fn kill(&mut self, host: usize) {
+        if self.processes[host].take().is_none() {
+            return;
+        }
+        let has_power = self.rng.percent(60);
+        self.log(format_args!("n{host} {}", if has_power { "crashes" } else { "loses its power" }));
+        if has_power { self.cluster.crash(NAMES[host]) } else { self.cluster.unplug(NAMES[host]) }
+    }
+
+    async fn crash(&mut self, host: usize) {
+        if self.setup.needs_majority {
+            for host in self.pick_hosts((self.setup.nodes - 1) / 2) {
+                self.kill(host);
+            }
+        } else {
+            self.kill(host);
+        }
+        self.wait().await;
+    }
+
+    async fn crash_behind_a_silent_link(&mut self, host: usize) {
+        let other = (host + self.rng.between(1, self.setup.nodes - 1)) % self.setup.nodes;
+        self.log(format_args!("n{host} does not reach n{other}"));
+        let [from, to] = [host, other].map(|host| [self.cluster.index(NAMES[host])]);
+        let silent = self.cluster.network().add(NetworkRule::cut().from(&from).to(&to));
+        self.pass(50 * MS).await;
+        self.kill(host);
+        silent.heal();
+        self.wait().await;
+    }
+
+    async fn freeze(&mut self, host: usize) {
+        if self.processes[host].is_none() {
+            return;
+        }
+        self.log(format_args!("n{host} is frozen"));
+        self.cluster.freeze(NAMES[host]);
+        self.wait().await;
+        if self.rng.percent(15) {
+            self.pass(EVICT_AFTER + 5 * SECOND).await;
+        }
+        self.deposit(host);
+        self.log(format_args!("n{host} goes on"));
+        self.cluster.resume(NAMES[host]);
+    }
+
+    /// Replaces each node in turn.
+    async fn deploy(&mut self) {
+        for host in 0..self.setup.nodes {
+            if let Some((node, _)) = self.processes[host].clone() {
+                self.log(format_args!("n{host} leaves"));
+                let leave = tokio::spawn(async move { node.leave().await });
+                self.pass(150 * MS).await;
+                let left = leave.await.unwrap();
+                assert!(left.is_ok() || !self.setup.is_within_promise, "{left:?}");
+                self.processes[host] = None;
+            }
+            self.start(host).await;
+            if self.setup.is_within_promise {
+                self.cluster.node(NAMES[host]).wait_ready(10 * SECOND).await.unwrap();
+            }
+            self.pass(30 * MS).await;
+        }
+    }
+
+    async fn cut_off_a_minority(&mut self) {
+        let side = self.pick_hosts((self.setup.nodes - 1) / 2);
+        self.log(format_args!("apart: {side:?}"));
+        let split = self.cluster.partition(&[&side.iter().map(|host| NAMES[*host]).collect::<Vec<_>>()]);
+        self.wait().await;
+        self.log(format_args!("the split ends"));
+        split.heal();
+    }
+
+    async fn cut_all_power(&mut self) {
+        self.log(format_args!("all lose their power"));
+        for (name, process) in NAMES.iter().zip(&mut self.processes) {
+            if process.take().is_some() {
+                self.cluster.unplug(name);
+            }
+        }
+        let first = self.rng.below(self.setup.nodes);
+        self.start(first).await;
+        self.wait().await;
+    }
+
+    async fn reset_streams(&mut self) {
+        self.log(format_args!("streams are reset"));
+        let _resets = self.cluster.network().add(NetworkRule::resets(0.3));
+        self.pass(20 * MS).await;
+    }
+}

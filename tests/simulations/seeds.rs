@@ -1,0 +1,33 @@
+//! Runs the seeds of a trial on all cores.
+
+use std::panic::{RefUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicU64, Ordering};
+
+fn env_number(name: &str) -> Option<u64> {
+    std::env::var(name).ok().and_then(|value| value.parse().ok())
+}
+
+/// Whether a trial should print its steps.
+pub(crate) fn is_single_seed() -> bool {
+    env_number("UNISONO_SEEDS") == Some(1)
+}
+
+/// Runs `UNISONO_SEEDS` seeds from `UNISONO_FIRST_SEED` on, and returns their results. Fails after the last one if any
+/// has failed.
+pub(crate) fn run_all<T: Send>(usual_count: u64, trial: impl Fn(u64) -> T + Sync + RefUnwindSafe) -> Vec<T> {
+    let first = env_number("UNISONO_FIRST_SEED").unwrap_or(0);
+    let end = first + env_number("UNISONO_SEEDS").unwrap_or(usual_count);
+    let next = AtomicU64::new(first);
+    let work = || -> Vec<_> {
+        let seeds = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed)).take_while(|seed| *seed < end);
+        seeds.map(|seed| (seed, catch_unwind(|| trial(seed)).ok())).collect()
+    };
+    let results: Vec<_> = std::thread::scope(|scope| {
+        let cores = std::thread::available_parallelism().unwrap().get();
+        let workers: Vec<_> = (0..cores).map(|_| scope.spawn(work)).collect();
+        workers.into_iter().flat_map(|worker| worker.join().unwrap()).collect()
+    });
+    let failed: Vec<_> = results.iter().filter(|(_, result)| result.is_none()).map(|(seed, _)| seed).collect();
+    assert!(failed.is_empty(), "failing seeds: {failed:?}; repeat one with UNISONO_SEEDS=1 UNISONO_FIRST_SEED=SEED");
+    results.into_iter().filter_map(|(_, result)| result).collect()
+}

@@ -1,0 +1,236 @@
+//! For each rule of `docs/saved-entities.md`, the shortest history that loses a deposit without it.
+
+use std::cell::RefCell;
+use std::time::Duration;
+
+use tokio::task::JoinHandle;
+use unisono::Cluster;
+use unisono::entity::EntitySpec;
+use unisono::testkit::{NetworkRule, NodeIndex, Rng, TestCluster};
+
+use super::{Ledger, Order, kept_deposits, ledger, read, spec};
+use crate::workloads::{LONG, SECOND};
+
+const SHARD: &str = "entity:ledger/0";
+const MS: Duration = Duration::from_millis(1);
+
+/// `host` runs the only shard, `next` can take it over, and `third` is only a witness.
+pub(crate) struct Bank {
+    pub(crate) cluster: TestCluster,
+    /// Each returns its deposit if that was acknowledged.
+    calls: RefCell<Vec<JoinHandle<Option<u32>>>>,
+}
+
+impl Bank {
+    pub(crate) async fn open(cluster: TestCluster, spec: EntitySpec, has_disks: bool) -> Self {
+        for name in ["host", "next", "third"] {
+            let spec = spec.clone();
+            let setup = move |mut builder: unisono::Builder| {
+                if has_disks {
+                    builder = builder.data_dir("/data");
+                }
+                if name == "third" { builder } else { builder.saved_entity::<Ledger>(spec.clone()) }
+            };
+            cluster.start(name, setup).await.unwrap();
+            cluster.settle().await.unwrap();
+        }
+        assert_eq!(cluster.running(SHARD)[0].as_str(), "host");
+        let bank = Self { cluster, calls: RefCell::default() };
+        bank.deposit("third", 1).await;
+        bank
+    }
+
+    pub(crate) fn node(&self, name: &str) -> Cluster {
+        self.cluster.node(name)
+    }
+
+    fn at(&self, name: &str) -> [NodeIndex; 1] {
+        [self.cluster.index(name)]
+    }
+
+    /// Begins a deposit.
+    pub(crate) fn spawn(&self, node: &str, order: Order) {
+        let (Order::Deposit(id) | Order::Slow(id, _)) = order else { panic!("{order:?} is no deposit") };
+        let ledger = ledger(&self.node(node), 7);
+        let call = async move { ledger.call_within(order, LONG).await.ok().map(|_| id) };
+        self.calls.borrow_mut().push(tokio::spawn(call));
+    }
+
+    /// Begins a deposit, and lets it reach an entity on its own node.
+    pub(crate) async fn begin(&self, node: &str, order: Order) {
+        self.spawn(node, order);
+        self.cluster.advance(MS).await;
+    }
+
+    /// Makes a deposit, and waits for its answer.
+    pub(crate) async fn deposit(&self, node: &str, id: u32) {
+        ledger(&self.node(node), 7).call_within(Order::Deposit(id), LONG).await.unwrap();
+        self.calls.borrow_mut().push(tokio::spawn(async move { Some(id) }));
+    }
+
+    async fn await_successor(&self) {
+        while !self.cluster.running(SHARD).iter().any(|node| node.as_str() == "next") {
+            self.cluster.advance(10 * MS).await;
+        }
+    }
+
+    /// Heals the network. Returns the acknowledged deposits, and those of the entity.
+    async fn close(&self) -> (Vec<u32>, Vec<u32>) {
+        self.cluster.heal();
+        let mut acknowledged = Vec::new();
+        for call in self.calls.take() {
+            acknowledged.extend(call.await.unwrap());
+        }
+        self.cluster.advance(15 * SECOND).await;
+        (acknowledged, read(&self.node("next"), 7).await)
+    }
+
+    /// Requires that the entity has each acknowledged deposit once, and that there was no conflict.
+    pub(crate) async fn audit(&self) {
+        let (acknowledged, held) = self.close().await;
+        for id in acknowledged {
+            let count = held.iter().filter(|it| **it == id).count();
+            assert!(count > 0, "deposit {id} is lost: {held:?}");
+            assert!(count == 1, "deposit {id} counts twice: {held:?}");
+        }
+        assert_eq!(kept_deposits(&self.node("next"), 7).len(), 0, "a conflict is reported");
+    }
+
+    /// Requires that the entity or a kept version has each acknowledged deposit.
+    async fn audit_with_kept_versions(&self) {
+        let (acknowledged, held) = self.close().await;
+        let kept = kept_deposits(&self.node("next"), 7);
+        for id in acknowledged {
+            assert!(held.contains(&id) || kept.contains(&id), "deposit {id} is lost: {held:?}, {kept:?}");
+        }
+    }
+}
+
+#[expect(clippy::unnecessary_wraps, reason = "the signature of a scenario")]
+fn in_bank(seed: u64, story: impl AsyncFnOnce(&Bank)) -> Result<(), String> {
+    TestCluster::run(seed, |cluster| async move { story(&Bank::open(cluster, spec(), false).await).await });
+    Ok(())
+}
+
+pub(crate) fn host_dies_before_its_row_has_left(seed: u64) -> Result<(), String> {
+    in_bank(seed, async |bank| {
+        let _cut = bank.cluster.network().add(NetworkRule::cut().from(&bank.at("host")));
+        bank.begin("host", Order::Deposit(2)).await;
+        bank.cluster.advance(50 * MS).await;
+        bank.cluster.unplug("host");
+        bank.audit().await;
+    })
+}
+
+/// The old instance takes a call at the moment of the wake.
+pub(crate) fn host_is_frozen(seed: u64) -> Result<(), String> {
+    in_bank(seed, async |bank| {
+        bank.cluster.freeze("host");
+        bank.deposit("third", 2).await;
+        bank.begin("host", Order::Deposit(3)).await;
+        bank.cluster.advance(SECOND).await;
+        bank.cluster.resume("host");
+        bank.audit().await;
+    })
+}
+
+/// The old instance ends a call when its node has the version of the successor.
+pub(crate) fn host_is_frozen_within_a_call(seed: u64) -> Result<(), String> {
+    in_bank(seed, async |bank| {
+        let rest = MS * u32::try_from(Rng::new(seed).between(1, 1_000)).unwrap();
+        bank.begin("host", Order::Slow(2, 15 * SECOND + rest)).await;
+        bank.cluster.freeze("host");
+        tokio::join!(bank.deposit("third", 3), bank.cluster.advance(15 * SECOND));
+        bank.cluster.resume("host");
+        bank.audit().await;
+    })
+}
+
+pub(crate) fn successor_lacks_the_last_row(seed: u64) -> Result<(), String> {
+    in_bank(seed, async |bank| {
+        let network = bank.cluster.network();
+        let _no_repair = network.add(NetworkRule::no_streams().between(&bank.at("next"), &bank.at("third")));
+        let _silent = network.add(NetworkRule::cut().from(&bank.at("host")).to(&bank.at("next")));
+        bank.deposit("host", 2).await;
+        bank.cluster.crash("host");
+        bank.await_successor().await;
+        bank.begin("next", Order::Deposit(3)).await;
+        bank.cluster.advance(100 * MS).await;
+        bank.audit().await;
+    })
+}
+
+/// The loss may also split the cluster, so conflicts are allowed.
+pub(crate) fn witness_misses_the_token(seed: u64) -> Result<(), String> {
+    in_bank(seed, async |bank| {
+        let network = bank.cluster.network();
+        let _no_repair = network.add(NetworkRule::no_streams());
+        let _lossy = network.add(NetworkRule::loss(0.4).from(&bank.at("next")).to(&bank.at("third")));
+        let _apart = network.add(NetworkRule::cut().between(&bank.at("host"), &bank.at("next")));
+        bank.cluster.freeze("host");
+        bank.await_successor().await;
+        bank.begin("next", Order::Deposit(2)).await;
+        bank.cluster.advance(100 * MS).await;
+        bank.cluster.resume("host");
+        bank.begin("host", Order::Deposit(3)).await;
+        bank.cluster.advance(100 * MS).await;
+        bank.audit_with_kept_versions().await;
+    })
+}
+
+pub(crate) fn host_dies_before_its_answer_has_left(seed: u64) -> Result<(), String> {
+    in_bank(seed, async |bank| {
+        bank.begin("third", Order::Slow(2, 20 * MS)).await;
+        bank.cluster.advance(10 * MS).await;
+        let _silent = bank.cluster.network().add(NetworkRule::no_streams().from(&bank.at("host")));
+        bank.cluster.advance(30 * MS).await;
+        bank.cluster.unplug("host");
+        bank.audit().await;
+        assert_eq!(read(&bank.node("third"), 7).await, [1, 2]);
+    })
+}
+
+/// The new process stands for a member that has restarted, and has forgotten its promise.
+pub(crate) fn newcomer_joins_the_replaced_host(seed: u64) -> Result<(), String> {
+    in_bank(seed, async |bank| {
+        bank.cluster.freeze("host");
+        let apart = bank.cluster.partition(&[&["host"]]);
+        bank.deposit("third", 2).await;
+        bank.cluster.crash("third");
+        bank.cluster.advance(5 * SECOND).await;
+        apart.heal();
+        let _apart = bank.cluster.partition(&[&["next"]]);
+        bank.cluster.resume("host");
+        bank.cluster.restart("third").await.unwrap();
+        bank.begin("host", Order::Deposit(3)).await;
+        bank.cluster.advance(SECOND).await;
+        bank.audit().await;
+    })
+}
+
+pub(crate) fn both_sides_answer(seed: u64) -> Result<(), String> {
+    in_bank(seed, async |bank| {
+        let _apart = bank.cluster.partition(&[&["host"]]);
+        bank.deposit("host", 2).await;
+        bank.deposit("third", 3).await;
+        bank.audit_with_kept_versions().await;
+    })
+}
+
+#[expect(clippy::unnecessary_wraps, reason = "the signature of a scenario")]
+pub(crate) fn oldest_disk_starts_first(seed: u64) -> Result<(), String> {
+    TestCluster::run(seed, |cluster| async move {
+        let bank = Bank::open(cluster, spec().wait_for_disk(), true).await;
+        bank.cluster.advance(2 * SECOND).await;
+        bank.cluster.unplug("next");
+        bank.deposit("third", 2).await;
+        bank.cluster.unplug("host");
+        bank.cluster.unplug("third");
+        bank.cluster.restart("next").await.unwrap();
+        bank.begin("next", Order::Deposit(3)).await;
+        bank.cluster.advance(8 * SECOND).await;
+        bank.cluster.restart("host").await.unwrap();
+        bank.audit().await;
+    });
+    Ok(())
+}
