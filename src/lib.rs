@@ -68,7 +68,7 @@
 //! | [`storage`] | durable tables, which outlast a stop of all nodes (feature `storage`) |
 //! | [`role`] | work that runs on a given number of nodes, and calls to it |
 //! | [`timer`] | work that a role does at scheduled times |
-//! | [`entity`] | one task for each key, started by its first call |
+//! | [`entity`] | one task for each key, started by its first call, with a state that is saved |
 //! | [`server`] | servers that keep their state in a table |
 //! | [`presence`] | who is online: entries that live as long as their guard and their node |
 //! | [`topic`] | publish and subscribe by name, with a report of every loss |

@@ -9,7 +9,8 @@
 //! | [durable table] | data on disk too | outlasts a stop of all | writes neither sent nor on disk | as for a table |
 //! | [role] | a task on n nodes | starts again elsewhere | a gap, its memory, open calls | it runs on each side |
 //! | [server] | calls to one state | one call at a time | unsent writes, open calls | one server on each side |
-//! | [entity] | a task for each key | one for each key | open calls, [answered updates] | one side's updates |
+//! | [saved entity] | a state for each key | answered changes stay | nothing | two versions, both kept |
+//! | [plain entity] | a task for each key | one for each key | open calls, [answered updates] | one side's updates |
 //! | [topic] | live messages | at most once; losses are reported | unsent messages | messages between the sides |
 //! | [presence] | who is online | an entry ends with its node | that node's entries | each side sees only its own |
 //! | [timer] | scheduled work | the newest slot runs | a slot may run twice | slots run on each side |
@@ -19,7 +20,7 @@
 //! # Close calls
 //!
 //! - **Table or entity?** Begin with a table: any node reads and writes it without a call, and a [`Counter`] or a
-//!   [`Set`] merges concurrent writes. Take an entity if the calls for one key must take turns, as for a cart.
+//!   [`Set`] merges concurrent writes. Take a saved entity if the calls for one key must take turns, as for a cart.
 //! - **Role, server or entity?** A role is a task that you name in advance, such as a consumer of a queue. A server
 //!   adds the loop over calls, and a table for its state. Entities are for many keys that come and go.
 //! - **Topic or table?** A topic has no history. If a late reader needs the data, write it to a table and
@@ -27,14 +28,15 @@
 //! - **Presence or a row with a ttl?** An entry ends with its guard or its node, and needs no renewal. A row outlives
 //!   the node that wrote it.
 //! - **A cron job** is a timer in a role with one instance.
-//! - **None of them is a lock or a transaction.** If no update may ever be lost or doubled, as with money, keep that
-//!   state in a database, and let it check the [fencing token](crate::role::FencingToken).
+//! - **None of them is a lock or a transaction.** A saved entity guards one key, within its promise. If several keys
+//!   must change together, keep them in a database, and let it check the [fencing token](crate::role::FencingToken).
 //!
 //! [table]: crate::table
 //! [durable table]: crate::storage
 //! [role]: crate::role
 //! [server]: crate::server
-//! [entity]: crate::entity
+//! [saved entity]: crate::entity
+//! [plain entity]: crate::entity#plain-entities
 //! [topic]: crate::topic
 //! [presence]: crate::presence
 //! [timer]: crate::timer

@@ -1,4 +1,86 @@
-//! Entities by key: one task for each cart, room or device, started by its first call, on whatever node.
+//! Entities by key: one task for each account, cart or device, started by its first call, on whatever node.
+//!
+//! ```
+//! use serde::{Deserialize, Serialize};
+//! use unisono::entity::{EntitySpec, SavedContext, SavedEntity};
+//! use unisono::{Cluster, role::RoleError};
+//!
+//! #[derive(Default, Serialize, Deserialize)]
+//! struct Account {
+//!     balance: u64,
+//! }
+//!
+//! impl SavedEntity for Account {
+//!     type Key = String;
+//!     type Call = u64;
+//!     type Reply = u64;
+//!
+//!     async fn call(&mut self, amount: u64, _: &mut SavedContext<Self>) -> Result<u64, RoleError> {
+//!         self.balance += amount;
+//!         Ok(self.balance) // the caller gets this when the state is safe
+//!     }
+//! }
+//!
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let cluster = Cluster::builder().saved_entity::<Account>(EntitySpec::new("account"))
+//! #     .name("doc-saved-entity").port(0)
+//!     .start().await?;
+//! assert_eq!(cluster.saved_entity::<Account>("account", "larry")?.call(100).await?, 100);
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! The library saves the state of a [`SavedEntity`]. For a task that holds a connection or a cache, and needs no saved
+//! state, there are [plain entities](#plain-entities).
+//!
+//! Of both kinds, **one entity runs for each key** on each converged side of a partition, and takes one call at a time.
+//! Calls wait while it starts, ends or moves. Only calls that await each other have an order. Entities take no casts.
+//! [`EntitySpec`] limits the entities on a node, their concurrent starts, and the calls that wait for each. An entity
+//! that waits for a call has no timer and no traffic.
+//!
+//! # What a saved entity promises
+//!
+//! A caller gets its reply when another member holds the new state, and no member has refused the host as replaced.
+//!
+//! | Fault | By default | With [`Majority`](crate::role::PartitionPolicy::Majority) |
+//! |---|---|---|
+//! | crash of a node, pause of any length, leave, move, rolling restart | nothing answered is lost | the same |
+//! | crash of several nodes at once | their last answers may be lost | nothing is lost with a minority |
+//! | split | both sides answer; see [conflicts](#conflicts) | only the majority answers changes |
+//! | power cut of all nodes | about 10 ms are lost; nothing with [`wait_for_disk`] | the same |
+//!
+//! The first row holds while the live members reach each other, and the last one needs
+//! [data directories](crate::storage). Where [two majorities](crate::guide#what-is-promised-of-roles) can exist,
+//! `Majority` is like the default.
+//!
+//! - **A call outlives its host.** The caller repeats it until its timeout, and it changes the state once wherever
+//!   nothing is lost. If its reply had more than 4 KiB, it fails as [`Interrupted`] instead. The code of the call may
+//!   run twice, so give other effects, such as a mail, a key against repetition.
+//! - **A node that sees no other member answers with one copy**, because it cannot tell a split from being alone.
+//!   [`require_copy`](EntitySpec::require_copy) forbids that.
+//! - **A call that changes nothing writes nothing.** It shows no change that is not safe yet. It may show an old state,
+//!   on a host that does not know of its successor yet.
+//! - **A call that fails or panics changes nothing.** Neither does one that makes the state larger than 62 KiB.
+//! - **A state that does not decode refuses its calls**, and is never replaced by `Default`. States have field names:
+//!   give a new field `#[serde(default)]`. A program that does not know a field keeps it.
+//! - **After a stop of all nodes, calls wait up to 10 s** for the nodes that were members before. The states of a node
+//!   that comes later are conflicts.
+//! - **Beside nodes of release 0.1.1, a second upgraded node is needed**, or an upgraded majority with `Majority`.
+//!   Older nodes cannot confirm a save, so calls to the first upgraded node time out until then.
+//!
+//! # Conflicts
+//!
+//! If both sides of a split have changed an entity, it has two versions after the heal. Its host settles them within
+//! seconds, also without a call. [`SavedEntity::resolve`] may make one state of them. Otherwise the version with the
+//! highest [token](crate::role::FencingToken) stays, and the other one is [kept](crate::Cluster::kept_versions) until
+//! you dismiss it. [`Event::EntityConflicts`](crate::Event::EntityConflicts), a metric and the doctor report it.
+//!
+//! So each answered change is in some version, unless its only copy dies. A version may also have a change whose caller
+//! got no answer, or repeated it on the other side. In the repository, `docs/saved-entities.md` says how to read,
+//! change and restore states, and how the promise is kept.
+//!
+//! # Plain entities
 //!
 //! ```
 //! # use unisono::{Cluster, Lww, entity::{EntityContext, EntitySpec}, role::{Message, RoleProtocol, RoleResult}};
@@ -28,15 +110,10 @@
 //! ```
 //!
 //! `Cart` is a [`RoleProtocol`](crate::role::RoleProtocol), which names the types of the call and of the answer.
-//! Entities take no casts.
 //!
-//! # What is promised
-//!
-//! - **One entity for each key** on each converged side of a partition. It takes one call at a time. Its successor
-//!   starts only after its task has ended, or after its node is found Down.
-//! - **Each call is carried out at most once.** Calls wait while an entity starts, ends or moves. If its node dies, or
-//!   the connection to it breaks, the calls that were sent to it fail as
-//!   [interrupted](crate::error::MessageError::Interrupted). Only calls that await each other have an order.
+//! - **A successor starts only after the task has ended**, or after its node is found Down.
+//! - **Each call is carried out at most once.** If its node dies, or the connection to it breaks, the calls that were
+//!   sent to it fail as [`Interrupted`].
 //! - **A successor reads what its predecessor wrote to tables**, after an idle end, a move for balance and a
 //!   [leave](crate::Cluster::leave). [`Event::HandoverIncomplete`](crate::Event::HandoverIncomplete) reports the
 //!   exception. After a crash, it [may not](#what-state-in-a-table-risks). Memory never moves.
@@ -46,35 +123,34 @@
 //! - **A failure costs one entity.** After an error or a panic, the call in hand is
 //!   [refused](crate::error::MessageError::Refused), and the calls that wait go to a new entity. If it fails before it
 //!   takes any call, those that wait are refused with the reason. The log has at most one warning a second for a type.
-//! - **Bounds.** [`EntitySpec`] limits the entities on a node, their concurrent starts, and the calls that wait for
-//!   each. An entity that waits for a call has no row, no timer and no traffic.
 //!
 //! # What state in a table risks
 //!
-//! **An entity like the cart above can lose updates that it has answered**, and no error or event reports the loss.
-//! Tables do not check tokens: the later write to an [`Lww`](crate::Lww) row wins, also if it comes from an entity with
-//! an old state. That happens in three ways:
+//! **A plain entity like the cart above can lose updates that it has answered**, and no error or event reports the loss.
+//! The same holds for a role or a server. Tables do not check tokens: the later write to an [`Lww`](crate::Lww) row
+//! wins, also if it comes from an entity with an old state. That happens in three ways:
 //!
 //! - **The host pauses** until it is found Down, which takes a few seconds: a stopped process, a suspended machine. A
 //!   successor starts and answers calls. When the host wakes, the old entity can take a call before it learns of that.
 //!   Its write erases all updates of the successor. Neither `wait_replicated` nor `Majority` prevents this.
-//! - **The host crashes, and the successor starts on a member that lacks the last write.** The successor does not wait
-//!   for that write. It goes on from the older row, and overwrites the newer one. Awaiting
-//!   [`wait_replicated`](crate::Cluster::wait_replicated) with `Count(1)` before the answer does not prevent this: the
-//!   member that confirms may be another one. That wait also fails on a node that is alone.
+//! - **The host crashes before its write has reached another member.** The successor fetches what the others hold, but
+//!   starts without it after 3 s. Awaiting [`wait_replicated`](crate::Cluster::wait_replicated) with `Count(1)` before
+//!   the answer makes this loss rare. That wait fails on a node that is alone.
 //! - **The network splits.** Each side runs the entity, and after the heal only the row of one side stays. With
-//!   [`Majority`](crate::role::PartitionPolicy::Majority), the smaller side still answers until it has noticed the
-//!   split, so updates can be lost too.
+//!   `Majority`, the smaller side still answers until it has noticed the split, so updates can be lost too.
 //!
-//! So choose by what a loss costs:
+//! To make such an entity a saved one:
 //!
-//! - If a rare loss is acceptable, write the row with each call. A write at the end of the task may be that of a stale
-//!   entity.
-//! - If the updates are additions, write each to a [`Counter`](crate::Counter) or a [`Set`](crate::Set). These merge,
-//!   so a stale entity erases no addition. Its answers can be stale, and a crash loses writes that reached no other
-//!   node.
-//! - To lose no update, keep the state in a store that checks the [token](EntityContext::token), and answer after that
-//!   store has accepted the write.
+//! 1. Register the saved type **under a new name**, beside the old one, and deploy that. The two kinds do not
+//!    understand each other's calls.
+//! 2. Let its calls begin with the old row if the entity [is new](SavedContext::is_new):
+//!    `if context.is_new() { self.items = carts.get(context.key()).unwrap_or_default() }`. An entity that deletes itself
+//!    must remove that row too.
+//! 3. Switch all callers together, for example by a row of a table. What the old entity writes after the first change of
+//!    the saved one is not seen.
+//!
+//! [`wait_for_disk`]: EntitySpec::wait_for_disk
+//! [`Interrupted`]: crate::error::MessageError::Interrupted
 //!
 //! # Shards
 //!

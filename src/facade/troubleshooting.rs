@@ -57,7 +57,9 @@
 //! | calls time out | `doctor`: `stalled` | move code that blocks into `spawn_blocking` |
 //! | casts are missing | `events`: `CastsDropped` | use `cast_within`; if none may be lost, use calls |
 //! | calls to entities fail with `Full` | `doctor`: `entities_full` | raise `max_active`, or add nodes |
-//! | an entity has lost updates | `events`: `Down` | see [what its state risks][risks] |
+//! | a saved entity lacks updates | `doctor`: `kept_versions` | take them from the [kept version][conflicts] |
+//! | calls to saved entities time out | `members` | start or upgrade enough nodes to confirm a save |
+//! | a plain entity has lost updates | `events`: `Down` | see [what its state risks][risks] |
 //! | a timer does not tick | `doctor`: `timer_overdue` | look for work that hangs, or does not call `done` |
 //! | a timer repeats slots | `events`: `Down`, `TimerRewound` | use the slot as an idempotency key; check the clocks |
 //!
@@ -95,6 +97,7 @@
 //!   record a whole run, which `unisono replay FILE` repeats.
 //! - In the repository, `docs/operations.md` lists all events and metrics.
 //!
+//! [conflicts]: crate::entity#conflicts
 //! [risks]: crate::entity#what-state-in-a-table-risks
 //! [restore]: crate::Cluster::restore
 //! [migrate]: crate::storage#changing-types

@@ -28,7 +28,7 @@ impl SavedTable {
 
     /// Whether the key still has the rows that were read.
     pub(crate) fn is_unchanged(&self, key: &[u8], read: &ReplicaShareRows) -> bool {
-        are_same(&self.read(key), read)
+        self.read(key) == *read
     }
 
     /// The keys with several versions, and those of deleted entities.
@@ -75,11 +75,10 @@ impl SavedTable {
     ) -> Result<Option<R>, WriteError> {
         self.0.shared.store.transact(self.0.context.now_if_running()?, |writer| {
             let shares = self.0.replica_shares_of_key(key);
-            if are_same(&shares.live, read) { write(writer, &shares).map(Some) } else { Ok(None) }
+            if shares.live != *read && !is_broken(Rule::SaveReplacesUnread) {
+                return Ok(None);
+            }
+            write(writer, &shares).map(Some)
         })
     }
-}
-
-fn are_same(live: &ReplicaShareRows, read: &ReplicaShareRows) -> bool {
-    live == read || is_broken(Rule::SaveReplacesUnread)
 }

@@ -134,6 +134,18 @@ pub(crate) fn host_is_frozen(seed: u64) -> Result<(), String> {
     })
 }
 
+/// No one repeats the call that the old instance takes, so its version stays the later one.
+pub(crate) fn caller_of_the_frozen_host_gives_up(seed: u64) -> Result<(), String> {
+    in_bank(seed, async |bank| {
+        bank.cluster.freeze("host");
+        bank.deposit("third", 2).await;
+        bank.cluster.advance(SECOND).await;
+        bank.cluster.resume("host");
+        ledger(&bank.node("host"), 7).call_within(Order::Deposit(3), 2 * MS).await.unwrap_err();
+        bank.audit().await;
+    })
+}
+
 /// The old instance ends a call when its node has the version of the successor.
 pub(crate) fn host_is_frozen_within_a_call(seed: u64) -> Result<(), String> {
     in_bank(seed, async |bank| {
