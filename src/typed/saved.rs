@@ -23,6 +23,9 @@ use crate::time::Stamp;
 pub(crate) const SAVED_LAYOUT: ReplicaShareLayout =
     ReplicaShareLayout { table_suffix: "saved", has_lineage: true, extra_key_bytes: 0 };
 
+/// How many ancestors a version names.
+const MAX_ANCESTORS: usize = 3;
+
 /// The form of a table of saved states of type `V`. A key reads as the state of its winning version.
 pub(crate) struct Saved<V>(PhantomData<fn() -> V>);
 
@@ -42,26 +45,51 @@ pub(crate) struct SavedVersion {
     pub(crate) writer: Option<Mandate>,
     /// The last takeovers that this version follows. It includes all that their members had confirmed.
     pub(crate) takeovers: Vec<Mandate>,
+    /// The last version of other authors that this one was made from. The lineage of its share forgets them sooner, and
+    /// an evicted member may still bring them back.
+    pub(crate) ancestors: Vec<VersionId>,
     /// The calls that may be repeated, as the entity encodes them.
     pub(crate) calls: Bytes,
+    /// Known when it is read from its row.
+    #[serde(skip)]
+    pub(crate) id: Option<VersionId>,
 }
+
+/// The author of a version, and the stamp in its lineage.
+type VersionId = (ReplicaId, Stamp);
 
 impl SavedVersion {
     /// The version with which an operator replaces these shares. It wins over versions that are written meanwhile.
     pub(crate) fn by_operator(replaced: &ReplicaShareRows, state: Option<Bytes>) -> Self {
-        let winner = ranked_versions(replaced).unwrap_or_default().into_iter().next().unwrap_or_default();
-        Self { state, writer: None, ..winner }
+        let replaced = ranked_versions(replaced).unwrap_or_default();
+        Self { state, writer: None, ..Self::after(&replaced) }
+    }
+
+    /// A copy of the first of these ranked versions, with all of them as its ancestors.
+    pub(crate) fn after(versions: &[Self]) -> Self {
+        let mut next = versions.first().cloned().unwrap_or_default();
+        for id in versions.iter().rev().filter_map(|version| version.id) {
+            next.ancestors.retain(|(author, _)| *author != id.0);
+            next.ancestors.insert(0, id);
+        }
+        next.ancestors.truncate(MAX_ANCESTORS);
+        next
     }
 
     pub(crate) fn encode(&self) -> Result<Vec<u8>, RowError> {
         encode_value(self)
     }
 
-    /// Whether `other`, which this version does not replace, was certainly never acknowledged.
+    /// Whether `other` has no acknowledged change that this version lacks.
     ///
-    /// That is so if a takeover has asked the members that could have confirmed it, and did not find it. These are the
-    /// members that its writer counted, with or without the writer.
+    /// That is so for an ancestor. It is also so if a takeover has asked the members that could have confirmed `other`,
+    /// and did not find it. These are the members that its writer counted, with or without the writer.
     pub(crate) fn rules_out(&self, other: &Self) -> bool {
+        if let Some((author, written)) = other.id
+            && self.ancestors.iter().any(|ancestor| ancestor.0 == author && written <= ancestor.1)
+        {
+            return true;
+        }
         let Some(Mandate { token, members }) = other.writer else { return false };
         let has_asked_all = |takeover: &Mandate| {
             members == takeover.members
@@ -80,14 +108,15 @@ impl SavedVersion {
 pub(crate) fn ranked_versions(live: &ReplicaShareRows) -> Result<Vec<SavedVersion>, RowError> {
     let mut versions = Vec::with_capacity(live.len());
     for (key, value) in live {
-        let (lineage, payload) = ReplicaShareLineage::split_from_payload(decode_replica_share(key, value)?.payload)?;
-        versions.push((lineage.version(), decode_value::<SavedVersion>(payload)?));
+        let share = decode_replica_share(key, value)?;
+        let (lineage, payload) = ReplicaShareLineage::split_from_payload(share.payload)?;
+        versions.push(SavedVersion { id: Some((share.author.replica, lineage.version())), ..decode_value(payload)? });
     }
-    versions.sort_by_key(|(written, _)| Reverse(*written));
+    versions.sort_by_key(|version| Reverse(version.id.map(|(_, written)| written)));
     if !is_broken(Rule::LaterVersionWins) {
-        versions.sort_by_key(|(_, version)| Reverse(version.rank()));
+        versions.sort_by_key(|version| Reverse(version.rank()));
     }
-    Ok(versions.into_iter().map(|(_, version)| version).collect())
+    Ok(versions)
 }
 
 /// Whether the host of a key has work without a call: the key has several versions, or its entity is deleted.

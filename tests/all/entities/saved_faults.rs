@@ -51,6 +51,23 @@ fn a_pause_loses_nothing() {
 }
 
 #[test]
+fn an_evicted_member_brings_back_a_replaced_version_and_that_is_no_conflict() {
+    TestCluster::run(1, |cluster| async move {
+        let bank = Bank::open(cluster, spec(), false).await;
+        bank.cluster.advance(SECOND).await;
+        bank.cluster.freeze("third");
+        bank.cluster.advance(10 * SECOND).await;
+        bank.cluster.start("fourth", |builder| builder).await.unwrap();
+        bank.node("host").leave().await.unwrap();
+        bank.deposit("next", 2).await;
+        bank.node("next").forget(&"third".parse().unwrap()).await.unwrap();
+        bank.cluster.advance(LONG).await;
+        bank.cluster.resume("third");
+        bank.audit().await;
+    });
+}
+
+#[test]
 fn a_power_cut_loses_nothing_if_the_type_waits_for_the_disk() {
     run(&[rules::oldest_disk_starts_first]);
 }

@@ -36,12 +36,12 @@ pub(super) struct Draft {
 pub(super) struct DraftContent {
     /// The rows that this entity has read or written last. A save replaces these and no others.
     pub(super) rows: ReplicaShareRows,
-    pub(super) state: Option<Bytes>,
+    /// Its `calls` and `writer` are set when it is written.
+    pub(super) version: SavedVersion,
     pub(super) calls: CallLog,
-    takeovers: Vec<Mandate>,
     /// The versions in `rows` that must be kept before they are replaced.
     pub(super) losers: Vec<SavedVersion>,
-    /// Whether the type has made `state` of several versions in `rows`.
+    /// Whether the type has made the state of several versions in `rows`.
     pub(super) is_resolved: bool,
     /// Whether it differs from `rows`.
     pub(super) is_changed: bool,
@@ -67,31 +67,27 @@ impl Draft {
 impl DraftContent {
     /// Goes on from the first of the ranked versions in `rows`.
     pub(super) fn new(rows: ReplicaShareRows, versions: Vec<SavedVersion>, now: Stamp) -> Self {
-        let mut versions = versions.into_iter();
-        let winner = versions.next().unwrap_or_default();
-        let losers = versions.filter(|other| other.state != winner.state && !winner.rules_out(other)).collect();
-        Self {
-            is_changed: rows.len() > 1,
-            rows,
-            calls: CallLog::decode(&winner.calls, now),
-            state: winner.state,
-            takeovers: winner.takeovers,
-            losers,
-            is_resolved: false,
+        let version = SavedVersion::after(&versions);
+        let mut losers = versions;
+        if !losers.is_empty() {
+            let winner = losers.remove(0);
+            losers.retain(|other| other.state != winner.state && !winner.rules_out(other));
         }
+        let calls = CallLog::decode(&version.calls, now);
+        Self { is_changed: rows.len() > 1, rows, version, calls, losers, is_resolved: false }
     }
 
-    pub(super) fn next_version(&mut self, takeover: Mandate, writer: Mandate, now: Stamp) -> SavedVersion {
+    /// Completes the version for a write.
+    pub(super) fn seal(&mut self, takeover: Mandate, writer: Mandate, now: Stamp) {
+        let version = &mut self.version;
+        version.writer = Some(writer);
+        // The new row takes the place of the former one of this process.
+        version.ancestors.retain(|(author, _)| *author != writer.token.1);
         // An earlier takeover among the same members rules out nothing more.
-        self.takeovers.retain(|earlier| earlier.members != takeover.members);
-        self.takeovers.insert(0, takeover);
-        self.takeovers.truncate(MAX_TAKEOVERS);
-        let room = STATE_AND_LOG_BYTES.saturating_sub(self.state.as_ref().map_or(0, Bytes::len));
-        SavedVersion {
-            state: self.state.clone(),
-            writer: Some(writer),
-            takeovers: self.takeovers.clone(),
-            calls: self.calls.encode_within(room.min(MAX_LOG_BYTES), now),
-        }
+        version.takeovers.retain(|earlier| earlier.members != takeover.members);
+        version.takeovers.insert(0, takeover);
+        version.takeovers.truncate(MAX_TAKEOVERS);
+        let room = STATE_AND_LOG_BYTES.saturating_sub(version.state.as_ref().map_or(0, Bytes::len));
+        version.calls = self.calls.encode_within(room.min(MAX_LOG_BYTES), now);
     }
 }

@@ -170,8 +170,9 @@ impl Saver {
         let saved = &self.shard.saved;
         let mut draft = self.draft();
         let content = draft.content_of(generation).ok_or(SaveFailure::Replaced)?;
-        let version = content.next_version(takeover, writer, now);
-        content.rows = saved.states.replace(&self.key, &content.rows, &version)?.ok_or(SaveFailure::Replaced)?;
+        content.seal(takeover, writer, now);
+        content.rows =
+            saved.states.replace(&self.key, &content.rows, &content.version)?.ok_or(SaveFailure::Replaced)?;
         content.is_changed = false;
         saved.counters.saves.fetch_add(1, Ordering::Relaxed);
         if std::mem::take(&mut content.is_resolved) {

@@ -119,7 +119,7 @@ impl<E: SavedEntity> EntityTask<'_, E> {
         let mut draft = self.saver.draft();
         let is_idle = !draft.is_saving && !draft.is_changed();
         let Some(content) = draft.content_of(generation) else { return };
-        if is_idle && content.state.is_none() && content.calls.is_expired(now) {
+        if is_idle && content.version.state.is_none() && content.calls.is_expired(now) {
             // After an error, the next round of the caretaker tries again.
             let _ = self.saver.shard.saved.states.remove(&self.saver.key, &content.rows);
         }
@@ -178,7 +178,7 @@ impl<E: SavedEntity> EntityTask<'_, E> {
     }
 
     fn load(&self, generation: u64) -> Result<LoadedState<E>, Answer> {
-        let stored = self.saver.draft().content_of(generation).ok_or(Answer::Repeat)?.state.clone();
+        let stored = self.saver.draft().content_of(generation).ok_or(Answer::Repeat)?.version.state.clone();
         let value = decode_state::<E>(stored.as_ref()).map_err(|why| state_not_understood(&why))?;
         Ok(LoadedState { generation, encoded: encode_state(&value)?, value, stored })
     }
@@ -202,7 +202,7 @@ impl<E: SavedEntity> LoadedState<E> {
 
 fn record_call(content: &mut DraftContent, id: &CallId, answer: &Answer, effect: Effect) {
     match effect {
-        Effect::Saves(state) => content.state = state,
+        Effect::Saves(state) => content.version.state = state,
         // The first attempt may still arrive, and must not change what this answer says.
         Effect::None if id.is_repeat => {}
         Effect::None => return,
@@ -219,16 +219,16 @@ fn record_call(content: &mut DraftContent, id: &CallId, answer: &Answer, effect:
 /// Lets the type make one state of the winner and the losers. If it cannot, they stay as they are.
 fn resolve<E: SavedEntity>(content: &mut DraftContent) {
     let resolved = catch_panic(|| {
-        let states = [&content.state].into_iter().chain(content.losers.iter().map(|loser| &loser.state));
+        let states = [&content.version.state].into_iter().chain(content.losers.iter().map(|loser| &loser.state));
         let versions: Result<Vec<E>, _> = states.map(|state| decode_state(state.as_ref())).collect();
         let resolved = E::resolve(versions.ok()?)?;
-        match &content.state {
+        match &content.version.state {
             Some(stored) => check_size(Named::update(stored, &resolved).map(Bytes::from)).ok(),
             None => encode_state(&resolved).ok(),
         }
     });
     if let Ok(Some(state)) = resolved {
-        content.state = Some(state);
+        content.version.state = Some(state);
         content.losers.clear();
         content.is_resolved = true;
     }
