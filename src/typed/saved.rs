@@ -156,3 +156,27 @@ impl<V: Serialize + DeserializeOwned + 'static> TableValue for Saved<V> {
         winner.and_then(|winner| winner.state).map(|state| Named::value(&state)).transpose()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Data directories and backups have these bytes. The hash is that of the members 1 and 2.
+    #[test]
+    fn the_stored_form_of_a_version_stays() {
+        let members = MemberSetId::default().with(ReplicaId(1)).with(ReplicaId(2));
+        let mandate = Mandate { token: (Stamp(3), ReplicaId(1)), members };
+        let version = SavedVersion {
+            state: Some(Bytes::from_static(b"state")),
+            writer: Some(mandate),
+            takeovers: vec![mandate],
+            ancestors: vec![(ReplicaId(2), Stamp(4))],
+            calls: Bytes::from_static(b"calls"),
+            id: None,
+        };
+        let hash = |member: u64| xxhash_rust::xxh3::xxh3_64(&member.to_be_bytes());
+        let mandate = (3_u64, 1_u64, hash(1).wrapping_add(hash(2)));
+        let fields = (Some("state"), Some(mandate), vec![mandate], vec![(2_u64, 4_u64)], "calls");
+        assert_eq!(version.encode(), encode_value(&fields));
+    }
+}

@@ -70,7 +70,8 @@ impl Cluster {
                 None => Err(RoundTripError::Unknown(node.clone())),
             }
         };
-        let (one, other) = (replica(from)?, replica(to)?);
+        let one = replica(from)?;
+        let other = replica(to)?;
         let answer = |reply| if let Reply::RoundTrip(took) = reply { Some(took) } else { None };
         match self
             .query_engine(PROBE_REPLY_TIMEOUT, |request| Command::RoundTrip { request, from: one, to: other }, answer)

@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 
 use super::predecessors::role_handover_timeout;
-use crate::engine::Event;
 use crate::engine::context::Context;
 use crate::engine::scheduling::RoleManager;
+use crate::engine::{Event, Features};
 use crate::id::{MemberSetId, ReplicaId};
 use crate::roles::AffectedRoles;
 use crate::sabotage::{Rule, is_broken};
@@ -37,6 +37,7 @@ impl RoleManager {
         if self.absent_hosts.fetched_in == Some(self.input.member_sets.view)
             || !self.input.assignment().wants(role, cx.own_id)
             || self.supervisor.has_instance(role)
+            || !cx.config.features.contains(Features::WITNESS)
             || is_broken(Rule::CrashedHostNotFetched)
         {
             return;

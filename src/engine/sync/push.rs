@@ -83,6 +83,11 @@ impl RowPushState {
         }
     }
 
+    /// Lets the rows that were collected for a frame go now.
+    pub(in crate::engine) fn end_batch(&mut self, now: Instant) {
+        self.batch_until = self.batch_until.min(now);
+    }
+
     /// Whether rows are to be taken from the outbox now.
     pub(in crate::engine) fn can_drain_outbox(&self, now: Instant) -> bool {
         let end = self.backlog.next_frame_number();

@@ -70,11 +70,11 @@ impl Witnesses {
         quorum: Quorum,
     ) {
         let purpose = Purpose::Terms(goal, quorum);
-        if !self.rounds.iter().any(|round| round.has_room_for(purpose, &term)) {
-            self.begin_round(cx, purpose);
-        }
-        if let Some(round) = self.rounds.iter_mut().find(|round| round.has_room_for(purpose, &term)) {
+        let mut unasked = self.rounds.iter_mut().rev().take_while(|round| !round.was_asked());
+        if let Some(round) = unasked.find(|round| round.has_room_for(purpose, &term)) {
             round.add(cx, request, term);
+        } else {
+            self.begin_round(cx, purpose).add(cx, request, term);
         }
     }
 
@@ -139,7 +139,7 @@ impl Witnesses {
         round.record(*answer);
     }
 
-    /// Answers, asks and decides what is due. Returns whether roles may start now.
+    /// Answers, asks and decides what is due. Returns whether the other parts have new work.
     pub(in crate::engine) fn poll(
         &mut self,
         net: &mut NetContext<'_>,
@@ -160,16 +160,18 @@ impl Witnesses {
         let has_fetched = self.decide_rounds(net.cx, roles);
         let readiness = Readiness { has_caught_up: self.has_caught_up, awaits_disks: self.awaited_disks.is_some() };
         self.held.answer(net, roles, replication, readiness);
-        self.ask_due_rounds(net, roles, replication);
+        let has_sent_rows = self.ask_due_rounds(net, roles, replication);
         if has_fetched {
             roles.on_absent_writes_fetched();
         }
-        has_fetched && awaits_writes
+        has_sent_rows || (has_fetched && awaits_writes)
     }
 
-    fn begin_round(&mut self, cx: &Context, purpose: Purpose) {
+    fn begin_round(&mut self, cx: &Context, purpose: Purpose) -> &mut Round {
         self.last_number += 1;
+        let position = self.rounds.len();
         self.rounds.push(Round::new(cx, self.last_number, purpose));
+        &mut self.rounds[position]
     }
 
     fn end_wait_for_disks(&mut self, net: &NetContext<'_>, roles: &RoleManager) {
@@ -199,17 +201,28 @@ impl Witnesses {
     }
 
     /// New copies wait while an earlier one is on its first way, so that one query serves all saves of a round trip.
-    fn ask_due_rounds(&mut self, net: &mut NetContext<'_>, roles: &RoleManager, replication: &mut Replication) {
+    /// Returns whether rows were sent.
+    fn ask_due_rounds(
+        &mut self,
+        net: &mut NetContext<'_>,
+        roles: &mut RoleManager,
+        replication: &mut Replication,
+    ) -> bool {
         let now = net.cx.now.instant;
         let is_copy_under_way = self.rounds.iter().any(|round| round.is_copy() && round.is_on_first_way(now));
+        let mut has_sent_rows = false;
         for round in &mut self.rounds {
             if round.is_copy() && !round.was_asked() && is_copy_under_way {
                 continue;
             }
             if round.ask_at <= now {
+                // The witnesses wait for these rows.
+                replication.pushing.end_batch(now);
+                has_sent_rows |= replication.drain_outbox(net, roles);
                 round.ask(net, roles, replication, self.quickest);
             }
             net.cx.timers.set_if_earlier(EngineTimer::Witnesses, round.ask_at);
         }
+        has_sent_rows
     }
 }

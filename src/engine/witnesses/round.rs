@@ -86,7 +86,7 @@ impl Round {
     }
 
     pub(super) fn has_room_for(&self, purpose: Purpose, term: &Term) -> bool {
-        self.purpose == purpose && !self.was_asked() && self.term_bytes + wire::encoded_len(term) <= MAX_TERM_BYTES
+        self.purpose == purpose && self.term_bytes + wire::encoded_len(term) <= MAX_TERM_BYTES
     }
 
     pub(super) fn add(&mut self, cx: &Context, request: RequestId, term: Term) {

@@ -187,6 +187,8 @@ impl TopicHub {
     }
 
     /// Sends each interested peer what waits for it and then a goodbye, and waits for their acknowledgements.
+    ///
+    /// Also a node that never published says goodbye: without one, subscribers could not know that they missed nothing.
     async fn say_goodbye(self: Arc<Self>) {
         let cluster = self.node.upgrade().map(Cluster::new_non_owning_handle);
         let Some(interests) = cluster.and_then(|cluster| self.open(&cluster)) else { return };

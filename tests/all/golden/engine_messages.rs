@@ -89,6 +89,7 @@ fn datagram_messages() -> Vec<Sample> {
     fn message(name: &str, fields: &impl Serialize) -> Sample {
         recoded_sample(WireMessageKind::DatagramMessage, &format!("message.{name}"), fields)
     }
+    let absent = Some((71_u64, 72_u64));
     vec![
         message("offer", &(1_u32, vec![Dot { replica: LARRY, seq: 300 }])),
         message("roster", &(2_u32, roster())),
@@ -104,6 +105,8 @@ fn datagram_messages() -> Vec<Sample> {
         message("ping", &(12_u32, 77_u64)),
         message("pong", &(13_u32, 77_u64)),
         message("admitted", &(14_u32, roster(), records().remove(0))),
+        message("witness_query", &(16_u32, (LARRY, GARY, 7_u64), 300_u64, vec![("gate", Stamp(43), LARRY)], absent)),
+        message("witness_answer", &(17_u32, (LARRY, GARY, 7_u64), vec![0_u8], 400_u64, absent)),
     ]
 }
 

@@ -138,7 +138,8 @@ pub(crate) fn host_is_frozen(seed: u64) -> Result<(), String> {
 pub(crate) fn caller_of_the_frozen_host_gives_up(seed: u64) -> Result<(), String> {
     in_bank(seed, async |bank| {
         bank.cluster.freeze("host");
-        bank.deposit("third", 2).await;
+        bank.await_successor().await;
+        bank.deposit("next", 2).await;
         bank.cluster.advance(SECOND).await;
         bank.cluster.resume("host");
         ledger(&bank.node("host"), 7).call_within(Order::Deposit(3), 2 * MS).await.unwrap_err();
@@ -152,7 +153,11 @@ pub(crate) fn host_is_frozen_within_a_call(seed: u64) -> Result<(), String> {
         let rest = MS * u32::try_from(Rng::new(seed).between(1, 1_000)).unwrap();
         bank.begin("host", Order::Slow(2, 15 * SECOND + rest)).await;
         bank.cluster.freeze("host");
-        tokio::join!(bank.deposit("third", 3), bank.cluster.advance(15 * SECOND));
+        let successor = async {
+            bank.await_successor().await;
+            bank.deposit("next", 3).await;
+        };
+        tokio::join!(successor, bank.cluster.advance(15 * SECOND));
         bank.cluster.resume("host");
         bank.audit().await;
     })

@@ -18,7 +18,9 @@ impl IncomingMessageHandler for MessageRouter {
     fn on_message(self: Arc<Self>, event: MessageEvent) {
         match event {
             MessageEvent::Arrived { from, messages } => {
-                messages.iter().for_each(|message| self.on_app_message(from, message));
+                for message in &messages {
+                    self.on_app_message(from, message);
+                }
             }
             MessageEvent::Returned { to, numbers, why } => {
                 let why = match why {
@@ -46,7 +48,9 @@ impl IncomingMessageHandler for MessageRouter {
     }
 
     fn on_closed(self: Arc<Self>) {
-        self.topics.get().into_iter().for_each(|topics| topics.close());
+        if let Some(topics) = self.topics.get() {
+            topics.close();
+        }
         let waiting = {
             let mut calls = self.calls.lock().ignore_poison();
             calls.closed = true;
@@ -56,13 +60,13 @@ impl IncomingMessageHandler for MessageRouter {
         let roles = std::mem::take(&mut *self.roles.lock().ignore_poison());
         let handlers = self.handlers.lock().ignore_poison().take().unwrap_or_default();
         let leftovers = std::mem::take(&mut *self.pending_casts.lock().ignore_poison());
-        let closed = roles
-            .into_iter()
-            .chain(handlers)
-            .map(|(to, inbox)| (to, inbox.close(&UndeliveredReason::Ended).len() as u64));
-        closed
-            .chain(leftovers.into_counts_by_role())
-            .for_each(|(to, casts)| self.count_dropped_casts(&to, CastDropReason::Ended, casts));
+        for (to, inbox) in roles.into_iter().chain(handlers) {
+            let casts = inbox.close(&UndeliveredReason::Ended).len() as u64;
+            self.count_dropped_casts(&to, CastDropReason::Ended, casts);
+        }
+        for (to, casts) in leftovers.into_counts_by_role() {
+            self.count_dropped_casts(&to, CastDropReason::Ended, casts);
+        }
     }
 }
 
@@ -117,7 +121,11 @@ impl MessageRouter {
             AppMessageHeader::NotBegun { call, why } => {
                 self.complete_call(from, call, CallOutcome::NotBegun(why, None));
             }
-            AppMessageHeader::Topic => self.topics.get().into_iter().for_each(|topics| topics.on_packet(from, &body)),
+            AppMessageHeader::Topic => {
+                if let Some(topics) = self.topics.get() {
+                    topics.on_packet(from, &body);
+                }
+            }
         }
     }
 

@@ -174,6 +174,14 @@ mod tests {
     }
 
     #[test]
+    fn the_stored_form_stays() {
+        let mut log = CallLog::default();
+        let id = CallId { issued: Stamp(4), deadline: Stamp(5), ..call(1, 3, 2, 0) };
+        log.record(&id, Some(&Bytes::from_static(&[9])));
+        assert_eq!(*log.encode_within(ROOM, at(0)), [1, 1, 2, 4, 5, 1, 1, 1, 1, 9, 0]);
+    }
+
+    #[test]
     fn a_late_copy_of_a_call_is_refused_after_its_caller_is_forgotten() {
         let mut log = CallLog::default();
         log.record(&call(1, 7, 7, 100), Some(&Bytes::new()));

@@ -74,3 +74,33 @@ impl Drop for Caller {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::encode;
+
+    #[test]
+    fn the_bytes_between_nodes_stay() {
+        let id = CallId {
+            caller: ReplicaId(1),
+            number: 3,
+            oldest_open: 2,
+            issued: Stamp(4),
+            deadline: Stamp(5),
+            is_repeat: true,
+        };
+        let requests = [Request::Call(id, Bytes::from_static(&[9])), Request::Settle];
+        assert_eq!(encode(&requests), [0, 1, 3, 2, 4, 5, 1, 1, 9, 1]);
+        let answers = [
+            Answer::Reply(Bytes::from_static(&[9])),
+            Answer::Failed(String::new()),
+            Answer::CallNotUnderstood(String::new()),
+            Answer::StateNotUnderstood(String::new()),
+            Answer::StateTooLarge(9),
+            Answer::Repeat,
+            Answer::Forgotten,
+        ];
+        assert_eq!(encode(&answers), [0, 1, 9, 1, 0, 2, 0, 3, 0, 4, 9, 5, 6]);
+    }
+}
