@@ -118,7 +118,7 @@ impl World {
 
     /// Replaces each node in turn.
     async fn deploy(&mut self) {
-        for host in 0..self.setup.nodes {
+        for (host, name) in NAMES.iter().enumerate().take(self.setup.nodes) {
             if let Some((node, _)) = self.processes[host].clone() {
                 self.log(format_args!("n{host} leaves"));
                 let leave = tokio::spawn(async move { node.leave().await });
@@ -129,7 +129,7 @@ impl World {
             }
             self.start(host).await;
             if self.setup.is_within_promise {
-                self.cluster.node(NAMES[host]).wait_ready(10 * SECOND).await.unwrap();
+                self.cluster.node(name).wait_ready(10 * SECOND).await.unwrap();
             }
             self.pass(30 * MS).await;
         }
