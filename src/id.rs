@@ -183,8 +183,8 @@ pub(crate) mod word {
     }
 }
 
-/// Stands for a set of members: equal sets have equal ids, whatever the order. Stored rows have it, so the hash must not
-/// change.
+/// Stands for a set of members: equal sets have equal ids, whatever the order. Stored rows have it, so the hash must
+/// not change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct MemberSetId(u64);
 

@@ -18,11 +18,11 @@
 //! of randomness is the seed. The same inputs at the same times give the same outputs.
 //!
 //! [`Engine`] owns the state of all parts. A part imports and borrows only the parts before it in this order: context,
-//! members, transport, scheduling, sync, witnesses, messaging, admission, lifecycle, queries, doctor. `NetContext` lends
-//! the first three, with the streams, as one value. The methods of a type stand in the part that defines it, but many fields are
-//! open to the whole engine: later parts and `dispatch` read them and write them. The sets that `Members` derives are
-//! private. `dispatch` passes inputs, and the results of each part, to the parts that they concern. No part has a
-//! method on the whole engine.
+//! members, transport, scheduling, sync, witnesses, messaging, admission, lifecycle, queries, doctor. `NetContext`
+//! lends the first three, with the streams, as one value. The methods of a type stand in the part that defines it, but
+//! many fields are open to the whole engine: later parts and `dispatch` read them and write them. The sets that
+//! `Members` derives are private. `dispatch` passes inputs, and the results of each part, to the parts that they
+//! concern. No part has a method on the whole engine.
 
 mod admission;
 mod api;

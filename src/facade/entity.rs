@@ -55,15 +55,16 @@
 //! `Majority` is like the default.
 //!
 //! - **A call outlives its host.** The caller repeats it until its timeout, and it changes the state once wherever
-//!   nothing is lost. If its reply had more than 4 KiB, it fails as [`Interrupted`] instead. The code of the call may
-//!   run twice, so give other effects, such as a mail, a key against repetition.
+//!   nothing is lost. It fails as [`Interrupted`] instead if its reply was not remembered: an entity remembers 4 KiB of
+//!   a reply, and 16 KiB of all open calls. The code of the call may run twice, so give other effects, such as a mail,
+//!   a key against repetition.
 //! - **A node that sees no other member answers with one copy**, because it cannot tell a split from being alone.
 //!   [`require_copy`](EntitySpec::require_copy) forbids that.
-//! - **A call that changes nothing writes nothing.** It shows no change that is not safe yet. It may show an old state,
-//!   on a host that does not know of its successor yet.
+//! - **A call that changes nothing writes nothing**, unless it was repeated. It shows no change that is not safe yet.
+//!   It may show an old state, on a host that does not know of its successor yet.
 //! - **A call that fails or panics changes nothing.** Neither does one that makes the state larger than 62 KiB.
 //! - **A state that does not decode refuses its calls**, and is never replaced by `Default`. States have field names:
-//!   give a new field `#[serde(default)]`. A program that does not know a field keeps it.
+//!   give a new field `#[serde(default)]`. See [`SavedEntity`].
 //! - **After a stop of all nodes, calls wait up to 10 s** for the nodes that were members before. The states of a node
 //!   that comes later are conflicts.
 //! - **Beside nodes of release 0.1.1, a second upgraded node is needed**, or an upgraded majority with `Majority`.
@@ -71,7 +72,7 @@
 //!
 //! # Conflicts
 //!
-//! If both sides of a split have changed an entity, it has two versions after the heal. Its host settles them within
+//! If both sides of a split have written an entity, it has two versions after the heal. Its host settles them within
 //! seconds, also without a call. [`SavedEntity::resolve`] may make one state of them. Otherwise the version with the
 //! highest [token](crate::role::FencingToken) stays, and the other one is [kept](crate::Cluster::kept_versions) until
 //! you dismiss it. [`Event::EntityConflicts`](crate::Event::EntityConflicts), a metric and the doctor report it.
@@ -126,9 +127,9 @@
 //!
 //! # What state in a table risks
 //!
-//! **A plain entity like the cart above can lose updates that it has answered**, and no error or event reports the loss.
-//! The same holds for a role or a server. Tables do not check tokens: the later write to an [`Lww`](crate::Lww) row
-//! wins, also if it comes from an entity with an old state. That happens in three ways:
+//! **A plain entity like the cart above can lose updates that it has answered**, and no error or event reports the
+//! loss. The same holds for a role or a server. Tables do not check tokens: the later write to an [`Lww`](crate::Lww)
+//! row wins, also if it comes from an entity with an old state. That happens in three ways:
 //!
 //! - **The host pauses** until it is found Down, which takes a few seconds: a stopped process, a suspended machine. A
 //!   successor starts and answers calls. When the host wakes, the old entity can take a call before it learns of that.
@@ -143,10 +144,9 @@
 //!
 //! 1. Register the saved type **under a new name**, beside the old one, and deploy that. The two kinds do not
 //!    understand each other's calls.
-//! 2. Let its calls begin with the old row if the entity [is new](SavedContext::is_new):
-//!    `if context.is_new() { self.items = carts.get(context.key()).unwrap_or_default() }`. An entity that deletes itself
-//!    must remove that row too.
-//! 3. Switch all callers together, for example by a row of a table. What the old entity writes after the first change of
+//! 2. Give the state a field `is_imported`. A call that finds it false first copies the old row, and sets it. An entity
+//!    that deletes itself must remove the old row too.
+//! 3. Switch all callers together, for example by a row of a table. What the old entity writes after the first call of
 //!    the saved one is not seen.
 //!
 //! [`wait_for_disk`]: EntitySpec::wait_for_disk

@@ -56,8 +56,8 @@
 //!
 //! ## Entities
 //!
-//! - **A [saved entity](crate::entity) has two versions after a split**, unless its type needs a `Majority`. A lone node
-//!   answers with one copy. A power cut of all nodes loses about 10 ms, unless the type waits for the disk.
+//! - **A [saved entity](crate::entity) has two versions after a split**, unless its type needs a `Majority`. A lone
+//!   node answers with one copy. A power cut of all nodes loses about 10 ms, unless the type waits for the disk.
 //! - **A plain entity that keeps its state in a table can lose updates that it has answered**: after a pause of its
 //!   host, a crash or a split. `wait_replicated` and `Majority` do not rule that out. The same holds for a role or a
 //!   [server](crate::server). Read [what such a state risks](crate::entity#what-state-in-a-table-risks).
@@ -99,8 +99,8 @@
 //! - **A successor sees what its predecessor wrote.** After a move or a leave, the new instance starts when its node
 //!   holds all that the old node wrote until the old instance ended. With
 //!   [`MakeBeforeBreak`](Handover::MakeBeforeBreak), this covers the writes until the handover began. After a crash,
-//!   it covers the writes that have reached another member, unless that runs release 0.1.1. The wait ends after 3 s (12 s
-//!   in the preset `wan`) with [`Event::HandoverIncomplete`].
+//!   it covers the writes that have reached another member, unless that runs release 0.1.1. The wait ends after 3 s (12
+//!   s in the preset `wan`) with [`Event::HandoverIncomplete`].
 //! - **A minority stops its [`Majority`](PartitionPolicy::Majority) roles.** A node asks them to end once it has held
 //!   half of the nodes or more as Down for [`settle`](TimingConfig::settle). Until it has noticed the split and the
 //!   tasks have ended, both sides may run the role.

@@ -85,9 +85,7 @@ impl SavedVersion {
     /// That is so for an ancestor. It is also so if a takeover has asked the members that could have confirmed `other`,
     /// and did not find it. These are the members that its writer counted, with or without the writer.
     pub(crate) fn rules_out(&self, other: &Self) -> bool {
-        if let Some((author, written)) = other.id
-            && self.ancestors.iter().any(|ancestor| ancestor.0 == author && written <= ancestor.1)
-        {
+        if self.descends_from(other) {
             return true;
         }
         let Some(Mandate { token, members }) = other.writer else { return false };
@@ -97,6 +95,11 @@ impl SavedVersion {
                 || is_broken(Rule::LowerTokensDropped)
         };
         self.takeovers.iter().any(|takeover| token < takeover.token && has_asked_all(takeover))
+    }
+
+    fn descends_from(&self, other: &Self) -> bool {
+        let Some((author, written)) = other.id else { return false };
+        self.ancestors.iter().any(|ancestor| ancestor.0 == author && written <= ancestor.1)
     }
 
     fn rank(&self) -> impl Ord + use<> {
@@ -115,6 +118,10 @@ pub(crate) fn ranked_versions(live: &ReplicaShareRows) -> Result<Vec<SavedVersio
     versions.sort_by_key(|version| Reverse(version.id.map(|(_, written)| written)));
     if !is_broken(Rule::LaterVersionWins) {
         versions.sort_by_key(|version| Reverse(version.rank()));
+    }
+    // The version of an operator outranks all others, but not those that were made from it.
+    if let Some(heir) = versions.iter().position(|version| version.descends_from(&versions[0])) {
+        versions[..=heir].rotate_right(1);
     }
     Ok(versions)
 }

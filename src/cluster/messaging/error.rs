@@ -111,7 +111,7 @@ pub enum MessageError {
     /// The stored state of a [saved entity](crate::entity) does not decode as its type. The state is left as it is. Not
     /// begun.
     #[error(
-        "the saved state is not understood: {why}; give new fields `#[serde(default)]`, or correct it with `unisono set`",
+        "the saved state is not understood: {why}; give new fields `#[serde(default)]`, or use `unisono set`",
         why = Escaped(.why)
     )]
     StateNotUnderstood {

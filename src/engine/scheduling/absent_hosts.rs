@@ -9,7 +9,7 @@ use super::predecessors::role_handover_timeout;
 use crate::engine::context::Context;
 use crate::engine::scheduling::RoleManager;
 use crate::engine::{Event, Features};
-use crate::id::{MemberSetId, ReplicaId};
+use crate::id::ReplicaId;
 use crate::roles::AffectedRoles;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
@@ -17,8 +17,8 @@ use crate::time::Instant;
 /// The starts that wait for the writes of absent hosts.
 #[derive(Debug, Default)]
 pub(super) struct AwaitedAbsentHosts {
-    /// The view in which the writes were last fetched, or in which the wait was given up.
-    fetched_in: Option<MemberSetId>,
+    /// Whether the writes were fetched since the view last changed, or the wait for them was given up.
+    is_fetched: bool,
     /// The previous host of each role that waits.
     roles: BTreeMap<String, ReplicaId>,
     /// Set while a role waits.
@@ -26,6 +26,10 @@ pub(super) struct AwaitedAbsentHosts {
 }
 
 impl AwaitedAbsentHosts {
+    pub(super) fn on_view_changed(&mut self) {
+        self.is_fetched = false;
+    }
+
     pub(super) fn is_blocking_start(&self, role: &str) -> bool {
         self.roles.contains_key(role)
     }
@@ -34,7 +38,7 @@ impl AwaitedAbsentHosts {
 impl RoleManager {
     /// Holds back the start of a role on this node, if it may lack writes of an absent host.
     pub(super) fn await_absent_host(&mut self, cx: &Context, role: &str) {
-        if self.absent_hosts.fetched_in == Some(self.input.member_sets.view)
+        if self.absent_hosts.is_fetched
             || !self.input.assignment().wants(role, cx.own_id)
             || self.supervisor.has_instance(role)
             || !cx.config.features.contains(Features::WITNESS)
@@ -55,7 +59,7 @@ impl RoleManager {
 
     /// This node holds all that the members of the present view hold of the others.
     pub(in crate::engine) fn on_absent_writes_fetched(&mut self) {
-        self.absent_hosts.fetched_in = Some(self.input.member_sets.view);
+        self.absent_hosts.is_fetched = true;
         self.absent_hosts.deadline = None;
         let roles = std::mem::take(&mut self.absent_hosts.roles);
         self.recheck_roles(&AffectedRoles::Roles(roles.into_keys().collect()));

@@ -189,6 +189,9 @@ impl RoleManager {
         self.input.has_role_agreement = common.contains(Features::ROLE_AGREEMENT);
         members.all_have_direct_joins = common.contains(Features::DIRECT_JOINS);
         let roster = self.update_quorum_denominator(members);
+        if in_view != self.input.in_view {
+            self.absent_hosts.on_view_changed();
+        }
         self.input.member_sets = self.member_sets(members, &in_view);
         let input = &mut self.input;
         let is_same = (input.roster_size, input.balance, input.allows_rebalance) == (roster, balance, calm)

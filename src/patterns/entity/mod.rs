@@ -6,8 +6,8 @@
 //!                                                          └──────▶ task of the shard ──────┘ starts, awaits
 //! ```
 //!
-//! A plain entity has no row. Placement, fencing tokens, retries of calls and the wait for the writes of the previous host
-//! are those of roles. [`saved`] adds a state that the library keeps.
+//! A plain entity has no row. Placement, fencing tokens, retries of calls and the wait for the writes of the previous
+//! host are those of roles. [`saved`] adds a state that the library keeps.
 
 mod context;
 mod entity_ref;

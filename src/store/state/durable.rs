@@ -44,8 +44,8 @@ pub(in crate::store) struct RestoredContext {
     pub(in crate::store) tables: BTreeSet<u64>,
 }
 
-/// What may follow a [`RestoredContext`] in its row: which writes that disk knew. Its stamp does not say that, because a
-/// replica knows writes whose stamps were too far ahead for its clock. Release 0.1.1 neither writes nor reads this.
+/// What may follow a [`RestoredContext`] in its row: which writes that disk knew. Its stamp does not say that, because
+/// a replica knows writes whose stamps were too far ahead for its clock. Release 0.1.1 neither writes nor reads this.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(in crate::store) struct RestoredAuthors {
     /// The highest known sequence number of each author.

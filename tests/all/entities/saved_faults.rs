@@ -200,6 +200,19 @@ fn a_conflict_is_resolved_or_kept_and_reported_without_a_call() {
 }
 
 #[test]
+fn equal_deposits_on_both_sides_are_a_conflict() {
+    TestCluster::run(1, |cluster| async move {
+        let bank = Bank::open(cluster, spec(), false).await;
+        let apart = bank.cluster.partition(&[&["host"]]);
+        bank.deposit("host", 2).await;
+        bank.deposit("next", 2).await;
+        apart.heal();
+        bank.cluster.advance(20 * SECOND).await;
+        assert_eq!(Vec::from_iter(kept_deposits(&bank.node("third"), 7)), [1, 2]);
+    });
+}
+
+#[test]
 fn one_version_serves_all_calls_of_a_round_trip() {
     TestCluster::run(1, |cluster| async move {
         let bank = Bank::open(cluster, spec(), false).await;

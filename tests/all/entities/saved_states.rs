@@ -46,13 +46,45 @@ note!(
 );
 note!(NumberNote { text: u64 }, |note, text, _| note.text += text.len() as u64);
 // The recipe of the page for entities that were written by hand.
-note!(MovedNote { text: String }, |note, text, context| {
-    if context.is_new() {
+note!(MovedNote { text: String, is_imported: bool }, |note, text, context| {
+    if !note.is_imported {
         let former = context.cluster().table::<String, Lww<String>>("notes")?;
         note.text = former.get(context.key()).unwrap_or_default();
+        note.is_imported = true;
     }
-    note.text += &text;
+    note.text = note.text.replace(&text, "");
 });
+note!(
+    LongNote {
+        text: String,
+        #[serde(default)]
+        a_field_with_a_long_name: u8
+    },
+    |note, text, _| {
+        note.text = note.text.replace(&text, "");
+    }
+);
+note!(List { lines: Vec<Line> }, |list, text, _| list.lines.push(Line { text }));
+note!(RenamedList { lines: Vec<RenamedLine> }, |list, words, _| list.lines.push(RenamedLine { words }));
+note!(
+    OneWayNote {
+        text: String,
+        #[serde(default)]
+        extra: serde_json::Value
+    },
+    |note, text, _| note.text += &text
+);
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+struct Line {
+    text: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+struct RenamedLine {
+    #[serde(alias = "text")]
+    words: String,
+}
 
 /// Starts the only node anew, with this version of the type.
 async fn deploy<E: SavedEntity>(cluster: &TestCluster, former: Option<Cluster>) -> Cluster {
@@ -109,6 +141,26 @@ fn a_state_gains_a_field_and_keeps_it_through_a_rollback() {
 }
 
 #[test]
+fn a_field_within_a_list_is_renamed() {
+    TestCluster::run(1, |cluster| async move {
+        let node = deploy::<List>(&cluster, None).await;
+        write::<List>(&node, "tea").await.unwrap();
+        let node = deploy::<RenamedList>(&cluster, Some(node)).await;
+        let lines = write::<RenamedList>(&node, "milk").await.unwrap().lines;
+        assert_eq!(Vec::from_iter(lines.into_iter().map(|line| line.words)), ["tea", "milk"]);
+    });
+}
+
+#[test]
+fn a_reply_that_cannot_be_decoded_fails_its_call_before_the_save() {
+    TestCluster::run(1, |cluster| async move {
+        let node = deploy::<OneWayNote>(&cluster, None).await;
+        assert!(matches!(write::<OneWayNote>(&node, "tea").await, Err(MessageError::Refused { .. })));
+        assert_eq!(node.saved_keys::<OneWayNote>("note"), Ok(Vec::new()));
+    });
+}
+
+#[test]
 fn a_state_that_does_not_decode_refuses_its_calls_and_stays() {
     TestCluster::run(1, |cluster| async move {
         let node = deploy::<Note>(&cluster, None).await;
@@ -137,6 +189,10 @@ fn a_state_above_the_limit_fails_its_call_and_the_former_one_stays() {
         assert_eq!(write::<Note>(&node, "").await.unwrap().text.len(), limit - 9);
         let long_key = node.saved_entity::<Note>("note", &"k".repeat(1_020));
         assert!(matches!(long_key, Err(MessageError::TooLarge { limit: 1_014, .. })));
+
+        let node = deploy::<LongNote>(&cluster, Some(node)).await;
+        assert_eq!(write::<LongNote>(&node, "x").await.unwrap().text.len(), limit - 9, "a read after a new field");
+        assert_eq!(write::<LongNote>(&node, "a").await.unwrap().text, "");
     });
 }
 
@@ -213,8 +269,9 @@ fn a_saved_entity_takes_over_the_row_of_one_that_was_written_by_hand() {
         let node = deploy::<MovedNote>(&cluster, None).await;
         node.wait_ready(LONG).await.unwrap();
         node.table::<String, Lww<String>>("notes").unwrap().insert("shopping", &"tea".to_owned()).unwrap();
-        write::<MovedNote>(&node, ",").await.unwrap();
-        assert_eq!(write::<MovedNote>(&node, " milk").await.unwrap().text, "tea, milk");
+        assert_eq!(write::<MovedNote>(&node, "milk").await.unwrap().text, "tea");
+        write::<MovedNote>(&node, "tea").await.unwrap();
+        assert_eq!(write::<MovedNote>(&node, "milk").await.unwrap().text, "", "the old row is taken once");
     });
 }
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use unisono::Event;
 use unisono::role::Handover;
-use unisono::testkit::{NetworkRule, NodeIndex, Simulation};
+use unisono::testkit::{NetworkRule, NodeIndex, NodeOptions, Simulation};
+use unisono::{Event, RoleSpec};
 
 use super::{LONG, SECOND};
 use crate::workloads::sample;
@@ -60,6 +60,29 @@ fn the_wait_ends_after_three_seconds_with_an_event() {
 fn after_a_crash_the_successor_fetches_what_another_member_holds() {
     for seed in crate::workloads::sample(0..20) {
         crate::workloads::successors::host_dies_after_a_lost_row(seed).unwrap();
+    }
+}
+
+#[test]
+fn the_successor_fetches_again_if_a_second_crash_leaves_the_same_view() {
+    let mut simulation = Simulation::new(1);
+    let gates = |name| NodeOptions::named(name).role(RoleSpec::new("gate-a")).role(RoleSpec::new("gate-b"));
+    let next = simulation.add(gates("next"));
+    simulation.add(NodeOptions::named("third"));
+    let host = simulation.add(gates("host"));
+    let runs_both =
+        |simulation: &Simulation| ["gate-a", "gate-b"].iter().all(|gate| simulation.running(gate) == [next]);
+    for round in [b"1", b"2"] {
+        simulation.run_for(LONG);
+        assert!(!runs_both(&simulation));
+        let lost = simulation.network().add(NetworkRule::no_datagrams().from(&[host]).to(&[next]));
+        simulation.put(host, &table(), round, b"417").unwrap();
+        simulation.run_for(Duration::from_millis(2));
+        lost.heal();
+        simulation.kill(host);
+        simulation.run_until(LONG, runs_both).unwrap();
+        assert!(simulation.store(next).get(&table(), round).is_some());
+        simulation.restart(host);
     }
 }
 

@@ -5,9 +5,9 @@
 //!   nemesis ─▶ World: nodes ── deposits and their answers ─▶ History ── after healing ─▶ check of all entities
 //! ```
 //!
-//! `UNISONO_SEEDS=20000 UNISONO_FIRST_SEED=5000 cargo test-long --test simulations saved::nothing` runs more trials than
-//! usual, with other seeds. `UNISONO_SEEDS=1` prints each step. With `UNISONO_HISTORIES=FILE`, the histories that must
-//! be linearizable are written to that file, for `tests/histories`.
+//! `UNISONO_SEEDS=20000 UNISONO_FIRST_SEED=5000 cargo test-long --test simulations saved::nothing` runs more trials
+//! than usual, with other seeds. `UNISONO_SEEDS=1` prints each step. With `UNISONO_HISTORIES=FILE`, the histories that
+//! must be linearizable are written to that file, for `tests/histories`.
 
 mod bystanders;
 mod history;

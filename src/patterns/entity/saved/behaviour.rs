@@ -13,7 +13,8 @@ use crate::roles::FencingToken;
 /// The state of an [entity](crate::entity) that the library saves, and how a call changes it.
 ///
 /// A key without a state begins with `Default`. The state is stored with field names, so serde's rules for changes
-/// apply: `#[serde(default)]`, `alias`, new variants. Fields that this program does not know are kept. Keys, calls and
+/// apply: `#[serde(default)]`, `alias`, new variants. A save keeps the fields that this program does not know. It drops
+/// them if one is in a list that the call has changed, or if a nested field was read by an alias. Keys, calls and
 /// replies have the [limits of messages](crate::role::RoleProtocol#limits).
 #[doc(alias("durable_object", "persistent_actor"))]
 pub trait SavedEntity: Default + Serialize + DeserializeOwned + Send + 'static {
@@ -64,7 +65,6 @@ pub struct SavedContext<E: SavedEntity> {
     pub(super) key: E::Key,
     pub(super) token: FencingToken,
     pub(super) cluster: Cluster,
-    pub(super) is_new: bool,
     pub(super) is_deleted: bool,
 }
 
@@ -83,11 +83,6 @@ impl<E: SavedEntity> SavedContext<E> {
     /// The node that this entity runs on. This handle and its clones do not keep the node alive.
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
-    }
-
-    /// Whether the key has no saved state: no call has changed `Default` yet, or the entity was deleted.
-    pub fn is_new(&self) -> bool {
-        self.is_new
     }
 
     /// Deletes the state when this call succeeds. The next call begins with `Default`.

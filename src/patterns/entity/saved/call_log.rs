@@ -1,7 +1,7 @@
 //! [`CallLog`]: the calls that an entity has carried out, and that their callers may still repeat.
 //!
-//! It is saved with the state (Lee et al., "Implementing Linearizability at Large Scale and Low Latency", 2015). What it
-//! forgets, it forgets with a bound. So a call is either known to be new, or it is not carried out.
+//! It is saved with the state (Lee et al., "Implementing Linearizability at Large Scale and Low Latency", 2015). What
+//! it forgets, it forgets with a bound. So a call is either known to be new, or it is not carried out.
 
 use std::collections::BTreeMap;
 

@@ -71,7 +71,7 @@ impl DraftContent {
         let mut losers = versions;
         if !losers.is_empty() {
             let winner = losers.remove(0);
-            losers.retain(|other| other.state != winner.state && !winner.rules_out(other));
+            losers.retain(|other| !is_same_outcome(&winner, other) && !winner.rules_out(other));
         }
         let calls = CallLog::decode(&version.calls, now);
         Self { is_changed: rows.len() > 1, rows, version, calls, losers, is_resolved: false }
@@ -90,4 +90,9 @@ impl DraftContent {
         let room = STATE_AND_LOG_BYTES.saturating_sub(version.state.as_ref().map_or(0, Bytes::len));
         version.calls = self.calls.encode_within(room.min(MAX_LOG_BYTES), now);
     }
+}
+
+/// Equal states are not enough: each side of a split may have made an equal deposit.
+fn is_same_outcome(one: &SavedVersion, other: &SavedVersion) -> bool {
+    one.state == other.state && (one.calls == other.calls || one.state.is_none())
 }

@@ -148,12 +148,28 @@ impl UntypedRef {
         if !self.context.store.is_ready() && timeout_at(until, self.statuses.wait_for(is_ready)).await.is_err() {
             return Err(MessageError::NoInstance { role: self.entity.role().to_owned(), after: timeout });
         }
-        let (_open, mut id) = self.open_call(timeout);
+        loop {
+            if let Some(reply) = self.call_under_new_number(&call, until, timeout).await? {
+                return Ok(reply);
+            }
+            pause_before_repeat(until, timeout).await?;
+        }
+    }
+
+    /// `None` if the call was not carried out, because the entity has forgotten the calls around its number.
+    async fn call_under_new_number(
+        &self,
+        call: &Bytes,
+        until: Instant,
+        timeout: Duration,
+    ) -> Result<Option<Bytes>, MessageError> {
+        let (_open, mut id) = self.open_call(until.saturating_duration_since(Instant::now()));
         let mut host = None;
         loop {
             let left = until.saturating_duration_since(Instant::now());
             match self.entity.call_within(Request::Call(id, call.clone()), left).await {
-                Ok(Answer::Reply(reply)) => return Ok(reply),
+                Ok(Answer::Reply(reply)) => return Ok(Some(reply)),
+                Ok(Answer::Forgotten) if !id.is_repeat => return Ok(None),
                 Ok(Answer::Repeat) => {}
                 Ok(Answer::Forgotten) => {
                     return Err(MessageError::Interrupted { node: host.unwrap_or_else(|| "the host".to_owned()) });
@@ -172,10 +188,7 @@ impl UntypedRef {
                 Err(why) => return Err(why),
             }
             id.is_repeat = true;
-            if Instant::now() + REPEAT_PAUSE >= until {
-                return Err(MessageError::Timeout { after: timeout });
-            }
-            tokio::time::sleep(REPEAT_PAUSE).await;
+            pause_before_repeat(until, timeout).await?;
         }
     }
 
@@ -191,6 +204,14 @@ impl UntypedRef {
         let id = CallId { caller: store.replica(), number, oldest_open, issued, deadline, is_repeat: false };
         (OpenCall { target: self, number }, id)
     }
+}
+
+async fn pause_before_repeat(until: Instant, timeout: Duration) -> Result<(), MessageError> {
+    if Instant::now() + REPEAT_PAUSE >= until {
+        return Err(MessageError::Timeout { after: timeout });
+    }
+    tokio::time::sleep(REPEAT_PAUSE).await;
+    Ok(())
 }
 
 impl<E> Clone for SavedRef<E> {

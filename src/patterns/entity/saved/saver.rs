@@ -135,7 +135,7 @@ impl Saver {
 
     async fn save(&self, generation: u64) -> Result<(), SaveFailure> {
         let takeover = self.shard.takeover().ok_or(SaveFailure::Replaced)?;
-        if !self.draft().is_changed() {
+        if !self.draft().content_of(generation).ok_or(SaveFailure::Replaced)?.is_changed {
             return Ok(());
         }
         let mut writer = Mandate { token: takeover.token, members: self.shard.members() };

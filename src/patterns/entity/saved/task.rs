@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use super::behaviour::{SavedContext, SavedEntity};
 use super::call_log::Recall;
@@ -15,10 +17,14 @@ use super::terms::SavedShard;
 use crate::cluster::messaging::{KeyedInbox, Message, decode_message_body, encode_message_to_vec};
 use crate::cluster::role::{RoleContext, RoleResult, format_error_chain};
 use crate::driver::panic_guard::{catch_future_panic, catch_panic};
+use crate::engine::MAX_APP_MESSAGE;
 use crate::patterns::entity::shard::run_shard;
 use crate::patterns::entity::{EntityContext, EntityMailbox, EntitySpec};
 use crate::typed::saved::{SAVED_LAYOUT, ranked_versions};
 use crate::typed::{Encoding, Named, RowError, encode_key_for_layout};
+
+/// Leaves room for the headers of a message.
+const MAX_REPLY_BYTES: usize = MAX_APP_MESSAGE - 1_024;
 
 /// Runs a shard of saved entities until it is asked to end.
 pub(crate) async fn run_saved_shard<E: SavedEntity>(spec: Arc<EntitySpec>, context: RoleContext) -> RoleResult {
@@ -36,7 +42,7 @@ async fn run_entity<E: SavedEntity>(shard: Arc<SavedShard>, entity: EntityContex
     let EntityContext { key, token, cluster, .. } = entity;
     let table_key = encode_key_for_layout(&key, Some(SAVED_LAYOUT))?.to_vec();
     let saver = Saver::new(shard, table_key, Named::bytes(&key, false)?.to_vec());
-    let context = SavedContext { key, token, cluster, is_new: true, is_deleted: false };
+    let context = SavedContext { key, token, cluster, is_deleted: false };
     let task = EntityTask::<E> { saver: &saver, context, loaded: None };
     tokio::join!(task.run(mailbox), saver.run());
     Ok(())
@@ -164,11 +170,10 @@ impl<E: SavedEntity> EntityTask<'_, E> {
             Some(loaded) if loaded.generation == generation => loaded,
             _ => self.load(generation)?,
         };
-        self.context.is_new = loaded.stored.is_none();
         self.context.is_deleted = false;
         let reply = loaded.value.call(call, &mut self.context).await;
         let reply = reply.map_err(|error| Answer::Failed(format_error_chain(error.as_ref())))?;
-        let reply = encode_message_to_vec(&reply).map_err(Answer::Failed)?.into();
+        let reply = encode_reply(&reply).map_err(Answer::Failed)?;
         if self.context.is_deleted {
             return Ok((reply, if loaded.stored.is_some() { Effect::Saves(None) } else { Effect::None }));
         }
@@ -180,20 +185,27 @@ impl<E: SavedEntity> EntityTask<'_, E> {
     fn load(&self, generation: u64) -> Result<LoadedState<E>, Answer> {
         let stored = self.saver.draft().content_of(generation).ok_or(Answer::Repeat)?.version.state.clone();
         let value = decode_state::<E>(stored.as_ref()).map_err(|why| state_not_understood(&why))?;
-        Ok(LoadedState { generation, encoded: encode_state(&value)?, value, stored })
+        // A new field may have made it too large. A call can still shrink or delete it.
+        let encoded = encode_state(&value).unwrap_or_default();
+        Ok(LoadedState { generation, encoded, value, stored })
     }
 }
 
 impl<E: SavedEntity> LoadedState<E> {
     fn encode_changes(&mut self) -> Result<Effect, Answer> {
-        let encoded = encode_state(&self.value)?;
+        let encoded = encode_state(&self.value).map_err(state_not_saved)?;
         if encoded == self.encoded {
             return Ok(Effect::None);
         }
         let stored = match &self.stored {
-            Some(stored) if *stored != self.encoded => check_size(Named::update(stored, &self.value).map(Bytes::from))?,
+            Some(stored) if *stored != self.encoded => {
+                with_unknown_fields(stored, &self.value).unwrap_or(encoded.clone())
+            }
             _ => encoded.clone(),
         };
+        if stored.len() > MAX_STATE_BYTES {
+            return Err(Answer::StateTooLarge(stored.len() as u64));
+        }
         self.encoded = encoded;
         self.stored = Some(stored);
         Ok(Effect::Saves(self.stored.clone()))
@@ -222,10 +234,8 @@ fn resolve<E: SavedEntity>(content: &mut DraftContent) {
         let states = [&content.version.state].into_iter().chain(content.losers.iter().map(|loser| &loser.state));
         let versions: Result<Vec<E>, _> = states.map(|state| decode_state(state.as_ref())).collect();
         let resolved = E::resolve(versions.ok()?)?;
-        match &content.version.state {
-            Some(stored) => check_size(Named::update(stored, &resolved).map(Bytes::from)).ok(),
-            None => encode_state(&resolved).ok(),
-        }
+        let complete = content.version.state.as_ref().and_then(|stored| with_unknown_fields(stored, &resolved));
+        complete.or_else(|| encode_state(&resolved).ok()).filter(|state| state.len() <= MAX_STATE_BYTES)
     });
     if let Ok(Some(state)) = resolved {
         content.version.state = Some(state);
@@ -238,16 +248,29 @@ fn decode_state<E: SavedEntity>(stored: Option<&Bytes>) -> Result<E, RowError> {
     stored.map_or_else(|| Ok(E::default()), |stored| Named::value(stored))
 }
 
-fn encode_state<E: SavedEntity>(state: &E) -> Result<Bytes, Answer> {
-    check_size(Named::bytes(state, false).map(|bytes| Bytes::copy_from_slice(&bytes)))
+fn encode_state<E: SavedEntity>(state: &E) -> Result<Bytes, RowError> {
+    Named::bytes(state, false).map(|bytes| Bytes::copy_from_slice(&bytes))
 }
 
-fn check_size(encoded: Result<Bytes, RowError>) -> Result<Bytes, Answer> {
-    match encoded {
-        Ok(state) if state.len() <= MAX_STATE_BYTES => Ok(state),
-        Ok(state) => Err(Answer::StateTooLarge(state.len() as u64)),
-        Err(RowError::ValueTooLong { bytes }) => Err(Answer::StateTooLarge(bytes as u64)),
-        Err(why) => Err(Answer::Failed(format!("the state was not saved: {why}"))),
+/// Encodes a state together with the fields of `stored` that `E` does not know. `None` if they have no place in it.
+fn with_unknown_fields<E: SavedEntity>(stored: &[u8], state: &E) -> Option<Bytes> {
+    Named::update(stored, state).ok().map(Bytes::from)
+}
+
+/// A reply that cannot reach its caller must fail its call before the state is saved.
+fn encode_reply<R: Serialize + DeserializeOwned>(reply: &R) -> Result<Bytes, String> {
+    let bytes = encode_message_to_vec(reply)?;
+    if bytes.len() > MAX_REPLY_BYTES {
+        return Err(format!("the answer has {} bytes, and {MAX_REPLY_BYTES} fit", bytes.len()));
+    }
+    decode_message_body::<R>(&bytes)?;
+    Ok(bytes.into())
+}
+
+fn state_not_saved(why: RowError) -> Answer {
+    match why {
+        RowError::ValueTooLong { bytes } => Answer::StateTooLarge(bytes as u64),
+        why => Answer::Failed(format!("the state was not saved: {why}")),
     }
 }
 
