@@ -60,7 +60,7 @@ async fn get_set_and_remove_reach_the_state_of_a_running_entity() {
     assert_eq!(json(server.at(), "get entity:account ann").await["value"]["balance"], 100);
     assert_output(server.at(), r#"set entity:account ann {"balance":7}"#, 0, r#"= {"balance":7}"#).await;
     assert_eq!(account.call(1).await, Ok(8));
-    assert_output(server.at(), r#"set entity:account ann {"balance":"x"}"#, 2, "does not fit").await;
+    assert_output(server.at(), r#"set entity:account ann {"balance":"x"}"#, 1, "does not fit").await;
     assert_output(server.at(), "remove entity:account ann", 0, "").await;
     assert_eq!(account.call(1).await, Ok(1));
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::engine::MemberSets;
 use crate::id::{NodeId, ReplicaId};
 use crate::roles::{ClaimState, FencingToken, InstanceId, RoleOrigin, RoleSpec, first_shard_role_name, shard_count_of};
 use crate::seal::{KeyId, Protection};
@@ -237,8 +238,20 @@ pub struct Status {
     #[serde(skip)]
     pub(crate) aliases: Vec<SocketAddr>,
     #[serde(skip)]
-    pub(crate) member_sets: crate::engine::MemberSets,
+    pub(crate) member_sets: Uncompared<MemberSets>,
 }
+
+/// A field that `==` ignores, so that a status equals what is read back from its JSON.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Uncompared<T>(pub(crate) T);
+
+impl<T> PartialEq for Uncompared<T> {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl<T> Eq for Uncompared<T> {}
 
 impl Status {
     /// The other members that are not Down.
@@ -295,7 +308,7 @@ impl StatusPublisher {
         if let Some(last) = &self.last {
             status.members.iter_mut().for_each(|member| member.keep_timestamp_if_unchanged(&last.members));
         }
-        if self.last.as_deref() == Some(&status) {
+        if self.last.as_deref().is_some_and(|last| *last == status && last.member_sets.0 == status.member_sets.0) {
             return None;
         }
         let status = Arc::new(status);

@@ -1,6 +1,7 @@
 //! The status of the cluster, as this node sees it.
 
 use crate::engine::admission::NameOwnership;
+use crate::engine::api::status::Uncompared;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::scheduling::RoleManager;
@@ -69,6 +70,6 @@ pub(in crate::engine) fn build_status(
         name_taken_by: names.name_taken_by(cx).map(|identity| identity.address),
         unconfirmed: cx.founding.is_unconfirmed,
         aliases: transport.member_aliases(members).collect(),
-        member_sets: input.member_sets,
+        member_sets: Uncompared(input.member_sets),
     }
 }

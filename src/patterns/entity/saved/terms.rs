@@ -52,7 +52,7 @@ impl SavedShard {
 
     /// The members among which a quorum is counted now.
     pub(super) fn members(&self) -> MemberSetId {
-        self.context.cluster().status().member_sets.of(self.quorum)
+        self.context.cluster().status().member_sets.0.of(self.quorum)
     }
 
     /// Whether these members have confirmed this term before.
