@@ -154,7 +154,7 @@ test('the shop', async (t) => {
     assert.equal((await fetch(new URL('api/rows?table=settings', inspector.url()))).status, 200);
     await inspector.goto(new URL('#view=application', inspector.url()).href);
     await see(inspector, '[aria-label="presences"] tr', /^directory3/);
-    await see(inspector, '[aria-label="entity types"] tr', /^cart16 of 16/);
+    await see(inspector, '[aria-label="entity types"] tr', /^saved-cart16 of 16/);
     await see(inspector, '[aria-label="timers"] tr', /^reportreport\d\d:/);
 
     const body = JSON.stringify({ banner: 'Set by an operator', limit: 10, window_seconds: 10 });
