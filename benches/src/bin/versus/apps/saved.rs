@@ -52,8 +52,8 @@ pub async fn serve(mut commands: Commands) -> Result<()> {
                 let key = find_account(&cluster, process).await?;
                 vec![call_at_once(&cluster, each, move |_, _| key).await?]
             }
-            ("open-accounts", &[each]) => {
-                vec![call_at_once(&cluster, each, |caller, call| call * CALLERS as u64 + caller).await?]
+            ("open-accounts", &[first, each]) => {
+                vec![call_at_once(&cluster, each, move |caller, call| first + call * CALLERS as u64 + caller).await?]
             }
             ("put-rows", &[count]) => {
                 for key in 0..count {

@@ -67,14 +67,19 @@ fn start_valkey(lab: &Lab) -> Result<Fleet> {
 /// The growth by a million accounts, and by a million keys of a table.
 fn memory(lab: &Lab, side: Side) -> Result<Vec<Figure>> {
     let mut fleet = Fleet::start(lab, side, "saved", 3)?;
-    let each = lab.size(1_000_000 / CALLERS);
-    let mut growth_by = |command: String| -> Result<f64> {
+    // In parts, since one command has a time limit.
+    let each = lab.size(100_000 / CALLERS);
+    let count = 10 * CALLERS * each;
+    let mut growth_by = |commands: &[String]| -> Result<f64> {
         let before = fleet.resident_bytes()?;
-        fleet.nodes[0].ask(&command)?;
+        for command in commands {
+            fleet.nodes[0].ask(command)?;
+        }
         fleet.ask_all("converge 3")?;
         harness::sleep(Duration::from_secs(1))?;
-        Ok(fleet.resident_bytes()?.saturating_sub(before) as f64 / (3 * CALLERS * each) as f64)
+        Ok(fleet.resident_bytes()?.saturating_sub(before) as f64 / (3 * count) as f64)
     };
-    let accounts = growth_by(format!("open-accounts {each}"))?;
-    Ok(vec![Figure::new(accounts).against(growth_by(format!("put-rows {}", CALLERS * each))?)])
+    let parts: Vec<_> = (0..10).map(|part| format!("open-accounts {} {each}", part * CALLERS * each)).collect();
+    let accounts = growth_by(&parts)?;
+    Ok(vec![Figure::new(accounts).against(growth_by(&[format!("put-rows {count}")])?)])
 }
