@@ -4,6 +4,7 @@
 //! "Logical Physical Clocks", 2014): wall-clock milliseconds with a counter below them. It follows real time, and still
 //! rises above every stamp that was seen.
 
+mod backoff;
 mod failure_window;
 mod histogram;
 pub mod span;
@@ -11,7 +12,8 @@ mod timeline;
 mod token_bucket;
 mod wall;
 
-pub(crate) use failure_window::{FailureWindow, exponential_backoff};
+pub(crate) use backoff::{ExponentialBackoff, exponential_backoff};
+pub(crate) use failure_window::FailureWindow;
 pub use histogram::Histogram;
 pub use timeline::{TimeGap, Timeline, is_clock_set};
 pub(crate) use token_bucket::{TokenBucket, TokenBucketRate};

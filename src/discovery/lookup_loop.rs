@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use super::seeds::SeedTracker;
 use super::{Lookup, LookupAnswerState, LookupError, Strategy, StrategyContext, StrategyRun};
+use crate::time::exponential_backoff;
 
 /// The pause between lookups while the node is alone, unless [`Lookup::interval`] is shorter.
 pub(super) const LOOKUP_INTERVAL_WHILE_ALONE: Duration = Duration::from_secs(1);
@@ -59,7 +60,7 @@ async fn run_lookup_loop(lookup: &impl Lookup, context: StrategyContext) {
         next_index: 0,
         unreported: None,
     };
-    let mut failures = 0_u32;
+    let mut failures = 0_usize;
     let mut has_answered = false;
     loop {
         let began = Instant::now();
@@ -112,8 +113,7 @@ async fn run_lookup_loop(lookup: &impl Lookup, context: StrategyContext) {
             state.wait_for_next_lookup(LOOKUP_INTERVAL_WHILE_ALONE, pause).await;
         } else {
             // A long interval relies on `Lookup::changed`, which reports nothing while the source fails.
-            let pause =
-                (LOOKUP_INTERVAL_WHILE_ALONE * 2_u32.pow((failures - 1).min(8))).min(MAX_LOOKUP_FAILURE_BACKOFF);
+            let pause = exponential_backoff(LOOKUP_INTERVAL_WHILE_ALONE, MAX_LOOKUP_FAILURE_BACKOFF, failures);
             let pause = context.pause(pause.min(interval.max(LOOKUP_INTERVAL_WHILE_ALONE)), pause);
             state.retry_seeds_during(pause).await;
         }

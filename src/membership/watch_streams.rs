@@ -29,16 +29,15 @@ use super::watch_ring::LivenessWatchRing;
 use super::{DownCause, Identity};
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
-use crate::time::Instant;
+use crate::time::{ExponentialBackoff, Instant};
 
 /// How long the refusal of another watcher counts.
 const MAX_CONNECT_REFUSAL_AGE: Duration = Duration::from_secs(3);
 /// The least time between two connections opened because others asked.
 const MIN_LIVENESS_RECHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The backoff after the first failed attempt to connect. It doubles with each further failure.
-const MIN_RECONNECT_BACKOFF: Duration = Duration::from_millis(100);
-/// The limit of that backoff.
-const MAX_RECONNECT_BACKOFF: Duration = Duration::from_secs(10);
+/// The pauses between failed attempts to connect.
+const RECONNECT_BACKOFF: ExponentialBackoff =
+    ExponentialBackoff::new(Duration::from_millis(100), Duration::from_secs(10));
 /// How long a watcher that was wrong twice does not accuse that target.
 const ACCUSATION_BAN_DURATION: Duration = Duration::from_secs(3_600);
 /// After this many wrong accusations a watcher may not accuse the target for [`ACCUSATION_BAN_DURATION`].
@@ -83,7 +82,7 @@ enum LivenessWatchState {
 struct RingSuccessorWatch {
     identity: Identity,
     state: LivenessWatchState,
-    backoff: Duration,
+    backoff: ExponentialBackoff,
     /// A stream to `identity` at its address was authenticated once.
     authenticated: bool,
     /// When this node was last refused, since the stream was last open.
@@ -167,7 +166,7 @@ impl TcpLivenessWatcher {
             return;
         };
         watch.state = LivenessWatchState::Open;
-        watch.backoff = MIN_RECONNECT_BACKOFF;
+        watch.backoff.reset();
         watch.authenticated = true;
         watch.refused = None;
         watch.has_declared_down = false;
@@ -199,7 +198,7 @@ impl TcpLivenessWatcher {
     /// An attempt to connect failed. `refused`: the host refused it. Otherwise there was no answer, or no route.
     pub fn on_connect_failed(&mut self, now: Instant, target: ReplicaId, refused: bool) {
         let Some(watch) = self.watches.get_mut(&target) else { return };
-        let first = watch.backoff == MIN_RECONNECT_BACKOFF;
+        let first = !watch.backoff.has_failed();
         let authenticated = watch.authenticated;
         if refused && authenticated {
             watch.refused = Some(now);
@@ -313,8 +312,7 @@ impl TcpLivenessWatcher {
 
     fn schedule_reconnect(&mut self, now: Instant, target: ReplicaId) {
         if let Some(watch) = self.watches.get_mut(&target) {
-            watch.state = LivenessWatchState::Waiting { until: now + watch.backoff };
-            watch.backoff = (watch.backoff * 2).min(MAX_RECONNECT_BACKOFF);
+            watch.state = LivenessWatchState::Waiting { until: now + watch.backoff.next_pause() };
         }
     }
 
@@ -368,7 +366,7 @@ impl RingSuccessorWatch {
         Self {
             identity,
             state: LivenessWatchState::Opening,
-            backoff: MIN_RECONNECT_BACKOFF,
+            backoff: RECONNECT_BACKOFF,
             authenticated: false,
             refused: None,
             reported_refusals: BTreeMap::new(),

@@ -17,7 +17,7 @@ use crate::engine::{DiskInput, DiskSummary, Event, SetAsideReason};
 use crate::id::ReplicaId;
 use crate::store::{Checkpoint, Row, Store, TypeChange};
 use crate::text::Escaped;
-use crate::time::Now;
+use crate::time::{ExponentialBackoff, Now};
 
 /// How long changes are collected for one commit, unless a caller waits.
 const COMMIT_DELAY: Duration = Duration::from_millis(5);
@@ -174,7 +174,9 @@ impl DiskWriter {
     /// Writes until the disk is closed. Each commit blocks the thread, so a real disk needs a thread of its own.
     pub async fn run(mut self, clock: impl Fn() -> Now, emit: impl Fn(Event)) {
         let disk = self.disk();
-        let (mut retry_pause, mut is_last) = (None, false);
+        let mut backoff = ExponentialBackoff::new(MIN_RETRY_PAUSE, MAX_RETRY_PAUSE);
+        let mut retry_pause = None;
+        let mut is_last = false;
         while !is_last {
             let due = async {
                 if let Some(pause) = retry_pause {
@@ -196,8 +198,12 @@ impl DiskWriter {
                 }
             };
             is_last = tokio::select! { biased; () = disk.closing.notified() => true, () = due => false };
-            let doubled = retry_pause.map_or(MIN_RETRY_PAUSE, |pause: Duration| MAX_RETRY_PAUSE.min(pause * 2));
-            retry_pause = (!self.run_round(clock(), &emit)).then_some(doubled);
+            if self.run_round(clock(), &emit) {
+                backoff.reset();
+                retry_pause = None;
+            } else {
+                retry_pause = Some(backoff.next_pause());
+            }
         }
     }
 

@@ -1,4 +1,4 @@
-//! What restarts of roles and of servers share: a count of recent failures, and exponential backoff.
+//! [`FailureWindow`]: a count of recent failures, for the restarts of roles and of servers.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -18,11 +18,4 @@ impl FailureWindow {
         }
         self.0.len()
     }
-}
-
-/// The delay after this many failures: `first` after one, doubled with each further one, at most `max`. The caller
-/// adds jitter.
-pub(crate) fn exponential_backoff(first: Duration, max: Duration, failures: usize) -> Duration {
-    let doublings = u32::try_from(failures.saturating_sub(1)).unwrap_or(u32::MAX);
-    first.saturating_mul(1_u32.checked_shl(doublings).unwrap_or(u32::MAX)).min(max)
 }

@@ -4,16 +4,14 @@ use std::time::Duration;
 
 use super::router::LocalNodeView;
 use crate::engine::{RoleHost, Status};
-
-/// The initial and the maximum delay.
-const DELIVERY_BACKOFF_BOUNDS: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(100));
+use crate::time::ExponentialBackoff;
 
 /// The delay before the next attempt. It doubles each time that it runs out.
-pub(super) struct DeliveryBackoff(Duration);
+pub(super) struct DeliveryBackoff(ExponentialBackoff);
 
 impl Default for DeliveryBackoff {
     fn default() -> Self {
-        Self(DELIVERY_BACKOFF_BOUNDS.0)
+        Self(ExponentialBackoff::new(Duration::from_millis(2), Duration::from_millis(100)))
     }
 }
 
@@ -22,11 +20,12 @@ impl DeliveryBackoff {
     /// Returns `None` if the node is gone.
     pub(super) async fn wait_before_retry(&mut self, here: &LocalNodeView, seen: &Status, role: &str) -> Option<()> {
         let seen = role_hosts(seen, role);
+        let mut doubled = self.0;
         tokio::select! {
             biased;
             changed = here.statuses.wait_for(|status| role_hosts(status, role) != seen) => changed.map(drop),
-            () = tokio::time::sleep(self.0) => {
-                self.0 = (self.0 * 2).min(DELIVERY_BACKOFF_BOUNDS.1);
+            () = tokio::time::sleep(doubled.next_pause()) => {
+                self.0 = doubled;
                 Some(())
             }
         }

@@ -196,3 +196,8 @@ pub(super) fn undelivered_message_error(
         UndeliveredReason::Gone => MessageError::Gone(ended),
     }
 }
+
+/// The error of a call whose answer has another type.
+pub(crate) fn answer_not_understood(why: &str) -> MessageError {
+    MessageError::Refused { why: format!("the answer is not understood: {why}") }
+}

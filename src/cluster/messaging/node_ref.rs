@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use super::MessageError;
-use super::error::undelivered_message_error;
+use super::error::{answer_not_understood, undelivered_message_error};
 use super::inbox::{CallOutcome, CallReplyGuard, InboxItem, MessageBody};
 use super::packet::{self, MessageTarget, UndeliveredReason};
 use super::router::{MAX_CALL_TIMEOUT, MessageRouter};
@@ -109,10 +109,7 @@ impl NodeRef {
             .map_err(|_| MessageError::Timeout { after: timeout })?
             .ok_or_else(|| self.router.local_node.node_stopped_error())?
         {
-            CallOutcome::Reply(body) => {
-                let understood = body.into_value();
-                understood.map_err(|why| MessageError::Refused { why: format!("the answer is not understood: {why}") })
-            }
+            CallOutcome::Reply(body) => body.into_value().map_err(|why| answer_not_understood(&why)),
             CallOutcome::Refused(why) => Err(MessageError::Refused { why }),
             CallOutcome::Interrupted => Err(MessageError::Interrupted { node: self.node.to_string() }),
             CallOutcome::NotBegun(why, _) => Err(self.undelivered_error(&why, handler)),

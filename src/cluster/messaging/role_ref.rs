@@ -1,29 +1,20 @@
 //! [`RoleRef`]: calls and casts to a role, on whatever node it runs.
 
-mod keyed;
-mod retry_state;
-
 use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
-use tokio::time::Instant;
-
-use self::retry_state::DeliveryRetryState;
-use super::backoff::{DeliveryBackoff, role_hosts};
-use super::cast_offer::CastHandoverBatch;
-use super::error::undelivered_message_error;
-use super::inbox::{CallOutcome, CallReplyGuard, Inbox, InboxItem, MessageBody};
+use super::call_metrics::measure_call;
+use super::delivery::Delivery;
+use super::error::answer_not_understood;
+use super::inbox::{InboxItem, MessageBody};
 use super::message_key::MessageKey;
-use super::packet::{self, MessageTarget, UndeliveredReason};
-use super::router::{MAX_CALL_TIMEOUT, MessageRouter};
+use super::packet::{self, UndeliveredReason};
+use super::route::{Destination, Route};
+use super::router::MessageRouter;
 use super::{MessageError, RoleProtocol};
-use crate::engine::{CastDropReason, Phase, RoleHost, Status};
-use crate::id::ReplicaId;
-use crate::roles::ClaimState;
+use crate::engine::CastDropReason;
 
 /// A handle that sends messages to a role from any node; from [`Cluster::role`](crate::Cluster::role). Cloning is
 /// cheap. It does not keep the node alive.
@@ -36,18 +27,23 @@ use crate::roles::ClaimState;
 /// most once, as on the direct path. The relay passes the bytes on without reading them. A cast that no relay delivers
 /// is lost.
 pub struct RoleRef<P: RoleProtocol> {
-    router: Arc<MessageRouter>,
-    role: Arc<str>,
-    round_robin: Arc<AtomicUsize>,
+    route: Route,
     protocol: PhantomData<fn() -> P>,
 }
 
 impl<P: RoleProtocol> RoleRef<P> {
     pub(crate) fn new(router: Arc<MessageRouter>, role: String) -> Self {
-        // Nodes begin with different instances, so that not all of them send to the same one first.
-        #[expect(clippy::cast_possible_truncation, reason = "any number will do")]
-        let turn = Arc::new(AtomicUsize::new(router.local_node.replica().0 as usize));
-        Self { router, role: role.into(), round_robin: turn, protocol: PhantomData }
+        Self { route: Route::to_role(router, role), protocol: PhantomData }
+    }
+
+    /// The shard of a key. Each message has this key.
+    pub(crate) fn for_key(router: Arc<MessageRouter>, entity: &str, key: MessageKey) -> Self {
+        Self { route: Route::to_key(router, entity, Arc::new(key)), protocol: PhantomData }
+    }
+
+    /// `false` if the entity type was not known when the shard was chosen.
+    pub(crate) fn is_located(&self) -> bool {
+        self.route.is_located()
     }
 }
 
@@ -73,13 +69,12 @@ impl<P: RoleProtocol> RoleRef<P> {
 
     /// [`RoleRef::call`] with this timeout.
     pub async fn call_within(&self, call: P::Call, timeout: Duration) -> Result<P::Reply, MessageError> {
-        let mut attempt = DeliveryRetryState::new(call);
-        let until = Instant::now() + timeout.min(MAX_CALL_TIMEOUT);
         let call = async {
-            let outcome = tokio::time::timeout_at(until, self.call_with_retries(&mut attempt, until)).await;
-            outcome.unwrap_or_else(|_| Err(self.timeout_error(&attempt, timeout)))
+            let answer = Delivery::call(call, timeout).run(&self.route).await?;
+            let reply = answer.check_encodable::<P::Reply>().and_then(|()| answer.into_value());
+            reply.map_err(|why| answer_not_understood(&why))
         };
-        super::call_metrics::measure_call(&self.router.call_metrics, call).await
+        measure_call(&self.route.router.call_metrics, call).await
     }
 
     /// Sends a message without an answer to one instance. It does not wait for an instance or for room in the
@@ -98,21 +93,23 @@ impl<P: RoleProtocol> RoleRef<P> {
     /// [`MessageError`] if the message certainly does not arrive.
     pub fn cast(&self, cast: P::Cast) -> Result<(), MessageError> {
         let bytes = packet::encode_and_verify_body(&cast).map_err(|why| MessageError::NotUnderstood { why })?;
-        let status = self.status_if_role_known()?;
-        if let Some(inbox) = self.local_inbox(&status) {
-            match inbox.push(InboxItem::cast(MessageBody::Value(Box::new(cast)), status.replica, Some(bytes.clone()))) {
-                Ok(()) => return Ok(()),
-                Err((UndeliveredReason::Ended, _)) => {}
-                Err((why, _)) => {
-                    return Err(self.undelivered_error(&why, self.router.local_node.node.as_str(), Duration::ZERO));
+        let route = &self.route;
+        let status = route.status_if_role_known()?;
+        let refused = |why, node: &str| route.undelivered_error(&why, node, Duration::ZERO);
+        let host = match route.choose(&status) {
+            Some(Destination::Local(inbox)) => {
+                let item = InboxItem::cast(MessageBody::Value(Box::new(cast)), status.replica, Some(bytes.clone()));
+                match inbox.push_local(route.key(), item) {
+                    Ok(()) => return Ok(()),
+                    Err((UndeliveredReason::Ended, _)) => route.next_remote_instance(&status),
+                    Err((why, _)) => return Err(refused(why, status.node.as_str())),
                 }
             }
-        }
-        let Some(host) = self.next_remote_instance(&status) else {
-            return Err(self.undelivered_error(&UndeliveredReason::NoReceiver, "", Duration::ZERO));
+            Some(Destination::Remote(host)) => Some(host),
+            None => None,
         };
-        let sent = self.router.send_cast(host.replica, &self.role, &bytes, true);
-        sent.map_err(|why| self.undelivered_error(&why, host.node.as_str(), Duration::ZERO))
+        let host = host.ok_or_else(|| refused(UndeliveredReason::NoReceiver, ""))?;
+        route.router.send_cast(host.replica, &route.role, &bytes, true).map_err(|why| refused(why, host.node.as_str()))
     }
 
     /// Sends a message without an answer to one instance, and waits until its mailbox has it, for at most `timeout`.
@@ -129,10 +126,7 @@ impl<P: RoleProtocol> RoleRef<P> {
     /// Cancel safe: if the future is dropped, the message arrives once or not at all.
     pub async fn cast_within(&self, cast: P::Cast, timeout: Duration) -> Result<(), MessageError> {
         let bytes = packet::encode_and_verify_body(&cast).map_err(|why| MessageError::NotUnderstood { why })?;
-        let mut attempt = DeliveryRetryState::new(cast);
-        let until = Instant::now() + timeout.min(MAX_CALL_TIMEOUT);
-        let outcome = tokio::time::timeout_at(until, self.cast_with_retries(&mut attempt, bytes, until)).await;
-        outcome.unwrap_or_else(|_| Err(self.timeout_error(&attempt, timeout)))
+        Delivery::cast(MessageBody::Value(Box::new(cast)), bytes, timeout).run(&self.route).await.map(drop)
     }
 
     /// Sends a message without an answer to all running instances, as [`RoleRef::cast`] does to one. Returns the
@@ -147,21 +141,22 @@ impl<P: RoleProtocol> RoleRef<P> {
     /// node is gone. It is not an error if no instance runs: then the result is 0.
     pub fn broadcast(&self, cast: &P::Cast) -> Result<usize, MessageError> {
         let bytes = packet::encode_and_verify_body(cast).map_err(|why| MessageError::NotUnderstood { why })?;
+        let route = &self.route;
         let mut told = 0;
-        let status = self.status_if_role_known()?;
-        if let Some(inbox) = self.router.inbox(MessageTarget::Role(&self.role)) {
+        let status = route.status_if_role_known()?;
+        if let Some(inbox) = route.local_inbox() {
             match inbox.push(InboxItem::cast(MessageBody::Bytes(bytes.clone()), status.replica, None)) {
                 Ok(()) => told += 1,
-                Err((why, _)) => self.router.count_dropped_casts(&self.role, why.to_cast_drop_reason(), 1),
+                Err((why, _)) => route.router.count_dropped_casts(&route.role, why.to_cast_drop_reason(), 1),
             }
         }
-        for host in self.remote_instances(&status) {
-            match self.router.send_cast(host.replica, &self.role, &bytes, false) {
+        for host in route.remote_instances(&status) {
+            match route.router.send_cast(host.replica, &route.role, &bytes, false) {
                 Ok(()) => told += 1,
                 Err(why @ (UndeliveredReason::TooLarge(_) | UndeliveredReason::Gone)) => {
-                    return Err(self.undelivered_error(&why, host.node.as_str(), Duration::ZERO));
+                    return Err(route.undelivered_error(&why, host.node.as_str(), Duration::ZERO));
                 }
-                Err(_) => self.router.count_dropped_casts(&self.role, CastDropReason::Full, 1),
+                Err(_) => route.router.count_dropped_casts(&route.role, CastDropReason::Full, 1),
             }
         }
         Ok(told)
@@ -169,225 +164,18 @@ impl<P: RoleProtocol> RoleRef<P> {
 
     /// The name of the role.
     pub fn name(&self) -> &str {
-        &self.role
+        &self.route.role
     }
-
-    /// The inbox of the instance on this node, if messages should go there.
-    fn local_inbox(&self, status: &Status) -> Option<Arc<Inbox>> {
-        let inbox = self.router.inbox(MessageTarget::Role(&self.role))?;
-        let own = status.replica;
-        let runs_here = role_hosts(status, &self.role)
-            .unwrap_or_default()
-            .iter()
-            .any(|host| host.replica == own && is_accepting_messages(host));
-        (runs_here || self.remote_instances(status).next().is_none()).then_some(inbox)
-    }
-
-    /// The status of this node; an error if the node is gone, or is ready and knows no such role.
-    fn status_if_role_known(&self) -> Result<Arc<Status>, MessageError> {
-        let status = self.router.local_node.status().ok_or_else(|| self.router.local_node.node_stopped_error())?;
-        match status.phase {
-            // A joining node may not know the role yet. The roles of a leaving node may still have messages to send.
-            Phase::Joining | Phase::Left => Ok(status),
-            _ if role_hosts(&status, &self.role).is_none() => {
-                Err(MessageError::NoSuchRole { role: self.role.to_string() })
-            }
-            _ => Ok(status),
-        }
-    }
-
-    /// The instances on other nodes that take messages. An instance that yields is included only until its successor
-    /// runs.
-    fn remote_instances<'a>(&self, status: &'a Status) -> impl Iterator<Item = &'a RoleHost> + Clone + use<'a, P> {
-        let own = status.replica;
-        let hosts = role_hosts(status, &self.role).unwrap_or_default();
-        let yielded = move |host: &RoleHost| match host.state {
-            ClaimState::Yielding { to } => {
-                hosts.iter().any(|next| next.replica == to && next.state == ClaimState::Running)
-            }
-            _ => false,
-        };
-        hosts.iter().filter(move |host| host.replica != own && is_accepting_messages(host) && !yielded(host))
-    }
-
-    /// The next instance on another node, by round robin.
-    fn next_remote_instance<'a>(&self, status: &'a Status) -> Option<&'a RoleHost> {
-        let mut running = self.remote_instances(status);
-        let count = running.clone().count();
-        let turn = self.round_robin.fetch_add(1, Ordering::Relaxed);
-        running.nth(turn.checked_rem(count)?)
-    }
-
-    async fn call_with_retries(
-        &self,
-        attempt: &mut DeliveryRetryState,
-        until: Instant,
-    ) -> Result<P::Reply, MessageError> {
-        let mut retries = DeliveryBackoff::default();
-        loop {
-            let status = self.status_if_role_known()?;
-            let reply = if let Some(inbox) = self.local_inbox(&status) {
-                self.call_local(&inbox, status.replica, None, attempt, until).await?
-            } else if let Some(host) = self.next_remote_instance(&status) {
-                self.call_remote(host, None, attempt, until).await?
-            } else {
-                None
-            };
-            match reply {
-                Some(reply) => return Ok(reply),
-                None => self.wait_before_retry(&mut retries, &status).await?,
-            }
-        }
-    }
-
-    async fn wait_before_retry(&self, retries: &mut DeliveryBackoff, seen: &Status) -> Result<(), MessageError> {
-        retries
-            .wait_before_retry(&self.router.local_node, seen, &self.role)
-            .await
-            .ok_or_else(|| self.router.local_node.node_stopped_error())
-    }
-
-    /// Offers a cast until a mailbox has it.
-    async fn cast_with_retries(
-        &self,
-        attempt: &mut DeliveryRetryState,
-        bytes: Bytes,
-        until: Instant,
-    ) -> Result<(), MessageError> {
-        let here = &self.router.local_node;
-        let offer =
-            CastHandoverBatch { role: self.role.to_string(), is_handed_over: false, casts: vec![bytes.clone()] };
-        let mut retries = DeliveryBackoff::default();
-        loop {
-            let status = self.status_if_role_known()?;
-            if let Some(inbox) = self.local_inbox(&status) {
-                let body = attempt.body.take().ok_or_else(|| here.node_stopped_error())?;
-                let Err((why, item)) = inbox.push(InboxItem::cast(body, status.replica, Some(bytes.clone()))) else {
-                    return Ok(());
-                };
-                self.outcome_to_reply_or_retry(
-                    attempt,
-                    Some(CallOutcome::NotBegun(why, Some(item.body))),
-                    here.node.as_str(),
-                )?;
-            } else if let Some(host) = self.next_remote_instance(&status) {
-                attempt.sent = true;
-                let outcome = match self.router.send_casts_to_successor(host.replica, true, &offer, until).await {
-                    Ok(Some(_)) => return Ok(()),
-                    Ok(None) => here.status().map(|_| CallOutcome::Interrupted),
-                    Err(why) => Some(CallOutcome::NotBegun(why, None)),
-                };
-                self.outcome_to_reply_or_retry(attempt, outcome, host.node.as_str())?;
-            }
-            self.wait_before_retry(&mut retries, &status).await?;
-        }
-    }
-
-    /// Sends the call to the instance on this node. `None` means that it may be sent again.
-    async fn call_local(
-        &self,
-        inbox: &Inbox,
-        from: ReplicaId,
-        key: Option<&MessageKey>,
-        attempt: &mut DeliveryRetryState,
-        until: Instant,
-    ) -> Result<Option<P::Reply>, MessageError> {
-        let (caller, outcome) = CallReplyGuard::for_local_caller();
-        let body = attempt.body.take().ok_or_else(|| self.router.local_node.node_stopped_error())?;
-        body.check_encodable::<P::Call>().map_err(|why| MessageError::NotUnderstood { why })?;
-        let item = InboxItem::call(body, caller, from, Some(until));
-        let pushed = match key {
-            Some(key) => inbox.push_with_key(key, item),
-            None => inbox.push(item),
-        };
-        let outcome = match pushed {
-            Ok(()) => {
-                attempt.sent = true;
-                outcome.await.ok()
-            }
-            Err((why, item)) => Some(CallOutcome::NotBegun(why, Some(item.body))),
-        };
-        self.outcome_to_reply_or_retry(attempt, outcome, self.router.local_node.node.as_str())
-    }
-
-    /// Sends the call to an instance on another node. `None` means that it may be sent again.
-    async fn call_remote(
-        &self,
-        host: &RoleHost,
-        key: Option<&MessageKey>,
-        attempt: &mut DeliveryRetryState,
-        until: Instant,
-    ) -> Result<Option<P::Reply>, MessageError> {
-        let body = attempt.body.as_mut().ok_or_else(|| self.router.local_node.node_stopped_error())?;
-        let value = body.encode_in_place::<P::Call>().map_err(|why| MessageError::NotUnderstood { why })?;
-        let bytes = key.map(|key| key.prepend_to(&value)).unwrap_or(value);
-        let outcome = match self.router.send_call(host.replica, MessageTarget::Role(&self.role), &bytes, until) {
-            Ok(mut pending) => {
-                attempt.sent = true;
-                pending.outcome().await
-            }
-            Err(why) => Some(CallOutcome::NotBegun(why, None)),
-        };
-        self.outcome_to_reply_or_retry(attempt, outcome, host.node.as_str())
-    }
-
-    /// Turns an outcome into an answer or an error. `None` means that the call may be sent again.
-    fn outcome_to_reply_or_retry(
-        &self,
-        attempt: &mut DeliveryRetryState,
-        outcome: Option<CallOutcome>,
-        node: &str,
-    ) -> Result<Option<P::Reply>, MessageError> {
-        match outcome.ok_or_else(|| self.router.local_node.node_stopped_error())? {
-            CallOutcome::Reply(body) => match body.check_encodable::<P::Reply>().and_then(|()| body.into_value()) {
-                Ok(reply) => Ok(Some(reply)),
-                Err(why) => Err(MessageError::Refused { why: format!("the answer is not understood: {why}") }),
-            },
-            CallOutcome::Refused(why) => Err(MessageError::Refused { why }),
-            CallOutcome::Interrupted => Err(MessageError::Interrupted { node: node.to_owned() }),
-            CallOutcome::NotBegun(why, body) => {
-                attempt.sent = false;
-                attempt.body = body.or(attempt.body.take());
-                let is_final = matches!(
-                    why,
-                    UndeliveredReason::TooLarge(_) | UndeliveredReason::NotUnderstood(_) | UndeliveredReason::Gone
-                );
-                if is_final || attempt.body.is_none() {
-                    return Err(self.undelivered_error(&why, node, Duration::ZERO));
-                }
-                attempt.last = Some((why, node.to_owned()));
-                Ok(None)
-            }
-        }
-    }
-
-    /// The error of a call whose timeout has passed.
-    fn timeout_error(&self, attempt: &DeliveryRetryState, after: Duration) -> MessageError {
-        if attempt.sent {
-            return MessageError::Timeout { after };
-        }
-        let (why, node) = attempt.last.clone().unwrap_or((UndeliveredReason::NoReceiver, String::new()));
-        self.undelivered_error(&why, &node, after)
-    }
-
-    fn undelivered_error(&self, why: &UndeliveredReason, node: &str, after: Duration) -> MessageError {
-        undelivered_message_error(why, &self.role, node, after, self.router.local_node.end_reason())
-    }
-}
-
-fn is_accepting_messages(host: &RoleHost) -> bool {
-    matches!(host.state, ClaimState::Running | ClaimState::Yielding { .. })
 }
 
 impl<P: RoleProtocol> Clone for RoleRef<P> {
     fn clone(&self) -> Self {
-        let Self { router, role, round_robin: turn, protocol } = self;
-        Self { router: Arc::clone(router), role: Arc::clone(role), round_robin: Arc::clone(turn), protocol: *protocol }
+        Self { route: self.route.clone(), protocol: PhantomData }
     }
 }
 
 impl<P: RoleProtocol> fmt::Debug for RoleRef<P> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RoleRef").field("role", &self.role).finish_non_exhaustive()
+        f.debug_struct("RoleRef").field("role", &self.route.role).finish_non_exhaustive()
     }
 }

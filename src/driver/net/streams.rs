@@ -21,6 +21,7 @@ use crate::engine::{Input, StreamId};
 use crate::id::ReplicaId;
 use crate::log_scope::LogScope;
 use crate::seal::KeySet;
+use crate::time::ExponentialBackoff;
 use crate::wire::MAX_FRAME_BYTES;
 
 /// Maximum number of frames that wait to be written. The engine sends the next one after `Flushed`, so few ever wait.
@@ -239,22 +240,21 @@ pub(in crate::driver) struct AcceptedStream {
 
 /// Accepts streams until the event loop is gone.
 pub(in crate::driver) async fn accept_tcp_streams(listener: TcpListener, accepted: mpsc::Sender<AcceptedStream>) {
-    let mut backoff = Duration::ZERO;
+    let mut backoff = ExponentialBackoff::new(Duration::from_millis(10), Duration::from_secs(1));
     loop {
         match listener.accept().await {
             Ok((tcp, from)) => {
-                backoff = Duration::ZERO;
+                backoff.reset();
                 if accepted.send(AcceptedStream { tcp, from }).await.is_err() {
                     return;
                 }
             }
             // For example, the process is out of file descriptors. Retrying at once would only waste processor time.
             Err(error) => {
-                if backoff.is_zero() {
+                if !backoff.has_failed() {
                     tracing::warn!(%error, "streams cannot be accepted; trying again every second");
                 }
-                backoff = (backoff * 2).clamp(Duration::from_millis(10), Duration::from_secs(1));
-                tokio::time::sleep(backoff).await;
+                tokio::time::sleep(backoff.next_pause()).await;
             }
         }
     }

@@ -13,6 +13,7 @@ use crate::driver::panic_guard::{catch_future_panic, drop_catching_panics};
 use crate::engine::{LookupProgress, Status};
 use crate::log_scope::LogScope;
 use crate::sync::IgnorePoison as _;
+use crate::time::ExponentialBackoff;
 
 const MIN_DISCOVERY_RESTART_DELAY: Duration = Duration::from_millis(100);
 const MAX_DISCOVERY_RESTART_DELAY: Duration = Duration::from_secs(30);
@@ -137,19 +138,19 @@ pub(crate) async fn run_discovery_strategies(next: Arc<PendingDiscoveryStrategie
 /// Runs a strategy without end. When it returns or panics, it is started again after a delay that doubles from 100 ms
 /// to 30 s. The delay is reset once the strategy has run for a minute.
 pub(in crate::driver) async fn supervise_discovery_strategy(mut strategy: Box<dyn Strategy>, context: StrategyContext) {
-    let mut delay = MIN_DISCOVERY_RESTART_DELAY;
+    let mut backoff = ExponentialBackoff::new(MIN_DISCOVERY_RESTART_DELAY, MAX_DISCOVERY_RESTART_DELAY);
     loop {
         let started = Instant::now();
         // Inside an async block, so that a panic of `run` itself is caught too.
         let ended = catch_future_panic(async { strategy.run(context.clone()).await }).await;
         let why = ended.err().unwrap_or_else(|| "it returned".to_owned());
         if started.elapsed() > MAX_DISCOVERY_RESTART_DELAY * 2 {
-            delay = MIN_DISCOVERY_RESTART_DELAY;
+            backoff.reset();
         }
+        let delay = backoff.next_pause();
         let strategy = strategy.name();
         tracing::warn!(strategy, why, ?delay, "a discovery strategy ended and will be started again");
         tokio::time::sleep(delay).await;
-        delay = (delay * 2).min(MAX_DISCOVERY_RESTART_DELAY);
     }
 }
 

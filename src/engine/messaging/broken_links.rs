@@ -23,7 +23,7 @@ use crate::engine::net_context::NetContext;
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Event, MemberLag, Output};
 use crate::id::ReplicaId;
-use crate::time::Instant;
+use crate::time::{ExponentialBackoff, Instant};
 
 /// How long a search for a relay takes before the waiting messages are returned. Also the pause before the next search.
 pub(super) const RELAY_SEARCH_TIMEOUT: Duration = Duration::from_secs(1);
@@ -58,12 +58,13 @@ pub(super) struct BrokenLink {
     pub(super) waiting: VecDeque<AppMessage>,
     pub(super) waiting_bytes: usize,
     pub(super) retry_at: Instant,
-    pub(super) retry_backoff: Duration,
+    pub(super) retry_backoff: ExponentialBackoff,
     pub(super) is_reported: bool,
 }
 
 impl BrokenLink {
     pub(super) fn new(now: Instant) -> Self {
+        let mut retry_backoff = ExponentialBackoff::new(DIRECT_LINK_RETRY_BACKOFF.0, DIRECT_LINK_RETRY_BACKOFF.1);
         Self {
             since: now,
             relay: None,
@@ -72,8 +73,8 @@ impl BrokenLink {
             next_query_at: now,
             waiting: VecDeque::new(),
             waiting_bytes: 0,
-            retry_at: now + DIRECT_LINK_RETRY_BACKOFF.0,
-            retry_backoff: DIRECT_LINK_RETRY_BACKOFF.0,
+            retry_at: now + retry_backoff.next_pause(),
+            retry_backoff,
             is_reported: false,
         }
     }

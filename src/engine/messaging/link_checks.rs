@@ -86,8 +86,7 @@ impl Messaging {
     fn retry_direct_link(&mut self, net: &mut NetContext<'_>, peer: ReplicaId) {
         let now = net.cx.now.instant;
         let Some(broken) = self.links.broken.get_mut(&peer).filter(|broken| now >= broken.retry_at) else { return };
-        broken.retry_backoff = (broken.retry_backoff * 2).min(DIRECT_LINK_RETRY_BACKOFF.1);
-        broken.retry_at = now + broken.retry_backoff;
+        broken.retry_at = now + broken.retry_backoff.next_pause();
         let is_opening = self.queues.links.get(&peer).is_some_and(|link| link.outgoing.is_some());
         if !is_opening && let Some(address) = net.members.address_of(peer) {
             let stream = net.open_stream(peer, address, StreamPurpose::Messaging);

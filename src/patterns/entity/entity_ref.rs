@@ -1,6 +1,7 @@
 //! [`EntityRef`]: calls to an entity, on whatever node it runs.
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -13,9 +14,6 @@ use crate::cluster::messaging::{MessageError, MessageKey, RoleProtocol, RoleRef}
 #[non_exhaustive]
 pub struct EntityRef<P: RoleProtocol> {
     shard: RoleRef<P>,
-    /// Whether the number of shards was known when `shard` was chosen.
-    is_located: bool,
-    key: MessageKey,
 }
 
 impl Cluster {
@@ -35,9 +33,7 @@ impl Cluster {
         entity: &str,
         key: &(impl Serialize + ?Sized),
     ) -> Result<EntityRef<P>, MessageError> {
-        let key = MessageKey::encode(key)?;
-        let (shard, is_located) = RoleRef::for_key(&self.node.router, entity, &key);
-        Ok(EntityRef { shard, is_located, key })
+        Ok(EntityRef { shard: RoleRef::for_key(Arc::clone(&self.node.router), entity, MessageKey::encode(key)?) })
     }
 }
 
@@ -61,13 +57,13 @@ impl<P: RoleProtocol> EntityRef<P> {
 
     /// [`EntityRef::call`] with this timeout.
     pub async fn call_within(&self, call: P::Call, timeout: Duration) -> Result<P::Reply, MessageError> {
-        self.shard.call_with_key(self.is_located, &self.key, call, timeout).await
+        self.shard.call_within(call, timeout).await
     }
 
     /// The role of the entity's shard, for [`Cluster::lookup`] and [`Cluster::explain`]. `None` if this node did not
     /// know the type when it made this handle.
     pub fn shard(&self) -> Option<&str> {
-        self.is_located.then(|| self.role())
+        self.shard.is_located().then(|| self.role())
     }
 
     /// The role that an error names.
@@ -78,7 +74,7 @@ impl<P: RoleProtocol> EntityRef<P> {
 
 impl<P: RoleProtocol> Clone for EntityRef<P> {
     fn clone(&self) -> Self {
-        Self { shard: self.shard.clone(), is_located: self.is_located, key: self.key.clone() }
+        Self { shard: self.shard.clone() }
     }
 }
 

@@ -17,13 +17,14 @@ impl Inbox {
         early.into_iter().for_each(|item| item.reject_as_undelivered(UndeliveredReason::Ended));
     }
 
-    /// As [`push`](Self::push), for a call from this node whose key is not part of its body.
+    /// As [`push`](Self::push), for a message from this node. Its key, if it has one, is not part of its body.
     #[expect(clippy::result_large_err, reason = "a box would cost an allocation for each refused message")]
-    pub(in crate::cluster::messaging) fn push_with_key(
+    pub(in crate::cluster::messaging) fn push_local(
         &self,
-        key: &MessageKey,
+        key: Option<&MessageKey>,
         call: InboxItem,
     ) -> Result<(), (UndeliveredReason, InboxItem)> {
+        let Some(key) = key else { return self.push(call) };
         let dispatcher = self.lock().dispatcher.clone();
         match dispatcher {
             Some(dispatcher) => dispatcher.dispatch(key, call),

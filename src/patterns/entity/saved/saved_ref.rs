@@ -15,7 +15,9 @@ use super::behaviour::SavedEntity;
 use super::draft::MAX_STATE_BYTES;
 use super::protocol::{Answer, CallId, Request, SavedProtocol};
 use crate::cluster::handle::Cluster;
-use crate::cluster::messaging::{MessageError, RoleRef, decode_message_body, encode_message_to_vec};
+use crate::cluster::messaging::{
+    MessageError, RoleRef, answer_not_understood, decode_message_body, encode_message_to_vec,
+};
 use crate::cluster::node::Extension;
 use crate::cluster::table::TableContext;
 use crate::driver::WatchReceiver;
@@ -130,8 +132,7 @@ impl<E: SavedEntity> SavedRef<E> {
     pub async fn call_within(&self, call: E::Call, timeout: Duration) -> Result<E::Reply, MessageError> {
         let call = encode_message_to_vec(&call).map_err(|why| MessageError::NotUnderstood { why })?;
         let reply = self.target.call(call.into(), timeout.min(MAX_REPEAT_TIME)).await?;
-        decode_message_body(&reply)
-            .map_err(|why| MessageError::Refused { why: format!("the answer is not understood: {why}") })
+        decode_message_body(&reply).map_err(|why| answer_not_understood(&why))
     }
 
     /// As [`EntityRef::shard`].
