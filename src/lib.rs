@@ -149,7 +149,7 @@ mod typed;
 mod wire;
 
 pub use facade::{
-    choosing, config, doctor, embedding, entity, error, guide, load, member, presence, recorder, role, security,
+    choosing, config, doctor, embedding, entity, error, guide, job, load, member, presence, recorder, role, security,
     server, storage, table, timer, topic, troubleshooting, tutorial,
 };
 

@@ -456,6 +456,30 @@ rules! {
     ImportRemovesCounter = "import-removes-counter", "typed/backup_shares.rs";
     /// A disk adopts the types with which a table is opened, whatever it has stored.
     TypesAlwaysAdopted = "types-always-adopted", "store/disk/stored_types.rs";
+    /// A host runs an alarm without asking whether it was replaced.
+    ///
+    /// Breaks rule 1 of `docs/jobs.md`.
+    ReplacedHostRunsAlarm = "replaced-host-runs-alarm", "patterns/entity/saved/task.rs";
+    /// An alarm that fails is cleared.
+    ///
+    /// Breaks rule 2 of `docs/jobs.md`.
+    FailedAlarmDropped = "failed-alarm-dropped", "patterns/entity/saved/draft.rs";
+    /// An attempt of a job runs before its beginning is safe.
+    ///
+    /// Breaks rule 3 of `docs/jobs.md`.
+    JobRunsBeforeSafe = "job-runs-before-safe", "patterns/entity/saved/task.rs";
+    /// A job has no alarm while it runs.
+    ///
+    /// Breaks rule 4 of `docs/jobs.md`.
+    RunningJobNotDue = "running-job-not-due", "patterns/job/record.rs";
+    /// A key that has a worker gets another one.
+    ///
+    /// Breaks rule 5 of `docs/jobs.md`.
+    RunningChoreTakenAgain = "running-chore-taken-again", "patterns/entity/saved/lanes.rs";
+    /// A queue takes a job from an outbox again, if another node delivers it.
+    ///
+    /// Breaks rule 6 of `docs/jobs.md`.
+    PostingNotRecognized = "posting-not-recognized", "patterns/entity/saved/saved_ref.rs";
     /// The replay window moves before the tag of a datagram is checked.
     ///
     /// Breaks rule 1 of `docs/keyed-wire.md`.
@@ -486,27 +510,29 @@ pub(crate) const fn is_broken(_rule: Rule) -> bool {
 
 #[cfg(feature = "sabotage")]
 mod switches {
-    use std::cell::Cell;
+    use std::cell::RefCell;
     use std::marker::PhantomData;
 
     use super::Rule;
 
-    // One bit for each rule.
-    const _: () = assert!(Rule::ALL.len() <= 128);
+    /// Whether each rule is broken.
+    type Switches = [bool; Rule::ALL.len()];
 
     thread_local! {
-        static BROKEN: Cell<u128> = const { Cell::new(0) };
+        static BROKEN: RefCell<Switches> = const { RefCell::new([false; Rule::ALL.len()]) };
     }
 
     /// Whether this rule is broken on this thread.
     pub fn is_broken(rule: Rule) -> bool {
-        BROKEN.get() & (1 << rule as u32) != 0
+        BROKEN.with_borrow(|broken| broken[rule as usize])
     }
 
     /// Breaks more rules on this thread, until the returned value is dropped.
     pub fn break_rules(rules: &[Rule]) -> Broken {
-        let before = BROKEN.get();
-        BROKEN.set(rules.iter().fold(before, |broken, rule| broken | 1 << *rule as u32));
+        let before = BROKEN.with_borrow(|broken| *broken);
+        for rule in rules {
+            BROKEN.with_borrow_mut(|broken| broken[*rule as usize] = true);
+        }
         Broken { before, of_this_thread: PhantomData }
     }
 
@@ -514,7 +540,7 @@ mod switches {
     #[must_use = "the rules hold again once this is dropped"]
     #[derive(Debug)]
     pub struct Broken {
-        before: u128,
+        before: Switches,
         of_this_thread: PhantomData<*const ()>,
     }
 

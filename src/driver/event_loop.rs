@@ -178,7 +178,9 @@ impl<M: StateMachine> EventLoop<M> {
                     self.roles.update_fencing_token(role, started, token);
                     None
                 }
-                Output::StopRole { role, started } => self.roles.stop(role, started).map(Input::Role),
+                Output::StopRole { role, started, may_decline } => {
+                    self.roles.ask_to_stop(role, started, may_decline).map(Input::Role)
+                }
                 Output::AbortRole { role, started } => {
                     self.roles.abort(role, started);
                     None

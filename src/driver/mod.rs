@@ -60,6 +60,7 @@ use state_machine::{OutboxNotifier, StateMachine};
 pub use tasks::discovery_tasks::DiscoveryTasks;
 pub(crate) use tasks::discovery_tasks::run_discovery_strategies;
 pub use tasks::plumbing::{Plumbing, keep_connected};
+pub(crate) use tasks::role_control::MoveCheck;
 pub use tasks::role_control::{RoleNotReadyGuard, RoleTaskControl};
 pub use tasks::role_task::{RoleFuture, RoleRunner};
 pub(crate) use tasks::spawner::NodeSpawner;

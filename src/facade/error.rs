@@ -8,6 +8,7 @@
 //! | `converged`, and the `wait_` methods of nodes and tables | [`WaitError`] |
 //! | open a table, write to it | [`TableError`], [`WriteError`] |
 //! | call a role or a handler | [`MessageError`] |
+//! | enqueue a job | [`JobError`] |
 //! | call a server on this node | [`CallError`], [`CastError`] |
 //! | leave the cluster | [`LeaveError`] |
 //!
@@ -50,8 +51,8 @@ pub use crate::cluster::{
 pub use crate::configuration::ConfigError;
 pub use crate::engine::{Blocker, Denial, MemberLag, NotReady, RoleLag};
 pub use crate::id::NodeIdError;
-pub use crate::patterns::TimerError;
 pub use crate::patterns::{CallError, CastError, PresenceError, ServeError, ServerLookupError, StopError, TopicError};
+pub use crate::patterns::{JobError, TimerError};
 pub use crate::persistence::StorageError;
 pub use crate::roles::{RoleSpecError, WhatIfError};
 pub use crate::seal::KeyError;

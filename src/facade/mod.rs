@@ -10,6 +10,7 @@ pub mod guide;
 #[cfg(feature = "inspector")]
 pub mod inspector;
 pub mod internal;
+pub mod job;
 pub mod load;
 pub mod member;
 #[cfg(feature = "metrics-data")]

@@ -6,6 +6,7 @@
 //! | `topic` | a presence entry for each interested node; a link with credits to each |
 //! | `timer` | a loop in a role; a row with the last slot |
 //! | `entity` | a role for each shard, whose inbox has a queue for each key; if saved, a table of versions |
+//! | `job` | a saved entity for each job, whose alarm is its next attempt |
 //! | `server` | a loop over a mailbox; a table, and a record of its creation |
 //!
 //! A pattern reaches its node only through the handle, and keeps its state in the node's extensions. Nothing below this
@@ -13,13 +14,16 @@
 //! chooses the node that fills a server's new table.
 
 pub(crate) mod entity;
+pub(crate) mod job;
 pub(crate) mod presence;
+mod report_limit;
 pub(crate) mod server;
 pub(crate) mod timer;
 pub(crate) mod topic;
 
 pub use entity::saved::{EntityKey, KeptVersion, SavedContext, SavedEntity, SavedRef, merge_versions};
 pub use entity::{EntityContext, EntityMailbox, EntityRef, EntitySpec};
+pub use job::{CancelOutcome, Enqueued, FailedJob, JobContext, JobError, JobOptions, Jobs, QueueSpec, QueueStatus};
 pub use presence::{Presence, PresenceConfig, PresenceError, PresenceId, Tracked};
 pub use server::{
     CallError, CastError, DistrServer, LocalServer, Refusal, ServeError, ServerConfig, ServerContext, ServerError,

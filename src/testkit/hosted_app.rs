@@ -24,7 +24,7 @@ pub(super) trait SimulatedHostApp: fmt::Debug + Send {
     fn start_role(&mut self, start: RoleStart) -> Option<RoleReport>;
 
     /// Asks the task of a role to end.
-    fn stop_role(&mut self, role: String, started: InstanceId);
+    fn stop_role(&mut self, role: String, started: InstanceId, may_decline: bool);
 
     /// Gives the task of a role its new fencing token.
     fn raise_token(&mut self, role: String, started: InstanceId, token: FencingToken);

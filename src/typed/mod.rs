@@ -10,6 +10,8 @@
 //! here awaits, or knows which node it runs on. [`Table`](crate::Table) adds the name of the table,
 //! the store and the clock.
 
+pub(crate) mod agenda;
+pub(crate) mod agenda_index;
 pub(crate) mod backup_shares;
 mod bounded_decode;
 mod bounded_encode;
@@ -61,5 +63,5 @@ pub use share::{
 pub use share_index::{ReplicaShareIndex, decode_replica_shares, merge_replica_shares};
 pub use shares_snapshot::ReplicaShareSnapshot;
 pub use sorted_view::{SortedView, SortedViewRow};
-pub(crate) use to_json::plain_text;
+pub(crate) use to_json::{msgpack_to_json, plain_text, to_json};
 pub use value::{Bag, Counter, Lww, Merge, MultiValue, Set, TableValue};

@@ -7,8 +7,6 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
-
 use super::backup_shares::{holds, merged};
 use super::fold::MAX_FOLDED_AUTHORS;
 use super::folds_of_key::ReplacedVersions;
@@ -64,7 +62,11 @@ pub(crate) fn comparable_value(rows: &[Row]) -> Option<ComparableValue> {
         return Some(ComparableValue::Sum(sum));
     }
     if holds::<Saved<()>>(&rows[0].table) {
-        return Some(ComparableValue::Payloads([saved_state(&live)?.to_vec()].into()));
+        let SavedVersion { state, agenda, outbox, .. } = winning_version(&live);
+        if state.is_none() && outbox.is_empty() {
+            return None;
+        }
+        return Some(ComparableValue::Payloads([encode_value(&(state, agenda, outbox)).ok()?].into()));
     }
     let shares = decode_replica_shares::<MultiValue<()>>(&live).unwrap_or_default();
     Some(ComparableValue::Payloads(shares.iter().map(|share| share.payload.to_vec()).collect()))
@@ -92,7 +94,7 @@ pub(crate) fn restore_shares(
     }
     if holds::<Saved<()>>(table.name()) {
         // Under its former author, the version would lose against the next save of a running entity.
-        let payload = SavedVersion::by_operator(&present.live, saved_state(&backup.live)).encode()?;
+        let payload = SavedVersion::restored(&present.live, winning_version(&backup.live)).encode()?;
         shares = [(writer.replica(), RestoredShare { node: 0, payload, expires: None })].into();
     }
     let mut kept = BTreeSet::new();
@@ -119,9 +121,9 @@ pub(crate) fn restore_shares(
     Ok(())
 }
 
-/// The state of the winning version of a saved entity.
-fn saved_state(live: &ReplicaShareRows) -> Option<Bytes> {
-    ranked_versions(live).ok()?.into_iter().next()?.state
+/// The winning version of a saved entity; a deleted one if there is none.
+fn winning_version(live: &ReplicaShareRows) -> SavedVersion {
+    ranked_versions(live).unwrap_or_default().into_iter().next().unwrap_or_default()
 }
 
 /// The shares that make up the value of a backup. Leaves out rows that are no shares.

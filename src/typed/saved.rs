@@ -9,6 +9,7 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::agenda::{Agenda, Chore, Due, Posting};
 use super::encoding::{Encoding, Named};
 use super::from_json::parse_value;
 use super::lineage::ReplicaShareLineage;
@@ -41,6 +42,9 @@ pub(crate) struct Mandate {
 pub(crate) struct SavedVersion {
     /// With field names. `None` if the entity is deleted.
     pub(crate) state: Option<Bytes>,
+    pub(crate) agenda: Agenda,
+    /// The calls to other entities that were saved with the state, and are not known to have arrived.
+    pub(crate) outbox: Vec<Posting>,
     /// `None` if an operator has set or restored the state.
     pub(crate) writer: Option<Mandate>,
     /// The last takeovers that this version follows. It includes all that their members had confirmed.
@@ -59,10 +63,30 @@ pub(crate) struct SavedVersion {
 type VersionId = (ReplicaId, Stamp);
 
 impl SavedVersion {
-    /// The version with which an operator replaces these shares. It wins over versions that are written meanwhile.
+    /// The version with which an operator replaces these shares. It wins over versions that are written meanwhile. The
+    /// alarm stays, unless the entity is deleted.
     pub(crate) fn by_operator(replaced: &ReplicaShareRows, state: Option<Bytes>) -> Self {
         let replaced = ranked_versions(replaced).unwrap_or_default();
-        Self { state, writer: None, ..Self::after(&replaced) }
+        let mut version = Self { state, writer: None, ..Self::after(&replaced) };
+        if version.state.is_none() {
+            version.agenda.alarm = None;
+        }
+        version
+    }
+
+    /// The same with the state, the alarm and the outbox of a backup.
+    pub(super) fn restored(replaced: &ReplicaShareRows, backup: Self) -> Self {
+        Self { agenda: backup.agenda, outbox: backup.outbox, ..Self::by_operator(replaced, backup.state) }
+    }
+
+    /// Adds the postings that it lacks to the outbox, which is then due.
+    pub(crate) fn post(&mut self, postings: impl IntoIterator<Item = Posting>) {
+        for posting in postings {
+            if self.outbox.iter().all(|known| known.id != posting.id) {
+                self.outbox.push(posting);
+                self.agenda.delivery.get_or_insert(Chore::new(Due::AT_ONCE)).due = Due::AT_ONCE;
+            }
+        }
     }
 
     /// A copy of the first of these ranked versions, with all of them as its ancestors.
@@ -126,15 +150,21 @@ pub(crate) fn ranked_versions(live: &ReplicaShareRows) -> Result<Vec<SavedVersio
     Ok(versions)
 }
 
-/// Whether the host of a key has work without a call: the key has several versions, or its entity is deleted.
-pub(super) fn is_unsettled(live: &ReplicaShareRows) -> bool {
-    live.len() > 1 || live.iter().any(|(key, value)| is_deleted(key, value).unwrap_or(false))
+/// What the agenda needs of a version. It is read without a copy of the state.
+pub(super) struct VersionHead {
+    pub(super) written: Stamp,
+    pub(super) is_deleted: bool,
+    pub(super) agenda: Agenda,
 }
 
-fn is_deleted(row_key: &[u8], row_value: &[u8]) -> Result<bool, RowError> {
-    let (_, payload) = ReplicaShareLineage::split_from_payload(decode_replica_share(row_key, row_value)?.payload)?;
-    // The first byte is the tag of `SavedVersion::state`.
-    Ok(payload.first() == Some(&0))
+impl VersionHead {
+    pub(super) fn decode(row_key: &[u8], row_value: &[u8]) -> Result<Self, RowError> {
+        let share = decode_replica_share(row_key, row_value)?;
+        let (lineage, payload) = ReplicaShareLineage::split_from_payload(share.payload)?;
+        let ((state, agenda), _) = postcard::take_from_bytes::<(Option<&[u8]>, Agenda)>(payload)
+            .map_err(|why| RowError::Decode { what: "value", why: why.to_string() })?;
+        Ok(Self { written: lineage.version(), is_deleted: state.is_none(), agenda })
+    }
 }
 
 impl<V> SealedValue for Saved<V> {}
@@ -175,6 +205,20 @@ mod tests {
         let mandate = Mandate { token: (Stamp(3), ReplicaId(1)), members };
         let version = SavedVersion {
             state: Some(Bytes::from_static(b"state")),
+            agenda: Agenda {
+                alarm: Some(Chore::new(Due::At(crate::time::WallTime::from_millis(5)))),
+                delivery: Some(Chore {
+                    due: Due::After { set: Stamp(6), until: Stamp(7) },
+                    failures: 1,
+                    error: "full".into(),
+                }),
+            },
+            outbox: vec![Posting {
+                id: 8,
+                entity: "type".into(),
+                key: "key".into(),
+                call: Bytes::from_static(b"call"),
+            }],
             writer: Some(mandate),
             takeovers: vec![mandate],
             ancestors: vec![(ReplicaId(2), Stamp(4))],
@@ -183,7 +227,9 @@ mod tests {
         };
         let hash = |member: u64| xxhash_rust::xxh3::xxh3_64(&member.to_be_bytes());
         let mandate = (3_u64, 1_u64, hash(1).wrapping_add(hash(2)));
-        let fields = (Some("state"), Some(mandate), vec![mandate], vec![(2_u64, 4_u64)], "calls");
+        let agenda = (Some((0_u8, 5_u64, 0_u32, "")), Some((1_u8, 6_u64, 7_u64, 1_u32, "full")));
+        let outbox = vec![(8_u64, "type", "key", "call")];
+        let fields = (Some("state"), agenda, outbox, Some(mandate), vec![mandate], vec![(2_u64, 4_u64)], "calls");
         assert_eq!(version.encode(), encode_value(&fields));
     }
 }

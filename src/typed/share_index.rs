@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::slice;
-use std::sync::{Arc, RwLock, RwLockReadGuard};
+use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
+use super::agenda_index::{AgendaIndex, LaneTimes};
 use super::folding::fold_shares_of_key;
 use super::lineage::{ReplicaShareLineage, ReplicaSharesOfKey};
 use super::row_codec::RowError;
-use super::saved::{SAVED_LAYOUT, is_unsettled};
+use super::saved::SAVED_LAYOUT;
 use super::share::{self, DecodedReplicaShare, ReplicaShareLayout, ReplicaShareRows};
 use super::shares_snapshot::ReplicaShareSnapshot;
 use super::value::{Counter, TableValue};
@@ -18,6 +19,7 @@ use crate::store::{
     ChangeSink, ChangeSinks, Compactor, RowChange, RowKey, StoreTransaction, StoreWriteError, StoredTable,
 };
 use crate::sync::IgnorePoison as _;
+use crate::time::Timeline;
 
 /// How many keys are compacted at a time.
 const KEYS_PER_COMPACTION_BATCH: usize = 10_000;
@@ -42,8 +44,8 @@ struct ReplicaShareIndexState {
     compaction_cursor: Box<[u8]>,
     /// The keys that the present pass of folding has not checked yet.
     keys_to_fold: Vec<Arc<[u8]>>,
-    /// In a table of saved states: the keys that are [unsettled](is_unsettled).
-    unsettled_keys: BTreeSet<Arc<[u8]>>,
+    /// Empty, except in a table of saved states.
+    agenda: AgendaIndex,
 }
 
 impl ReplicaShareIndex {
@@ -82,9 +84,17 @@ impl ReplicaShareIndex {
         self.read_lock().snapshot.shares.keys_from(first, most)
     }
 
-    /// The keys of saved states with several versions, or of deleted ones.
-    pub(crate) fn unsettled_keys(&self) -> Vec<Arc<[u8]>> {
-        self.read_lock().unsettled_keys.iter().cloned().collect()
+    /// Uses the agenda of a table of saved states. No row can change meanwhile.
+    pub(crate) fn with_agenda<R>(&self, use_agenda: impl FnOnce(&mut AgendaIndex) -> R) -> R {
+        use_agenda(&mut self.state.write().ignore_poison().agenda)
+    }
+
+    /// Tells the agenda how keys are assigned to shards, and how the time was corrected.
+    pub(crate) fn configure_agenda(&self, shards: u32, timeline: Arc<Timeline>) {
+        let mut guard = self.state.write().ignore_poison();
+        let state = &mut *guard;
+        state.agenda.configure(shards, timeline, &state.snapshot);
+        unlock_and_wake_agenda(guard);
     }
 
     /// A snapshot of the shares of all keys.
@@ -113,13 +123,30 @@ impl ReplicaShareIndex {
     }
 }
 
+fn unlock_and_wake_agenda(mut state: RwLockWriteGuard<'_, ReplicaShareIndexState>) {
+    let woken = state.agenda.take_woken();
+    drop(state);
+    for waker in woken {
+        waker.wake();
+    }
+}
+
 impl ReplicaShareIndexState {
-    fn note_whether_unsettled(&mut self, key: &[u8]) {
-        if self.snapshot.all_crdt_shares_of_key(key).is_some_and(|shares| is_unsettled(&shares.live)) {
-            self.unsettled_keys.insert(key.into());
-        } else {
-            self.unsettled_keys.remove(key);
+    /// Changes a key of a table of saved states, and moves it in the agenda.
+    fn with_agenda_update<R>(&mut self, key: &[u8], change: impl FnOnce(&mut Self) -> R) -> R {
+        let old = self.agenda_entry(key);
+        let result = change(self);
+        let new = self.agenda_entry(key);
+        if let Some((key, _)) = new.as_ref().or(old.as_ref()) {
+            let times = |entry: &Option<(_, LaneTimes)>| entry.as_ref().map(|(_, times)| *times).unwrap_or_default();
+            self.agenda.update(key, times(&old), times(&new));
         }
+        result
+    }
+
+    fn agenda_entry(&self, key: &[u8]) -> Option<(Arc<[u8]>, LaneTimes)> {
+        let (key, shares) = self.snapshot.entry(key)?;
+        Some((Arc::clone(key), self.agenda.times_of(&shares.live)))
     }
 
     /// Applies what one batch changed of one key. Returns the change of its value if `is_watched`.
@@ -172,11 +199,14 @@ impl ChangeSink for ReplicaShareIndex {
             let is_watched = !self.sinks.is_empty();
             let mut told = Vec::new();
             for (key, changes) in &by_key {
-                told.extend(keys.apply_changes(is_watched, key, changes));
-                if self.layout == SAVED_LAYOUT {
-                    keys.note_whether_unsettled(key);
-                }
+                let apply = |keys: &mut ReplicaShareIndexState| keys.apply_changes(is_watched, key, changes);
+                told.extend(if self.layout == SAVED_LAYOUT {
+                    keys.with_agenda_update(key, apply)
+                } else {
+                    apply(&mut keys)
+                });
             }
+            unlock_and_wake_agenda(keys);
             told
         };
         if !told.is_empty() {

@@ -26,8 +26,13 @@ pub struct ReplicaShareSnapshot {
 impl ReplicaShareSnapshot {
     /// All shares of a key.
     pub fn all_crdt_shares_of_key(&self, key: &[u8]) -> Option<&ReplicaSharesOfKey> {
+        self.entry(key).map(|(_, shares)| shares)
+    }
+
+    /// The same, with the bytes of the key that this holds.
+    pub(super) fn entry(&self, key: &[u8]) -> Option<(&Arc<[u8]>, &ReplicaSharesOfKey)> {
         let at = self.shares.binary_search_by(|other| (**other).cmp(key)).ok()?;
-        self.shares.row_at(at).map(|(_, shares)| &**shares)
+        self.shares.row_at(at).map(|(key, shares)| (key, &**shares))
     }
 
     /// The shares that make up the value of a key; empty if it has none.

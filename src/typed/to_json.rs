@@ -18,12 +18,12 @@ const MAX_JSON_DEPTH: usize = 100;
 const LEFT_OUT: &str = "…";
 
 /// The JSON of a value. The error is that of its `Serialize`.
-pub(super) fn to_json<T: Serialize + ?Sized>(value: &T) -> Result<Value, String> {
+pub(crate) fn to_json<T: Serialize + ?Sized>(value: &T) -> Result<Value, String> {
     value.serialize(JsonSerializer { levels: MAX_JSON_DEPTH }).map_err(|why| why.to_string())
 }
 
 /// The JSON of a MessagePack value.
-pub(super) fn msgpack_to_json(value: &rmpv::Value) -> Result<Value, String> {
+pub(crate) fn msgpack_to_json(value: &rmpv::Value) -> Result<Value, String> {
     to_json(&UntypedMsgpack(value))
 }
 

@@ -87,6 +87,25 @@ pub(crate) enum InspectorCliCommand {
     },
     /// Remove one row; the inspector must allow changes
     Remove(RowKeyArgs),
+    /// List the job queues, or the failed jobs of one
+    Jobs {
+        /// The queue whose failed jobs to show; the inspector must allow showing rows
+        queue: Option<String>,
+        /// The number of jobs, at most 1000
+        #[arg(long, default_value_t = 100, requires = "queue")]
+        limit: usize,
+    },
+    /// Give a failed job all its attempts again; the inspector must allow changes
+    Retry(JobArgs),
+    /// Remove a job, and abort it if it runs; the inspector must allow changes
+    Discard(JobArgs),
+    /// Remove the shards of an entity type that no program has any more; the inspector must allow changes
+    ///
+    /// Saved states stay. A program that has the type brings it back.
+    RemoveEntityType {
+        /// Its name; that of a job queue is jobs:QUEUE
+        name: String,
+    },
     /// List the last events
     Events {
         /// Go on with new events
@@ -214,6 +233,21 @@ pub(crate) struct RowKeyArgs {
 impl RowKeyArgs {
     pub(crate) fn query(&self) -> [(&str, &str); 2] {
         [("table", &self.table), ("key", &self.key)]
+    }
+}
+
+#[derive(Args)]
+pub(crate) struct JobArgs {
+    /// The name of the queue
+    queue: String,
+    /// The id of the job
+    #[arg(allow_negative_numbers = true)]
+    id: String,
+}
+
+impl JobArgs {
+    pub(crate) fn query(&self) -> [(&str, &str); 2] {
+        [("queue", &self.queue), ("id", &self.id)]
     }
 }
 

@@ -15,6 +15,8 @@ pub(crate) async fn run_inspector_command(
     out: CliOutputPrinter,
 ) -> CliResult {
     let list = async |route, view: fn(&Value) -> TextTable| out.print(&client.get(route, &[]).await?, view);
+    let change =
+        async |route, query: &[(&str, &str)]| out.print(&client.post(route, query).await?, views::json_text_field);
     match verb {
         InspectorCliCommand::Top if out.json => {
             print_event_stream(client.open_event_stream("live", &[]).await?, "state", out, views::format_cell).await
@@ -33,9 +35,15 @@ pub(crate) async fn run_inspector_command(
             let value = if value.is_empty() { json!("").to_string() } else { value };
             out.print(&client.post_text("set", &row.query(), value).await?, views::json_text_field)
         }
-        InspectorCliCommand::Remove(row) => {
-            out.print(&client.post("remove", &row.query()).await?, views::json_text_field)
+        InspectorCliCommand::Remove(row) => change("remove", &row.query()).await,
+        InspectorCliCommand::Jobs { queue: None, .. } => list("queues", views::queues_table).await,
+        InspectorCliCommand::Jobs { queue: Some(queue), limit } => {
+            let failed = client.get("failed-jobs", &[("queue", &queue), ("limit", &limit.to_string())]).await?;
+            out.print(&failed, views::failed_jobs_table)
         }
+        InspectorCliCommand::Retry(job) => change("retry-job", &job.query()).await,
+        InspectorCliCommand::Discard(job) => change("discard-job", &job.query()).await,
+        InspectorCliCommand::RemoveEntityType { name } => change("remove-entity-type", &[("type", &name)]).await,
         InspectorCliCommand::Events { follow: false } => list("events", views::events_table).await,
         InspectorCliCommand::Events { .. } => {
             print_event_stream(client.open_event_stream("events/live", &[]).await?, "event", out, views::format_event)
@@ -55,10 +63,8 @@ pub(crate) async fn run_inspector_command(
             let story: Story = serde_json::from_value(answer.clone())?;
             out.print(&answer, |_| story)
         }
-        InspectorCliCommand::Drain => out.print(&client.post("drain", &[]).await?, views::json_text_field),
-        InspectorCliCommand::Forget { node } => {
-            out.print(&client.post("forget", &[("node", &node)]).await?, views::json_text_field)
-        }
+        InspectorCliCommand::Drain => change("drain", &[]).await,
+        InspectorCliCommand::Forget { node } => change("forget", &[("node", &node)]).await,
         InspectorCliCommand::Export { file, table } => backup::run_export(file, &table, client, out).await,
         InspectorCliCommand::Import { file } => backup::run_import(&file, client, out).await,
         InspectorCliCommand::Restore { file, table, dry_run } => {

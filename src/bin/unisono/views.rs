@@ -142,6 +142,33 @@ pub(crate) fn table_summaries_table(list: &Value) -> TextTable {
     TextTable::from_json_fields(["name", "form", "rows", "bytes", "tombstones", "local"], list)
 }
 
+pub(crate) fn queues_table(list: &Value) -> TextTable {
+    TextTable::new(["queue", "waiting", "running", "failed", "oldest due for"], list, |it| {
+        let field = |name: &str| format_cell(&it[name]);
+        let wait = Duration::from_secs(it["longest_wait_ms"].as_u64().unwrap_or(0) / 1_000);
+        [
+            field("name"),
+            field("waiting"),
+            field("running"),
+            field("failed"),
+            humantime::format_duration(wait).to_string(),
+        ]
+    })
+}
+
+pub(crate) fn failed_jobs_table(list: &Value) -> TextTable {
+    TextTable::new(["id", "failed", "attempts", "error", "job"], list, |it| {
+        let field = |name: &str| format_cell(&it[name]);
+        [
+            field("id"),
+            format_timestamp(it),
+            field("attempts"),
+            field("error"),
+            sanitize_for_terminal(&it["job"].to_string()),
+        ]
+    })
+}
+
 pub(crate) fn format_table_rows(answer: &Value) -> String {
     let rows = TextTable::from_json_fields(["key", "value"], &answer["rows"]);
     format!("{rows}\n{} of {} rows, as they are encoded", rows.rows.len(), answer["total"])

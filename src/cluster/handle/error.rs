@@ -7,7 +7,7 @@ use crate::configuration::ConfigError;
 use crate::driver::Ended;
 use crate::engine::{Denial, Unsaved};
 
-/// Why [`Cluster::set_timing`](crate::Cluster::set_timing) or [`Cluster::forget`](crate::Cluster::forget) did nothing.
+/// Why a call of an operator, such as [`Cluster::forget`](crate::Cluster::forget), did nothing.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum OperateError {

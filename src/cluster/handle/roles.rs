@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Cluster;
+use super::error::OperateError;
 use crate::driver::Ended;
 use crate::engine::{Command, Denial, Reply, RequestId, RoleHost, RoleStatus};
 use crate::roles::{RoleChange, RoleSpec, RoleSpecError};
@@ -190,6 +191,25 @@ impl Cluster {
                 _ => RemoveRoleError::Gone(Ended::Left),
             },
         )
+    }
+
+    /// Removes the shards of an [entity type](crate::entity) that no member registers any more. Returns whether there
+    /// were any. The type of the job queue `NAME` is `jobs:NAME`.
+    ///
+    /// Unlike [`Cluster::remove_role`], this leaves no trace: a node that registers the type declares it anew, as
+    /// after a rollback. Saved states stay in the table `entity:NAME`.
+    ///
+    /// # Errors
+    ///
+    /// [`OperateError::Denied`] if a member of the view has registered the type, or if this node is not ready.
+    /// [`OperateError::Gone`]. Not cancel safe: afterwards the type may or may not be removed.
+    pub async fn remove_entity_type(&self, entity: &str) -> Result<bool, OperateError> {
+        let entity = entity.to_owned();
+        match self.send_role_change_command(|request| Command::RemoveEntityType { request, entity }).await {
+            Some(Ok(change)) => Ok(change.changed),
+            Some(Err(why)) => Err(OperateError::Denied(why)),
+            None => Err(OperateError::Gone(self.node.context.node_end_reason())),
+        }
     }
 
     /// Sends the command, and returns `None` if the node is gone.

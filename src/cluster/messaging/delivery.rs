@@ -11,6 +11,7 @@ use super::backoff::DeliveryBackoff;
 use super::cast_offer::CastHandoverBatch;
 use super::error::MessageError;
 use super::inbox::{CallOutcome, CallReplyGuard, Inbox, InboxItem, MessageBody};
+use super::keyed_inbox::AwaitedCall;
 use super::packet::{MessageTarget, UndeliveredReason};
 use super::route::{Destination, Route};
 use super::router::MAX_CALL_TIMEOUT;
@@ -22,7 +23,10 @@ pub(super) struct Delivery {
     kind: DeliveryKind,
     body: Option<MessageBody>,
     timeout: Duration,
+    began: Instant,
     until: Instant,
+    /// Set if the sender is a task of a shard.
+    awaited: Option<AwaitedCall>,
     /// Whether a receiver has the message and may begin it.
     is_sent: bool,
     /// Why the last receiver did not begin it, and its node.
@@ -32,7 +36,7 @@ pub(super) struct Delivery {
 enum DeliveryKind {
     /// With the functions that know the type of the body.
     Call { check: fn(&MessageBody) -> Result<(), String>, encode: fn(&mut MessageBody) -> Result<Bytes, String> },
-    /// With its encoded form.
+    /// With its body between nodes.
     Cast(Bytes),
 }
 
@@ -48,8 +52,10 @@ impl Delivery {
     }
 
     fn new(kind: DeliveryKind, body: MessageBody, timeout: Duration) -> Self {
-        let until = Instant::now() + timeout.min(MAX_CALL_TIMEOUT);
-        Self { kind, body: Some(body), timeout, until, is_sent: false, last_refusal: None }
+        let began = Instant::now();
+        let until = began + timeout.min(MAX_CALL_TIMEOUT);
+        let awaited = AwaitedCall::of_this_task();
+        Self { kind, body: Some(body), timeout, began, until, awaited, is_sent: false, last_refusal: None }
     }
 
     /// Returns the answer. That of a cast is empty.
@@ -83,7 +89,9 @@ impl Delivery {
     /// `None` means that the message may be sent again.
     async fn send_once(&mut self, route: &Route, status: &Status) -> Result<Option<MessageBody>, MessageError> {
         let here = &route.router.local_node;
-        let (outcome, node) = match route.choose(status) {
+        let may_enter_draining =
+            || self.awaited.as_ref().is_some_and(|call| call.may_enter_draining_shard(self.began.elapsed()));
+        let (outcome, node) = match route.choose(status, may_enter_draining) {
             Some(Destination::Local(inbox)) => (self.send_here(route, &inbox, status.replica).await?, &here.node),
             Some(Destination::Remote(host)) => (self.send_to_peer(route, host.replica).await?, &host.node),
             None => return Ok(None),
@@ -140,8 +148,7 @@ impl Delivery {
         self.is_sent = true;
         let sent = match &self.kind {
             DeliveryKind::Call { encode, .. } => {
-                let value = encode(body).map_err(|why| MessageError::NotUnderstood { why })?;
-                let bytes = route.key().map(|key| key.prepend_to(&value)).unwrap_or(value);
+                let bytes = route.with_key(encode(body).map_err(|why| MessageError::NotUnderstood { why })?);
                 match router.send_call(peer, MessageTarget::Role(&route.role), &bytes, self.until) {
                     Ok(mut pending) => Ok(pending.outcome().await),
                     Err(why) => Err(why),

@@ -299,13 +299,12 @@ impl Inbox {
         }
         if let Some(dispatcher) = state.dispatcher.clone() {
             drop(state);
-            let key = match (&mut item.body, &item.caller) {
-                (MessageBody::Bytes(body), Some(_)) => MessageKey::split_from(body),
-                _ => None,
-            };
+            let key = if let MessageBody::Bytes(body) = &mut item.body { MessageKey::split_from(body) } else { None };
             return match key {
                 Some(key) => dispatcher.dispatch(&key, item),
-                None => Err((UndeliveredReason::NotUnderstood("a shard takes only calls with a key".to_owned()), item)),
+                None => {
+                    Err((UndeliveredReason::NotUnderstood("a shard takes only messages with a key".to_owned()), item))
+                }
             };
         }
         let bytes = item.body.encoded_len();

@@ -1,35 +1,51 @@
-//! [`KeyedInbox`]: the calls to one shard, in a queue for each key.
+//! [`KeyedInbox`]: the messages to one shard, in a queue for each key.
 //!
 //! ```text
-//!   first call ─▶ Due ─ next_due ─▶ Taken ─ begin ─▶ Running ─ idle, suspend, close ─▶ Ending
-//!                  ▲                                    │                                 │
-//!                  └────────── calls wait ─────────── finish ◀────────────────────────────┘
+//!   first call ─▶ Due ─ next_due ─▶ Taken ─ begin ─▶ Running ─ idle, suspend, stop ─▶ Ending
+//!                  ▲                                    │                                │
+//!                  └────────── calls wait ─────────── finish ◀───────────────────────────┘
 //! ```
 //!
 //! The sender puts a call into the queue of its key and wakes the receiver, so the task of the shard is not involved.
 //! A queue outlives its receiver: calls that arrive while one ends wait for the next. An empty queue has no buffer, and
-//! no key has a timer.
+//! no key has a timer. [`draining`] says how a shard ends.
+
+mod draining;
+mod queue;
+mod receiver;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::task::{Context, Poll, Waker, ready};
+use std::time::Duration;
 
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use serde::de::DeserializeOwned;
+use tokio::sync::{Notify, Semaphore, oneshot};
 use tokio::time::Instant;
 
-use super::inbox::{CallDispatcher, Inbox, InboxItem, MAX_INBOX_BYTES};
-use super::mailbox::Message;
+use self::draining::Admission;
+pub(super) use self::draining::AwaitedCall;
+pub(crate) use self::draining::OwnWork;
+use self::queue::{AbandonedCalls, KeyQueue, KeyQueuePhase, run_catching_drop_panic};
+pub(crate) use self::receiver::{KeyReceiver, ReceiverEnd, ReceiverSignals};
+use super::inbox::{CallDispatcher, CallOutcome, CallReplyGuard, Inbox, InboxItem, MAX_INBOX_BYTES, MessageBody};
 use super::message_key::MessageKey;
 use super::packet::UndeliveredReason;
-use super::protocol::RoleProtocol;
-use crate::driver::panic_guard::catch_panic;
+use super::router::MessageRouter;
+use crate::engine::CastDropReason;
 use crate::sync::IgnorePoison as _;
 
 /// The queues of a shard.
 pub(crate) struct KeyedInbox {
+    router: Arc<MessageRouter>,
+    role: String,
     state: Mutex<KeyedInboxState>,
     /// A key is due.
     due: Notify,
+    /// The inbox was resumed, or has stopped to drain.
+    reopened: Notify,
+    /// The messages for which the tasks of this shard wait.
+    awaited_calls: AtomicUsize,
     /// One permit for each key. All shards of a type on this node share them.
     room: Arc<Semaphore>,
     calls_per_key: usize,
@@ -44,95 +60,24 @@ struct KeyedInboxState {
     bytes: usize,
     /// The number of receivers so far.
     generations: u64,
+    /// When each [`OwnWork`] began.
+    own_work: Vec<Instant>,
     is_resumed: bool,
-    is_closed: bool,
+    admission: Admission,
 }
 
-struct KeyQueue {
-    calls: VecDeque<InboxItem>,
-    phase: KeyQueuePhase,
-    /// Identifies the present receiver.
-    generation: u64,
-    /// Whether the present receiver has taken a call.
-    has_served: bool,
-    /// Set while the receiver waits for a call.
-    waker: Option<Waker>,
-    idle_sweeps: u32,
-    /// Held until the receiver asks for its first call.
-    start_permit: Option<OwnedSemaphorePermit>,
-    _room: OwnedSemaphorePermit,
+/// A receiver that has not asked for a message for a while.
+pub(crate) struct BusyKey {
+    pub(crate) key: MessageKey,
+    pub(crate) lasted: Duration,
+    pub(crate) is_starting: bool,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum KeyQueuePhase {
-    Due,
-    Taken,
-    Running,
-    Ending,
-}
-
-/// How the receiver of a key has ended.
-pub(crate) enum ReceiverEnd {
-    Returned,
-    Failed(String),
-    /// The key has another type.
-    KeyNotUnderstood(String),
-    /// The key belongs to another shard.
-    Misrouted,
-}
-
-/// Takes the calls for one key.
-#[derive(Clone)]
-pub(crate) struct KeyReceiver {
-    inbox: Arc<KeyedInbox>,
-    key: MessageKey,
-    generation: u64,
-}
-
-impl KeyQueue {
-    fn new(room: OwnedSemaphorePermit) -> Self {
-        Self {
-            calls: VecDeque::new(),
-            phase: KeyQueuePhase::Due,
-            generation: 0,
-            has_served: false,
-            waker: None,
-            idle_sweeps: 0,
-            start_permit: None,
-            _room: room,
-        }
-    }
-
-    fn ask_to_end(&mut self) {
-        if self.phase != KeyQueuePhase::Due {
-            self.phase = KeyQueuePhase::Ending;
-            self.waker.take().into_iter().for_each(Waker::wake);
-        }
-    }
-
-    /// Moves the first calls to `abandoned`, as long as their callers no longer wait. Returns their size.
-    fn take_abandoned_calls(&mut self, abandoned: &mut AbandonedCalls) -> usize {
-        let mut bytes = 0;
-        while self.calls.front().is_some_and(|call| !call.should_process(Instant::now())) {
-            let Some(call) = self.calls.pop_front() else { break };
-            bytes += call.body.encoded_len();
-            abandoned.0.push(call);
-        }
-        bytes
-    }
-}
-
-/// Calls whose callers no longer wait. Declare this before the lock is taken, so that it is dropped after the lock is
-/// released: the `Drop` of a value may call an entity.
-#[derive(Default)]
-struct AbandonedCalls(Vec<InboxItem>);
-
-impl Drop for AbandonedCalls {
-    fn drop(&mut self) {
-        for call in self.0.drain(..) {
-            run_catching_drop_panic(|| call.drop_without_reply());
-        }
-    }
+/// Why a call of a shard to its own entity has no answer.
+pub(crate) enum OwnCallError {
+    /// It may succeed later.
+    NotBegun,
+    Refused,
 }
 
 impl CallDispatcher for KeyedInbox {
@@ -140,12 +85,12 @@ impl CallDispatcher for KeyedInbox {
         let mut abandoned = AbandonedCalls::default();
         let mut guard = self.lock();
         let (state, bytes) = (&mut *guard, call.body.encoded_len());
-        if state.is_closed {
+        if !self.admits(state.admission) {
             return Err((UndeliveredReason::Ended, call));
         }
         // An entity that hangs must not fill the shard with calls for which no caller waits.
         if let Some(queue) = state.queues.get_mut(key) {
-            state.bytes -= queue.take_abandoned_calls(&mut abandoned);
+            state.bytes -= queue.take_abandoned_calls(Instant::now(), &mut abandoned);
         }
         if state.bytes + bytes > MAX_INBOX_BYTES {
             return Err((UndeliveredReason::Full, call));
@@ -168,17 +113,55 @@ impl CallDispatcher for KeyedInbox {
         queue.idle_sweeps = 0;
         let waker = queue.waker.take();
         drop(guard);
-        waker.into_iter().for_each(Waker::wake);
+        if let Some(waker) = waker {
+            waker.wake();
+        }
         Ok(())
     }
 }
 
 impl KeyedInbox {
-    /// Takes the calls to a role from now on. It begins [suspended](Self::suspend).
-    pub(crate) fn attach(inbox: &Inbox, room: Arc<Semaphore>, calls_per_key: usize) -> Arc<Self> {
-        let keyed = Arc::new(Self { state: Mutex::default(), due: Notify::new(), room, calls_per_key });
-        inbox.set_dispatcher(Arc::<Self>::clone(&keyed));
+    /// Takes the messages to a role from now on. It begins [suspended](Self::suspend).
+    pub(crate) fn attach(
+        router: Arc<MessageRouter>,
+        role: &str,
+        inbox: &Inbox,
+        room: Arc<Semaphore>,
+        calls_per_key: usize,
+    ) -> Arc<Self> {
+        let keyed = Arc::new(Self {
+            router,
+            role: role.to_owned(),
+            state: Mutex::default(),
+            due: Notify::new(),
+            reopened: Notify::new(),
+            awaited_calls: AtomicUsize::new(0),
+            room,
+            calls_per_key,
+        });
+        for early in inbox.set_dispatcher(Arc::<Self>::clone(&keyed)) {
+            if let Err((why, item)) = inbox.push(early) {
+                keyed.reject(item, why);
+            }
+        }
         keyed
+    }
+
+    /// Calls an entity of this very instance, without a timeout.
+    pub(crate) async fn call_own<R: DeserializeOwned + Send + 'static>(
+        self: &Arc<Self>,
+        key: &MessageKey,
+        call: impl Send + 'static,
+    ) -> Result<R, OwnCallError> {
+        let _awaited = AwaitedCall::new(Arc::clone(self));
+        let (caller, outcome) = CallReplyGuard::for_local_caller();
+        let call = InboxItem::call(MessageBody::Value(Box::new(call)), caller, self.router.local_node.replica(), None);
+        self.dispatch(key, call).map_err(|_| OwnCallError::NotBegun)?;
+        match outcome.await {
+            Ok(CallOutcome::Reply(answer)) => answer.into_value().map_err(|_| OwnCallError::Refused),
+            Ok(CallOutcome::NotBegun(UndeliveredReason::Ended, _)) => Err(OwnCallError::NotBegun),
+            _ => Err(OwnCallError::Refused),
+        }
     }
 
     /// The next key that needs a receiver. The caller must [`finish`](Self::finish) it. Cancel safe.
@@ -199,25 +182,33 @@ impl KeyedInbox {
     }
 
     /// The receiver for a key that was due; `None` if no caller waits any more, or if it would have to end at once.
-    pub(crate) fn begin(self: &Arc<Self>, key: &MessageKey, permit: OwnedSemaphorePermit) -> Option<KeyReceiver> {
+    pub(crate) fn begin(self: &Arc<Self>, key: &MessageKey) -> Option<(KeyReceiver, ReceiverSignals)> {
         let mut abandoned = AbandonedCalls::default();
+        let now = Instant::now();
         let state = &mut *self.lock();
         let queue = state.queues.get_mut(key)?;
-        state.bytes -= queue.take_abandoned_calls(&mut abandoned);
+        state.bytes -= queue.take_abandoned_calls(now, &mut abandoned);
         if queue.calls.is_empty() || queue.phase != KeyQueuePhase::Taken {
             queue.ask_to_end();
             return None;
         }
         state.generations += 1;
-        (queue.phase, queue.generation, queue.start_permit) = (KeyQueuePhase::Running, state.generations, Some(permit));
-        Some(KeyReceiver { inbox: Arc::clone(self), key: key.clone(), generation: state.generations })
+        let (until_started, started) = oneshot::channel();
+        let (until_ended, ended) = oneshot::channel();
+        queue.phase = KeyQueuePhase::Running;
+        queue.generation = state.generations;
+        queue.busy_since = Some(now);
+        queue.until_started = Some(until_started);
+        queue.until_ended = Some(until_ended);
+        let receiver = KeyReceiver { inbox: Arc::clone(self), key: key.clone(), generation: state.generations };
+        Some((receiver, ReceiverSignals { started, ended }))
     }
 
     /// The receiver of a key is gone. Calls that wait make the key due again, unless this receiver ended by itself
     /// without taking any: the next one would do the same, so the callers get the reason.
     pub(crate) fn finish(&self, key: MessageKey, end: &ReceiverEnd) {
         let mut state = self.lock();
-        let Some(KeyQueue { calls, phase, has_served, _room: room, .. }) = state.queues.remove(&key) else { return };
+        let Some(KeyQueue { calls, phase, has_served, room, .. }) = state.queues.remove(&key) else { return };
         let is_due = match end {
             ReceiverEnd::Returned => has_served || phase == KeyQueuePhase::Ending,
             ReceiverEnd::Failed(_) => has_served,
@@ -231,14 +222,12 @@ impl KeyedInbox {
         state.bytes -= calls.iter().map(|call| call.body.encoded_len()).sum::<usize>();
         drop(state);
         for call in calls {
-            run_catching_drop_panic(|| match end {
-                ReceiverEnd::Returned => call.refuse("the entity ended before it took a call"),
-                ReceiverEnd::Failed(why) => call.refuse(&format!("the entity failed to start: {why}")),
-                ReceiverEnd::KeyNotUnderstood(why) => {
-                    call.reject_as_undelivered(UndeliveredReason::NotUnderstood(why.clone()));
-                }
-                ReceiverEnd::Misrouted => call.reject_as_undelivered(UndeliveredReason::Ended),
-            });
+            match end {
+                ReceiverEnd::Returned => self.refuse(call, "the entity ended before it took a call"),
+                ReceiverEnd::Failed(why) => self.refuse(call, &format!("the entity failed to start: {why}")),
+                ReceiverEnd::KeyNotUnderstood(why) => self.reject(call, UndeliveredReason::NotUnderstood(why.clone())),
+                ReceiverEnd::Misrouted => self.reject(call, UndeliveredReason::Ended),
+            }
         }
     }
 
@@ -256,24 +245,49 @@ impl KeyedInbox {
     pub(crate) fn suspend(&self) {
         let mut state = self.lock();
         state.is_resumed = false;
-        state.queues.values_mut().for_each(KeyQueue::ask_to_end);
+        for queue in state.queues.values_mut() {
+            queue.ask_to_end();
+        }
     }
 
     pub(crate) fn resume(&self) {
         self.lock().is_resumed = true;
         self.due.notify_one();
+        self.reopened.notify_waiters();
     }
 
-    /// Asks all receivers to end, and returns the calls that wait to their callers, which send them again.
-    pub(crate) fn close(&self) {
-        let closed = KeyedInboxState { is_closed: true, ..KeyedInboxState::default() };
-        let queues = std::mem::replace(&mut *self.lock(), closed).queues;
-        for mut queue in queues.into_values() {
-            queue.ask_to_end();
-            for call in queue.calls {
-                run_catching_drop_panic(|| call.reject_as_undelivered(UndeliveredReason::Ended));
+    /// Up to `most` keys that have a receiver, in order.
+    pub(crate) fn live_keys(&self, after: Option<&MessageKey>, most: usize) -> Vec<MessageKey> {
+        use std::ops::Bound::{Excluded, Unbounded};
+        let state = self.lock();
+        let queues = state.queues.range((after.map_or(Unbounded, Excluded), Unbounded));
+        queues.filter(|(_, queue)| queue.generation > 0).map(|(key, _)| key.clone()).take(most).collect()
+    }
+
+    pub(crate) fn busy_keys(&self, at_least: Duration) -> Vec<BusyKey> {
+        let mut busy = Vec::new();
+        for (key, queue) in &self.lock().queues {
+            if let Some(lasted) = queue.busy_since.map(|since| since.elapsed()).filter(|lasted| *lasted >= at_least) {
+                busy.push(BusyKey { key: key.clone(), lasted, is_starting: queue.until_started.is_some() });
             }
         }
+        busy
+    }
+
+    /// A caller gets the reason, and a cast is counted.
+    fn refuse(&self, item: InboxItem, why: &str) {
+        if item.caller.is_none() {
+            self.router.count_dropped_casts(&self.role, CastDropReason::Ended, 1);
+        }
+        run_catching_drop_panic(|| item.refuse(why));
+    }
+
+    /// A caller learns that its call was not begun, and a cast is counted.
+    fn reject(&self, item: InboxItem, why: UndeliveredReason) {
+        if item.caller.is_none() {
+            self.router.count_dropped_casts(&self.role, why.to_cast_drop_reason(), 1);
+        }
+        run_catching_drop_panic(|| item.reject_as_undelivered(why));
     }
 
     fn lock(&self) -> MutexGuard<'_, KeyedInboxState> {
@@ -281,44 +295,8 @@ impl KeyedInbox {
     }
 }
 
-impl KeyReceiver {
-    pub(crate) fn key(&self) -> &MessageKey {
-        &self.key
-    }
-
-    /// The next call with the types of `P`; `None` once this receiver is asked to end.
-    pub(crate) fn poll_next<P: RoleProtocol>(&self, context: &Context<'_>) -> Poll<Option<Message<P>>> {
-        while let Some(InboxItem { body, caller, from, .. }) = ready!(self.poll_item(context)) {
-            if let Some(call) = caller.and_then(|caller| Message::decode_call(body, caller, from)) {
-                return Poll::Ready(Some(call));
-            }
-        }
-        Poll::Ready(None)
-    }
-
-    fn poll_item(&self, context: &Context<'_>) -> Poll<Option<InboxItem>> {
-        let mut abandoned = AbandonedCalls::default();
-        let state = &mut *self.inbox.lock();
-        let queue = state.queues.get_mut(&self.key).filter(|queue| queue.generation == self.generation);
-        let Some(queue) = queue else { return Poll::Ready(None) };
-        queue.start_permit = None;
-        if queue.phase != KeyQueuePhase::Running {
-            return Poll::Ready(None);
-        }
-        state.bytes -= queue.take_abandoned_calls(&mut abandoned);
-        let Some(call) = queue.calls.pop_front() else {
-            (queue.calls, queue.waker) = (VecDeque::new(), Some(context.waker().clone()));
-            return Poll::Pending;
-        };
-        state.bytes -= call.body.encoded_len();
-        queue.has_served = true;
-        Poll::Ready(Some(call))
-    }
-}
-
-/// Runs a function that may drop a value of the application.
-fn run_catching_drop_panic(function: impl FnOnce()) {
-    if let Err(why) = catch_panic(function) {
-        tracing::error!(why, "a message panicked while it was dropped");
+impl std::fmt::Debug for KeyedInbox {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("KeyedInbox").field("role", &self.role).finish_non_exhaustive()
     }
 }

@@ -8,7 +8,7 @@ use std::task::Poll;
 
 use serde::Serialize;
 
-use super::inbox::{CallReplyGuard, Inbox, InboxItem, MessageBody};
+use super::inbox::{CallReplyGuard, Inbox, InboxItem};
 use super::packet::{self, UndeliveredReason};
 use super::protocol::RoleProtocol;
 use super::router::MessageRouter;
@@ -87,35 +87,29 @@ impl<P: RoleProtocol> Mailbox<P> {
                     item = self.inbox.next() => item?,
                 },
             };
-            if let Some(message) = self.decode_item(item) {
+            if let Some(message) = Message::decode(item, &self.router, &self.role) {
                 return Some(message);
             }
         }
     }
-
-    /// The message in an item; `None` if it has other types.
-    fn decode_item(&self, item: InboxItem) -> Option<Message<P>> {
-        let InboxItem { body, caller, from, .. } = item;
-        match caller {
-            Some(caller) => return Message::decode_call(body, caller, from),
-            None => match body.into_value() {
-                Ok(cast) => return Some(Message::Cast(cast)),
-                Err(why) => {
-                    tracing::debug!(%from, why, "a cast was dropped, because it cannot be decoded");
-                    self.router.count_dropped_casts(&self.role, CastDropReason::NotUnderstood, 1);
-                }
-            },
-        }
-        None
-    }
 }
 
 impl<P: RoleProtocol> Message<P> {
-    /// The call in a body. If it has another type, the caller is told so.
-    pub(super) fn decode_call(body: MessageBody, caller: CallReplyGuard, from: ReplicaId) -> Option<Self> {
-        match body.into_value() {
-            Ok(call) => return Some(Self::Call(call, Responder { caller, from, reply: PhantomData })),
-            Err(why) => caller.reply_undelivered(UndeliveredReason::NotUnderstood(why), None),
+    /// The message in an item. If it has another type, a caller is told so, and a cast is counted.
+    pub(super) fn decode(item: InboxItem, router: &MessageRouter, role: &str) -> Option<Self> {
+        let InboxItem { body, caller, from, .. } = item;
+        match caller {
+            Some(caller) => match body.into_value() {
+                Ok(call) => return Some(Self::Call(call, Responder { caller, from, reply: PhantomData })),
+                Err(why) => caller.reply_undelivered(UndeliveredReason::NotUnderstood(why), None),
+            },
+            None => match body.into_value() {
+                Ok(cast) => return Some(Self::Cast(cast)),
+                Err(why) => {
+                    tracing::debug!(%from, why, "a cast was dropped, because it cannot be decoded");
+                    router.count_dropped_casts(role, CastDropReason::NotUnderstood, 1);
+                }
+            },
         }
         None
     }

@@ -11,6 +11,10 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::error::MessageError;
 use super::packet;
+use crate::driver::panic_guard::catch_panic;
+use crate::text::excerpt;
+use crate::typed::agenda_index::shard_of_hash;
+use crate::typed::to_json;
 
 /// Maximum length of an encoded key, in bytes.
 const MAX_ENTITY_KEY_BYTES: u16 = 1_024;
@@ -28,7 +32,15 @@ impl MessageKey {
         if bytes.len() > MAX_ENTITY_KEY_BYTES.into() {
             return Err(MessageError::TooLarge { bytes: bytes.len(), limit: MAX_ENTITY_KEY_BYTES.into() });
         }
-        Ok(Self { hash: xxh3_64(&bytes), bytes })
+        Ok(Self::from_encoded(bytes))
+    }
+
+    pub(crate) fn from_encoded(bytes: Bytes) -> Self {
+        Self { hash: xxh3_64(&bytes), bytes }
+    }
+
+    pub(crate) fn encoded(&self) -> &Bytes {
+        &self.bytes
     }
 
     /// The value. Other bytes than those that the value encodes to are refused: they would give it a second entity.
@@ -40,9 +52,17 @@ impl MessageKey {
         Ok(key)
     }
 
-    /// The index of its shard. All nodes and all versions must compute the same.
+    /// The key for people: as JSON, or else its bytes. This runs code of the application.
+    pub(crate) fn describe<K: Serialize + DeserializeOwned>(&self) -> String {
+        match catch_panic(|| to_json(&self.decode::<K>()?)) {
+            Ok(Ok(json)) => excerpt(&json),
+            _ => excerpt(&self.bytes.escape_ascii()),
+        }
+    }
+
+    /// The index of its shard.
     pub(crate) fn shard(&self, shards: u32) -> u32 {
-        self.hash.checked_rem(shards.into()).and_then(|index| index.try_into().ok()).unwrap_or(0)
+        shard_of_hash(self.hash, shards)
     }
 
     /// A copy that does not keep the frame alive in which the key arrived.
@@ -50,7 +70,7 @@ impl MessageKey {
         Self { hash: self.hash, bytes: Bytes::copy_from_slice(&self.bytes) }
     }
 
-    /// The body of a call with this key.
+    /// The body of a message with this key.
     pub(super) fn prepend_to(&self, value: &[u8]) -> Bytes {
         let length = u16::try_from(self.bytes.len()).unwrap_or(u16::MAX);
         [&length.to_le_bytes()[..], &self.bytes[..], value].concat().into()

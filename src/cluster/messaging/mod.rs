@@ -50,7 +50,7 @@ pub(crate) use error::answer_not_understood;
 pub use error::{HandlerError, MessageError};
 pub(crate) use handler::{ErasedHandler, erase_handler_types, spawn_handler};
 pub(crate) use inbox::Inbox;
-pub(crate) use keyed_inbox::{KeyReceiver, KeyedInbox, ReceiverEnd};
+pub(crate) use keyed_inbox::{BusyKey, KeyReceiver, KeyedInbox, OwnCallError, OwnWork, ReceiverEnd, ReceiverSignals};
 pub use mailbox::{Mailbox, Message, Responder};
 pub(crate) use message_key::MessageKey;
 pub use node_ref::NodeRef;

@@ -12,7 +12,7 @@ use super::inbox::{InboxItem, MessageBody};
 use super::message_key::MessageKey;
 use super::packet::{self, UndeliveredReason};
 use super::route::{Destination, Route};
-use super::router::MessageRouter;
+use super::router::{MessageRouter, check_body_size};
 use super::{MessageError, RoleProtocol};
 use crate::engine::CastDropReason;
 
@@ -93,10 +93,12 @@ impl<P: RoleProtocol> RoleRef<P> {
     /// [`MessageError`] if the message certainly does not arrive.
     pub fn cast(&self, cast: P::Cast) -> Result<(), MessageError> {
         let bytes = packet::encode_and_verify_body(&cast).map_err(|why| MessageError::NotUnderstood { why })?;
-        let route = &self.route;
+        let relocated = self.route.relocated();
+        let route = relocated.as_ref().unwrap_or(&self.route);
+        let bytes = route.with_key(bytes);
         let status = route.status_if_role_known()?;
         let refused = |why, node: &str| route.undelivered_error(&why, node, Duration::ZERO);
-        let host = match route.choose(&status) {
+        let host = match route.choose(&status, || false) {
             Some(Destination::Local(inbox)) => {
                 let item = InboxItem::cast(MessageBody::Value(Box::new(cast)), status.replica, Some(bytes.clone()));
                 match inbox.push_local(route.key(), item) {
@@ -108,8 +110,17 @@ impl<P: RoleProtocol> RoleRef<P> {
             Some(Destination::Remote(host)) => Some(host),
             None => None,
         };
-        let host = host.ok_or_else(|| refused(UndeliveredReason::NoReceiver, ""))?;
-        route.router.send_cast(host.replica, &route.role, &bytes, true).map_err(|why| refused(why, host.node.as_str()))
+        if let Some(host) = host {
+            let sent = route.router.send_cast(host.replica, &route.role, &bytes, true);
+            return sent.map_err(|why| refused(why, host.node.as_str()));
+        }
+        if route.key().is_none() || !route.is_located() {
+            return Err(refused(UndeliveredReason::NoReceiver, ""));
+        }
+        // The sender does not know of shards, so it should not notice that one moves.
+        check_body_size(&bytes).map_err(|why| refused(why, ""))?;
+        route.router.queue_cast_for_successor(&route.role, Some(bytes));
+        Ok(())
     }
 
     /// Sends a message without an answer to one instance, and waits until its mailbox has it, for at most `timeout`.
@@ -126,7 +137,10 @@ impl<P: RoleProtocol> RoleRef<P> {
     /// Cancel safe: if the future is dropped, the message arrives once or not at all.
     pub async fn cast_within(&self, cast: P::Cast, timeout: Duration) -> Result<(), MessageError> {
         let bytes = packet::encode_and_verify_body(&cast).map_err(|why| MessageError::NotUnderstood { why })?;
-        Delivery::cast(MessageBody::Value(Box::new(cast)), bytes, timeout).run(&self.route).await.map(drop)
+        Delivery::cast(MessageBody::Value(Box::new(cast)), self.route.with_key(bytes), timeout)
+            .run(&self.route)
+            .await
+            .map(drop)
     }
 
     /// Sends a message without an answer to all running instances, as [`RoleRef::cast`] does to one. Returns the

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use bytes::Bytes;
+
 use super::backoff::role_hosts;
 use super::error::{MessageError, undelivered_message_error};
 use super::inbox::Inbox;
@@ -12,6 +14,9 @@ use super::packet::{MessageTarget, UndeliveredReason};
 use super::router::MessageRouter;
 use crate::engine::{Phase, RoleHost, Status};
 use crate::roles::{ClaimState, ShardName, first_shard_role_name, shard_role_name};
+
+/// For this long after its start, a node waits for other nodes to declare an entity type.
+const DECLARATION_WAIT: Duration = Duration::from_secs(10);
 
 /// A role, and the rule that chooses among its instances.
 #[derive(Clone)]
@@ -69,12 +74,22 @@ impl Route {
         Some(Self::to_key(Arc::clone(&self.router), ShardName::parse(&self.role)?.entity, Arc::clone(key)))
     }
 
+    /// The body of a message between nodes.
+    pub(super) fn with_key(&self, value: Bytes) -> Bytes {
+        self.key().map(|key| key.prepend_to(&value)).unwrap_or(value)
+    }
+
     /// The status of this node; an error if the node is gone, or is ready and knows no such role.
     pub(super) fn status_if_role_known(&self) -> Result<Arc<Status>, MessageError> {
         let status = self.router.local_node.status().ok_or_else(|| self.router.local_node.node_stopped_error())?;
         let is_unknown = match self.rule {
             RouteRule::InTurn(_) => status.role(&self.role).is_none(),
-            RouteRule::ByKey { is_located, .. } => !is_located && status.role(&self.role).is_none(),
+            RouteRule::ByKey { is_located, .. } => {
+                !is_located
+                    && status.role(&self.role).is_none()
+                    && status.agreed
+                    && self.router.age() >= DECLARATION_WAIT
+            }
         };
         // A joining node may not know the role yet. The roles of a leaving node may still have messages to send.
         if is_unknown && !matches!(status.phase, Phase::Joining | Phase::Left) {
@@ -83,22 +98,38 @@ impl Route {
         Ok(status)
     }
 
-    pub(super) fn choose<'a>(&self, status: &'a Status) -> Option<Destination<'a>> {
+    /// `may_enter_draining` is asked only if no instance of a shard runs.
+    pub(super) fn choose<'a>(
+        &self,
+        status: &'a Status,
+        may_enter_draining: impl FnOnce() -> bool,
+    ) -> Option<Destination<'a>> {
         match &self.rule {
             RouteRule::InTurn(_) => {
                 let local = self.preferred_local_inbox(status).map(Destination::Local);
                 local.or_else(|| self.next_remote_instance(status).map(Destination::Remote))
             }
             RouteRule::ByKey { is_located: false, .. } => None,
-            RouteRule::ByKey { .. } => self.choose_shard_host(status),
+            RouteRule::ByKey { .. } => self.choose_shard_host(status, may_enter_draining),
         }
     }
 
     /// Of several instances, as after a partition, all callers choose the one that stays.
-    fn choose_shard_host<'a>(&self, status: &'a Status) -> Option<Destination<'a>> {
+    fn choose_shard_host<'a>(
+        &self,
+        status: &'a Status,
+        may_enter_draining: impl FnOnce() -> bool,
+    ) -> Option<Destination<'a>> {
         let role = status.role(&self.role)?;
         let running = role.hosts.iter().filter(|host| is_accepting_messages(host));
-        match running.min_by_key(|host| (!role.assigned.contains(&host.node), host.started)) {
+        let mut host = running.min_by_key(|host| (!role.assigned.contains(&host.node), host.started));
+        if host.is_none() {
+            host = role.hosts.iter().find(|host| matches!(host.state, ClaimState::Draining { .. }));
+            if host.is_some() && !may_enter_draining() {
+                return None;
+            }
+        }
+        match host {
             Some(host) if host.replica != status.replica => Some(Destination::Remote(host)),
             _ => self.local_inbox().map(Destination::Local),
         }
@@ -142,7 +173,12 @@ impl Route {
     }
 
     pub(super) fn undelivered_error(&self, why: &UndeliveredReason, node: &str, after: Duration) -> MessageError {
-        undelivered_message_error(why, &self.role, node, after, self.router.local_node.end_reason())
+        let here = &self.router.local_node;
+        let is_type_unknown = self.relocated().is_some_and(|route| !route.is_located());
+        if is_type_unknown && here.statuses.get().phase != Phase::Joining {
+            return MessageError::NoSuchRole { role: self.role.to_string() };
+        }
+        undelivered_message_error(why, &self.role, node, after, here.end_reason())
     }
 }
 

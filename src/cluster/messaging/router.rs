@@ -68,6 +68,7 @@ pub(crate) struct MessageRouter {
     /// Set at the start.
     pub(crate) topics: OnceLock<Arc<dyn TopicTransport>>,
     clock: Clock,
+    started: Instant,
     calls: Mutex<PendingCalls>,
     pub(crate) call_metrics: Mutex<CallMetrics>,
     roles: Mutex<BTreeMap<String, Arc<Inbox>>>,
@@ -131,6 +132,7 @@ impl MessageRouter {
             messaging,
             topics: OnceLock::new(),
             clock,
+            started: Instant::now(),
             calls,
             call_metrics: measured,
             roles,
@@ -140,6 +142,11 @@ impl MessageRouter {
         let recipient: Weak<Self> = Arc::downgrade(&router);
         router.messaging.set_recipient(recipient);
         router
+    }
+
+    /// The time since the start of the node.
+    pub(super) fn age(&self) -> Duration {
+        self.started.elapsed()
     }
 
     /// Opens the inbox of a role whose task starts here.

@@ -32,8 +32,8 @@ use crate::persistence::Disk;
 use crate::recording::{EventLogBuffer, RecordingWriter};
 use crate::seal::KeySet;
 use crate::sync::IgnorePoison as _;
-use crate::time::WallTime;
 use crate::time::span::saturating_millis;
+use crate::time::{Stamp, WallTime};
 
 /// How long the calls of a handle wait.
 #[derive(Clone, Copy, Debug)]
@@ -137,6 +137,11 @@ impl Node {
     /// The time of the cluster, as this node estimates it.
     pub(crate) fn cluster_time(&self) -> WallTime {
         self.context.store.time_of_day(self.context.now())
+    }
+
+    /// The same as a stamp, which never steps back.
+    pub(crate) fn stamp_time(&self) -> Stamp {
+        self.context.store.estimated(self.context.now())
     }
 
     pub(crate) fn events(&self) -> broadcast::Receiver<Event> {

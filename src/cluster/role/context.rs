@@ -3,12 +3,14 @@
 use std::error::Error;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
+use tokio::sync::Semaphore;
 
 use crate::cluster::Cluster;
-use crate::cluster::messaging::{Inbox, Mailbox, RoleProtocol};
+use crate::cluster::messaging::{Inbox, KeyedInbox, Mailbox, RoleProtocol};
 use crate::driver::{RoleNotReadyGuard, RoleTaskControl};
 use crate::roles::{FencingToken, RoleSpec};
 use crate::text::Escaped;
@@ -176,8 +178,17 @@ impl RoleContext {
         Mailbox::new(router, self.spec.name.clone(), Arc::clone(&self.inbox), self.control.clone())
     }
 
-    pub(crate) fn inbox(&self) -> &Inbox {
-        &self.inbox
+    /// Makes this role a shard: its messages have keys, and it declines moves while it is busy.
+    pub(crate) fn keyed_inbox(&self, room: Arc<Semaphore>, calls_per_key: usize) -> Arc<KeyedInbox> {
+        let router = Arc::clone(&self.cluster.node.router);
+        let inbox = KeyedInbox::attach(router, &self.spec.name, &self.inbox, room, calls_per_key);
+        self.control.set_move_check(Arc::<KeyedInbox>::clone(&inbox));
+        inbox
+    }
+
+    /// How long the task may take to end.
+    pub(crate) fn stop_grace(&self) -> Duration {
+        self.spec.stop_grace.unwrap_or(self.cluster.node.timeouts.stop_grace)
     }
 
     /// Waits until the task is asked to end.

@@ -1,12 +1,13 @@
 //! [`SavedTable`]: the versions of saved entities, by encoded key. A write replaces only what its caller has read.
 
 use std::marker::PhantomData;
-use std::sync::Arc;
 
 use super::{Table, WriteError};
 use crate::sabotage::{Rule, is_broken};
 use crate::store::StoreTransaction;
-use crate::typed::saved::{Saved, SavedVersion};
+use crate::typed::agenda::Lane;
+use crate::typed::agenda_index::AgendaIndex;
+use crate::typed::saved::{Saved, SavedVersion, ranked_versions};
 use crate::typed::{ReplicaShareRows, ReplicaSharesOfKey, replica_share_row_key, replica_share_row_value};
 
 /// A table of saved states, without its types.
@@ -31,9 +32,28 @@ impl SavedTable {
         self.read(key) == *read
     }
 
-    /// The keys with several versions, and those of deleted entities.
-    pub(crate) fn unsettled_keys(&self) -> Vec<Arc<[u8]>> {
-        self.0.shared.groups.as_ref().map(|groups| groups.unsettled_keys()).unwrap_or_default()
+    /// The winning version of a key.
+    pub(crate) fn version(&self, key: &[u8]) -> Option<SavedVersion> {
+        ranked_versions(&self.read(key)).ok()?.into_iter().next()
+    }
+
+    /// Uses the keys that have work. No row of this table can change meanwhile.
+    pub(crate) fn with_agenda<R>(&self, use_agenda: impl FnOnce(&mut AgendaIndex) -> R) -> R {
+        match &self.0.shared.groups {
+            Some(groups) => groups.with_agenda(use_agenda),
+            None => use_agenda(&mut AgendaIndex::default()),
+        }
+    }
+
+    /// Lets the agenda follow the number of shards, and the corrections of the time.
+    pub(crate) fn configure_agenda(&self, shards: u32) {
+        if let Some(groups) = &self.0.shared.groups {
+            groups.configure_agenda(shards, self.0.context.store.timeline());
+        }
+    }
+
+    pub(crate) fn lane_len(&self, lane: Lane) -> usize {
+        self.with_agenda(|agenda| agenda.len(lane))
     }
 
     /// The number of keys, with those of entities that were just deleted.

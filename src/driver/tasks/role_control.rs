@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   owner ── stop ───▶ RoleTaskControl::wait_for_stop_request
+//!         ── move? ──▶ the check of RoleTaskControl::set_move_check
 //!         ◀─ ready ─── the last RoleNotReadyGuard is dropped, or there is none after the first poll
 //!         ◀─ state ─── RoleTaskControl::set_handover_state
 //!         ── state ──▶ RoleTaskControl::predecessor_state
@@ -9,7 +10,8 @@
 //! ```
 
 use std::panic::AssertUnwindSafe;
-use std::sync::{Arc, Mutex};
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::Bytes;
 use tokio::sync::{OwnedRwLockReadGuard, RwLock};
@@ -27,9 +29,16 @@ pub struct RoleTaskControl {
     output: Arc<RoleReadinessAndHandoverState>,
 }
 
+/// Decides whether a role can end now for a move.
+pub(crate) trait MoveCheck: std::fmt::Debug + Send + Sync {
+    /// After `true`, the role is asked to end.
+    fn can_move(&self) -> Pin<Box<dyn Future<Output = bool> + Send + '_>>;
+}
+
 /// The values that the task sets.
 #[derive(Debug)]
 struct RoleReadinessAndHandoverState {
+    move_check: AssertUnwindSafe<OnceLock<Arc<dyn MoveCheck>>>,
     handover_state: Mutex<Option<Bytes>>,
     not_ready: Mutex<usize>,
     up: WatchSender<bool>,
@@ -49,6 +58,7 @@ impl RoleTaskControl {
         handed: Option<Bytes>,
     ) -> Self {
         let output = RoleReadinessAndHandoverState {
+            move_check: AssertUnwindSafe::default(),
             handover_state: Mutex::new(None),
             not_ready: Mutex::new(0),
             up: WatchSender::new(true),
@@ -90,6 +100,18 @@ impl RoleTaskControl {
     /// Sets the state that is handed over to the successor. The last call counts.
     pub fn set_handover_state(&self, state: Bytes) {
         *self.output.handover_state.lock().ignore_poison() = Some(state);
+    }
+
+    /// Lets the role decline moves. The first call counts.
+    pub(crate) fn set_move_check(&self, check: Arc<dyn MoveCheck>) {
+        self.output.move_check.get_or_init(|| check);
+    }
+
+    pub(in crate::driver) async fn can_move(&self) -> bool {
+        match self.output.move_check.get() {
+            Some(check) => check.can_move().await,
+            None => true,
+        }
     }
 
     /// Keeps the role in its start phase until the returned guard is dropped.

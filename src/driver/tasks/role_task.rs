@@ -5,7 +5,8 @@
 //!                             └─ returns, fails or panics before it is up ──────────▶ Failed
 //!   RaiseToken ─▶ RoleTaskControl::fencing_token
 //!   StopRole ─▶ asked to stop ─┬─ ends in any way ─────────────────▶ Stopped
-//!                              └─ stop grace passes, or AbortRole ─▶ aborted, Stopped
+//!        │                     └─ stop grace passes, or AbortRole ─▶ aborted, Stopped
+//!        └─ it may decline, and its check says no ────────────────▶ Stays
 //! ```
 //!
 //! An aborted task is dropped at its next await. A task that never reaches an await cannot be aborted, so it is not
@@ -13,8 +14,10 @@
 //! Then its tasks count as ended when they are asked to stop, and other nodes take over with higher fencing tokens.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -50,7 +53,7 @@ pub(crate) struct RoleTasks {
     stop_grace: Duration,
     running: BTreeMap<(String, InstanceId), RoleTaskControlSenders>,
     tasks: JoinSet<()>,
-    /// Reports of the tasks, in order: at most two for each start.
+    /// Reports of the tasks, in order.
     reports: mpsc::Receiver<RoleReport>,
     sender: mpsc::Sender<RoleReport>,
     /// The runtime of the tasks. `None`: the runtime that polls this.
@@ -61,9 +64,34 @@ pub(crate) struct RoleTasks {
 
 /// Signals to a task.
 struct RoleTaskControlSenders {
-    stop: WatchSender<bool>,
+    /// The task sets it too, when it agrees to a move.
+    stop: Arc<WatchSender<bool>>,
+    /// The task clears it when it declines.
+    is_asked_to_move: Arc<WatchSender<bool>>,
     abort: WatchSender<bool>,
     token: WatchSender<FencingToken>,
+}
+
+impl RoleTaskControlSenders {
+    /// Runs beside the role, on its runtime.
+    fn answer_move_requests(
+        &self,
+        control: RoleTaskControl,
+        stays: RoleReport,
+        reports: mpsc::Sender<RoleReport>,
+    ) -> impl Future<Output = Infallible> + use<> {
+        let stop = Arc::clone(&self.stop);
+        let is_asked = Arc::clone(&self.is_asked_to_move);
+        async move {
+            while is_asked.subscribe().wait_for(|is_asked| *is_asked).await.is_some() && !control.can_move().await {
+                is_asked.set(false);
+                // An error means that the driver is gone.
+                let _ = reports.send(stays.clone()).await;
+            }
+            stop.set(true);
+            std::future::pending().await
+        }
+    }
 }
 
 impl RoleTasks {
@@ -82,7 +110,8 @@ impl RoleTasks {
     /// before are reported as aborted.
     pub(in crate::driver) fn set_app_runtime_health(&mut self, pulse: Pulse) -> Vec<RoleReport> {
         self.hung = pulse == Pulse::Hung;
-        let asked = self.running.iter().filter(|(_, controls)| self.hung && controls.stop.get());
+        let is_asked = |controls: &RoleTaskControlSenders| controls.stop.get() || controls.is_asked_to_move.get();
+        let asked = self.running.iter().filter(|(_, controls)| self.hung && is_asked(controls));
         let asked: Vec<_> = asked.map(|(start, _)| start.clone()).collect();
         asked.into_iter().filter_map(|(role, started)| self.stop(role, started)).collect()
     }
@@ -96,7 +125,8 @@ impl RoleTasks {
             return None;
         }
         let controls = RoleTaskControlSenders {
-            stop: WatchSender::new(false),
+            stop: Arc::new(WatchSender::new(false)),
+            is_asked_to_move: Arc::new(WatchSender::new(false)),
             abort: WatchSender::new(false),
             token: WatchSender::new(start.token),
         };
@@ -106,6 +136,8 @@ impl RoleTasks {
             Ok(future) => future,
             Err(why) => return Some(RoleReport::Failed { role, started, why }),
         };
+        let stays = RoleReport::Stays { role: role.clone(), started };
+        let moves = controls.answer_move_requests(line.clone(), stays, self.sender.clone());
         self.running.insert((role.clone(), started), controls);
         let stop_grace = start.spec.stop_grace.unwrap_or(self.stop_grace);
         let up = RoleReport::Running { role: role.clone(), started };
@@ -113,8 +145,13 @@ impl RoleTasks {
         let start = RunningRoleTask { role, started, control: line, stop_grace, abort };
         let reports = self.sender.clone();
         let task = async move {
+            let report = tokio::select! {
+                biased;
+                report = start.supervise(task) => report,
+                never = moves => match never {},
+            };
             // An error means that the driver is gone.
-            let _ = reports.send(start.supervise(task).await).await;
+            let _ = reports.send(report).await;
         };
         let task = LogScope::current().attach(task);
         match &self.runtime {
@@ -124,9 +161,18 @@ impl RoleTasks {
         None
     }
 
+    /// As [`stop`](Self::stop). With `may_decline`, the check of the role decides first.
+    pub(crate) fn ask_to_stop(&mut self, role: String, started: InstanceId, may_decline: bool) -> Option<RoleReport> {
+        if !may_decline || self.hung {
+            return self.stop(role, started);
+        }
+        self.running.get(&(role, started))?.is_asked_to_move.set(true);
+        None
+    }
+
     /// Asks a role to stop. Does nothing if that start has ended, which was reported. If the runtime of the task hangs,
     /// the role is reported as aborted here, and its task is dropped when the runtime works again.
-    pub(crate) fn stop(&mut self, role: String, started: InstanceId) -> Option<RoleReport> {
+    fn stop(&mut self, role: String, started: InstanceId) -> Option<RoleReport> {
         let start = (role, started);
         self.running.get(&start)?.stop.set(true);
         if !self.hung {
@@ -159,7 +205,7 @@ impl RoleTasks {
             let (role, started) = report.start();
             let start = (role.to_owned(), started);
             let is_news = match report {
-                RoleReport::Running { .. } => self.running.contains_key(&start),
+                RoleReport::Running { .. } | RoleReport::Stays { .. } => self.running.contains_key(&start),
                 _ => self.running.remove(&start).is_some(),
             };
             // A task that was reported as aborted is not reported again.

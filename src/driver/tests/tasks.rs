@@ -74,7 +74,7 @@ async fn a_role_runs_until_it_is_asked_to_stop() {
     for role in ["gate", "panics when asked"] {
         node.push_outputs([start_role_output(role, 1), start_role_output(role, 1)]);
         assert_eq!(next_role_report(&mut node).await, format!("{role}@1 running"));
-        let stop = |at| Output::StopRole { role: role.to_owned(), started: instance_id(at) };
+        let stop = |at| Output::StopRole { role: role.to_owned(), started: instance_id(at), may_decline: false };
         // Stopping another start of the role has no effect.
         node.push_outputs([stop(7), start_role_output(role, 2)]);
         assert_eq!(next_role_report(&mut node).await, format!("{role}@2 running"));
@@ -104,7 +104,7 @@ async fn a_role_that_does_not_stop_is_dropped_after_its_grace() {
     node.push_outputs([start_role_output("stubborn", 1)]);
     assert_eq!(next_role_report(&mut node).await, "stubborn@1 running");
     let asked = tokio::time::Instant::now();
-    node.push_outputs([Output::StopRole { role: "stubborn".to_owned(), started: instance_id(1) }]);
+    node.push_outputs([Output::StopRole { role: "stubborn".to_owned(), started: instance_id(1), may_decline: false }]);
     assert_eq!(next_role_report(&mut node).await, "stubborn@1 aborted");
     assert!(asked.elapsed() >= Duration::from_millis(50));
 }
@@ -143,7 +143,7 @@ async fn a_role_decides_when_it_is_up_and_hands_over_its_state() {
     assert_eq!(next_role_report(&mut node).await, "quick@2 running", "the other one is still coming");
     go.send(true).unwrap();
     assert_eq!(next_role_report(&mut node).await, "slow@1 running");
-    node.push_outputs([Output::StopRole { role: "slow".to_owned(), started: instance_id(1) }]);
+    node.push_outputs([Output::StopRole { role: "slow".to_owned(), started: instance_id(1), may_decline: false }]);
     let ended =
         node.expect_input("a report", |input| if let Input::Role(report) = input { Some(report) } else { None }).await;
     assert_eq!(
@@ -158,7 +158,7 @@ async fn a_spec_may_have_a_stop_grace_of_its_own() {
     let spec = Arc::new(RoleSpec::new("stubborn").stop_grace(Duration::from_millis(50)));
     node.push_outputs([Output::StartRole(RoleStart { spec, started: instance_id(1), token: token(1), handed: None })]);
     assert_eq!(next_role_report(&mut node).await, "stubborn@1 running");
-    node.push_outputs([Output::StopRole { role: "stubborn".to_owned(), started: instance_id(1) }]);
+    node.push_outputs([Output::StopRole { role: "stubborn".to_owned(), started: instance_id(1), may_decline: false }]);
     let ended =
         node.expect_input("a report", |input| if let Input::Role(report) = input { Some(report) } else { None }).await;
     let RoleReport::Stopped { aborted_after, .. } = ended else { panic!("{ended:?}") };
@@ -172,10 +172,13 @@ async fn a_role_can_be_aborted_before_its_grace_is_over() {
     node.push_outputs([start_role_output("stubborn", 1), start_role_output("gate", 1)]);
     assert_eq!(next_role_report(&mut node).await, "stubborn@1 running");
     assert_eq!(next_role_report(&mut node).await, "gate@1 running");
-    node.push_outputs([Output::StopRole { role: "gate".to_owned(), started: instance_id(1) }, abort("unknown")]);
+    node.push_outputs([
+        Output::StopRole { role: "gate".to_owned(), started: instance_id(1), may_decline: false },
+        abort("unknown"),
+    ]);
     assert_eq!(next_role_report(&mut node).await, "gate@1 stopped");
     node.push_outputs([
-        Output::StopRole { role: "stubborn".to_owned(), started: instance_id(1) },
+        Output::StopRole { role: "stubborn".to_owned(), started: instance_id(1), may_decline: false },
         abort("gate"),
         abort("stubborn"),
     ]);

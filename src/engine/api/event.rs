@@ -602,4 +602,45 @@ pub enum Event {
         /// The number of versions that lost, and are kept for an operator.
         kept: u64,
     },
+    /// A shard on this node does not move after all, because an entity is in a long call or a job runs.
+    RoleStays {
+        /// The role.
+        role: String,
+    },
+    /// An entity on this node has not asked for its first call yet. It no longer counts against
+    /// [`max_starting`](crate::entity::EntitySpec::max_starting). Reported at most once a second for a type.
+    EntityStartSlow {
+        /// The type.
+        entity: String,
+        /// How long it has been starting.
+        lasted: Duration,
+    },
+    /// An entity on this node was aborted, because it did not return after its mailbox had ended. Reported at most once
+    /// a second for a type.
+    EntityAborted {
+        /// The type.
+        entity: String,
+        /// How long it had to return.
+        after: Duration,
+    },
+    /// The [alarm](crate::entity#alarms) of an entity on this node has failed, or a job that it saved was not taken by
+    /// its queue. Both are tried again. Reported at most once a second for a type.
+    EntityRetries {
+        /// The type.
+        entity: String,
+        /// The error.
+        why: String,
+    },
+    /// A [job](crate::job) has failed on this node for the last time. Reported at most once a second for a queue.
+    JobFailed {
+        /// The queue.
+        queue: String,
+        /// The error.
+        why: String,
+    },
+    /// A member that was evicted is back. If it holds [jobs](crate::job) that were finished meanwhile, they run again.
+    JobsMayRepeat {
+        /// The queue.
+        queue: String,
+    },
 }

@@ -12,9 +12,9 @@ use std::time::Duration;
 use tracing::Level;
 
 use super::event::Event;
-use super::key_text;
 use super::reasons::{EvictionReason, StopReason};
 use super::status::Unplaced;
+use super::{entity_text, key_text};
 use crate::id::{NodeId, ReplicaId};
 use crate::roles::RoleOrigin;
 use crate::seal::RekeyReason;
@@ -155,18 +155,13 @@ fn fmt_role_event(f: &mut fmt::Formatter<'_>, event: &Event) -> fmt::Result {
             "this side has no majority, because evicted nodes still count: {}; forget those that will not come back",
             format_node_name_list(nodes)
         ),
-        Event::EntityConflicts { entity, resolved, kept } => write!(
-            f,
-            "saved entities of type {entity} had several versions: {resolved} resolved, {kept} kept in the table \
-             entity:{entity}/kept"
-        ),
         Event::HandoverIncomplete { role, replica, waited } => {
             write!(
                 f,
                 "role {role} starts after {waited:.1?}, although writes of its previous host {replica} may be missing"
             )
         }
-        other => fmt_network_event(f, other),
+        other => entity_text::fmt_entity_event(f, other).unwrap_or_else(|| fmt_network_event(f, other)),
     }
 }
 
@@ -273,6 +268,11 @@ impl Event {
             Self::EntityConflicts { kept: 0, .. } => Level::INFO,
             Self::Down { .. }
             | Self::EntityConflicts { .. }
+            | Self::EntityStartSlow { .. }
+            | Self::EntityAborted { .. }
+            | Self::EntityRetries { .. }
+            | Self::JobFailed { .. }
+            | Self::JobsMayRepeat { .. }
             | Self::Stalled { .. }
             | Self::RoleGaveUp { .. }
             | Self::RoleStartSlow { .. }
@@ -315,6 +315,7 @@ impl Event {
             | Self::StorageResumed
             | Self::RoleStarted { .. }
             | Self::RoleMoves { .. }
+            | Self::RoleStays { .. }
             | Self::BucketsRepaired { .. }
             | Self::RoleStopped { .. }
             | Self::RoleSpecDiffers { .. }
@@ -371,6 +372,7 @@ impl Event {
             Self::RoleStarted { role, .. }
             | Self::RoleTokenRaised { role, .. }
             | Self::RoleMoves { role, .. }
+            | Self::RoleStays { role }
             | Self::RoleStopped { role, .. }
             | Self::RoleAborted { role, .. }
             | Self::RoleStartSlow { role, .. }

@@ -229,6 +229,13 @@ pub enum Command {
         /// Its name.
         role: String,
     },
+    /// Remove all rows of the shards of an entity type, so that any node may declare it again.
+    RemoveEntityType {
+        /// The number that the reply carries.
+        request: RequestId,
+        /// Its name.
+        entity: String,
+    },
     /// Explain the placement of a role.
     Explain {
         /// The number that the reply carries.

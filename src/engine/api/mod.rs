@@ -6,6 +6,7 @@ mod blocker_text;
 pub(super) mod cast_drops;
 pub(super) mod config;
 pub(super) mod disk;
+mod entity_text;
 pub(super) mod event;
 mod event_text;
 pub(super) mod examination;

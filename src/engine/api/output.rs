@@ -59,6 +59,10 @@ pub enum Output {
         role: String,
         /// The instance.
         started: InstanceId,
+        /// Whether a busy task may decline. A driver is free to ignore this.
+        #[doc(hidden)]
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        may_decline: bool,
     },
     /// Give the task of a role its new fencing token.
     #[non_exhaustive]
@@ -262,4 +266,7 @@ pub enum Denial {
     /// This node is leaving the cluster.
     #[error("this node leaves the cluster; ask another")]
     Leaving,
+    /// This member has registered the entity type.
+    #[error("node {} has registered this entity type; remove it from all programs first", Escaped(.0))]
+    StillHosted(NodeId),
 }

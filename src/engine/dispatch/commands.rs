@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::engine::cluster_size;
 use crate::engine::lifecycle::leave_stages::LeaveTimeouts;
 use crate::engine::{Command, Denial, Engine, ImportBatch, MemberKeys, Reply, RequestId, Timing};
-use crate::roles::RoleChange;
+use crate::roles::{RoleChange, first_shard_role_name};
 use crate::store::ImportCounts;
 use crate::typed::backup_shares::are_shares_of_one_key;
 
@@ -69,6 +69,10 @@ impl Engine {
             Command::RemoveRole { request, role } => {
                 let done = self.roles.remove_role(&mut self.cx, &role);
                 self.reply_with_role_change(request, &role, done);
+            }
+            Command::RemoveEntityType { request, entity } => {
+                let done = self.roles.remove_entity_type(&mut self.cx, &entity);
+                self.reply_with_role_change(request, &first_shard_role_name(&entity), done);
             }
             Command::Import { request, rows } => {
                 let reply = self.import_rows(&rows).map_or_else(Reply::Denied, Reply::Imported);

@@ -93,6 +93,7 @@ impl RoleManager {
                 Event::RoleAborted { role: role.clone(), after: *after }
             }
             RoleReport::Stopped { role, .. } => Event::RoleStopped { role: role.clone(), why: StopReason::Asked },
+            RoleReport::Stays { role, .. } => Event::RoleStays { role: role.clone() },
             RoleReport::Failed { role, why, .. } => {
                 Event::RoleStopped { role: role.clone(), why: StopReason::Failed { message: why.clone() } }
             }
@@ -185,7 +186,8 @@ impl RoleManager {
         if !to.is_empty() && !hosts.contains(&cx.own_id) {
             cx.emit_event(Event::RoleMoves { role: role.clone(), to });
         }
-        cx.outputs.push_back(Output::StopRole { role, started });
+        let may_decline = !cx.is_leaving() && self.supervisor.may_decline_stop(&role);
+        cx.outputs.push_back(Output::StopRole { role, started, may_decline });
     }
 
     fn write_claim(&mut self, cx: &mut Context, role: &str, claim: Option<&Claim>) {

@@ -13,8 +13,8 @@ use crate::engine::scheduling::permits::uses_per_role_agreement;
 use crate::engine::scheduling::role_rows::{RoleSpecPrecedence, RoleSpecRow, RoleSpecRows, role_row_key};
 use crate::engine::{Denial, Event};
 use crate::roles::{
-    AffectedRoles, Outranked, RoleChange, RoleOrigin, RoleSpec, RoleSpecError, ShardName, first_shard_role_name,
-    shard_count_of,
+    AffectedRoles, Outranked, RoleChange, RoleOrigin, RoleSpec, RoleSpecError, ShardName, entity_role_kind,
+    first_shard_role_name, shard_count_of,
 };
 use crate::sabotage::{Rule, is_broken};
 use crate::store::RowKey;
@@ -244,6 +244,28 @@ impl RoleManager {
             self.write_role_row(cx, role, (revision, RoleOrigin::RunTime), None, configured)
         };
         if wrote { Ok(change) } else { Err(Denial::Leaving) }
+    }
+
+    /// Removes the specs of all shards of a type, and their removals. It writes no removal: that would outrank the
+    /// configuration of a program that has the type again.
+    pub(in crate::engine) fn remove_entity_type(
+        &mut self,
+        cx: &mut Context,
+        entity: &str,
+    ) -> Result<RoleChange, Denial> {
+        check_can_change_roles(cx)?;
+        let kind = entity_role_kind(entity);
+        if let Some(host) = self.input.candidates.iter().find(|candidate| candidate.kinds.contains(&kind)) {
+            return Err(Denial::StillHosted(host.node.clone()));
+        }
+        self.refresh_system_tables(cx);
+        let keys = self.system.role_rows().keys_of_shards(entity);
+        let table = self.roles_table().clone();
+        for key in &keys {
+            cx.store.remove(cx.now, &table, key).map_err(|_| Denial::Leaving)?;
+            self.on_role_row_changed(&table, key);
+        }
+        Ok(RoleChange { changed: !keys.is_empty(), outranked: None })
     }
 
     /// Writes a row of a role; returns whether the store took it.

@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::roles::{RoleOrigin, RoleSpec};
+use crate::roles::{RoleOrigin, RoleSpec, ShardName};
 use crate::sabotage::{Rule, is_broken};
 use crate::store::RowKey;
 use crate::time::Stamp;
@@ -120,6 +120,17 @@ impl RoleSpecRows {
     /// Whether there are more than [`RoleSpec::MAX_ROLES`] effective specs.
     pub(in crate::engine) fn exceeds_role_limit(&self) -> bool {
         self.spec_count > RoleSpec::MAX_ROLES
+    }
+
+    /// The keys of all rows of the shards of an entity type.
+    pub(in crate::engine) fn keys_of_shards(&self, entity: &str) -> Vec<RowKey> {
+        let mut keys = Vec::new();
+        for (role, rows) in &self.rows {
+            if ShardName::parse(role).is_some_and(|shard| shard.entity == entity) {
+                keys.extend(rows.keys().map(|rank| role_row_key(role, *rank)));
+            }
+        }
+        keys
     }
 
     /// The keys of superfluous rows: removals above [`MAX_KEPT_ROLE_REMOVALS`] and outranked rows. All members hold

@@ -123,6 +123,12 @@ pub enum Check {
     UndecodableRows,
     /// Versions of saved entities have lost a conflict, and no one has dismissed them.
     KeptVersions,
+    /// Entities on this node have been starting for 3 s, or in one call for a minute. The finding names up to five keys.
+    EntitiesHang,
+    /// The alarm of an entity fails, or a queue does not take the job that it has saved. The finding names one key.
+    EntitiesRetry,
+    /// Jobs have failed for good, and no one has retried or discarded them.
+    JobsFailed,
 }
 
 impl Check {

@@ -1,5 +1,6 @@
 //! Turns observations into findings with remedies. Only `running_node` and `without_node` touch the network.
 
+mod entities;
 mod finding;
 mod local_setup;
 mod network_paths;
@@ -11,6 +12,7 @@ mod storage;
 mod table_types;
 mod without_node;
 
+pub(crate) use entities::diagnose_entities;
 pub use finding::{Check, Finding, Severity};
 pub(crate) use local_setup::{
     ambiguous_address_finding, diagnose_discovery, diagnose_encryption, is_broadcast_strategy, no_interface_finding,
@@ -18,10 +20,7 @@ pub(crate) use local_setup::{
 };
 pub(crate) use network_paths::DoctorLocalNode;
 pub(crate) use peers::{diagnose_peers, duplicate_name_finding};
-pub(crate) use problems::{
-    diagnose_members, entities_full_finding, kept_versions_finding, overdue_timer_finding, presence_full_finding,
-    problem_finding,
-};
+pub(crate) use problems::{diagnose_members, overdue_timer_finding, presence_full_finding, problem_finding};
 pub(crate) use roles::diagnose_roles;
 pub(crate) use storage::{diagnose_disk, no_data_dir_finding};
 pub(crate) use table_types::{type_change_finding, undecodable_rows_finding};

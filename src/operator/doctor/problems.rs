@@ -84,20 +84,6 @@ pub(crate) fn overdue_timer_finding(
     })
 }
 
-pub(crate) fn entities_full_finding(entity: &str, limit: usize) -> Finding {
-    let problem = format!("this node hosts {limit} entities of the type {entity}, and may start no more");
-    Check::EntitiesFull.finding(Severity::Warning, problem, "raise `max_active`, shorten `idle`, or add nodes")
-}
-
-pub(crate) fn kept_versions_finding(entity: &str, versions: usize) -> Option<Finding> {
-    if versions == 0 {
-        return None;
-    }
-    let problem = format!("versions of entities of the type {entity} lost a conflict, with their changes: {versions}");
-    let remedy = format!("read the table entity:{entity}/kept, repeat what the entities lack, and remove its rows");
-    Some(Check::KeptVersions.finding(Severity::Warning, problem, remedy))
-}
-
 pub(crate) fn presence_full_finding(name: &str, (bytes, quota): (u64, u64)) -> Option<Finding> {
     (bytes >= quota - quota / 10).then(|| {
         let problem = format!("the presence {name} holds {bytes} bytes, and takes no more than {quota}");

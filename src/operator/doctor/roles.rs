@@ -23,6 +23,9 @@ fn diagnose_placement(role: &RoleStatus) -> Option<Finding> {
     let (why, spec) = (role.unplaced?, &role.spec);
     let remedy = match (why, &role.meant) {
         (Unplaced::NoKind, Some(meant)) => format!("correct the kind, probably to {meant}"),
+        (Unplaced::NoKind, None) if ShardName::parse(&spec.name).is_some() => {
+            "start a node that registers this type, or remove it with `unisono remove-entity-type`".to_owned()
+        }
         (Unplaced::NoKind, None) => "start a node that registers this kind, or remove the role".to_owned(),
         (Unplaced::NoLabels, _) => {
             let labels: Vec<_> = spec.requires.iter().map(|(label, value)| format!("{label}={value}")).collect();

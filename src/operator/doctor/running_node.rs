@@ -8,8 +8,6 @@ use crate::driver::DiscoveryTasks;
 use crate::engine::{Command, Event, Reply};
 use crate::operator::doctor;
 use crate::operator::doctor::{Check, DoctorLocalNode, Finding, Severity};
-use crate::patterns::entity::HostedEntityTypes;
-use crate::patterns::entity::saved::SavedTypes;
 use crate::patterns::timer::OpenTimers;
 use crate::sync::IgnorePoison as _;
 
@@ -80,13 +78,7 @@ impl Cluster {
         for presence in self.open_presences() {
             findings.extend(doctor::presence_full_finding(presence.name(), presence.bytes_and_quota()));
         }
-        for (entity, hosted) in HostedEntityTypes::of(node).0.lock().ignore_poison().iter() {
-            let (permits, limit) = &hosted.active;
-            findings.extend((permits.available_permits() == 0).then(|| doctor::entities_full_finding(entity, *limit)));
-        }
-        for saved in SavedTypes::of(node).all() {
-            findings.extend(doctor::kept_versions_finding(&saved.name, saved.kept.len()));
-        }
+        findings.extend(doctor::diagnose_entities(self));
         findings
     }
 

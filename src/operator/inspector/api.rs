@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::state::{InspectorApiError, InspectorState, InspectorStateExtractor};
 use super::views::as_millis_f64;
-use super::{access, backup, page, rows, sse};
+use super::{access, backup, jobs, page, rows, sse};
 use crate::cluster::handle::{Cluster, LeaveError};
 use crate::driver::Ended;
 use crate::id::NodeId;
@@ -35,7 +35,7 @@ pub fn probes(cluster: &Cluster) -> Router {
 
 pub(super) fn inspector_api_router(shared: Arc<InspectorState>) -> Router {
     let mut api = Router::new();
-    let application = ["presences", "topics", "entities", "timers"];
+    let application = ["presences", "topics", "entities", "queues", "timers"];
     for part in ["members", "roles", "moves", "tables", "load", "discovery"].into_iter().chain(application) {
         let view = move |shared: InspectorStateExtractor| async move { Json(shared.state_json().await[part].take()) };
         api = api.route(&format!("/api/{part}"), get(view));
@@ -72,6 +72,10 @@ pub(super) fn inspector_api_router(shared: Arc<InspectorState>) -> Router {
         .route("/api/export", get(backup::get_export))
         .route("/api/import", post(backup::post_import))
         .route("/api/restore", post(backup::post_restore))
+        .route("/api/failed-jobs", get(jobs::get_failed_jobs))
+        .route("/api/retry-job", post(jobs::post_retry_job))
+        .route("/api/discard-job", post(jobs::post_discard_job))
+        .route("/api/remove-entity-type", post(post_remove_entity_type))
         .route("/api/drain", post(post_drain_node))
         .route("/api/forget", post(post_forget_node))
         .route_layer(middleware::from_fn_with_state(Arc::clone(&shared), access::auth_middleware))
@@ -190,4 +194,12 @@ async fn post_forget_node(shared: InspectorStateExtractor, parameters: UrlQueryP
     let node = parse_node_id(required_query_parameter(&parameters, "node")?)?;
     shared.cluster.forget(&node).await.map_err(InspectorApiError::bad_request)?;
     Ok(Json(json!({ "text": format!("{node} is forgotten") })))
+}
+
+async fn post_remove_entity_type(shared: InspectorStateExtractor, parameters: UrlQueryPairs) -> JsonResult {
+    let entity = required_query_parameter(&parameters, "type")?;
+    if !shared.cluster.remove_entity_type(entity).await.map_err(InspectorApiError::bad_request)? {
+        return Err(InspectorApiError(StatusCode::NOT_FOUND, format!("the cluster has no entity type {entity:?}")));
+    }
+    Ok(Json(json!({ "text": format!("the entity type {entity:?} is removed") })))
 }

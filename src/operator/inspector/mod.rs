@@ -10,6 +10,7 @@ mod api;
 mod application;
 mod backup;
 mod history;
+mod jobs;
 mod page;
 mod role_moves;
 mod rows;

@@ -43,6 +43,7 @@ impl Cluster {
         all.add_presence_metrics(self);
         self.storage().iter().for_each(|storage| all.add_storage_metrics(storage));
         all.add_entity_metrics(self);
+        all.add_job_metrics(self);
         all.add_discovery_metrics(self);
         all.add_call_and_load_metrics(self, &vitals.stats);
         all.add_topic_metrics(self);

@@ -1,8 +1,9 @@
-//! The metrics of entity types. The metrics of roles count their shards.
+//! The metrics of entity types and job queues. The metrics of roles count their shards.
 
 use super::data::Metrics;
 use crate::cluster::handle::Cluster;
 use crate::patterns::entity::{EntityTypeSummary, SavedTypeSummary, entity_summaries};
+use crate::patterns::job::{QueueSummary, queue_summaries};
 
 /// Maximum number of entity types that have series.
 const MAX_ENTITY_TYPES_WITH_METRICS: usize = 1_000;
@@ -32,5 +33,24 @@ impl Metrics {
         add("unisono_entity_saves_total", "Versions that this node wrote.", |it| it.saves as f64);
         add("unisono_entity_repeated_calls_total", "Calls that had been carried out.", |it| it.repeated_calls as f64);
         add("unisono_entity_conflicts_total", "Conflicts that this node settled.", |it| it.conflicts as f64);
+        add("unisono_entity_alarms", "Alarms that are set in the cluster.", |it| it.alarms as f64);
+        add("unisono_entities_retrying", "Entities whose alarm or outbox has failed.", |it| it.retrying as f64);
+    }
+
+    pub(super) fn add_job_metrics(&mut self, cluster: &Cluster) {
+        let queues = queue_summaries(cluster);
+        let mut add = |name, help, value: fn(&QueueSummary) -> f64| {
+            let values = queues.iter().take(MAX_ENTITY_TYPES_WITH_METRICS).map(|it| (it.name.clone(), value(it)));
+            self.add_by(name, help, "queue", values);
+        };
+        add("unisono_jobs_waiting", "Jobs in the cluster that wait for an attempt.", |it| it.waiting as f64);
+        add("unisono_jobs_running", "Jobs that run in the cluster.", |it| it.running as f64);
+        add("unisono_jobs_failed", "Jobs in the cluster that have failed for good.", |it| it.failed as f64);
+        add("unisono_jobs_longest_wait_seconds", "For how long the oldest waiting job has been due.", |it| {
+            it.longest_wait_ms as f64 / 1_000.0
+        });
+        add("unisono_job_successes_total", "Attempts that succeeded on this node.", |it| it.successes as f64);
+        add("unisono_job_failures_total", "Attempts that failed on this node.", |it| it.failures as f64);
+        add("unisono_job_rescues_total", "Attempts on this node after one whose host ended.", |it| it.rescues as f64);
     }
 }

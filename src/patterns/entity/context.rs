@@ -52,11 +52,11 @@ impl<K> EntityContext<K> {
 }
 
 impl<P: RoleProtocol> EntityMailbox<P> {
-    /// The next call; `None` once the entity is asked to end, because it is idle, its shard moves, or its state may be
-    /// stale. The task should then return: its successor waits for that. Cancel safe.
+    /// The next message; `None` once the entity is asked to end, because it is idle, its shard moves, or its state may be
+    /// stale. The task must then return within its stop grace: its successor waits for that. Cancel safe.
     ///
-    /// A call that is returned here counts as begun: its caller does not send it again. Calls that still wait go to
-    /// the successor. A call with other types than those of `P` is refused. No [`Message::Cast`] is returned.
+    /// A call that is returned here counts as begun: its caller does not send it again. Calls and casts that still wait
+    /// go to the successor. A call with other types than those of `P` is refused.
     pub async fn next(&mut self) -> Option<Message<P>> {
         poll_fn(|context| self.receiver.poll_next(context)).await
     }

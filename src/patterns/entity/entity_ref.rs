@@ -47,7 +47,8 @@ impl<P: RoleProtocol> EntityRef<P> {
     /// # Errors
     ///
     /// [`MessageError`]; [`MessageError::is_safe_to_retry`] says whether it may be sent again without harm. The role
-    /// that an error names is the shard. [`MessageError::NoSuchRole`] means that no node has declared the type.
+    /// that an error names is the shard. [`MessageError::NoSuchRole`] means that no node has declared the type. In the
+    /// first 10 s of this node, and while the members do not agree, the call waits for that.
     ///
     /// Cancel safe: the call is carried out once or not at all. On another node, it may still be begun until its
     /// timeout.
@@ -58,6 +59,24 @@ impl<P: RoleProtocol> EntityRef<P> {
     /// [`EntityRef::call`] with this timeout.
     pub async fn call_within(&self, call: P::Call, timeout: Duration) -> Result<P::Reply, MessageError> {
         self.shard.call_within(call, timeout).await
+    }
+
+    /// Sends a message without an answer, and does not wait. If the entity does not run, the cast starts it.
+    ///
+    /// As with [`RoleRef::cast`], it arrives once or not at all, and a node that drops it reports that. While the shard
+    /// moves, casts wait for it, and may then arrive after later ones. A host of release 0.1.1 takes no casts.
+    ///
+    /// # Errors
+    ///
+    /// [`MessageError`] if the message certainly does not arrive.
+    #[doc(alias = "tell")]
+    pub fn cast(&self, cast: P::Cast) -> Result<(), MessageError> {
+        self.shard.cast(cast)
+    }
+
+    /// As [`EntityRef::cast`], but waits until the mailbox of the entity has it, as [`RoleRef::cast_within`] does.
+    pub async fn cast_within(&self, cast: P::Cast, timeout: Duration) -> Result<(), MessageError> {
+        self.shard.cast_within(cast, timeout).await
     }
 
     /// The role of the entity's shard, for [`Cluster::lookup`] and [`Cluster::explain`]. `None` if this node did not

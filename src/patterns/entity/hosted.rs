@@ -1,23 +1,47 @@
 //! [`HostedEntityType`]: what the shards of one entity type share on this node.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
 
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use tokio::sync::Semaphore;
-use tokio::time::Instant;
 
+use super::spec::EntitySpec;
+use super::watchdog::SLOW_START;
+use crate::cluster::messaging::{BusyKey, KeyedInbox, MessageKey};
 use crate::cluster::node::{Extension, Node};
+use crate::patterns::report_limit::ReportLimit;
+use crate::sync::IgnorePoison as _;
+
+/// An entity that has been in one call for this long counts as hung.
+const HUNG_CALL: Duration = Duration::from_secs(60);
 
 /// The entity types of which a node has run a shard, by name.
 #[derive(Default)]
-pub(crate) struct HostedEntityTypes(pub(crate) Mutex<BTreeMap<String, Arc<HostedEntityType>>>);
+pub(crate) struct HostedEntityTypes(Mutex<BTreeMap<String, Arc<HostedEntityType>>>);
 
 impl Extension for HostedEntityTypes {}
 
 impl HostedEntityTypes {
     pub(crate) fn of(node: &Node) -> Arc<Self> {
         node.extensions.get_or_default()
+    }
+
+    pub(super) fn get_or_add<K: Serialize + DeserializeOwned>(&self, spec: &EntitySpec) -> Arc<HostedEntityType> {
+        let mut types = self.0.lock().ignore_poison();
+        Arc::clone(types.entry(spec.name.clone()).or_insert_with(|| Arc::new(HostedEntityType::new::<K>(spec))))
+    }
+
+    pub(super) fn get(&self, entity: &str) -> Option<Arc<HostedEntityType>> {
+        self.0.lock().ignore_poison().get(entity).cloned()
+    }
+
+    pub(crate) fn all(&self) -> BTreeMap<String, Arc<HostedEntityType>> {
+        self.0.lock().ignore_poison().clone()
     }
 }
 
@@ -26,22 +50,51 @@ pub(crate) struct HostedEntityType {
     /// One permit for each entity, and the number of all permits.
     pub(crate) active: (Arc<Semaphore>, usize),
     /// One permit for each entity that is starting, and the number of all permits.
-    pub(crate) starting: (Arc<Semaphore>, usize),
-    pub(crate) starts: AtomicU64,
-    pub(crate) failures: AtomicU64,
-    /// When a failure was last logged as a warning.
-    pub(crate) warned_at: Mutex<Option<Instant>>,
+    pub(super) starting: (Arc<Semaphore>, usize),
+    pub(super) starts: AtomicU64,
+    pub(super) failures: AtomicU64,
+    pub(super) failure_reports: ReportLimit,
+    pub(super) slow_start_reports: ReportLimit,
+    pub(super) abort_reports: ReportLimit,
+    /// By their index.
+    shards: Mutex<BTreeMap<u32, Weak<KeyedInbox>>>,
+    pub(crate) describe_key: fn(&MessageKey) -> String,
 }
 
 impl HostedEntityType {
-    pub(crate) fn new(max_active: usize, max_starting: usize) -> Self {
+    fn new<K: Serialize + DeserializeOwned>(spec: &EntitySpec) -> Self {
         let permits = |count| (Arc::new(Semaphore::new(count)), count);
         Self {
-            active: permits(max_active),
-            starting: permits(max_starting),
+            active: permits(spec.max_active),
+            starting: permits(spec.max_starting),
             starts: AtomicU64::new(0),
             failures: AtomicU64::new(0),
-            warned_at: Mutex::new(None),
+            failure_reports: ReportLimit::default(),
+            slow_start_reports: ReportLimit::default(),
+            abort_reports: ReportLimit::default(),
+            shards: Mutex::default(),
+            describe_key: MessageKey::describe::<K>,
         }
+    }
+
+    pub(super) fn add_shard(&self, index: u32, inbox: &Arc<KeyedInbox>) {
+        self.shards.lock().ignore_poison().insert(index, Arc::downgrade(inbox));
+    }
+
+    /// The shards on this node, from this index on.
+    pub(super) fn shards_from(&self, first: u32) -> Vec<(u32, Arc<KeyedInbox>)> {
+        let shards = self.shards.lock().ignore_poison();
+        shards.range(first..).filter_map(|(index, inbox)| Some((*index, inbox.upgrade()?))).collect()
+    }
+
+    /// The entities that hang in their start or in a call, the longest first. It looks at all entities.
+    pub(crate) fn hung_entities(&self) -> Vec<BusyKey> {
+        let mut hung = Vec::new();
+        for (_, inbox) in self.shards_from(0) {
+            hung.extend(inbox.busy_keys(SLOW_START));
+        }
+        hung.retain(|entity| entity.is_starting || entity.lasted >= HUNG_CALL);
+        hung.sort_by_key(|entity| Reverse(entity.lasted));
+        hung
     }
 }

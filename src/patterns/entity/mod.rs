@@ -12,16 +12,19 @@
 mod context;
 mod entity_ref;
 mod hosted;
+mod live_keys;
 pub(crate) mod saved;
 mod shard;
 mod spec;
 mod staleness;
 #[cfg(feature = "metrics-data")]
 mod summary;
+mod watchdog;
 
 pub use context::{EntityContext, EntityMailbox};
 pub use entity_ref::EntityRef;
-pub(crate) use hosted::HostedEntityTypes;
+pub(crate) use hosted::{HostedEntityType, HostedEntityTypes};
+pub(crate) use live_keys::{LIVE_KEYS_HANDLER, list_live_keys};
 pub(crate) use shard::run_plain_shard;
 pub use spec::EntitySpec;
 #[cfg(feature = "metrics-data")]

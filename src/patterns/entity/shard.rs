@@ -1,5 +1,6 @@
 //! The task of a shard: it starts the entities that have calls, ends the idle ones, and awaits them all when it moves.
 
+use std::future::ready;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -8,33 +9,31 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::MissedTickBehavior;
 
 use super::context::EntityContext;
 use super::hosted::{HostedEntityType, HostedEntityTypes};
 use super::spec::EntitySpec;
 use super::staleness::suspend_while_state_may_be_stale;
+use super::watchdog::Watchdog;
 use crate::cluster::messaging::{KeyReceiver, KeyedInbox, MessageKey, ReceiverEnd};
 use crate::cluster::role::{RoleContext, RoleResult, format_error_chain};
 use crate::driver::panic_guard::catch_future_panic;
 use crate::roles::ShardName;
-use crate::sync::IgnorePoison as _;
 use crate::text::Escaped;
 
 /// The number of sweeps for idle entities within the idle time.
 const SWEEPS_PER_IDLE_TIME: u32 = 4;
 /// The shortest and the longest pause between two sweeps. `Instant` cannot count much further.
 const SWEEP_INTERVAL_BOUNDS: (Duration, Duration) = (Duration::from_millis(1), Duration::from_secs(30 * 365 * 86_400));
-/// Failures of one type are logged as a warning at most this often.
-const FAILURE_WARNING_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What the tasks of a shard's entities share.
-struct RunningShard<F> {
+/// What the tasks of a shard share.
+pub(super) struct RunningShard {
     spec: Arc<EntitySpec>,
-    factory: Arc<F>,
-    context: RoleContext,
-    hosted: Arc<HostedEntityType>,
-    inbox: Arc<KeyedInbox>,
+    pub(super) context: RoleContext,
+    pub(super) index: u32,
+    pub(super) hosted: Arc<HostedEntityType>,
+    pub(super) inbox: Arc<KeyedInbox>,
 }
 
 /// Returns the calls that wait, also if the task of the shard is aborted.
@@ -55,82 +54,99 @@ where
     F: Fn(EntityContext<K>) -> R + Send + Sync + 'static,
     R: Future<Output = RoleResult> + Send + 'static,
 {
-    let watched = context.clone();
-    let name = spec.name.clone();
-    let gate = |inbox: Arc<KeyedInbox>| async move { suspend_while_state_may_be_stale(&watched, &name, &inbox).await };
-    run_shard(spec, factory, context, gate).await
+    let shard = RunningShard::attach::<K>(spec, context);
+    let gate = suspend_while_state_may_be_stale(&shard.context, &shard.spec.name, &shard.inbox);
+    shard.run(factory, gate, ready(())).await
 }
 
-/// Runs a shard until it is asked to end and all its entities have ended. `gate` resumes and suspends the inbox, and
-/// returns when the node is gone.
-pub(super) async fn run_shard<K, F, R, G>(
-    spec: Arc<EntitySpec>,
-    factory: Arc<F>,
-    context: RoleContext,
-    gate: impl FnOnce(Arc<KeyedInbox>) -> G,
-) -> RoleResult
-where
-    K: Serialize + DeserializeOwned + Send + 'static,
-    F: Fn(EntityContext<K>) -> R + Send + Sync + 'static,
-    R: Future<Output = RoleResult> + Send + 'static,
-    G: Future<Output = ()>,
-{
-    let hosted = Arc::clone(
-        HostedEntityTypes::of(&context.cluster().node)
-            .0
-            .lock()
-            .ignore_poison()
-            .entry(spec.name.clone())
-            .or_insert_with(|| Arc::new(HostedEntityType::new(spec.max_active, spec.max_starting))),
-    );
-    let inbox = KeyedInbox::attach(context.inbox(), Arc::clone(&hosted.active.0), spec.mailbox_capacity);
-    let (shortest, longest) = SWEEP_INTERVAL_BOUNDS;
-    let mut sweeps = tokio::time::interval((spec.idle / SWEEPS_PER_IDLE_TIME).clamp(shortest, longest));
-    sweeps.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let shard = Arc::new(RunningShard { spec, factory, context, hosted, inbox });
-    let mut entities = JoinSet::new();
-    let close = CloseKeyedInboxOnDrop(&shard.inbox);
-    let mut gate = pin!(gate(Arc::clone(&shard.inbox)));
-    loop {
-        tokio::select! {
-            biased;
-            () = shard.context.stopped() => break,
-            () = &mut gate => break,
-            _ = sweeps.tick(), if !entities.is_empty() => shard.inbox.sweep(SWEEPS_PER_IDLE_TIME),
-            // Each task catches the panics of its entity.
-            Some(ended) = entities.join_next() => ended?,
-            key = shard.inbox.next_due() => {
-                let entity = Arc::clone(&shard).serve_key(key, shard.context.child_guard());
-                entities.spawn(shard.context.cluster().node.spawner.attach(entity));
+impl RunningShard {
+    pub(super) fn attach<K: Serialize + DeserializeOwned>(spec: Arc<EntitySpec>, context: RoleContext) -> Arc<Self> {
+        let hosted = HostedEntityTypes::of(&context.cluster().node).get_or_add::<K>(&spec);
+        let inbox = context.keyed_inbox(Arc::clone(&hosted.active.0), spec.mailbox_capacity);
+        let index = ShardName::parse(context.role()).map_or(u32::MAX, |name| name.index);
+        hosted.add_shard(index, &inbox);
+        Arc::new(Self { spec, context, index, hosted, inbox })
+    }
+
+    /// Runs until the shard is asked to end, and its entities and `own_work` have ended. `gate` resumes and suspends
+    /// the inbox, and returns when the node is gone.
+    pub(super) async fn run<K, F, R>(
+        self: &Arc<Self>,
+        factory: Arc<F>,
+        gate: impl Future<Output = ()>,
+        own_work: impl Future<Output = ()>,
+    ) -> RoleResult
+    where
+        K: Serialize + DeserializeOwned + Send + 'static,
+        F: Fn(EntityContext<K>) -> R + Send + Sync + 'static,
+        R: Future<Output = RoleResult> + Send + 'static,
+    {
+        let (shortest, longest) = SWEEP_INTERVAL_BOUNDS;
+        let mut sweeps = tokio::time::interval((self.spec.idle / SWEEPS_PER_IDLE_TIME).clamp(shortest, longest));
+        sweeps.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut entities = JoinSet::new();
+        let close = CloseKeyedInboxOnDrop(&self.inbox);
+        let mut gate = pin!(gate);
+        let mut own_work = pin!(own_work);
+        let mut is_stopping = false;
+        let mut has_own_work = true;
+        while !is_stopping || has_own_work || !entities.is_empty() {
+            tokio::select! {
+                biased;
+                () = self.context.stopped(), if !is_stopping => {
+                    self.inbox.stop();
+                    is_stopping = true;
+                }
+                () = &mut gate => break,
+                () = &mut own_work, if has_own_work => has_own_work = false,
+                _ = sweeps.tick(), if !entities.is_empty() => self.inbox.sweep(SWEEPS_PER_IDLE_TIME),
+                // Each task catches the panics of its entity.
+                Some(ended) = entities.join_next() => ended?,
+                key = self.inbox.next_due() => {
+                    entities.spawn(self.task(Arc::clone(self).serve_key(key, Arc::clone(&factory))));
+                }
             }
         }
+        drop(close);
+        while entities.join_next().await.is_some() {}
+        Ok(())
     }
-    drop(close);
-    while entities.join_next().await.is_some() {}
-    Ok(())
-}
 
-impl<F> RunningShard<F> {
+    /// Makes a future a task of this shard: the role has not ended before it is dropped.
+    pub(super) fn task<T: Future>(&self, task: T) -> impl Future<Output = T::Output> + use<T> {
+        let child_guard = self.context.child_guard();
+        // In a box: the future is held across the await, and would count twice.
+        let task = Box::pin(self.inbox.scope(task));
+        self.context.cluster().node.spawner.attach(async move {
+            let _child_guard = child_guard;
+            task.await
+        })
+    }
+
     /// The task of an entity. The key is released only after the future of the application is dropped.
-    async fn serve_key<K, R>(self: Arc<Self>, key: MessageKey, _child_guard: impl Sized)
+    async fn serve_key<K, F, R>(self: Arc<Self>, key: MessageKey, factory: Arc<F>)
     where
         K: Serialize + DeserializeOwned,
         F: Fn(EntityContext<K>) -> R,
         R: Future<Output = RoleResult>,
     {
-        let entity = {
-            let permit = tokio::select! {
-                biased;
-                permit = Arc::clone(&self.hosted.starting.0).acquire_owned() => permit.ok(),
-                // A shard that moves does not wait behind the starts of other shards.
-                () = self.context.stopped() => return self.inbox.close(),
-            };
-            let receiver = permit.and_then(|permit| self.inbox.begin(&key, permit));
-            receiver.map(|receiver| catch_future_panic(self.run_entity(receiver)))
+        let permit = tokio::select! {
+            biased;
+            permit = Arc::clone(&self.hosted.starting.0).acquire_owned() => permit.ok(),
+            // A shard that moves does not wait behind the starts of other shards.
+            () = self.context.stopped() => {
+                self.inbox.stop();
+                None
+            }
         };
-        let end = match entity {
-            Some(entity) => entity.await.unwrap_or_else(ReceiverEnd::Failed),
-            None => ReceiverEnd::Returned,
+        let Some((receiver, signals)) = self.inbox.begin(&key) else {
+            return self.inbox.finish(key, &ReceiverEnd::Returned);
+        };
+        let watchdog = Watchdog { spec: &self.spec, context: &self.context, hosted: &self.hosted };
+        let end = tokio::select! {
+            biased;
+            end = catch_future_panic(self.run_entity(&*factory, receiver)) => end.unwrap_or_else(ReceiverEnd::Failed),
+            end = watchdog.watch(signals, permit) => end,
         };
         if let ReceiverEnd::Failed(why) = &end {
             self.report_failure(why);
@@ -138,10 +154,9 @@ impl<F> RunningShard<F> {
         self.inbox.finish(key, &end);
     }
 
-    async fn run_entity<K, R>(&self, receiver: KeyReceiver) -> ReceiverEnd
+    async fn run_entity<K, R>(&self, factory: &impl Fn(EntityContext<K>) -> R, receiver: KeyReceiver) -> ReceiverEnd
     where
         K: Serialize + DeserializeOwned,
-        F: Fn(EntityContext<K>) -> R,
         R: Future<Output = RoleResult>,
     {
         let context = match self.context_for(receiver) {
@@ -149,7 +164,7 @@ impl<F> RunningShard<F> {
             Err(end) => return end,
         };
         self.hosted.starts.fetch_add(1, Ordering::Relaxed);
-        match (self.factory)(context).await {
+        match factory(context).await {
             Ok(()) => ReceiverEnd::Returned,
             Err(error) => ReceiverEnd::Failed(format_error_chain(error.as_ref())),
         }
@@ -161,7 +176,7 @@ impl<F> RunningShard<F> {
     {
         let cluster = self.context.cluster();
         let owner = cluster.status().shard_count(&self.spec.name).map(|shards| receiver.key().shard(shards));
-        if owner != ShardName::parse(self.context.role()).map(|name| name.index) {
+        if owner != Some(self.index) {
             return Err(ReceiverEnd::Misrouted);
         }
         let key = receiver.key().decode().map_err(ReceiverEnd::KeyNotUnderstood)?;
@@ -171,14 +186,9 @@ impl<F> RunningShard<F> {
     /// The line does not name the key, which may be personal data.
     fn report_failure(&self, why: &str) {
         self.hosted.failures.fetch_add(1, Ordering::Relaxed);
-        let (entity, role, now) = (self.spec.name.as_str(), self.context.role(), Instant::now());
-        let mut warned_at = self.hosted.warned_at.lock().ignore_poison();
-        let is_due = warned_at.is_none_or(|at| now >= at + FAILURE_WARNING_INTERVAL);
-        if is_due {
-            *warned_at = Some(now);
-        }
-        drop(warned_at);
-        if is_due {
+        let entity = self.spec.name.as_str();
+        let role = self.context.role();
+        if self.hosted.failure_reports.is_due() {
             tracing::warn!(target: "unisono", role, "an entity of type {} failed: {}", Escaped(entity), Escaped(why));
         } else {
             tracing::debug!(target: "unisono", role, "an entity of type {} failed: {}", Escaped(entity), Escaped(why));

@@ -26,6 +26,11 @@ pub struct EntitySpec {
     pub(super) max_active: usize,
     pub(super) max_starting: usize,
     pub(super) mailbox_capacity: usize,
+    pub(super) start_deadline: Option<Duration>,
+    /// Set when the type is registered.
+    pub(crate) is_saved: bool,
+    /// Set if the entities are jobs: how many may run at once on a node.
+    pub(crate) job_concurrency: Option<usize>,
     pub(super) requires_copy: bool,
     pub(crate) waits_for_disk: bool,
     /// What the specs of all shards have in common.
@@ -44,6 +49,9 @@ impl EntitySpec {
             max_active: 100_000,
             max_starting: 64,
             mailbox_capacity: 1_024,
+            start_deadline: None,
+            is_saved: false,
+            job_concurrency: None,
             requires_copy: false,
             waits_for_disk: false,
         }
@@ -78,8 +86,18 @@ impl EntitySpec {
     ///
     /// An entity is starting until it first asks its mailbox for a call. So this limits the concurrent loads from a
     /// database. An entity that is starting should not call its own type: the callee may have to wait for the caller.
+    ///
+    /// A start that has lasted 3 s no longer counts, so entities that hang keep no other one from starting. Half as many
+    /// [alarms](crate::entity#alarms) may run at once.
     pub fn max_starting(mut self, entities: usize) -> Self {
         self.max_starting = entities;
+        self
+    }
+
+    /// Sets how long an entity may be starting: by default without a limit. It is then aborted, and the calls that wait
+    /// are refused.
+    pub fn start_deadline(mut self, deadline: Duration) -> Self {
+        self.start_deadline = Some(deadline);
         self
     }
 
@@ -103,7 +121,7 @@ impl EntitySpec {
     }
 
     /// Sets how long the entities of a shard may take to end when it moves, see
-    /// [`RoleSpec::stop_grace`](field@RoleSpec::stop_grace).
+    /// [`RoleSpec::stop_grace`](field@RoleSpec::stop_grace). An entity has as long after its mailbox has ended.
     pub fn stop_grace(mut self, grace: Duration) -> Self {
         self.role = self.role.stop_grace(grace);
         self
@@ -144,7 +162,7 @@ impl EntitySpec {
         self.shard_specs()
     }
 
-    fn error(&self, why: String) -> ConfigError {
+    pub(crate) fn error(&self, why: String) -> ConfigError {
         ConfigError::Entity { entity: self.name.clone(), why }
     }
 
@@ -155,6 +173,9 @@ impl EntitySpec {
         }
         if self.idle.is_zero() {
             return invalid("idle is zero; give it a longer time".to_owned());
+        }
+        if self.start_deadline == Some(Duration::ZERO) {
+            return invalid("start_deadline is zero; give it a longer time".to_owned());
         }
         let numbers = [
             ("shards", self.shards as usize, MAX_SHARDS as usize),

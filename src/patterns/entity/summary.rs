@@ -9,7 +9,7 @@ use super::hosted::HostedEntityTypes;
 use super::saved::SavedTypes;
 use crate::cluster::handle::Cluster;
 use crate::roles::ShardName;
-use crate::sync::IgnorePoison as _;
+use crate::typed::agenda::Lane;
 
 /// An entity type of the cluster, and its entities on this node.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -37,6 +37,9 @@ pub(crate) struct SavedTypeSummary {
     pub(crate) saves: u64,
     pub(crate) repeated_calls: u64,
     pub(crate) conflicts: u64,
+    pub(crate) alarms: usize,
+    /// The entities whose alarm, or whose delivery of jobs, has failed and is tried again.
+    pub(crate) retrying: usize,
 }
 
 fn saved_summary(cluster: &Cluster, name: &str) -> Option<SavedTypeSummary> {
@@ -45,25 +48,32 @@ fn saved_summary(cluster: &Cluster, name: &str) -> Option<SavedTypeSummary> {
     Some(SavedTypeSummary {
         states: saved.states.len(),
         kept_versions: saved.kept.len(),
+        alarms: saved.states.lane_len(Lane::Alarm),
+        retrying: saved.states.lane_len(Lane::Failed),
         saves: counters.saves.load(Ordering::Relaxed),
         repeated_calls: counters.repeats.load(Ordering::Relaxed),
         conflicts: counters.resolved.load(Ordering::Relaxed) + counters.kept.load(Ordering::Relaxed),
     })
 }
 
-/// One entry for each entity type that has roles, also if this node does not host it. Ordered by name.
+/// One entry for each entity type that has roles, also if this node does not host it, except the job queues of this
+/// node. Ordered by name.
 pub(crate) fn entity_summaries(cluster: &Cluster) -> Vec<EntityTypeSummary> {
     let status = cluster.status();
+    let saved_types = SavedTypes::of(&cluster.node);
+    let is_queue = |entity: &str| saved_types.get(entity).is_some_and(|saved| saved.is_queue);
     let mut types = BTreeMap::<&str, EntityTypeSummary>::new();
     for role in &status.roles {
         let Some(ShardName { entity, .. }) = ShardName::parse(&role.spec.name) else { continue };
+        if is_queue(entity) {
+            continue;
+        }
         let summary = types.entry(entity).or_default();
         summary.shards += 1;
         summary.shards_running += usize::from(role.running().next().is_some());
         summary.shards_here += usize::from(role.running().any(|host| host.replica == status.replica));
     }
     let hosted = HostedEntityTypes::of(&cluster.node);
-    let hosted = hosted.0.lock().ignore_poison();
     let complete = |(name, mut summary): (&str, EntityTypeSummary)| {
         name.clone_into(&mut summary.name);
         summary.saved = saved_summary(cluster, name);

@@ -1,5 +1,6 @@
 //! The roles of one node: which it claims, starts, stops and restarts.
 
+mod declined_moves;
 mod instance;
 mod replica_id_change;
 mod required_permit;
@@ -142,6 +143,7 @@ impl RoleSupervisor {
         match (&instance.phase, event) {
             (RoleInstancePhase::Starting, RoleReport::Running { .. }) => instance.phase = RoleInstancePhase::Running,
             (_, RoleReport::Running { .. }) => return,
+            (_, RoleReport::Stays { .. }) => return self.on_move_declined(now, role),
             (RoleInstancePhase::Starting | RoleInstancePhase::Running, RoleReport::Failed { why, .. }) => {
                 instance.on_task_failed(now, why, chance);
             }

@@ -96,6 +96,13 @@ pub enum RoleReport {
         /// The reason, in words, for the claim.
         why: String,
     },
+    /// The task is busy, and has declined to end for a move.
+    Stays {
+        /// The role.
+        role: String,
+        /// The instance id.
+        started: InstanceId,
+    },
 }
 
 /// An action that a [`RoleSupervisor`](super::RoleSupervisor) requests. The caller carries the actions out in order.
@@ -148,7 +155,8 @@ impl RoleReport {
         match self {
             Self::Running { role, started }
             | Self::Stopped { role, started, .. }
-            | Self::Failed { role, started, .. } => (role, *started),
+            | Self::Failed { role, started, .. }
+            | Self::Stays { role, started } => (role, *started),
         }
     }
 }

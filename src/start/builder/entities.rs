@@ -1,4 +1,4 @@
-//! The entity types of a [`Builder`].
+//! The entity types and job queues of a [`Builder`].
 
 use std::sync::Arc;
 
@@ -8,8 +8,9 @@ use serde::de::DeserializeOwned;
 use super::Builder;
 use crate::cluster::role::RoleResult;
 use crate::configuration::ConfigError;
-use crate::patterns::entity::saved::{SavedEntity, host_type, run_saved_shard};
-use crate::patterns::entity::{EntityContext, EntitySpec, run_plain_shard};
+use crate::patterns::entity::saved::{KeyWork, SavedEntity, host_type, run_alarm, run_saved_shard};
+use crate::patterns::entity::{EntityContext, EntitySpec, LIVE_KEYS_HANDLER, list_live_keys, run_plain_shard};
+use crate::patterns::job::{JobContext, JobRecord, QueueSpec, host_queue, job_worker};
 use crate::roles::RoleSpec;
 
 impl Builder {
@@ -42,23 +43,54 @@ impl Builder {
     ///
     /// The states are the table `entity:NAME`. It is [durable](crate::storage) if a node that hosts the type has a data
     /// directory.
-    pub fn saved_entity<E: SavedEntity>(mut self, spec: EntitySpec) -> Self {
+    pub fn saved_entity<E: SavedEntity>(self, spec: EntitySpec) -> Self {
+        self.saved_type::<E>(spec, Arc::new(|due| Box::pin(run_alarm(due))))
+    }
+
+    /// Registers a [job queue](crate::job), and declares its shards. This node then runs its jobs. A node that only
+    /// enqueues them does not need this.
+    ///
+    /// The handler is called for each attempt, and its future runs as a task. After an error or a panic, the job is
+    /// tried again. So is a job that does not decode as `J`.
+    pub fn job_queue<J, F, R>(mut self, spec: QueueSpec, handler: F) -> Self
+    where
+        J: DeserializeOwned,
+        F: Fn(J, JobContext) -> R + Send + Sync + 'static,
+        R: Future<Output = RoleResult> + Send + 'static,
+    {
+        match spec.entity_spec() {
+            Ok(entities) => {
+                self = self.saved_type::<JobRecord>(entities, job_worker(&spec, handler));
+                self.factories.on_start.push(Arc::new(move |cluster, _| host_queue(cluster, &spec)));
+            }
+            Err(error) => _ = self.factories.entity_error.get_or_insert(error),
+        }
+        self
+    }
+
+    fn saved_type<E: SavedEntity>(mut self, mut spec: EntitySpec, on_alarm: Arc<KeyWork>) -> Self {
         if !self.declare_shards(spec.saved_shard_specs()) {
             return self;
         }
         if spec.waits_for_disk {
             self.factories.needs_data_dir.get_or_insert_with(|| spec.name.clone());
         }
-        let name = spec.name.clone();
-        self.factories.on_start.push(Arc::new(move |cluster, is_durable| host_type::<E>(cluster, &name, is_durable)));
+        spec.is_saved = true;
         let spec = Arc::new(spec);
-        self.role_kind(spec.role_kind(), move |context| run_saved_shard::<E>(Arc::clone(&spec), context))
+        let hosted = Arc::clone(&spec);
+        self.factories.on_start.push(Arc::new(move |cluster, is_durable| host_type::<E>(cluster, &hosted, is_durable)));
+        self.role_kind(spec.role_kind(), move |context| {
+            run_saved_shard::<E>(Arc::clone(&spec), Arc::clone(&on_alarm), context)
+        })
     }
 
     /// Returns whether the shards are valid. If not, the start of the node returns the error.
     fn declare_shards(&mut self, shards: Result<Vec<RoleSpec>, ConfigError>) -> bool {
         match shards {
             Ok(shards) => {
+                if self.factories.shards.is_empty() {
+                    self.factories.handlers.add(LIVE_KEYS_HANDLER.to_owned(), list_live_keys);
+                }
                 self.factories.shards.extend(shards);
                 true
             }

@@ -92,9 +92,9 @@ impl SimulatedHostApp for TestClusterApp {
         self.channels.log_scope().in_scope(|| self.roles.start(&start))
     }
 
-    fn stop_role(&mut self, role: String, started: InstanceId) {
+    fn stop_role(&mut self, role: String, started: InstanceId, may_decline: bool) {
         // The runtime of the task is not blocked, so the report follows when the task has ended.
-        let _ = self.roles.stop(role, started);
+        let _ = self.roles.ask_to_stop(role, started, may_decline);
     }
 
     fn raise_token(&mut self, role: String, started: InstanceId, token: FencingToken) {

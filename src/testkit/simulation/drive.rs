@@ -273,7 +273,7 @@ impl Simulation {
             Output::Peer { stream, long_frames, .. } => self.allow_long_frames((host, generation, stream), long_frames),
             Output::StartRole(start) => self.start_task(host, start),
             Output::RaiseToken { role, started, token } => self.raise_task_fencing_token(host, role, started, token),
-            Output::StopRole { role, started } => self.stop_task(host, role, started),
+            Output::StopRole { role, started, may_decline } => self.stop_task(host, role, started, may_decline),
             Output::AbortRole { role, started } => self.abort_task(host, role, started),
             Output::Status(status) => {
                 let there = &mut self.hosts[host];

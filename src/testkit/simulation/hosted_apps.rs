@@ -14,7 +14,7 @@ impl SimulatedHost {
     /// Updates the set of running tasks from a report.
     fn update_running_tasks(&mut self, report: &RoleReport) {
         match report {
-            RoleReport::Running { role, .. } => self.tasks.insert(role.clone()),
+            RoleReport::Running { role, .. } | RoleReport::Stays { role, .. } => self.tasks.insert(role.clone()),
             RoleReport::Stopped { role, .. } | RoleReport::Failed { role, .. } => self.tasks.remove(role),
         };
     }
@@ -30,9 +30,9 @@ impl SimulatedHost {
     }
 
     /// Asks a role's task to end. Returns the report for the engine if the task is simulated.
-    pub(super) fn stop_role(&mut self, role: String, started: InstanceId) -> Option<RoleReport> {
+    pub(super) fn stop_role(&mut self, role: String, started: InstanceId, may_decline: bool) -> Option<RoleReport> {
         if let Some(app) = &mut self.app {
-            app.stop_role(role, started);
+            app.stop_role(role, started, may_decline);
             return None;
         }
         self.tasks.remove(&role);

@@ -63,10 +63,10 @@ impl Simulation {
     }
 
     /// Asks a role's task to end.
-    pub(super) fn stop_task(&mut self, host: usize, role: String, started: InstanceId) {
+    pub(super) fn stop_task(&mut self, host: usize, role: String, started: InstanceId, may_decline: bool) {
         let (seed, there) = (self.seed, &mut self.hosts[host]);
         if there.app.is_some() {
-            if let Some(report) = there.stop_role(role, started) {
+            if let Some(report) = there.stop_role(role, started, may_decline) {
                 self.schedule_input(host, Duration::from_millis(1), Input::Role(report));
             }
             return;

@@ -1,5 +1,6 @@
 //! The inbox of a shard, which passes its calls to a [`CallDispatcher`].
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::{CallDispatcher, Inbox, InboxItem};
@@ -7,14 +8,15 @@ use crate::cluster::messaging::message_key::MessageKey;
 use crate::cluster::messaging::packet::UndeliveredReason;
 
 impl Inbox {
-    /// Passes all further calls to the dispatcher. Calls that wait go back to their callers, which send them again.
-    pub(in crate::cluster::messaging) fn set_dispatcher(&self, dispatcher: Arc<dyn CallDispatcher>) {
-        let early = {
-            let mut state = self.lock();
-            (state.dispatcher, state.bytes) = (Some(dispatcher), 0);
-            std::mem::take(&mut state.items)
-        };
-        early.into_iter().for_each(|item| item.reject_as_undelivered(UndeliveredReason::Ended));
+    /// Passes all further messages to the dispatcher. Returns those that wait.
+    pub(in crate::cluster::messaging) fn set_dispatcher(
+        &self,
+        dispatcher: Arc<dyn CallDispatcher>,
+    ) -> VecDeque<InboxItem> {
+        let mut state = self.lock();
+        state.dispatcher = Some(dispatcher);
+        state.bytes = 0;
+        std::mem::take(&mut state.items)
     }
 
     /// As [`push`](Self::push), for a message from this node. Its key, if it has one, is not part of its body.

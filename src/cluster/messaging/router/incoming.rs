@@ -100,7 +100,9 @@ impl MessageRouter {
                 let portable = until.is_none().then(|| body.clone());
                 match self.push_to_inbox(to, InboxItem::cast(MessageBody::Bytes(body), from, portable)) {
                     Ok(()) => {}
-                    Err((UndeliveredReason::Full, _)) => self.count_dropped_casts(role, CastDropReason::Full, 1),
+                    Err((why @ (UndeliveredReason::Full | UndeliveredReason::NotUnderstood(_)), _)) => {
+                        self.count_dropped_casts(role, why.to_cast_drop_reason(), 1);
+                    }
                     Err((_, item)) => self.queue_cast_for_successor(role, item.forwardable),
                 }
             }

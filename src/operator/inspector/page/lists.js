@@ -53,9 +53,27 @@ export const tables = {
   },
 };
 
+function askFailedJobs(queue) {
+  set(store.local, { queue, failed: null });
+  ask('failed', 'failed-jobs', { queue });
+}
+
+const failedJobs = (queue) =>
+  card(`Failed jobs of ${queue}`, button('Refresh', () => askFailedJobs(queue)),
+    h('p.muted', 'Up to 100, oldest first. To run one again: ', h('code', 'unisono retry QUEUE ID'),
+      '. To remove it: ', h('code', 'unisono discard QUEUE ID'), '.'),
+    answer('failed', (all) => `${count(all.length, 'job')}.`, (all) =>
+      table('failed jobs', all, (it) => it.id, {
+        Id: (it) => it.id,
+        Failed: (it) => clock(it.at_ms),
+        Attempts: (it) => number(it.attempts),
+        Error: (it) => it.error,
+        Job: (it) => h('code', JSON.stringify(it.job).slice(0, 200)),
+      })));
+
 export const application = {
   title: 'Application',
-  draw({ presences, topics, entities, timers }) {
+  draw({ presences, topics, entities, queues, timers, shows_rows: showsRows }) {
     const list = (title, items, note, columns) =>
       items.length > 0 && card(title, null, h('p.muted', note),
         table(title.toLowerCase(), items, (it) => JSON.stringify([it.name, it.role, it.node]), columns));
@@ -84,16 +102,30 @@ export const application = {
         Starts: (it) => number(it.starts),
         Failures: (it) => number(it.failures),
         'Saved states': ({ saved }) => saved && [number(saved.states), h('p.muted', `${number(saved.saves)} saves`)],
+        Alarms: ({ saved }) => saved &&
+          [number(saved.alarms), saved.retrying > 0 && [' ', badge(`${number(saved.retrying)} failing`, 'warn')]],
         'Kept versions': ({ saved }) =>
           saved && badge(number(saved.kept_versions), saved.kept_versions > 0 ? 'warn' : 'good'),
       }),
+      list('Job queues', queues, 'Those that this node has registered. Attempts are those of this node.', {
+        Queue: (it) => it.name,
+        Waiting: (it) => number(it.waiting),
+        'Oldest due for': (it) => (it.longest_wait_ms > 0 ? span(it.longest_wait_ms) : null),
+        Running: (it) => number(it.running),
+        Attempts: (it) => [`${number(it.successes)} succeeded`, h('p.muted', `${number(it.failures)} failed`)],
+        'Failed for good': ({ name, failed }) => [
+          badge(number(failed), failed > 0 ? 'warn' : 'good'),
+          failed > 0 && showsRows && [' ', button('List', () => askFailedJobs(name))],
+        ],
+      }),
+      store.local.queue != null && failedJobs(store.local.queue),
       list('Timers', timers, 'Up to 200 that the cluster remembers.', {
         Timer: (it) => [it.name, it.node && h('p.muted', `on ${it.node}`)],
         Role: ({ role }) => h('a', { href: to('roles', { role }) }, role),
         'Last slot done': (it) => (it.last_slot_at_ms == null ? null : clock(it.last_slot_at_ms)),
       }),
     ].filter(Boolean);
-    return cards.length ? cards : card('Presences, topics, entities and timers', null, empty('This node uses none.'));
+    return cards.length ? cards : card('Presences, topics, entities, jobs and timers', null, empty('This node uses none.'));
   },
 };
 

@@ -1,14 +1,18 @@
 //! [`SavedEntity`] and [`SavedContext`]: what the application writes, and what it can use.
 
 use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
 
 use crdts::CvRDT;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::cluster::handle::Cluster;
-use crate::cluster::role::RoleError;
+use crate::cluster::role::{RoleError, RoleResult};
 use crate::roles::FencingToken;
+use crate::time::WallTime;
+use crate::typed::agenda::{Chore, Due, Posting};
 
 /// The state of an [entity](crate::entity) that the library saves, and how a call changes it.
 ///
@@ -38,11 +42,21 @@ pub trait SavedEntity: Default + Serialize + DeserializeOwned + Send + 'static {
         context: &mut SavedContext<Self>,
     ) -> impl Future<Output = Result<Self::Reply, RoleError>> + Send;
 
+    /// Runs when the [alarm](crate::entity#alarms) is due, between two calls. The alarm is cleared, unless this sets it.
+    ///
+    /// After an error or a panic, its changes are dropped, and it runs again later. The default fails, so a program
+    /// without this method loses no alarm.
+    fn alarm(&mut self, context: &mut SavedContext<Self>) -> impl Future<Output = RoleResult> + Send {
+        let _ = context;
+        async { Err("this type does not implement `alarm`".into()) }
+    }
+
     /// Makes one state of several [versions](crate::entity#conflicts), as after a netsplit. The version with the
     /// highest token is the first. A deleted one is `Default`.
     ///
     /// With `None`, which is the default, the first version stays, and the others are
-    /// [kept](Cluster::kept_versions) for an operator. For a CRDT, return [`merge_versions`].
+    /// [kept](Cluster::kept_versions) for an operator. For a CRDT, return [`merge_versions`]. The new state gets
+    /// the earliest alarm of all versions. If it is `Default` and a version was deleted, the entity stays deleted.
     fn resolve(versions: Vec<Self>) -> Option<Self> {
         drop(versions);
         None
@@ -59,13 +73,27 @@ pub fn merge_versions<C: CvRDT>(versions: Vec<C>) -> Option<C> {
     Some(merged)
 }
 
-/// What a call of a [`SavedEntity`] knows and can use.
+/// What a call of a [`SavedEntity`] knows and can use. All changes are saved together with the state, and are dropped
+/// if the call fails.
 #[non_exhaustive]
 pub struct SavedContext<E: SavedEntity> {
     pub(super) key: E::Key,
     pub(super) token: FencingToken,
     pub(super) cluster: Cluster,
+    /// The name of its type.
+    pub(crate) entity: Arc<str>,
+    pub(crate) changes: TurnChanges,
+}
+
+/// What one call or alarm asks for.
+#[derive(Default)]
+pub(crate) struct TurnChanges {
+    /// The alarm after this turn.
+    pub(crate) alarm: Option<Chore>,
+    pub(crate) postings: Vec<Posting>,
     pub(super) is_deleted: bool,
+    /// A version is written also if the state is the same. So the answer cannot come from a replaced host.
+    pub(crate) must_save: bool,
 }
 
 impl<E: SavedEntity> SavedContext<E> {
@@ -85,9 +113,36 @@ impl<E: SavedEntity> SavedContext<E> {
         &self.cluster
     }
 
-    /// Deletes the state when this call succeeds. The next call begins with `Default`.
+    /// Deletes the state and the alarm when this call succeeds. The next call begins with `Default`.
     pub fn delete(&mut self) {
-        self.is_deleted = true;
+        self.changes.is_deleted = true;
+    }
+
+    /// When the [alarm](crate::entity#alarms) is due, by the [time of the cluster](Cluster::now).
+    pub fn alarm(&self) -> Option<WallTime> {
+        self.changes.alarm.as_ref()?.due.time(&self.cluster.node.context.store.timeline())
+    }
+
+    /// Lets [`SavedEntity::alarm`] run after this time, in place of any earlier alarm. A stop of all nodes counts as
+    /// time, and a correction of the clocks does not.
+    #[doc(alias("reminder", "timer"))]
+    pub fn set_alarm(&mut self, delay: Duration) {
+        self.replace_alarm(Some(Chore::new(Due::after(self.cluster.node.stamp_time(), delay))));
+    }
+
+    /// As [`set_alarm`](Self::set_alarm), at a [time of the cluster](Cluster::now).
+    pub fn set_alarm_at(&mut self, time: WallTime) {
+        self.replace_alarm(Some(Chore::new(Due::At(time))));
+    }
+
+    /// Cancels the alarm.
+    pub fn clear_alarm(&mut self) {
+        self.replace_alarm(None);
+    }
+
+    pub(crate) fn replace_alarm(&mut self, alarm: Option<Chore>) {
+        self.changes.alarm = alarm;
+        self.changes.must_save = true;
     }
 }
 

@@ -2,14 +2,18 @@
 
 use bytes::Bytes;
 
+use super::behaviour::TurnChanges;
 use super::call_log::CallLog;
 use super::protocol::{Answer, Caller};
+use crate::sabotage::{Rule, is_broken};
 use crate::store::MAX_VALUE;
 use crate::time::Stamp;
 use crate::typed::ReplicaShareRows;
+use crate::typed::agenda::{Chore, Due, Posting};
 use crate::typed::saved::{Mandate, SavedVersion};
+use crate::wire;
 
-/// Maximum size of an encoded state. The rest of a row is for its header and the shortest log of calls.
+/// Maximum size of an encoded state and its outbox. The rest of a row is for its header and the shortest log of calls.
 pub(super) const MAX_STATE_BYTES: usize = MAX_VALUE - (2 << 10);
 /// The room in a row that the state and the log of calls share.
 const STATE_AND_LOG_BYTES: usize = MAX_VALUE - (1 << 10);
@@ -67,14 +71,51 @@ impl Draft {
 impl DraftContent {
     /// Goes on from the first of the ranked versions in `rows`.
     pub(super) fn new(rows: ReplicaShareRows, versions: Vec<SavedVersion>, now: Stamp) -> Self {
-        let version = SavedVersion::after(&versions);
+        let mut version = SavedVersion::after(&versions);
         let mut losers = versions;
         if !losers.is_empty() {
             let winner = losers.remove(0);
-            losers.retain(|other| !is_same_outcome(&winner, other) && !winner.rules_out(other));
+            losers.retain(|other| !winner.rules_out(other));
+            // Their calls may have been answered, so their jobs must run.
+            version.post(losers.iter().flat_map(|loser| loser.outbox.iter().cloned()));
+            losers.retain(|other| !is_same_outcome(&winner, other));
         }
         let calls = CallLog::decode(&version.calls, now);
         Self { is_changed: rows.len() > 1, rows, version, calls, losers, is_resolved: false }
+    }
+
+    /// Takes the changes of a call or an alarm, unless they do not fit.
+    pub(super) fn apply(&mut self, state: Option<Bytes>, changes: TurnChanges) -> Result<(), Answer> {
+        let bytes = content_bytes(state.as_ref(), &self.version.outbox) + content_bytes(None, &changes.postings);
+        if bytes > MAX_STATE_BYTES {
+            return Err(Answer::StateTooLarge(bytes as u64));
+        }
+        self.version.state = state;
+        self.version.agenda.alarm = changes.alarm;
+        self.version.post(changes.postings);
+        self.is_changed = true;
+        Ok(())
+    }
+
+    pub(super) fn postpone_alarm(&mut self, now: Stamp, error: &str) {
+        if is_broken(Rule::FailedAlarmDropped) {
+            self.version.agenda.alarm = None;
+        }
+        if let Some(alarm) = &mut self.version.agenda.alarm {
+            alarm.postpone(now, error);
+        }
+        self.is_changed = true;
+    }
+
+    pub(super) fn note_delivery(&mut self, arrived: &[u64], error: Option<&str>, now: Stamp) {
+        let version = &mut self.version;
+        version.outbox.retain(|posting| !arrived.contains(&posting.id));
+        match (&mut version.agenda.delivery, error) {
+            _ if version.outbox.is_empty() => version.agenda.delivery = None,
+            (Some(delivery), Some(error)) => delivery.postpone(now, error),
+            (delivery, _) => *delivery = Some(Chore::new(Due::AT_ONCE)),
+        }
+        self.is_changed = true;
     }
 
     /// Completes the version for a write.
@@ -87,9 +128,13 @@ impl DraftContent {
         version.takeovers.retain(|earlier| earlier.members != takeover.members);
         version.takeovers.insert(0, takeover);
         version.takeovers.truncate(MAX_TAKEOVERS);
-        let room = STATE_AND_LOG_BYTES.saturating_sub(version.state.as_ref().map_or(0, Bytes::len));
+        let room = STATE_AND_LOG_BYTES.saturating_sub(content_bytes(version.state.as_ref(), &version.outbox));
         version.calls = self.calls.encode_within(room.min(MAX_LOG_BYTES), now);
     }
+}
+
+fn content_bytes(state: Option<&Bytes>, outbox: &[Posting]) -> usize {
+    state.map_or(0, Bytes::len) + outbox.iter().map(wire::encoded_len).sum::<usize>()
 }
 
 /// Equal states are not enough: each side of a split may have made an equal deposit.

@@ -8,22 +8,33 @@
 //!
 //! The task goes on with the next call while the saver waits, so one version serves all calls of a round trip. A shard
 //! takes calls only within a term, which begins with a takeover. `docs/saved-entities.md` has the rules.
+//!
+//! A version also has an agenda: its alarm, and the jobs that it has enqueued. The `lanes` of a shard give each key that
+//! is due a worker, which asks the entity to do that work.
 
 mod behaviour;
 mod call_log;
 mod caretaker;
+mod chores;
 mod draft;
+mod due_key;
 mod kept;
+mod lanes;
 mod protocol;
 mod saved_ref;
 mod saved_type;
 mod saver;
+mod state;
 mod task;
 mod terms;
+mod turn;
 
 pub use behaviour::{SavedContext, SavedEntity, merge_versions};
 pub(crate) use caretaker::host_type;
+pub(crate) use chores::run_alarm;
+pub(crate) use due_key::{DueKey, KeyWork};
 pub use kept::KeptVersion;
 pub use saved_ref::{EntityKey, SavedRef};
-pub(crate) use saved_type::SavedTypes;
+pub(crate) use saved_type::{SavedType, SavedTypes, states_table};
 pub(crate) use task::run_saved_shard;
+pub(crate) use terms::LAST_SAVE_TIMEOUT;

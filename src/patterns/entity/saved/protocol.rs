@@ -12,15 +12,26 @@ pub(super) enum SavedProtocol {}
 impl RoleProtocol for SavedProtocol {
     type Call = Request;
     type Reply = Answer;
-    type Cast = ();
+    /// A call of the application, encoded.
+    type Cast = Bytes;
 }
 
 #[derive(Serialize, Deserialize)]
 pub(super) enum Request {
     /// A call of the application, encoded.
     Call(CallId, Bytes),
-    /// Resolve the versions of the key, or remove the row of a deleted entity.
+    /// Resolve the versions of the key. This and the following ones come from the shard itself.
     Settle,
+    /// Remove the row, if the entity is deleted.
+    Remove,
+    /// Run the alarm, if it is due.
+    Alarm,
+    /// A call that may be carried out again, so it is not remembered.
+    Idempotent(Bytes),
+    /// Answer with the postings.
+    ReadOutbox,
+    /// The postings with these ids have arrived. If others have failed, there is an error.
+    Delivered(Vec<u64>, Option<String>),
 }
 
 /// What makes a repeated call recognizable.
@@ -52,12 +63,30 @@ pub(super) enum Answer {
     Forgotten,
 }
 
+impl Answer {
+    /// `None` for a reply.
+    pub(super) fn describe_failure(&self) -> Option<String> {
+        Some(match self {
+            Self::Reply(_) => return None,
+            Self::Failed(why) | Self::CallNotUnderstood(why) => why.clone(),
+            Self::StateNotUnderstood(why) => format!("the saved state is not understood: {why}"),
+            Self::StateTooLarge(bytes) => format!("the state would have {bytes} bytes"),
+            Self::Repeat | Self::Forgotten => "it was interrupted".to_owned(),
+        })
+    }
+}
+
 /// A caller that waits. If this is dropped without an answer, the caller repeats its call.
 pub(super) struct Caller(Option<Responder<Answer>>);
 
 impl Caller {
     pub(super) fn new(responder: Responder<Answer>) -> Self {
         Self(Some(responder))
+    }
+
+    /// The sender of a cast.
+    pub(super) fn absent() -> Self {
+        Self(None)
     }
 
     pub(super) fn answer(mut self, answer: Answer) {

@@ -22,10 +22,13 @@ use crate::cluster::node::Extension;
 use crate::cluster::table::TableContext;
 use crate::driver::WatchReceiver;
 use crate::engine::{Phase, Status};
+use crate::id::ReplicaId;
 use crate::patterns::entity::EntityRef;
+use crate::sabotage::{Rule, is_broken};
 use crate::sync::IgnorePoison as _;
 use crate::time::Stamp;
 use crate::time::span::saturating_millis;
+use crate::typed::agenda::Posting;
 use crate::typed::saved::SAVED_LAYOUT;
 use crate::typed::{BorrowKey, RowError, encode_key_for_layout};
 
@@ -91,18 +94,33 @@ impl Cluster {
         entity: &str,
         key: &(impl EntityKey<E::Key> + ?Sized),
     ) -> Result<SavedRef<E>, MessageError> {
+        Ok(SavedRef { target: self.untyped_ref(entity, key)?, entity: PhantomData })
+    }
+
+    fn untyped_ref(&self, entity: &str, key: &(impl Serialize + ?Sized)) -> Result<UntypedRef, MessageError> {
         let encoded = encode_key_for_layout(key, Some(SAVED_LAYOUT)).map_err(|why| match why {
             RowError::KeyTooLong { bytes, most } => MessageError::TooLarge { bytes, limit: most },
             why => MessageError::NotUnderstood { why: why.to_string() },
         })?;
-        let target = UntypedRef {
+        Ok(UntypedRef {
             entity: self.entity(entity, key)?,
             hash: xxh3_64_with_seed(&encoded, xxh3_64(entity.as_bytes())),
             open_calls: self.node.extensions.get_or_default(),
             context: Arc::clone(&self.node.context),
             statuses: self.node.status_receiver(),
-        };
-        Ok(SavedRef { target, entity: PhantomData })
+        })
+    }
+
+    /// Makes the call of a posting. The posting is its own caller, so the callee recognizes it from any node.
+    pub(super) async fn deliver(&self, posting: &Posting) -> Result<(), MessageError> {
+        let timeout = RoleRef::<SavedProtocol>::CALL_TIMEOUT;
+        let target = self.untyped_ref(&posting.entity, &posting.key)?;
+        let caller = if is_broken(Rule::PostingNotRecognized) { self.replica() } else { ReplicaId(posting.id) };
+        let id = CallId { caller, ..target.call_id(0, 0, timeout) };
+        match target.repeat_until_answered(id, &posting.call, Instant::now() + timeout, timeout).await? {
+            Some(_) => Ok(()),
+            None => Err(MessageError::Timeout { after: timeout }),
+        }
     }
 }
 
@@ -135,6 +153,17 @@ impl<E: SavedEntity> SavedRef<E> {
         decode_message_body(&reply).map_err(|why| answer_not_understood(&why))
     }
 
+    /// Sends a call without waiting for it, as [`EntityRef::cast`] does. It is carried out once or not at all. Its
+    /// change is saved like any other, but the sender does not learn when that is safe, or that the call has failed.
+    ///
+    /// # Errors
+    ///
+    /// [`MessageError`] if the message certainly does not arrive.
+    pub fn cast(&self, call: E::Call) -> Result<(), MessageError> {
+        let call = encode_message_to_vec(&call).map_err(|why| MessageError::NotUnderstood { why })?;
+        self.target.entity.cast(call.into())
+    }
+
     /// As [`EntityRef::shard`].
     pub fn shard(&self) -> Option<&str> {
         self.target.entity.shard()
@@ -150,21 +179,23 @@ impl UntypedRef {
             return Err(MessageError::NoInstance { role: self.entity.role().to_owned(), after: timeout });
         }
         loop {
-            if let Some(reply) = self.call_under_new_number(&call, until, timeout).await? {
+            let (open, id) = self.open_call(until.saturating_duration_since(Instant::now()));
+            if let Some(reply) = self.repeat_until_answered(id, &call, until, timeout).await? {
                 return Ok(reply);
             }
+            drop(open);
             pause_before_repeat(until, timeout).await?;
         }
     }
 
     /// `None` if the call was not carried out, because the entity has forgotten the calls around its number.
-    async fn call_under_new_number(
+    async fn repeat_until_answered(
         &self,
+        mut id: CallId,
         call: &Bytes,
         until: Instant,
         timeout: Duration,
     ) -> Result<Option<Bytes>, MessageError> {
-        let (_open, mut id) = self.open_call(until.saturating_duration_since(Instant::now()));
         let mut host = None;
         loop {
             let left = until.saturating_duration_since(Instant::now());
@@ -194,16 +225,20 @@ impl UntypedRef {
     }
 
     fn open_call(&self, timeout: Duration) -> (OpenCall<'_>, CallId) {
-        let store = &self.context.store;
-        let issued = store.estimated(self.context.now());
-        let deadline = Stamp::from_millis(issued.as_millis().saturating_add(saturating_millis(timeout)));
         let mut numbers = self.open_calls.0.lock().ignore_poison();
         numbers.last += 1;
         let number = numbers.last;
         numbers.open.insert((self.hash, number));
         let oldest_open = numbers.open.range((self.hash, 0)..).next().map_or(number, |(_, oldest)| *oldest);
-        let id = CallId { caller: store.replica(), number, oldest_open, issued, deadline, is_repeat: false };
-        (OpenCall { target: self, number }, id)
+        drop(numbers);
+        (OpenCall { target: self, number }, self.call_id(number, oldest_open, timeout))
+    }
+
+    fn call_id(&self, number: u64, oldest_open: u64, timeout: Duration) -> CallId {
+        let store = &self.context.store;
+        let issued = store.estimated(self.context.now());
+        let deadline = Stamp::from_millis(issued.as_millis().saturating_add(saturating_millis(timeout)));
+        CallId { caller: store.replica(), number, oldest_open, issued, deadline, is_repeat: false }
     }
 }
 

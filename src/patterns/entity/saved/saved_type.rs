@@ -4,13 +4,22 @@ use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 
+use tokio::sync::Semaphore;
+
 use super::behaviour::SavedEntity;
 use super::kept::{AnyValue, KeptVersions};
 use crate::cluster::handle::Cluster;
+use crate::cluster::messaging::MessageKey;
 use crate::cluster::node::{Extension, Node};
 use crate::cluster::table::{SavedTable, TableConfig, TableError};
+use crate::patterns::entity::EntitySpec;
 use crate::sync::IgnorePoison as _;
+use crate::time::WallTime;
+use crate::typed::agenda::Lane;
 use crate::typed::saved::Saved;
+
+/// How many outboxes of a type a node delivers at once, and how many keys it settles.
+const MAX_CONCURRENT_CHORES: usize = 16;
 
 /// The types that a node has registered, by name.
 #[derive(Default)]
@@ -24,7 +33,7 @@ impl SavedTypes {
     }
 
     pub(super) fn add(&self, saved: Arc<SavedType>) {
-        self.0.lock().ignore_poison().insert(saved.name.clone(), saved);
+        self.0.lock().ignore_poison().insert(saved.name.to_string(), saved);
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<Arc<SavedType>> {
@@ -49,16 +58,61 @@ impl Cluster {
     }
 }
 
-pub(super) fn states_table(entity: &str) -> TableConfig {
+pub(crate) fn states_table(entity: &str) -> TableConfig {
     TableConfig::new(format!("entity:{entity}"))
 }
 
 /// What the shards of one type share.
 pub(crate) struct SavedType {
-    pub(crate) name: String,
+    pub(crate) name: Arc<str>,
     pub(crate) states: SavedTable,
     pub(crate) kept: KeptVersions,
     pub(crate) counters: SavedCounters,
+    pub(crate) is_queue: bool,
+    describe_key: fn(&MessageKey) -> String,
+    /// The limits of the lanes on this node.
+    pub(super) alarm_permits: Arc<Semaphore>,
+    pub(super) delivery_permits: Arc<Semaphore>,
+    pub(super) settle_permits: Arc<Semaphore>,
+}
+
+impl SavedType {
+    pub(super) fn open<E: SavedEntity>(
+        cluster: &Cluster,
+        spec: &EntitySpec,
+        is_durable: bool,
+    ) -> Result<Self, TableError> {
+        let name = spec.name.as_str();
+        // Half of the starts are left for calls.
+        let max_alarms = spec.job_concurrency.unwrap_or(spec.max_starting.div_ceil(2));
+        let config = states_table(name);
+        let states = cluster.table::<E::Key, Saved<E>>(if is_durable { config.durable() } else { config })?;
+        Ok(Self {
+            name: name.into(),
+            states: states.readable().into(),
+            kept: KeptVersions::open(cluster, name, is_durable)?,
+            counters: SavedCounters::default(),
+            describe_key: MessageKey::describe::<E::Key>,
+            is_queue: spec.job_concurrency.is_some(),
+            alarm_permits: Arc::new(Semaphore::new(max_alarms)),
+            delivery_permits: Arc::new(Semaphore::new(MAX_CONCURRENT_CHORES)),
+            settle_permits: Arc::new(Semaphore::new(MAX_CONCURRENT_CHORES)),
+        })
+    }
+
+    pub(super) fn configure_agenda(&self, cluster: &Cluster) {
+        if let Some(shards) = cluster.status().shard_count(&self.name) {
+            self.states.configure_agenda(shards);
+        }
+    }
+
+    /// The key and the error of one entity whose alarm or outbox has failed.
+    pub(crate) fn first_failure(&self) -> Option<(String, String)> {
+        let (_, key) =
+            self.states.with_agenda(|agenda| agenda.first_keys(Lane::Failed, WallTime::default(), 1)).pop()?;
+        let error = self.states.version(&key)?.agenda.failed_chore()?.error.clone();
+        Some(((self.describe_key)(&MessageKey::from_encoded(key.to_vec().into())), error))
+    }
 }
 
 /// Counted on this node since its start.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
-use super::draft::Draft;
+use super::draft::{Draft, DraftContent};
 use super::protocol::{Answer, Caller};
 use super::terms::SavedShard;
 use crate::cluster::table::{WaitError, WriteError};
@@ -17,8 +17,6 @@ use crate::typed::saved::Mandate;
 
 /// With this many answers in the draft, the entity takes no further call.
 const MAX_WAITING_ANSWERS: usize = 1_024;
-/// How long a save may still take after its shard was asked to end. Then the callers turn to the successor.
-const LAST_SAVE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause before a disk that has failed is asked again.
 const DISK_RETRY_PAUSE: Duration = Duration::from_millis(100);
 
@@ -57,12 +55,39 @@ impl Saver {
     }
 
     pub(super) fn now(&self) -> Stamp {
-        let context = &self.shard.context.cluster().node.context;
-        context.store.estimated(context.now())
+        self.shard.context().cluster().node.stamp_time()
+    }
+
+    /// Uses the content of the draft. If that was discarded since this generation, the caller must repeat its call.
+    pub(super) fn with_content<R>(
+        &self,
+        generation: u64,
+        use_content: impl FnOnce(&mut DraftContent) -> R,
+    ) -> Result<R, Answer> {
+        self.draft().content_of(generation).map(use_content).ok_or(Answer::Repeat)
+    }
+
+    /// Removes the row of a deleted entity. While a call may be repeated, the row is written again, and is due later.
+    pub(super) fn remove_row_if_deleted(&self, generation: u64) -> Result<(), Answer> {
+        let now = self.now();
+        let mut draft = self.draft();
+        let is_idle = !draft.is_saving && !draft.is_changed();
+        let content = draft.content_of(generation).ok_or(Answer::Repeat)?;
+        if !is_idle || content.version.state.is_some() || !content.version.outbox.is_empty() {
+            return Ok(());
+        }
+        if content.calls.is_expired(now) {
+            // After an error, the key is still due.
+            let _ = self.shard.saved.states.remove(&self.key, &content.rows);
+        } else {
+            content.is_changed = true;
+        }
+        Ok(())
     }
 
     /// Sends an answer when all that it may show is safe.
-    pub(super) fn answer_when_safe(&self, draft: &mut Draft, caller: Caller, answer: Answer) {
+    pub(super) fn answer_when_safe(&self, caller: Caller, answer: Answer) {
+        let mut draft = self.draft();
         if draft.is_saving || draft.is_changed() || !draft.waiting.is_empty() {
             draft.waiting.push((caller, answer));
             self.has_work.notify_one();
@@ -88,7 +113,7 @@ impl Saver {
             let saved = tokio::select! {
                 biased;
                 saved = self.save(generation) => saved,
-                () = self.last_save_timeout() => Err(SaveFailure::Replaced),
+                () = self.shard.last_save_timeout() => Err(SaveFailure::Replaced),
             };
             let mut draft = self.draft();
             draft.is_saving = false;
@@ -126,11 +151,6 @@ impl Saver {
             }
             self.has_work.notified().await;
         }
-    }
-
-    async fn last_save_timeout(&self) {
-        self.shard.context.stopped().await;
-        tokio::time::sleep(LAST_SAVE_TIMEOUT).await;
     }
 
     async fn save(&self, generation: u64) -> Result<(), SaveFailure> {
@@ -200,7 +220,7 @@ impl Saver {
             return Ok(());
         }
         loop {
-            match self.shard.context.cluster().wait_durable(Duration::MAX).await {
+            match self.shard.context().cluster().wait_durable(Duration::MAX).await {
                 Ok(()) => return Ok(()),
                 Err(WaitError::Stopped { .. }) => return Err(SaveFailure::Replaced),
                 Err(_) => tokio::time::sleep(DISK_RETRY_PAUSE).await,

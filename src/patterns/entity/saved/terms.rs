@@ -1,23 +1,28 @@
 //! [`SavedShard`]: a shard takes calls only within a term, which begins when the witnesses grant a takeover.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use tokio::sync::Notify;
 
 use super::saved_type::SavedType;
-use crate::cluster::messaging::KeyedInbox;
 use crate::cluster::role::RoleContext;
-use crate::engine::{Quorum, Verdict, WitnessGoal};
+use crate::engine::{Event, Quorum, Verdict, WitnessGoal};
 use crate::id::MemberSetId;
 use crate::patterns::entity::EntitySpec;
+use crate::patterns::entity::shard::RunningShard;
 use crate::roles::{FencingToken, PartitionPolicy};
 use crate::sync::IgnorePoison as _;
 use crate::typed::saved::Mandate;
 
+/// How long a save may still take after its shard was asked to end.
+pub(crate) const LAST_SAVE_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// What the entities of one shard share.
 pub(super) struct SavedShard {
     pub(super) saved: Arc<SavedType>,
-    pub(super) context: RoleContext,
+    pub(super) running: Arc<RunningShard>,
     pub(super) waits_for_disk: bool,
     quorum: Quorum,
     /// The takeover that began the present term, if there is one.
@@ -28,8 +33,8 @@ pub(super) struct SavedShard {
 }
 
 impl SavedShard {
-    pub(super) fn new(spec: &EntitySpec, saved: Arc<SavedType>, context: RoleContext) -> Self {
-        let quorum = match context.spec().partition {
+    pub(super) fn new(spec: &EntitySpec, saved: Arc<SavedType>, running: Arc<RunningShard>) -> Self {
+        let quorum = match running.context.spec().partition {
             PartitionPolicy::Majority => Quorum::Majority,
             _ if spec.requires_copy => Quorum::One,
             _ => Quorum::OneUnlessAlone,
@@ -37,12 +42,47 @@ impl SavedShard {
         let waits_for_disk = spec.waits_for_disk;
         Self {
             saved,
-            context,
+            running,
             waits_for_disk,
             quorum,
             takeover: Mutex::new(None),
             granted_by: Mutex::default(),
             term_ended: Notify::new(),
+        }
+    }
+
+    pub(super) fn context(&self) -> &RoleContext {
+        &self.running.context
+    }
+
+    /// Returns a while after the shard was asked to end. What is not safe by then is left to the successor.
+    pub(super) async fn last_save_timeout(&self) {
+        self.context().stopped().await;
+        tokio::time::sleep(LAST_SAVE_TIMEOUT).await;
+    }
+
+    /// Whether the witnesses still confirm this term, before an effect outside the state.
+    pub(super) async fn confirm_term(&self) -> bool {
+        let mut members = self.members();
+        while let Some(Mandate { token, .. }) = self.takeover() {
+            let verdict = tokio::select! {
+                biased;
+                verdict = self.ask_for_copy(Mandate { token, members }) => verdict,
+                () = self.last_save_timeout() => None,
+            };
+            let Some(Verdict::MembersChanged(changed)) = verdict else {
+                return matches!(verdict, Some(Verdict::Granted(_)));
+            };
+            members = changed;
+        }
+        false
+    }
+
+    /// The event does not name the key, which may be personal data.
+    pub(super) fn report_retry(&self, why: String) {
+        self.running.hosted.failures.fetch_add(1, Ordering::Relaxed);
+        if self.running.hosted.failure_reports.is_due() {
+            self.context().cluster().node.emit_event(Event::EntityRetries { entity: self.saved.name.to_string(), why });
         }
     }
 
@@ -52,7 +92,7 @@ impl SavedShard {
 
     /// The members among which a quorum is counted now.
     pub(super) fn members(&self) -> MemberSetId {
-        self.context.cluster().status().member_sets.0.of(self.quorum)
+        self.context().cluster().status().member_sets.0.of(self.quorum)
     }
 
     /// Whether these members have confirmed this term before.
@@ -73,39 +113,39 @@ impl SavedShard {
     }
 
     /// Begins a term with each token of this instance, and lets calls in while it lasts. Returns when the node is gone.
-    pub(super) async fn hold_terms(&self, inbox: &KeyedInbox) {
+    pub(super) async fn hold_terms(&self) {
         loop {
-            let token = self.context.token();
+            let token = self.context().token();
             tokio::select! {
                 biased;
-                _ = self.context.token_changed(token) => {}
-                () = self.hold_term(token, inbox) => return,
+                _ = self.context().token_changed(token) => {}
+                () = self.hold_term(token) => return,
             }
-            self.end_term(inbox);
+            self.end_term();
         }
     }
 
-    async fn hold_term(&self, token: FencingToken, inbox: &KeyedInbox) {
+    async fn hold_term(&self, token: FencingToken) {
         let Some(verdict) = self.ask(token, WitnessGoal::Takeover).await else { return };
         if let Verdict::Granted(members) = verdict {
             *self.takeover.lock().ignore_poison() = Some(Mandate { token: (token.stamp, token.replica), members });
-            inbox.resume();
+            self.running.inbox.resume();
             while self.takeover().is_some() {
                 self.term_ended.notified().await;
             }
-            self.end_term(inbox);
+            self.end_term();
         }
         // This instance is stopped, or its token is raised when the other one has ended.
         std::future::pending::<()>().await;
     }
 
-    fn end_term(&self, inbox: &KeyedInbox) {
+    fn end_term(&self) {
         *self.takeover.lock().ignore_poison() = None;
-        inbox.suspend();
+        self.running.inbox.suspend();
     }
 
     async fn ask(&self, token: FencingToken, goal: WitnessGoal) -> Option<Verdict> {
-        let verdict = self.context.cluster().ask_witnesses(self.context.role(), token, goal, self.quorum).await?;
+        let verdict = self.context().cluster().ask_witnesses(self.context().role(), token, goal, self.quorum).await?;
         if let Verdict::Granted(members) = verdict {
             *self.granted_by.lock().ignore_poison() = members;
         }

@@ -1,0 +1,83 @@
+//! [`KeyReceiver`]: takes the messages for one key.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::KeyedInbox;
+use super::queue::{AbandonedCalls, KeyQueuePhase};
+use crate::cluster::messaging::inbox::InboxItem;
+use crate::cluster::messaging::mailbox::Message;
+use crate::cluster::messaging::message_key::MessageKey;
+use crate::cluster::messaging::protocol::RoleProtocol;
+
+#[derive(Clone)]
+pub(crate) struct KeyReceiver {
+    pub(super) inbox: Arc<KeyedInbox>,
+    pub(super) key: MessageKey,
+    pub(super) generation: u64,
+}
+
+/// Each channel closes when its event has happened.
+pub(crate) struct ReceiverSignals {
+    /// The receiver has asked for its first message.
+    pub(crate) started: oneshot::Receiver<Infallible>,
+    /// It was told that none follows.
+    pub(crate) ended: oneshot::Receiver<Infallible>,
+}
+
+/// How the receiver of a key has ended.
+pub(crate) enum ReceiverEnd {
+    Returned,
+    Failed(String),
+    /// The key has another type.
+    KeyNotUnderstood(String),
+    /// The key belongs to another shard.
+    Misrouted,
+}
+
+impl KeyReceiver {
+    pub(crate) fn key(&self) -> &MessageKey {
+        &self.key
+    }
+
+    /// The next message with the types of `P`; `None` once this receiver is asked to end.
+    pub(crate) fn poll_next<P: RoleProtocol>(&self, context: &Context<'_>) -> Poll<Option<Message<P>>> {
+        while let Some(item) = ready!(self.poll_item(context)) {
+            if let Some(message) = Message::decode(item, &self.inbox.router, &self.inbox.role) {
+                return Poll::Ready(Some(message));
+            }
+        }
+        Poll::Ready(None)
+    }
+
+    fn poll_item(&self, context: &Context<'_>) -> Poll<Option<InboxItem>> {
+        let mut abandoned = AbandonedCalls::default();
+        let now = Instant::now();
+        let state = &mut *self.inbox.lock();
+        let queue = state.queues.get_mut(&self.key).filter(|queue| queue.generation == self.generation);
+        let Some(queue) = queue else { return Poll::Ready(None) };
+        queue.until_started = None;
+        queue.busy_since = None;
+        state.bytes -= queue.take_abandoned_calls(now, &mut abandoned);
+        if queue.calls.is_empty() && state.admission.is_stopping() {
+            queue.phase = KeyQueuePhase::Ending;
+        }
+        if queue.phase != KeyQueuePhase::Running {
+            queue.until_ended = None;
+            return Poll::Ready(None);
+        }
+        let Some(call) = queue.calls.pop_front() else {
+            queue.calls.shrink_to_fit();
+            queue.waker = Some(context.waker().clone());
+            return Poll::Pending;
+        };
+        state.bytes -= call.body.encoded_len();
+        queue.has_served = true;
+        queue.busy_since = Some(now);
+        Poll::Ready(Some(call))
+    }
+}

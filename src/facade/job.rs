@@ -1,0 +1,3 @@
+//! Jobs.
+
+pub use crate::patterns::{CancelOutcome, Enqueued, FailedJob, JobContext, JobOptions, Jobs, QueueSpec, QueueStatus};

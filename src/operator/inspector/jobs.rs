@@ -1,0 +1,74 @@
+//! The routes that list, retry and discard the jobs of a queue.
+
+use axum::Json;
+use axum::extract::Query;
+use axum::extract::rejection::QueryRejection;
+use axum::http::StatusCode;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::state::{InspectorApiError, InspectorState, InspectorStateExtractor};
+use crate::patterns::job::{CancelOutcome, FailedJob, Jobs};
+
+/// The default and the maximum of the parameter `limit`.
+const DEFAULT_JOB_LIMIT: usize = 100;
+const MAX_JOB_LIMIT: usize = 1_000;
+
+#[derive(Deserialize)]
+pub(super) struct JobParameters {
+    queue: Option<String>,
+    id: Option<String>,
+    limit: Option<usize>,
+}
+
+type JobQuery = Result<Query<JobParameters>, QueryRejection>;
+type JobResult<T = Json<Value>> = Result<T, InspectorApiError>;
+
+impl JobParameters {
+    fn queue(&self, shared: &InspectorState) -> JobResult<Jobs<()>> {
+        let queue = self.queue.as_deref().ok_or_else(|| InspectorApiError::missing_parameter("queue"))?;
+        let jobs = shared.cluster.jobs(queue).map_err(InspectorApiError::bad_request)?;
+        if !jobs.is_declared() {
+            return Err(InspectorApiError(StatusCode::NOT_FOUND, format!("the cluster has no queue {queue:?}")));
+        }
+        Ok(jobs)
+    }
+
+    fn id(&self) -> JobResult<&str> {
+        self.id.as_deref().ok_or_else(|| InspectorApiError::missing_parameter("id"))
+    }
+}
+
+pub(super) async fn get_failed_jobs(shared: InspectorStateExtractor, query: JobQuery) -> JobResult {
+    shared.check_shows_rows()?;
+    let Query(parameters) = query.map_err(InspectorApiError::bad_request)?;
+    let limit = parameters.limit.unwrap_or(DEFAULT_JOB_LIMIT).min(MAX_JOB_LIMIT);
+    let failed = parameters.queue(&shared)?.failed_as_json(limit).map_err(InspectorApiError::bad_request)?;
+    Ok(Json(failed.into_iter().map(failed_job_json).collect()))
+}
+
+fn failed_job_json(FailedJob { id, job, attempts, error, failed_at }: FailedJob<Value>) -> Value {
+    json!({ "id": id, "job": job.ok(), "attempts": attempts, "error": error, "at_ms": failed_at })
+}
+
+pub(super) async fn post_retry_job(shared: InspectorStateExtractor, query: JobQuery) -> JobResult {
+    let Query(parameters) = query.map_err(InspectorApiError::bad_request)?;
+    let id = parameters.id()?;
+    if !parameters.queue(&shared)?.retry(id).await.map_err(InspectorApiError::unavailable)? {
+        return Err(InspectorApiError(StatusCode::NOT_FOUND, format!("the queue has no failed job {id:?}")));
+    }
+    Ok(Json(json!({ "text": format!("the job {id:?} is due again") })))
+}
+
+pub(super) async fn post_discard_job(shared: InspectorStateExtractor, query: JobQuery) -> JobResult {
+    let Query(parameters) = query.map_err(InspectorApiError::bad_request)?;
+    let id = parameters.id()?;
+    let text = match parameters.queue(&shared)?.cancel(id).await.map_err(InspectorApiError::unavailable)? {
+        CancelOutcome::Removed => format!("the job {id:?} is discarded"),
+        CancelOutcome::Aborted => format!("the job {id:?} was running, and is aborted and discarded"),
+        CancelOutcome::NotFound => {
+            return Err(InspectorApiError(StatusCode::NOT_FOUND, format!("the queue has no job {id:?}")));
+        }
+    };
+    Ok(Json(json!({ "text": text })))
+}

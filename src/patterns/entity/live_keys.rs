@@ -1,0 +1,79 @@
+//! [`Cluster::live_keys`]: asks the hosts of an entity type for the keys of their entities, page by page.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::hosted::HostedEntityTypes;
+use crate::cluster::handle::Cluster;
+use crate::cluster::messaging::{MessageError, MessageKey};
+use crate::cluster::role::HandlerContext;
+use crate::roles::{ShardName, first_shard_role_name};
+
+/// The handler that each node with an entity type has.
+pub(crate) const LIVE_KEYS_HANDLER: &str = "unisono:live-keys";
+
+/// So many of the longest keys fit into an answer.
+const KEYS_PER_PAGE: usize = 1_000;
+
+/// The index of a shard, and an encoded key.
+type LiveKey = (u32, Bytes);
+
+/// Nodes of all releases must encode it alike.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct LiveKeysQuery {
+    entity: String,
+    after: Option<LiveKey>,
+}
+
+/// A page that is not full is the last.
+pub(crate) async fn list_live_keys(query: LiveKeysQuery, context: HandlerContext) -> Vec<LiveKey> {
+    let mut page = Vec::new();
+    let Some(hosted) = HostedEntityTypes::of(&context.cluster().node).get(&query.entity) else { return page };
+    let first_shard = query.after.as_ref().map_or(0, |(shard, _)| *shard);
+    let after = query.after.map(|(_, key)| MessageKey::from_encoded(key));
+    for (shard, inbox) in hosted.shards_from(first_shard) {
+        for key in inbox.live_keys(after.as_ref().filter(|_| shard == first_shard), KEYS_PER_PAGE - page.len()) {
+            page.push((shard, key.encoded().clone()));
+        }
+    }
+    page
+}
+
+impl Cluster {
+    /// The keys of the [entities](crate::entity) of this type that run now, on any node, in no order. It starts no
+    /// entity. One that starts, ends or moves meanwhile may be missing.
+    ///
+    /// # Errors
+    ///
+    /// [`MessageError`] if there is no such type, if a host does not answer or runs release 0.1.1, or if the keys have
+    /// another type. Cancel safe.
+    pub async fn live_keys<K: Serialize + DeserializeOwned>(&self, entity: &str) -> Result<Vec<K>, MessageError> {
+        let status = self.status();
+        if status.shard_count(entity).is_none() {
+            return Err(MessageError::NoSuchRole { role: first_shard_role_name(entity) });
+        }
+        let mut hosts = BTreeSet::new();
+        for role in &status.roles {
+            if ShardName::parse(&role.spec.name).is_some_and(|shard| shard.entity == entity) {
+                hosts.extend(role.running().map(|host| &host.node));
+            }
+        }
+        let mut keys = BTreeSet::new();
+        for host in hosts {
+            let mut query = LiveKeysQuery { entity: entity.to_owned(), after: None };
+            loop {
+                let page: Vec<LiveKey> = self.on_node(host).call(LIVE_KEYS_HANDLER, &query).await?;
+                query.after = page.get(KEYS_PER_PAGE - 1).cloned();
+                keys.extend(page.into_iter().map(|(_, key)| key));
+                if query.after.is_none() {
+                    break;
+                }
+            }
+        }
+        let decode = |key| MessageKey::from_encoded(key).decode().map_err(|why| MessageError::NotUnderstood { why });
+        keys.into_iter().map(decode).collect()
+    }
+}

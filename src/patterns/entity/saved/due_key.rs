@@ -1,0 +1,62 @@
+//! [`DueKey`]: what the worker of a key can use. It calls its entity as any caller does, so it holds up no call.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::OwnedSemaphorePermit;
+
+use super::behaviour::SavedEntity;
+use super::protocol::{Answer, Request};
+use super::terms::SavedShard;
+use crate::cluster::messaging::{MessageKey, OwnCallError, OwnWork, decode_message_body, encode_message_to_vec};
+use crate::cluster::role::RoleContext;
+use crate::time::ExponentialBackoff;
+
+/// Makes the future of a worker.
+pub(crate) type KeyWork = dyn Fn(DueKey) -> Pin<Box<dyn Future<Output = ()> + Send>> + Send + Sync;
+
+/// A key that is due in a lane. Its shard does not move for balance while this exists.
+pub(crate) struct DueKey {
+    pub(super) shard: Arc<SavedShard>,
+    pub(crate) key: MessageKey,
+    /// Counts against the limit of the lane until it is dropped.
+    pub(crate) permit: Option<OwnedSemaphorePermit>,
+    _work: OwnWork,
+}
+
+impl DueKey {
+    pub(super) fn new(shard: Arc<SavedShard>, key: &[u8], permit: OwnedSemaphorePermit, work: OwnWork) -> Self {
+        Self { shard, key: MessageKey::from_encoded(Bytes::copy_from_slice(key)), permit: Some(permit), _work: work }
+    }
+
+    pub(crate) fn context(&self) -> &RoleContext {
+        self.shard.context()
+    }
+
+    /// Makes a call that may be carried out several times. `None` if it has failed, or if the shard ends first.
+    pub(crate) async fn call<E: SavedEntity>(&self, call: E::Call) -> Option<E::Reply> {
+        let call = Bytes::from(encode_message_to_vec(&call).ok()?);
+        decode_message_body(&self.request(|| Request::Idempotent(call.clone())).await?).ok()
+    }
+
+    /// Repeats a request until it has a safe answer. `None` if that is no reply, or if the shard ends first.
+    pub(super) async fn request(&self, request: impl Fn() -> Request) -> Option<Bytes> {
+        let answered = async {
+            let mut backoff = ExponentialBackoff::new(Duration::from_millis(2), Duration::from_secs(1));
+            loop {
+                match self.shard.running.inbox.call_own(&self.key, request()).await {
+                    Ok(Answer::Reply(reply)) => return Some(reply),
+                    Ok(Answer::Repeat) | Err(OwnCallError::NotBegun) => tokio::time::sleep(backoff.next_pause()).await,
+                    Ok(_) | Err(OwnCallError::Refused) => return None,
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            reply = answered => reply,
+            () = self.shard.last_save_timeout() => None,
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! [`LoadedState`]: the state of a saved entity as a value, and its encoding.
+
+use bytes::Bytes;
+
+use super::behaviour::SavedEntity;
+use super::draft::{DraftContent, MAX_STATE_BYTES};
+use super::protocol::Answer;
+use crate::driver::panic_guard::catch_panic;
+use crate::time::Timeline;
+use crate::typed::{Encoding, Named, RowError};
+
+/// The state of a draft, decoded.
+pub(super) struct LoadedState<E> {
+    /// Of the draft.
+    pub(super) generation: u64,
+    pub(super) value: E,
+    /// The bytes that it was decoded from.
+    pub(super) stored: Option<Bytes>,
+    /// Its own encoding, which shows whether a call has changed it. It lacks the fields that `E` does not know.
+    encoded: Bytes,
+}
+
+impl<E: SavedEntity> LoadedState<E> {
+    pub(super) fn decode(generation: u64, stored: Option<Bytes>) -> Result<Self, Answer> {
+        let value = decode_state::<E>(stored.as_ref()).map_err(|why| state_not_understood(&why))?;
+        // A new field may have made it too large. A call can still shrink or delete it.
+        let encoded = encode_state(&value).unwrap_or_default();
+        Ok(Self { generation, value, stored, encoded })
+    }
+
+    /// Brings `stored` up to date, and returns whether it has changed. With `must_exist`, `Default` is stored too.
+    pub(super) fn encode_changes(&mut self, must_exist: bool) -> Result<bool, Answer> {
+        let encoded = encode_state(&self.value).map_err(state_not_saved)?;
+        if encoded == self.encoded && (self.stored.is_some() || !must_exist) {
+            return Ok(false);
+        }
+        let stored = match &self.stored {
+            Some(stored) if *stored != self.encoded => {
+                with_unknown_fields(stored, &self.value).unwrap_or(encoded.clone())
+            }
+            _ => encoded.clone(),
+        };
+        self.encoded = encoded;
+        self.stored = Some(stored);
+        Ok(true)
+    }
+}
+
+/// Lets the type make one state of the winner and the losers. If it cannot, they stay as they are.
+pub(super) fn resolve<E: SavedEntity>(content: &mut DraftContent, timeline: &Timeline) {
+    let Ok(Some(state)) = catch_panic(|| resolved_state::<E>(content)) else { return };
+    let version = &mut content.version;
+    let alarms = content.losers.drain(..).map(|loser| loser.agenda.alarm).chain([version.agenda.alarm.take()]);
+    let earliest = alarms.flatten().min_by_key(|alarm| {
+        let time = alarm.due.time(timeline);
+        (time.is_none(), time)
+    });
+    version.agenda.alarm = earliest.filter(|_| state.is_some());
+    version.state = state;
+    content.is_resolved = true;
+}
+
+/// `Some(None)` if the entity stays deleted.
+fn resolved_state<E: SavedEntity>(content: &DraftContent) -> Option<Option<Bytes>> {
+    let states = || [&content.version].into_iter().chain(&content.losers).map(|version| version.state.as_ref());
+    let versions: Result<Vec<E>, _> = states().map(decode_state).collect();
+    let resolved = E::resolve(versions.ok()?)?;
+    let encoded = encode_state(&resolved).ok()?;
+    if states().any(|state| state.is_none()) && encoded == encode_state(&E::default()).ok()? {
+        return Some(None);
+    }
+    let complete = content.version.state.as_ref().and_then(|stored| with_unknown_fields(stored, &resolved));
+    Some(complete.unwrap_or(encoded)).filter(|state| state.len() <= MAX_STATE_BYTES).map(Some)
+}
+
+fn decode_state<E: SavedEntity>(stored: Option<&Bytes>) -> Result<E, RowError> {
+    stored.map_or_else(|| Ok(E::default()), |stored| Named::value(stored))
+}
+
+fn encode_state<E: SavedEntity>(state: &E) -> Result<Bytes, RowError> {
+    Named::bytes(state, false).map(|bytes| Bytes::copy_from_slice(&bytes))
+}
+
+/// Encodes a state together with the fields of `stored` that `E` does not know. `None` if they have no place in it.
+fn with_unknown_fields<E: SavedEntity>(stored: &[u8], state: &E) -> Option<Bytes> {
+    Named::update(stored, state).ok().map(Bytes::from)
+}
+
+fn state_not_saved(why: RowError) -> Answer {
+    match why {
+        RowError::ValueTooLong { bytes } => Answer::StateTooLarge(bytes as u64),
+        why => Answer::Failed(format!("the state was not saved: {why}")),
+    }
+}
+
+pub(super) fn state_not_understood(why: &RowError) -> Answer {
+    Answer::StateNotUnderstood(match why {
+        RowError::Decode { why, .. } => why.clone(),
+        other => other.to_string(),
+    })
+}

@@ -1,0 +1,134 @@
+//! [`Turns`]: runs a call or the alarm of the application, and puts what it has changed into the draft.
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::behaviour::{SavedContext, SavedEntity, TurnChanges};
+use super::draft::DraftContent;
+use super::protocol::{Answer, CallId};
+use super::saver::Saver;
+use super::state::LoadedState;
+use crate::cluster::messaging::{decode_message_body, encode_message_to_vec};
+use crate::cluster::role::{RoleError, format_error_chain};
+use crate::driver::panic_guard::catch_future_panic;
+use crate::engine::MAX_APP_MESSAGE;
+
+/// Leaves room for the headers of a message.
+const MAX_REPLY_BYTES: usize = MAX_APP_MESSAGE - 1_024;
+
+#[derive(Clone, Copy)]
+pub(super) enum Turn<'a> {
+    /// With the encoded call.
+    Call(&'a [u8]),
+    Alarm,
+}
+
+/// The application's part of an entity.
+pub(super) struct Turns<E: SavedEntity> {
+    context: SavedContext<E>,
+    /// `None` after a turn has failed: it may have left half of its changes.
+    loaded: Option<LoadedState<E>>,
+}
+
+/// A turn that has succeeded.
+struct FinishedTurn {
+    reply: Bytes,
+    /// The state to save, if there is anything to save.
+    saves: Option<Option<Bytes>>,
+}
+
+impl<E: SavedEntity> Turns<E> {
+    pub(super) fn new(context: SavedContext<E>) -> Self {
+        Self { context, loaded: None }
+    }
+
+    /// Returns the answer. A call with an id is remembered. Fails if the draft was discarded meanwhile.
+    pub(super) async fn take(
+        &mut self,
+        saver: &Saver,
+        generation: u64,
+        turn: Turn<'_>,
+        id: Option<&CallId>,
+    ) -> Result<Answer, Answer> {
+        let (stored, alarm) = saver.with_content(generation, |content| {
+            (content.version.state.clone(), content.version.agenda.alarm.clone())
+        })?;
+        self.context.changes = TurnChanges { alarm, ..TurnChanges::default() };
+        let outcome = catch_future_panic(self.run_application(generation, stored, turn)).await;
+        let outcome = outcome.unwrap_or_else(|panic| Err(Answer::Failed(panic)));
+        let changes = std::mem::take(&mut self.context.changes);
+        let answer = saver.with_content(generation, |content| record(content, outcome, changes, id))?;
+        if !matches!(answer, Answer::Reply(_)) {
+            self.loaded = None;
+        }
+        Ok(answer)
+    }
+
+    async fn run_application(
+        &mut self,
+        generation: u64,
+        stored: Option<Bytes>,
+        turn: Turn<'_>,
+    ) -> Result<FinishedTurn, Answer> {
+        let call = match turn {
+            Turn::Call(call) => Some(decode_message_body(call).map_err(Answer::CallNotUnderstood)?),
+            Turn::Alarm => None,
+        };
+        let mut loaded = match self.loaded.take() {
+            Some(loaded) if loaded.generation == generation => loaded,
+            _ => LoadedState::decode(generation, stored)?,
+        };
+        let failed = |error: RoleError| Answer::Failed(format_error_chain(error.as_ref()));
+        let reply = if let Some(call) = call {
+            let reply = loaded.value.call(call, &mut self.context).await.map_err(failed)?;
+            encode_reply(&reply).map_err(Answer::Failed)?
+        } else {
+            self.context.clear_alarm();
+            loaded.value.alarm(&mut self.context).await.map_err(failed)?;
+            Bytes::new()
+        };
+        let changes = &mut self.context.changes;
+        let must_save = changes.must_save || !changes.postings.is_empty();
+        if changes.is_deleted {
+            changes.alarm = None;
+            return Ok(FinishedTurn { reply, saves: (must_save || loaded.stored.is_some()).then_some(None) });
+        }
+        let has_changed = loaded.encode_changes(changes.alarm.is_some())?;
+        let saves = (must_save || has_changed).then(|| loaded.stored.clone());
+        self.loaded = Some(loaded);
+        Ok(FinishedTurn { reply, saves })
+    }
+}
+
+fn record(
+    content: &mut DraftContent,
+    outcome: Result<FinishedTurn, Answer>,
+    changes: TurnChanges,
+    id: Option<&CallId>,
+) -> Answer {
+    let (answer, has_saved) = match outcome {
+        Ok(FinishedTurn { reply, saves: None }) => (Answer::Reply(reply), false),
+        Ok(FinishedTurn { reply, saves: Some(state) }) => match content.apply(state, changes) {
+            Ok(()) => (Answer::Reply(reply), true),
+            Err(answer) => (answer, false),
+        },
+        Err(answer) => (answer, false),
+    };
+    // The first attempt of a repeated call may still arrive, and must not change what this answer says.
+    if let Some(id) = id.filter(|id| has_saved || id.is_repeat) {
+        content.calls.record(id, if let Answer::Reply(reply) = &answer { Some(reply) } else { None });
+        content.is_changed = true;
+    }
+    answer
+}
+
+/// A reply that cannot reach its caller must fail its call before the state is saved.
+fn encode_reply<R: Serialize + DeserializeOwned>(reply: &R) -> Result<Bytes, String> {
+    let bytes = encode_message_to_vec(reply)?;
+    if bytes.len() > MAX_REPLY_BYTES {
+        return Err(format!("the answer has {} bytes, and {MAX_REPLY_BYTES} fit", bytes.len()));
+    }
+    decode_message_body::<R>(&bytes)?;
+    Ok(bytes.into())
+}

@@ -1,0 +1,60 @@
+//! [`Watchdog`]: keeps an entity that hangs at its start or its end from harming others.
+
+use std::future::pending;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::{sleep, timeout};
+
+use super::hosted::HostedEntityType;
+use super::spec::EntitySpec;
+use crate::cluster::messaging::{ReceiverEnd, ReceiverSignals};
+use crate::cluster::role::RoleContext;
+use crate::engine::Event;
+
+/// A start or an alarm that lasts this long gives up its turn. A call that waits behind it has not timed out yet.
+pub(super) const SLOW_START: Duration = Duration::from_secs(3);
+
+pub(super) struct Watchdog<'a> {
+    pub(super) spec: &'a EntitySpec,
+    pub(super) context: &'a RoleContext,
+    pub(super) hosted: &'a HostedEntityType,
+}
+
+impl Watchdog<'_> {
+    /// Holds the permit of a start. Returns only if the entity must be aborted.
+    pub(super) async fn watch(&self, signals: ReceiverSignals, permit: Option<OwnedSemaphorePermit>) -> ReceiverEnd {
+        let ReceiverSignals { mut started, ended } = signals;
+        let deadline = self.spec.start_deadline.unwrap_or(Duration::MAX);
+        let is_slow = timeout(deadline.min(SLOW_START), &mut started).await.is_err();
+        drop(permit);
+        if is_slow && deadline > SLOW_START && self.hosted.slow_start_reports.is_due() {
+            self.emit(Event::EntityStartSlow { entity: self.spec.name.clone(), lasted: SLOW_START });
+        }
+        if is_slow && timeout(deadline.saturating_sub(SLOW_START), &mut started).await.is_err() {
+            return ReceiverEnd::Failed(format!("it did not finish its start within {deadline:?}"));
+        }
+        drop(started);
+        // A saved entity has no clean-up. It may wait for its last save, which its successor must not read before.
+        if self.spec.is_saved {
+            return pending().await;
+        }
+        let _ = ended.await;
+        let after = self.context.stop_grace();
+        sleep(after).await;
+        // The role is aborted, which reports it.
+        if self.context.is_stopped() {
+            return pending().await;
+        }
+        self.hosted.failures.fetch_add(1, Ordering::Relaxed);
+        if self.hosted.abort_reports.is_due() {
+            self.emit(Event::EntityAborted { entity: self.spec.name.clone(), after });
+        }
+        ReceiverEnd::Returned
+    }
+
+    fn emit(&self, event: Event) {
+        self.context.cluster().node.emit_event(event);
+    }
+}

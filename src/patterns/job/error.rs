@@ -1,0 +1,44 @@
+//! [`JobError`].
+
+use super::spec::MAX_QUEUE_NAME_BYTES;
+use crate::cluster::messaging::MessageError;
+use crate::cluster::table::TableError;
+use crate::typed::RowError;
+
+/// Why a [job](crate::job) was not enqueued, changed or read.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum JobError {
+    /// No queue can have this name.
+    #[error("{queue:?} is no name of a queue; give it 1 to {MAX_QUEUE_NAME_BYTES} bytes, without `|` and `/`")]
+    Name {
+        /// The name.
+        queue: String,
+    },
+    /// The queue holds as many jobs as it may. The job was not enqueued.
+    #[error("the queue {queue:?} holds {capacity} jobs; try again later, discard failed jobs, or raise its `capacity`")]
+    Full {
+        /// The queue.
+        queue: String,
+        /// Its [capacity](crate::job::QueueSpec::capacity).
+        capacity: usize,
+    },
+    /// The job is too large. It was not enqueued.
+    #[error("the job has {bytes} bytes, and no more than {limit} fit; keep its data elsewhere")]
+    TooLarge {
+        /// Its size with field names, in bytes.
+        bytes: usize,
+        /// The maximum.
+        limit: usize,
+    },
+    /// The job cannot be encoded, or its key is too long. It was not enqueued.
+    #[error(transparent)]
+    Encoding(#[from] RowError),
+    /// The call to the job's host has failed. It may have taken effect, unless [`MessageError::is_safe_to_retry`].
+    /// [`MessageError::NoSuchRole`] means that no node has registered the queue.
+    #[error(transparent)]
+    Message(#[from] MessageError),
+    /// The table of the queue cannot be opened.
+    #[error(transparent)]
+    Table(#[from] TableError),
+}

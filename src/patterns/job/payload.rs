@@ -1,0 +1,58 @@
+//! [`Payload`]: the job of the application, encoded with field names. Only its handler decodes it.
+
+use bytes::Bytes;
+use serde::de::{DeserializeOwned, Error as _, IgnoredAny};
+use serde::ser::Error as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::error::JobError;
+use crate::typed::{Encoding, Named, RowError, msgpack_to_json};
+
+/// Leaves room in a saved state for the other fields of a job.
+const MAX_JOB_BYTES: usize = 60 << 10;
+
+/// Bytes in a row and in a message, and its value in JSON.
+#[derive(Clone, Debug)]
+pub(crate) struct Payload(Bytes);
+
+impl Payload {
+    pub(super) fn encode<J: Serialize + DeserializeOwned>(job: &J) -> Result<Self, JobError> {
+        let too_large = |bytes| JobError::TooLarge { bytes, limit: MAX_JOB_BYTES };
+        match Named::bytes(job, false) {
+            Ok(bytes) if bytes.len() > MAX_JOB_BYTES => Err(too_large(bytes.len())),
+            Ok(bytes) => Ok(Self(Bytes::copy_from_slice(&bytes))),
+            Err(RowError::ValueTooLong { bytes }) => Err(too_large(bytes)),
+            Err(why) => Err(why.into()),
+        }
+    }
+
+    pub(super) fn decode<J: DeserializeOwned>(&self) -> Result<J, RowError> {
+        Named::value(&self.0)
+    }
+
+    pub(super) fn to_json(&self) -> Result<serde_json::Value, RowError> {
+        // This checks the depth.
+        self.decode::<IgnoredAny>()?;
+        let not_understood = |why| RowError::Decode { what: "value", why };
+        let value = rmpv::decode::read_value(&mut &*self.0).map_err(|why| not_understood(why.to_string()))?;
+        msgpack_to_json(&value).map_err(not_understood)
+    }
+}
+
+impl Serialize for Payload {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if serializer.is_human_readable() {
+            return self.to_json().map_err(S::Error::custom)?.serialize(serializer);
+        }
+        self.0.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Payload {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        if deserializer.is_human_readable() {
+            return Self::encode(&serde_json::Value::deserialize(deserializer)?).map_err(D::Error::custom);
+        }
+        Bytes::deserialize(deserializer).map(Self)
+    }
+}

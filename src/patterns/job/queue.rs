@@ -1,0 +1,215 @@
+//! [`Jobs`]: enqueues, cancels and retries the jobs of a queue, from any node or as a part of a save.
+
+use std::fmt;
+use std::marker::PhantomData;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::error::JobError;
+use super::ids::{new_job_id, new_number};
+use super::options::JobOptions;
+use super::payload::Payload;
+use super::record::{JobCall, JobRecord, JobReply, NewJob};
+use super::spec::{entity_type_of, is_valid_queue_name};
+use super::status::{FailedJob, JobTable, QueueStatus};
+use crate::cluster::handle::Cluster;
+use crate::patterns::entity::saved::{SavedContext, SavedEntity};
+use crate::typed::agenda::Posting;
+use crate::typed::encode_key_for_layout;
+use crate::typed::saved::SAVED_LAYOUT;
+use crate::wire;
+
+/// A handle to a [job queue](crate::job); from [`Cluster::jobs`]. It does not keep the node alive.
+///
+/// Its asynchronous methods are calls to saved entities: they wait for at most 5 s, and are cancel safe.
+#[non_exhaustive]
+pub struct Jobs<J> {
+    cluster: Cluster,
+    queue: String,
+    entity: String,
+    job: PhantomData<fn() -> J>,
+}
+
+/// A job that is safe in its queue.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Enqueued {
+    /// Its id.
+    pub id: String,
+    /// Whether the queue had a job with this [key](JobOptions::key) already. That one stays as it is.
+    pub is_duplicate: bool,
+}
+
+/// What [`Jobs::cancel`] has found.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum CancelOutcome {
+    /// There is no such job. It may have finished.
+    NotFound,
+    /// The job waited, or had failed for good.
+    Removed,
+    /// An attempt had begun, and is aborted. It may have done any part of its work.
+    Aborted,
+}
+
+impl Cluster {
+    /// The [job queue](crate::job) with this name. This node need not have registered it.
+    ///
+    /// # Errors
+    ///
+    /// [`JobError::Name`].
+    #[doc(alias("queue", "background_job"))]
+    pub fn jobs<J: Serialize + DeserializeOwned>(&self, queue: &str) -> Result<Jobs<J>, JobError> {
+        let entity = checked_entity_type(queue)?;
+        Ok(Jobs { cluster: self.clone_non_owning(), queue: queue.to_owned(), entity, job: PhantomData })
+    }
+}
+
+impl<J: Serialize + DeserializeOwned> Jobs<J> {
+    /// Adds a job that is due at once. It is safe when this returns.
+    ///
+    /// # Errors
+    ///
+    /// [`JobError`]. To try again after a timeout without a second job, give it a [key](JobOptions::key).
+    pub fn enqueue(&self, job: &J) -> impl Future<Output = Result<Enqueued, JobError>> + use<'_, J> {
+        self.enqueue_with(job, JobOptions::new())
+    }
+
+    /// [`enqueue`](Self::enqueue) with a key, a delay or a time.
+    pub fn enqueue_with(
+        &self,
+        job: &J,
+        options: JobOptions,
+    ) -> impl Future<Output = Result<Enqueued, JobError>> + use<'_, J> {
+        // Outside the future, which would otherwise need `J: Sync`.
+        let new = new_job(&self.cluster, job, options);
+        async move {
+            let (id, new) = new?;
+            match self.call(&id, JobCall::Enqueue(new)).await? {
+                JobReply::Full { capacity } => Err(JobError::Full {
+                    queue: self.queue.clone(),
+                    capacity: capacity.try_into().unwrap_or(usize::MAX),
+                }),
+                reply => Ok(Enqueued { id, is_duplicate: matches!(reply, JobReply::Unchanged) }),
+            }
+        }
+    }
+
+    /// Removes a job in any state. When this returns, no further attempt begins.
+    ///
+    /// # Errors
+    ///
+    /// [`JobError::Message`].
+    #[doc(alias = "discard")]
+    pub async fn cancel(&self, id: &str) -> Result<CancelOutcome, JobError> {
+        Ok(match self.call(id, JobCall::Cancel).await? {
+            JobReply::Done => CancelOutcome::Removed,
+            JobReply::Aborted => CancelOutcome::Aborted,
+            _ => CancelOutcome::NotFound,
+        })
+    }
+
+    /// Gives a job that has failed for good all its attempts again. Returns whether there was such a job.
+    ///
+    /// # Errors
+    ///
+    /// [`JobError::Message`].
+    pub async fn retry(&self, id: &str) -> Result<bool, JobError> {
+        Ok(matches!(self.call(id, JobCall::Retry).await?, JobReply::Done))
+    }
+
+    /// The numbers of jobs in the cluster, as far as this node knows.
+    ///
+    /// # Errors
+    ///
+    /// [`JobError::Table`].
+    pub fn status(&self) -> Result<QueueStatus, JobError> {
+        Ok(JobTable::open(&self.cluster, &self.entity)?.status())
+    }
+
+    /// Up to `most` of the jobs that have failed for good, oldest first, as far as this node knows.
+    ///
+    /// # Errors
+    ///
+    /// [`JobError::Table`].
+    pub fn failed(&self, most: usize) -> Result<Vec<FailedJob<J>>, JobError> {
+        Ok(JobTable::open(&self.cluster, &self.entity)?.failed_jobs(most, Payload::decode))
+    }
+
+    #[cfg(feature = "inspector")]
+    pub(crate) fn failed_as_json(&self, most: usize) -> Result<Vec<FailedJob<serde_json::Value>>, JobError> {
+        Ok(JobTable::open(&self.cluster, &self.entity)?.failed_jobs(most, Payload::to_json))
+    }
+
+    #[cfg(feature = "inspector")]
+    pub(crate) fn is_declared(&self) -> bool {
+        self.cluster.status().shard_count(&self.entity).is_some()
+    }
+
+    async fn call(&self, id: &str, call: JobCall) -> Result<JobReply, JobError> {
+        Ok(self.cluster.saved_entity::<JobRecord>(&self.entity, id)?.call(call).await?)
+    }
+}
+
+impl<E: SavedEntity> SavedContext<E> {
+    /// Enqueues a [job](crate::job) as a part of this save: both happen, or neither. Returns the id of the job.
+    ///
+    /// The job is stored with the state, and counts against its size, until its queue has taken it. While that queue is
+    /// full or missing, the entity tries again, and [reports](crate::Event::EntityRetries) it.
+    ///
+    /// # Errors
+    ///
+    /// [`JobError`] if the name of the queue or the job is not valid.
+    #[doc(alias = "outbox")]
+    pub fn enqueue<J: Serialize + DeserializeOwned>(&mut self, queue: &str, job: &J) -> Result<String, JobError> {
+        self.enqueue_with(queue, job, JobOptions::new())
+    }
+
+    /// [`enqueue`](Self::enqueue) with a key, a delay or a time. The delay begins when the queue takes the job.
+    pub fn enqueue_with<J: Serialize + DeserializeOwned>(
+        &mut self,
+        queue: &str,
+        job: &J,
+        options: JobOptions,
+    ) -> Result<String, JobError> {
+        let entity = checked_entity_type(queue)?;
+        let (id, new) = new_job(self.cluster(), job, options)?;
+        let call = wire::encode(&JobCall::Enqueue(NewJob { is_from_outbox: true, ..new })).into();
+        let posting = Posting { id: new_number(&self.cluster().node), entity, key: id.clone(), call };
+        self.changes.postings.push(posting);
+        Ok(id)
+    }
+}
+
+fn checked_entity_type(queue: &str) -> Result<String, JobError> {
+    if !is_valid_queue_name(queue) {
+        return Err(JobError::Name { queue: queue.to_owned() });
+    }
+    Ok(entity_type_of(queue))
+}
+
+/// The id of a job, and its content.
+fn new_job<J: Serialize + DeserializeOwned>(
+    cluster: &Cluster,
+    job: &J,
+    options: JobOptions,
+) -> Result<(String, NewJob), JobError> {
+    let JobOptions { key, start } = options;
+    let new = NewJob { job: Payload::encode(job)?, start, has_key: key.is_some(), is_from_outbox: false };
+    let id = key.unwrap_or_else(|| new_job_id(&cluster.node));
+    encode_key_for_layout(&id, Some(SAVED_LAYOUT))?;
+    Ok((id, new))
+}
+
+impl<J> Clone for Jobs<J> {
+    fn clone(&self) -> Self {
+        Self { cluster: self.cluster.clone(), queue: self.queue.clone(), entity: self.entity.clone(), job: PhantomData }
+    }
+}
+
+impl<J> fmt::Debug for Jobs<J> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Jobs").field("queue", &self.queue).finish_non_exhaustive()
+    }
+}

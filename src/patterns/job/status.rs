@@ -1,0 +1,86 @@
+//! [`QueueStatus`] and [`FailedJob`]: what any node can read of a queue without a call.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::payload::Payload;
+use super::record::JobRecord;
+use crate::cluster::handle::Cluster;
+use crate::cluster::table::{SavedTable, TableError};
+use crate::patterns::entity::saved::states_table;
+use crate::time::WallTime;
+use crate::typed::agenda::Lane;
+use crate::typed::saved::Saved;
+use crate::typed::{Encoding, Named, RowError, decode_key};
+
+/// The alarm of a job that runs is before this time, and that of any other job is not.
+const FIRST_WAITING_TIME: WallTime = WallTime::from_millis(1);
+
+/// A queue in numbers; from [`Jobs::status`](super::Jobs::status).
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct QueueStatus {
+    /// The jobs that wait for their time, for their next attempt, or for their turn.
+    pub waiting: usize,
+    /// The jobs whose attempt has begun.
+    pub running: usize,
+    /// The jobs that have failed for good.
+    pub failed: usize,
+    /// For how long the oldest waiting job has been due; zero if none is.
+    pub longest_wait: Duration,
+}
+
+/// A job that has failed for good; from [`Jobs::failed`](super::Jobs::failed).
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct FailedJob<J> {
+    /// Its id.
+    pub id: String,
+    /// The job, if it is of this type.
+    pub job: Result<J, RowError>,
+    /// The number of its attempts.
+    pub attempts: u32,
+    /// The error of the last one.
+    pub error: String,
+    /// When that ended.
+    pub failed_at: WallTime,
+}
+
+/// The jobs of one queue.
+pub(super) struct JobTable<'a> {
+    cluster: &'a Cluster,
+    states: SavedTable,
+}
+
+impl<'a> JobTable<'a> {
+    pub(super) fn open(cluster: &'a Cluster, entity: &str) -> Result<Self, TableError> {
+        let states = SavedTable::from(cluster.table::<String, Saved<JobRecord>>(states_table(entity))?.readable());
+        if let Some(shards) = cluster.status().shard_count(entity) {
+            states.configure_agenda(shards);
+        }
+        Ok(Self { cluster, states })
+    }
+
+    pub(super) fn status(&self) -> QueueStatus {
+        let now = self.cluster.now();
+        self.states.with_agenda(|agenda| {
+            let running = agenda.count_before(Lane::Alarm, FIRST_WAITING_TIME);
+            let oldest = agenda.first_keys(Lane::Alarm, FIRST_WAITING_TIME, 1).pop();
+            QueueStatus {
+                waiting: agenda.len(Lane::Alarm) - running,
+                running,
+                failed: agenda.len(Lane::Failed),
+                longest_wait: oldest.map_or(Duration::ZERO, |(due, _)| now.since(due)),
+            }
+        })
+    }
+
+    pub(super) fn failed_jobs<J>(&self, most: usize, decode: fn(&Payload) -> Result<J, RowError>) -> Vec<FailedJob<J>> {
+        let keys = self.states.with_agenda(|agenda| agenda.first_keys(Lane::Failed, WallTime::default(), most));
+        let read = |(failed_at, key): (WallTime, Arc<[u8]>)| {
+            let JobRecord { job, attempts, error, .. } = Named::value(&self.states.version(&key)?.state?).ok()?;
+            Some(FailedJob { id: decode_key(&key).ok()?, job: decode(&job?), attempts, error: error?, failed_at })
+        };
+        keys.into_iter().filter_map(read).collect()
+    }
+}

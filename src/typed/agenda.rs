@@ -1,0 +1,153 @@
+//! [`Agenda`]: what the host of a saved entity has to do without a call. It is a part of each version.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::text::elide_middle;
+use crate::time::{MAX_ACCEPTED_PEER_TIME_MS, Stamp, Timeline, WallTime, exponential_backoff};
+
+/// The first and the longest pause after a chore has failed.
+const CHORE_BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(300));
+/// The errors of two chores fit into the header of a row.
+const MAX_CHORE_ERROR_BYTES: usize = 200;
+
+/// When something is due. Data directories and backups have these variants in this order.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) enum Due {
+    /// By the time of the cluster.
+    At(WallTime),
+    /// As a ttl ends: a correction of the time does not count.
+    After {
+        set: Stamp,
+        until: Stamp,
+    },
+    Never,
+}
+
+impl Due {
+    /// Before all other times.
+    pub(crate) const AT_ONCE: Self = Self::At(WallTime::from_millis(0));
+
+    pub(crate) fn after(now: Stamp, delay: Duration) -> Self {
+        let delay_ms = u64::try_from(delay.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX);
+        let until_ms = now.as_millis().saturating_add(delay_ms).min(MAX_ACCEPTED_PEER_TIME_MS - 1);
+        Self::After { set: Stamp::from_millis(now.as_millis()), until: Stamp::from_millis(until_ms) }
+    }
+
+    /// The time of the cluster, after all known corrections.
+    pub(crate) fn time(self, timeline: &Timeline) -> Option<WallTime> {
+        match self {
+            Self::At(time) => Some(time),
+            // With the lead of its own time, what was due before a step back would lie ahead again.
+            Self::After { set, until } => {
+                let end_ms = timeline.expiry(set, until).as_millis();
+                Some(WallTime::from_millis(end_ms.saturating_sub(timeline.lead_ms(u64::MAX))))
+            }
+            Self::Never => None,
+        }
+    }
+}
+
+/// Work that is tried until it succeeds. Data directories and backups have these fields in this order.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct Chore {
+    pub(crate) due: Due,
+    /// In a row.
+    pub(crate) failures: u32,
+    /// Of the last failure.
+    pub(crate) error: String,
+}
+
+impl Chore {
+    pub(crate) fn new(due: Due) -> Self {
+        Self { due, failures: 0, error: String::new() }
+    }
+
+    /// Counts a failure, and lets the next try wait.
+    pub(crate) fn postpone(&mut self, now: Stamp, error: &str) {
+        self.failures = self.failures.saturating_add(1);
+        self.due = Due::after(now, exponential_backoff(CHORE_BACKOFF.0, CHORE_BACKOFF.1, self.failures as usize));
+        self.error = elide_middle(error, MAX_CHORE_ERROR_BYTES);
+    }
+}
+
+/// Data directories and backups have these fields in this order.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Agenda {
+    pub(crate) alarm: Option<Chore>,
+    /// Set while the version has [postings](Posting).
+    pub(crate) delivery: Option<Chore>,
+}
+
+impl Agenda {
+    /// The first chore whose last try has failed.
+    pub(crate) fn failed_chore(&self) -> Option<&Chore> {
+        self.alarm.iter().chain(&self.delivery).find(|chore| chore.failures > 0)
+    }
+}
+
+/// A call to another saved entity, which is made when its version is safe. Data directories and backups have these
+/// fields in this order.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct Posting {
+    /// Unique in the cluster.
+    pub(crate) id: u64,
+    pub(crate) entity: String,
+    pub(crate) key: String,
+    pub(crate) call: Bytes,
+}
+
+/// A kind of work on keys. Each has its own order and its own limit.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Lane {
+    Alarm,
+    Delivery,
+    /// The key has several versions. It is in no other lane until they are settled.
+    Conflict,
+    /// The entity is deleted, and still has a row.
+    Removal,
+    /// A chore has failed. This is no work, but a list for operators.
+    Failed,
+}
+
+impl Lane {
+    pub(super) const ALL: [Self; 5] = [Self::Alarm, Self::Delivery, Self::Conflict, Self::Removal, Self::Failed];
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::time::TimeGap;
+
+    const NOW_MS: u64 = 1_800_000_000_000;
+    const DAY_MS: u64 = 86_400_000;
+
+    fn rest_ms(due: Due, gap: TimeGap) -> u64 {
+        let timeline = Timeline::new(vec![gap]);
+        let now = timeline.time_of_day(Stamp::from_millis(gap.end_ms));
+        due.time(&timeline).unwrap().as_millis().saturating_sub(now.as_millis())
+    }
+
+    #[test]
+    fn a_correction_keeps_the_rest_of_a_delay_and_moves_no_time() {
+        let delay = |seconds| Due::after(Stamp::from_millis(NOW_MS), Duration::from_secs(seconds));
+        let start_ms = NOW_MS + 2_000;
+        let forward = TimeGap { start_ms, end_ms: start_ms + DAY_MS, is_outage: false, lead_ms: Some(0) };
+        let back = TimeGap { start_ms, end_ms: start_ms, is_outage: false, lead_ms: Some(DAY_MS) };
+        let outage = TimeGap { is_outage: true, ..forward };
+        assert_eq!([forward, back, outage].map(|gap| rest_ms(delay(5), gap)), [3_000, 3_000, 0]);
+        assert_eq!([forward, back].map(|gap| rest_ms(delay(0), gap)), [0, 0]);
+        let time = Due::At(WallTime::from_millis(NOW_MS + 5_000));
+        assert_eq!([forward, back].map(|gap| rest_ms(time, gap)), [0, DAY_MS + 3_000]);
+    }
+
+    #[test]
+    fn any_delay_is_at_least_as_long_as_it_was_given() {
+        let end_ms =
+            |delay| Due::after(Stamp::from_millis(NOW_MS), delay).time(&Timeline::default()).unwrap().as_millis();
+        assert_eq!(end_ms(Duration::from_micros(1_001)), NOW_MS + 2);
+        assert_eq!(end_ms(Duration::MAX), MAX_ACCEPTED_PEER_TIME_MS - 1);
+    }
+}
