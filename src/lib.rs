@@ -68,7 +68,8 @@
 //! | [`storage`] | durable tables, which outlast a stop of all nodes (feature `storage`) |
 //! | [`role`] | work that runs on a given number of nodes, and calls to it |
 //! | [`timer`] | work that a role does at scheduled times |
-//! | [`entity`] | one task for each key, started by its first call, with a state that is saved |
+//! | [`entity`] | one task for each key, started by its first call, with a saved state and an alarm |
+//! | [`job`] | queues of background jobs, with delays and retries |
 //! | [`server`] | servers that keep their state in a table |
 //! | [`presence`] | who is online: entries that live as long as their guard and their node |
 //! | [`topic`] | publish and subscribe by name, with a report of every loss |
@@ -99,7 +100,8 @@
 //! | `messages` | calls and casts to a role, and a handler on a node |
 //! | `distr_server` | a server that keeps its state in a table |
 //! | `signals` | which node gets the next piece of work |
-//! | `job_runner` | a service that loses no job while its processes are killed |
+//! | `devices` | saved entities whose alarms enqueue webhooks |
+//! | `job_runner` | a queue that loses no job while its processes are killed |
 //! | `flags` | feature flags, with two versions of the program side by side |
 //! | `threads` | a node in a program with a synchronous `main` and threads of its own |
 //! | `inspect --features inspector` | a node with the web page of the inspector |

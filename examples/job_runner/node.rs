@@ -1,74 +1,52 @@
-//! One node: it accepts jobs, and may run the scheduler and a worker.
+//! One node: it accepts jobs, and runs its share of them.
 
 use std::error::Error;
+use std::fs::OpenOptions;
+use std::io::Write;
+use std::time::Duration;
 
 use tokio::io::{AsyncBufReadExt, BufReader};
-use unisono::Builder;
-use unisono::{Cluster, Lww, NodeId, RoleContext, RoleSpec, Table, member::ReplicateTo, role::RoleResult};
+use unisono::job::{JobContext, JobOptions, QueueSpec, QueueStatus};
+use unisono::role::RoleResult;
+use unisono::{Builder, Cluster};
 
-use super::TIMEOUT;
-use super::scheduler::run_scheduler;
-
-/// The role that does jobs.
-pub(crate) const WORKER: &str = "worker";
-
-/// The jobs whose result is not in the ledger yet, each with the node of its worker, once the scheduler has chosen.
-pub(crate) type Jobs = Table<u32, Lww<Option<NodeId>>>;
-
-/// The results that are not in the ledger yet.
-pub(crate) type Results = Table<u32, Lww<usize>>;
-
-/// Runs a node, given `NAME CLUSTER LEDGER [PEER]...`. Each line of input submits jobs: the number of the first and of
-/// the last. The node answers when they are accepted. When the input ends, the node leaves.
+/// Runs a node, given `NAME CLUSTER RESULTS [PEER]...`. It answers each line of its input when that is carried out:
+/// two numbers submit the jobs between them, and `finish` waits for all jobs. When the input ends, the node leaves.
 pub(crate) async fn run(mut args: impl Iterator<Item = String>) -> Result<(), Box<dyn Error>> {
     let mut arg = || args.next().ok_or("an argument is missing");
-    let builder = Cluster::builder()
-        .node(arg()?)
-        .name(arg()?)
-        .port(0) // any free port
-        .role_kind("scheduler", run_scheduler)
-        .role(RoleSpec::new("scheduler").arguments(arg()?))
-        .role_kind(WORKER, run_worker)
-        .role(RoleSpec::new(WORKER).count(u32::MAX)); // one on each node
+    let builder = Cluster::builder().node(arg()?).name(arg()?).port(0); // any free port
+    let results = arg()?;
+    let spec = QueueSpec::new("primes").concurrency(2);
+    let builder = builder.job_queue(spec, move |number, _: JobContext| count_primes(number, results.clone()));
     let cluster = args.fold(builder, Builder::peer).start().await?;
-    cluster.wait_ready(TIMEOUT).await?;
+    cluster.wait_ready(Duration::from_secs(60)).await?;
     println!("{}", cluster.address());
 
-    let jobs: Jobs = cluster.table("jobs")?;
+    let jobs = cluster.jobs::<u32>("primes")?;
     let mut input = BufReader::new(tokio::io::stdin()).lines();
     while let Some(line) = input.next_line().await? {
-        let (first, last) = line.split_once(' ').ok_or("two numbers are expected")?;
-        jobs.insert_many((first.parse()?..=last.parse()?).map(|job| (job, None)))?;
-        // Accepted jobs survive this node and one more.
-        cluster.wait_replicated(ReplicateTo::Count(2), TIMEOUT).await?;
-        println!("accepted");
+        if let Some((first, last)) = line.split_once(' ') {
+            for number in first.parse()?..=last.parse()? {
+                // A call times out while its host is paused. With a key, a second try adds no second job.
+                while let Err(why) = jobs.enqueue_with(&number, JobOptions::new().key(number.to_string())).await {
+                    eprintln!("job {number} is submitted again: {why}");
+                }
+            }
+        } else {
+            while jobs.status()? != QueueStatus::default() {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        }
+        println!("done");
     }
     cluster.leave().await?;
     Ok(())
 }
 
-/// The worker does the jobs of this node, one after the other.
-async fn run_worker(context: RoleContext) -> RoleResult {
-    let (cluster, here) = (context.cluster(), Some(context.cluster().node().clone()));
-    let (jobs, results): (Jobs, Results) = (cluster.table("jobs")?, cluster.table("results")?);
-    let mut changes = jobs.watch().with_capacity(1);
-    while !context.is_stopped() {
-        if let Some((job, _)) = jobs.iter().find(|(job, worker)| *worker == here && !results.contains_key(job)) {
-            results.insert(&job, &tokio::task::spawn_blocking(move || primes_below(10_000 + job)).await?)?;
-            continue;
-        }
-        tokio::select! {
-            () = context.stopped() => {}
-            _ = changes.next() => {}
-        }
-    }
-    Ok(())
-}
-
-/// Counts the primes below a number. This is slow on purpose: it takes some milliseconds.
-fn primes_below(end: u32) -> usize {
-    let is_prime = |number: &u32| {
-        (2..).take_while(|factor| factor * factor <= *number).all(|factor| !number.is_multiple_of(factor))
-    };
-    (2..end).filter(is_prime).count()
+/// The job. It is slow on purpose, and adds its result to a file.
+async fn count_primes(number: u32, results: String) -> RoleResult {
+    tokio::time::sleep(Duration::from_millis(20)).await;
+    let is_prime = |candidate: &u32| (2..*candidate).all(|factor| !candidate.is_multiple_of(factor));
+    let line = format!("{number} {}\n", (2..number % 1_000).filter(is_prime).count());
+    Ok(OpenOptions::new().append(true).open(results)?.write_all(line.as_bytes())?)
 }

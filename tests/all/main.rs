@@ -24,6 +24,8 @@ mod engines;
 mod entities;
 mod golden;
 mod idle;
+#[cfg(feature = "storage")]
+mod jobs;
 mod joining;
 mod keys;
 mod logs;

@@ -32,6 +32,12 @@ async fn an_entity_type_is_one_line() {
     let events = json(server.at(), "events").await;
     let unplaced = events.as_array().unwrap().iter().filter(|event| event["data"]["event"] == "role_unplaced");
     assert_eq!(unplaced.count(), 1);
+
+    assert_output(server.at(), "remove-entity-type cart", 1, "read-only").await;
+    let server = serve(Inspector::new(&larry).allow_changes());
+    assert_output(server.at(), "remove-entity-type cart", 0, "is removed").await;
+    assert_output(server.at(), "remove-entity-type cart", 1, "has no entity type").await;
+    larry.wait_until(|status| status.roles.len() == 1, TIMEOUT).await.unwrap();
 }
 
 #[derive(Default, serde::Serialize, serde::Deserialize)]

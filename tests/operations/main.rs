@@ -7,6 +7,7 @@ mod command;
 mod entities;
 mod guide;
 mod hostile_text;
+mod jobs;
 mod metrics;
 mod routes;
 mod rows;

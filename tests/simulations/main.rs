@@ -22,6 +22,7 @@ mod entities;
 mod findings;
 mod folds;
 mod hostile_links;
+mod job_soak;
 mod overload;
 mod placement;
 mod presence;

@@ -10,9 +10,7 @@ use std::time::Duration;
 
 use unisono::testkit::{Plan, Trial};
 
-fn env_number(name: &str) -> Option<u64> {
-    std::env::var(name).ok().and_then(|value| value.parse().ok())
-}
+use crate::seeds::env_number;
 
 /// Runs trials. Prints each seed that fails, with the command that repeats it.
 fn sweep(usual: u64, trial: impl Fn(u64) -> (Trial, usize, Option<Plan>)) {

@@ -9,6 +9,8 @@ pub(crate) mod durable;
 pub(crate) mod engines;
 pub(crate) mod entities;
 pub(crate) mod folds;
+#[cfg(feature = "storage")]
+pub(crate) mod jobs;
 pub(crate) mod joining;
 pub(crate) mod keys;
 pub(crate) mod majority;

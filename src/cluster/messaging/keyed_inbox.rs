@@ -23,8 +23,8 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, Semaphore, oneshot};
 use tokio::time::Instant;
 
-use self::draining::Admission;
 pub(super) use self::draining::AwaitedCall;
+use self::draining::DrainStage;
 pub(crate) use self::draining::OwnWork;
 use self::queue::{AbandonedCalls, KeyQueue, KeyQueuePhase, run_catching_drop_panic};
 pub(crate) use self::receiver::{KeyReceiver, ReceiverEnd, ReceiverSignals};
@@ -63,7 +63,7 @@ struct KeyedInboxState {
     /// When each [`OwnWork`] began.
     own_work: Vec<Instant>,
     is_resumed: bool,
-    admission: Admission,
+    drain_stage: DrainStage,
 }
 
 /// A receiver that has not asked for a message for a while.
@@ -85,7 +85,7 @@ impl CallDispatcher for KeyedInbox {
         let mut abandoned = AbandonedCalls::default();
         let mut guard = self.lock();
         let (state, bytes) = (&mut *guard, call.body.encoded_len());
-        if !self.admits(state.admission) {
+        if !self.admits(state.drain_stage) {
             return Err((UndeliveredReason::Ended, call));
         }
         // An entity that hangs must not fill the shard with calls for which no caller waits.

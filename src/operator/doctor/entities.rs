@@ -5,7 +5,6 @@ use crate::cluster::handle::Cluster;
 use crate::patterns::entity::saved::{SavedType, SavedTypes};
 use crate::patterns::entity::{HostedEntityType, HostedEntityTypes};
 use crate::patterns::job::HostedQueues;
-use crate::typed::agenda::Lane;
 
 /// How many hung entities a finding names.
 const MAX_NAMED_ENTITIES: usize = 5;
@@ -64,7 +63,7 @@ fn kept_versions_finding(saved: &SavedType) -> Option<Finding> {
 
 fn retries_finding(saved: &SavedType) -> Option<Finding> {
     let (key, error) = saved.first_failure().filter(|_| !saved.is_queue)?;
-    let count = saved.states.lane_len(Lane::Failed);
+    let count = saved.failure_count();
     let problem = format!("alarms or outboxes of the type {} fail, {count} in all: {key} with {error}", saved.name);
     let remedy = "remove the cause; they are tried again by themselves, at least every five minutes";
     Some(Check::EntitiesRetry.finding(Severity::Warning, problem, remedy))

@@ -11,12 +11,13 @@ use serde::de::DeserializeOwned;
 use tokio::sync::Semaphore;
 
 use super::spec::EntitySpec;
-use super::watchdog::SLOW_START;
 use crate::cluster::messaging::{BusyKey, KeyedInbox, MessageKey};
 use crate::cluster::node::{Extension, Node};
 use crate::patterns::report_limit::ReportLimit;
 use crate::sync::IgnorePoison as _;
 
+/// A start or an alarm that lasts this long gives up its turn. A call that waits behind it has not timed out yet.
+pub(super) const SLOW_START: Duration = Duration::from_secs(3);
 /// An entity that has been in one call for this long counts as hung.
 const HUNG_CALL: Duration = Duration::from_secs(60);
 

@@ -113,7 +113,7 @@ impl RunningShard {
     }
 
     /// Makes a future a task of this shard: the role has not ended before it is dropped.
-    pub(super) fn task<T: Future>(&self, task: T) -> impl Future<Output = T::Output> + use<T> {
+    pub(super) fn task<T: Future<Output = R>, R>(&self, task: T) -> impl Future<Output = R> + use<T, R> {
         let child_guard = self.context.child_guard();
         // In a box: the future is held across the await, and would count twice.
         let task = Box::pin(self.inbox.scope(task));

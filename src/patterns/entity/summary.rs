@@ -49,7 +49,7 @@ fn saved_summary(cluster: &Cluster, name: &str) -> Option<SavedTypeSummary> {
         states: saved.states.len(),
         kept_versions: saved.kept.len(),
         alarms: saved.states.lane_len(Lane::Alarm),
-        retrying: saved.states.lane_len(Lane::Failed),
+        retrying: saved.failure_count(),
         saves: counters.saves.load(Ordering::Relaxed),
         repeated_calls: counters.repeats.load(Ordering::Relaxed),
         conflicts: counters.resolved.load(Ordering::Relaxed) + counters.kept.load(Ordering::Relaxed),

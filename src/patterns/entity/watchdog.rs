@@ -7,14 +7,11 @@ use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{sleep, timeout};
 
-use super::hosted::HostedEntityType;
+use super::hosted::{HostedEntityType, SLOW_START};
 use super::spec::EntitySpec;
 use crate::cluster::messaging::{ReceiverEnd, ReceiverSignals};
 use crate::cluster::role::RoleContext;
 use crate::engine::Event;
-
-/// A start or an alarm that lasts this long gives up its turn. A call that waits behind it has not timed out yet.
-pub(super) const SLOW_START: Duration = Duration::from_secs(3);
 
 pub(super) struct Watchdog<'a> {
     pub(super) spec: &'a EntitySpec,

@@ -1,8 +1,13 @@
 //! Entities by key, on simulated networks.
 
+#[cfg(feature = "storage")]
+mod alarms;
 mod bounds;
+mod casts;
+mod isolation;
 mod lifecycle;
 mod moves;
+mod removal;
 mod reports;
 #[cfg(feature = "storage")]
 mod saved_faults;

@@ -32,6 +32,7 @@ use crate::schedule;
 use crate::workloads::backups;
 use crate::workloads::durable;
 use crate::workloads::folds::{both_sides_fold, removal_beside_a_fold};
+use crate::workloads::jobs::rules as jobs;
 use crate::workloads::joining::silent_sponsor;
 use crate::workloads::keys;
 use crate::workloads::majority::minority_waits;
@@ -206,6 +207,24 @@ const CANARIES: &[Canary] = &[
     canary(Rule::NewWitnessConfirms, Workload::Scenario(saved::newcomer_joins_the_replaced_host), "is lost"),
     canary(Rule::LowerTokensDropped, Workload::Scenario(saved::both_sides_answer), "is lost"),
     canary(Rule::TakeoverBeforeDisks, Workload::Scenario(saved::oldest_disk_starts_first), "is lost"),
+    canary(
+        Rule::ReplacedHostRunsAlarm,
+        Workload::Scenario(jobs::alarm_is_cleared_while_its_host_is_frozen),
+        "after its cancellation",
+    ),
+    canary(Rule::FailedAlarmDropped, Workload::Scenario(jobs::alarm_fails_once), "is lost"),
+    canary(
+        Rule::JobRunsBeforeSafe,
+        Workload::Scenario(jobs::job_is_cancelled_while_its_host_is_frozen),
+        "after its cancellation",
+    ),
+    canary(Rule::RunningJobNotDue, Workload::Scenario(jobs::host_dies_while_a_job_runs), "is lost"),
+    canary(Rule::RunningChoreTakenAgain, Workload::Scenario(jobs::job_runs_without_a_fault), "runs twice"),
+    canary(
+        Rule::PostingNotRecognized,
+        Workload::Scenario(jobs::host_dies_before_it_hears_of_its_delivery),
+        "runs twice",
+    ),
     canary(Rule::StartBeforeStopped, Workload::Scenario(fault_free::grow_without_faults), "instances of"),
     canary(Rule::TokenNotAbove, Workload::Engines(Plan::Hurt), "was started with"),
     canary(Rule::SurvivorNotRaised, Workload::Engines(Plan::Hurt), "has ended"),

@@ -6,7 +6,10 @@ use super::*;
 const GUIDE: &str = include_str!("../../../docs/operations.md");
 
 /// The conditions that need real time, the feature `storage` or a real interface, and the test that provokes each.
-const PROVOKED_ELSEWHERE: [(&str, Check, &str); 8] = [
+const PROVOKED_ELSEWHERE: [(&str, Check, &str); 11] = [
+    ("EntityStartSlow", Check::EntitiesHang, include_str!("../../all/entities/isolation.rs")),
+    ("EntityRetries", Check::EntitiesRetry, include_str!("../../all/entities/alarms.rs")),
+    ("JobFailed", Check::JobsFailed, include_str!("../../all/jobs/lifecycle.rs")),
     ("EntityConflicts", Check::KeptVersions, include_str!("../../all/entities/saved_faults.rs")),
     ("clock_offset_seconds", Check::ClusterTime, include_str!("../../workloads/wrong_clocks.rs")),
     ("Stalled", Check::Stalled, include_str!("../../realtime/stalled/mod.rs")),
@@ -52,6 +55,8 @@ fn only_events_that_are_over_when_they_are_reported_have_no_finding() {
         "RowsLost",
         "HandoverIncomplete",
         "RoleAborted",
+        "EntityAborted",
+        "JobsMayRepeat",
         "CastsDropped",
         "ReplicaChanged",
         "Rekeyed",

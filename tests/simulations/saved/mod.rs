@@ -1,5 +1,5 @@
-//! Trials of saved entities on whole nodes, beside a topic and a timer: crashes, freezes, deployments, splits, power
-//! cuts and wrong clocks, each in the middle of calls.
+//! Trials of saved entities, alarms and jobs on whole nodes, beside a topic and a timer: crashes, freezes, deployments,
+//! splits, power cuts and wrong clocks, each in the middle of calls.
 //!
 //! ```text
 //!   nemesis ─▶ World: nodes ── deposits and their answers ─▶ History ── after healing ─▶ check of all entities
@@ -10,6 +10,7 @@
 //! must be linearizable are written to that file, for `tests/histories`.
 
 mod bystanders;
+mod errands;
 mod history;
 mod nemesis;
 mod world;
@@ -43,6 +44,10 @@ fn nothing_acknowledged_is_lost_or_doubled() {
         "{seeds} seeds, {acknowledged} acknowledged deposits; {lossless} within the promise, {repeated} recognized a \
          repeated call, {conflicts} kept a version"
     );
+    let errands: usize = outcomes.iter().map(|outcome| outcome.errands).sum();
+    let run_again: usize = outcomes.iter().map(|outcome| outcome.errands_run_again).sum();
+    println!("{errands} acknowledged jobs and alarms; {run_again} ran again after a fault");
+    assert!(seeds < 100 || run_again > seeds / 10, "the trials are too tame");
     assert!(seeds < 100 || (repeated > seeds / 10 && conflicts > seeds / 50), "the trials are too tame");
 }
 

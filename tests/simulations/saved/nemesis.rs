@@ -74,6 +74,7 @@ impl World {
         if self.processes[host].take().is_none() {
             return;
         }
+        self.note_hurt(host, false);
         let has_power = self.rng.percent(60);
         self.log(format_args!("n{host} {}", if has_power { "crashes" } else { "loses its power" }));
         if has_power { self.cluster.crash(NAMES[host]) } else { self.cluster.unplug(NAMES[host]) }
@@ -106,6 +107,7 @@ impl World {
             return;
         }
         self.log(format_args!("n{host} is frozen"));
+        self.note_hurt(host, false);
         self.cluster.freeze(NAMES[host]);
         self.wait().await;
         if self.rng.percent(15) {
@@ -114,6 +116,7 @@ impl World {
         self.deposit(host);
         self.log(format_args!("n{host} goes on"));
         self.cluster.resume(NAMES[host]);
+        self.note_recovery(host);
     }
 
     /// Replaces each node in turn.
@@ -121,6 +124,7 @@ impl World {
         for (host, name) in NAMES.iter().enumerate().take(self.setup.nodes) {
             if let Some((node, _)) = self.processes[host].clone() {
                 self.log(format_args!("n{host} leaves"));
+                self.note_hurt(host, true);
                 let leave = tokio::spawn(async move { node.leave().await });
                 self.pass(150 * MS).await;
                 let left = leave.await.unwrap();
@@ -139,15 +143,22 @@ impl World {
         let side = self.pick_hosts((self.setup.nodes - 1) / 2);
         self.log(format_args!("apart: {side:?}"));
         let split = self.cluster.partition(&[&side.iter().map(|host| NAMES[*host]).collect::<Vec<_>>()]);
+        for host in &side {
+            self.note_hurt(*host, false);
+        }
         self.wait().await;
         self.log(format_args!("the split ends"));
         split.heal();
+        for host in side {
+            self.note_recovery(host);
+        }
     }
 
     async fn cut_all_power(&mut self) {
         self.log(format_args!("all lose their power"));
-        for (name, process) in NAMES.iter().zip(&mut self.processes) {
-            if process.take().is_some() {
+        for (host, name) in NAMES.iter().enumerate().take(self.setup.nodes) {
+            if self.processes[host].take().is_some() {
+                self.note_hurt(host, false);
                 self.cluster.unplug(name);
             }
         }

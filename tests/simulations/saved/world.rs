@@ -5,15 +5,21 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::task::JoinSet;
-use unisono::Cluster;
+use tokio::time::Instant;
 use unisono::config::TimingConfig;
 use unisono::entity::EntitySpec;
 use unisono::error::MessageError;
+use unisono::job::QueueStatus;
 use unisono::role::PartitionPolicy;
 use unisono::testkit::{Rng, TestCluster};
+use unisono::{Builder, Cluster};
 
 use super::bystanders::Bystanders;
+use super::errands::{Errand, Hurt, Kind, run_errand, runs_by_id};
 use super::history::{self, Deposit};
+use crate::workloads::jobs::{
+    Reminder, Wish, forget_runs, holds_within, queue, queue_spec, reminder, reminder_spec, with_queue,
+};
 use crate::workloads::saved::{FIRST_MERGING_KEY, Ledger, Order, kept_deposits, ledger, read};
 use crate::workloads::{LONG, SECOND};
 
@@ -27,6 +33,8 @@ pub(super) struct Outcome {
     pub(super) acknowledged: usize,
     pub(super) has_repeated: bool,
     pub(super) has_kept: bool,
+    pub(super) errands: usize,
+    pub(super) errands_run_again: usize,
     /// Empty unless the trial kept within the promise.
     pub(super) histories: String,
     pub(super) trace_hash: u64,
@@ -58,6 +66,8 @@ pub(super) struct World {
     pub(super) processes: Vec<Option<(Cluster, u32)>>,
     bystanders: Bystanders,
     calls: JoinSet<Deposit>,
+    errands: JoinSet<Errand>,
+    hurts: Vec<Hurt>,
     /// The last number of a process or a deposit.
     last_id: u32,
     /// Counts the beginnings and ends of calls.
@@ -66,6 +76,7 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn new(cluster: TestCluster) -> Self {
+        forget_runs();
         let mut rng = Rng::new(cluster.seed());
         let needs_majority = rng.percent(40);
         let setup = Setup {
@@ -77,7 +88,18 @@ impl World {
         };
         let processes = vec![None; setup.nodes];
         let bystanders = Bystanders::default();
-        Self { cluster, rng, setup, processes, bystanders, calls: JoinSet::new(), last_id: 0, clock: Arc::default() }
+        Self {
+            cluster,
+            rng,
+            setup,
+            processes,
+            bystanders,
+            calls: JoinSet::new(),
+            errands: JoinSet::new(),
+            hurts: Vec::new(),
+            last_id: 0,
+            clock: Arc::default(),
+        }
     }
 
     pub(super) fn log(&self, step: std::fmt::Arguments<'_>) {
@@ -86,20 +108,39 @@ impl World {
         }
     }
 
+    pub(super) fn note_hurt(&mut self, host: usize, is_leave: bool) {
+        self.hurts.push(Hurt { node: NAMES[host], began: Instant::now(), ended: None, is_leave });
+    }
+
+    pub(super) fn note_recovery(&mut self, host: usize) {
+        for hurt in self.hurts.iter_mut().filter(|hurt| hurt.node == NAMES[host]) {
+            hurt.ended.get_or_insert_with(Instant::now);
+        }
+    }
+
+    fn with_types(&self, builder: Builder) -> Builder {
+        let mut entities = [EntitySpec::new("ledger").shards(3), reminder_spec().shards(2)];
+        let mut jobs = queue_spec().shards(2).concurrency(20);
+        if self.setup.needs_majority {
+            entities = entities.map(|spec| spec.partition(PartitionPolicy::Majority));
+            jobs = jobs.partition(PartitionPolicy::Majority);
+        }
+        if self.setup.disks == Disks::Awaited {
+            entities = entities.map(EntitySpec::wait_for_disk);
+            jobs = jobs.wait_for_disk();
+        }
+        let [ledgers, reminders] = entities;
+        with_queue(builder, jobs).saved_entity::<Ledger>(ledgers).saved_entity::<Reminder>(reminders)
+    }
+
     /// Starts a node, unless one runs there.
     pub(super) async fn start(&mut self, host: usize) {
         if self.processes[host].is_some() {
             return;
         }
-        let mut spec = EntitySpec::new("ledger").shards(3);
-        if self.setup.needs_majority {
-            spec = spec.partition(PartitionPolicy::Majority);
-        }
-        if self.setup.disks == Disks::Awaited {
-            spec = spec.wait_for_disk();
-        }
+        self.note_recovery(host);
         let timing = TimingConfig { evict_after: Some(EVICT_AFTER), ..TimingConfig::default() };
-        let mut builder = self.cluster.builder(NAMES[host]).timing(timing).saved_entity::<Ledger>(spec);
+        let mut builder = self.with_types(self.cluster.builder(NAMES[host]).timing(timing));
         if self.setup.disks != Disks::None {
             builder = builder.data_dir("/data");
         }
@@ -110,12 +151,16 @@ impl World {
         self.processes[host] = Some((node, self.last_id));
     }
 
-    /// Begins a deposit on a node, and publishes a message there.
+    /// Begins a deposit on a node, and publishes a message there. Sometimes it also asks for a job or an alarm.
     pub(super) fn deposit(&mut self, host: usize) {
         let Some((node, process)) = &self.processes[host] else { return };
         self.bystanders.publish(node, *process);
         self.last_id += 1;
         let id = self.last_id;
+        if self.rng.percent(35) {
+            self.log(format_args!("n{host} asks for errand {id}"));
+            self.errands.spawn(run_errand(node, id, &mut self.rng));
+        }
         let key = *self.rng.pick(&KEYS);
         let order = if self.rng.percent(10) { Order::Slow(id, SECOND / 50) } else { Order::Deposit(id) };
         let ledger = ledger(node, key);
@@ -155,11 +200,14 @@ impl World {
         self.recover().await;
         let deposits = std::mem::take(&mut self.calls).join_all().await;
         self.check_bystanders().await;
+        let (errands, errands_run_again) = self.check_errands().await;
         let node = self.cluster.node(NAMES[0]);
         let mut outcome = Outcome {
             acknowledged: deposits.iter().filter(|deposit| deposit.answer.is_ok()).count(),
             has_repeated: self.count("unisono_entity_repeated_calls_total").await > 0.0,
             has_kept: false,
+            errands,
+            errands_run_again,
             histories: String::new(),
             trace_hash: self.cluster.trace_hash(),
         };
@@ -183,6 +231,37 @@ impl World {
             "{interrupted:?}"
         );
         outcome
+    }
+
+    /// Returns how many were acknowledged, and how many of them ran again without having failed.
+    async fn check_errands(&mut self) -> (usize, usize) {
+        let errands = std::mem::take(&mut self.errands).join_all().await;
+        let node = self.cluster.node(NAMES[0]);
+        let owed = || {
+            let runs = runs_by_id();
+            errands.iter().find(|errand| errand.is_owed(runs.get(&errand.id).map_or(&[], Vec::as_slice)))
+        };
+        let is_empty = || queue(&node).status().unwrap() == QueueStatus::default();
+        holds_within(10 * LONG, || owed().is_none() && is_empty()).await;
+        assert!(owed().is_none() && is_empty(), "{:?} is lost, or {:?} is stuck", owed(), queue(&node).status());
+        let mut runs = runs_by_id();
+        let mut run_again = 0;
+        for errand in &errands {
+            let runs = runs.remove(&errand.id).unwrap_or_default();
+            run_again += usize::from(runs.iter().filter(|run| !run.has_failed()).count() > 1);
+            if !self.setup.has_wrong_clocks {
+                errand.check_not_early(&runs);
+            }
+            if !self.setup.is_within_promise || self.setup.has_wrong_clocks {
+                continue;
+            }
+            errand.check_not_too_often(&runs, &self.hurts);
+            if errand.kind == Kind::Posted && !runs.is_empty() {
+                let (_, posted) = reminder(&node, errand.id).call_within(Wish::Read, LONG).await.unwrap();
+                assert_eq!(posted, [errand.id], "a job has run without its save");
+            }
+        }
+        (errands.iter().filter(|errand| errand.is_acknowledged).count(), run_again)
     }
 
     async fn check_bystanders(&self) {

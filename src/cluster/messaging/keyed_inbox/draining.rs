@@ -33,7 +33,7 @@ tokio::task_local! {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub(super) enum Admission {
+pub(super) enum DrainStage {
     #[default]
     Open,
     /// The receivers stay, in case the shard does.
@@ -43,7 +43,7 @@ pub(super) enum Admission {
     Closed,
 }
 
-impl Admission {
+impl DrainStage {
     pub(super) fn is_stopping(self) -> bool {
         self >= Self::Stopping
     }
@@ -65,7 +65,7 @@ impl AwaitedCall {
 
     /// A steady stream of such calls would keep a shard from ending. That from draining shards dries up.
     pub(in crate::cluster::messaging) fn may_enter_draining_shard(&self, waited: Duration) -> bool {
-        waited >= SUSPECTED_DEADLOCK || self.0.lock().admission != Admission::Open
+        waited >= SUSPECTED_DEADLOCK || self.0.lock().drain_stage != DrainStage::Open
     }
 }
 
@@ -109,13 +109,13 @@ impl KeyedInbox {
 
     fn is_open(&self) -> bool {
         let state = self.lock();
-        state.is_resumed && state.admission == Admission::Open
+        state.is_resumed && state.drain_stage == DrainStage::Open
     }
 
     /// `None` if the shard is suspended or drains.
     pub(crate) fn begin_own_work(self: &Arc<Self>) -> Option<OwnWork> {
         let mut state = self.lock();
-        if !state.is_resumed || state.admission != Admission::Open {
+        if !state.is_resumed || state.drain_stage != DrainStage::Open {
             return None;
         }
         let began = Instant::now();
@@ -123,40 +123,40 @@ impl KeyedInbox {
         Some(OwnWork { shard: Arc::clone(self), began })
     }
 
-    pub(super) fn admits(&self, admission: Admission) -> bool {
-        match admission {
-            Admission::Open => true,
-            Admission::Held | Admission::Stopping => self.awaited_calls.load(Ordering::Relaxed) > 0,
-            Admission::Closed => false,
+    pub(super) fn admits(&self, drain_stage: DrainStage) -> bool {
+        match drain_stage {
+            DrainStage::Open => true,
+            DrainStage::Held | DrainStage::Stopping => self.awaited_calls.load(Ordering::Relaxed) > 0,
+            DrainStage::Closed => false,
         }
     }
 
     /// Asks all receivers to end.
     pub(crate) fn stop(&self) {
-        self.drain(Admission::Stopping);
+        self.drain(DrainStage::Stopping);
     }
 
     /// Takes no message any more.
     pub(crate) fn close(&self) {
-        self.drain(Admission::Closed);
+        self.drain(DrainStage::Closed);
     }
 
     /// The calls that wait go back to their callers, which send them again. The casts are passed on.
-    fn drain(&self, admission: Admission) {
+    fn drain(&self, drain_stage: DrainStage) {
         let mut state = self.lock();
-        if state.admission >= admission {
+        if state.drain_stage >= drain_stage {
             return;
         }
-        state.admission = admission;
+        state.drain_stage = drain_stage;
         state.bytes = 0;
         let mut waiting = Vec::new();
         for queue in state.queues.values_mut() {
             waiting.extend(queue.calls.drain(..));
-            if admission.is_stopping() {
+            if drain_stage.is_stopping() {
                 queue.ask_to_end();
             }
         }
-        if admission == Admission::Closed {
+        if drain_stage == DrainStage::Closed {
             state.queues.clear();
         }
         drop(state);
@@ -176,8 +176,8 @@ impl KeyedInbox {
 
     fn reopen(&self) {
         let mut state = self.lock();
-        if state.admission == Admission::Held {
-            state.admission = Admission::Open;
+        if state.drain_stage == DrainStage::Held {
+            state.drain_stage = DrainStage::Open;
         }
         drop(state);
         self.reopened.notify_waiters();
@@ -188,7 +188,7 @@ impl KeyedInbox {
             return false;
         }
         let held = Instant::now();
-        self.drain(Admission::Held);
+        self.drain(DrainStage::Held);
         while let Some(busy) = self.longest_busy_time() {
             if busy.max(held.elapsed()) >= LONG_CALL {
                 self.reopen();

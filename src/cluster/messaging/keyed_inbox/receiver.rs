@@ -63,7 +63,7 @@ impl KeyReceiver {
         queue.until_started = None;
         queue.busy_since = None;
         state.bytes -= queue.take_abandoned_calls(now, &mut abandoned);
-        if queue.calls.is_empty() && state.admission.is_stopping() {
+        if queue.calls.is_empty() && state.drain_stage.is_stopping() {
             queue.phase = KeyQueuePhase::Ending;
         }
         if queue.phase != KeyQueuePhase::Running {

@@ -7,7 +7,7 @@ use tokio::time::timeout;
 
 use super::due_key::DueKey;
 use super::protocol::Request;
-use crate::patterns::entity::watchdog::SLOW_START;
+use crate::patterns::entity::hosted::SLOW_START;
 use crate::typed::agenda::Posting;
 use crate::wire;
 

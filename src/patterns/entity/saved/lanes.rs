@@ -105,7 +105,7 @@ impl<'a> ShardLane<'a> {
         let mut permit = None;
         loop {
             let wait = match self.first_key() {
-                NextDue::Now(_) if self.lane == Lane::Removal && !self.may_remove_rows() => Some(REST),
+                NextDue::Now(_) if self.must_wait() => Some(REST),
                 NextDue::Now(key) => {
                     if let Some(permit) = permit.take()
                         && let Some(work) = inbox.begin_own_work()
@@ -125,6 +125,10 @@ impl<'a> ShardLane<'a> {
                 Some(wait) => _ = timeout(wait, self.earlier_key.0.notified()).await,
                 None => self.earlier_key.0.notified().await,
             }
+            // After a split, the rows of the other side may arrive before its claim.
+            if self.lane == Lane::Conflict {
+                sleep(REST).await;
+            }
         }
     }
 
@@ -135,10 +139,17 @@ impl<'a> ShardLane<'a> {
         self.shard.saved.states.with_agenda(|agenda| agenda.next_due(place, now, &self.taken, &waker))
     }
 
-    /// A member that is Down may bring a version that only the row of a deleted entity can rule out.
-    fn may_remove_rows(&self) -> bool {
-        let status = self.shard.context().cluster().status();
-        status.members.iter().all(|member| member.liveness != Liveness::Down)
-            || self.shard.saved.states.lane_len(Lane::Removal) > MAX_WAITING_REMOVALS
+    fn must_wait(&self) -> bool {
+        let context = self.shard.context();
+        match self.lane {
+            // Two instances would each settle it.
+            Lane::Conflict => context.cluster().lookup(context.role()).len() > 1,
+            // A member that is Down may bring a version that only the row of a deleted entity can rule out.
+            Lane::Removal => {
+                context.cluster().status().members.iter().any(|member| member.liveness == Liveness::Down)
+                    && self.shard.saved.states.lane_len(Lane::Removal) <= MAX_WAITING_REMOVALS
+            }
+            Lane::Alarm | Lane::Delivery | Lane::Failed => false,
+        }
     }
 }

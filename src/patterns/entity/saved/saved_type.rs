@@ -106,6 +106,11 @@ impl SavedType {
         }
     }
 
+    /// The number of entities whose alarm or outbox has failed.
+    pub(crate) fn failure_count(&self) -> usize {
+        self.states.lane_len(Lane::Failed)
+    }
+
     /// The key and the error of one entity whose alarm or outbox has failed.
     pub(crate) fn first_failure(&self) -> Option<(String, String)> {
         let (_, key) =

@@ -15,7 +15,7 @@ use super::saved_type::SavedTypes;
 use super::saver::Saver;
 use super::state::{resolve, state_not_understood};
 use super::terms::SavedShard;
-use super::turn::{Turn, Turns};
+use super::turn::{Turn, TurnRunner};
 use crate::cluster::messaging::Message;
 use crate::cluster::role::{RoleContext, RoleResult};
 use crate::patterns::entity::shard::RunningShard;
@@ -48,14 +48,14 @@ async fn run_entity<E: SavedEntity>(shard: Arc<SavedShard>, entity: EntityContex
     let entity = Arc::clone(&shard.saved.name);
     let saver = Saver::new(shard, table_key, Named::bytes(&key, false)?.to_vec());
     let context = SavedContext { key, token, cluster, entity, changes: TurnChanges::default() };
-    let task = EntityTask::<E> { saver: &saver, turns: Turns::new(context) };
+    let task = EntityTask::<E> { saver: &saver, turns: TurnRunner::new(context) };
     tokio::join!(task.run(mailbox), saver.run());
     Ok(())
 }
 
 struct EntityTask<'a, E: SavedEntity> {
     saver: &'a Saver,
-    turns: Turns<E>,
+    turns: TurnRunner<E>,
 }
 
 impl<E: SavedEntity> EntityTask<'_, E> {

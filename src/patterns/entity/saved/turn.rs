@@ -1,4 +1,4 @@
-//! [`Turns`]: runs a call or the alarm of the application, and puts what it has changed into the draft.
+//! [`TurnRunner`]: runs a call or the alarm of the application, and puts what it has changed into the draft.
 
 use bytes::Bytes;
 use serde::Serialize;
@@ -25,7 +25,7 @@ pub(super) enum Turn<'a> {
 }
 
 /// The application's part of an entity.
-pub(super) struct Turns<E: SavedEntity> {
+pub(super) struct TurnRunner<E: SavedEntity> {
     context: SavedContext<E>,
     /// `None` after a turn has failed: it may have left half of its changes.
     loaded: Option<LoadedState<E>>,
@@ -38,7 +38,7 @@ struct FinishedTurn {
     saves: Option<Option<Bytes>>,
 }
 
-impl<E: SavedEntity> Turns<E> {
+impl<E: SavedEntity> TurnRunner<E> {
     pub(super) fn new(context: SavedContext<E>) -> Self {
         Self { context, loaded: None }
     }

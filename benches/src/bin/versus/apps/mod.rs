@@ -6,6 +6,7 @@ mod allocations;
 mod calls;
 mod durable;
 mod entities;
+mod jobs;
 mod load;
 mod local;
 mod presence;
@@ -95,6 +96,8 @@ async fn serve(app: String, side: Side) -> Result<()> {
         ("calls", _) => calls::serve(side, commands).await,
         ("durable", _) => durable::serve(commands).await,
         ("entities", _) => entities::serve(commands).await,
+        ("jobs", Side::Valkey) => jobs::serve_valkey(commands).await,
+        ("jobs", _) => jobs::serve(commands).await,
         ("load", _) => load::serve(commands).await,
         ("local", _) => local::serve(commands).await,
         ("presence", _) => presence::serve(commands).await,

@@ -3,6 +3,7 @@
 mod calls;
 mod delivery;
 mod durable;
+mod jobs;
 mod local;
 mod members;
 mod patterns;
@@ -24,6 +25,7 @@ pub fn all() -> Vec<Scenario> {
         topics::all,
         patterns::all,
         saved::all,
+        jobs::all,
         durable::all,
         roles::all,
         local::all,

@@ -46,7 +46,7 @@ fn one_entity(lab: &Lab, side: Side) -> Result<Vec<Figure>> {
 }
 
 fn many_entities(lab: &Lab, side: Side) -> Result<Vec<Figure>> {
-    let mut fleet = if side == Valkey { start_valkey(lab)? } else { Fleet::start(lab, side, "saved", 3)? };
+    let mut fleet = if side == Valkey { start_valkey(lab, "saved")? } else { Fleet::start(lab, side, "saved", 3)? };
     fleet.nodes[0].ask(&format!("call-at-once {CALLERS} 20"))?;
     let each = lab.size(1_000);
     let command = format!("call-at-once {CALLERS} {each}");
@@ -54,8 +54,9 @@ fn many_entities(lab: &Lab, side: Side) -> Result<Vec<Figure>> {
     Ok(vec![Figure::rate(CALLERS * each, time).costing(cost)])
 }
 
-fn start_valkey(lab: &Lab) -> Result<Fleet> {
-    let mut fleet = Fleet::launch(lab, Valkey, "saved", 1)?;
+/// A server with two replicas, and one client process.
+pub fn start_valkey(lab: &Lab, app: &'static str) -> Result<Fleet> {
+    let mut fleet = Fleet::launch(lab, Valkey, app, 1)?;
     fleet.found()?;
     for _ in 0..2 {
         let replica = fleet.add_server()?;

@@ -9,6 +9,7 @@ pub mod multiplexer;
 pub mod resp;
 pub mod unisono;
 pub mod valkey;
+pub mod valkey_stream;
 
 use std::fmt;
 

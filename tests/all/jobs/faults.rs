@@ -1,0 +1,139 @@
+//! Jobs whose host crashes, leaves, is frozen or is cut off, and jobs in a backup.
+
+use std::io::Cursor;
+
+use unisono::Builder;
+use unisono::config::TimingConfig;
+use unisono::testkit::Skew;
+
+use super::*;
+use crate::workloads::backups::export;
+
+#[test]
+fn each_rule_holds_in_its_history() {
+    for seed in sample(0..5) {
+        rules::host_dies_while_a_job_runs(seed).unwrap();
+        rules::job_is_cancelled_while_its_host_is_frozen(seed).unwrap();
+        rules::host_dies_before_it_hears_of_its_delivery(seed).unwrap();
+    }
+}
+
+#[test]
+fn a_job_that_ends_its_process_fails_for_good() {
+    with_office(queue_spec().max_attempts(2), async |cluster, third| {
+        queue(&third).enqueue(&Work::new(1).taking(HOUR)).await.unwrap();
+        for attempt in 1..=2 {
+            assert!(holds_within(SECOND, || runs(1).len() == attempt).await, "at once, not after a guessed time");
+            let host = runs(1)[attempt - 1].node.clone();
+            cluster.crash(&host);
+            cluster.restart(&host).await.unwrap();
+            cluster.settle().await.unwrap();
+        }
+        cluster.advance(10 * SECOND).await;
+        assert_eq!(attempts(1), [1, 2]);
+        assert_eq!(queue(&third).failed(1).unwrap()[0].error, "its host ended during its last attempt");
+    });
+}
+
+#[test]
+fn a_leave_lets_short_jobs_finish_and_does_not_count_the_attempt_of_a_long_one() {
+    with_office(queue_spec().max_attempts(1), async |cluster, third| {
+        for (id, takes) in [(1, 2 * SECOND), (2, 20 * SECOND)] {
+            queue(&third).enqueue(&Work::new(id).taking(takes)).await.unwrap();
+        }
+        cluster.advance(SECOND / 10).await;
+        cluster.node("host").leave().await.unwrap();
+        assert!(holds_within(LONG, || successes(2) == 1).await);
+        assert_eq!((attempts(1), successes(1), attempts(2)), (vec![1], 1, vec![1, 1]));
+    });
+}
+
+#[test]
+fn jobs_that_run_for_long_are_not_ended_for_balance() {
+    // The hour needs the optimizer.
+    let takes = sample([3 * LONG, HOUR]).last().unwrap();
+    TestCluster::run(1, |cluster| async move {
+        forget_runs();
+        let setup = |builder| with_queue(builder, queue_spec().shards(2));
+        let larry = cluster.start("larry", setup).await.unwrap();
+        for id in 0..8 {
+            queue(&larry).enqueue_with(&Work::new(id).taking(takes), keyed(id)).await.unwrap();
+        }
+        let gary = cluster.start("gary", setup).await.unwrap();
+        cluster.advance(takes - SECOND).await;
+        assert!(larry.story().to_string().contains("stays on this node"));
+        let has_a_shard =
+            |status: &unisono::Status| status.roles.iter().flat_map(|it| it.running()).any(|it| it.node == status.node);
+        gary.wait_until(has_a_shard, 2 * LONG).await.unwrap();
+        assert!(all_runs().len() == 8 && all_runs().iter().all(Run::has_succeeded), "{:?}", all_runs());
+    });
+}
+
+#[test]
+fn after_a_split_a_finished_job_stays_finished_and_a_new_one_with_its_key_runs() {
+    with_office(queue_spec(), async |cluster, third| {
+        let [host, next] = ["host", "next"].map(|name| cluster.node(name));
+        let unique = queue(&third).enqueue_with(&Work::new(1).taking(HOUR), JobOptions::new().delay(15 * SECOND)).await;
+        queue(&third).enqueue_with(&Work::new(2), keyed(2).delay(15 * SECOND)).await.unwrap();
+        cluster.advance(SECOND).await;
+        let split = cluster.partition(&[&["host"], &["next", "third"]]);
+        cluster.advance(20 * SECOND).await;
+        assert_eq!(queue(&host).cancel(&unique.unwrap().id).await, Ok(CancelOutcome::Aborted));
+        queue(&next).enqueue_with(&Work::new(3), keyed(2).delay(30 * SECOND)).await.unwrap();
+        split.heal();
+        cluster.advance(LONG).await;
+        assert_eq!((runs(1).len(), successes(2), successes(3), counts(&third)), (2, 2, 1, [0, 0, 0]));
+        assert_eq!(host.doctor().await.unwrap(), []);
+    });
+}
+
+#[test]
+fn the_return_of_an_evicted_member_is_reported() {
+    TestCluster::run_seeds(sample(0..4), |cluster| async move {
+        forget_runs();
+        let timing = TimingConfig { evict_after: Some(10 * SECOND), ..TimingConfig::default() };
+        let setup = move |builder: Builder| with_queue(builder.timing(timing.clone()), queue_spec().shards(3));
+        let nodes = cluster.start_all(["larry", "gary", "mary"], setup).await.unwrap();
+        cluster.settle().await.unwrap();
+        for id in 0..10 {
+            queue(&nodes[0]).enqueue_with(&Work::new(id), JobOptions::new().delay(5 * SECOND)).await.unwrap();
+        }
+        cluster.advance(SECOND).await;
+        cluster.freeze("mary");
+        cluster.advance(2 * LONG).await;
+        assert_eq!(all_runs().len(), 10);
+        cluster.resume("mary");
+        cluster.advance(30 * SECOND).await;
+        assert!(nodes.iter().any(|node| node.story().to_string().contains("jobs of the queue work may run again")));
+    });
+}
+
+#[test]
+fn a_restore_runs_the_jobs_of_the_backup_again() {
+    with_office(queue_spec(), async |cluster, third| {
+        queue(&third).enqueue_with(&Work::new(1), JobOptions::new().delay(3 * SECOND)).await.unwrap();
+        cluster.advance(SECOND).await;
+        let backup = export(&third).await;
+        for (restores, pause) in [(1, 5 * SECOND), (2, LONG)] {
+            cluster.advance(pause).await;
+            queue(&third).enqueue_with(&Work::new(2), JobOptions::new().delay(3 * SECOND)).await.unwrap();
+            cluster.advance(SECOND).await;
+            third.restore(Cursor::new(backup.clone()), &["entity:jobs:work"]).await.unwrap();
+            cluster.advance(5 * SECOND).await;
+            assert_eq!((successes(1), successes(2)), (restores + 1, 0));
+        }
+    });
+}
+
+#[test]
+fn jobs_that_were_due_before_the_clock_went_back_stay_due() {
+    TestCluster::run(1, |cluster| async move {
+        forget_runs();
+        let node = cluster.start("larry", |builder| with_queue(builder, queue_spec().concurrency(1))).await.unwrap();
+        for id in 0..5 {
+            queue(&node).enqueue(&Work::new(id).taking(2 * SECOND)).await.unwrap();
+        }
+        cluster.set_skew("larry", Skew::behind(9 * DAY));
+        assert!(holds_within(12 * SECOND, || successes(4) == 1).await);
+    });
+}

@@ -1,0 +1,61 @@
+//! An operator sees the queues, and retries or discards the jobs that have failed.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use unisono::job::{JobContext, JobOptions, QueueSpec, QueueStatus};
+
+use super::command::{assert_output, json};
+use super::*;
+
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Mail {
+    to: String,
+}
+
+#[tokio::test]
+async fn failed_jobs_are_listed_retried_and_discarded() {
+    let is_down = Arc::new(AtomicBool::new(true));
+    let seen = Arc::clone(&is_down);
+    let send = move |mail: Mail, _: JobContext| {
+        let is_down = seen.load(Ordering::Relaxed);
+        async move { if is_down { Err(format!("{} is \u{1b}[2Jdown", mail.to).into()) } else { Ok(()) } }
+    };
+    let spec = QueueSpec::new("mail").shards(2).max_attempts(1);
+    let larry = Cluster::builder().node("larry").port(0).job_queue(spec, send).start().await.unwrap();
+    let mails = larry.jobs::<Mail>("mail").unwrap();
+    larry.wait_ready(TIMEOUT).await.unwrap();
+    for (to, delay) in [("ann", 0), ("bob", 0), ("cy", 3_600)] {
+        let options = JobOptions::new().key(to).delay(Duration::from_secs(delay));
+        mails.enqueue_with(&Mail { to: to.to_owned() }, options).await.unwrap();
+    }
+    let reaches = async |wanted: [usize; 3]| {
+        let counts = |status: QueueStatus| [status.waiting, status.running, status.failed];
+        let reached = async {
+            while counts(mails.status().unwrap()) != wanted {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        };
+        tokio::time::timeout(TIMEOUT, reached).await.unwrap();
+    };
+    reaches([1, 0, 2]).await;
+
+    let closed = serve(Inspector::new(&larry));
+    assert_output(closed.at(), "jobs", 0, "mail 1 0 2 0s").await;
+    assert_output(closed.at(), "jobs mail", 1, "show_rows").await;
+    assert_output(closed.at(), "retry mail ann", 1, "read-only").await;
+    let server = serve(Inspector::new(&larry).show_rows().allow_changes());
+    assert_output(server.at(), "jobs mail", 0, r#"[2Jdown {"to":"ann"}"#).await;
+    assert_eq!(json(server.at(), "jobs mail --limit 1").await.as_array().unwrap().len(), 1);
+    assert_eq!(json(server.at(), "get entity:jobs:mail cy").await["value"]["job"]["to"], "cy");
+    assert_output(server.at(), "jobs mial", 1, "has no queue").await;
+    assert_output(server.at(), "retry mail cy", 1, "has no failed job").await;
+    assert_output(server.at(), "discard mail dan", 1, "has no job").await;
+
+    is_down.store(false, Ordering::Relaxed);
+    assert_output(server.at(), "retry mail ann", 0, "is due again").await;
+    assert_output(server.at(), "discard mail bob", 0, "is discarded").await;
+    assert_output(server.at(), "remove entity:jobs:mail cy", 0, "is removed").await;
+    reaches([0, 0, 0]).await;
+    assert_eq!(larry.metrics().await.unwrap().get("unisono_job_successes_total", &["mail"]), Some(1.0));
+}

@@ -1,0 +1,117 @@
+//! For each rule of `docs/jobs.md`, a short history that goes wrong without it.
+
+use std::time::Duration;
+
+use unisono::entity::EntitySpec;
+use unisono::job::{CancelOutcome, QueueSpec};
+use unisono::testkit::{NetworkRule, TestCluster};
+use unisono::{Builder, Cluster};
+
+use super::{
+    Reminder, Wish, Work, forget_runs, holds_within, keyed, queue, queue_spec, reminder, reminder_spec, runs,
+    successes, with_queue,
+};
+use crate::workloads::{LONG, SECOND};
+
+/// Starts `host`, which runs all shards, and `next`, which can take them over. Returns `third`, which is only a witness.
+pub(crate) async fn open_office(cluster: &TestCluster, jobs: QueueSpec, reminders: EntitySpec) -> Cluster {
+    forget_runs();
+    for name in ["host", "next", "third"] {
+        let (jobs, reminders) = (jobs.clone(), reminders.clone());
+        let setup = move |builder: Builder| {
+            let builder = builder.data_dir("/data").balance(unisono::role::Balance::Off);
+            if name == "third" {
+                builder
+            } else {
+                with_queue(builder, jobs.clone()).saved_entity::<Reminder>(reminders.clone())
+            }
+        };
+        cluster.start(name, setup).await.unwrap();
+        cluster.settle().await.unwrap();
+    }
+    cluster.node("third")
+}
+
+#[expect(clippy::unnecessary_wraps, reason = "the signature of a scenario")]
+fn in_office(seed: u64, story: impl AsyncFnOnce(&TestCluster, Cluster)) -> Result<(), String> {
+    TestCluster::run(seed, |cluster| async move {
+        let third = open_office(&cluster, queue_spec(), reminder_spec()).await;
+        story(&cluster, third).await;
+    });
+    Ok(())
+}
+
+pub(crate) fn alarm_is_cleared_while_its_host_is_frozen(seed: u64) -> Result<(), String> {
+    in_office(seed, async |cluster, third| {
+        reminder(&third, 1).call(Wish::Remind(Work::new(1), 20 * SECOND)).await.unwrap();
+        cluster.freeze("host");
+        reminder(&third, 1).call_within(Wish::Clear, LONG).await.unwrap();
+        cluster.advance(20 * SECOND).await;
+        cluster.resume("host");
+        cluster.advance(15 * SECOND).await;
+        assert!(runs(1).is_empty(), "it runs after its cancellation");
+    })
+}
+
+pub(crate) fn job_is_cancelled_while_its_host_is_frozen(seed: u64) -> Result<(), String> {
+    in_office(seed, async |cluster, third| {
+        queue(&third).enqueue_with(&Work::new(1), keyed(1).delay(20 * SECOND)).await.unwrap();
+        cluster.freeze("host");
+        cluster.advance(10 * SECOND).await;
+        assert_eq!(queue(&third).cancel("1").await, Ok(CancelOutcome::Removed));
+        cluster.advance(20 * SECOND).await;
+        cluster.resume("host");
+        cluster.advance(15 * SECOND).await;
+        assert!(runs(1).is_empty(), "it runs after its cancellation");
+    })
+}
+
+pub(crate) fn alarm_fails_once(seed: u64) -> Result<(), String> {
+    in_office(seed, async |_, third| {
+        reminder(&third, 1).call(Wish::Remind(Work::new(1).failing(1), SECOND)).await.unwrap();
+        assert!(holds_within(10 * SECOND, || successes(1) == 1).await, "it is lost");
+    })
+}
+
+pub(crate) fn host_dies_while_a_job_runs(seed: u64) -> Result<(), String> {
+    in_office(seed, async |cluster, third| {
+        queue(&third).enqueue(&Work::new(1).taking(SECOND)).await.unwrap();
+        cluster.advance(SECOND / 2).await;
+        cluster.unplug("host");
+        assert!(holds_within(20 * SECOND, || successes(1) == 1).await, "it is lost");
+        let attempts: Vec<_> = runs(1).into_iter().map(|run| (run.node, run.attempt)).collect();
+        assert_eq!(attempts, [("host".to_owned(), 1), ("next".to_owned(), 2)]);
+    })
+}
+
+pub(crate) fn job_runs_without_a_fault(seed: u64) -> Result<(), String> {
+    in_office(seed, async |cluster, third| {
+        queue(&third).enqueue(&Work::new(1).taking(SECOND)).await.unwrap();
+        cluster.advance(5 * SECOND).await;
+        assert!(runs(1).len() == 1 && successes(1) == 1, "it runs twice: {:?}", runs(1));
+    })
+}
+
+/// The queue is on `third` here. It has finished the job when the successor of the entity delivers it again.
+#[expect(clippy::unnecessary_wraps, reason = "the signature of a scenario")]
+pub(crate) fn host_dies_before_it_hears_of_its_delivery(seed: u64) -> Result<(), String> {
+    TestCluster::run(seed, |cluster| async move {
+        forget_runs();
+        for name in ["host", "next"] {
+            cluster.start(name, |builder| builder.saved_entity::<Reminder>(reminder_spec())).await.unwrap();
+            cluster.settle().await.unwrap();
+        }
+        let third = cluster.start("third", |builder| with_queue(builder, queue_spec())).await.unwrap();
+        cluster.settle().await.unwrap();
+        let [from, to] = ["third", "host"].map(|name| [cluster.index(name)]);
+        let _deaf = cluster.network().add(NetworkRule::cut().from(&from).to(&to));
+        let posted = reminder(&cluster.node("host"), 1);
+        posted.call(Wish::Post(Work::new(1), Duration::ZERO)).await.unwrap();
+        assert!(holds_within(LONG, || !runs(1).is_empty()).await);
+        cluster.unplug("host");
+        cluster.advance(15 * SECOND).await;
+        assert_eq!(reminder(&third, 1).call(Wish::Read).await.unwrap().1, [1]);
+        assert_eq!(runs(1).len(), 1, "it runs twice");
+    });
+    Ok(())
+}
