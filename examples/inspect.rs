@@ -8,7 +8,7 @@
 //! With `UNISONO_STORAGE_DATA_DIR` and the feature `storage`, the table is durable.
 //! With `UNISONO_TOKEN`, the inspector requires that token. An argument such as `127.0.0.1:4869` is the address of the
 //! inspector; the default is a free port on loopback. A second argument such as `1000000` adds a table with that many
-//! articles, and small tables of other forms.
+//! articles, small tables of other forms, and a queue with a job that fails.
 
 #![allow(clippy::print_stdout, reason = "a program for a terminal")]
 
@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use unisono::config::Settings;
 use unisono::inspector::Inspector;
+use unisono::job::{JobContext, QueueSpec};
 use unisono::{Cluster, Config, Counter, Lww, RoleContext, RoleSpec, Set, TableConfig};
 
 unisono::signals! {
@@ -36,7 +37,12 @@ async fn main() -> Result<(), Box<dyn Error>> {
         context.stopped().await;
         Ok(())
     };
-    let cluster = Cluster::builder().settings(settings()?).role_kind("worker", work).start().await?;
+    let mut builder = Cluster::builder().settings(settings()?).role_kind("worker", work);
+    if env::args().nth(2).is_some() {
+        let send = |to: String, _: JobContext| async move { Err(format!("<u>{to} has no mailbox").into()) };
+        builder = builder.job_queue(QueueSpec::new("mails").shards(2).max_attempts(1), send);
+    }
+    let cluster = builder.start().await?;
 
     let (mut inspector, mut fragment) = (Inspector::new(&cluster).show_rows(), String::new());
     if let Ok(token) = env::var("UNISONO_TOKEN") {
@@ -68,6 +74,7 @@ fn settings() -> Result<Settings, Box<dyn Error>> {
 async fn take_orders(cluster: &Cluster) -> Result<(), Box<dyn Error>> {
     cluster.wait_ready(Duration::from_secs(60)).await?;
     if let Some(articles) = env::args().nth(2) {
+        cluster.jobs::<String>("mails")?.enqueue(&"ann@example.org".to_owned()).await?;
         fill_tables(cluster, articles.parse()?).await?;
     }
     let table = TableConfig::new("orders");

@@ -10,6 +10,7 @@
 //! | [role] | a task on n nodes | starts again elsewhere | a gap, its memory, open calls | it runs on each side |
 //! | [server] | calls to one state | one call at a time | unsent writes, open calls | one server on each side |
 //! | [saved entity] | a state for each key | answered changes stay | nothing | two versions, both kept |
+//! | [job] | background work | runs at least once | begun jobs run again | jobs run on each side |
 //! | [plain entity] | a task for each key | one for each key | open calls, [answered updates] | one side's updates |
 //! | [topic] | live messages | at most once; losses are reported | unsent messages | messages between the sides |
 //! | [presence] | who is online | an entry ends with its node | that node's entries | each side sees only its own |
@@ -27,7 +28,8 @@
 //!   [watch](crate::Table::watch) that. A chat room uses a topic for new lines, and a presence for its users.
 //! - **Presence or a row with a ttl?** An entry ends with its guard or its node, and needs no renewal. A row outlives
 //!   the node that wrote it.
-//! - **A cron job** is a timer in a role with one instance.
+//! - **Timer, alarm or job?** A cron job is a timer in a role with one instance. An [alarm] wakes one saved entity, as
+//!   for a timeout. A job is one piece of work that may be slow or fail, such as a mail.
 //! - **None of them is a lock or a transaction.** A saved entity guards one key, within its promise. If several keys
 //!   must change together, keep them in a database, and let it check the [fencing token](crate::role::FencingToken).
 //!
@@ -36,6 +38,8 @@
 //! [role]: crate::role
 //! [server]: crate::server
 //! [saved entity]: crate::entity
+//! [job]: crate::job
+//! [alarm]: crate::entity#alarms
 //! [plain entity]: crate::entity#plain-entities
 //! [topic]: crate::topic
 //! [presence]: crate::presence

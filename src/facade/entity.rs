@@ -35,9 +35,10 @@
 //! state, there are [plain entities](#plain-entities).
 //!
 //! Of both kinds, **one entity runs for each key** on each converged side of a partition, and takes one call at a time.
-//! Calls wait while it starts, ends or moves. Only calls that await each other have an order. Entities take no casts.
-//! [`EntitySpec`] limits the entities on a node, their concurrent starts, and the calls that wait for each. An entity
-//! that waits for a call has no timer and no traffic.
+//! Calls wait while it starts, ends or moves. Only calls that await each other have an order. A
+//! [cast](EntityRef::cast) does not wait, and may be lost. [`EntitySpec`] limits the entities on a node, their
+//! concurrent starts, and the calls that wait for each. An entity that waits for a call has no timer and no traffic.
+//! [`live_keys`](crate::Cluster::live_keys) and [`saved_keys`](crate::Cluster::saved_keys) list the entities of a type.
 //!
 //! # What a saved entity promises
 //!
@@ -69,6 +70,39 @@
 //!   that comes later are conflicts.
 //! - **Beside nodes of release 0.1.1, a second upgraded node is needed**, or an upgraded majority with `Majority`.
 //!   Older nodes cannot confirm a save, so calls to the first upgraded node time out until then.
+//!
+//! # Alarms
+//!
+//! ```
+//! # use std::time::Duration;
+//! # use unisono::entity::{SavedContext, SavedEntity};
+//! # use unisono::role::{RoleError, RoleResult};
+//! # #[derive(Default, serde::Serialize, serde::Deserialize)]
+//! # struct Session { clicks: u64 }
+//! impl SavedEntity for Session {
+//! #   type Key = String; type Call = (); type Reply = ();
+//!     async fn call(&mut self, _: (), context: &mut SavedContext<Self>) -> Result<(), RoleError> {
+//!         self.clicks += 1;
+//!         context.set_alarm(Duration::from_secs(300)); // saved with the state; it replaces the former one
+//!         Ok(())
+//!     }
+//!
+//!     async fn alarm(&mut self, context: &mut SavedContext<Self>) -> RoleResult {
+//!         context.enqueue("statistics", &self.clicks)?; // a job, saved with the state too
+//!         context.delete();
+//!         Ok(())
+//!     }
+//! }
+//! ```
+//!
+//! - **A saved entity has one alarm, which is as safe as its state.** It runs on whatever node hosts the entity then,
+//!   also after a crash, a move or a stop of all. It is never early by the [time of the cluster](crate::Cluster::now).
+//!   An entity that waits for its alarm has no task.
+//! - **It changes the state once, like a call.** Its code runs again if its host fails before that is safe, and runs on
+//!   each side of a split. After a call has cleared it, it runs only on a paused host that had just begun it.
+//! - **An alarm that fails is never given up.** It runs again after a second, and then ever later, up to five minutes.
+//!   The doctor shows its last error.
+//! - **Calls wait while it runs.** For slow work and for other servers, enqueue a [job](crate::job).
 //!
 //! # Conflicts
 //!
@@ -152,6 +186,21 @@
 //! [`wait_for_disk`]: EntitySpec::wait_for_disk
 //! [`Interrupted`]: crate::error::MessageError::Interrupted
 //!
+//! # One entity harms only itself
+//!
+//! | An entity | What happens |
+//! |---|---|
+//! | hangs in its start | after 3 s, others start; [`start_deadline`](EntitySpec::start_deadline) aborts it |
+//! | hangs in a call | its own calls time out |
+//! | hangs after its mailbox has ended | it is aborted after the [stop grace](EntitySpec::stop_grace) |
+//! | is in a call of more than a second | its shard does not move for balance; a leave aborts it after the stop grace |
+//! | calls other entities while its node leaves | these calls are still served, also from its clean-up |
+//! | calls itself, directly or through others | the cycle ends in a timeout |
+//!
+//! The doctor names the keys of entities that hang in a start or in a call. While a node leaves, only the calls of an
+//! entity's own task are served, not those of a task that it spawns or of a role. On the last node, a call to a shard
+//! that has ended times out.
+//!
 //! # Shards
 //!
 //! The hash of a key selects one of the shards of its type. Each shard is an ordinary [role](crate::role): those of
@@ -165,6 +214,9 @@
 //! The first node of a cluster decides the number of shards. A node with another number uses that of the cluster, and
 //! reports [`Event::EntityShardsDiffer`](crate::Event::EntityShardsDiffer). Nodes of a version without entities can be
 //! members; they host no shards.
+//!
+//! The shards of a type outlive the programs that have it. After the last of these is gone, call
+//! [`remove_entity_type`](crate::Cluster::remove_entity_type), or run `unisono remove-entity-type NAME`.
 
 pub use crate::patterns::{
     EntityContext, EntityKey, EntityMailbox, EntityRef, EntitySpec, KeptVersion, SavedContext, SavedEntity, SavedRef,

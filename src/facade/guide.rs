@@ -63,6 +63,12 @@
 //!   [server](crate::server). Read [what such a state risks](crate::entity#what-state-in-a-table-risks).
 //! - **The number of shards changes only with a stop of all nodes.** The default is 256; take about ten for each node.
 //!
+//! ## Jobs and alarms
+//!
+//! - **A [job](crate::job) or an [alarm](crate::entity#alarms) can run twice**, for example after a crash, in a split,
+//!   or after a restore. Use the id of the job as an idempotency key.
+//! - **Without data directories, a stop of all nodes loses them.**
+//!
 //! ## Timers
 //!
 //! - **A slot of a [timer](crate::timer) can run twice**, for example after a crash or in a split. Use the slot as an
@@ -132,6 +138,7 @@
 //! | a message of a topic | 64 KiB | [`TooLarge`](crate::topic::TopicError::TooLarge) |
 //! | entities of a type on a node | 100,000 by default | [`MessageError::Full`] |
 //! | the state of a saved entity | 62 KiB | [`MessageError::StateTooLarge`] |
+//! | jobs of a queue | 100,000 by default | [`JobError::Full`] |
 //! | entries of a presence | 64 MiB by default | writes fail |
 //! | timers of a cluster | 20,000 | [`TooMany`](crate::error::TimerError::TooMany) |
 //!

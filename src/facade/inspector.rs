@@ -25,7 +25,7 @@
 //! | `/metrics` | the [metrics](crate::metrics) |
 //! | `/api/state` | the node, its [recording](crate::Cluster::recording), and all lists of the next two lines |
 //! | `/api/members`, `roles`, `moves`, `tables`, `load`, `discovery` | one list each; an entity type is one role |
-//! | `/api/presences`, `topics`, `entities`, `timers` | one list each; at most 200 topics and 200 timers |
+//! | `/api/presences`, `topics`, `entities`, `queues`, `timers` | one list each; at most 200 topics and 200 timers |
 //! | `/api/events`, `/api/load/history?after=AT_MS&limit=100` | what is kept |
 //! | `/api/live`, `/api/events/live` | server-sent events: `state` and `event`, or only `event` |
 //! | `/api/explain?role=ROLE` | why a role runs where it does |
@@ -37,6 +37,8 @@
 //! | `/api/rows?table=NAME&limit=100`, `/api/watch?table=NAME` | the rows of the store and their changes, as escaped bytes |
 //! | `POST /api/set?table=NAME&key=KEY`, `POST /api/remove?table=NAME&key=KEY` | [if allowed](Inspector::allow_changes); the value is the body; with `Content-Type: application/json` |
 //! | `POST /api/drain`, `POST /api/forget?node=NODE` | [if allowed](Inspector::allow_changes); with `Content-Type: application/json` |
+//! | `/api/failed-jobs?queue=NAME&limit=100` | the jobs that have failed for good, [if allowed](Inspector::show_rows) |
+//! | `POST /api/retry-job?queue=NAME&id=ID`, `POST /api/discard-job?queue=NAME&id=ID`, `POST /api/remove-entity-type?type=NAME` | like `drain` |
 //! | `/api/export?table=NAME&table=NAME` | a [backup](crate::Cluster::export) of these tables or of all, [if allowed](Inspector::show_rows) |
 //! | `POST /api/import` | [imports](crate::Cluster::import) the body, [if allowed](Inspector::allow_changes); with `Content-Type: application/octet-stream` |
 //! | `POST /api/restore?table=NAME&dry_run=true` | [restores](crate::Cluster::restore) these tables of the body or all, or only counts the changes; otherwise like an import |

@@ -43,7 +43,7 @@
 //!
 //! `forget` needs an inspector with `allow_changes`.
 //!
-//! # Roles, calls, entities and timers
+//! # Roles, calls, entities, jobs and timers
 //!
 //! | Symptom | Command | Remedy |
 //! |---|---|---|
@@ -57,9 +57,14 @@
 //! | calls time out | `doctor`: `stalled` | move code that blocks into `spawn_blocking` |
 //! | casts are missing | `events`: `CastsDropped` | use `cast_within`; if none may be lost, use calls |
 //! | calls to entities fail with `Full` | `doctor`: `entities_full` | raise `max_active`, or add nodes |
+//! | one entity does not answer | `doctor`: `entities_hang` | give what it waits for a timeout; look for a cycle |
+//! | a dropped entity type is unplaced | `doctor`: `role_unplaced` | `remove-entity-type NAME` |
 //! | a saved entity lacks updates | `doctor`: `kept_versions` | take them from the [kept version][conflicts] |
 //! | calls to saved entities time out | `members` | start or upgrade enough nodes to confirm a save |
 //! | a plain entity has lost updates | `events`: `Down` | see [what its state risks][risks] |
+//! | an alarm has no effect | `doctor`: `entities_retry` | remove the cause of its error |
+//! | jobs fail | `jobs QUEUE` | remove the cause, then `retry` or `discard` them |
+//! | jobs wait for long | `jobs` | raise `concurrency`, set a `timeout`, or add nodes |
 //! | a timer does not tick | `doctor`: `timer_overdue` | look for work that hangs, or does not call `done` |
 //! | a timer repeats slots | `events`: `Down`, `TimerRewound` | use the slot as an idempotency key; check the clocks |
 //!

@@ -27,6 +27,9 @@ function multiply(state) {
     presences: many(64, (at) => ({
       name: long('presence', at), visible: 1e5, hidden: at, tracked: 3e4, groups: 900, watchers: 5, bytes: 1e7, quota: 1e8,
     })),
+    queues: many(20, (at) => ({
+      name: long('queue', at), waiting: 1e5, running: 30, failed: at, longest_wait_ms: 9e5, successes: 1e8, failures: 1e6,
+    })),
     load: many(100, (at) => ({ ...load, node: node(at) })),
     discovery: [{ ...state.discovery[0], found: [address], failures: 3, error: long('error', 0) }],
   };

@@ -63,3 +63,14 @@ test('rows are JSON, and a large table can be searched and paged', async (t) => 
     }
   });
 });
+
+test('a queue shows its failed jobs, with their errors as text', async (t) => {
+  const larry = await startNode(t, 'larry', /** @type {any} */ ({ articles: 1 }));
+  await withPage(browser, `${larry.link}&view=application`, async (/** @type {Page} */ page) => {
+    await see(page, '[aria-label="job queues"] tr', /^mails0.*1 failed1 List/);
+    await press(page, 'List');
+    await see(page, '[aria-label="failed jobs"] tr', /1<u>ann@example.org has no mailbox"ann@example.org"/);
+    assert.equal(await page.locator('u').count(), 0);
+    await checkLook(page, 'failed-jobs');
+  });
+});

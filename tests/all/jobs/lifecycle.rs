@@ -115,6 +115,26 @@ fn the_shards_of_a_node_share_its_concurrency_and_a_long_job_holds_up_no_other()
     });
 }
 
+/// `docs/jobs.md` states these numbers.
+#[test]
+fn jobs_spread_by_their_hash_and_no_node_takes_work_from_another() {
+    TestCluster::run(1, |cluster| async move {
+        forget_runs();
+        let setup = |builder| with_queue(builder, QueueSpec::new("work").concurrency(1));
+        let nodes = cluster.start_all(["larry", "gary", "mary"], setup).await.unwrap();
+        cluster.advance(20 * SECOND).await;
+        let began = cluster.elapsed();
+        for id in 0..300 {
+            queue(&nodes[0]).enqueue_with(&Work::new(id).taking(SECOND / 10), keyed(id)).await.unwrap();
+        }
+        assert!(holds_within(LONG, || counts(&nodes[0]) == [0, 0, 0]).await);
+        let mut shares = nodes.map(|node| all_runs().iter().filter(|run| run.node == node.node().as_str()).count());
+        shares.sort_unstable();
+        println!("{shares:?} in {:?}", cluster.elapsed() - began);
+        assert!(shares[0] >= 75 && shares[2] <= 125, "{shares:?}");
+    });
+}
+
 #[test]
 fn what_does_not_fit_is_refused_with_its_reason() {
     with_office(queue_spec().capacity(2), async |_, third| {
