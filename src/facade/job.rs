@@ -54,6 +54,7 @@
 //! | Fault | What runs again |
 //! |---|---|
 //! | its node crashes, or pauses until it is Down | the attempts that had begun; a paused one also goes on later |
+//! | a node returns from a pause or a split | the attempts that others run for it: it takes its shards back |
 //! | a split | each job that is due, on each side, also if the other side cancels it; with `Majority`, only begun attempts |
 //! | an evicted member returns | the jobs that it held, if they were finished meanwhile: [`JobsMayRepeat`] reports it |
 //! | a power cut of all nodes | the jobs of the last 10 ms, unless the queue [waits for the disk](QueueSpec::wait_for_disk) |
@@ -65,6 +66,4 @@
 //!
 //! [`JobsMayRepeat`]: crate::Event::JobsMayRepeat
 
-pub use crate::patterns::{
-    CancelOutcome, Enqueued, FailedJob, JobContext, JobOptions, Jobs, QueueSpec, QueueStatus,
-};
+pub use crate::patterns::{CancelOutcome, Enqueued, FailedJob, JobContext, JobOptions, Jobs, QueueSpec, QueueStatus};

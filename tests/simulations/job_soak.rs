@@ -36,7 +36,8 @@ fn ten_jobs_a_second_leave_memory_and_disks_flat() {
                 jobs.enqueue(&job).await.unwrap();
                 if job % 50 == 0 {
                     let stats = store_of(&cluster, "larry").stats();
-                    *peak = [peak[0].max(stats.live + stats.tombstones), peak[1].max(larry.storage().unwrap().bytes)];
+                    *peak =
+                        [peak[0].max(stats.live + stats.tombstones), peak[1].max(larry.storage().unwrap().file_bytes)];
                 }
             }
             let resident = std::fs::read_to_string("/proc/self/status").unwrap_or_default();

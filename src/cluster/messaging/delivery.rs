@@ -1,11 +1,12 @@
 //! [`Delivery`]: sends one message along a [`Route`], again and again while it was certainly not begun.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
 use super::backoff::DeliveryBackoff;
 use super::cast_offer::CastHandoverBatch;
@@ -15,18 +16,17 @@ use super::keyed_inbox::AwaitedCall;
 use super::packet::{MessageTarget, UndeliveredReason};
 use super::route::{Destination, Route};
 use super::router::MAX_CALL_TIMEOUT;
-use crate::engine::Status;
 use crate::id::ReplicaId;
+
+/// How often an urgent task tells the entity that it waits for.
+const HURRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A call, or a cast that waits for a mailbox, and what its sender keeps between two attempts.
 pub(super) struct Delivery {
     kind: DeliveryKind,
     body: Option<MessageBody>,
     timeout: Duration,
-    began: Instant,
     until: Instant,
-    /// Set if the sender is a task of a shard.
-    awaited: Option<AwaitedCall>,
     /// Whether a receiver has the message and may begin it.
     is_sent: bool,
     /// Why the last receiver did not begin it, and its node.
@@ -52,16 +52,34 @@ impl Delivery {
     }
 
     fn new(kind: DeliveryKind, body: MessageBody, timeout: Duration) -> Self {
-        let began = Instant::now();
-        let until = began + timeout.min(MAX_CALL_TIMEOUT);
-        let awaited = AwaitedCall::of_this_task();
-        Self { kind, body: Some(body), timeout, began, until, awaited, is_sent: false, last_refusal: None }
+        let until = Instant::now() + timeout.min(MAX_CALL_TIMEOUT);
+        Self { kind, body: Some(body), timeout, until, is_sent: false, last_refusal: None }
     }
 
     /// Returns the answer. That of a cast is empty.
     pub(super) async fn run(mut self, route: &Route) -> Result<MessageBody, MessageError> {
-        if let Ok(outcome) = tokio::time::timeout_at(self.until, self.send_until_begun(route)).await {
-            return outcome;
+        let awaited = AwaitedCall::of_this_task();
+        let is_urgent = || awaited.as_ref().is_some_and(AwaitedCall::is_urgent);
+        let hurries = awaited.is_some() && route.key().is_some();
+        let mut wake =
+            pin!(sleep_until(if hurries { self.until.min(Instant::now() + HURRY_INTERVAL) } else { self.until }));
+        {
+            let until = self.until;
+            let mut sent = pin!(self.send_until_begun(route, &is_urgent));
+            loop {
+                tokio::select! {
+                    biased;
+                    outcome = &mut sent => return outcome,
+                    () = &mut wake => {}
+                }
+                if wake.deadline() >= until {
+                    break;
+                }
+                if is_urgent() {
+                    route.relocated().as_ref().unwrap_or(route).hurry();
+                }
+                wake.as_mut().reset(until.min(Instant::now() + HURRY_INTERVAL));
+            }
         }
         if self.is_sent {
             return Err(MessageError::Timeout { after: self.timeout });
@@ -71,14 +89,18 @@ impl Delivery {
     }
 
     /// A shard returns the keys of other shards, so the shard is looked up again before each retry.
-    async fn send_until_begun(&mut self, given: &Route) -> Result<MessageBody, MessageError> {
+    async fn send_until_begun(
+        &mut self,
+        given: &Route,
+        is_urgent: &(dyn Fn() -> bool + Sync),
+    ) -> Result<MessageBody, MessageError> {
         let here = &given.router.local_node;
         let mut relocated = if given.is_located() { None } else { given.relocated() };
         let mut retries = DeliveryBackoff::default();
         loop {
             let route = relocated.as_ref().unwrap_or(given);
             let status = route.status_if_role_known()?;
-            if let Some(answer) = self.send_once(route, &status).await? {
+            if let Some(answer) = self.send_once(route, route.choose(&status, is_urgent), status.replica).await? {
                 return Ok(answer);
             }
             retries.wait_before_retry(here, &status, &route.role).await.ok_or_else(|| here.node_stopped_error())?;
@@ -87,12 +109,15 @@ impl Delivery {
     }
 
     /// `None` means that the message may be sent again.
-    async fn send_once(&mut self, route: &Route, status: &Status) -> Result<Option<MessageBody>, MessageError> {
+    async fn send_once(
+        &mut self,
+        route: &Route,
+        destination: Option<Destination<'_>>,
+        from: ReplicaId,
+    ) -> Result<Option<MessageBody>, MessageError> {
         let here = &route.router.local_node;
-        let may_enter_draining =
-            || self.awaited.as_ref().is_some_and(|call| call.may_enter_draining_shard(self.began.elapsed()));
-        let (outcome, node) = match route.choose(status, may_enter_draining) {
-            Some(Destination::Local(inbox)) => (self.send_here(route, &inbox, status.replica).await?, &here.node),
+        let (outcome, node) = match destination {
+            Some(Destination::Local(inbox)) => (self.send_here(route, &inbox, from).await?, &here.node),
             Some(Destination::Remote(host)) => (self.send_to_peer(route, host.replica).await?, &host.node),
             None => return Ok(None),
         };

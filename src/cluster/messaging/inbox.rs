@@ -79,6 +79,9 @@ pub(super) trait CallDispatcher: Send + Sync {
     /// Takes the call, or returns it with the reason. This may run on the event loop.
     #[expect(clippy::result_large_err, reason = "a box would cost an allocation for each refused message")]
     fn dispatch(&self, key: &MessageKey, call: InboxItem) -> Result<(), (UndeliveredReason, InboxItem)>;
+
+    /// A shard that ends waits for the receiver of this key.
+    fn hurry(&self, key: &MessageKey);
 }
 
 /// The queue in front of a role or a handler.

@@ -60,6 +60,8 @@ struct KeyedInboxState {
     bytes: usize,
     /// The number of receivers so far.
     generations: u64,
+    /// When an urgent task last said that it waits for a key. An entry ends with its receiver.
+    hurried: BTreeMap<MessageKey, Instant>,
     /// When each [`OwnWork`] began.
     own_work: Vec<Instant>,
     is_resumed: bool,
@@ -81,6 +83,10 @@ pub(crate) enum OwnCallError {
 }
 
 impl CallDispatcher for KeyedInbox {
+    fn hurry(&self, key: &MessageKey) {
+        self.note_hurry(key);
+    }
+
     fn dispatch(&self, key: &MessageKey, call: InboxItem) -> Result<(), (UndeliveredReason, InboxItem)> {
         let mut abandoned = AbandonedCalls::default();
         let mut guard = self.lock();
@@ -153,7 +159,7 @@ impl KeyedInbox {
         key: &MessageKey,
         call: impl Send + 'static,
     ) -> Result<R, OwnCallError> {
-        let _awaited = AwaitedCall::new(Arc::clone(self));
+        let _awaited = AwaitedCall::of_worker(Arc::clone(self));
         let (caller, outcome) = CallReplyGuard::for_local_caller();
         let call = InboxItem::call(MessageBody::Value(Box::new(call)), caller, self.router.local_node.replica(), None);
         self.dispatch(key, call).map_err(|_| OwnCallError::NotBegun)?;
@@ -208,6 +214,7 @@ impl KeyedInbox {
     /// without taking any: the next one would do the same, so the callers get the reason.
     pub(crate) fn finish(&self, key: MessageKey, end: &ReceiverEnd) {
         let mut state = self.lock();
+        state.hurried.remove(&key);
         let Some(KeyQueue { calls, phase, has_served, room, .. }) = state.queues.remove(&key) else { return };
         let is_due = match end {
             ReceiverEnd::Returned => has_served || phase == KeyQueuePhase::Ending,

@@ -57,6 +57,11 @@ pub(super) enum AppMessageHeader<'a> {
     },
     /// A packet of topics follows. It is sent only to nodes that have declared an interest, or have sent one.
     Topic,
+    /// A shard that ends waits for the entity whose key follows. Nodes that do not know this message drop it.
+    Hurry {
+        #[serde(borrow)]
+        to: MessageTarget<'a>,
+    },
 }
 
 /// The receiver of a message.

@@ -10,7 +10,7 @@ use super::backoff::role_hosts;
 use super::error::{MessageError, undelivered_message_error};
 use super::inbox::Inbox;
 use super::message_key::MessageKey;
-use super::packet::{MessageTarget, UndeliveredReason};
+use super::packet::{AppMessageHeader, MessageTarget, UndeliveredReason};
 use super::router::MessageRouter;
 use crate::engine::{Phase, RoleHost, Status};
 use crate::roles::{ClaimState, ShardName, first_shard_role_name, shard_role_name};
@@ -98,40 +98,45 @@ impl Route {
         Ok(status)
     }
 
-    /// `may_enter_draining` is asked only if no instance of a shard runs.
-    pub(super) fn choose<'a>(
-        &self,
-        status: &'a Status,
-        may_enter_draining: impl FnOnce() -> bool,
-    ) -> Option<Destination<'a>> {
+    /// Only an urgent message goes to a shard that drains.
+    pub(super) fn choose<'a>(&self, status: &'a Status, is_urgent: impl FnOnce() -> bool) -> Option<Destination<'a>> {
         match &self.rule {
             RouteRule::InTurn(_) => {
                 let local = self.preferred_local_inbox(status).map(Destination::Local);
                 local.or_else(|| self.next_remote_instance(status).map(Destination::Remote))
             }
             RouteRule::ByKey { is_located: false, .. } => None,
-            RouteRule::ByKey { .. } => self.choose_shard_host(status, may_enter_draining),
+            RouteRule::ByKey { .. } => self.choose_shard_host(status, is_urgent),
         }
     }
 
     /// Of several instances, as after a partition, all callers choose the one that stays.
-    fn choose_shard_host<'a>(
-        &self,
-        status: &'a Status,
-        may_enter_draining: impl FnOnce() -> bool,
-    ) -> Option<Destination<'a>> {
+    fn choose_shard_host<'a>(&self, status: &'a Status, is_urgent: impl FnOnce() -> bool) -> Option<Destination<'a>> {
         let role = status.role(&self.role)?;
         let running = role.hosts.iter().filter(|host| is_accepting_messages(host));
         let mut host = running.min_by_key(|host| (!role.assigned.contains(&host.node), host.started));
         if host.is_none() {
             host = role.hosts.iter().find(|host| matches!(host.state, ClaimState::Draining { .. }));
-            if host.is_some() && !may_enter_draining() {
+            if host.is_some() && !is_urgent() {
                 return None;
             }
         }
         match host {
             Some(host) if host.replica != status.replica => Some(Destination::Remote(host)),
             _ => self.local_inbox().map(Destination::Local),
+        }
+    }
+
+    /// Tells the entity of the key that a shard that ends waits for it.
+    pub(super) fn hurry(&self) {
+        let Some(key) = self.key() else { return };
+        match self.choose(&self.router.local_node.statuses.get(), || false) {
+            Some(Destination::Local(inbox)) => inbox.hurry(key),
+            Some(Destination::Remote(host)) => {
+                let head = AppMessageHeader::Hurry { to: MessageTarget::Role(&self.role) };
+                self.router.send_response(host.replica, &head, &key.prepend_to(&[]));
+            }
+            None => {}
         }
     }
 

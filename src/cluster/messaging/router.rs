@@ -258,7 +258,8 @@ impl MessageRouter {
         self.messaging.count_dropped_casts(to, why, count);
     }
 
-    fn send_response(&self, to: ReplicaId, head: &AppMessageHeader<'_>, body: &[u8]) {
+    /// Sends a message that is not repeated or reported if it is lost.
+    pub(super) fn send_response(&self, to: ReplicaId, head: &AppMessageHeader<'_>, body: &[u8]) {
         // An error means that the queue is full or that this node is gone. The call then times out.
         let _ = self.send(0, to, Some(REPLY_SEND_TIMEOUT), packet::encode_app_message(head, body));
     }

@@ -103,7 +103,7 @@ impl RunningShard {
                 // Each task catches the panics of its entity.
                 Some(ended) = entities.join_next() => ended?,
                 key = self.inbox.next_due() => {
-                    entities.spawn(self.task(Arc::clone(self).serve_key(key, Arc::clone(&factory))));
+                    entities.spawn(self.task(Some(key.clone()), Arc::clone(self).serve_key(key, Arc::clone(&factory))));
                 }
             }
         }
@@ -113,10 +113,14 @@ impl RunningShard {
     }
 
     /// Makes a future a task of this shard: the role has not ended before it is dropped.
-    pub(super) fn task<T: Future<Output = R>, R>(&self, task: T) -> impl Future<Output = R> + use<T, R> {
+    pub(super) fn task<T: Future<Output = R>, R>(
+        &self,
+        key: Option<MessageKey>,
+        task: T,
+    ) -> impl Future<Output = R> + use<T, R> {
         let child_guard = self.context.child_guard();
         // In a box: the future is held across the await, and would count twice.
-        let task = Box::pin(self.inbox.scope(task));
+        let task = Box::pin(self.inbox.scope(key, task));
         self.context.cluster().node.spawner.attach(async move {
             let _child_guard = child_guard;
             task.await

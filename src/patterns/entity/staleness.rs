@@ -29,7 +29,7 @@ const MISSING_WRITES_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// node is gone.
 pub(super) async fn suspend_while_state_may_be_stale(context: &RoleContext, entity: &str, inbox: &KeyedInbox) {
     let (role, statuses) = (context.role(), context.cluster().node.status_receiver());
-    let has_rival = |status: &Status| instances(status, role).any(|host| host.replica != status.replica);
+    let has_rival = |status: &Status| has_rival(status, role);
     // A status from before this start may still show the predecessor.
     let shows_start = |status: &Status| instances(status, role).any(|host| host.replica == status.replica);
     let Some(mut before) = statuses.wait_for(|status| shows_start(status)).await else { return };
@@ -59,6 +59,11 @@ pub(super) async fn suspend_while_state_may_be_stale(context: &RoleContext, enti
         (before, token) = (alone, context.token());
         wait_for_writes_of_others(context.cluster()).await;
     }
+}
+
+/// Whether the task of this role may run on another node.
+pub(super) fn has_rival(status: &Status, role: &str) -> bool {
+    instances(status, role).any(|host| host.replica != status.replica)
 }
 
 /// The instances of a role whose tasks may run.

@@ -83,7 +83,7 @@ fn an_entity_that_hangs_after_an_idle_end_is_aborted_and_its_key_lives_on() {
         assert_eq!(counter(&caller, 1).call(Step::Get).await, Ok(0));
         assert_eq!(counters.hosts(1).len(), 1);
         assert_eq!(counters.seen().starts.len(), 2);
-        assert!(host.story().to_string().contains("type count was aborted, because it did not end within 3.0s"));
+        assert!(host.story().to_string().contains("type count was aborted (it did not end within 3.0s)"));
     });
 }
 
@@ -128,7 +128,7 @@ async fn tree_node(
 #[test]
 fn nodes_leave_cleanly_while_entities_call_their_parents() {
     for (shards, reports_end) in [(1, true), (6, false), (6, true)] {
-        TestCluster::run_seeds(sample(0..6), |cluster| async move {
+        TestCluster::run_seeds(sample(0..20), |cluster| async move {
             let failures = Arc::new(Mutex::new(Vec::new()));
             let noted = Arc::clone(&failures);
             let setup = move |builder: Builder| {

@@ -13,6 +13,8 @@ use crate::workloads::jobs::{Run, Wish, Work, all_runs, keyed, queue, reminder};
 
 const MS: Duration = Duration::from_millis(1);
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
+/// A node that returns has taken its shards back after this time.
+const RETURN_TIME: Duration = Duration::from_secs(5);
 /// How far the times of two members may differ.
 const CLOCK_SLACK: Duration = Duration::from_millis(600);
 
@@ -42,7 +44,15 @@ pub(super) struct Hurt {
     pub(super) node: &'static str,
     pub(super) began: Instant,
     pub(super) ended: Option<Instant>,
-    pub(super) is_leave: bool,
+    pub(super) kind: HurtKind,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum HurtKind {
+    Crash,
+    /// The process goes on afterwards.
+    Pause,
+    Leave,
 }
 
 /// Makes an errand by chance, and sometimes cancels it.
@@ -102,7 +112,7 @@ impl Errand {
         }
     }
 
-    /// Within the promise, only a fault of its own host lets it run again, or after its cancellation.
+    /// Within the promise, only a fault that the page names lets it run again, or after its cancellation.
     pub(super) fn check_not_too_often(&self, runs: &[Run], hurts: &[Hurt]) {
         // A host may be hurt when an attempt has begun and its handler has not been called yet.
         let due = self.asked + self.delay;
@@ -110,18 +120,23 @@ impl Errand {
             let node = run.node.clone();
             hurts.iter().filter(move |hurt| hurt.node == node && hurt.began + CLOCK_SLACK >= due && hurt.began <= until)
         };
-        let is_late = |run: &Run| hurts_of(run, run.began).any(|hurt| !hurt.is_leave);
+        let is_late = |run: &Run| hurts_of(run, run.began).any(|hurt| hurt.kind == HurtKind::Pause);
         for (place, later) in runs.iter().enumerate() {
             let is_cancelled = self.cancelled.is_some_and(|cancelled| later.began > cancelled);
             assert!(!is_cancelled || is_late(later), "{self:?} runs after its cancellation: {runs:?}, {hurts:?}");
             for earlier in runs[..place].iter().filter(|run| !run.has_failed()) {
                 let mut hurts_meanwhile =
                     hurts_of(earlier, later.began).filter(|hurt| hurt.ended.is_none_or(|ended| ended >= earlier.began));
-                let was_cut_short = hurts_meanwhile.any(|hurt| !hurt.is_leave || earlier.end.is_none());
-                let is_excused = was_cut_short
-                    || is_late(later)
-                    || is_late(earlier)
-                    || (self.was_cancel_tried && earlier.end.is_none());
+                let was_cut_short = hurts_meanwhile.any(|hurt| hurt.kind != HurtKind::Leave || earlier.end.is_none());
+                let is_taken_back = hurts.iter().any(|hurt| {
+                    let has_just_ended = hurt.ended.is_none_or(|ended| ended + RETURN_TIME >= earlier.began);
+                    hurt.kind == HurtKind::Pause
+                        && hurt.began <= later.began
+                        && has_just_ended
+                        && hurt.node != earlier.node
+                });
+                let is_aborted = self.was_cancel_tried && earlier.end.is_none();
+                let is_excused = was_cut_short || is_taken_back || is_aborted || is_late(later) || is_late(earlier);
                 assert!(is_excused, "{self:?} runs twice: {runs:?}, {hurts:?}");
             }
         }

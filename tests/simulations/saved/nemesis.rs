@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use unisono::testkit::{NetworkRule, Skew};
 
+use super::errands::HurtKind;
 use super::world::{Disks, EVICT_AFTER, NAMES, World};
 use crate::workloads::SECOND;
 use crate::workloads::wrong_clocks::{DAY, HOUR};
@@ -74,7 +75,7 @@ impl World {
         if self.processes[host].take().is_none() {
             return;
         }
-        self.note_hurt(host, false);
+        self.note_hurt(host, HurtKind::Crash);
         let has_power = self.rng.percent(60);
         self.log(format_args!("n{host} {}", if has_power { "crashes" } else { "loses its power" }));
         if has_power { self.cluster.crash(NAMES[host]) } else { self.cluster.unplug(NAMES[host]) }
@@ -107,7 +108,7 @@ impl World {
             return;
         }
         self.log(format_args!("n{host} is frozen"));
-        self.note_hurt(host, false);
+        self.note_hurt(host, HurtKind::Pause);
         self.cluster.freeze(NAMES[host]);
         self.wait().await;
         if self.rng.percent(15) {
@@ -124,7 +125,7 @@ impl World {
         for (host, name) in NAMES.iter().enumerate().take(self.setup.nodes) {
             if let Some((node, _)) = self.processes[host].clone() {
                 self.log(format_args!("n{host} leaves"));
-                self.note_hurt(host, true);
+                self.note_hurt(host, HurtKind::Leave);
                 let leave = tokio::spawn(async move { node.leave().await });
                 self.pass(150 * MS).await;
                 let left = leave.await.unwrap();
@@ -144,7 +145,7 @@ impl World {
         self.log(format_args!("apart: {side:?}"));
         let split = self.cluster.partition(&[&side.iter().map(|host| NAMES[*host]).collect::<Vec<_>>()]);
         for host in &side {
-            self.note_hurt(*host, false);
+            self.note_hurt(*host, HurtKind::Pause);
         }
         self.wait().await;
         self.log(format_args!("the split ends"));
@@ -158,7 +159,7 @@ impl World {
         self.log(format_args!("all lose their power"));
         for (host, name) in NAMES.iter().enumerate().take(self.setup.nodes) {
             if self.processes[host].take().is_some() {
-                self.note_hurt(host, false);
+                self.note_hurt(host, HurtKind::Crash);
                 self.cluster.unplug(name);
             }
         }

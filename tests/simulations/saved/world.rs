@@ -15,7 +15,7 @@ use unisono::testkit::{Rng, TestCluster};
 use unisono::{Builder, Cluster};
 
 use super::bystanders::Bystanders;
-use super::errands::{Errand, Hurt, Kind, run_errand, runs_by_id};
+use super::errands::{Errand, Hurt, HurtKind, Kind, run_errand, runs_by_id};
 use super::history::{self, Deposit};
 use crate::workloads::jobs::{
     Reminder, Wish, forget_runs, holds_within, queue, queue_spec, reminder, reminder_spec, with_queue,
@@ -108,8 +108,8 @@ impl World {
         }
     }
 
-    pub(super) fn note_hurt(&mut self, host: usize, is_leave: bool) {
-        self.hurts.push(Hurt { node: NAMES[host], began: Instant::now(), ended: None, is_leave });
+    pub(super) fn note_hurt(&mut self, host: usize, kind: HurtKind) {
+        self.hurts.push(Hurt { node: NAMES[host], began: Instant::now(), ended: None, kind });
     }
 
     pub(super) fn note_recovery(&mut self, host: usize) {

@@ -19,6 +19,13 @@ impl Inbox {
         std::mem::take(&mut state.items)
     }
 
+    pub(in crate::cluster::messaging) fn hurry(&self, key: &MessageKey) {
+        let dispatcher = self.lock().dispatcher.clone();
+        if let Some(dispatcher) = dispatcher {
+            dispatcher.hurry(key);
+        }
+    }
+
     /// As [`push`](Self::push), for a message from this node. Its key, if it has one, is not part of its body.
     #[expect(clippy::result_large_err, reason = "a box would cost an allocation for each refused message")]
     pub(in crate::cluster::messaging) fn push_local(

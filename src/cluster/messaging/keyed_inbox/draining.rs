@@ -8,7 +8,8 @@
 //!
 //! A shard that is held or stopping *drains*: its calls wait for the successor. But the successor waits for the
 //! entities, and these may wait for such a call. So while a task of the shard awaits any call, the shard still takes
-//! messages. Only tasks of shards send it any: see [`AwaitedCall::may_enter_draining_shard`].
+//! messages, which only *urgent* tasks send it. The tasks of a draining shard are urgent, and an urgent task passes that
+//! on to the entity that it waits for. Without a cycle, each such call leads further down, so they dry up.
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -19,17 +20,25 @@ use tokio::time::Instant;
 
 use super::KeyedInbox;
 use super::queue::run_catching_drop_panic;
+use crate::cluster::messaging::message_key::MessageKey;
 use crate::cluster::messaging::packet::UndeliveredReason;
 use crate::driver::MoveCheck;
 
 /// A shard does not move for balance while a start, a call or its own work has lasted this long.
 const LONG_CALL: Duration = Duration::from_secs(1);
 const BUSY_POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// After this time, a call from a shard that does not drain may be what the drain waits for.
-const SUSPECTED_DEADLOCK: Duration = Duration::from_millis(250);
+/// How long an entity stays urgent after it was hurried.
+const URGENT_FOR: Duration = Duration::from_millis(200);
 
 tokio::task_local! {
-    static OWN_SHARD: Arc<KeyedInbox>;
+    static OWN_TASK: ShardTask;
+}
+
+/// An entity with its key, or a worker of the shard.
+#[derive(Clone)]
+struct ShardTask {
+    shard: Arc<KeyedInbox>,
+    key: Option<MessageKey>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
@@ -50,28 +59,34 @@ impl DrainStage {
 }
 
 /// A task of a shard waits for an answer while this exists.
-pub(in crate::cluster::messaging) struct AwaitedCall(Arc<KeyedInbox>);
+pub(in crate::cluster::messaging) struct AwaitedCall(ShardTask);
 
 impl AwaitedCall {
-    pub(super) fn new(shard: Arc<KeyedInbox>) -> Self {
-        shard.awaited_calls.fetch_add(1, Ordering::Relaxed);
-        Self(shard)
+    fn new(task: ShardTask) -> Self {
+        task.shard.awaited_calls.fetch_add(1, Ordering::Relaxed);
+        Self(task)
+    }
+
+    pub(super) fn of_worker(shard: Arc<KeyedInbox>) -> Self {
+        Self::new(ShardTask { shard, key: None })
     }
 
     /// `None` if the present task belongs to no shard.
     pub(in crate::cluster::messaging) fn of_this_task() -> Option<Self> {
-        OWN_SHARD.try_with(Arc::clone).ok().map(Self::new)
+        OWN_TASK.try_with(ShardTask::clone).ok().map(Self::new)
     }
 
-    /// A steady stream of such calls would keep a shard from ending. That from draining shards dries up.
-    pub(in crate::cluster::messaging) fn may_enter_draining_shard(&self, waited: Duration) -> bool {
-        waited >= SUSPECTED_DEADLOCK || self.0.lock().drain_stage != DrainStage::Open
+    /// Whether a draining shard may be waiting for the caller.
+    pub(in crate::cluster::messaging) fn is_urgent(&self) -> bool {
+        let state = self.0.shard.lock();
+        let hurried = self.0.key.as_ref().and_then(|key| state.hurried.get(key));
+        state.drain_stage != DrainStage::Open || hurried.is_some_and(|hurried| hurried.elapsed() < URGENT_FOR)
     }
 }
 
 impl Drop for AwaitedCall {
     fn drop(&mut self) {
-        self.0.awaited_calls.fetch_sub(1, Ordering::Relaxed);
+        self.0.shard.awaited_calls.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -91,9 +106,21 @@ impl Drop for OwnWork {
 }
 
 impl KeyedInbox {
-    /// Makes a future a task of this shard.
-    pub(crate) fn scope<F: Future>(self: &Arc<Self>, task: F) -> impl Future<Output = F::Output> + use<F> {
-        OWN_SHARD.scope(Arc::clone(self), task)
+    /// Makes a future a task of this shard. An entity has a key.
+    pub(crate) fn scope<F: Future>(
+        self: &Arc<Self>,
+        key: Option<MessageKey>,
+        task: F,
+    ) -> impl Future<Output = F::Output> + use<F> {
+        OWN_TASK.scope(ShardTask { shard: Arc::clone(self), key }, task)
+    }
+
+    /// Makes an entity urgent, if it runs.
+    pub(super) fn note_hurry(&self, key: &MessageKey) {
+        let mut state = self.lock();
+        if state.queues.contains_key(key) {
+            state.hurried.insert(key.detached(), Instant::now());
+        }
     }
 
     /// Waits until the shard is resumed and does not drain. Cancel safe.

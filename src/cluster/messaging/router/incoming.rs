@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use super::{MessageRouter, REPLY_SEND_TIMEOUT, cast_id_for_role};
 use crate::cluster::messaging::cast_offer::{CAST_HANDOVER_CALL_TARGET, CastHandoverBatch};
 use crate::cluster::messaging::inbox::{CallOutcome, CallReplyGuard, InboxItem, MessageBody};
+use crate::cluster::messaging::message_key::MessageKey;
 use crate::cluster::messaging::packet::{self, AppMessageHeader, MessageTarget, UndeliveredReason};
 use crate::driver::IncomingMessageHandler;
 use crate::engine::{AppMessage, Arrived, CastDropReason, MessageEvent, Unsent};
@@ -122,6 +123,13 @@ impl MessageRouter {
             }
             AppMessageHeader::NotBegun { call, why } => {
                 self.complete_call(from, call, CallOutcome::NotBegun(why, None));
+            }
+            AppMessageHeader::Hurry { to } => {
+                if let Some(inbox) = self.inbox(to)
+                    && let Some(key) = MessageKey::split_from(&mut body.clone())
+                {
+                    inbox.hurry(&key);
+                }
             }
             AppMessageHeader::Topic => {
                 if let Some(topics) = self.topics.get() {

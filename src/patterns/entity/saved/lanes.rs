@@ -15,6 +15,7 @@ use super::chores::{deliver_outbox, remove_row, settle_conflict};
 use super::due_key::{DueKey, KeyWork};
 use super::terms::SavedShard;
 use crate::engine::Liveness;
+use crate::patterns::entity::staleness::has_rival;
 use crate::sabotage::{Rule, is_broken};
 use crate::typed::agenda::Lane;
 use crate::typed::agenda_index::NextDue;
@@ -24,6 +25,7 @@ const MAX_LANE_SLEEP: Duration = Duration::from_secs(10);
 /// The pause for a key whose worker has changed nothing, and how many such keys stop their lane.
 const REST: Duration = Duration::from_secs(1);
 const MAX_RESTING_KEYS: usize = 64;
+const RIVAL_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Beyond this number, the rows of deleted entities do not wait for a member that is Down.
 const MAX_WAITING_REMOVALS: usize = 100_000;
 
@@ -88,7 +90,7 @@ impl<'a> ShardLane<'a> {
                     let states = self.shard.saved.states.clone();
                     let before = states.read(&key);
                     let work = work(due);
-                    workers.spawn(self.shard.running.task(async move {
+                    workers.spawn(self.shard.running.task(None, async move {
                         work.await;
                         let is_unchanged = states.is_unchanged(&key, &before);
                         (key, is_unchanged)
@@ -105,7 +107,8 @@ impl<'a> ShardLane<'a> {
         let mut permit = None;
         loop {
             let wait = match self.first_key() {
-                NextDue::Now(_) if self.must_wait() => Some(REST),
+                NextDue::Now(_) if self.lane == Lane::Removal && !self.may_remove_rows() => Some(REST),
+                NextDue::Now(_) if self.has_rival() => Some(RIVAL_POLL_INTERVAL),
                 NextDue::Now(key) => {
                     if let Some(permit) = permit.take()
                         && let Some(work) = inbox.begin_own_work()
@@ -139,17 +142,15 @@ impl<'a> ShardLane<'a> {
         self.shard.saved.states.with_agenda(|agenda| agenda.next_due(place, now, &self.taken, &waker))
     }
 
-    fn must_wait(&self) -> bool {
-        let context = self.shard.context();
-        match self.lane {
-            // Two instances would each settle it.
-            Lane::Conflict => context.cluster().lookup(context.role()).len() > 1,
-            // A member that is Down may bring a version that only the row of a deleted entity can rule out.
-            Lane::Removal => {
-                context.cluster().status().members.iter().any(|member| member.liveness == Liveness::Down)
-                    && self.shard.saved.states.lane_len(Lane::Removal) <= MAX_WAITING_REMOVALS
-            }
-            Lane::Alarm | Lane::Delivery | Lane::Failed => false,
-        }
+    /// After a pause or a split, another instance may still be at the same work.
+    fn has_rival(&self) -> bool {
+        has_rival(&self.shard.context().cluster().status(), self.shard.context().role())
+    }
+
+    /// A member that is Down may bring a version that only the row of a deleted entity can rule out.
+    fn may_remove_rows(&self) -> bool {
+        let status = self.shard.context().cluster().status();
+        status.members.iter().all(|member| member.liveness != Liveness::Down)
+            || self.shard.saved.states.lane_len(Lane::Removal) > MAX_WAITING_REMOVALS
     }
 }
