@@ -43,7 +43,8 @@
 //! - **A job that has failed for good stays**, with its error, until you [retry](Jobs::retry) or
 //!   [discard](Jobs::cancel) it. The doctor reports it. An attempt counts before it runs, so a job that ends its process
 //!   fails for good too. With one attempt, a job whose node dies just then has failed without running.
-//! - **After [`cancel`](Jobs::cancel) has returned, no attempt begins.** One that has begun is aborted.
+//! - **After [`cancel`](Jobs::cancel) has found a job, no attempt begins.** One that has begun is aborted. It does not
+//!   find a job that is still in the outbox of an entity.
 //! - **A node that leaves gives its jobs the [stop grace](QueueSpec::stop_grace).** Those that need longer begin anew
 //!   on another node, and that attempt does not count.
 //!
@@ -59,7 +60,8 @@
 //! | an evicted member returns | the jobs that it held, if they were finished meanwhile: [`JobsMayRepeat`] reports it |
 //! | a power cut of all nodes | the jobs of the last 10 ms, unless the queue [waits for the disk](QueueSpec::wait_for_disk) |
 //! | a [restore](crate::Cluster::restore) | all jobs of the backup, also those in outboxes; later jobs are removed |
-//! | an entity has no host for 25 s, just after it has passed on a job | that job, if it was finished or cancelled by then |
+//! | the last nodes leave, and none is left to confirm | with `require_copy` or `Majority`, the attempts that had begun |
+//! | an entity or a queue is away for 25 s while a job passes between them | that job, if it was finished or cancelled by then |
 //! | members change while its node crashes | a job with a key, also if it was finished or cancelled on the next node |
 //!
 //! In the repository, `docs/jobs.md` says how to operate a queue, and how the promise is kept.

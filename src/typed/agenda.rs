@@ -33,7 +33,8 @@ impl Due {
     pub(crate) fn after(now: Stamp, delay: Duration) -> Self {
         let delay_ms = u64::try_from(delay.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX);
         let until_ms = now.as_millis().saturating_add(delay_ms).min(MAX_ACCEPTED_PEER_TIME_MS - 1);
-        Self::After { set: Stamp::from_millis(now.as_millis()), until: Stamp::from_millis(until_ms) }
+        // A ttl that ends when it begins would be extended by the whole of a skip around it.
+        Self::After { set: Stamp::from_millis(now.as_millis().saturating_sub(1)), until: Stamp::from_millis(until_ms) }
     }
 
     /// The time of the cluster, after all known corrections.
@@ -139,6 +140,9 @@ mod tests {
         let outage = TimeGap { is_outage: true, ..forward };
         assert_eq!([forward, back, outage].map(|gap| rest_ms(delay(5), gap)), [3_000, 3_000, 0]);
         assert_eq!([forward, back].map(|gap| rest_ms(delay(0), gap)), [0, 0]);
+        // It was set on an island whose clock was ahead.
+        let around = TimeGap { start_ms: NOW_MS - DAY_MS, end_ms: start_ms, is_outage: false, lead_ms: Some(DAY_MS) };
+        assert_eq!(rest_ms(delay(0), around), 1);
         let time = Due::At(WallTime::from_millis(NOW_MS + 5_000));
         assert_eq!([forward, back].map(|gap| rest_ms(time, gap)), [0, DAY_MS + 3_000]);
     }

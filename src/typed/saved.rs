@@ -79,17 +79,22 @@ impl SavedVersion {
         Self { agenda: backup.agenda, outbox: backup.outbox, ..Self::by_operator(replaced, backup.state) }
     }
 
-    /// Adds the postings that it lacks to the outbox, which is then due.
-    pub(crate) fn post(&mut self, postings: impl IntoIterator<Item = Posting>) {
+    /// Adds the postings that it lacks to the outbox. That is `due` then, unless it is due already.
+    pub(crate) fn post(&mut self, postings: impl IntoIterator<Item = Posting>, due: Due) {
         for posting in postings {
-            if self.outbox.iter().all(|known| known.id != posting.id) {
-                self.outbox.push(posting);
-                self.agenda.delivery.get_or_insert(Chore::new(Due::AT_ONCE)).due = Due::AT_ONCE;
+            if self.outbox.iter().any(|known| known.id == posting.id) {
+                continue;
+            }
+            self.outbox.push(posting);
+            let delivery = self.agenda.delivery.get_or_insert(Chore::new(due));
+            if delivery.failures > 0 {
+                delivery.due = due;
             }
         }
     }
 
-    /// A copy of the first of these ranked versions, with all of them as its ancestors.
+    /// A copy of the first of these ranked versions, with all of them as its ancestors. It gets the postings of all that
+    /// may have been acknowledged.
     pub(crate) fn after(versions: &[Self]) -> Self {
         let mut next = versions.first().cloned().unwrap_or_default();
         for id in versions.iter().rev().filter_map(|version| version.id) {
@@ -97,6 +102,9 @@ impl SavedVersion {
             next.ancestors.insert(0, id);
         }
         next.ancestors.truncate(MAX_ANCESTORS);
+        for loser in versions.iter().skip(1).filter(|other| !versions[0].rules_out(other)) {
+            next.post(loser.outbox.iter().cloned(), Due::AT_ONCE);
+        }
         next
     }
 

@@ -82,6 +82,9 @@ pub(super) trait CallDispatcher: Send + Sync {
 
     /// A shard that ends waits for the receiver of this key.
     fn hurry(&self, key: &MessageKey);
+
+    /// Whether its casts have been passed on.
+    fn is_draining(&self) -> bool;
 }
 
 /// The queue in front of a role or a handler.
@@ -288,6 +291,10 @@ impl Inbox {
     /// As [`push`](Self::push), for a cast that waited in the inbox of another instance. Such casts may double the
     /// queue, because that node may be about to leave and cannot wait for free capacity.
     pub(super) fn push_handed_over_cast(&self, item: InboxItem) -> Result<(), (UndeliveredReason, InboxItem)> {
+        let dispatcher = self.lock().dispatcher.clone();
+        if dispatcher.is_some_and(|shard| shard.is_draining()) {
+            return Err((UndeliveredReason::Ended, item));
+        }
         self.push_with_scaled_capacity(item, 2)
     }
 

@@ -87,6 +87,10 @@ impl CallDispatcher for KeyedInbox {
         self.note_hurry(key);
     }
 
+    fn is_draining(&self) -> bool {
+        self.lock().drain_stage != DrainStage::Open
+    }
+
     fn dispatch(&self, key: &MessageKey, call: InboxItem) -> Result<(), (UndeliveredReason, InboxItem)> {
         let mut abandoned = AbandonedCalls::default();
         let mut guard = self.lock();
@@ -96,7 +100,11 @@ impl CallDispatcher for KeyedInbox {
         }
         // An entity that hangs must not fill the shard with calls for which no caller waits.
         if let Some(queue) = state.queues.get_mut(key) {
-            state.bytes -= queue.take_abandoned_calls(Instant::now(), &mut abandoned);
+            let now = Instant::now();
+            state.bytes -= queue.take_abandoned_calls(now, &mut abandoned);
+            if call.deadline.is_some() && queue.calls.front().is_some_and(|first| first.deadline.is_none()) {
+                state.bytes -= queue.take_all_abandoned_calls(now, &mut abandoned);
+            }
         }
         if state.bytes + bytes > MAX_INBOX_BYTES {
             return Err((UndeliveredReason::Full, call));

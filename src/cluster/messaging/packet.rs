@@ -177,6 +177,7 @@ mod tests {
             AppMessageHeader::Reply { call: u64::MAX },
             AppMessageHeader::Refused { call: 0 },
             AppMessageHeader::Topic,
+            AppMessageHeader::Hurry { to: MessageTarget::Role("entity:cart/7") },
             AppMessageHeader::NotBegun { call: 1, why: UndeliveredReason::NotUnderstood("no".to_owned()) },
         ];
         for head in heads {

@@ -114,7 +114,7 @@ impl<P: RoleProtocol> RoleRef<P> {
             let sent = route.router.send_cast(host.replica, &route.role, &bytes, true);
             return sent.map_err(|why| refused(why, host.node.as_str()));
         }
-        if route.key().is_none() || !route.is_located() {
+        if route.key().is_none() || !route.is_located() || tokio::runtime::Handle::try_current().is_err() {
             return Err(refused(UndeliveredReason::NoReceiver, ""));
         }
         // The sender does not know of shards, so it should not notice that one moves.

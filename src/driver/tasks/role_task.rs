@@ -172,7 +172,7 @@ impl RoleTasks {
 
     /// Asks a role to stop. Does nothing if that start has ended, which was reported. If the runtime of the task hangs,
     /// the role is reported as aborted here, and its task is dropped when the runtime works again.
-    fn stop(&mut self, role: String, started: InstanceId) -> Option<RoleReport> {
+    pub(crate) fn stop(&mut self, role: String, started: InstanceId) -> Option<RoleReport> {
         let start = (role, started);
         self.running.get(&start)?.stop.set(true);
         if !self.hung {

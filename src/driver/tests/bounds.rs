@@ -108,6 +108,7 @@ async fn no_report_is_lost_when_the_queue_is_full() {
             .await
             .expect("a report is missing")
         {
+            RoleReport::Stays { .. } => panic!("no task was asked to move"),
             RoleReport::Running { started, .. } => assert!(up.insert(started)),
             RoleReport::Stopped { started, .. } => assert!(up.contains(&started) && stopped.insert(started)),
             failed @ RoleReport::Failed { .. } => panic!("{failed:?}"),

@@ -35,6 +35,7 @@ async fn next_role_report(node: &mut Node) -> String {
     let report =
         node.expect_input("a report", |input| if let Input::Role(report) = input { Some(report) } else { None }).await;
     match report {
+        RoleReport::Stays { role, started } => format!("{role}@{} stays", started.stamp.0),
         RoleReport::Running { role, started } => format!("{role}@{} running", started.stamp.0),
         RoleReport::Stopped { role, started, aborted_after: None, .. } => format!("{role}@{} stopped", started.stamp.0),
         RoleReport::Stopped { role, started, .. } => format!("{role}@{} aborted", started.stamp.0),

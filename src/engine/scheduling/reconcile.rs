@@ -186,7 +186,9 @@ impl RoleManager {
         if !to.is_empty() && !hosts.contains(&cx.own_id) {
             cx.emit_event(Event::RoleMoves { role: role.clone(), to });
         }
-        let may_decline = !cx.is_leaving() && self.supervisor.may_decline_stop(&role);
+        // Balance moves no role whose claim it knows to be pinned.
+        let is_pinned = claims.iter().any(|holding| holding.holder == cx.own_id && holding.claim.pinned);
+        let may_decline = !is_pinned && !cx.is_leaving() && self.supervisor.is_shard_move(&role);
         cx.outputs.push_back(Output::StopRole { role, started, may_decline });
     }
 

@@ -64,7 +64,8 @@ impl<P: RoleProtocol> EntityRef<P> {
     /// Sends a message without an answer, and does not wait. If the entity does not run, the cast starts it.
     ///
     /// As with [`RoleRef::cast`], it arrives once or not at all, and a node that drops it reports that. While the shard
-    /// moves, casts wait for it, and may then arrive after later ones. A host of release 0.1.1 takes no casts.
+    /// moves, casts wait for it, and may then arrive after later ones; outside a tokio runtime, they fail instead. A
+    /// host of release 0.1.1 takes no casts.
     ///
     /// # Errors
     ///

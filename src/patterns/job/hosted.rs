@@ -75,18 +75,20 @@ pub(crate) fn host_queue(cluster: &Cluster, spec: &QueueSpec) {
 
 /// No row waits for an evicted member, so nothing tells it which of its jobs are finished.
 async fn report_returning_members(cluster: Cluster, mut events: Events, queue: String) {
-    let mut has_evicted = false;
+    let mut evicted = 0_u32;
     while let Some(event) = events.next().await {
         match event {
             Ok(Event::Evicted {
                 why: EvictionReason::DownTooLong | EvictionReason::Quota | EvictionReason::Forgotten,
                 ..
-            })
-            | Err(_) => has_evicted = true,
-            Ok(Event::IslandsMerged { resurrected }) if has_evicted || resurrected > 0 => {
+            }) => {
+                evicted = evicted.saturating_add(1);
+            }
+            Ok(Event::IslandsMerged { resurrected }) if evicted > 0 || resurrected > 0 => {
+                evicted = evicted.saturating_sub(1);
                 cluster.node.emit_event(Event::JobsMayRepeat { queue: queue.clone() });
             }
-            Ok(_) => {}
+            _ => {}
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::typed::{Encoding, Named, RowError, msgpack_to_json};
 const MAX_JOB_BYTES: usize = 60 << 10;
 
 /// Bytes in a row and in a message, and its value in JSON.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Payload(Bytes);
 
 impl Payload {

@@ -45,7 +45,7 @@ pub struct Enqueued {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum CancelOutcome {
-    /// There is no such job. It may have finished.
+    /// The queue has no such job. It may have finished, or still be in the outbox of an entity and run later.
     NotFound,
     /// The job waited, or had failed for good.
     Removed,
@@ -83,7 +83,7 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
         options: JobOptions,
     ) -> impl Future<Output = Result<Enqueued, JobError>> + use<'_, J> {
         // Outside the future, which would otherwise need `J: Sync`.
-        let new = new_job(&self.cluster, job, options);
+        let new = new_job(&self.cluster, &self.entity, job, options);
         async move {
             let (id, new) = new?;
             match self.call(&id, JobCall::Enqueue(new)).await? {
@@ -96,7 +96,7 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
         }
     }
 
-    /// Removes a job in any state. When this returns, no further attempt begins.
+    /// Removes a job in any state. If the queue had it, no further attempt begins.
     ///
     /// # Errors
     ///
@@ -174,7 +174,7 @@ impl<E: SavedEntity> SavedContext<E> {
         options: JobOptions,
     ) -> Result<String, JobError> {
         let entity = checked_entity_type(queue)?;
-        let (id, new) = new_job(self.cluster(), job, options)?;
+        let (id, new) = new_job(self.cluster(), &entity, job, options)?;
         let call = wire::encode(&JobCall::Enqueue(NewJob { is_from_outbox: true, ..new })).into();
         let posting = Posting { id: new_number(&self.cluster().node), entity, key: id.clone(), call };
         self.changes.postings.push(posting);
@@ -192,12 +192,13 @@ fn checked_entity_type(queue: &str) -> Result<String, JobError> {
 /// The id of a job, and its content.
 fn new_job<J: Serialize + DeserializeOwned>(
     cluster: &Cluster,
+    entity: &str,
     job: &J,
     options: JobOptions,
 ) -> Result<(String, NewJob), JobError> {
     let JobOptions { key, start } = options;
     let new = NewJob { job: Payload::encode(job)?, start, has_key: key.is_some(), is_from_outbox: false };
-    let id = key.unwrap_or_else(|| new_job_id(&cluster.node));
+    let id = key.unwrap_or_else(|| new_job_id(&cluster.node, entity));
     encode_key_for_layout(&id, Some(SAVED_LAYOUT))?;
     Ok((id, new))
 }

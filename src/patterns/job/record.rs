@@ -99,11 +99,13 @@ impl SavedEntity for JobRecord {
         })
     }
 
-    /// A job that was finished or cancelled anywhere stays so, unless the other version may be a later job.
+    /// A job that was finished or cancelled anywhere stays so, unless the other version may be a later job. Of two
+    /// different jobs with one key, one is kept for an operator.
     fn resolve(versions: Vec<Self>) -> Option<Self> {
         let has_ended = versions.iter().any(|version| version.job.is_none());
-        let mut live = versions.into_iter().filter(|version| version.job.is_some());
-        Some(live.find(|version| version.has_key || !has_ended).unwrap_or_default())
+        let mut live = versions.into_iter().filter(|version| version.job.is_some() && (version.has_key || !has_ended));
+        let first = live.next().unwrap_or_default();
+        live.all(|other| other.job == first.job).then_some(first)
     }
 }
 

@@ -107,6 +107,9 @@ impl QueueSpec {
     }
 
     /// As [`EntitySpec::stop_grace`]. Jobs may use all but its last 1.5 s, and at least half of it.
+    ///
+    /// Meanwhile their shards start no other job, and calls for the ids in these shards wait, or time out. A new job
+    /// without a key goes to another shard.
     pub fn stop_grace(mut self, grace: Duration) -> Self {
         self.entities = self.entities.stop_grace(grace);
         self

@@ -42,7 +42,7 @@ pub struct FailedJob<J> {
     pub attempts: u32,
     /// The error of the last one.
     pub error: String,
-    /// When that ended.
+    /// When that ended, or when its key was last enqueued again.
     pub failed_at: WallTime,
 }
 

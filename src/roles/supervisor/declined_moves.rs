@@ -7,12 +7,10 @@ use crate::roles::ShardName;
 use crate::time::Now;
 
 impl RoleSupervisor {
-    /// Whether the task may decline the stop that was just requested.
-    pub(crate) fn may_decline_stop(&self, role: &str) -> bool {
+    /// Whether the stop that was just requested is one of a shard that has a successor.
+    pub(crate) fn is_shard_move(&self, role: &str) -> bool {
         let Some(instance) = self.instances.get(role) else { return false };
-        matches!(instance.phase, RoleInstancePhase::Draining { to: Some(_) })
-            && instance.pinned_until.is_none()
-            && ShardName::parse(role).is_some()
+        matches!(instance.phase, RoleInstancePhase::Draining { to: Some(_) }) && ShardName::parse(role).is_some()
     }
 
     pub(super) fn on_move_declined(&mut self, now: Now, role: &str) {

@@ -68,6 +68,52 @@ fn casts_arrive_once_while_their_host_leaves() {
 }
 
 #[test]
+fn a_shard_that_ends_does_not_take_its_casts_back_while_it_awaits_a_call() {
+    TestCluster::run(1, |cluster| async move {
+        let taken = Taken::default();
+        let noted = Arc::clone(&taken);
+        let relay = move |context: EntityContext<u32>| {
+            let taken = Arc::clone(&noted);
+            async move {
+                let mut mailbox = context.mailbox::<Log>();
+                while let Some(Message::Cast(value)) = mailbox.next().await {
+                    counter(context.cluster(), 1).call(Step::AddAfter(SECOND / 2)).await?;
+                    taken.lock().unwrap().push((0, value));
+                }
+                Ok(())
+            }
+        };
+        let setup = move |builder: Builder| builder.entity_kind(EntitySpec::new("log").shards(1), relay.clone());
+        let [host, _] = host_and_caller(&cluster, &Counters::default(), spec()).await;
+        let larry = cluster.start("larry", setup.clone()).await.unwrap();
+        cluster.settle().await.unwrap();
+        cluster.start("gary", setup).await.unwrap();
+        cluster.settle().await.unwrap();
+        for value in 0..20 {
+            host.entity::<Log>("log", &0_u32).unwrap().cast(value).unwrap();
+        }
+        cluster.advance(SECOND / 10).await;
+        larry.leave().await.unwrap();
+        cluster.advance(12 * SECOND).await;
+        assert_eq!(taken.lock().unwrap().len(), 20);
+    });
+}
+
+#[test]
+fn calls_whose_callers_have_given_up_leave_room_behind_a_cast() {
+    TestCluster::run(1, |cluster| async move {
+        let [_, caller] = host_and_caller(&cluster, &Counters::default(), spec().mailbox_capacity(2)).await;
+        let hung = counter(&caller, 1);
+        hung.call_within(Step::AddAfter(LONG), SECOND).await.unwrap_err();
+        hung.cast(()).unwrap();
+        for _ in 0..3 {
+            assert_eq!(hung.call_within(Step::Add, SECOND).await, Err(MessageError::Timeout { after: SECOND }));
+            cluster.advance(SECOND).await;
+        }
+    });
+}
+
+#[test]
 fn a_cast_can_wait_for_its_type_and_one_that_is_dropped_is_counted() {
     TestCluster::run(1, |cluster| async move {
         let taken = Taken::default();

@@ -92,7 +92,7 @@ fn the_return_of_an_evicted_member_is_reported() {
     TestCluster::run_seeds(sample(0..4), |cluster| async move {
         forget_runs();
         let timing = TimingConfig { evict_after: Some(10 * SECOND), ..TimingConfig::default() };
-        let setup = move |builder: Builder| with_queue(builder.timing(timing.clone()), queue_spec().shards(3));
+        let setup = move |builder: Builder| with_queue(builder.timing(timing), queue_spec().shards(3));
         let nodes = cluster.start_all(["larry", "gary", "mary"], setup).await.unwrap();
         cluster.settle().await.unwrap();
         for id in 0..10 {
@@ -135,5 +135,36 @@ fn jobs_that_were_due_before_the_clock_went_back_stay_due() {
         }
         cluster.set_skew("larry", Skew::behind(9 * DAY));
         assert!(holds_within(12 * SECOND, || successes(4) == 1).await);
+    });
+}
+
+#[test]
+fn of_two_different_jobs_with_one_key_one_runs_and_one_is_kept() {
+    with_office(queue_spec(), async |cluster, third| {
+        let split = cluster.partition(&[&["host"], &["next", "third"]]);
+        cluster.advance(10 * SECOND).await;
+        for (id, node) in [(1, cluster.node("host")), (2, third)] {
+            queue(&node).enqueue_with(&Work::new(id), keyed(0).delay(20 * SECOND)).await.unwrap();
+        }
+        split.heal();
+        cluster.advance(30 * SECOND).await;
+        assert_eq!(all_runs().len(), 1);
+        assert_eq!(cluster.node("next").doctor().await.unwrap()[0].check, Check::KeptVersions);
+    });
+}
+
+#[test]
+fn new_jobs_avoid_a_shard_that_waits_for_a_long_job_to_end() {
+    with_office(queue_spec().shards(4).stop_grace(LONG), async |cluster, third| {
+        queue(&third).enqueue(&Work::new(0).taking(30 * SECOND)).await.unwrap();
+        let enqueue = async {
+            cluster.advance(SECOND).await;
+            for id in 1..20 {
+                queue(&third).enqueue(&Work::new(id)).await.unwrap();
+            }
+        };
+        let host = cluster.node("host");
+        tokio::join!(enqueue, host.leave()).1.unwrap();
+        assert!(all_runs().len() == 20 && all_runs().iter().all(Run::has_succeeded));
     });
 }

@@ -67,3 +67,37 @@ fn the_jobs_of_a_version_that_loses_a_conflict_still_run() {
         assert_eq!(third.kept_versions::<Reminder>("reminder").unwrap().len(), 1);
     });
 }
+
+#[test]
+fn entities_that_hang_do_not_stop_the_outboxes_of_others() {
+    with_office(queue_spec(), async |_, third| {
+        for key in 1..=20 {
+            reminder(&third, key).cast(Wish::Post(Work::new(key), Duration::ZERO)).unwrap();
+            reminder(&third, key).cast(Wish::Hang).unwrap();
+        }
+        tokio::time::sleep(SECOND).await;
+        post(&third, 0, Duration::ZERO).await.unwrap();
+        assert!(holds_within(5 * SECOND, || successes(0) == 1).await);
+    });
+}
+
+#[test]
+fn outboxes_that_do_not_fit_into_one_version_are_delivered_after_a_split() {
+    TestCluster::run(1, |cluster| async move {
+        forget_runs();
+        let setup = |builder: unisono::Builder| builder.saved_entity::<Reminder>(reminder_spec());
+        let nodes = cluster.start_all(["larry", "gary"], setup).await.unwrap();
+        cluster.settle().await.unwrap();
+        let split = cluster.partition(&[&["larry"]]);
+        cluster.advance(15 * SECOND).await;
+        for id in 0..1_200 {
+            post(&nodes[id as usize % 2], id, Duration::ZERO).await.unwrap();
+        }
+        split.heal();
+        cluster.advance(5 * SECOND).await;
+        assert!(reminder(&nodes[0], 0).call(Wish::Read).await.is_err(), "they fit");
+        cluster.start("mary", |builder| with_queue(builder, queue_spec())).await.unwrap();
+        assert!(holds_within(LONG, || all_runs().len() == 1_200).await);
+        assert_eq!(reminder(&nodes[0], 0).call(Wish::Read).await.unwrap().1.len(), 600);
+    });
+}

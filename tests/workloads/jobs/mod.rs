@@ -132,6 +132,7 @@ pub(crate) enum Wish {
     /// Enqueues a job, whose key is its id, with a delay.
     Post(Work, Duration),
     PostAndFail(Work),
+    Hang,
     Read,
 }
 
@@ -167,6 +168,7 @@ impl SavedEntity for Reminder {
                 context.enqueue("work", &work)?;
                 return Err("changed my mind".into());
             }
+            Wish::Hang => std::future::pending().await,
             Wish::Read => {}
         }
         Ok((context.alarm(), self.posted.clone()))

@@ -45,9 +45,12 @@ pub(crate) fn alarm_is_cleared_while_its_host_is_frozen(seed: u64) -> Result<(),
     in_office(seed, async |cluster, third| {
         reminder(&third, 1).call(Wish::Remind(Work::new(1), 20 * SECOND)).await.unwrap();
         cluster.freeze("host");
+        let deaf = cluster.network().add(NetworkRule::cut().to(&[cluster.index("host")]));
         reminder(&third, 1).call_within(Wish::Clear, LONG).await.unwrap();
         cluster.advance(20 * SECOND).await;
         cluster.resume("host");
+        cluster.advance(SECOND / 10).await;
+        deaf.heal();
         cluster.advance(15 * SECOND).await;
         assert!(runs(1).is_empty(), "it runs after its cancellation");
     })
@@ -103,12 +106,15 @@ pub(crate) fn host_dies_before_it_hears_of_its_delivery(seed: u64) -> Result<(),
         }
         let third = cluster.start("third", |builder| with_queue(builder, queue_spec())).await.unwrap();
         cluster.settle().await.unwrap();
-        let [from, to] = ["third", "host"].map(|name| [cluster.index(name)]);
-        let _deaf = cluster.network().add(NetworkRule::cut().from(&from).to(&to));
-        let posted = reminder(&cluster.node("host"), 1);
-        posted.call(Wish::Post(Work::new(1), Duration::ZERO)).await.unwrap();
-        assert!(holds_within(LONG, || !runs(1).is_empty()).await);
+        let host = cluster.node("host");
+        // This opens the stream.
+        queue(&host).enqueue(&Work::new(2)).await.unwrap();
+        cluster.freeze("third");
+        reminder(&host, 1).call(Wish::Post(Work::new(1), Duration::ZERO)).await.unwrap();
+        cluster.advance(SECOND / 5).await;
         cluster.unplug("host");
+        cluster.resume("third");
+        assert!(holds_within(SECOND, || successes(1) == 1).await);
         cluster.advance(15 * SECOND).await;
         assert_eq!(reminder(&third, 1).call(Wish::Read).await.unwrap().1, [1]);
         assert_eq!(runs(1).len(), 1, "it runs twice");

@@ -73,6 +73,20 @@ impl KeyQueue {
         }
         bytes
     }
+
+    /// The same for all calls, also those behind a message that waits for ever.
+    pub(super) fn take_all_abandoned_calls(&mut self, now: Instant, abandoned: &mut AbandonedCalls) -> usize {
+        let mut bytes = 0;
+        for call in std::mem::take(&mut self.calls) {
+            if call.should_process(now) {
+                self.calls.push_back(call);
+            } else {
+                bytes += call.body.encoded_len();
+                abandoned.0.push(call);
+            }
+        }
+        bytes
+    }
 }
 
 /// Calls whose callers no longer wait. Declare this before the lock is taken, so that it is dropped after the lock is

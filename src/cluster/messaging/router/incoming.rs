@@ -80,7 +80,7 @@ impl MessageRouter {
     }
 
     fn on_app_message(self: &Arc<Self>, from: ReplicaId, message: &Arrived) {
-        let Ok((head, body)) = packet::decode_app_message(&message.bytes) else {
+        let Ok((head, mut body)) = packet::decode_app_message(&message.bytes) else {
             tracing::trace!(%from, "an invalid application message was dropped");
             return;
         };
@@ -126,7 +126,7 @@ impl MessageRouter {
             }
             AppMessageHeader::Hurry { to } => {
                 if let Some(inbox) = self.inbox(to)
-                    && let Some(key) = MessageKey::split_from(&mut body.clone())
+                    && let Some(key) = MessageKey::split_from(&mut body)
                 {
                     inbox.hurry(&key);
                 }

@@ -135,7 +135,7 @@ impl<E: SavedEntity> SavedContext<E> {
         self.replace_alarm(Some(Chore::new(Due::At(time))));
     }
 
-    /// Cancels the alarm.
+    /// Cancels the alarm. This always saves, so that a host that was replaced cannot answer it.
     pub fn clear_alarm(&mut self) {
         self.replace_alarm(None);
     }

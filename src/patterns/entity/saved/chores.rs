@@ -3,43 +3,51 @@
 use std::collections::BTreeSet;
 use std::pin::pin;
 
+use bytes::Bytes;
 use tokio::time::timeout;
 
 use super::due_key::DueKey;
-use super::protocol::Request;
+use super::protocol::{DeliveryReport, Request};
+use crate::cluster::messaging::MessageError;
 use crate::patterns::entity::hosted::SLOW_START;
 use crate::typed::agenda::Posting;
+use crate::typed::saved::{SavedVersion, ranked_versions};
 use crate::wire;
 
-/// An alarm that hangs gives up its turn, as a start does.
 pub(crate) async fn run_alarm(mut due: DueKey) {
-    let permit = due.permit.take();
-    let mut alarm = pin!(due.request(|| Request::Alarm));
-    if timeout(SLOW_START, &mut alarm).await.is_err() {
-        drop(permit);
-        alarm.await;
+    ask(&mut due, || Request::Alarm).await;
+}
+
+pub(super) async fn remove_row(mut due: DueKey) {
+    ask(&mut due, || Request::Remove).await;
+}
+
+pub(super) async fn settle_conflict(mut due: DueKey) {
+    if ask(&mut due, || Request::Settle).await.is_some() {
+        return;
     }
-}
-
-pub(super) async fn settle_conflict(due: DueKey) {
-    due.request(|| Request::Settle).await;
-}
-
-pub(super) async fn remove_row(due: DueKey) {
-    due.request(|| Request::Remove).await;
+    // The outboxes of all versions may not fit into one.
+    let versions = ranked_versions(&due.shard.saved.states.read(due.key.encoded())).unwrap_or_default();
+    if versions.len() > 1 {
+        deliver(due, SavedVersion::after(&versions).outbox).await;
+    }
 }
 
 /// The entity goes on with its calls meanwhile.
-pub(super) async fn deliver_outbox(due: DueKey) {
-    let Some(outbox) = due.request(|| Request::ReadOutbox).await else { return };
+pub(super) async fn deliver_outbox(mut due: DueKey) {
+    if let Some(outbox) = ask(&mut due, || Request::ReadOutbox).await {
+        deliver(due, wire::decode(&outbox).unwrap_or_default()).await;
+    }
+}
+
+async fn deliver(mut due: DueKey, outbox: Vec<Posting>) {
     // The successor of a replaced host may have delivered them long ago.
-    if !due.shard.confirm_term().await {
+    if outbox.is_empty() || !due.shard.confirm_term().await {
         return;
     }
-    let mut arrived = Vec::new();
-    let mut error = None;
+    let mut report = DeliveryReport::default();
     let mut failed_types = BTreeSet::new();
-    for posting in wire::decode::<Vec<Posting>>(&outbox).unwrap_or_default() {
+    for posting in outbox {
         if due.context().is_stopped() {
             break;
         }
@@ -52,15 +60,32 @@ pub(super) async fn deliver_outbox(due: DueKey) {
             () = due.shard.last_save_timeout() => break,
         };
         match delivered {
-            Ok(()) => arrived.push(posting.id),
+            Ok(()) => report.arrived.push(posting.id),
             Err(why) => {
-                error = Some(format!("{} has not taken a job: {why}", posting.entity));
+                report.is_uncertain |= matches!(why, MessageError::Timeout { .. } | MessageError::Interrupted { .. });
+                report.error = Some(format!("{} has not taken a job: {why}", posting.entity));
                 failed_types.insert(posting.entity);
             }
         }
     }
-    if let Some(error) = &error {
+    if let Some(error) = &report.error {
         due.shard.report_retry(error.clone());
     }
-    due.request(|| Request::Delivered(arrived.clone(), error.clone())).await;
+    ask(&mut due, || Request::Delivered(report.clone())).await;
+}
+
+/// An entity that hangs gives up its turn in the lane, as a start does.
+async fn ask(due: &mut DueKey, request: impl Fn() -> Request) -> Option<Bytes> {
+    let mut permit = due.permit.take();
+    let reply = {
+        let mut reply = pin!(due.request(request));
+        if let Ok(reply) = timeout(SLOW_START, &mut reply).await {
+            reply
+        } else {
+            permit = None;
+            reply.await
+        }
+    };
+    due.permit = permit;
+    reply
 }

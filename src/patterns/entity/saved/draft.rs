@@ -1,10 +1,12 @@
 //! [`Draft`]: the next version of an entity, and the answers that wait for it.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 
 use super::behaviour::TurnChanges;
 use super::call_log::CallLog;
-use super::protocol::{Answer, Caller};
+use super::protocol::{Answer, Caller, DeliveryReport};
 use crate::sabotage::{Rule, is_broken};
 use crate::store::MAX_VALUE;
 use crate::time::Stamp;
@@ -71,28 +73,25 @@ impl Draft {
 impl DraftContent {
     /// Goes on from the first of the ranked versions in `rows`.
     pub(super) fn new(rows: ReplicaShareRows, versions: Vec<SavedVersion>, now: Stamp) -> Self {
-        let mut version = SavedVersion::after(&versions);
+        let version = SavedVersion::after(&versions);
         let mut losers = versions;
         if !losers.is_empty() {
             let winner = losers.remove(0);
-            losers.retain(|other| !winner.rules_out(other));
-            // Their calls may have been answered, so their jobs must run.
-            version.post(losers.iter().flat_map(|loser| loser.outbox.iter().cloned()));
-            losers.retain(|other| !is_same_outcome(&winner, other));
+            losers.retain(|other| !is_same_outcome(&winner, other) && !winner.rules_out(other));
         }
         let calls = CallLog::decode(&version.calls, now);
         Self { is_changed: rows.len() > 1, rows, version, calls, losers, is_resolved: false }
     }
 
     /// Takes the changes of a call or an alarm, unless they do not fit.
-    pub(super) fn apply(&mut self, state: Option<Bytes>, changes: TurnChanges) -> Result<(), Answer> {
+    pub(super) fn apply(&mut self, state: Option<Bytes>, changes: TurnChanges, now: Stamp) -> Result<(), Answer> {
         let bytes = content_bytes(state.as_ref(), &self.version.outbox) + content_bytes(None, &changes.postings);
         if bytes > MAX_STATE_BYTES {
             return Err(Answer::StateTooLarge(bytes as u64));
         }
         self.version.state = state;
         self.version.agenda.alarm = changes.alarm;
-        self.version.post(changes.postings);
+        self.version.post(changes.postings, Due::after(now, Duration::ZERO));
         self.is_changed = true;
         Ok(())
     }
@@ -107,13 +106,19 @@ impl DraftContent {
         self.is_changed = true;
     }
 
-    pub(super) fn note_delivery(&mut self, arrived: &[u64], error: Option<&str>, now: Stamp) {
+    pub(super) fn note_delivery(&mut self, report: &DeliveryReport, now: Stamp) {
         let version = &mut self.version;
-        version.outbox.retain(|posting| !arrived.contains(&posting.id));
-        match (&mut version.agenda.delivery, error) {
+        version.outbox.retain(|posting| !report.arrived.contains(&posting.id));
+        match (&mut version.agenda.delivery, &report.error) {
             _ if version.outbox.is_empty() => version.agenda.delivery = None,
-            (Some(delivery), Some(error)) => delivery.postpone(now, error),
-            (delivery, _) => *delivery = Some(Chore::new(Due::AT_ONCE)),
+            (Some(delivery), Some(error)) => {
+                delivery.postpone(now, error);
+                // The queue recognizes a posting only for a while.
+                if report.is_uncertain {
+                    delivery.due = Due::after(now, Duration::from_secs(1));
+                }
+            }
+            (delivery, _) => *delivery = Some(Chore::new(Due::after(now, Duration::ZERO))),
         }
         self.is_changed = true;
     }

@@ -41,16 +41,31 @@ impl DueKey {
         decode_message_body(&self.request(|| Request::Idempotent(call.clone())).await?).ok()
     }
 
+    /// The number of shards may change when two clusters merge.
+    fn is_own_key(&self) -> bool {
+        let shards = self.context().cluster().status().shard_count(&self.shard.saved.name);
+        shards.is_some_and(|shards| self.key.shard(shards) == self.shard.running.index)
+    }
+
     /// Repeats a request until it has a safe answer. `None` if that is no reply, or if the shard ends first.
     pub(super) async fn request(&self, request: impl Fn() -> Request) -> Option<Bytes> {
         let answered = async {
             let mut backoff = ExponentialBackoff::new(Duration::from_millis(2), Duration::from_secs(1));
             loop {
-                match self.shard.running.inbox.call_own(&self.key, request()).await {
+                let failure = match self.shard.running.inbox.call_own(&self.key, request()).await {
                     Ok(Answer::Reply(reply)) => return Some(reply),
-                    Ok(Answer::Repeat) | Err(OwnCallError::NotBegun) => tokio::time::sleep(backoff.next_pause()).await,
-                    Ok(_) | Err(OwnCallError::Refused) => return None,
+                    Ok(Answer::Repeat) | Err(OwnCallError::NotBegun) => None,
+                    Ok(answer) => answer.describe_failure(),
+                    Err(OwnCallError::Refused) => Some("its key is not of this type".to_owned()),
+                };
+                if let Some(why) = failure {
+                    self.shard.report_retry(why);
+                    return None;
                 }
+                if !self.is_own_key() {
+                    return None;
+                }
+                tokio::time::sleep(backoff.next_pause()).await;
             }
         };
         tokio::select! {

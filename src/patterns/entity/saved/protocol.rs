@@ -30,8 +30,17 @@ pub(super) enum Request {
     Idempotent(Bytes),
     /// Answer with the postings.
     ReadOutbox,
-    /// The postings with these ids have arrived. If others have failed, there is an error.
-    Delivered(Vec<u64>, Option<String>),
+    Delivered(DeliveryReport),
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(super) struct DeliveryReport {
+    /// The ids of the postings that have arrived.
+    pub(super) arrived: Vec<u64>,
+    /// Set if others have failed.
+    pub(super) error: Option<String>,
+    /// Whether one of those may have arrived all the same.
+    pub(super) is_uncertain: bool,
 }
 
 /// What makes a repeated call recognizable.

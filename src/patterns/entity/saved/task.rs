@@ -104,8 +104,8 @@ impl<E: SavedEntity> EntityTask<'_, E> {
                 let outbox = self.saver.with_content(generation, |content| wire::encode(&content.version.outbox))?;
                 return Ok(Answer::Reply(outbox.into()));
             }
-            Request::Delivered(ids, error) => {
-                self.saver.with_content(generation, |content| content.note_delivery(&ids, error.as_deref(), now))?;
+            Request::Delivered(report) => {
+                self.saver.with_content(generation, |content| content.note_delivery(&report, now))?;
             }
         }
         Ok(Answer::Reply(Bytes::new()))

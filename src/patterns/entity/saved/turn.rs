@@ -13,6 +13,7 @@ use crate::cluster::messaging::{decode_message_body, encode_message_to_vec};
 use crate::cluster::role::{RoleError, format_error_chain};
 use crate::driver::panic_guard::catch_future_panic;
 use crate::engine::MAX_APP_MESSAGE;
+use crate::time::Stamp;
 
 /// Leaves room for the headers of a message.
 const MAX_REPLY_BYTES: usize = MAX_APP_MESSAGE - 1_024;
@@ -58,7 +59,9 @@ impl<E: SavedEntity> TurnRunner<E> {
         let outcome = catch_future_panic(self.run_application(generation, stored, turn)).await;
         let outcome = outcome.unwrap_or_else(|panic| Err(Answer::Failed(panic)));
         let changes = std::mem::take(&mut self.context.changes);
-        let answer = saver.with_content(generation, |content| record(content, outcome, changes, id))?;
+        // The clock takes the lock of the store.
+        let now = if changes.postings.is_empty() { Stamp::default() } else { saver.now() };
+        let answer = saver.with_content(generation, |content| record(content, outcome, changes, id, now))?;
         if !matches!(answer, Answer::Reply(_)) {
             self.loaded = None;
         }
@@ -106,10 +109,11 @@ fn record(
     outcome: Result<FinishedTurn, Answer>,
     changes: TurnChanges,
     id: Option<&CallId>,
+    now: Stamp,
 ) -> Answer {
     let (answer, has_saved) = match outcome {
         Ok(FinishedTurn { reply, saves: None }) => (Answer::Reply(reply), false),
-        Ok(FinishedTurn { reply, saves: Some(state) }) => match content.apply(state, changes) {
+        Ok(FinishedTurn { reply, saves: Some(state) }) => match content.apply(state, changes, now) {
             Ok(()) => (Answer::Reply(reply), true),
             Err(answer) => (answer, false),
         },

@@ -97,3 +97,22 @@ fn handed_over_data_reaches_only_the_first_start() {
     new.ms += 100;
     assert_eq!(new.fire_deadline(), ["claim r Starting", "start r "]);
 }
+
+#[test]
+fn a_task_that_declines_its_move_is_pinned_and_must_go_if_that_does_not_help() {
+    let mut bench = SupervisorHarness::with_draining_role();
+    let stays = RoleReport::Stays { role: "r".into(), started: bench.instance_id("r") };
+    bench.report(&stays);
+    let claim = &bench.claims[&("r".to_owned(), ME)];
+    assert_eq!((&claim.state, claim.pinned), (&ClaimState::Running, true));
+    assert_eq!(bench.reconcile(AllowedRoleActions::Move).last().unwrap(), "stop r");
+}
+
+#[test]
+fn a_task_that_declines_while_its_node_leaves_is_asked_again() {
+    let mut bench = SupervisorHarness::with_draining_role();
+    bench.supervisor.stop_all(bench.now());
+    let stays = RoleReport::Stays { role: "r".into(), started: bench.instance_id("r") };
+    assert_eq!(bench.report(&stays)[0], "stop r");
+    assert_eq!(bench.claims[&("r".to_owned(), ME)].state, ClaimState::Draining { to: Some(OTHER) });
+}

@@ -69,7 +69,9 @@ pub async fn serve(mut commands: Commands) -> Result<()> {
         .start_node(|builder, _| {
             let queue = QueueSpec::new("jobs").shards(30).concurrency(CALLERS);
             let sensors = EntitySpec::new("sensor").shards(30).idle(Duration::from_millis(200));
-            builder.saved_entity::<Sensor>(sensors).job_queue(queue, move |job, _: JobContext| run_job(job, reporter.clone()))
+            builder
+                .saved_entity::<Sensor>(sensors)
+                .job_queue(queue, move |job, _: JobContext| run_job(job, reporter.clone()))
         })
         .await?;
     let jobs = cluster.jobs::<Job>("jobs")?;
@@ -86,7 +88,9 @@ pub async fn serve(mut commands: Commands) -> Result<()> {
                 vec![]
             }
             ("take-reports", &[]) => reports.send_replace(Vec::new()),
-            ("read-sensors", &[first, each, has_alarm]) => read_sensors(&cluster, first, each, has_alarm > 0).await.map(|()| vec![])?,
+            ("read-sensors", &[first, each, has_alarm]) => {
+                read_sensors(&cluster, first, each, has_alarm > 0).await.map(|()| vec![])?
+            }
             ("find", &[process]) => vec![find_sensor(&cluster, process).await?],
             ("read-sensor", &[key]) => read_sensor(&cluster, key, true).await.map(|_| vec![now()])?,
             _ => return Err(unknown(&word)),

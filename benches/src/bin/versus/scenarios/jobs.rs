@@ -22,13 +22,29 @@ pub fn all() -> Vec<Scenario> {
             &[Aim::at_least(1.0).times(Valkey)],
         ),
         Scenario::new("jobs-start", starts)
-            .row("from `enqueue` to the start of the job", Unit::Nanoseconds, &[Aim::at_most(2.0).times_reference("a saved call")])
-            .row("from `kill -9` until all jobs of that node run again", Unit::Nanoseconds, &[Aim::at_most(200.0 * MILLISECOND)]),
+            .row(
+                "from `enqueue` to the start of the job",
+                Unit::Nanoseconds,
+                &[Aim::at_most(2.0).times_reference("a saved call")],
+            )
+            .row(
+                "from `kill -9` until all jobs of that node run again",
+                Unit::Nanoseconds,
+                &[Aim::at_most(200.0 * MILLISECOND)],
+            ),
         Scenario::new("jobs-alarms", waiting_alarms)
             .rounds(1)
             .row("resident memory of one of a million waiting alarms, on each node", Unit::Bytes, &[Aim::at_most(64.0)])
-            .row("bytes that a node with them sends in a second", Unit::Bytes, &[Aim::at_most(1.1).times_reference("without")])
-            .row("takeover after `kill -9` with them", Unit::Nanoseconds, &[Aim::at_most(12.0).times_reference("with a tenth")]),
+            .row(
+                "bytes that a node with them sends in a second",
+                Unit::Bytes,
+                &[Aim::at_most(1.1).times_reference("without")],
+            )
+            .row(
+                "takeover after `kill -9` with them",
+                Unit::Nanoseconds,
+                &[Aim::at_most(12.0).times_reference("with a tenth")],
+            ),
     ]
 }
 

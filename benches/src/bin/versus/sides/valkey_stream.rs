@@ -29,7 +29,8 @@ impl JobStream {
     /// Takes one job, and removes it.
     pub async fn run_one(&mut self, consumer: &[u8]) -> Result<()> {
         self.commands.clear();
-        let read: [&[u8]; 11] = [b"XREADGROUP", b"GROUP", GROUP, consumer, b"COUNT", b"1", b"BLOCK", b"0", b"STREAMS", STREAM, b">"];
+        let read: [&[u8]; 11] =
+            [b"XREADGROUP", b"GROUP", GROUP, consumer, b"COUNT", b"1", b"BLOCK", b"0", b"STREAMS", STREAM, b">"];
         put_command(&mut self.commands, &read);
         self.connection.send(&self.commands).await?;
         let id = self.connection.inbox.take(take_entry_id).await?.context("no entry")?;
