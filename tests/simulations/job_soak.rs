@@ -19,12 +19,14 @@ fn ten_jobs_a_second_leave_memory_and_disks_flat() {
         let counted = Arc::clone(&done);
         let setup = move |builder: unisono::Builder| {
             let counted = Arc::clone(&counted);
-            builder.data_dir("/data").job_queue(QueueSpec::new("work").shards(6), move |_: u64, _| {
+            builder.job_queue(QueueSpec::new("work").shards(6), move |_: u64, _| {
                 counted.fetch_add(1, Ordering::Relaxed);
                 async { Ok(()) }
             })
         };
-        let [larry, ..] = cluster.start_all(["larry", "gary", "mary"], setup).await.unwrap();
+        cluster.start_all(["gary", "mary"], setup.clone()).await.unwrap();
+        // Disks take most of the time of this test, so only one node has one.
+        let larry = cluster.start("larry", move |builder| setup(builder).data_dir("/data")).await.unwrap();
         cluster.settle().await.unwrap();
         let jobs = larry.jobs::<u64>("work").unwrap();
         let mut ticks = tokio::time::interval(Duration::from_millis(1_000 / JOBS_PER_SECOND));
