@@ -53,7 +53,8 @@
 //!
 //! The first row holds while the live members reach each other, and the last one needs
 //! [data directories](crate::storage). Where [two majorities](crate::guide#what-is-promised-of-roles) can exist,
-//! `Majority` is like the default.
+//! `Majority` is like the default. A member that is away until it is evicted, an hour by default, can bring back an
+//! entity that was deleted meanwhile.
 //!
 //! - **A call outlives its host.** The caller repeats it until its timeout, and it changes the state once wherever
 //!   nothing is lost. It fails as [`Interrupted`] instead if its reply was not remembered: an entity remembers 4 KiB of

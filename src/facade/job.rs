@@ -27,8 +27,8 @@
 //! ```
 //!
 //! [`JobOptions`] gives a job a delay, a time or a unique key. [`QueueSpec`] sets the retries, the timeout, the
-//! concurrency and the capacity. A saved entity can [enqueue a job with its state](crate::entity::SavedContext::enqueue),
-//! so that both are saved or neither. The example `devices` shows all of it.
+//! concurrency and the capacity. A saved entity can [enqueue a job](crate::entity::SavedContext::enqueue) with its
+//! state, so that both are saved or neither. The example `devices` shows all of it.
 //!
 //! A job is stored with field names, so give a new field `#[serde(default)]`. It may have 60 KiB.
 //!
@@ -41,10 +41,10 @@
 //! - **The jobs of a dead node run again as soon as it is Down.** A job of a live node may run for any time: it is not
 //!   run twice, and not ended for balance.
 //! - **A job that has failed for good stays**, with its error, until you [retry](Jobs::retry) or
-//!   [discard](Jobs::cancel) it. The doctor reports it. An attempt counts before it runs, so a job that ends its process
-//!   fails for good too. With one attempt, a job whose node dies just then has failed without running.
-//! - **After [`cancel`](Jobs::cancel) has found a job, no attempt begins.** One that has begun is aborted. It does not
-//!   find a job that is still in the outbox of an entity.
+//!   [discard](Jobs::cancel) it. The doctor reports it. An attempt counts before it runs, so a job that ends its
+//!   process fails for good too. With one attempt, a job whose node dies just then has failed without running.
+//! - **After [`cancel`](Jobs::cancel) has found a job, no attempt begins**, except after the faults below that name a
+//!   cancellation. One that has begun is aborted. It does not find a job that is still in the outbox of an entity.
 //! - **A node that leaves gives its jobs the [stop grace](QueueSpec::stop_grace).** Those that need longer begin anew
 //!   on another node, and that attempt does not count.
 //!
@@ -57,7 +57,7 @@
 //! | its node crashes, or pauses until it is Down | the attempts that had begun; a paused one also goes on later |
 //! | a node returns from a pause or a split | the attempts that others run for it: it takes its shards back |
 //! | a split | each job that is due, on each side, also if the other side cancels it; with `Majority`, only begun attempts |
-//! | an evicted member returns | the jobs that it held, if they were finished meanwhile: [`JobsMayRepeat`] reports it |
+//! | an evicted member returns | the jobs that it held, if they were finished or cancelled meanwhile: [`JobsMayRepeat`] reports it |
 //! | a power cut of all nodes | the jobs of the last 10 ms, unless the queue [waits for the disk](QueueSpec::wait_for_disk) |
 //! | a [restore](crate::Cluster::restore) | all jobs of the backup, also those in outboxes; later jobs are removed |
 //! | the last nodes leave, and none is left to confirm | with `require_copy` or `Majority`, the attempts that had begun |

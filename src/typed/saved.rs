@@ -93,8 +93,8 @@ impl SavedVersion {
         }
     }
 
-    /// A copy of the first of these ranked versions, with all of them as its ancestors. It gets the postings of all that
-    /// may have been acknowledged.
+    /// A copy of the first of these ranked versions, with all of them as its ancestors. It gets the postings of all
+    /// that may have been acknowledged.
     pub(crate) fn after(versions: &[Self]) -> Self {
         let mut next = versions.first().cloned().unwrap_or_default();
         for id in versions.iter().rev().filter_map(|version| version.id) {

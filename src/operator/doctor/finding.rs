@@ -123,7 +123,7 @@ pub enum Check {
     UndecodableRows,
     /// Versions of saved entities have lost a conflict, and no one has dismissed them.
     KeptVersions,
-    /// Entities on this node have been starting for 3 s, or in one call for a minute. The finding names up to five keys.
+    /// Entities on this node have been starting for 3 s, or in one call for a minute. It names up to five keys.
     EntitiesHang,
     /// The alarm of an entity fails, or a queue does not take the job that it has saved. The finding names one key.
     EntitiesRetry,

@@ -52,8 +52,8 @@ impl<K> EntityContext<K> {
 }
 
 impl<P: RoleProtocol> EntityMailbox<P> {
-    /// The next message; `None` once the entity is asked to end, because it is idle, its shard moves, or its state may be
-    /// stale. The task must then return within its stop grace: its successor waits for that. Cancel safe.
+    /// The next message; `None` once the entity is asked to end, because it is idle, its shard moves, or its state may
+    /// be stale. The task must then return within its stop grace: its successor waits for that. Cancel safe.
     ///
     /// A call that is returned here counts as begun: its caller does not send it again. Calls and casts that still wait
     /// go to the successor. A call with other types than those of `P` is refused.

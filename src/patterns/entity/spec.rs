@@ -87,8 +87,8 @@ impl EntitySpec {
     /// An entity is starting until it first asks its mailbox for a call. So this limits the concurrent loads from a
     /// database. An entity that is starting should not call its own type: the callee may have to wait for the caller.
     ///
-    /// A start that has lasted 3 s no longer counts, so entities that hang keep no other one from starting. Half as many
-    /// [alarms](crate::entity#alarms) may run at once.
+    /// A start that has lasted 3 s no longer counts, so entities that hang keep no other one from starting. Half as
+    /// many [alarms](crate::entity#alarms) may run at once.
     pub fn max_starting(mut self, entities: usize) -> Self {
         self.max_starting = entities;
         self

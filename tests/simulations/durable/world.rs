@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
+use tokio::time::Instant;
 use unisono::member::{Ended, Phase};
 use unisono::role::FencingToken;
 use unisono::testkit::{DiskImage, NodeOptions, Partition, Rng, TableName, TestCluster};
@@ -71,6 +72,8 @@ pub(super) struct World {
     is_late_durable: bool,
     tokens: (Sender<SeenToken>, Receiver<SeenToken>),
     coverage: Coverage,
+    /// For the log. Asking the cluster would run its due events, and so change the trial.
+    began: Instant,
 }
 
 impl World {
@@ -100,13 +103,14 @@ impl World {
             is_late_durable: false,
             tokens: channel(),
             coverage: Coverage::default(),
+            began: Instant::now(),
         }
     }
 
     /// Prints a step, if a single seed runs.
     pub(super) fn log(&self, step: std::fmt::Arguments<'_>) {
         if crate::seeds::is_single_seed() {
-            println!("{:>12.3} {step}", self.cluster.elapsed().as_secs_f64());
+            println!("{:>12.3} {step}", self.began.elapsed().as_secs_f64());
         }
     }
 

@@ -15,6 +15,8 @@ const MS: Duration = Duration::from_millis(1);
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 /// A node that returns has taken its shards back after this time.
 const RETURN_TIME: Duration = Duration::from_secs(5);
+/// The row of a deleted entity stays for longer than this.
+const DELETED_ROW_RETENTION: Duration = Duration::from_secs(24);
 /// How far the times of two members may differ.
 const CLOCK_SLACK: Duration = Duration::from_millis(600);
 
@@ -53,6 +55,15 @@ pub(super) enum HurtKind {
     /// The process goes on afterwards.
     Pause,
     Leave,
+}
+
+impl Hurt {
+    /// Whether the node has missed a deletion, and has returned by `now`, but only after the last trace of that was
+    /// gone. That takes an eviction.
+    fn outlasts_deletion(&self, deleted: Instant, now: Instant) -> bool {
+        let is_too_late = |ended| (deleted + DELETED_ROW_RETENTION..=now).contains(&ended);
+        self.kind == HurtKind::Pause && self.began <= deleted && self.ended.is_some_and(is_too_late)
+    }
 }
 
 /// Makes an errand by chance, and sometimes cancels it.
@@ -122,8 +133,10 @@ impl Errand {
         };
         let is_late = |run: &Run| hurts_of(run, run.began).any(|hurt| hurt.kind == HurtKind::Pause);
         for (place, later) in runs.iter().enumerate() {
-            let is_cancelled = self.cancelled.is_some_and(|cancelled| later.began > cancelled);
-            assert!(!is_cancelled || is_late(later), "{self:?} runs after its cancellation: {runs:?}, {hurts:?}");
+            if let Some(cancelled) = self.cancelled.filter(|cancelled| later.began > *cancelled) {
+                let is_brought_back = hurts.iter().any(|hurt| hurt.outlasts_deletion(cancelled, later.began));
+                assert!(is_brought_back || is_late(later), "{self:?} runs after its cancellation: {runs:?}, {hurts:?}");
+            }
             for earlier in runs[..place].iter().filter(|run| !run.has_failed()) {
                 let mut hurts_meanwhile =
                     hurts_of(earlier, later.began).filter(|hurt| hurt.ended.is_none_or(|ended| ended >= earlier.began));

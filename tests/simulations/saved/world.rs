@@ -62,6 +62,8 @@ pub(super) struct World {
     pub(super) cluster: TestCluster,
     pub(super) rng: Rng,
     pub(super) setup: Setup,
+    /// For the log. Asking the cluster would run its due events, and so change the trial.
+    began: Instant,
     /// The node on each host, and the number of its process.
     pub(super) processes: Vec<Option<(Cluster, u32)>>,
     bystanders: Bystanders,
@@ -92,6 +94,7 @@ impl World {
             cluster,
             rng,
             setup,
+            began: Instant::now(),
             processes,
             bystanders,
             calls: JoinSet::new(),
@@ -104,7 +107,7 @@ impl World {
 
     pub(super) fn log(&self, step: std::fmt::Arguments<'_>) {
         if crate::seeds::is_single_seed() {
-            println!("{:>10.3} {step}", self.cluster.elapsed().as_secs_f64());
+            println!("{:>10.3} {step}", self.began.elapsed().as_secs_f64());
         }
     }
 

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::workloads::{LONG, SECOND};
 
-/// Starts `host`, which runs all shards, and `next`, which can take them over. Returns `third`, which is only a witness.
+/// Starts `host`, which runs all shards, and `next`, which can take them over. Returns `third`, a mere witness.
 pub(crate) async fn open_office(cluster: &TestCluster, jobs: QueueSpec, reminders: EntitySpec) -> Cluster {
     forget_runs();
     for name in ["host", "next", "third"] {

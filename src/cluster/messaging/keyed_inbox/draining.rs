@@ -8,8 +8,8 @@
 //!
 //! A shard that is held or stopping *drains*: its calls wait for the successor. But the successor waits for the
 //! entities, and these may wait for such a call. So while a task of the shard awaits any call, the shard still takes
-//! messages, which only *urgent* tasks send it. The tasks of a draining shard are urgent, and an urgent task passes that
-//! on to the entity that it waits for. Without a cycle, each such call leads further down, so they dry up.
+//! messages, which only *urgent* tasks send it. The tasks of a draining shard are urgent, and an urgent task passes
+//! that on to the entity that it waits for. Without a cycle, each such call leads further down, so they dry up.
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;

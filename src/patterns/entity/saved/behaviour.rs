@@ -42,7 +42,7 @@ pub trait SavedEntity: Default + Serialize + DeserializeOwned + Send + 'static {
         context: &mut SavedContext<Self>,
     ) -> impl Future<Output = Result<Self::Reply, RoleError>> + Send;
 
-    /// Runs when the [alarm](crate::entity#alarms) is due, between two calls. The alarm is cleared, unless this sets it.
+    /// Runs when the [alarm](crate::entity#alarms) is due, between two calls. It is cleared, unless this sets it.
     ///
     /// After an error or a panic, its changes are dropped, and it runs again later. The default fails, so a program
     /// without this method loses no alarm.

@@ -13,6 +13,7 @@ use unisono::role::{RoleError, RoleResult};
 
 use super::entities::{self, CALLERS};
 use super::{Commands, answer, unknown};
+use crate::sides::unisono as node;
 use crate::sides::valkey::ReplicatedCounter;
 use crate::sides::valkey_stream::JobStream;
 use crate::{median, now};
@@ -79,6 +80,7 @@ pub async fn serve(mut commands: Commands) -> Result<()> {
         let (word, numbers) = commands.next().await?;
         answer(&match (word.as_str(), &numbers[..]) {
             ("converge", &[count]) => entities::converge(&cluster, count.try_into()?).await.map(|()| vec![])?,
+            ("sent-bytes", &[]) => vec![node::sent_bytes(&cluster).await?],
             ("run-jobs", &[each]) => vec![run_empty_jobs(&cluster, each).await?],
             ("time-starts", &[count]) => vec![time_starts(&cluster, count).await?],
             ("hang", &[count]) => {
