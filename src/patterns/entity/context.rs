@@ -3,6 +3,7 @@
 use std::fmt;
 use std::future::poll_fn;
 use std::marker::PhantomData;
+use std::panic::AssertUnwindSafe;
 
 use crate::cluster::handle::Cluster;
 use crate::cluster::messaging::{KeyReceiver, Message, RoleProtocol};
@@ -20,7 +21,8 @@ pub struct EntityContext<K> {
 /// The calls to an entity, one after the other; from [`EntityContext::mailbox`].
 #[non_exhaustive]
 pub struct EntityMailbox<P: RoleProtocol> {
-    receiver: KeyReceiver,
+    /// A mailbox is unwind safe. The router behind this is not, but a mailbox only counts dropped casts there.
+    receiver: AssertUnwindSafe<KeyReceiver>,
     protocol: PhantomData<fn() -> P>,
 }
 
@@ -47,7 +49,7 @@ impl<K> EntityContext<K> {
 
     /// The calls to this entity. Use one mailbox at a time: of several that wait, only the last is woken.
     pub fn mailbox<P: RoleProtocol>(&self) -> EntityMailbox<P> {
-        EntityMailbox { receiver: self.receiver.clone(), protocol: PhantomData }
+        EntityMailbox { receiver: AssertUnwindSafe(self.receiver.clone()), protocol: PhantomData }
     }
 }
 
