@@ -73,6 +73,8 @@
 //! | [`server`] | servers that keep their state in a table |
 //! | [`presence`] | who is online: entries that live as long as their guard and their node |
 //! | [`topic`] | publish and subscribe by name, with a report of every loss |
+//! | [`versions`] | messages and entries whose types change in a rolling update |
+//! | [`traces`] | one trace across nodes, with OpenTelemetry (feature `opentelemetry`) |
 //! | [`load`] | how busy the nodes are, and which one gets the next piece of work |
 //! | [`discovery`] | how nodes find each other where broadcast does not reach |
 //! | [`security`] | keys that keep other processes out, and their rotation |
@@ -147,12 +149,13 @@ mod suggest;
 mod sync;
 mod text;
 mod time;
+mod trace_context;
 mod typed;
 mod wire;
 
 pub use facade::{
     choosing, config, doctor, embedding, entity, error, guide, job, load, member, presence, recorder, role, security,
-    server, storage, table, timer, topic, troubleshooting, tutorial,
+    server, storage, table, timer, topic, traces, troubleshooting, tutorial, versions,
 };
 
 #[cfg(feature = "inspector")]

@@ -8,6 +8,8 @@ use std::sync::Arc;
 
 use tracing::{Dispatch, Span, dispatcher};
 
+use crate::trace_context;
+
 /// A span, and its subscriber unless that is the global one. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct LogScope(Arc<SpanWithSubscriber>);
@@ -31,7 +33,10 @@ impl LogScope {
 
     pub(crate) fn in_scope<T>(&self, run: impl FnOnce() -> T) -> T {
         let _subscriber = self.0.subscriber.as_ref().map(dispatcher::set_default);
-        self.0.span.in_scope(run)
+        let _entered = self.0.span.enter();
+        // The span lasts as long as the node. As a parent, it would put all work of the node into one endless trace.
+        let _detached = trace_context::outside_any_trace();
+        run()
     }
 
     /// Polls a future within this scope.

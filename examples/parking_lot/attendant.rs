@@ -31,6 +31,8 @@ const TABLE_SYNC_WARN_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) struct Attendant;
 
 impl RoleProtocol for Attendant {
+    const NAMED: bool = true;
+
     /// A car in front of a gate.
     type Call = (String, Car);
     type Reply = Result<(), Refusal>;

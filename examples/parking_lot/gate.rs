@@ -55,6 +55,8 @@ pub(crate) enum Answer {
 }
 
 impl RoleProtocol for Gate {
+    const NAMED: bool = true;
+
     type Call = Call;
     type Reply = Answer;
     type Cast = ();

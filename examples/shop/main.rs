@@ -19,6 +19,8 @@
 //! The inspector of each node shows the tables as JSON. Try `unisono --at ADDRESS tables entity:saved-cart`, or
 //! `unisono --at ADDRESS set settings shop '{"banner": "Sale", "limit": 10, "window_seconds": 10}'`.
 //!
+//! With `--features example-otlp`, each node sends its [traces](unisono::traces) to `OTEL_EXPORTER_OTLP_ENDPOINT`.
+//!
 //! Read `service.rs`: it is the whole service, and the only file that uses the library. The rest starts its processes
 //! ([`fleet`]), and uses them from outside as a browser does ([`script`], [`upgrade`]).
 
@@ -44,6 +46,9 @@ mod service;
 mod shoppers;
 #[path = "../support/shutdown.rs"]
 mod shutdown;
+#[cfg(feature = "example-otlp")]
+#[path = "../support/traces.rs"]
+mod traces;
 mod upgrade;
 
 use std::process::ExitCode;
@@ -64,8 +69,14 @@ const RESTART_DELAY: Duration = Duration::from_secs(4);
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    logging::init_logging();
     let args: Vec<_> = std::env::args().skip(1).collect();
+    let flush_traces = match init_tracing(&args) {
+        Ok(flush) => flush,
+        Err(why) => {
+            eprintln!("no traces can be sent to OTEL_EXPORTER_OTLP_ENDPOINT: {why}");
+            return ExitCode::from(2);
+        }
+    };
     let result = match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         _ if cfg!(not(all(feature = "inspector", feature = "storage"))) => {
             Err("give cargo `--features inspector,storage`".into())
@@ -80,6 +91,7 @@ async fn main() -> ExitCode {
         #[cfg(feature = "inspector")]
         ["node", cluster, name, data_dir, port, ref peers @ ..] => {
             let result = service::run(cluster, name, data_dir, port, peers, input_end_or_signal()).await;
+            flush_traces();
             // Returning would wait for the thread that still reads the input.
             std::process::exit(result.inspect_err(|why| eprintln!("{name}: {why}")).is_err().into());
         }
@@ -89,6 +101,31 @@ async fn main() -> ExitCode {
         }
     };
     result.inspect_err(|why| eprintln!("FAILED: {why}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+}
+
+/// Starts the log, and the export of traces if the environment asks for it. The result sends the last spans.
+fn init_tracing(args: &[String]) -> Result<Box<dyn FnOnce()>> {
+    if std::env::var_os("OTEL_EXPORTER_OTLP_ENDPOINT").is_none_or(|endpoint| endpoint.is_empty()) {
+        logging::init_logging();
+        return Ok(Box::new(|| {}));
+    }
+    #[cfg(feature = "example-otlp")]
+    {
+        use tracing_subscriber::prelude::*;
+
+        let node = args.get(2).filter(|_| args[0] == "node");
+        let provider = traces::start_exporter(node.map_or("shop", String::as_str))?;
+        tracing_subscriber::registry().with(logging::log_layer()).with(traces::trace_layer(&provider)).init();
+        Ok(Box::new(move || drop(provider.shutdown())))
+    }
+    #[cfg(not(feature = "example-otlp"))]
+    {
+        if args.first().is_none_or(|command| command != "node") {
+            eprintln!("This build sends no traces: give cargo `--features example-otlp`.");
+        }
+        logging::init_logging();
+        Ok(Box::new(|| {}))
+    }
 }
 
 /// A signal drops the script, and with it the processes and their directories.

@@ -14,6 +14,7 @@ use futures_util::{SinkExt as _, StreamExt as _};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::{net::TcpListener, time::timeout};
+use tracing::Instrument as _;
 use unisono::entity::{EntitySpec, SavedContext, SavedEntity};
 use unisono::presence::Presence;
 use unisono::{Builder, Cluster, Counter, Lww, NodeId, RoleContext, RoleSpec, Table, TableConfig};
@@ -78,11 +79,11 @@ impl Shop {
     fn open(cluster: &Cluster) -> Result<Self> {
         Ok(Self {
             cluster: cluster.clone(),
-            online: cluster.presence("online")?,
+            online: cluster.presence("online")?.named(),
             changes: cluster.table("changes")?.readable(),
             settings: cluster.table(TableConfig::new("settings").durable())?.readable(),
             reports: cluster.table(TableConfig::new("reports").durable().ttl(900 * SECOND))?.readable(),
-            directory: cluster.presence("directory")?,
+            directory: cluster.presence("directory")?.named(),
         })
     }
 
@@ -112,7 +113,7 @@ async fn open_chat(State(shop): State<Shop>, Query(visit): Query<Visit>, upgrade
 }
 
 async fn chat(shop: Shop, Visit { room, user }: Visit, socket: WebSocket) -> Result {
-    let topic = shop.cluster.topic::<Line>(&format!("room:{}", room.0))?;
+    let topic = shop.cluster.topic::<Line>(&format!("room:{}", room.0))?.named(); // `Line` may get new fields
     let mut lines = topic.subscribe()?;
     lines.ready(TIMEOUT).await?; // from here on, each line arrives or is reported as missed
     let (_, mut joins_and_leaves) = shop.online.watch(&room);
@@ -136,7 +137,8 @@ async fn chat(shop: Shop, Visit { room, user }: Visit, socket: WebSocket) -> Res
     let speak = async {
         while let Some(frame) = from_user.next().await {
             let Frame::Text(text) = frame? else { continue };
-            topic.publish_within(&Line { user: user.clone(), text: text.to_string() }, TIMEOUT).await?;
+            let line = Line { user: user.clone(), text: text.to_string() };
+            topic.publish_within(&line, TIMEOUT).instrument(tracing::info_span!("chat line")).await?;
         }
         Ok(())
     };
@@ -184,6 +186,7 @@ impl SavedEntity for Cart {
     }
 }
 
+#[tracing::instrument(name = "POST /api/cart", skip_all, fields(otel.kind = "server"))]
 async fn call_cart(State(shop): State<Shop>, Query(User { user }): Query<User>, Json(call): Json<CartCall>) -> Answer {
     if !matches!(call, CartCall::Look) {
         let Settings { limit, window_seconds, .. } = shop.settings();

@@ -18,7 +18,8 @@
 //! 8. **Install a subscriber of `tracing`**, and serve the inspector (feature `inspector`): it has the probes and the
 //!    metrics, and [troubleshooting](crate::troubleshooting) needs it. What needs a person is logged at `warn`.
 //! 9. **Upgrade one node at a time**, and wait for [`Cluster::is_ready`] on the new one. If the type of a row changes,
-//!    use [`Named`]. If the spec of a role changes, raise its [revision](field@RoleSpec::revision).
+//!    use [`Named`], and give [names](crate::versions) to messages from the start. If the spec of a role changes, raise
+//!    its [revision](field@RoleSpec::revision).
 //! 10. **Test a netsplit and a crash** with the feature `testkit`, as in the [tutorial](crate::tutorial). In tests,
 //!     wait for [convergence](crate::member#convergence) instead of sleeping.
 //!

@@ -24,5 +24,7 @@ pub mod storage;
 pub mod table;
 pub mod timer;
 pub mod topic;
+pub mod traces;
 pub mod troubleshooting;
 pub mod tutorial;
+pub mod versions;

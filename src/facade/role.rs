@@ -39,6 +39,7 @@
 //! struct Gate;
 //!
 //! impl RoleProtocol for Gate {
+//!     const NAMED: bool = true; // the types may change in an update: see `versions`
 //!     type Call = String; // a plate
 //!     type Reply = bool; // whether the gate opens
 //!     type Cast = ();
@@ -148,7 +149,7 @@
 //! | add or remove a role while the cluster runs | [`Cluster::add_role`], [`Cluster::remove_role`] |
 //! | see where roles run, and why | [`Cluster::roles`], [`Cluster::lookup`], [`Cluster::explain`] |
 //! | see what would move if a node left | [`Cluster::what_if`] |
-//! | pass a state to the next instance | [`RoleContext::hand_over`] |
+//! | pass a state to the next instance | [`RoleContext::hand_over_named`] |
 //!
 //! A change at run time wins over the configurations of all nodes, until one of them names a higher
 //! [revision](field@RoleSpec::revision).

@@ -57,6 +57,7 @@
 //! struct Prices;
 //!
 //! impl DistrServer for Prices {
+//!     const NAMED: bool = true; // the types may change in an update: see `versions`
 //! #   type Call = String; type Reply = (); type Cast = (); type Key = String; type Value = Lww<u32>;
 //! #   fn config(&self) -> ServerConfig { ServerConfig::new("prices") }
 //!     async fn handle_call(&mut self, cents: String, context: &ServerContext<Self>) -> ServerResult {

@@ -7,7 +7,7 @@
 //! # let cluster = unisono::Cluster::builder().name("doc-topics").port(0).start().await?;
 //! # let timeout = Duration::from_secs(10);
 //! cluster.wait_ready(timeout).await?;
-//! let room = cluster.topic::<String>("room:7")?;
+//! let room = cluster.topic::<String>("room:7")?.named(); // the type may change in an update: see `versions`
 //! let mut lines = room.subscribe()?;
 //! lines.ready(timeout).await?; // in force on all nodes
 //!

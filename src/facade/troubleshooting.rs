@@ -55,6 +55,8 @@
 //! | a changed spec has no effect | `doctor`: `setting_differs` | raise the `revision` of the role |
 //! | a task is cut off | `events`: `RoleAborted` | end it when `stopped` returns, or raise `stop_grace` |
 //! | calls time out | `doctor`: `stalled` | move code that blocks into `spawn_blocking` |
+//! | calls fail, or users are missing, during an update | `doctor`: `undecodable_messages` | finish or undo it; give the types [names](crate::versions) |
+//! | a trace ends at a call | `cargo tree -d` | use the feature and the versions of the crates that [`traces`](crate::traces) names |
 //! | casts are missing | `events`: `CastsDropped` | use `cast_within`; if none may be lost, use calls |
 //! | calls to entities fail with `Full` | `doctor`: `entities_full` | raise `max_active`, or add nodes |
 //! | one entity does not answer | `doctor`: `entities_hang` | give what it waits for a timeout; look for a cycle |

@@ -23,6 +23,14 @@ impl Histogram {
         self.sum = self.sum.saturating_add(span);
     }
 
+    #[cfg(feature = "metrics-data")]
+    pub(crate) fn merge(&mut self, other: &Self) {
+        for (count, more) in self.counts.iter_mut().zip(other.counts) {
+            *count += more;
+        }
+        self.sum = self.sum.saturating_add(other.sum);
+    }
+
     /// The upper bound of each bucket in seconds, and its own count. The last bound is infinite.
     pub fn buckets(&self) -> impl Iterator<Item = (f64, u64)> + use<> {
         HISTOGRAM_BUCKET_BOUNDS_US

@@ -16,7 +16,7 @@ const ZERO_SIZED_ITEM_BUDGET: usize = 65_536;
 
 /// Decodes a value from postcard. The error says why that failed.
 #[inline]
-pub(crate) fn decode_postcard<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+pub(super) fn decode_postcard<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     let mut decoder = postcard::Deserializer::from_bytes(bytes);
     let value = decode_with_budget(&mut decoder, bytes.len())?;
     reject_trailing_bytes(value, decoder.finalize().unwrap_or_default())

@@ -20,11 +20,14 @@ const MAX_ENCODE_NESTING_DEPTH: usize = 2 * MAX_DECODE_NESTING_DEPTH;
 enum EncodeRefusal {
     SkippedField(&'static str),
     TooDeep,
+    NullInOption,
 }
 
 /// Checks one value while it is serialized, and keeps the reason of a refusal: postcard drops the text of an error.
 pub(super) struct EncodeGuard {
     allows_skipped_fields: bool,
+    /// MessagePack writes `Some(None)` and `Some(())` as it writes `None`.
+    refuses_null_in_option: bool,
     refusal: Cell<Option<EncodeRefusal>>,
 }
 
@@ -32,17 +35,22 @@ impl EncodeGuard {
     /// For an encoding without field names.
     #[inline]
     pub(super) fn positional() -> Self {
-        Self { allows_skipped_fields: false, refusal: Cell::new(None) }
+        Self { allows_skipped_fields: false, refuses_null_in_option: false, refusal: Cell::new(None) }
     }
 
     /// For an encoding with field names.
     pub(super) fn named() -> Self {
-        Self { allows_skipped_fields: true, refusal: Cell::new(None) }
+        Self { allows_skipped_fields: true, refuses_null_in_option: false, refusal: Cell::new(None) }
+    }
+
+    /// For a message with field names. Its type may have had positions, which keep such options apart.
+    pub(super) fn named_message() -> Self {
+        Self { refuses_null_in_option: true, ..Self::named() }
     }
 
     /// The value, to pass to the serializer.
     pub(super) fn wrap<'a, T: Serialize + ?Sized>(&'a self, value: &'a T) -> impl Serialize {
-        EncodeBudget { levels: MAX_ENCODE_NESTING_DEPTH, guard: self }.wrap(value)
+        EncodeBudget { levels: MAX_ENCODE_NESTING_DEPTH, refused: Null::Neither, guard: self }.wrap(value)
     }
 
     /// Why the value could not be read again, if this guard has refused it.
@@ -50,6 +58,7 @@ impl EncodeGuard {
         self.refusal.get().map(|refusal| match refusal {
             EncodeRefusal::SkippedField(field) => format!("`skip_serializing_if` leaves out its field `{field}`"),
             EncodeRefusal::TooDeep => too_deep_message(),
+            EncodeRefusal::NullInOption => "`Some(None)` or `Some(())` would arrive as `None`; use an enum".to_owned(),
         })
     }
 
@@ -63,12 +72,21 @@ impl EncodeGuard {
 #[derive(Clone, Copy)]
 struct EncodeBudget<'a> {
     levels: usize,
+    /// What the value must not be, because it is right inside a `Some`.
+    refused: Null,
     guard: &'a EncodeGuard,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Null {
+    Neither,
+    None,
+    NoneOrUnit,
 }
 
 impl<'a> EncodeBudget<'a> {
     fn wrap<T: ?Sized>(self, value: &'a T) -> GuardedValue<'a, T> {
-        GuardedValue { value, budget: self }
+        GuardedValue { value, budget: Self { refused: Null::Neither, ..self } }
     }
 }
 
@@ -80,9 +98,11 @@ struct GuardedValue<'a, T: ?Sized> {
 impl<T: Serialize + ?Sized> Serialize for GuardedValue<'_, T> {
     #[inline]
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let EncodeBudget { levels, guard } = self.budget;
-        let Some(levels) = levels.checked_sub(1) else { return Err(guard.refuse(EncodeRefusal::TooDeep)) };
-        self.value.serialize(GuardedSerializer { inner: serializer, budget: EncodeBudget { levels, guard } })
+        let budget = self.budget;
+        let Some(levels) = budget.levels.checked_sub(1) else {
+            return Err(budget.guard.refuse(EncodeRefusal::TooDeep));
+        };
+        self.value.serialize(GuardedSerializer { inner: serializer, budget: EncodeBudget { levels, ..budget } })
     }
 }
 
@@ -133,15 +153,25 @@ impl<'a, S: Serializer> Serializer for GuardedSerializer<'a, S> {
     }
 
     fn serialize_none(self) -> Result<S::Ok, S::Error> {
+        if self.budget.refused != Null::Neither {
+            return Err(self.budget.guard.refuse(EncodeRefusal::NullInOption));
+        }
         self.inner.serialize_none()
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<S::Ok, S::Error> {
-        let value = self.budget.wrap(value);
-        self.inner.serialize_some(&value)
+        let mut budget = self.budget;
+        if budget.guard.refuses_null_in_option {
+            // A unit that has a size is the `null` of a `serde_json::Value`. That becomes `None` in JSON too.
+            budget.refused = if size_of_val(value) == 0 { Null::NoneOrUnit } else { Null::None };
+        }
+        self.inner.serialize_some(&GuardedValue { value, budget })
     }
 
     fn serialize_unit(self) -> Result<S::Ok, S::Error> {
+        if self.budget.refused == Null::NoneOrUnit {
+            return Err(self.budget.guard.refuse(EncodeRefusal::NullInOption));
+        }
         self.inner.serialize_unit()
     }
 
@@ -150,8 +180,7 @@ impl<'a, S: Serializer> Serializer for GuardedSerializer<'a, S> {
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Result<S::Ok, S::Error> {
-        let value = self.budget.wrap(value);
-        self.inner.serialize_newtype_struct(name, &value)
+        self.inner.serialize_newtype_struct(name, &GuardedValue { value, budget: self.budget })
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(

@@ -29,6 +29,7 @@ mod from_json;
 mod json_codec;
 mod key;
 mod lineage;
+pub(crate) mod message;
 mod removal_record;
 pub(crate) mod restored_shares;
 mod row_codec;
@@ -41,7 +42,7 @@ mod sorted_view;
 mod to_json;
 mod value;
 
-pub(crate) use bounded_decode::{decode_postcard, is_always_decodable};
+pub(crate) use bounded_decode::is_always_decodable;
 pub use cow_sorted_map::CowSortedMap;
 pub(crate) use element_index::{ElementIndex, ElementSnapshot, WatchedElements};
 pub(crate) use element_log::ElementsVersion;
@@ -50,7 +51,6 @@ pub(crate) use encoding::{check_key_round_trip, check_value_round_trip};
 pub(crate) use json_codec::{EncodedParts, EncodedValue, KeyCodec, ValueCodec, group_shares};
 pub use key::BorrowKey;
 pub use lineage::ReplicaSharesOfKey;
-pub(crate) use row_codec::encode_postcard;
 pub use row_codec::{
     EncodedBytes, RowError, decode_key, decode_value, encode_key, encode_key_inline, encode_value, encode_value_inline,
 };

@@ -199,7 +199,7 @@ pub fn encode_value_inline<V: Serialize + ?Sized>(value: &V) -> Result<EncodedBy
 }
 
 /// As [`encode_value`], without a maximum length. The error says why the value cannot be encoded.
-pub(crate) fn encode_postcard<V: Serialize + ?Sized>(value: &V) -> Result<Vec<u8>, String> {
+pub(super) fn encode_postcard<V: Serialize + ?Sized>(value: &V) -> Result<Vec<u8>, String> {
     encode_key_or_value("value", value).map_err(|error| match error {
         RowError::OneWay { why, .. } | RowError::Encode { why, .. } => why,
         other => other.to_string(),

@@ -21,7 +21,8 @@ use std::sync::LazyLock;
 const ALLOWED: &[(&str, &[&str])] = &[
     ("blocking", &[]),
     ("directory_sync", &[]),
-    ("log_scope", &[]),
+    ("trace_context", &[]),
+    ("log_scope", &["trace_context"]),
     ("no_sigpipe", &[]),
     ("suggest", &[]),
     ("sync", &[]),
@@ -111,6 +112,7 @@ const CONFIGURATION: &[&str] = &[
     "wire",
 ];
 const CLUSTER: &[&str] = &[
+    "trace_context",
     "backup",
     "clouds",
     "configuration",

@@ -50,5 +50,8 @@ mod tables;
 mod test_cluster;
 mod timers;
 mod topics;
+#[cfg(feature = "opentelemetry")]
+mod traces;
+mod versions;
 #[path = "../workloads/mod.rs"]
 mod workloads;

@@ -149,3 +149,25 @@ async fn the_facade_gets_each_value_once() {
     export.await.unwrap();
     assert_eq!(["calls_total ok", "role_running gate"].map(value), [1, 0]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn calls_are_timed_by_endpoint_within_a_bound() {
+    let cluster = TestCluster::new(1);
+    let larry = cluster.start("larry", with_gate).await.unwrap();
+    cluster.settle().await.unwrap();
+    let here = larry.on_node(larry.node());
+    for number in 0..100 {
+        here.call::<(), ()>(&format!("missing {number}"), &()).await.unwrap_err();
+    }
+    for number in 0..40 {
+        let name = format!("\"{number}\"\n");
+        larry.add_handler(&name, |(), _| async {}).unwrap();
+        here.call::<(), ()>(&name, &()).await.unwrap();
+    }
+    let metrics = larry.metrics().await.unwrap();
+    let name = "unisono_endpoint_call_seconds";
+    assert_eq!(metrics.iter().find(|metric| metric.name == name).unwrap().samples.len(), 33);
+    assert_eq!(metrics.get(name, &["(other)", "(other)"]), Some(108.0));
+    assert_eq!(metrics.get("unisono_call_seconds", &[]), Some(140.0));
+    assert!(metrics.into_text().contains(r#"unisono_endpoint_call_seconds_count{kind="handler",name="\"7\"\n"} 1"#));
+}

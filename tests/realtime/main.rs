@@ -34,6 +34,8 @@ mod stalled;
 #[path = "../support/mod.rs"]
 mod support;
 mod topics;
+#[cfg(feature = "opentelemetry")]
+mod traces;
 #[path = "../support/views.rs"]
 mod views;
 #[path = "../workloads/mod.rs"]

@@ -17,6 +17,7 @@ impl Cluster {
     /// struct Gate;
     ///
     /// impl RoleProtocol for Gate {
+    ///     const NAMED: bool = true;
     ///     type Call = String;
     ///     type Reply = bool;
     ///     type Cast = ();
@@ -36,7 +37,7 @@ impl Cluster {
     ///
     /// ```no_run
     /// # async fn f(cluster: unisono::Cluster, node: unisono::NodeId) -> Result<(), unisono::error::MessageError> {
-    /// let free: u32 = cluster.on_node(&node).call("free spaces", &"deck 2").await?;
+    /// let free: u32 = cluster.on_node(&node).named().call("free spaces", &"deck 2").await?;
     /// # let _ = free;
     /// # Ok(())
     /// # }
@@ -53,7 +54,7 @@ impl Cluster {
     /// # let cluster = unisono::Cluster::builder().name("doc-all-nodes").port(0).start().await?;
     /// # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
     /// cluster.add_handler("free spaces", |deck: u32, _| async move { 100 - deck })?;
-    /// let free = cluster.on_all_nodes().call::<_, u32>("free spaces", &7_u32).await;
+    /// let free = cluster.on_all_nodes().named().call::<_, u32>("free spaces", &7_u32).await;
     /// assert_eq!(free[cluster.node()], Ok(93));
     /// # Ok(())
     /// # }

@@ -9,7 +9,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 
-use super::packet;
 use super::router::MessageRouter;
 use super::{MessageError, NodeRef};
 use crate::id::NodeId;
@@ -18,11 +17,18 @@ use crate::id::NodeId;
 #[derive(Clone)]
 pub struct AllNodes {
     router: Arc<MessageRouter>,
+    is_named: bool,
 }
 
 impl AllNodes {
     pub(crate) fn new(router: Arc<MessageRouter>) -> Self {
-        Self { router }
+        Self { router, is_named: false }
+    }
+
+    /// As [`NodeRef::named`].
+    #[must_use]
+    pub fn named(self) -> Self {
+        Self { is_named: true, ..self }
     }
 
     /// Calls a handler on all nodes in the view at the same time, this one included. Waits for all answers, for at most
@@ -51,20 +57,17 @@ impl AllNodes {
         Q: Serialize + ?Sized,
         R: DeserializeOwned + Send + 'static,
     {
-        let request = packet::encode_message_body(request).map_err(|why| MessageError::NotUnderstood { why });
         let status = self.router.local_node.status();
         let members = status.iter().flat_map(|status| &status.members).filter(|member| member.in_view);
         let mut calls = JoinSet::new();
         for name in members.map(|member| member.node.clone()) {
-            let (node, handler) = (NodeRef::new(Arc::clone(&self.router), name.clone()), handler.to_owned());
-            let request = request.clone();
-            calls.spawn(async move {
-                let answer = match request {
-                    Ok(request) => node.call_encoded(&handler, request, timeout).await,
-                    Err(error) => Err(error),
-                };
-                (name, answer)
-            });
+            let mut node = NodeRef::new(Arc::clone(&self.router), name.clone());
+            if self.is_named {
+                node = node.named();
+            }
+            let call = node.prepare(handler, request);
+            let handler = handler.to_owned();
+            calls.spawn(async move { (name, node.send(&handler, call, timeout).await) });
         }
         let mut answers = BTreeMap::new();
         while let Some(ended) = calls.join_next().await {

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::backoff::DeliveryBackoff;
 use super::cast_offer::{CAST_HANDOVER_CALL_TARGET, CastHandoverBatch, MAX_OFFERED};
 use super::inbox::{CallOutcome, Inbox};
-use super::packet::{self, MessageTarget, UndeliveredReason};
+use super::packet::{MessageTarget, UndeliveredReason};
 use super::router::{MessageRouter, check_body_size};
 use crate::engine::{CastDropReason, RoleStatus, Status};
 use crate::id::ReplicaId;
@@ -57,10 +57,10 @@ impl MessageRouter {
         while let Some(status) = self.local_node.status().filter(|_| Instant::now() < until) {
             let Some(known) = status.role(&role) else { break };
             let casts = self.pending_casts.lock().ignore_poison().peek_batch(&role, most);
-            let offer = CastHandoverBatch { role: role.clone(), is_handed_over: true, casts };
+            let mut offer = CastHandoverBatch { role: role.clone(), is_handed_over: true, casts };
             let offered = match (self.inbox(MessageTarget::Role(&role)), find_role_successor_node(&status, known)) {
                 (None, Some((peer, runs))) => {
-                    tokio::time::timeout_at(until, self.send_casts_to_successor(peer, runs, &offer, until))
+                    tokio::time::timeout_at(until, self.send_casts_to_successor(peer, runs, &mut offer, until))
                         .await
                         .unwrap_or(Ok(None))
                 }
@@ -103,11 +103,14 @@ impl MessageRouter {
         &self,
         peer: ReplicaId,
         runs: bool,
-        offer: &CastHandoverBatch,
+        offer: &mut CastHandoverBatch,
         until: Instant,
     ) -> Result<Option<usize>, UndeliveredReason> {
         offer.casts.iter().try_for_each(|cast| check_body_size(cast))?;
-        let body = packet::encode_message_body(offer).map_err(UndeliveredReason::NotUnderstood)?;
+        if !self.local_node.statuses.get().reads_marked_messages(peer) {
+            offer.drop_trace_contexts();
+        }
+        let body = offer.encode()?;
         match self.send_call_without_size_check(peer, CAST_HANDOVER_CALL_TARGET, &body, until)?.outcome().await {
             Some(CallOutcome::Reply(body)) => {
                 Ok(body.into_value().ok().filter(|taken| (1..=offer.casts.len()).contains(taken)))
@@ -142,7 +145,7 @@ mod tests {
 
     use super::*;
     use crate::cluster::messaging::LocalNodeView;
-    use crate::cluster::messaging::packet::AppMessageHeader;
+    use crate::cluster::messaging::packet::{self, AppMessageHeader};
     use crate::driver::engine_channels::EngineChannels;
     use crate::driver::{Clock, WatchSender};
     use crate::engine::{Arrived, Input, MessageEvent, Phase};
@@ -172,13 +175,14 @@ mod tests {
             unconfirmed: false,
             aliases: Vec::new(),
             member_sets: Default::default(),
+            plain_readers: Default::default(),
         };
         let (mut port, _orders, parts) = EngineChannels::new("parking", Arc::new(status), clock.clone());
         let driver = parts.into_driver(Arc::default(), Arc::default(), ());
         let here =
             LocalNodeView { node, statuses: driver.status(), gone: gone.subscribe(), end: driver.shutdown_state() };
         let router = MessageRouter::new(here, driver.messaging(), clock);
-        let offer =
+        let mut offer =
             CastHandoverBatch { role: "gate".to_owned(), is_handed_over: true, casts: vec![Bytes::from_static(b"7")] };
         for (call, runs, expected) in [(1, false, Err(UndeliveredReason::NoReceiver)), (2, true, Ok(Some(1)))] {
             let peer = async {
@@ -198,7 +202,7 @@ mod tests {
             };
             assert_eq!(
                 tokio::join!(
-                    router.send_casts_to_successor(PEER, runs, &offer, Instant::now() + CAST_HANDOVER_TIMEOUT),
+                    router.send_casts_to_successor(PEER, runs, &mut offer, Instant::now() + CAST_HANDOVER_TIMEOUT),
                     peer
                 )
                 .0,

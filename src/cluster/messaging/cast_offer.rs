@@ -7,10 +7,12 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::inbox::{Inbox, InboxItem, MessageBody};
+use super::body::MessageBody;
+use super::inbox::{Inbox, InboxItem};
 use super::packet::{MessageTarget, UndeliveredReason};
 use crate::crdt::codec;
 use crate::id::ReplicaId;
+use crate::typed::message::{MessageEncoding, MessageParts};
 
 /// The target of the call that carries a [`CastHandoverBatch`].
 pub(super) const CAST_HANDOVER_CALL_TARGET: MessageTarget<'static> = MessageTarget::Role("");
@@ -30,6 +32,22 @@ pub(super) struct CastHandoverBatch {
 }
 
 impl CastHandoverBatch {
+    pub(super) fn encode(&self) -> Result<Bytes, UndeliveredReason> {
+        MessageEncoding::Positions.encode_unmarked(self).map(Bytes::from).map_err(UndeliveredReason::NotUnderstood)
+    }
+
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, UndeliveredReason> {
+        let batch = MessageEncoding::Positions.decode_unmarked(bytes);
+        batch.map_err(|why| UndeliveredReason::NotUnderstood(why.to_string()))
+    }
+
+    /// For a node that reads no trace context, and that has joined while these casts waited.
+    pub(super) fn drop_trace_contexts(&mut self) {
+        for cast in &mut self.casts {
+            *cast = MessageParts { trace_context: &[], ..MessageParts::split(cast) }.join().into();
+        }
+    }
+
     /// Puts casts into the inbox of the role until one is refused. Returns how many it took, or why it took none.
     pub(super) fn push_into_inbox(&self, inbox: Option<&Inbox>, from: ReplicaId) -> Result<usize, UndeliveredReason> {
         let inbox = inbox.ok_or(UndeliveredReason::Ended)?;
@@ -49,5 +67,5 @@ impl CastHandoverBatch {
 #[cfg(feature = "testkit")]
 #[doc(hidden)]
 pub fn recode_offer(bytes: &[u8]) -> Option<Bytes> {
-    super::packet::encode_message_body(&super::packet::decode_message_body::<CastHandoverBatch>(bytes).ok()?).ok()
+    CastHandoverBatch::decode(bytes).ok()?.encode().ok()
 }

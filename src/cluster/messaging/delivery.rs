@@ -9,21 +9,26 @@ use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep_until};
 
 use super::backoff::DeliveryBackoff;
+use super::body::MessageBody;
 use super::cast_offer::CastHandoverBatch;
 use super::error::MessageError;
-use super::inbox::{CallOutcome, CallReplyGuard, Inbox, InboxItem, MessageBody};
+use super::inbox::{CallOutcome, CallReplyGuard, Inbox, InboxItem};
 use super::keyed_inbox::AwaitedCall;
-use super::packet::{MessageTarget, UndeliveredReason};
+use super::packet::{MAX_TRACED_BODY_BYTES, MessageTarget, UndeliveredReason};
 use super::route::{Destination, Route};
 use super::router::MAX_CALL_TIMEOUT;
+use super::span::MessageSpan;
+use crate::engine::Status;
 use crate::id::ReplicaId;
+use crate::typed::message::MessageEncoding;
 
 /// How often an urgent task tells the entity that it waits for.
 const HURRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A call, or a cast that waits for a mailbox, and what its sender keeps between two attempts.
-pub(super) struct Delivery {
+pub(super) struct Delivery<'a> {
     kind: DeliveryKind,
+    span: &'a MessageSpan,
     body: Option<MessageBody>,
     timeout: Duration,
     until: Instant,
@@ -35,29 +40,42 @@ pub(super) struct Delivery {
 
 enum DeliveryKind {
     /// With the functions that know the type of the body.
-    Call { check: fn(&MessageBody) -> Result<(), String>, encode: fn(&mut MessageBody) -> Result<Bytes, String> },
+    Call {
+        encoding: MessageEncoding,
+        check: fn(&MessageBody, MessageEncoding) -> Result<(), String>,
+        encode: fn(&MessageBody, MessageEncoding) -> Result<Vec<u8>, String>,
+    },
     /// With its body between nodes.
     Cast(Bytes),
 }
 
-impl Delivery {
-    pub(super) fn call<T: Serialize + DeserializeOwned + Send + 'static>(call: T, timeout: Duration) -> Self {
+/// The answer to a call, and the member that gave it.
+pub(super) struct Delivered {
+    pub(super) answer: MessageBody,
+    pub(super) by: ReplicaId,
+}
+
+impl<'a> Delivery<'a> {
+    pub(super) fn call<T>(call: T, encoding: MessageEncoding, timeout: Duration, span: &'a MessageSpan) -> Self
+    where
+        T: Serialize + DeserializeOwned + Send + 'static,
+    {
         let kind =
-            DeliveryKind::Call { check: MessageBody::check_encodable::<T>, encode: MessageBody::encode_in_place::<T> };
-        Self::new(kind, MessageBody::Value(Box::new(call)), timeout)
+            DeliveryKind::Call { encoding, check: MessageBody::check_encodable::<T>, encode: MessageBody::encode::<T> };
+        Self::new(kind, MessageBody::Value(Box::new(call)), timeout, span)
     }
 
-    pub(super) fn cast(body: MessageBody, encoded: Bytes, timeout: Duration) -> Self {
-        Self::new(DeliveryKind::Cast(encoded), body, timeout)
+    pub(super) fn cast(body: MessageBody, encoded: Bytes, timeout: Duration, span: &'a MessageSpan) -> Self {
+        Self::new(DeliveryKind::Cast(encoded), body, timeout, span)
     }
 
-    fn new(kind: DeliveryKind, body: MessageBody, timeout: Duration) -> Self {
+    fn new(kind: DeliveryKind, body: MessageBody, timeout: Duration, span: &'a MessageSpan) -> Self {
         let until = Instant::now() + timeout.min(MAX_CALL_TIMEOUT);
-        Self { kind, body: Some(body), timeout, until, is_sent: false, last_refusal: None }
+        Self { kind, span, body: Some(body), timeout, until, is_sent: false, last_refusal: None }
     }
 
-    /// Returns the answer. That of a cast is empty.
-    pub(super) async fn run(mut self, route: &Route) -> Result<MessageBody, MessageError> {
+    /// The answer to a cast is empty.
+    pub(super) async fn run(mut self, route: &Route) -> Result<Delivered, MessageError> {
         let awaited = AwaitedCall::of_this_task();
         let is_urgent = || awaited.as_ref().is_some_and(AwaitedCall::is_urgent);
         let hurries = awaited.is_some() && route.key().is_some();
@@ -93,14 +111,14 @@ impl Delivery {
         &mut self,
         given: &Route,
         is_urgent: &(dyn Fn() -> bool + Sync),
-    ) -> Result<MessageBody, MessageError> {
+    ) -> Result<Delivered, MessageError> {
         let here = &given.router.local_node;
         let mut relocated = if given.is_located() { None } else { given.relocated() };
         let mut retries = DeliveryBackoff::default();
         loop {
             let route = relocated.as_ref().unwrap_or(given);
             let status = route.status_if_role_known()?;
-            if let Some(answer) = self.send_once(route, route.choose(&status, is_urgent), status.replica).await? {
+            if let Some(answer) = self.send_once(route, route.choose(&status, is_urgent), &status).await? {
                 return Ok(answer);
             }
             retries.wait_before_retry(here, &status, &route.role).await.ok_or_else(|| here.node_stopped_error())?;
@@ -113,16 +131,20 @@ impl Delivery {
         &mut self,
         route: &Route,
         destination: Option<Destination<'_>>,
-        from: ReplicaId,
-    ) -> Result<Option<MessageBody>, MessageError> {
+        status: &Status,
+    ) -> Result<Option<Delivered>, MessageError> {
         let here = &route.router.local_node;
-        let (outcome, node) = match destination {
-            Some(Destination::Local(inbox)) => (self.send_here(route, &inbox, from).await?, &here.node),
-            Some(Destination::Remote(host)) => (self.send_to_peer(route, host.replica).await?, &host.node),
+        let (outcome, node, by) = match destination {
+            Some(Destination::Local(inbox)) => {
+                (self.send_here(route, &inbox, status.replica).await?, &here.node, status.replica)
+            }
+            Some(Destination::Remote(host)) => {
+                (self.send_to_peer(route, host.replica, status).await?, &host.node, host.replica)
+            }
             None => return Ok(None),
         };
         let (why, body) = match outcome.ok_or_else(|| here.node_stopped_error())? {
-            CallOutcome::Reply(answer) => return Ok(Some(answer)),
+            CallOutcome::Reply(answer) => return Ok(Some(Delivered { answer, by })),
             CallOutcome::Refused(why) => return Err(MessageError::Refused { why }),
             CallOutcome::Interrupted => return Err(MessageError::Interrupted { node: node.to_string() }),
             CallOutcome::NotBegun(why, body) => (why, body),
@@ -149,14 +171,14 @@ impl Delivery {
     ) -> Result<Option<CallOutcome>, MessageError> {
         let Some(body) = self.body.take() else { return Ok(None) };
         let (item, answer) = match &self.kind {
-            DeliveryKind::Call { check, .. } => {
-                check(&body).map_err(|why| MessageError::NotUnderstood { why })?;
+            DeliveryKind::Call { check, encoding, .. } => {
+                check(&body, *encoding).map_err(|why| MessageError::NotUnderstood { why })?;
                 let (caller, answer) = CallReplyGuard::for_local_caller();
                 (InboxItem::call(body, caller, from, Some(self.until)), Some(answer))
             }
             DeliveryKind::Cast(encoded) => (InboxItem::cast(body, from, Some(encoded.clone())), None),
         };
-        if let Err((why, item)) = inbox.push_local(route.key(), item) {
+        if let Err((why, item)) = inbox.push_local(route.key(), item.sent_in(self.span)) {
             return Ok(Some(CallOutcome::NotBegun(why, Some(item.body))));
         }
         self.is_sent = true;
@@ -167,13 +189,23 @@ impl Delivery {
     }
 
     /// `None` if this node is gone.
-    async fn send_to_peer(&mut self, route: &Route, peer: ReplicaId) -> Result<Option<CallOutcome>, MessageError> {
+    async fn send_to_peer(
+        &mut self,
+        route: &Route,
+        peer: ReplicaId,
+        status: &Status,
+    ) -> Result<Option<CallOutcome>, MessageError> {
         let router = &route.router;
-        let Some(body) = &mut self.body else { return Ok(None) };
         self.is_sent = true;
         let sent = match &self.kind {
-            DeliveryKind::Call { encode, .. } => {
-                let bytes = route.with_key(encode(body).map_err(|why| MessageError::NotUnderstood { why })?);
+            DeliveryKind::Call { encode, encoding, .. } => {
+                let Some(body) = &self.body else { return Ok(None) };
+                let encoded = if status.reads_marked_messages(peer) {
+                    encode(body, *encoding).map(|bytes| self.span.inject(bytes, MAX_TRACED_BODY_BYTES))
+                } else {
+                    encode(body, MessageEncoding::Positions)
+                };
+                let bytes = route.with_key(encoded.map_err(|why| MessageError::NotUnderstood { why })?.into());
                 match router.send_call(peer, MessageTarget::Role(&route.role), &bytes, self.until) {
                     Ok(mut pending) => Ok(pending.outcome().await),
                     Err(why) => Err(why),
@@ -181,8 +213,8 @@ impl Delivery {
             }
             DeliveryKind::Cast(encoded) => {
                 let casts = vec![encoded.clone()];
-                let offer = CastHandoverBatch { role: route.role.to_string(), is_handed_over: false, casts };
-                router.send_casts_to_successor(peer, true, &offer, self.until).await.map(|taken| match taken {
+                let mut offer = CastHandoverBatch { role: route.role.to_string(), is_handed_over: false, casts };
+                router.send_casts_to_successor(peer, true, &mut offer, self.until).await.map(|taken| match taken {
                     Some(_) => Some(cast_is_taken()),
                     None => router.local_node.status().map(|_| CallOutcome::Interrupted),
                 })

@@ -75,7 +75,7 @@ pub enum MessageError {
     /// The message has another type than the receiver expects, or it exceeds the
     /// [limits of the encoding](super::RoleProtocol#limits). Not begun.
     #[error(
-        "not understood: {why}; use the same types on both ends, within the limits that `RoleProtocol` states",
+        "not understood: {why}; use the same types on both ends, or give them names, within the limits that `RoleProtocol` states",
         why = Escaped(.why)
     )]
     NotUnderstood {
@@ -198,6 +198,6 @@ pub(super) fn undelivered_message_error(
 }
 
 /// The error of a call whose answer has another type.
-pub(crate) fn answer_not_understood(why: &str) -> MessageError {
+pub(super) fn answer_not_understood(why: &str) -> MessageError {
     MessageError::Refused { why: format!("the answer is not understood: {why}") }
 }

@@ -9,14 +9,17 @@ use serde::de::DeserializeOwned;
 use tokio::runtime::Handle as Runtime;
 use tokio::task::JoinSet;
 
+use super::body::MessageBody;
+use super::endpoint::EndpointKind;
 use super::error::HandlerError;
 use super::inbox::{Inbox, InboxItem};
-use super::packet::{self, UndeliveredReason};
+use super::packet::UndeliveredReason;
 use super::router::MessageRouter;
+use super::span::MessageSpan;
 use crate::configuration::MAX_HANDLER_NAME;
-use crate::driver::WatchReceiver;
 use crate::driver::panic_guard::catch_future_panic;
 use crate::id::ReplicaId;
+use crate::typed::message::{DecodeError, MessageParts};
 
 /// Maximum number of concurrent calls of one handler. Further calls wait.
 const MAX_CONCURRENT_HANDLER_CALLS: usize = 256;
@@ -24,7 +27,7 @@ const MAX_CONCURRENT_HANDLER_CALLS: usize = 256;
 type HandlerFuture = Pin<Box<dyn Future<Output = Result<Bytes, String>> + Send>>;
 
 /// A handler of the application, with its types erased.
-pub(crate) type ErasedHandler = Arc<dyn Fn(Bytes, ReplicaId) -> Result<HandlerFuture, String> + Send + Sync>;
+pub(crate) type ErasedHandler = Arc<dyn Fn(Bytes, ReplicaId) -> Result<HandlerFuture, DecodeError> + Send + Sync>;
 
 /// Erases the types of a handler.
 pub(crate) fn erase_handler_types<Q, R, F, Fut>(handler: F) -> ErasedHandler
@@ -35,8 +38,9 @@ where
     Fut: Future<Output = R> + Send + 'static,
 {
     Arc::new(move |request: Bytes, from| {
-        let answer = handler(packet::decode_message_body(&request)?, from);
-        Ok(Box::pin(async move { packet::encode_message_body(&answer.await) }))
+        let MessageParts { encoding, value, .. } = MessageParts::split(&request);
+        let answer = handler(encoding.decode_unmarked(value)?, from);
+        Ok(Box::pin(async move { encoding.encode(&answer.await).map(Bytes::from) }))
     })
 }
 
@@ -49,11 +53,23 @@ impl HandlerError {
 }
 
 /// Answers the calls of a handler until the node is gone or the handler is removed.
-pub(crate) fn spawn_handler(router: &MessageRouter, name: &str, handler: ErasedHandler) -> Result<(), HandlerError> {
+pub(crate) fn spawn_handler(
+    router: &Arc<MessageRouter>,
+    name: &str,
+    handler: ErasedHandler,
+) -> Result<(), HandlerError> {
     HandlerError::check_name(name)?;
     let runtime = Runtime::try_current().map_err(|_| HandlerError::NoRuntime)?;
-    runtime.spawn(run_handler_loop(router.add_handler(name)?, handler, router.local_node.gone.clone()));
+    let inbox = router.add_handler(name)?;
+    let handler = NamedHandler { router: Arc::clone(router), name: name.to_owned(), function: handler };
+    runtime.spawn(run_handler_loop(inbox, Arc::new(handler)));
     Ok(())
+}
+
+struct NamedHandler {
+    router: Arc<MessageRouter>,
+    name: String,
+    function: ErasedHandler,
 }
 
 /// Closes the inbox when the task ends for any reason: its runtime may end before the node does.
@@ -65,7 +81,8 @@ impl Drop for CloseInboxOnDrop {
     }
 }
 
-async fn run_handler_loop(inbox: Arc<Inbox>, handler: ErasedHandler, gone: WatchReceiver<bool>) {
+async fn run_handler_loop(inbox: Arc<Inbox>, handler: Arc<NamedHandler>) {
+    let gone = &handler.router.local_node.gone;
     let inbox = CloseInboxOnDrop(inbox);
     let mut running = JoinSet::new();
     loop {
@@ -86,19 +103,27 @@ async fn run_handler_loop(inbox: Arc<Inbox>, handler: ErasedHandler, gone: Watch
     }
 }
 
-async fn handle_call(item: InboxItem, handler: ErasedHandler) {
-    let InboxItem { mut body, caller: Some(caller), from, .. } = item else { return };
-    let Ok(request) = body.encode_in_place::<()>() else { return };
+async fn handle_call(item: InboxItem, handler: Arc<NamedHandler>) {
+    let InboxItem { body: MessageBody::Bytes(request), caller: Some(caller), from, trace, .. } = item else { return };
+    let endpoint = EndpointKind::Handler.named(&handler.name);
+    let span = trace.map(|trace| MessageSpan::receive(&trace, true, endpoint)).unwrap_or_default();
     // The handler is called within the guard, so that its panic affects only this call.
-    let handled = catch_future_panic(async move {
-        match handler(request, from) {
+    let handled = catch_future_panic(async {
+        match (handler.function)(request, from) {
             Ok(answer) => Ok(answer.await),
-            Err(why) => Err(why),
+            Err(error) => Err(error),
         }
     });
-    match handled.await {
+    match span.instrument(handled).await {
         Ok(Ok(Ok(reply))) => caller.reply_encoded(reply),
-        Ok(Ok(Err(why))) | Err(why) => caller.refuse(&why),
-        Ok(Err(why)) => caller.reply_undelivered(UndeliveredReason::NotUnderstood(why), None),
+        Ok(Ok(Err(why))) | Err(why) => {
+            span.fail("Refused");
+            caller.refuse(&why);
+        }
+        Ok(Err(error)) => {
+            span.fail("NotUnderstood");
+            let why = handler.router.report_undecoded("calls to", endpoint, from, error);
+            caller.reply_undelivered(UndeliveredReason::NotUnderstood(why), None);
+        }
     }
 }

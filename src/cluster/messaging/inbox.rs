@@ -7,7 +7,6 @@
 
 mod dispatch;
 
-use std::any::Any;
 use std::collections::VecDeque;
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
@@ -15,26 +14,22 @@ use std::task::Poll;
 
 use bytes::Bytes;
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
+use super::body::MessageBody;
 use super::message_key::MessageKey;
-use super::packet::{self, UndeliveredReason};
+use super::packet::UndeliveredReason;
+use super::span::{MessageSpan, WaitingTrace};
 use crate::driver::panic_guard::catch_panic;
 use crate::id::ReplicaId;
 use crate::sync::IgnorePoison as _;
+use crate::typed::message::MessageEncoding;
 
 /// Maximum number of messages in an inbox, unless its role sets another one.
 pub(super) const DEFAULT_INBOX_CAPACITY: usize = 1_024;
 /// Maximum size of the encoded messages in an inbox, in bytes.
 pub(super) const MAX_INBOX_BYTES: usize = 16 << 20;
-
-/// A value of the application: as it is within a node, encoded between nodes.
-pub(super) enum MessageBody {
-    Value(Box<dyn Any + Send>),
-    Bytes(Bytes),
-}
 
 /// The outcome of a call.
 pub(super) enum CallOutcome {
@@ -72,6 +67,7 @@ pub(super) struct InboxItem {
     /// The encoded value of a cast that any instance may take. A broadcast has none: the other instances have their own
     /// copies.
     pub(super) forwardable: Option<Bytes>,
+    pub(super) trace: Option<Box<WaitingTrace>>,
 }
 
 /// Takes the calls to a role that have a key, in place of the queue of its inbox.
@@ -101,42 +97,6 @@ struct InboxState {
     dispatcher: Option<Arc<dyn CallDispatcher>>,
 }
 
-impl MessageBody {
-    pub(super) fn encoded_len(&self) -> usize {
-        if let Self::Bytes(bytes) = self { bytes.len() } else { 0 }
-    }
-
-    /// The value; an error says that it is of another type.
-    pub(super) fn into_value<T: DeserializeOwned + Send + 'static>(self) -> Result<T, String> {
-        match self {
-            Self::Value(value) => value
-                .downcast()
-                .map(|value| *value)
-                .map_err(|_| format!("a value of another type than {} on this very node", std::any::type_name::<T>())),
-            Self::Bytes(bytes) => packet::decode_message_body(&bytes),
-        }
-    }
-
-    /// Checks that a value which stays on this node could also go to another one.
-    pub(super) fn check_encodable<T: Serialize + DeserializeOwned + 'static>(&self) -> Result<(), String> {
-        let Self::Value(value) = self else { return Ok(()) };
-        value.downcast_ref::<T>().map_or(Ok(()), |value| packet::encode_and_verify_body(value).map(drop))
-    }
-
-    /// Encodes the value in place, if it is not encoded yet.
-    pub(super) fn encode_in_place<T: Serialize + 'static>(&mut self) -> Result<Bytes, String> {
-        let bytes = match self {
-            Self::Bytes(bytes) => return Ok(bytes.clone()),
-            Self::Value(value) => match value.downcast_ref::<T>() {
-                Some(value) => packet::encode_message_body(value)?,
-                None => return Err("a value changed its type".to_owned()),
-            },
-        };
-        *self = Self::Bytes(bytes.clone());
-        Ok(bytes)
-    }
-}
-
 impl CallReplyGuard {
     pub(super) fn for_local_caller() -> (Self, oneshot::Receiver<CallOutcome>) {
         let (sender, receiver) = oneshot::channel();
@@ -160,7 +120,7 @@ impl CallReplyGuard {
         matches!(&self.0, Some(CallerLocation::Remote { to, call, .. }) if (*to, *call) == (from, wanted))
     }
 
-    pub(super) fn reply<R: Serialize + Send + 'static>(mut self, reply: R) {
+    pub(super) fn reply<R: Serialize + Send + 'static>(mut self, reply: R, encoding: MessageEncoding) {
         match self.0.take() {
             // An error means that the caller no longer waits.
             Some(CallerLocation::Local(sender)) => {
@@ -168,7 +128,7 @@ impl CallReplyGuard {
             }
             Some(CallerLocation::Remote { router, to, call }) => {
                 if let Some(router) = router.upgrade() {
-                    match packet::encode_message_to_vec(&reply) {
+                    match encoding.encode(&reply) {
                         Ok(body) => router.reply(to, call, &body),
                         Err(why) => router.refuse(to, call, &why),
                     }
@@ -234,11 +194,26 @@ impl Drop for CallReplyGuard {
 
 impl InboxItem {
     pub(super) fn call(body: MessageBody, caller: CallReplyGuard, from: ReplicaId, until: Option<Instant>) -> Self {
-        Self { body, caller: Some(caller), from, deadline: until, forwardable: None }
+        Self { body, caller: Some(caller), from, deadline: until, forwardable: None, trace: None }
     }
 
     pub(super) fn cast(body: MessageBody, from: ReplicaId, portable: Option<Bytes>) -> Self {
-        Self { body, caller: None, from, deadline: None, forwardable: portable }
+        Self { body, caller: None, from, deadline: None, forwardable: portable, trace: None }
+    }
+
+    /// For a value that stays on this node. An encoded one has its trace context in its bytes.
+    pub(super) fn sent_in(self, span: &MessageSpan) -> Self {
+        Self { trace: WaitingTrace::of_sender(span), ..self }
+    }
+
+    /// The body must not begin with a key any more.
+    fn read_trace_context(&mut self) {
+        if cfg!(feature = "opentelemetry")
+            && self.trace.is_none()
+            && let MessageBody::Bytes(body) = &self.body
+        {
+            self.trace = WaitingTrace::of_message(body);
+        }
     }
 
     /// Whether the message should still be processed: its timeout has not passed, and its caller is not gone.
@@ -310,6 +285,7 @@ impl Inbox {
         if let Some(dispatcher) = state.dispatcher.clone() {
             drop(state);
             let key = if let MessageBody::Bytes(body) = &mut item.body { MessageKey::split_from(body) } else { None };
+            item.read_trace_context();
             return match key {
                 Some(key) => dispatcher.dispatch(&key, item),
                 None => {
@@ -321,6 +297,7 @@ impl Inbox {
         if state.items.len() >= state.capacity.saturating_mul(times) || state.bytes + bytes > MAX_INBOX_BYTES * times {
             return Err((UndeliveredReason::Full, item));
         }
+        item.read_trace_context();
         state.bytes += bytes;
         state.items.push_back(item);
         drop(state);

@@ -8,14 +8,17 @@ use std::task::Poll;
 
 use serde::Serialize;
 
+use super::endpoint::Endpoint;
 use super::inbox::{CallReplyGuard, Inbox, InboxItem};
-use super::packet::{self, UndeliveredReason};
-use super::protocol::RoleProtocol;
+use super::packet::UndeliveredReason;
+use super::protocol::{RoleProtocol, encode_cast};
 use super::router::MessageRouter;
+use super::span::MessageSpan;
 use crate::driver::RoleTaskControl;
 use crate::driver::panic_guard::catch_panic;
 use crate::engine::CastDropReason;
 use crate::id::ReplicaId;
+use crate::typed::message::MessageEncoding;
 
 /// The messages to a role, one after the other; from [`RoleContext::mailbox`](crate::RoleContext::mailbox).
 ///
@@ -29,6 +32,8 @@ pub struct Mailbox<P: RoleProtocol> {
     role: String,
     inbox: Arc<Inbox>,
     control: RoleTaskControl,
+    /// Of the last message.
+    span: MessageSpan,
     protocol: PhantomData<fn() -> P>,
 }
 
@@ -44,19 +49,49 @@ pub enum Message<P: RoleProtocol> {
 /// Answers a call, at once or later, from any task. If it is dropped without an answer, the call is refused.
 pub struct Responder<R> {
     caller: CallReplyGuard,
-    from: ReplicaId,
+    receipt: Receipt,
+    encoding: MessageEncoding,
     reply: PhantomData<fn(R)>,
+}
+
+/// What is known of a message besides its value.
+#[derive(Clone)]
+pub(crate) struct Receipt {
+    pub(crate) from: ReplicaId,
+    pub(crate) span: MessageSpan,
 }
 
 impl<P: RoleProtocol> Mailbox<P> {
     pub(crate) fn new(router: Arc<MessageRouter>, role: String, inbox: Arc<Inbox>, line: RoleTaskControl) -> Self {
-        Self { router: AssertUnwindSafe(router), role, inbox, control: line, protocol: PhantomData }
+        Self {
+            router: AssertUnwindSafe(router),
+            role,
+            inbox,
+            control: line,
+            span: MessageSpan::default(),
+            protocol: PhantomData,
+        }
     }
 
     /// Passes on a cast that waited for this instance outside the mailbox, if the instance was asked to end.
     pub(crate) fn forward_to_successor(&self, cast: &P::Cast) {
-        let encoded = self.control.is_stop_requested().then(|| catch_panic(|| packet::encode_message_body(cast).ok()));
-        self.router.queue_cast_for_successor(&self.role, encoded.and_then(Result::ok).flatten());
+        let mut encoded = None;
+        if self.control.is_stop_requested() {
+            let status = self.router.local_node.statuses.get();
+            encoded = catch_panic(|| encode_cast::<P>(cast, &status, &MessageSpan::default()).ok()).ok().flatten();
+        }
+        self.router.queue_cast_for_successor(&self.role, encoded);
+    }
+
+    pub(crate) fn take_span(&mut self) -> MessageSpan {
+        std::mem::take(&mut self.span)
+    }
+
+    /// The span of the last message, if that belongs to a [trace](crate::traces), and otherwise a disabled one. Handle
+    /// the message within it, so that the trace goes on to what you call. It ends when you ask for the next message,
+    /// and have answered.
+    pub fn span(&self) -> tracing::Span {
+        self.span.to_span()
     }
 
     /// Sets how many messages can wait, at least one.
@@ -74,6 +109,7 @@ impl<P: RoleProtocol> Mailbox<P> {
     ///
     /// A message with other types than those of `P` is refused, and not returned here.
     pub async fn next(&mut self) -> Option<Message<P>> {
+        self.span = MessageSpan::default();
         loop {
             let waiting = if self.control.is_stop_requested() { Poll::Pending } else { self.inbox.try_next() };
             let item = match waiting {
@@ -87,7 +123,8 @@ impl<P: RoleProtocol> Mailbox<P> {
                     item = self.inbox.next() => item?,
                 },
             };
-            if let Some(message) = Message::decode(item, &self.router, &self.role) {
+            if let Some((message, receipt)) = Message::decode(item, &self.router, &self.role) {
+                self.span = receipt.span;
                 return Some(message);
             }
         }
@@ -96,21 +133,31 @@ impl<P: RoleProtocol> Mailbox<P> {
 
 impl<P: RoleProtocol> Message<P> {
     /// The message in an item. If it has another type, a caller is told so, and a cast is counted.
-    pub(super) fn decode(item: InboxItem, router: &MessageRouter, role: &str) -> Option<Self> {
-        let InboxItem { body, caller, from, .. } = item;
+    pub(super) fn decode(item: InboxItem, router: &MessageRouter, role: &str) -> Option<(Self, Receipt)> {
+        let InboxItem { body, caller, from, trace, .. } = item;
+        let span = trace.map(|trace| MessageSpan::receive(&trace, caller.is_some(), Endpoint::of_role(role)));
+        let receipt = Receipt { from, span: span.unwrap_or_default() };
+        let encoding = body.reply_encoding();
         match caller {
             Some(caller) => match body.into_value() {
-                Ok(call) => return Some(Self::Call(call, Responder { caller, from, reply: PhantomData })),
-                Err(why) => caller.reply_undelivered(UndeliveredReason::NotUnderstood(why), None),
+                Ok(call) => {
+                    let responder = Responder { caller, receipt: receipt.clone(), encoding, reply: PhantomData };
+                    return Some((Self::Call(call, responder), receipt));
+                }
+                Err(error) => {
+                    let why = router.report_undecoded("calls to", Endpoint::of_role(role), from, error);
+                    caller.reply_undelivered(UndeliveredReason::NotUnderstood(why), None);
+                }
             },
             None => match body.into_value() {
-                Ok(cast) => return Some(Self::Cast(cast)),
-                Err(why) => {
-                    tracing::debug!(%from, why, "a cast was dropped, because it cannot be decoded");
+                Ok(cast) => return Some((Self::Cast(cast), receipt)),
+                Err(error) => {
+                    router.report_undecoded("casts to", Endpoint::of_role(role), from, error);
                     router.count_dropped_casts(role, CastDropReason::NotUnderstood, 1);
                 }
             },
         }
+        receipt.span.fail("NotUnderstood");
         None
     }
 }
@@ -118,11 +165,12 @@ impl<P: RoleProtocol> Message<P> {
 impl<R: Serialize + Send + 'static> Responder<R> {
     /// Sends the answer.
     pub fn reply(self, reply: R) {
-        self.caller.reply(reply);
+        self.caller.reply(reply, self.encoding);
     }
 
     /// Refuses to answer. The caller gets the reason in [`MessageError::Refused`](super::MessageError::Refused).
     pub fn refuse(self, why: impl Into<String>) {
+        self.receipt.span.fail("Refused");
         self.caller.refuse(&why.into());
     }
 }
@@ -135,7 +183,7 @@ impl<R> Responder<R> {
 
     /// The replica id of the caller's node.
     pub fn from(&self) -> ReplicaId {
-        self.from
+        self.receipt.from
     }
 }
 
@@ -147,6 +195,26 @@ impl<P: RoleProtocol> fmt::Debug for Mailbox<P> {
 
 impl<R> fmt::Debug for Responder<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Responder").field("from", &self.from).finish_non_exhaustive()
+        f.debug_struct("Responder").field("from", &self.receipt.from).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::messaging::body::MessageBody;
+    use crate::typed::message::MessageParts;
+
+    #[test]
+    fn a_call_with_a_malformed_trace_context_keeps_its_value() {
+        for trace_context in [&[1][..], &[0; 25], &[0xff; 60_000]] {
+            let bytes = MessageParts { encoding: MessageEncoding::Positions, trace_context, value: &[7] }.join();
+            let (caller, _outcome) = CallReplyGuard::for_local_caller();
+            let inbox = Inbox::new();
+            assert!(inbox.push(InboxItem::call(MessageBody::Bytes(bytes.into()), caller, ReplicaId(1), None)).is_ok());
+            let Poll::Ready(Some(item)) = inbox.try_next() else { panic!("no call") };
+            let _span = item.trace.map(|trace| MessageSpan::receive(&trace, true, Endpoint::of_role("gate")));
+            assert_eq!(item.body.into_value::<u8>(), Ok(7));
+        }
     }
 }

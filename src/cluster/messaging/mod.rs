@@ -26,10 +26,12 @@
 
 mod all_nodes;
 mod backoff;
+mod body;
 mod call_metrics;
 mod cast_handover;
 mod cast_offer;
 mod delivery;
+mod endpoint;
 mod error;
 mod handler;
 mod inbox;
@@ -43,22 +45,27 @@ mod protocol;
 mod role_ref;
 mod route;
 mod router;
+mod span;
 mod topic_transport;
+mod undecoded;
 
 pub use all_nodes::AllNodes;
-pub(crate) use error::answer_not_understood;
+pub(crate) use endpoint::EndpointKind;
 pub use error::{HandlerError, MessageError};
 pub(crate) use handler::{ErasedHandler, erase_handler_types, spawn_handler};
 pub(crate) use inbox::Inbox;
 pub(crate) use keyed_inbox::{BusyKey, KeyReceiver, KeyedInbox, OwnCallError, OwnWork, ReceiverEnd, ReceiverSignals};
+pub(crate) use mailbox::Receipt;
 pub use mailbox::{Mailbox, Message, Responder};
 pub(crate) use message_key::MessageKey;
 pub use node_ref::NodeRef;
-pub(crate) use packet::{begin_topic_message, decode_message_body, encode_message_to_vec};
+pub(crate) use packet::begin_topic_message;
 pub use protocol::RoleProtocol;
 pub use role_ref::RoleRef;
 pub(crate) use router::{LocalNodeView, MessageRouter};
+pub(crate) use span::MessageSpan;
 pub(crate) use topic_transport::TopicTransport;
+pub(crate) use undecoded::{DecodeCause, DecodeFailure};
 #[cfg(feature = "testkit")]
 #[doc(hidden)]
 pub use {cast_offer::recode_offer, packet::recode_packet};

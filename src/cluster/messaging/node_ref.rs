@@ -9,13 +9,18 @@ use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use super::MessageError;
+use super::body::MessageBody;
+use super::call_metrics::measure_call;
+use super::endpoint::EndpointKind;
 use super::error::{answer_not_understood, undelivered_message_error};
-use super::inbox::{CallOutcome, CallReplyGuard, InboxItem, MessageBody};
-use super::packet::{self, MessageTarget, UndeliveredReason};
+use super::inbox::{CallOutcome, CallReplyGuard, InboxItem};
+use super::packet::{MAX_TRACED_BODY_BYTES, MessageTarget, UndeliveredReason};
 use super::router::{MAX_CALL_TIMEOUT, MessageRouter};
+use super::span::MessageSpan;
 use crate::configuration::MAX_HANDLER_NAME;
-use crate::engine::Liveness;
+use crate::engine::{Liveness, Member, Status};
 use crate::id::{NodeId, ReplicaId};
+use crate::typed::message::MessageEncoding;
 
 /// A node of the cluster, to call its handlers; from [`Cluster::on_node`](crate::Cluster::on_node). Cloning is cheap.
 /// It does not keep this node alive.
@@ -26,11 +31,26 @@ use crate::id::{NodeId, ReplicaId};
 pub struct NodeRef {
     router: Arc<MessageRouter>,
     node: NodeId,
+    encoding: MessageEncoding,
+}
+
+/// A call that is ready to be sent.
+pub(super) struct HandlerCall {
+    /// The receiver and the encoded request.
+    request: Result<(ReplicaId, Bytes), MessageError>,
+    span: MessageSpan,
 }
 
 impl NodeRef {
     pub(crate) fn new(router: Arc<MessageRouter>, node: NodeId) -> Self {
-        Self { router, node }
+        Self { router, node, encoding: MessageEncoding::Positions }
+    }
+
+    /// Lets requests and answers have the names of their fields and variants, so that their types can [change in a
+    /// rolling update](crate::versions). The handler needs no change.
+    #[must_use]
+    pub fn named(self) -> Self {
+        Self { encoding: MessageEncoding::Names, ..self }
     }
 
     /// How long [`NodeRef::call`] waits.
@@ -58,13 +78,48 @@ impl NodeRef {
         Q: Serialize + ?Sized,
         R: DeserializeOwned + Send + 'static,
     {
-        let request = packet::encode_message_body(request).map_err(|why| MessageError::NotUnderstood { why })?;
-        self.call_encoded(handler, request, timeout).await
+        let call = self.prepare(handler, request);
+        self.send(handler, call, timeout).await
     }
 
-    /// Sends an encoded request and waits for its answer.
-    pub(super) async fn call_encoded<R>(
+    /// Encodes a request as its receiver can read it.
+    pub(super) fn prepare<Q: Serialize + ?Sized>(&self, handler: &str, request: &Q) -> HandlerCall {
+        let span = MessageSpan::call(|| EndpointKind::Handler.named(handler));
+        HandlerCall { request: self.encode_request(request, &span), span }
+    }
+
+    fn encode_request<Q>(&self, request: &Q, span: &MessageSpan) -> Result<(ReplicaId, Bytes), MessageError>
+    where
+        Q: Serialize + ?Sized,
+    {
+        let status = self.router.local_node.status().ok_or_else(|| self.router.local_node.node_stopped_error())?;
+        let peer = self.live_member(&status)?;
+        let is_marked = status.reads_marked_messages(peer.replica);
+        let encoding = if is_marked { self.encoding } else { MessageEncoding::Positions };
+        let mut bytes = encoding.encode(request).map_err(|why| MessageError::NotUnderstood { why })?;
+        // A member outside the view has not announced what it reads.
+        if is_marked && peer.in_view {
+            bytes = span.inject(bytes, MAX_TRACED_BODY_BYTES);
+        }
+        Ok((peer.replica, bytes.into()))
+    }
+
+    /// Sends a request and waits for its answer.
+    pub(super) async fn send<R>(&self, handler: &str, call: HandlerCall, timeout: Duration) -> Result<R, MessageError>
+    where
+        R: DeserializeOwned + Send + 'static,
+    {
+        let HandlerCall { request, span } = call;
+        let answered = async {
+            let (peer, bytes) = request?;
+            self.call_without_metrics(peer, handler, bytes, timeout).await
+        };
+        span.finish(measure_call(&self.router.call_metrics, || EndpointKind::Handler.named(handler), answered).await)
+    }
+
+    async fn call_without_metrics<R>(
         &self,
+        peer: ReplicaId,
         handler: &str,
         bytes: Bytes,
         timeout: Duration,
@@ -72,15 +127,6 @@ impl NodeRef {
     where
         R: DeserializeOwned + Send + 'static,
     {
-        super::call_metrics::measure_call(&self.router.call_metrics, self.call_without_metrics(handler, bytes, timeout))
-            .await
-    }
-
-    async fn call_without_metrics<R>(&self, handler: &str, bytes: Bytes, timeout: Duration) -> Result<R, MessageError>
-    where
-        R: DeserializeOwned + Send + 'static,
-    {
-        let peer = self.live_replica()?;
         if handler.len() > MAX_HANDLER_NAME {
             return Err(self.undelivered_error(&UndeliveredReason::NoReceiver, handler));
         }
@@ -109,19 +155,21 @@ impl NodeRef {
             .map_err(|_| MessageError::Timeout { after: timeout })?
             .ok_or_else(|| self.router.local_node.node_stopped_error())?
         {
-            CallOutcome::Reply(body) => body.into_value().map_err(|why| answer_not_understood(&why)),
+            CallOutcome::Reply(body) => body.into_value().map_err(|error| {
+                let endpoint = EndpointKind::Handler.named(handler);
+                answer_not_understood(&self.router.report_undecoded("replies of", endpoint, peer, error))
+            }),
             CallOutcome::Refused(why) => Err(MessageError::Refused { why }),
             CallOutcome::Interrupted => Err(MessageError::Interrupted { node: self.node.to_string() }),
             CallOutcome::NotBegun(why, _) => Err(self.undelivered_error(&why, handler)),
         }
     }
 
-    /// The replica id of the live process with this node name. A process in the view is preferred.
-    fn live_replica(&self) -> Result<ReplicaId, MessageError> {
-        let status = self.router.local_node.status().ok_or_else(|| self.router.local_node.node_stopped_error())?;
-        let lives = |member: &&crate::engine::Member| member.node == self.node && member.liveness != Liveness::Down;
+    /// The live process with this node name. A process in the view is preferred.
+    fn live_member<'a>(&self, status: &'a Status) -> Result<&'a Member, MessageError> {
+        let lives = |member: &&Member| member.node == self.node && member.liveness != Liveness::Down;
         let found = status.members.iter().filter(lives).max_by_key(|member| member.in_view);
-        found.map(|member| member.replica).ok_or_else(|| MessageError::NoSuchNode { node: self.node.clone() })
+        found.ok_or_else(|| MessageError::NoSuchNode { node: self.node.clone() })
     }
 
     fn undelivered_error(&self, why: &UndeliveredReason, handler: &str) -> MessageError {

@@ -1,17 +1,16 @@
 //! The content of an application message: a header, and the encoded value of the application after it.
 
-use std::any::type_name;
-
 use bytes::Bytes;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::engine::{CastDropReason, MAX_APP_MESSAGE};
-use crate::typed::{decode_postcard, encode_postcard};
 use crate::wire::{self, Malformed};
 
 /// Maximum size of an encoded value, in bytes: an application message without its header.
 pub(super) const MAX_BODY_BYTES: usize = MAX_APP_MESSAGE - 512;
+
+/// Maximum size of an encoded value with a trace context, in bytes. It leaves room for the key of an entity.
+pub(super) const MAX_TRACED_BODY_BYTES: usize = MAX_BODY_BYTES - 2_048;
 
 /// The header of an application message. The value follows, if there is one.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -102,40 +101,6 @@ impl UndeliveredReason {
             Self::NotReachable => CastDropReason::NotReachable,
         }
     }
-}
-
-/// The limits of the encoding, for errors.
-const ENCODING_LIMITS_ERROR_HINT: &str = "messages have no field names, so they cannot use `#[serde(tag)]`, `untagged`, `flatten`, \
-                      `skip_serializing_if` or types such as `serde_json::Value`";
-
-/// Encodes a value. The error says why that is not possible.
-pub(super) fn encode_message_body<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, String> {
-    encode_message_to_vec(value).map(Bytes::from)
-}
-
-/// As [`encode_message_body`], for bytes that may never be shared.
-pub(crate) fn encode_message_to_vec<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, String> {
-    encode_postcard(value)
-        .map_err(|why| format!("a {} cannot be encoded ({why}); {ENCODING_LIMITS_ERROR_HINT}", type_name::<T>()))
-}
-
-/// As [`encode_message_body`], and checks that the bytes can be decoded. For messages whose receiver cannot report
-/// that.
-pub(super) fn encode_and_verify_body<T: Serialize + DeserializeOwned>(value: &T) -> Result<Bytes, String> {
-    let bytes = encode_message_body(value)?;
-    decode_message_body::<T>(&bytes).map(|_| bytes)
-}
-
-/// Decodes a value.
-pub(crate) fn decode_message_body<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    decode_postcard(bytes).map_err(|why| {
-        // postcard returns this error for a type that needs a self-describing format (`deserialize_any`).
-        if why == postcard::Error::WontImplement.to_string() {
-            format!("a {} cannot be decoded; {ENCODING_LIMITS_ERROR_HINT}", type_name::<T>())
-        } else {
-            format!("{} bytes that are no {}", bytes.len(), type_name::<T>())
-        }
-    })
 }
 
 /// Puts a header and an encoded value together.

@@ -1,28 +1,51 @@
 //! [`RoleProtocol`]: the types of the messages to a role.
 
+use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::packet::MAX_TRACED_BODY_BYTES;
+use super::span::MessageSpan;
+use crate::engine::Status;
+use crate::typed::message::{MessageEncoding, decode_message, encode_for_all};
+
 /// The types of the messages to a role, and of its answers.
 ///
-/// Use the same types on all nodes. They are sent in the format of postcard, in which fields and variants have an order
-/// and no names. Every [`DistrServer`](crate::DistrServer) whose messages can be encoded implements this trait with the
-/// types that it declares.
+/// Every [`DistrServer`](crate::DistrServer) whose messages can be encoded implements this trait with the types that it
+/// declares.
 ///
 /// # Limits
 ///
-/// A message cannot use `#[serde(tag)]`, `untagged`, `flatten`, a field that `skip_serializing_if` leaves out, or a
-/// type such as `serde_json::Value`. Send such a value as a text or as bytes. A value may be nested 256 levels deep.
+/// Without [`NAMED`](Self::NAMED), fields and variants are sent by position, in the format of postcard, and all nodes
+/// need the same types. Such a message cannot use `#[serde(tag)]`, `untagged`, `flatten`, a field that
+/// `skip_serializing_if` leaves out, or a type such as `serde_json::Value`. With names, it cannot hold `Some(None)` or
+/// `Some(())`. In both, a value may be nested 256 levels deep.
 ///
 /// The sender of such a call or cast gets [`MessageError::NotUnderstood`](super::MessageError::NotUnderstood). For such
 /// an answer, the caller gets [`MessageError::Refused`](super::MessageError::Refused). This also holds if the role runs
 /// on the sender's node, so that a program does not begin to fail when the role moves. For this check, the sender
 /// encodes and decodes each cast once, and also each call and answer that stays on its node.
 pub trait RoleProtocol: 'static {
+    /// Whether messages have the names of their fields and variants, so that their types can [change in a rolling
+    /// update](crate::versions).
+    const NAMED: bool = false;
+
     /// A call; an enum, if there are several kinds of calls.
     type Call: Serialize + DeserializeOwned + Send + 'static;
     /// The answer to a call.
     type Reply: Serialize + DeserializeOwned + Send + 'static;
     /// A message without an answer.
     type Cast: Serialize + DeserializeOwned + Send + 'static;
+}
+
+/// Encodes a cast, and checks that it can be decoded. It may be passed on to any member.
+pub(super) fn encode_cast<P: RoleProtocol>(
+    cast: &P::Cast,
+    status: &Status,
+    span: &MessageSpan,
+) -> Result<Bytes, String> {
+    let is_marked = status.all_read_marked_messages();
+    let bytes = if P::NAMED { encode_for_all(cast, is_marked)? } else { MessageEncoding::Positions.encode(cast)? };
+    decode_message::<P::Cast>(&bytes).map_err(|why| why.to_string())?;
+    Ok(if is_marked { span.inject(bytes, MAX_TRACED_BODY_BYTES) } else { bytes }.into())
 }

@@ -5,16 +5,24 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+
+use super::body::MessageBody;
 use super::call_metrics::measure_call;
-use super::delivery::Delivery;
+use super::delivery::{Delivered, Delivery};
+use super::endpoint::Endpoint;
 use super::error::answer_not_understood;
-use super::inbox::{InboxItem, MessageBody};
+use super::inbox::InboxItem;
 use super::message_key::MessageKey;
-use super::packet::{self, UndeliveredReason};
+use super::packet::UndeliveredReason;
+use super::protocol::encode_cast;
 use super::route::{Destination, Route};
 use super::router::{MessageRouter, check_body_size};
+use super::span::MessageSpan;
 use super::{MessageError, RoleProtocol};
 use crate::engine::CastDropReason;
+use crate::id::ReplicaId;
+use crate::typed::message::{DecodeError, MessageEncoding};
 
 /// A handle that sends messages to a role from any node; from [`Cluster::role`](crate::Cluster::role). Cloning is
 /// cheap. It does not keep the node alive.
@@ -45,6 +53,36 @@ impl<P: RoleProtocol> RoleRef<P> {
     pub(crate) fn is_located(&self) -> bool {
         self.route.is_located()
     }
+
+    pub(crate) fn endpoint(&self) -> Endpoint<'_> {
+        Endpoint::of_role(&self.route.role)
+    }
+
+    /// Makes a call within this span. Returns the answer, and the member that gave it.
+    pub(crate) async fn call_in_span(
+        &self,
+        call: P::Call,
+        timeout: Duration,
+        span: &MessageSpan,
+    ) -> Result<(P::Reply, ReplicaId), MessageError> {
+        let encoding = MessageEncoding::names_if(P::NAMED);
+        let call = async {
+            let Delivered { answer, by } = Delivery::call(call, encoding, timeout, span).run(&self.route).await?;
+            answer.check_encodable::<P::Reply>(encoding).map_err(|why| answer_not_understood(&why))?;
+            let reply = answer.into_value().map_err(|error| self.report_undecoded_reply(by, error))?;
+            Ok((reply, by))
+        };
+        measure_call(&self.route.router.call_metrics, || self.endpoint(), call).await
+    }
+
+    pub(crate) fn report_undecoded_reply(&self, from: ReplicaId, error: DecodeError) -> MessageError {
+        answer_not_understood(&self.route.router.report_undecoded("replies of", self.endpoint(), from, error))
+    }
+
+    fn encode_cast(&self, cast: &P::Cast, span: &MessageSpan) -> Result<Bytes, MessageError> {
+        let status = self.route.router.local_node.statuses.get();
+        encode_cast::<P>(cast, &status, span).map_err(|why| MessageError::NotUnderstood { why })
+    }
 }
 
 impl<P: RoleProtocol> RoleRef<P> {
@@ -69,12 +107,9 @@ impl<P: RoleProtocol> RoleRef<P> {
 
     /// [`RoleRef::call`] with this timeout.
     pub async fn call_within(&self, call: P::Call, timeout: Duration) -> Result<P::Reply, MessageError> {
-        let call = async {
-            let answer = Delivery::call(call, timeout).run(&self.route).await?;
-            let reply = answer.check_encodable::<P::Reply>().and_then(|()| answer.into_value());
-            reply.map_err(|why| answer_not_understood(&why))
-        };
-        measure_call(&self.route.router.call_metrics, call).await
+        let span = MessageSpan::call(|| self.endpoint());
+        let (reply, _) = span.finish(self.call_in_span(call, timeout, &span).await)?;
+        Ok(reply)
     }
 
     /// Sends a message without an answer to one instance. It does not wait for an instance or for room in the
@@ -92,7 +127,12 @@ impl<P: RoleProtocol> RoleRef<P> {
     ///
     /// [`MessageError`] if the message certainly does not arrive.
     pub fn cast(&self, cast: P::Cast) -> Result<(), MessageError> {
-        let bytes = packet::encode_and_verify_body(&cast).map_err(|why| MessageError::NotUnderstood { why })?;
+        let span = MessageSpan::send(|| self.endpoint());
+        span.finish(self.cast_in_span(cast, &span))
+    }
+
+    fn cast_in_span(&self, cast: P::Cast, span: &MessageSpan) -> Result<(), MessageError> {
+        let bytes = self.encode_cast(&cast, span)?;
         let relocated = self.route.relocated();
         let route = relocated.as_ref().unwrap_or(&self.route);
         let bytes = route.with_key(bytes);
@@ -101,7 +141,7 @@ impl<P: RoleProtocol> RoleRef<P> {
         let host = match route.choose(&status, || false) {
             Some(Destination::Local(inbox)) => {
                 let item = InboxItem::cast(MessageBody::Value(Box::new(cast)), status.replica, Some(bytes.clone()));
-                match inbox.push_local(route.key(), item) {
+                match inbox.push_local(route.key(), item.sent_in(span)) {
                     Ok(()) => return Ok(()),
                     Err((UndeliveredReason::Ended, _)) => route.next_remote_instance(&status),
                     Err((why, _)) => return Err(refused(why, status.node.as_str())),
@@ -136,11 +176,10 @@ impl<P: RoleProtocol> RoleRef<P> {
     ///
     /// Cancel safe: if the future is dropped, the message arrives once or not at all.
     pub async fn cast_within(&self, cast: P::Cast, timeout: Duration) -> Result<(), MessageError> {
-        let bytes = packet::encode_and_verify_body(&cast).map_err(|why| MessageError::NotUnderstood { why })?;
-        Delivery::cast(MessageBody::Value(Box::new(cast)), self.route.with_key(bytes), timeout)
-            .run(&self.route)
-            .await
-            .map(drop)
+        let span = MessageSpan::send(|| self.endpoint());
+        let bytes = self.route.with_key(span.finish(self.encode_cast(&cast, &span))?);
+        let delivery = Delivery::cast(MessageBody::Value(Box::new(cast)), bytes, timeout, &span);
+        span.finish(delivery.run(&self.route).await).map(drop)
     }
 
     /// Sends a message without an answer to all running instances, as [`RoleRef::cast`] does to one. Returns the
@@ -154,7 +193,11 @@ impl<P: RoleProtocol> RoleRef<P> {
     /// [`MessageError`] if it cannot be sent to any instance: there is no such role, the message is too large, or this
     /// node is gone. It is not an error if no instance runs: then the result is 0.
     pub fn broadcast(&self, cast: &P::Cast) -> Result<usize, MessageError> {
-        let bytes = packet::encode_and_verify_body(cast).map_err(|why| MessageError::NotUnderstood { why })?;
+        let span = MessageSpan::send(|| self.endpoint());
+        span.finish(self.encode_cast(cast, &span).and_then(|bytes| self.broadcast_encoded(&bytes)))
+    }
+
+    fn broadcast_encoded(&self, bytes: &Bytes) -> Result<usize, MessageError> {
         let route = &self.route;
         let mut told = 0;
         let status = route.status_if_role_known()?;
@@ -165,7 +208,7 @@ impl<P: RoleProtocol> RoleRef<P> {
             }
         }
         for host in route.remote_instances(&status) {
-            match route.router.send_cast(host.replica, &route.role, &bytes, false) {
+            match route.router.send_cast(host.replica, &route.role, bytes, false) {
                 Ok(()) => told += 1,
                 Err(why @ (UndeliveredReason::TooLarge(_) | UndeliveredReason::Gone)) => {
                     return Err(route.undelivered_error(&why, host.node.as_str(), Duration::ZERO));

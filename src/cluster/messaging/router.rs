@@ -13,16 +13,19 @@ use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::call_metrics::CallMetrics;
+use super::endpoint::Endpoint;
 use super::error::{HandlerError, MessageError};
 use super::inbox::{CallOutcome, Inbox, RemoteReplySender};
 use super::packet::{self, AppMessageHeader, MAX_BODY_BYTES, MessageTarget, UndeliveredReason};
 use super::pending_casts::PendingCasts;
 use super::topic_transport::TopicTransport;
+use super::undecoded::{DecodeFailure, UndecodedMessages};
 use crate::driver::channels::end_state::NodeShutdownState;
 use crate::driver::{AppMessages, Clock, Ended, EnqueueError, RoleTaskControl, WatchReceiver};
 use crate::engine::{AppMessage, CastDropReason, Status};
 use crate::id::{NodeId, ReplicaId};
 use crate::sync::IgnorePoison as _;
+use crate::typed::message::DecodeError;
 
 /// How long a reply, a cancellation or a broadcast stays queued for a peer that does not accept it.
 const REPLY_SEND_TIMEOUT: Duration = Duration::from_secs(30);
@@ -71,6 +74,7 @@ pub(crate) struct MessageRouter {
     started: Instant,
     calls: Mutex<PendingCalls>,
     pub(crate) call_metrics: Mutex<CallMetrics>,
+    pub(crate) undecoded: UndecodedMessages,
     roles: Mutex<BTreeMap<String, Arc<Inbox>>>,
     pub(super) pending_casts: Mutex<PendingCasts>,
     /// `None` once the node is gone.
@@ -135,6 +139,7 @@ impl MessageRouter {
             started: Instant::now(),
             calls,
             call_metrics: measured,
+            undecoded: UndecodedMessages::default(),
             roles,
             pending_casts: leftovers,
             handlers,
@@ -256,6 +261,18 @@ impl MessageRouter {
     /// Counts casts for this role or server that had returned `Ok`, and that were dropped.
     pub(crate) fn count_dropped_casts(&self, to: &str, why: CastDropReason, count: u64) {
         self.messaging.count_dropped_casts(to, why, count);
+    }
+
+    /// Notes for the doctor that a value did not decode, and returns the text of the error. `what` is the start of a
+    /// phrase that ends with the endpoint, such as `calls to`.
+    pub(crate) fn report_undecoded(&self, what: &str, at: Endpoint<'_>, from: ReplicaId, error: DecodeError) -> String {
+        let why = error.to_string();
+        let subject = format!("{what} {at}");
+        let writer = self.local_node.statuses.get().name_of(from);
+        if self.undecoded.add(DecodeFailure { subject: subject.clone(), writer: writer.clone(), error, count: 1 }) {
+            tracing::warn!(subject, writer, why, "a message cannot be decoded; the doctor counts further ones");
+        }
+        why
     }
 
     /// Sends a message that is not repeated or reported if it is lost.

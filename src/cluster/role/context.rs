@@ -6,14 +6,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::Semaphore;
 
 use crate::cluster::Cluster;
-use crate::cluster::messaging::{Inbox, KeyedInbox, Mailbox, RoleProtocol};
+use crate::cluster::messaging::{Inbox, KeyedInbox, Mailbox, MessageError, RoleProtocol};
 use crate::driver::{RoleNotReadyGuard, RoleTaskControl};
 use crate::roles::{FencingToken, RoleSpec};
 use crate::text::Escaped;
+use crate::typed::message::{decode_message, encode_for_all};
 
 /// Why a role's task failed. Any error and any text converts to it with `?` or `.into()`.
 pub type RoleError = Box<dyn Error + Send + Sync>;
@@ -249,6 +251,28 @@ impl RoleContext {
         }
         self.control.set_handover_state(state);
         Ok(())
+    }
+
+    /// As [`hand_over`](Self::hand_over), for a value whose type can [change in a rolling update](crate::versions). The
+    /// successor reads it with [`handed_over_as`](Self::handed_over_as).
+    ///
+    /// # Errors
+    /// [`MessageError::TooLarge`], and [`MessageError::NotUnderstood`] if the value cannot be encoded.
+    pub fn hand_over_named<T: Serialize + DeserializeOwned>(&self, state: &T) -> Result<(), MessageError> {
+        let all_take_names = self.cluster.status().all_read_marked_messages();
+        let state = encode_for_all(state, all_take_names).map_err(|why| MessageError::NotUnderstood { why })?;
+        self.hand_over(state)
+            .map_err(|error| MessageError::TooLarge { bytes: error.bytes, limit: Self::MAX_HANDED_OVER })
+    }
+
+    /// The value of [`handed_over`](Self::handed_over): from [`hand_over_named`](Self::hand_over_named), or from bytes
+    /// that the predecessor has encoded with postcard.
+    ///
+    /// # Errors
+    /// [`MessageError::NotUnderstood`] if it has another type.
+    pub fn handed_over_as<T: DeserializeOwned>(&self) -> Result<Option<T>, MessageError> {
+        let state = self.handed_over().map(|state| decode_message(state)).transpose();
+        state.map_err(|why| MessageError::NotUnderstood { why: why.to_string() })
     }
 
     /// Whether the task was asked to end.

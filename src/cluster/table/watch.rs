@@ -20,6 +20,7 @@ use super::skipped_rows::SkippedRowCounters;
 use crate::crdt::Value;
 use crate::driver::WatchReceiver;
 use crate::store::{self, ChangeSink, Origin};
+use crate::typed::message::decode_entry;
 use crate::typed::{ReplicaShareRows, RowError, TableValue, WatchedElements, decode_key, merge_replica_shares};
 
 /// Default maximum number of unread changes. Beyond it, the watcher misses the oldest.
@@ -124,12 +125,12 @@ impl<K: DeserializeOwned, V> Watch<K, V> {
         )
     }
 
-    /// A watch of plain rows in the compact encoding, and its sink.
-    pub(crate) fn of_rows(gone: WatchReceiver<bool>, skipped: SkippedRowCounters) -> (Self, WatchSink)
+    /// A watch of the entries of a presence, and its sink.
+    pub(crate) fn of_entries(gone: WatchReceiver<bool>, skipped: SkippedRowCounters) -> (Self, WatchSink)
     where
-        V: serde::Serialize + DeserializeOwned + 'static,
+        V: DeserializeOwned,
     {
-        Self::new(gone, skipped, None, decode_table_change::<K, crate::typed::Lww<V>>)
+        Self::new(gone, skipped, None, decode_entry_change)
     }
 
     /// Sets the function that removes the sink when the watch is dropped.
@@ -205,6 +206,20 @@ pub(super) fn decode_table_change<K: DeserializeOwned, T: TableValue>(
             Ok(Change { key: decode_key(key)?, old: None, new: None, origin: *origin })
         }
     }
+}
+
+fn decode_entry_change<K: DeserializeOwned, V: DeserializeOwned>(
+    raw: &UndecodedTableChange,
+) -> Result<Change<K, V>, RowError> {
+    let UndecodedTableChange::Row(store::RowChange { key, old, new, origin }) = raw else {
+        unreachable!("a presence reports only changes of rows")
+    };
+    Ok(Change {
+        key: decode_key(key)?,
+        old: old.as_ref().and_then(|row| decode_entry(row).ok()),
+        new: new.as_ref().map(|row| decode_entry(row)).transpose()?,
+        origin: *origin,
+    })
 }
 
 /// Decodes the key, and whether it had a value and has one now.

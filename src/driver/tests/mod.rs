@@ -146,6 +146,7 @@ fn joining_status(replica: ReplicaId) -> Arc<Status> {
         unconfirmed: false,
         aliases: Vec::new(),
         member_sets: Default::default(),
+        plain_readers: Default::default(),
     })
 }
 

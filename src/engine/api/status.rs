@@ -239,6 +239,9 @@ pub struct Status {
     pub(crate) aliases: Vec<SocketAddr>,
     #[serde(skip)]
     pub(crate) member_sets: Uncompared<MemberSets>,
+    /// The members of the view that read neither field names nor a trace context in a message, in order.
+    #[serde(skip)]
+    pub(crate) plain_readers: Uncompared<Vec<ReplicaId>>,
 }
 
 /// A field that `==` ignores, so that a status equals what is read back from its JSON.
@@ -276,6 +279,26 @@ impl Status {
         shard_count_of(&self.role(&first_shard_role_name(entity))?.spec)
     }
 
+    /// Whether messages to this member may have field names and a trace context.
+    pub(crate) fn reads_marked_messages(&self, member: ReplicaId) -> bool {
+        self.plain_readers.0.binary_search(&member).is_err()
+    }
+
+    /// The same for messages that may reach any member of the view.
+    pub(crate) fn all_read_marked_messages(&self) -> bool {
+        self.plain_readers.0.is_empty()
+    }
+
+    /// The name of a member, or else its replica id.
+    pub(crate) fn name_of(&self, replica: ReplicaId) -> String {
+        let member = self.members.iter().find(|member| member.replica == replica);
+        member.map_or_else(|| replica.to_string(), |member| member.node.to_string())
+    }
+
+    fn is_same_in_all_fields(&self, other: &Self) -> bool {
+        self == other && self.member_sets.0 == other.member_sets.0 && self.plain_readers.0 == other.plain_readers.0
+    }
+
     /// Whether all other known members are Down.
     pub(crate) fn is_alone(&self) -> bool {
         self.members.iter().all(|member| member.replica == self.replica || member.liveness == Liveness::Down)
@@ -308,7 +331,7 @@ impl StatusPublisher {
         if let Some(last) = &self.last {
             status.members.iter_mut().for_each(|member| member.keep_timestamp_if_unchanged(&last.members));
         }
-        if self.last.as_deref().is_some_and(|last| *last == status && last.member_sets.0 == status.member_sets.0) {
+        if self.last.as_deref().is_some_and(|last| last.is_same_in_all_fields(&status)) {
             return None;
         }
         let status = Arc::new(status);

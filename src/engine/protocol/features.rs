@@ -45,6 +45,9 @@ impl Features {
     /// The member answers as a witness: it confirms writes, and refuses those of an instance that was replaced.
     pub const WITNESS: Self = Self(256);
 
+    /// The member reads messages and presence entries that have field names or a trace context.
+    pub const MARKED_MESSAGES: Self = Self(512);
+
     /// The features of a node of release 0.1.1.
     pub const RELEASE_0_1_1: Self = Self(63);
 
@@ -58,7 +61,8 @@ impl Features {
             | Self::COMPACT_PROBES.0
             | Self::TIMELINE.0
             | Self::DIRECTORY_IDS.0
-            | Self::WITNESS.0,
+            | Self::WITNESS.0
+            | Self::MARKED_MESSAGES.0,
     );
 
     /// Whether this set has all features of the other one.

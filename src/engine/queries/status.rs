@@ -71,5 +71,6 @@ pub(in crate::engine) fn build_status(
         unconfirmed: cx.founding.is_unconfirmed,
         aliases: transport.member_aliases(members).collect(),
         member_sets: Uncompared(input.member_sets),
+        plain_readers: Uncompared(input.plain_readers.clone()),
     }
 }

@@ -33,6 +33,8 @@ pub(in crate::engine) struct RoleAssignmentInput {
     pub(in crate::engine) holdings: Vec<ClaimWithHolder>,
     pub(in crate::engine) roster_size: usize,
     pub(in crate::engine) member_sets: MemberSets,
+    /// The members of the view that lack [`Features::MARKED_MESSAGES`], in order.
+    pub(in crate::engine) plain_readers: Vec<ReplicaId>,
     pub(in crate::engine) balance: Balance,
     pub(in crate::engine) allows_rebalance: bool,
     /// Whether all members of the view have [`Features::ROLE_AGREEMENT`].
@@ -193,6 +195,7 @@ impl RoleManager {
             self.absent_hosts.on_view_changed();
         }
         self.input.member_sets = self.member_sets(members, &in_view);
+        self.input.plain_readers = self.system.members_without(Features::MARKED_MESSAGES, &in_view);
         let input = &mut self.input;
         let is_same = (input.roster_size, input.balance, input.allows_rebalance) == (roster, balance, calm)
             && input.live_outside_view == outside

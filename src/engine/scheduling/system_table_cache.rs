@@ -191,6 +191,11 @@ impl SystemTableCache {
         features.fold(Features::OURS, Features::intersection)
     }
 
+    /// Those of these members that do not announce a feature.
+    pub(in crate::engine) fn members_without(&self, feature: Features, among: &BTreeSet<ReplicaId>) -> Vec<ReplicaId> {
+        among.iter().copied().filter(|member| !self.protocol_features_of(*member).contains(feature)).collect()
+    }
+
     /// The fingerprint that each node reports.
     pub(in crate::engine) fn reported_fingerprints(&self) -> &BTreeMap<ReplicaId, Fingerprint> {
         &self.decoded.reports

@@ -129,6 +129,9 @@ pub enum Check {
     EntitiesRetry,
     /// Jobs have failed for good, and no one has retried or discarded them.
     JobsFailed,
+    /// This node could not decode a message of another node in the last five minutes, or cannot decode an entry of a
+    /// presence. The finding names the type and both nodes.
+    UndecodableMessages,
 }
 
 impl Check {

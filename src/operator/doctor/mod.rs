@@ -3,6 +3,7 @@
 mod entities;
 mod finding;
 mod local_setup;
+mod message_types;
 mod network_paths;
 mod peers;
 mod problems;
@@ -18,6 +19,7 @@ pub(crate) use local_setup::{
     ambiguous_address_finding, diagnose_discovery, diagnose_encryption, is_broadcast_strategy, no_interface_finding,
     sort_by_severity,
 };
+pub(crate) use message_types::diagnose_message_types;
 pub(crate) use network_paths::DoctorLocalNode;
 pub(crate) use peers::{diagnose_peers, duplicate_name_finding};
 pub(crate) use problems::{diagnose_members, overdue_timer_finding, presence_full_finding, problem_finding};

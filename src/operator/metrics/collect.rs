@@ -90,7 +90,7 @@ impl Metrics {
         let Vitals { tally, probes, .. } = vitals;
         let labels =
             vec![("version", env!("CARGO_PKG_VERSION").into()), ("protocol", MAX_PROTOCOL_VERSION.to_string().into())];
-        self.push("unisono_build_info", "The version of the library.", vec![Sample { labels, value: 1.0 }]);
+        self.push("unisono_build_info", "The version of the library.", vec![Sample::new(labels, 1.0)]);
         let phases = [Phase::Joining, Phase::Standalone, Phase::Clustered, Phase::Left];
         let is_now = phases.map(|phase| u64::from(phase == status.phase));
         let phases = ["joining", "standalone", "clustered", "left"].into_iter().zip(is_now);
@@ -140,9 +140,8 @@ impl Metrics {
         let Vitals { tally, stats, .. } = vitals;
         let samples = |at: usize| {
             let of = |(direction, counts): (&'static str, DatagramCounts)| {
-                DatagramCounts::KINDS.into_iter().zip(counts.0).map(move |(kind, numbers)| Sample {
-                    labels: vec![("direction", direction.into()), ("kind", kind.into())],
-                    value: numbers[at] as f64,
+                DatagramCounts::KINDS.into_iter().zip(counts.0).map(move |(kind, numbers)| {
+                    Sample::new(vec![("direction", direction.into()), ("kind", kind.into())], numbers[at] as f64)
                 })
             };
             [("sent", tally.sent), ("received", tally.received)].into_iter().flat_map(of).collect()
@@ -219,9 +218,8 @@ impl Metrics {
         }
         let column = |at: usize| by_name.iter().map(move |(name, values)| (name.clone(), values[at]));
         let lookups = ["ok", "error"].into_iter().enumerate().flat_map(|(at, result)| {
-            column(at).map(move |(name, value)| Sample {
-                labels: vec![("strategy", name.into()), ("result", result.into())],
-                value,
+            column(at).map(move |(name, value)| {
+                Sample::new(vec![("strategy", name.into()), ("result", result.into())], value)
             })
         });
         self.push("unisono_discovery_lookups_total", "Lookups of other nodes.", lookups.collect());
@@ -231,14 +229,23 @@ impl Metrics {
     }
 
     fn add_call_and_load_metrics(&mut self, cluster: &Cluster, stats: &EngineStats) {
-        let calls = *cluster.node.router.call_metrics.lock().ignore_poison();
+        let calls = cluster.node.router.call_metrics.lock().ignore_poison().clone();
         let results = ["ok", "timeout", "interrupted", "error"].into_iter().zip(calls.results);
         self.add_labeled_counts(
             ("unisono_calls_total", "Calls of this node to roles and handlers."),
             "result",
             results,
         );
-        self.add_histogram("unisono_call_seconds", "How long these calls took.", calls.times);
+        let labels = |kind: &'static str, name: String| vec![("kind", kind.into()), ("name", name.into())];
+        let mut series = vec![Sample::of_histogram(labels("(other)", "(other)".to_owned()), calls.other_times)];
+        for (kind, by_name) in calls.times {
+            for (name, times) in by_name {
+                series.push(Sample::of_histogram(labels(kind.label(), name), times));
+            }
+        }
+        let help = "How long these calls took, for the first 32 roles, entity types and handlers.";
+        let total = self.push_histograms("unisono_endpoint_call_seconds", help, series);
+        self.add_histogram("unisono_call_seconds", "How long these calls took.", total);
         let dropped = ("unisono_casts_dropped_total", "Casts that were accepted, and then dropped on this node.");
         self.add_labeled_counts(dropped, "reason", stats.casts_dropped.named_counters());
         let own =

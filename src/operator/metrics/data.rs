@@ -18,7 +18,7 @@ pub struct Metric {
     pub help: &'static str,
     /// Its kind.
     pub kind: MetricKind,
-    /// One for each combination of labels. A histogram has one, with its count.
+    /// One for each combination of labels. The value of a histogram is its count.
     pub samples: Vec<Sample>,
 }
 
@@ -30,7 +30,7 @@ pub enum MetricKind {
     Counter,
     /// It rises and falls.
     Gauge,
-    /// It counts durations.
+    /// It counts durations. This is the sum of all its series.
     Histogram(Histogram),
 }
 
@@ -42,6 +42,18 @@ pub struct Sample {
     pub labels: Vec<(&'static str, Cow<'static, str>)>,
     /// In seconds, in bytes or as a count, as the name of the metric says.
     pub value: f64,
+    /// The buckets, if the metric is a histogram.
+    pub histogram: Option<Histogram>,
+}
+
+impl Sample {
+    pub(super) fn new(labels: Vec<(&'static str, Cow<'static, str>)>, value: f64) -> Self {
+        Self { labels, value, histogram: None }
+    }
+
+    pub(super) fn of_histogram(labels: Vec<(&'static str, Cow<'static, str>)>, histogram: Histogram) -> Self {
+        Self { labels, value: histogram.count() as f64, histogram: Some(histogram) }
+    }
 }
 
 impl Metrics {
@@ -59,7 +71,7 @@ impl Metrics {
     /// Adds a metric without labels, for example one of the application. It is a counter if its name ends with
     /// `_total`, and otherwise a gauge. The name must be new, and consist of letters, digits and `_`.
     pub fn add(&mut self, name: &'static str, help: &'static str, value: f64) {
-        self.push(name, help, vec![Sample { labels: Vec::new(), value }]);
+        self.push(name, help, vec![Sample::new(Vec::new(), value)]);
     }
 
     /// The same with one label: a series for each of its values.
@@ -70,7 +82,7 @@ impl Metrics {
         label: &'static str,
         values: impl IntoIterator<Item = (L, f64)>,
     ) {
-        let sample = |(of, value): (L, f64)| Sample { labels: vec![(label, of.into())], value };
+        let sample = |(of, value): (L, f64)| Sample::new(vec![(label, of.into())], value);
         self.push(name, help, values.into_iter().map(sample).collect());
     }
 
@@ -80,7 +92,21 @@ impl Metrics {
     }
 
     pub(super) fn add_histogram(&mut self, name: &'static str, help: &'static str, histogram: Histogram) {
-        let samples = vec![Sample { labels: Vec::new(), value: histogram.count() as f64 }];
-        self.0.push(Metric { name, help, kind: MetricKind::Histogram(histogram), samples });
+        self.push_histograms(name, help, vec![Sample::of_histogram(Vec::new(), histogram)]);
+    }
+
+    /// Returns the sum of the series.
+    pub(super) fn push_histograms(
+        &mut self,
+        name: &'static str,
+        help: &'static str,
+        samples: Vec<Sample>,
+    ) -> Histogram {
+        let mut total = Histogram::default();
+        for histogram in samples.iter().filter_map(|sample| sample.histogram.as_ref()) {
+            total.merge(histogram);
+        }
+        self.0.push(Metric { name, help, kind: MetricKind::Histogram(total), samples });
+        total
     }
 }

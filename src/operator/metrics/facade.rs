@@ -70,15 +70,23 @@ fn export_metric(&Metric { name, help, kind, ref samples }: &Metric, before: Opt
             describe_gauge!(name, help);
             samples.iter().for_each(|sample| gauge!(name, to_metrics_crate_labels(sample)).set(sample.value));
         }
-        MetricKind::Histogram(now) => {
+        MetricKind::Histogram(_) => {
             describe_histogram!(name, help);
-            let before = match before {
-                Some(Metric { kind: MetricKind::Histogram(before), .. }) => *before,
-                _ => Default::default(),
-            };
-            for ((bound, count), (_, former)) in now.buckets().zip(before.buckets()) {
-                histogram!(name).record_many(bound.min(LAST_HISTOGRAM_BUCKET_SECONDS), (count - former) as usize);
+            for sample in samples {
+                let former =
+                    before.and_then(|before| before.samples.iter().find(|former| former.labels == sample.labels));
+                export_histogram(name, sample, former);
             }
         }
+    }
+}
+
+#[expect(clippy::cast_possible_truncation, reason = "the count of one interval is small")]
+fn export_histogram(name: &'static str, sample: &Sample, former: Option<&Sample>) {
+    let now = sample.histogram.unwrap_or_default();
+    let before = former.and_then(|former| former.histogram).unwrap_or_default();
+    let series = histogram!(name, to_metrics_crate_labels(sample));
+    for ((bound, count), (_, former)) in now.buckets().zip(before.buckets()) {
+        series.record_many(bound.min(LAST_HISTOGRAM_BUCKET_SECONDS), (count - former) as usize);
     }
 }

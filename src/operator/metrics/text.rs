@@ -7,7 +7,7 @@ use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet, 
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
 
-use super::data::{Metric, MetricKind, Metrics};
+use super::data::{Metric, MetricKind, Metrics, Sample};
 
 impl Metrics {
     /// The page in the format of OpenMetrics: `application/openmetrics-text; version=1.0.0; charset=utf-8`.
@@ -49,9 +49,9 @@ impl Collector for PrometheusCollector {
             let mut family = encoder.encode_descriptor(name, help, None, metric_type)?;
             for sample in samples {
                 if sample.labels.is_empty() {
-                    encode_prometheus_sample(&mut family, kind, sample.value)?;
+                    encode_prometheus_sample(&mut family, kind, sample)?;
                 } else {
-                    encode_prometheus_sample(&mut family.encode_family(&sample.labels)?, kind, sample.value)?;
+                    encode_prometheus_sample(&mut family.encode_family(&sample.labels)?, kind, sample)?;
                 }
             }
         }
@@ -59,11 +59,13 @@ impl Collector for PrometheusCollector {
     }
 }
 
-fn encode_prometheus_sample(encoder: &mut MetricEncoder<'_>, kind: &MetricKind, value: f64) -> fmt::Result {
+fn encode_prometheus_sample(encoder: &mut MetricEncoder<'_>, kind: &MetricKind, sample: &Sample) -> fmt::Result {
+    let value = sample.value;
     match kind {
         MetricKind::Counter => encoder.encode_counter::<NoLabelSet, _, f64>(&value, None),
         MetricKind::Gauge => encoder.encode_gauge(&value),
-        MetricKind::Histogram(histogram) => {
+        MetricKind::Histogram(_) => {
+            let histogram = sample.histogram.unwrap_or_default();
             let buckets: Vec<_> = histogram.buckets().collect();
             encoder.encode_histogram::<NoLabelSet>(histogram.sum().as_secs_f64(), histogram.count(), &buckets, None)
         }

@@ -6,7 +6,7 @@ use std::marker::PhantomData;
 use std::panic::AssertUnwindSafe;
 
 use crate::cluster::handle::Cluster;
-use crate::cluster::messaging::{KeyReceiver, Message, RoleProtocol};
+use crate::cluster::messaging::{KeyReceiver, Message, MessageSpan, Receipt, RoleProtocol};
 use crate::roles::FencingToken;
 
 /// What the task of an entity knows and can use. `K` is the type of its key.
@@ -23,6 +23,8 @@ pub struct EntityContext<K> {
 pub struct EntityMailbox<P: RoleProtocol> {
     /// A mailbox is unwind safe. The router behind this is not, but a mailbox only counts dropped casts there.
     receiver: AssertUnwindSafe<KeyReceiver>,
+    /// Of the last message.
+    span: MessageSpan,
     protocol: PhantomData<fn() -> P>,
 }
 
@@ -49,7 +51,11 @@ impl<K> EntityContext<K> {
 
     /// The calls to this entity. Use one mailbox at a time: of several that wait, only the last is woken.
     pub fn mailbox<P: RoleProtocol>(&self) -> EntityMailbox<P> {
-        EntityMailbox { receiver: AssertUnwindSafe(self.receiver.clone()), protocol: PhantomData }
+        EntityMailbox {
+            receiver: AssertUnwindSafe(self.receiver.clone()),
+            span: MessageSpan::default(),
+            protocol: PhantomData,
+        }
     }
 }
 
@@ -60,7 +66,19 @@ impl<P: RoleProtocol> EntityMailbox<P> {
     /// A call that is returned here counts as begun: its caller does not send it again. Calls and casts that still wait
     /// go to the successor. A call with other types than those of `P` is refused.
     pub async fn next(&mut self) -> Option<Message<P>> {
-        poll_fn(|context| self.receiver.poll_next(context)).await
+        self.span = MessageSpan::default();
+        let (message, receipt) = poll_fn(|context| self.receiver.poll_next(context)).await?;
+        self.span = receipt.span;
+        Some(message)
+    }
+
+    /// As [`Mailbox::span`](crate::role::Mailbox::span).
+    pub fn span(&self) -> tracing::Span {
+        self.span.to_span()
+    }
+
+    pub(super) fn next_with_receipt(&mut self) -> impl Future<Output = Option<(Message<P>, Receipt)>> {
+        poll_fn(|context| self.receiver.poll_next(context))
     }
 }
 

@@ -13,7 +13,7 @@ use crate::cluster::messaging::{MessageError, MessageKey, RoleProtocol, RoleRef}
 /// entity nor the node alive.
 #[non_exhaustive]
 pub struct EntityRef<P: RoleProtocol> {
-    shard: RoleRef<P>,
+    pub(super) shard: RoleRef<P>,
 }
 
 impl Cluster {

@@ -15,7 +15,7 @@ pub struct JobOptions {
     pub(super) start: JobStart,
 }
 
-/// Nodes of all releases must encode it alike.
+/// Nodes of all releases have these names.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) enum JobStart {
     #[default]

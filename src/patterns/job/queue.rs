@@ -14,11 +14,12 @@ use super::record::{JobCall, JobRecord, JobReply, NewJob};
 use super::spec::{entity_type_of, is_valid_queue_name};
 use super::status::{FailedJob, JobTable, QueueStatus};
 use crate::cluster::handle::Cluster;
+use crate::cluster::messaging::{EndpointKind, MessageError, MessageSpan};
 use crate::patterns::entity::saved::{SavedContext, SavedEntity};
 use crate::typed::agenda::Posting;
 use crate::typed::encode_key_for_layout;
+use crate::typed::message::MessageEncoding::Names;
 use crate::typed::saved::SAVED_LAYOUT;
-use crate::wire;
 
 /// A handle to a [job queue](crate::job); from [`Cluster::jobs`]. It does not keep the node alive.
 ///
@@ -83,8 +84,9 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
         options: JobOptions,
     ) -> impl Future<Output = Result<Enqueued, JobError>> + use<'_, J> {
         // Outside the future, which would otherwise need `J: Sync`.
-        let new = new_job(&self.cluster, &self.entity, job, options);
-        async move {
+        let span = MessageSpan::send(|| EndpointKind::Queue.named(&self.queue));
+        let new = new_job(&self.cluster, &self.entity, job, options, &span);
+        let enqueued = async move {
             let (id, new) = new?;
             match self.call(&id, JobCall::Enqueue(new)).await? {
                 JobReply::Full { capacity } => Err(JobError::Full {
@@ -93,7 +95,8 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
                 }),
                 reply => Ok(Enqueued { id, is_duplicate: matches!(reply, JobReply::Unchanged) }),
             }
-        }
+        };
+        async move { span.finish(span.instrument(enqueued).await) }
     }
 
     /// Removes a job in any state. If the queue had it, no further attempt begins.
@@ -174,8 +177,10 @@ impl<E: SavedEntity> SavedContext<E> {
         options: JobOptions,
     ) -> Result<String, JobError> {
         let entity = checked_entity_type(queue)?;
-        let (id, new) = new_job(self.cluster(), &entity, job, options)?;
-        let call = wire::encode(&JobCall::Enqueue(NewJob { is_from_outbox: true, ..new })).into();
+        let span = MessageSpan::send(|| EndpointKind::Queue.named(queue));
+        let (id, new) = span.finish(new_job(self.cluster(), &entity, job, options, &span))?;
+        let call =
+            Names.encode_unmarked(&JobCall::Post(new)).map_err(|why| MessageError::NotUnderstood { why })?.into();
         let posting = Posting { id: new_number(&self.cluster().node), entity, key: id.clone(), call };
         self.changes.postings.push(posting);
         Ok(id)
@@ -195,11 +200,14 @@ fn new_job<J: Serialize + DeserializeOwned>(
     entity: &str,
     job: &J,
     options: JobOptions,
+    span: &MessageSpan,
 ) -> Result<(String, NewJob), JobError> {
     let JobOptions { key, start } = options;
-    let new = NewJob { job: Payload::encode(job)?, start, has_key: key.is_some(), is_from_outbox: false };
+    let trace_context = span.context().cloned();
+    let new = NewJob { job: Payload::encode(job)?, start, has_key: key.is_some(), trace_context };
     let id = key.unwrap_or_else(|| new_job_id(&cluster.node, entity));
     encode_key_for_layout(&id, Some(SAVED_LAYOUT))?;
+    span.set_message_id(&id);
     Ok((id, new))
 }
 

@@ -8,6 +8,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::hosted::{HostedQueue, HostedQueues};
@@ -33,12 +34,17 @@ pub(crate) struct JobRecord {
     run: Option<u64>,
     /// Of the last attempt that failed.
     pub(super) error: Option<String>,
+    /// Of the span that has enqueued the job.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    trace_context: Option<Bytes>,
 }
 
-/// Nodes of all releases, and the outboxes in data directories, must encode it alike.
+/// Nodes of all releases, and the outboxes in data directories, have these names.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum JobCall {
     Enqueue(NewJob),
+    /// The same from an outbox, which keeps its job if the call fails.
+    Post(NewJob),
     Cancel,
     Retry,
     /// This and the next one come from the worker, with the number of its attempt.
@@ -46,13 +52,20 @@ pub(crate) enum JobCall {
     End(u64, AttemptEnd),
 }
 
+/// Defaults are left out, since an outbox counts against the size of its state.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct NewJob {
     pub(super) job: Payload,
+    #[serde(default, skip_serializing_if = "is_default")]
     pub(super) start: JobStart,
+    #[serde(default, skip_serializing_if = "is_default")]
     pub(super) has_key: bool,
-    /// An outbox keeps its job if the call fails.
-    pub(super) is_from_outbox: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) trace_context: Option<Bytes>,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -78,6 +91,7 @@ pub(crate) enum JobReply {
         job: Payload,
         attempt: u32,
         is_rescue: bool,
+        trace_context: Option<Bytes>,
     },
     /// The job has no attempt left, with this error.
     GaveUp(String),
@@ -91,7 +105,11 @@ impl SavedEntity for JobRecord {
     async fn call(&mut self, call: JobCall, context: &mut SavedContext<Self>) -> Result<JobReply, RoleError> {
         let queue = HostedQueues::of(&context.cluster().node).get(&context.entity).ok_or("this queue is not open")?;
         Ok(match call {
-            JobCall::Enqueue(new) => self.enqueue(new, &queue, context)?,
+            JobCall::Enqueue(new) => self.enqueue(new, &queue, context),
+            JobCall::Post(new) => match self.enqueue(new, &queue, context) {
+                JobReply::Full { capacity } => return Err(format!("the queue holds {capacity} jobs").into()),
+                reply => reply,
+            },
             JobCall::Cancel => self.cancel(&queue, context),
             JobCall::Retry => self.retry(context),
             JobCall::Begin(run) => self.begin(run, queue.spec.max_attempts, context),
@@ -110,30 +128,22 @@ impl SavedEntity for JobRecord {
 }
 
 impl JobRecord {
-    fn enqueue(
-        &mut self,
-        new: NewJob,
-        queue: &HostedQueue,
-        context: &mut SavedContext<Self>,
-    ) -> Result<JobReply, RoleError> {
+    fn enqueue(&mut self, new: NewJob, queue: &HostedQueue, context: &mut SavedContext<Self>) -> JobReply {
         if self.job.is_some() {
             context.changes.must_save = true;
-            return Ok(JobReply::Unchanged);
+            return JobReply::Unchanged;
         }
         let capacity = queue.spec.capacity;
         if queue.saved.states.with_agenda(|agenda| agenda.len(Lane::Alarm) + agenda.len(Lane::Failed)) >= capacity {
-            if new.is_from_outbox {
-                return Err(format!("the queue holds {capacity} jobs").into());
-            }
-            return Ok(JobReply::Full { capacity: capacity as u64 });
+            return JobReply::Full { capacity: capacity as u64 };
         }
-        *self = Self { job: Some(new.job), has_key: new.has_key, ..Self::default() };
+        *self = Self { job: Some(new.job), has_key: new.has_key, trace_context: new.trace_context, ..Self::default() };
         match new.start {
             JobStart::After(delay) => context.set_alarm(delay),
             JobStart::At(time) if time > context.cluster().now() => context.set_alarm_at(time),
             JobStart::At(_) | JobStart::AtOnce => context.set_alarm(Duration::ZERO),
         }
-        Ok(JobReply::Done)
+        JobReply::Done
     }
 
     fn cancel(&self, queue: &HostedQueue, context: &mut SavedContext<Self>) -> JobReply {
@@ -175,7 +185,7 @@ impl JobRecord {
             self.run = Some(run);
         }
         context.replace_alarm((!is_broken(Rule::RunningJobNotDue)).then(|| Chore::new(Due::AT_ONCE)));
-        JobReply::Begun { job, attempt: self.attempts, is_rescue }
+        JobReply::Begun { job, attempt: self.attempts, is_rescue, trace_context: self.trace_context.clone() }
     }
 
     fn end(&mut self, run: u64, end: AttemptEnd, context: &mut SavedContext<Self>) -> JobReply {
@@ -210,21 +220,23 @@ impl JobRecord {
 mod tests {
     use super::*;
     use crate::typed::{Encoding, Named, to_json};
-    use crate::wire;
 
     #[test]
     fn the_stored_forms_stay() {
         let job = Payload::encode(&7_u8).unwrap();
-        let record = JobRecord { job: Some(job.clone()), has_key: true, attempts: 2, run: Some(3), error: None };
+        let record =
+            JobRecord { job: Some(job.clone()), has_key: true, attempts: 2, run: Some(3), ..JobRecord::default() };
         let stored = b"\x85\xa3job\xc4\x01\x07\xa7has_key\xc3\xa8attempts\x02\xa3run\x03\xa5error\xc0";
         assert_eq!(*Named::bytes(&record, true).unwrap(), *stored);
         assert_eq!(to_json(&record).unwrap()["job"], 7);
-        let new = NewJob { job, start: JobStart::After(Duration::from_secs(5)), has_key: false, is_from_outbox: true };
-        assert_eq!(
-            wire::encode(&[JobCall::Enqueue(new), JobCall::Cancel, JobCall::Retry]),
-            [0, 1, 7, 1, 5, 0, 0, 1, 1, 2]
-        );
+        let start = JobStart::After(Duration::from_secs(5));
+        let new = NewJob { job, start, has_key: true, trace_context: None };
+        let posted =
+            b"\x81\xa4Post\x83\xa3job\xc4\x01\x07\xa5start\x81\xa5After\x82\xa4secs\x05\xa5nanos\x00\xa7has_key\xc3";
+        assert_eq!(*Named::bytes(&JobCall::Post(new), true).unwrap(), *posted);
         let replies = [JobReply::Done, JobReply::Unchanged, JobReply::Full { capacity: 9 }, JobReply::Aborted];
-        assert_eq!(wire::encode(&replies), [0, 1, 2, 9, 3]);
+        let names =
+            serde_json::json!([["Cancel", "Retry"], ["Done", "Unchanged", { "Full": { "capacity": 9 } }, "Aborted"]]);
+        assert_eq!(to_json(&([JobCall::Cancel, JobCall::Retry], replies)).unwrap(), names);
     }
 }

@@ -15,6 +15,7 @@ use super::ids::new_number;
 use super::payload::Payload;
 use super::record::{AttemptEnd, JobCall, JobRecord, JobReply};
 use super::spec::{QueueSpec, entity_type_of};
+use crate::cluster::messaging::{EndpointKind, MessageSpan};
 use crate::cluster::role::{RoleContext, RoleResult, format_error_chain};
 use crate::driver::panic_guard::catch_future_panic;
 use crate::engine::Event;
@@ -74,12 +75,21 @@ impl<'a> Attempt<'a> {
     }
 
     async fn run(mut self, handler: &JobHandler) {
-        let Ok(id) = self.due.key.decode() else { return };
+        let Ok(id) = self.due.key.decode::<String>() else { return };
         let mut reply = self.due.call::<JobRecord>(JobCall::Begin(self.number)).await;
-        if let Some(JobReply::Begun { job, attempt, is_rescue }) = reply {
+        if let Some(JobReply::Begun { job, attempt, is_rescue, trace_context }) = reply {
             self.queue.rescued.fetch_add(is_rescue.into(), Ordering::Relaxed);
+            let endpoint = EndpointKind::Queue.named(&self.queue.spec.name);
+            let span = trace_context.map(|context| MessageSpan::process(&context, endpoint)).unwrap_or_default();
+            span.set_message_id(&id);
             let context = JobContext { id, attempt, shard: self.due.context().clone() };
-            let end = self.run_handler(handler, &job, context).await;
+            let end = span.instrument(self.run_handler(handler, &job, context)).await;
+            match end {
+                AttemptEnd::Succeeded => {}
+                AttemptEnd::Interrupted => span.fail("Interrupted"),
+                AttemptEnd::Failed(..) => span.fail("Failed"),
+            }
+            drop(span);
             self.due.permit = None;
             reply = self.due.call::<JobRecord>(JobCall::End(self.number, end)).await;
         }

@@ -157,6 +157,18 @@ impl PresenceIndexState {
         entries.filter(|(id, _)| self.visibility.is_visible(id.replica)).map(|(id, value)| (*id, value))
     }
 
+    /// Up to `most` values of each visible owner.
+    pub(super) fn samples_by_owner(&self, most: usize) -> BTreeMap<ReplicaId, Vec<Value>> {
+        let mut samples: BTreeMap<ReplicaId, Vec<Value>> = BTreeMap::new();
+        for (id, value) in self.groups.values().flatten() {
+            let values = samples.entry(id.replica).or_default();
+            if values.len() < most && self.visibility.is_visible(id.replica) {
+                values.push(value.clone());
+            }
+        }
+        samples
+    }
+
     /// The replicas that have an entry in a group, visible or not, in order.
     pub(super) fn owners(&self, group: &[u8]) -> impl Iterator<Item = ReplicaId> {
         let mut last = None;

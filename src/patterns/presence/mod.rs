@@ -11,6 +11,7 @@
 mod config;
 mod error;
 mod index;
+mod named_entries;
 mod open;
 mod registry;
 mod row;

@@ -1,24 +1,36 @@
 //! A presence that is open on a node, with groups and values as bytes: its writes, and the task that follows the view.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, RwLockReadGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, RwLockReadGuard};
 use std::time::Duration;
 
 use serde::Serialize;
 
 use super::config::PresenceConfig;
 use super::index::{OwnerChange, PresenceIndex, PresenceIndexState};
+use super::named_entries::{NamedEntries, NamedEntry, NamedValue};
 use super::row::{MAX_GROUP_BYTES, PresenceId, encode_row_name, table_for_new_entry};
+use crate::cluster::messaging::DecodeFailure;
 use crate::cluster::node::Node;
 use crate::cluster::table::{LossyReceiver, SkippedRowCounters, TableContext, WriteError, lossy_channel};
+use crate::driver::panic_guard::catch_panic;
 use crate::driver::{NodeSpawner, WatchReceiver};
 use crate::engine::Status;
 use crate::id::ReplicaId;
 use crate::store::{StoreWriteError, StoredTable, TableName, encode_owner_row_key, thread_holds_store_lock};
+use crate::sync::IgnorePoison as _;
 use crate::typed::RowError;
+use crate::typed::message::DecodeError;
 
 /// Maximum number of unread [`OwnerChange`]s.
 const MAX_UNREAD_OWNER_CHANGES: usize = 16_384;
+
+/// How many entries of each owner the doctor decodes.
+const CHECKED_ENTRIES_PER_OWNER: usize = 64;
+
+/// Decodes an entry as the type of the application.
+pub(super) type EntryCheck = fn(&[u8]) -> Result<(), DecodeError>;
 
 /// What all handles, guards and watches of one presence share. It does not keep the node alive.
 pub(crate) struct OpenPresence {
@@ -27,6 +39,9 @@ pub(crate) struct OpenPresence {
     pub(super) context: Arc<TableContext>,
     pub(super) index: Arc<PresenceIndex>,
     pub(super) skipped: SkippedRowCounters,
+    /// Not set in a presence of the library.
+    pub(super) check_entry: OnceLock<EntryCheck>,
+    named: Mutex<NamedEntries>,
     tables: Vec<Arc<StoredTable>>,
     statuses: WatchReceiver<Arc<Status>>,
     spawner: NodeSpawner,
@@ -67,6 +82,8 @@ impl OpenPresence {
             schema,
             context: Arc::clone(&node.context),
             index,
+            check_entry: OnceLock::new(),
+            named: Mutex::new(NamedEntries { all_take_names: false, by_number: BTreeMap::new() }),
             tables,
             statuses: node.status_receiver(),
             spawner: node.spawner.clone(),
@@ -77,12 +94,13 @@ impl OpenPresence {
         presence
     }
 
-    /// Shows and hides owners until the node ends.
+    /// Shows and hides owners, and keeps named entries readable, until the node ends.
     async fn follow_status(self: Arc<Self>) {
         let gone = self.context.node_gone_signal();
         loop {
             let status = self.statuses.get();
             let expiry = self.update_visibility();
+            drop(self.lock_named_entries());
             tokio::select! {
                 biased;
                 _ = gone.wait_for(|gone| *gone) => return,
@@ -124,7 +142,54 @@ impl OpenPresence {
         let number = self.next_number.fetch_add(1, Ordering::Relaxed);
         let (table, name) = (table_for_new_entry(number, self.tables[0].len()), encode_row_name(number, group));
         self.put(table, &name, value, size_of::<u64>() + name.len() + value.len())?;
-        Ok(PresenceEntryGuard { presence: Arc::clone(self), table, number, name })
+        Ok(PresenceEntryGuard { presence: Arc::clone(self), table, number, name, is_named: false })
+    }
+
+    /// As [`track`](Self::track), for a value with names.
+    pub(super) fn track_named(
+        self: &Arc<Self>,
+        group: &[u8],
+        value: NamedValue,
+    ) -> Result<PresenceEntryGuard, WriteError> {
+        let mut named = self.lock_named_entries()?;
+        let mut guard = self.track(group, value.bytes(named.all_take_names))?;
+        guard.is_named = true;
+        named.by_number.insert(guard.number, NamedEntry { table: guard.table, name: guard.name.clone(), value });
+        Ok(guard)
+    }
+
+    /// Locks the named entries, and writes them again if the members now need the other encoding.
+    fn lock_named_entries(&self) -> Result<MutexGuard<'_, NamedEntries>, WriteError> {
+        // The store's lock is taken under this one.
+        if thread_holds_store_lock() {
+            return Err(StoreWriteError::Nested.into());
+        }
+        let mut named = self.named.lock().ignore_poison();
+        let all_take_names = self.statuses.get().all_read_marked_messages();
+        if named.all_take_names != all_take_names {
+            named.all_take_names = all_take_names;
+            for NamedEntry { table, name, value } in named.by_number.values() {
+                // The quota has accepted the entry before. So this fails only if the node has ended or leaves.
+                let _ = self.put(*table, name, value.bytes(all_take_names), 0);
+            }
+        }
+        Ok(named)
+    }
+
+    /// Decodes some entries of each visible owner. This runs code of the application.
+    pub(crate) fn decode_failures(&self) -> Vec<DecodeFailure> {
+        let Some(check) = self.check_entry.get() else { return Vec::new() };
+        let samples = self.read().samples_by_owner(CHECKED_ENTRIES_PER_OWNER);
+        let mut failures = Vec::new();
+        for (owner, values) in samples {
+            let mut errors = values.iter().filter_map(|value| catch_panic(|| check(value)).ok()?.err());
+            if let Some(error) = errors.next() {
+                let subject = format!("entries of the presence {}", self.config.name);
+                let writer = self.statuses.get().name_of(owner);
+                failures.push(DecodeFailure { subject, writer, error, count: 1 + errors.count() as u64 });
+            }
+        }
+        failures
     }
 
     /// Writes a row by which the presence grows by `growth` bytes.
@@ -138,7 +203,11 @@ impl OpenPresence {
         Ok(())
     }
 
-    fn remove(&self, table: usize, name: &[u8]) {
+    /// `named` is the number of the entry, if it has names.
+    fn remove(&self, table: usize, name: &[u8], named: Option<u64>) {
+        if let Some(number) = named {
+            self.named.lock().ignore_poison().by_number.remove(&number);
+        }
         // This fails only if the node has ended or leaves. Then the members delete all its rows.
         if let Ok(now) = self.context.now_if_running() {
             let _ = self.context.store.remove_own(now, self.tables[table].name(), name);
@@ -202,6 +271,7 @@ pub(crate) struct PresenceEntryGuard {
     table: usize,
     number: u64,
     name: Box<[u8]>,
+    pub(super) is_named: bool,
 }
 
 impl PresenceEntryGuard {
@@ -214,15 +284,25 @@ impl PresenceEntryGuard {
         let former = self.presence.tables[self.table].get(&key).map_or(0, |former| former.len());
         self.presence.put(self.table, &self.name, value, value.len().saturating_sub(former))
     }
+
+    pub(super) fn update_named(&self, value: NamedValue) -> Result<(), WriteError> {
+        let mut named = self.presence.lock_named_entries()?;
+        self.update(value.bytes(named.all_take_names))?;
+        if let Some(entry) = named.by_number.get_mut(&self.number) {
+            entry.value = value;
+        }
+        Ok(())
+    }
 }
 
 impl Drop for PresenceEntryGuard {
     fn drop(&mut self) {
+        let named = self.is_named.then_some(self.number);
         if !thread_holds_store_lock() {
-            return self.presence.remove(self.table, &self.name);
+            return self.presence.remove(self.table, &self.name, named);
         }
         // Writes cannot nest, so a task removes the row when the present write is over.
         let (presence, table, name) = (Arc::clone(&self.presence), self.table, std::mem::take(&mut self.name));
-        self.presence.spawner.spawn(async move { presence.remove(table, &name) });
+        self.presence.spawner.spawn(async move { presence.remove(table, &name, named) });
     }
 }

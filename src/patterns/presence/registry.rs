@@ -31,7 +31,8 @@ fn is_system_name(name: &str) -> bool {
 impl Cluster {
     /// The [presence](crate::presence) with this name. A [`PresenceConfig`] sets more than the name.
     ///
-    /// `G` is the type of the groups, and `V` that of the values. Every node must use the same types for a name.
+    /// `G` is the type of the groups, and `V` that of the values. Every node must use the same types for a name,
+    /// but the fields of `V` may differ if the presence is [named](Presence::named).
     ///
     /// The first call for a name indexes the entries that other nodes have tracked, and writes wait meanwhile. The
     /// presence then stays open until the node ends, so later calls are cheap.

@@ -8,22 +8,26 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::index::PresenceIndexState;
+use super::named_entries::NamedValue;
 use super::open::{OpenPresence, PresenceEntryGuard};
 use super::row::{MAX_GROUP_BYTES, PresenceId};
 use crate::cluster::table::{Watch, WriteError};
 use crate::crdt::Value;
-use crate::typed::{BorrowKey, Compact, Encoding, RowError, decode_value, encode_key};
+use crate::typed::message::{decode_entry, decode_message, mark_if_ambiguous};
+use crate::typed::{BorrowKey, RowError, encode_compact_checked, encode_key};
 
 /// Entries in groups, each of which lives as long as its guard and its node; see the [module](crate::presence).
 ///
 /// `G` is the type of the groups, such as a room. Equal groups must have equal encodings, as the keys of a table must.
-/// `()` gives a single group. `V` is the value of an entry, such as a user, in the [`Compact`] encoding.
+/// `()` gives a single group. `V` is the value of an entry, such as a user. It has the [`Compact`](crate::table::Compact) encoding,
+/// unless the presence is [named](Self::named).
 ///
 /// Get it from [`Cluster::presence`](crate::Cluster::presence). Cloning is cheap. It does not keep its node alive.
 /// After the node has ended, reads return the last state, and writes fail with [`WriteError::Gone`].
 #[doc(alias("Tracker", "pg"))]
 pub struct Presence<G, V> {
     shared: Arc<OpenPresence>,
+    is_named: bool,
     types: PhantomData<fn() -> (G, V)>,
 }
 
@@ -45,13 +49,25 @@ fn encode_group(group: &(impl Serialize + ?Sized)) -> Result<Vec<u8>, RowError> 
     }
 }
 
+fn encode_by_position<V: Serialize + DeserializeOwned>(value: &V) -> Result<Vec<u8>, RowError> {
+    encode_compact_checked(value).map(mark_if_ambiguous)
+}
+
 fn undecoded_entries(state: &PresenceIndexState, group: &[u8]) -> Vec<(PresenceId, Value)> {
     state.visible_entries(group).map(|(id, value)| (id, value.clone())).collect()
 }
 
 impl<G, V: Serialize + DeserializeOwned + 'static> Presence<G, V> {
     pub(super) fn new(shared: Arc<OpenPresence>) -> Self {
-        Self { shared, types: PhantomData }
+        shared.check_entry.get_or_init(|| |entry| decode_message::<V>(entry).map(drop));
+        Self { shared, is_named: false, types: PhantomData }
+    }
+
+    /// Lets the entries of this handle have the names of their fields and variants, so that their type can [change in
+    /// a rolling update](crate::versions). Readers take entries with and without names. Groups never have names.
+    #[must_use]
+    pub fn named(self) -> Self {
+        Self { is_named: true, ..self }
     }
 
     /// Adds an entry to a group, until the guard is dropped or this node ends.
@@ -67,12 +83,17 @@ impl<G, V: Serialize + DeserializeOwned + 'static> Presence<G, V> {
         G: BorrowKey<Q>,
         Q: Serialize + ?Sized,
     {
-        let (group, value) = (encode_group(group)?, Compact::bytes(value, true)?);
-        let guard = self.shared.track(&group, &value)?;
+        let group = encode_group(group)?;
+        let guard = if self.is_named {
+            self.shared.track_named(&group, NamedValue::encode(value)?)?
+        } else {
+            self.shared.track(&group, &encode_by_position(value)?)?
+        };
         Ok(Tracked { guard, value: PhantomData })
     }
 
-    /// The entries of a group, ordered by id. Entries that are not of the type `V` are left out.
+    /// The entries of a group, ordered by id. Entries that are not of the type `V` are left out, and are a
+    /// finding of the [doctor](crate::doctor).
     ///
     /// The read is local. Other groups add almost nothing to its cost.
     pub fn list<Q>(&self, group: &Q) -> Vec<(PresenceId, V)>
@@ -107,7 +128,7 @@ impl<G, V: Serialize + DeserializeOwned + 'static> Presence<G, V> {
         G: BorrowKey<Q>,
         Q: Serialize + ?Sized,
     {
-        let (watch, sink) = Watch::of_rows(self.shared.context.membership_end_signal(), self.shared.skipped.clone());
+        let (watch, sink) = Watch::of_entries(self.shared.context.membership_end_signal(), self.shared.skipped.clone());
         let Ok(group) = encode_group(group) else { return (Vec::new(), watch) };
         self.shared.catch_up();
         let index = Arc::clone(&self.shared.index);
@@ -121,7 +142,7 @@ impl<G, V: Serialize + DeserializeOwned + 'static> Presence<G, V> {
 
     /// Runs code of the application, so the caller must not hold the lock of the index.
     fn decode(&self, entries: Vec<(PresenceId, Value)>) -> Vec<(PresenceId, V)> {
-        let decode = |value: Value| self.shared.skipped.ok_or_count_decode_error(decode_value(&value));
+        let decode = |value: Value| self.shared.skipped.ok_or_count_decode_error(decode_entry(&value));
         entries.into_iter().filter_map(|(id, value)| Some((id, decode(value)?))).collect()
     }
 }
@@ -132,7 +153,10 @@ impl<V: Serialize + DeserializeOwned> Tracked<V> {
     /// # Errors
     /// [`WriteError`], as for [`Presence::track`]. The entry keeps its value.
     pub fn update(&self, value: &V) -> Result<(), WriteError> {
-        self.guard.update(&Compact::bytes(value, true)?)
+        if self.guard.is_named {
+            return self.guard.update_named(NamedValue::encode(value)?);
+        }
+        self.guard.update(&encode_by_position(value)?)
     }
 }
 
@@ -145,7 +169,7 @@ impl<V> Tracked<V> {
 
 impl<G, V> Clone for Presence<G, V> {
     fn clone(&self) -> Self {
-        Self { shared: Arc::clone(&self.shared), types: PhantomData }
+        Self { shared: Arc::clone(&self.shared), is_named: self.is_named, types: PhantomData }
     }
 }
 

@@ -34,6 +34,9 @@ pub trait DistrServer: Sized + Send + 'static {
     /// The value type of the table, such as [`Lww<u32>`](crate::Lww).
     type Value: TableValue<Value: Send>;
 
+    /// Its [`RoleProtocol::NAMED`](crate::role::RoleProtocol::NAMED).
+    const NAMED: bool = false;
+
     /// The table of this server, and how the server is run. Called once for each server, and for each start of a role,
     /// before anything else.
     fn config(&self) -> ServerConfig;

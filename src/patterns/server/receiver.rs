@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 
 use super::endpoint::{DistrServerMailboxMessage, ReplyTo, SharedDistrServerState};
 use super::{CallError, DistrServer, ServerState};
-use crate::cluster::messaging::MessageRouter;
+use crate::cluster::messaging::{MessageRouter, MessageSpan};
 use crate::engine::CastDropReason;
 
 /// The mailbox of one start, and the call that is being processed.
@@ -30,6 +30,9 @@ pub(super) struct DistrServerMailbox<S: DistrServer> {
 pub(super) trait RoleMessageSource<S: DistrServer>: Send {
     /// The next message; `None` when no more will come. Cancel safe.
     fn next(&mut self) -> Pin<Box<dyn Future<Output = Option<DistrServerMailboxMessage<S>>> + Send + '_>>;
+
+    /// The span of the last message, once.
+    fn take_span(&mut self) -> MessageSpan;
 
     /// Forwards a cast from a `LocalServer` to the next instance of the role, or counts it as dropped.
     fn forward_to_successor(&self, cast: &S::Cast);
@@ -87,6 +90,11 @@ impl<S: DistrServer> DistrServerMailbox<S> {
         } else {
             tokio::select! { biased; message = inside => message, message = outside => message }
         }
+    }
+
+    /// The span of the message that was just returned. One from a `LocalServer` has none.
+    pub(super) fn take_span(&mut self) -> MessageSpan {
+        self.role_source.as_mut().map(|source| source.take_span()).unwrap_or_default()
     }
 
     /// Notes the caller of the call that is being processed.

@@ -13,7 +13,7 @@ use super::node_servers::DistrServerRegistry;
 use super::receiver::{DistrServerMailbox, RoleMessageSource};
 use super::run::run_distr_server_without_restart;
 use super::{CallError, DistrServer, LocalServer, ServerContext, ServerLookupError, ServerState};
-use crate::cluster::messaging::{self, Mailbox, Responder, RoleProtocol};
+use crate::cluster::messaging::{self, Mailbox, MessageSpan, Responder, RoleProtocol};
 use crate::cluster::{Cluster, RoleContext, RoleResult};
 
 /// Opens the mailbox of a role as a source of messages for its server.
@@ -35,6 +35,8 @@ where
     S::Reply: Serialize + DeserializeOwned,
     S::Cast: Serialize + DeserializeOwned,
 {
+    const NAMED: bool = <S as DistrServer>::NAMED;
+
     type Call = S::Call;
     type Reply = S::Reply;
     type Cast = S::Cast;
@@ -56,6 +58,10 @@ where
                 messaging::Message::Cast(cast) => DistrServerMailboxMessage::Cast(cast),
             })
         })
+    }
+
+    fn take_span(&mut self) -> MessageSpan {
+        Mailbox::take_span(self)
     }
 
     fn forward_to_successor(&self, cast: &S::Cast) {

@@ -93,20 +93,27 @@ async fn run_distr_server_message_loop<S: DistrServer>(
     loop {
         // Messages and changes take turns, so that neither blocks the other permanently.
         changes_first = !changes_first;
-        let done = match next_distr_server_input(&context.stop, receiver, changes, changes_first).await {
+        let input = next_distr_server_input(&context.stop, receiver, changes, changes_first).await;
+        let span = receiver.take_span();
+        let done = match input {
             DistrServerInput::Stop => return Ok(()),
             DistrServerInput::Message(DistrServerMailboxMessage::Call(call, answer)) => {
                 receiver.set_current_caller(answer);
-                let reply = match server.handle_call(call, context).await {
+                let reply = match span.instrument(server.handle_call(call, context)).await {
                     Ok(reply) => Ok(Ok(reply)),
                     Err(error) => error.downcast::<Refusal>().map(|it| Err(CallError::Refused { why: it.why })),
                 };
                 reply.map(|reply| receiver.reply_to_current_call(reply))
             }
-            DistrServerInput::Message(DistrServerMailboxMessage::Cast(cast)) => server.handle_cast(cast, context).await,
+            DistrServerInput::Message(DistrServerMailboxMessage::Cast(cast)) => {
+                span.instrument(server.handle_cast(cast, context)).await
+            }
             DistrServerInput::Change(change) => server.handle_change(change, context).await,
         };
-        done.map_err(|error| format_error_chain(&*error))?;
+        if let Err(error) = done {
+            span.fail("Refused");
+            return Err(format_error_chain(&*error));
+        }
     }
 }
 

@@ -73,6 +73,6 @@ pub enum Missed {
     #[error("messages may be lost, because a member was not reached; read the state afresh and go on")]
     Unknown,
     /// One message arrived that cannot be decoded as the type of this subscriber.
-    #[error("a message cannot be decoded; use one type for a topic on all nodes")]
+    #[error("a message cannot be decoded; `doctor` names its publisher and the remedy")]
     Undecodable,
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::error::Missed;
 use super::flow::credit_for;
-use super::log::Creditor;
+use super::log::{Creditor, TopicMessage};
 use super::record::{MAX_TOPIC_NAME_BYTES, TopicPacket, TopicRecord};
 use super::state::TopicHubState;
 use crate::driver::WatchReceiver;
@@ -37,18 +37,19 @@ impl TopicHubState {
             match TopicRecord::split_off(&mut rest) {
                 Ok((TopicRecord::Message { takes_credit, .. }, message)) => {
                     self.counters.received += 1;
-                    items.push((Ok(records.slice_ref(message)), takes_credit.then_some(Creditor::Peer(from))));
+                    let bytes = records.slice_ref(message);
+                    items.push(Ok(TopicMessage { bytes, publisher: Creditor::Peer(from), takes_credit }));
                 }
-                Ok((notice, _)) => items.extend(self.on_notice(from, topic, notice, status).map(|it| (Err(it), None))),
+                Ok((notice, _)) => items.extend(self.on_notice(from, topic, notice, status).map(Err)),
                 Err(Malformed) => {
-                    items.push((Err(Missed::Unknown), None));
+                    items.push(Err(Missed::Unknown));
                     break;
                 }
             }
         }
-        if !items.is_empty() && !self.deliver(topic, |log| items.drain(..).for_each(|(it, by)| log.push(it, by))) {
-            let messages = items.iter().filter_map(|(item, creditor)| creditor.and(item.as_ref().ok()));
-            self.links.owe_credit(from, topic, messages.map(|message| credit_for(message.len())).sum());
+        if !items.is_empty() && !self.deliver(topic, |log| items.drain(..).for_each(|item| log.push(item))) {
+            let messages = items.iter().flatten().filter(|message| message.takes_credit);
+            self.links.owe_credit(from, topic, messages.map(|message| credit_for(message.bytes.len())).sum());
         }
     }
 

@@ -27,16 +27,22 @@ const MAX_UNREAD_REPORTS: u64 = 4_096;
 /// Once it is empty, a log with memory for more entries than this frees it.
 const MAX_EMPTY_LOG_CAPACITY: usize = 64;
 
-/// The node of a waiting publisher.
+/// The node of a publisher.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Creditor {
     Local,
     Peer(ReplicaId),
 }
 
+#[derive(Clone)]
+pub(super) struct TopicMessage {
+    pub(super) bytes: Bytes,
+    pub(super) publisher: Creditor,
+    pub(super) takes_credit: bool,
+}
+
 struct TopicLogEntry {
-    item: Result<Bytes, Missed>,
-    creditor: Option<Creditor>,
+    item: Result<TopicMessage, Missed>,
     unread_by: usize,
 }
 
@@ -55,7 +61,7 @@ struct TopicLogPosition {
 impl TopicLogPosition {
     fn pass(&mut self, entry: &TopicLogEntry) {
         self.entries += 1;
-        self.without_credit += u64::from(entry.creditor.is_none() && entry.item.is_ok());
+        self.without_credit += u64::from(entry.item.as_ref().is_ok_and(|message| !message.takes_credit));
         self.reports += u64::from(entry.item.is_err());
         match entry.item {
             Err(Missed::Unknown) => self.unknown_losses += 1,
@@ -136,11 +142,11 @@ impl TopicLog {
     }
 
     /// Appends a message or a loss. The caller then wakes the subscribers.
-    pub(super) fn push(&mut self, item: Result<Bytes, Missed>, creditor: Option<Creditor>) {
-        if let (Ok(message), Some(_)) = (&item, creditor) {
-            self.unread_credit += credit_for(message.len());
+    pub(super) fn push(&mut self, item: Result<TopicMessage, Missed>) {
+        if let Ok(TopicMessage { bytes, takes_credit: true, .. }) = &item {
+            self.unread_credit += credit_for(bytes.len());
         }
-        let entry = TopicLogEntry { item, creditor, unread_by: self.subscribers };
+        let entry = TopicLogEntry { item, unread_by: self.subscribers };
         self.tail.pass(&entry);
         self.entries.push_back(entry);
         self.trim();
@@ -157,7 +163,11 @@ impl TopicLog {
     }
 
     /// The next item of a subscriber; `None` after the last item of a closed log.
-    pub(super) fn poll_next(&mut self, cursor: &mut TopicCursor, waker: &Waker) -> Poll<Option<Result<Bytes, Missed>>> {
+    pub(super) fn poll_next(
+        &mut self,
+        cursor: &mut TopicCursor,
+        waker: &Waker,
+    ) -> Poll<Option<Result<TopicMessage, Missed>>> {
         let before = cursor.position;
         self.skip_dropped(cursor);
         while self.tail.without_credit - cursor.position.without_credit > cursor.capacity {
@@ -191,7 +201,7 @@ impl TopicLog {
         }
     }
 
-    fn advance(&mut self, cursor: &mut TopicCursor) -> Option<&Result<Bytes, Missed>> {
+    fn advance(&mut self, cursor: &mut TopicCursor) -> Option<&Result<TopicMessage, Missed>> {
         let entry = self.entries.get_mut(usize::try_from(cursor.position.entries - self.head.entries).ok()?)?;
         entry.unread_by -= 1;
         cursor.position.pass(entry);
@@ -207,8 +217,8 @@ impl TopicLog {
                 || self.unread_credit > MAX_UNREAD_CREDIT)
         {
             self.head.pass(oldest);
-            if let (Ok(message), Some(creditor)) = (&oldest.item, oldest.creditor) {
-                let credit = credit_for(message.len());
+            if let Ok(TopicMessage { ref bytes, publisher: creditor, takes_credit: true }) = oldest.item {
+                let credit = credit_for(bytes.len());
                 self.unread_credit -= credit;
                 let freed = self.freed.entry(creditor).or_default();
                 *freed += credit;

@@ -38,7 +38,7 @@ impl TopicHubState {
             self.for_each_log(|log| log.retain_creditors(|peer| members.contains_key(&peer)));
         }
         if is_loss {
-            self.for_each_log(|log| log.push(Err(Missed::Unknown), None));
+            self.for_each_log(|log| log.push(Err(Missed::Unknown)));
         }
         if self.links.by_peer.len() > members.len() + MAX_LINKS_TO_FORMER_MEMBERS {
             self.links.by_peer.retain(|peer, _| members.contains_key(peer));
@@ -52,7 +52,7 @@ impl TopicHubState {
             self.reset_link(peer, true);
             self.reset_link(peer, false);
         }
-        self.for_each_log(|log| log.push(Err(Missed::Unknown), None));
+        self.for_each_log(|log| log.push(Err(Missed::Unknown)));
     }
 
     fn for_each_log(&mut self, act: impl Fn(&mut TopicLog)) {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::flow::{CREDIT_WINDOW, TopicFlow, credit_for};
-use super::log::Creditor;
+use super::log::{Creditor, TopicMessage};
 use super::record::TopicRecord;
 use super::state::{TopicEntry, TopicHubState};
 use crate::id::ReplicaId;
@@ -107,7 +107,8 @@ impl TopicHubState {
         if let Some(local) = &mut entry.local {
             local.used_credit += if takes_credit { credit_for(message.len()) } else { 0 };
             sent.taken += 1;
-            self.deliver(topic, |log| log.push(Ok(message.into()), takes_credit.then_some(Creditor::Local)));
+            let message = TopicMessage { bytes: message.into(), publisher: Creditor::Local, takes_credit };
+            self.deliver(topic, |log| log.push(Ok(message)));
         }
         sent
     }

@@ -17,8 +17,9 @@ use super::record::{MAX_TOPIC_MESSAGE_BYTES, MAX_TOPIC_NAME_BYTES};
 use super::state::TopicHubState;
 use super::subscription::Subscription;
 use crate::cluster::handle::Cluster;
-use crate::cluster::messaging::encode_message_to_vec;
+use crate::cluster::messaging::{EndpointKind, MessageSpan};
 use crate::patterns::presence::OpenPresence;
+use crate::typed::message::{MessageEncoding, encode_for_all};
 
 /// Messages of type `T` under one name; see the [module](crate::topic).
 ///
@@ -29,11 +30,16 @@ pub struct Topic<T> {
     cluster: Cluster,
     hub: Arc<TopicHub>,
     interests: Arc<OpenPresence>,
+    /// Set if the topic is named.
+    encode_named: Option<EncodeForAll<T>>,
     message: PhantomData<fn(T) -> T>,
 }
 
+type EncodeForAll<T> = fn(&T, bool) -> Result<Vec<u8>, String>;
+
 impl Cluster {
-    /// The [topic](crate::topic) with this name. Every node must use the same type `T` for a name.
+    /// The [topic](crate::topic) with this name. Every node must use the same type `T` for a name,
+    /// unless the topic is [named](Topic::named).
     ///
     /// A topic is not created or declared: this call is cheap, and sends nothing.
     ///
@@ -46,7 +52,14 @@ impl Cluster {
         }
         let hub = TopicHub::of(self);
         let interests = hub.open(self).ok_or(TopicError::Nested)?;
-        Ok(Topic { name: name.into(), cluster: self.clone_non_owning(), hub, interests, message: PhantomData })
+        Ok(Topic {
+            name: name.into(),
+            cluster: self.clone_non_owning(),
+            hub,
+            interests,
+            encode_named: None,
+            message: PhantomData,
+        })
     }
 }
 
@@ -54,6 +67,16 @@ impl<T> Topic<T> {
     /// The name.
     pub fn name(&self) -> &str {
         &self.name
+    }
+
+    /// Lets the messages of this handle have the names of their fields and variants, so that their type can [change in
+    /// a rolling update](crate::versions). Subscribers read messages with and without names.
+    #[must_use]
+    pub fn named(self) -> Self
+    where
+        T: Serialize + DeserializeOwned,
+    {
+        Self { encode_named: Some(encode_for_all::<T>), ..self }
     }
 
     /// Subscribes to the messages from now on. Those of this node arrive at once, and those of all nodes after
@@ -89,32 +112,35 @@ impl<T> Topic<T> {
         let status = self.cluster.status();
         let name = |node: &Creditor| match node {
             Creditor::Local => status.node.to_string(),
-            Creditor::Peer(peer) => {
-                let member = status.members.iter().find(|member| member.replica == *peer);
-                member.map_or_else(|| peer.to_string(), |member| member.node.to_string())
-            }
+            Creditor::Peer(peer) => status.name_of(*peer),
         };
         TopicError::Full { nodes: nodes.iter().map(name).collect(), after }
     }
 }
 
-fn encode<T: Serialize>(message: &T) -> Result<Vec<u8>, TopicError> {
-    let bytes = encode_message_to_vec(message).map_err(|why| TopicError::Encode { why })?;
-    if bytes.len() > MAX_TOPIC_MESSAGE_BYTES {
-        return Err(TopicError::TooLarge { bytes: bytes.len(), limit: MAX_TOPIC_MESSAGE_BYTES });
-    }
-    Ok(bytes)
-}
-
 impl<T: Serialize> Topic<T> {
+    fn encode(&self, message: &T, span: &MessageSpan) -> Result<Vec<u8>, TopicError> {
+        let may_mark = || self.hub.statuses.get().all_read_marked_messages();
+        let encoded = match self.encode_named {
+            Some(encode) => encode(message, may_mark()),
+            None => MessageEncoding::Positions.encode(message),
+        };
+        let bytes = encoded.map_err(|why| TopicError::Encode { why })?;
+        if bytes.len() > MAX_TOPIC_MESSAGE_BYTES {
+            return Err(TopicError::TooLarge { bytes: bytes.len(), limit: MAX_TOPIC_MESSAGE_BYTES });
+        }
+        Ok(if span.context().is_some() && may_mark() { span.inject(bytes, MAX_TOPIC_MESSAGE_BYTES) } else { bytes })
+    }
+
     /// Publishes a message, and never waits. Where there is no room, messages are dropped, and the subscribers there
     /// get [`Missed`](crate::topic::Missed). The result is exported as [`topic::Sent`](crate::topic::Sent).
     ///
     /// # Errors
     /// [`TopicError::TooLarge`] above 64 KiB, [`TopicError::Encode`] and [`TopicError::Gone`].
     pub fn publish(&self, message: &T) -> Result<PublishOutcome, TopicError> {
-        let message = encode(message)?;
-        self.with_flows(|state| state.publish(&self.name, message, false))
+        let span = MessageSpan::send(|| EndpointKind::Topic.named(&self.name));
+        let message = span.finish(self.encode(message, &span))?;
+        span.finish(self.with_flows(|state| state.publish(&self.name, message, false)))
     }
 
     /// Waits until all subscribers on all nodes have room for a message, and then publishes it. So a publisher goes at
@@ -132,7 +158,13 @@ impl<T: Serialize> Topic<T> {
     /// # Errors
     /// [`TopicError::Full`] names the nodes that had no room. Otherwise as [`Topic::publish`].
     pub async fn publish_within(&self, message: &T, timeout: Duration) -> Result<PublishOutcome, TopicError> {
-        let (mut message, mut began) = (encode(message)?, None);
+        let span = MessageSpan::send(|| EndpointKind::Topic.named(&self.name));
+        let message = span.finish(self.encode(message, &span))?;
+        span.finish(self.publish_when_room(message, timeout).await)
+    }
+
+    async fn publish_when_room(&self, mut message: Vec<u8>, timeout: Duration) -> Result<PublishOutcome, TopicError> {
+        let mut began = None;
         // A loop that always finds room must still let other tasks run.
         tokio::task::coop::consume_budget().await;
         loop {
@@ -163,6 +195,7 @@ impl<T> Clone for Topic<T> {
             cluster: self.cluster.clone(),
             hub: Arc::clone(&self.hub),
             interests: Arc::clone(&self.interests),
+            encode_named: self.encode_named,
             message: PhantomData,
         }
     }

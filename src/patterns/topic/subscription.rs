@@ -16,12 +16,13 @@ use tokio::time::Instant;
 use super::error::{Missed, TopicError};
 use super::hub::TopicHub;
 use super::local::{LocalTopic, SharedTopicLog};
-use super::log::TopicCursor;
+use super::log::{Creditor, TopicCursor, TopicMessage};
 use crate::cluster::handle::Cluster;
-use crate::cluster::messaging::decode_message_body;
+use crate::cluster::messaging::{EndpointKind, MessageSpan};
 use crate::cluster::table::WaitError;
 use crate::engine::ReplicateTo;
 use crate::patterns::presence::OpenPresence;
+use crate::typed::message::MessageParts;
 
 const DEFAULT_SUBSCRIPTION_CAPACITY: usize = 1_024;
 
@@ -37,7 +38,8 @@ pub struct Subscription<T> {
     cursor: TopicCursor,
     /// The place of the interest among the declarations of this node.
     declaration: u64,
-    has_logged_decode_error: bool,
+    /// Of the last message.
+    span: MessageSpan,
     message: PhantomData<fn() -> T>,
 }
 
@@ -56,7 +58,7 @@ impl<T> Subscription<T> {
         });
         let (log, cursor, declared) = joined.ok_or_else(|| TopicError::Gone(hub.context.node_end_reason()))?;
         let (declaration, message) = (declared.unwrap_or_default(), PhantomData);
-        let mut this = Self { topic, cluster, hub, log, cursor, declaration, has_logged_decode_error: false, message };
+        let mut this = Self { topic, cluster, hub, log, cursor, declaration, span: MessageSpan::default(), message };
         if declared.is_none() {
             // If another subscriber has declared the interest meanwhile, this entry is dropped, outside the lock.
             let mut entry = Some(interests.track(this.topic.as_bytes(), &[]).map_err(TopicError::Interest)?);
@@ -70,6 +72,12 @@ impl<T> Subscription<T> {
             });
         }
         Ok(this)
+    }
+
+    /// The span of the last message, if that was published within a [trace](crate::traces), and otherwise a disabled
+    /// one. It has a link to the publisher's span, and ends when you ask for the next message.
+    pub fn span(&self) -> tracing::Span {
+        self.span.to_span()
     }
 
     /// Sets how many messages of [`Topic::publish`](crate::topic::Topic::publish) may be unread: 1,024 by default, and
@@ -120,11 +128,19 @@ impl<T: DeserializeOwned> Subscription<T> {
         poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
     }
 
-    fn decode(&mut self, message: &[u8]) -> Result<T, Missed> {
-        decode_message_body(message).map_err(|why| {
-            if !std::mem::replace(&mut self.has_logged_decode_error, true) {
-                tracing::warn!(topic = &*self.topic, why, "a subscriber cannot decode a message");
-            }
+    fn decode(&mut self, message: &TopicMessage) -> Result<T, Missed> {
+        let MessageParts { encoding, trace_context, value } = MessageParts::split(&message.bytes);
+        let endpoint = EndpointKind::Topic.named(&self.topic);
+        if !trace_context.is_empty() {
+            self.span = MessageSpan::process(trace_context, endpoint);
+        }
+        encoding.decode_unmarked(value).map_err(|error| {
+            let publisher = match message.publisher {
+                Creditor::Local => self.cluster.replica(),
+                Creditor::Peer(peer) => peer,
+            };
+            self.cluster.node.router.report_undecoded("messages on", endpoint, publisher, error);
+            self.span.fail("NotUnderstood");
             Missed::Undecodable
         })
     }
@@ -137,6 +153,7 @@ impl<T: DeserializeOwned> Stream for Subscription<T> {
         // A busy topic must still let other tasks run.
         let budget = ready!(tokio::task::coop::poll_proceed(context));
         let this = self.get_mut();
+        this.span = MessageSpan::default();
         let mut log = this.log.lock();
         let (next, due) = (log.poll_next(&mut this.cursor, context.waker()), std::mem::take(&mut log.due));
         drop(log);

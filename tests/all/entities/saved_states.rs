@@ -70,9 +70,9 @@ note!(
     OneWayNote {
         text: String,
         #[serde(default)]
-        extra: serde_json::Value
+        extra: Option<Option<u8>>
     },
-    |note, text, _| note.text += &text
+    |note, text, _| *note = OneWayNote { text, extra: Some(None) }
 );
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -4,7 +4,8 @@ use std::io::Cursor;
 
 use unisono::Builder;
 use unisono::config::TimingConfig;
-use unisono::testkit::Skew;
+use unisono::internal::engine::Features;
+use unisono::testkit::{NetworkRule, NodeOptions, Skew};
 
 use super::*;
 use crate::workloads::backups::export;
@@ -166,5 +167,25 @@ fn new_jobs_avoid_a_shard_that_waits_for_a_long_job_to_end() {
         let host = cluster.node("host");
         tokio::join!(enqueue, host.leave()).1.unwrap();
         assert!(all_runs().len() == 20 && all_runs().iter().all(Run::has_succeeded));
+    });
+}
+
+#[test]
+fn jobs_run_once_beside_a_released_node_and_outlast_their_host() {
+    with_office(queue_spec(), async |cluster, third| {
+        cluster.set_engine_options("old", NodeOptions::named("old").features(Features::RELEASE_0_1_1));
+        cluster.start("old", |builder| builder).await.unwrap();
+        cluster.settle().await.unwrap();
+        // The released node gets every row, but its copy must not count.
+        let hidden = ["next", "third"].map(|name| cluster.index(name));
+        let cut = cluster.network().add(NetworkRule::cut().from(&[cluster.index("host")]).to(&hidden));
+        let host = cluster.node("host");
+        let early = tokio::time::timeout(SECOND / 2, queue(&host).enqueue(&Work::new(1))).await;
+        assert!(early.is_err() && runs(1).is_empty(), "{early:?}");
+        cut.heal();
+        queue(&third).enqueue_with(&Work::new(2), JobOptions::new().delay(10 * SECOND)).await.unwrap();
+        cluster.crash("host");
+        cluster.advance(LONG).await;
+        assert_eq!((successes(2), counts(&third)), (1, [0, 0, 0]));
     });
 }

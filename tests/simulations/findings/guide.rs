@@ -6,7 +6,8 @@ use super::*;
 const GUIDE: &str = include_str!("../../../docs/operations.md");
 
 /// The conditions that need real time, the feature `storage` or a real interface, and the test that provokes each.
-const PROVOKED_ELSEWHERE: [(&str, Check, &str); 11] = [
+const PROVOKED_ELSEWHERE: [(&str, Check, &str); 12] = [
+    ("NotUnderstood", Check::UndecodableMessages, include_str!("../../all/versions/mod.rs")),
     ("EntityStartSlow", Check::EntitiesHang, include_str!("../../all/entities/isolation.rs")),
     ("EntityRetries", Check::EntitiesRetry, include_str!("../../all/entities/alarms.rs")),
     ("JobFailed", Check::JobsFailed, include_str!("../../all/jobs/lifecycle.rs")),

@@ -50,6 +50,7 @@ fn example_snapshot() -> ClusterSnapshot {
         unconfirmed: false,
         aliases: Vec::new(),
         member_sets: Default::default(),
+        plain_readers: Default::default(),
     };
     let content = Some(BTreeMap::from([("0a".into(), "ff".into())]));
     let vehicles = TableSummary {

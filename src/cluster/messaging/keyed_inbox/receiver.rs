@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::KeyedInbox;
 use super::queue::{AbandonedCalls, KeyQueuePhase};
 use crate::cluster::messaging::inbox::InboxItem;
-use crate::cluster::messaging::mailbox::Message;
+use crate::cluster::messaging::mailbox::{Message, Receipt};
 use crate::cluster::messaging::message_key::MessageKey;
 use crate::cluster::messaging::protocol::RoleProtocol;
 
@@ -45,7 +45,7 @@ impl KeyReceiver {
     }
 
     /// The next message with the types of `P`; `None` once this receiver is asked to end.
-    pub(crate) fn poll_next<P: RoleProtocol>(&self, context: &Context<'_>) -> Poll<Option<Message<P>>> {
+    pub(crate) fn poll_next<P: RoleProtocol>(&self, context: &Context<'_>) -> Poll<Option<(Message<P>, Receipt)>> {
         while let Some(item) = ready!(self.poll_item(context)) {
             if let Some(message) = Message::decode(item, &self.inbox.router, &self.inbox.role) {
                 return Poll::Ready(Some(message));

@@ -6,14 +6,16 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::{MessageRouter, REPLY_SEND_TIMEOUT, cast_id_for_role};
+use crate::cluster::messaging::body::MessageBody;
 use crate::cluster::messaging::cast_offer::{CAST_HANDOVER_CALL_TARGET, CastHandoverBatch};
-use crate::cluster::messaging::inbox::{CallOutcome, CallReplyGuard, InboxItem, MessageBody};
+use crate::cluster::messaging::inbox::{CallOutcome, CallReplyGuard, InboxItem};
 use crate::cluster::messaging::message_key::MessageKey;
 use crate::cluster::messaging::packet::{self, AppMessageHeader, MessageTarget, UndeliveredReason};
 use crate::driver::IncomingMessageHandler;
 use crate::engine::{AppMessage, Arrived, CastDropReason, MessageEvent, Unsent};
 use crate::id::ReplicaId;
 use crate::sync::IgnorePoison as _;
+use crate::typed::message::MessageEncoding;
 
 impl IncomingMessageHandler for MessageRouter {
     fn on_message(self: Arc<Self>, event: MessageEvent) {
@@ -148,11 +150,11 @@ impl MessageRouter {
     }
 
     fn on_cast_handover_batch(&self, from: ReplicaId, body: &Bytes, caller: CallReplyGuard) {
-        let offer = packet::decode_message_body::<CastHandoverBatch>(body).map_err(UndeliveredReason::NotUnderstood);
+        let offer = CastHandoverBatch::decode(body);
         match offer
             .and_then(|offer| offer.push_into_inbox(self.inbox(MessageTarget::Role(&offer.role)).as_deref(), from))
         {
-            Ok(taken) => caller.reply(taken),
+            Ok(taken) => caller.reply(taken, MessageEncoding::Positions),
             Err(why) => caller.reply_undelivered(why, None),
         }
     }

@@ -18,8 +18,8 @@ use crate::typed::agenda::{Chore, Due, Posting};
 ///
 /// A key without a state begins with `Default`. The state is stored with field names, so serde's rules for changes
 /// apply: `#[serde(default)]`, `alias`, new variants. A save keeps the fields that this program does not know. It drops
-/// them if one is in a list that the call has changed, or if a nested field was read by an alias. Keys, calls and
-/// replies have the [limits of messages](crate::role::RoleProtocol#limits).
+/// them if one is in a list that the call has changed, or if a nested field was read by an alias. Calls and
+/// replies [have names](crate::versions) too, and keys have none: see the [limits](crate::role::RoleProtocol#limits).
 #[doc(alias("durable_object", "persistent_actor"))]
 pub trait SavedEntity: Default + Serialize + DeserializeOwned + Send + 'static {
     /// The key. Equal keys must have equal encodings, so it must not contain a `HashMap` or a `HashSet`.

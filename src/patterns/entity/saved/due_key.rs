@@ -10,9 +10,10 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::behaviour::SavedEntity;
 use super::protocol::{Answer, Request};
 use super::terms::SavedShard;
-use crate::cluster::messaging::{MessageKey, OwnCallError, OwnWork, decode_message_body, encode_message_to_vec};
+use crate::cluster::messaging::{MessageKey, OwnCallError, OwnWork};
 use crate::cluster::role::RoleContext;
 use crate::time::ExponentialBackoff;
+use crate::typed::message::MessageEncoding::Names;
 
 /// Makes the future of a worker.
 pub(crate) type KeyWork = dyn Fn(DueKey) -> Pin<Box<dyn Future<Output = ()> + Send>> + Send + Sync;
@@ -37,8 +38,8 @@ impl DueKey {
 
     /// Makes a call that may be carried out several times. `None` if it has failed, or if the shard ends first.
     pub(crate) async fn call<E: SavedEntity>(&self, call: E::Call) -> Option<E::Reply> {
-        let call = Bytes::from(encode_message_to_vec(&call).ok()?);
-        decode_message_body(&self.request(|| Request::Idempotent(call.clone())).await?).ok()
+        let call = Bytes::from(Names.encode_unmarked(&call).ok()?);
+        Names.decode_unmarked(&self.request(|| Request::Idempotent(call.clone())).await?).ok()
     }
 
     /// The number of shards may change when two clusters merge.

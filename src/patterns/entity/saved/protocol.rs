@@ -1,9 +1,11 @@
 //! What a caller and a saved entity exchange. Nodes of all releases must encode it alike.
+//!
+//! The calls and replies of the application within it always have names, and no mark.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::messaging::{Responder, RoleProtocol};
+use crate::cluster::messaging::{MessageSpan, Responder, RoleProtocol};
 use crate::id::ReplicaId;
 use crate::time::Stamp;
 
@@ -86,20 +88,30 @@ impl Answer {
 }
 
 /// A caller that waits. If this is dropped without an answer, the caller repeats its call.
-pub(super) struct Caller(Option<Responder<Answer>>);
+#[derive(Default)]
+pub(super) struct Caller {
+    /// `None` for a cast.
+    responder: Option<Responder<Answer>>,
+    /// Before its parent, so that it ends first.
+    save_span: MessageSpan,
+    span: MessageSpan,
+}
 
 impl Caller {
-    pub(super) fn new(responder: Responder<Answer>) -> Self {
-        Self(Some(responder))
+    pub(super) fn new(responder: Option<Responder<Answer>>, span: MessageSpan) -> Self {
+        Self { responder, save_span: MessageSpan::default(), span }
     }
 
-    /// The sender of a cast.
-    pub(super) fn absent() -> Self {
-        Self(None)
+    /// From now on it waits for a save.
+    pub(super) fn await_save(&mut self) {
+        self.save_span = self.span.save();
     }
 
     pub(super) fn answer(mut self, answer: Answer) {
-        if let Some(responder) = self.0.take() {
+        if !matches!(answer, Answer::Reply(_)) {
+            self.span.fail("Refused");
+        }
+        if let Some(responder) = self.responder.take() {
             responder.reply(answer);
         }
     }
@@ -107,7 +119,8 @@ impl Caller {
 
 impl Drop for Caller {
     fn drop(&mut self) {
-        if let Some(responder) = self.0.take() {
+        if let Some(responder) = self.responder.take() {
+            self.span.fail("Interrupted");
             responder.reply(Answer::Repeat);
         }
     }

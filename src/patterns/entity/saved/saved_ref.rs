@@ -15,9 +15,7 @@ use super::behaviour::SavedEntity;
 use super::draft::MAX_STATE_BYTES;
 use super::protocol::{Answer, CallId, Request, SavedProtocol};
 use crate::cluster::handle::Cluster;
-use crate::cluster::messaging::{
-    MessageError, RoleRef, answer_not_understood, decode_message_body, encode_message_to_vec,
-};
+use crate::cluster::messaging::{MessageError, MessageSpan, RoleRef};
 use crate::cluster::node::Extension;
 use crate::cluster::table::TableContext;
 use crate::driver::WatchReceiver;
@@ -29,6 +27,7 @@ use crate::sync::IgnorePoison as _;
 use crate::time::Stamp;
 use crate::time::span::saturating_millis;
 use crate::typed::agenda::Posting;
+use crate::typed::message::MessageEncoding::Names;
 use crate::typed::saved::SAVED_LAYOUT;
 use crate::typed::{BorrowKey, RowError, encode_key_for_layout};
 
@@ -117,7 +116,8 @@ impl Cluster {
         let target = self.untyped_ref(&posting.entity, &posting.key)?;
         let caller = if is_broken(Rule::PostingNotRecognized) { self.replica() } else { ReplicaId(posting.id) };
         let id = CallId { caller, ..target.call_id(0, 0, timeout) };
-        match target.repeat_until_answered(id, &posting.call, Instant::now() + timeout, timeout).await? {
+        let until = Instant::now() + timeout;
+        match target.repeat_until_answered(id, &posting.call, until, timeout, &MessageSpan::default()).await? {
             Some(_) => Ok(()),
             None => Err(MessageError::Timeout { after: timeout }),
         }
@@ -148,9 +148,11 @@ impl<E: SavedEntity> SavedRef<E> {
 
     /// [`SavedRef::call`] with this timeout, or one hour if that is shorter.
     pub async fn call_within(&self, call: E::Call, timeout: Duration) -> Result<E::Reply, MessageError> {
-        let call = encode_message_to_vec(&call).map_err(|why| MessageError::NotUnderstood { why })?;
-        let reply = self.target.call(call.into(), timeout.min(MAX_REPEAT_TIME)).await?;
-        decode_message_body(&reply).map_err(|why| answer_not_understood(&why))
+        let shard = &self.target.entity.shard;
+        let call = Names.encode_unmarked(&call).map_err(|why| MessageError::NotUnderstood { why })?;
+        let span = MessageSpan::call(|| shard.endpoint());
+        let (reply, host) = span.finish(self.target.call(call.into(), timeout.min(MAX_REPEAT_TIME), &span).await)?;
+        span.finish(Names.decode_unmarked(&reply).map_err(|error| shard.report_undecoded_reply(host, error)))
     }
 
     /// Sends a call without waiting for it, as [`EntityRef::cast`] does. It is carried out once or not at all. Its
@@ -160,7 +162,7 @@ impl<E: SavedEntity> SavedRef<E> {
     ///
     /// [`MessageError`] if the message certainly does not arrive.
     pub fn cast(&self, call: E::Call) -> Result<(), MessageError> {
-        let call = encode_message_to_vec(&call).map_err(|why| MessageError::NotUnderstood { why })?;
+        let call = Names.encode_unmarked(&call).map_err(|why| MessageError::NotUnderstood { why })?;
         self.target.entity.cast(call.into())
     }
 
@@ -171,7 +173,13 @@ impl<E: SavedEntity> SavedRef<E> {
 }
 
 impl UntypedRef {
-    async fn call(&self, call: Bytes, timeout: Duration) -> Result<Bytes, MessageError> {
+    /// Returns the reply, and the member that gave it.
+    async fn call(
+        &self,
+        call: Bytes,
+        timeout: Duration,
+        span: &MessageSpan,
+    ) -> Result<(Bytes, ReplicaId), MessageError> {
         let until = Instant::now() + timeout;
         // Until then, this node does not know the time of the cluster.
         let is_ready = |status: &Arc<Status>| status.phase != Phase::Joining;
@@ -180,7 +188,7 @@ impl UntypedRef {
         }
         loop {
             let (open, id) = self.open_call(until.saturating_duration_since(Instant::now()));
-            if let Some(reply) = self.repeat_until_answered(id, &call, until, timeout).await? {
+            if let Some(reply) = self.repeat_until_answered(id, &call, until, timeout, span).await? {
                 return Ok(reply);
             }
             drop(open);
@@ -195,22 +203,23 @@ impl UntypedRef {
         call: &Bytes,
         until: Instant,
         timeout: Duration,
-    ) -> Result<Option<Bytes>, MessageError> {
+        span: &MessageSpan,
+    ) -> Result<Option<(Bytes, ReplicaId)>, MessageError> {
         let mut host = None;
         loop {
             let left = until.saturating_duration_since(Instant::now());
-            match self.entity.call_within(Request::Call(id, call.clone()), left).await {
-                Ok(Answer::Reply(reply)) => return Ok(Some(reply)),
-                Ok(Answer::Forgotten) if !id.is_repeat => return Ok(None),
-                Ok(Answer::Repeat) => {}
-                Ok(Answer::Forgotten) => {
+            match self.entity.shard.call_in_span(Request::Call(id, call.clone()), left, span).await {
+                Ok((Answer::Reply(reply), host)) => return Ok(Some((reply, host))),
+                Ok((Answer::Forgotten, _)) if !id.is_repeat => return Ok(None),
+                Ok((Answer::Repeat, _)) => {}
+                Ok((Answer::Forgotten, _)) => {
                     return Err(MessageError::Interrupted { node: host.unwrap_or_else(|| "the host".to_owned()) });
                 }
                 Err(MessageError::Interrupted { node }) => host = Some(node),
-                Ok(Answer::Failed(why)) => return Err(MessageError::Refused { why }),
-                Ok(Answer::CallNotUnderstood(why)) => return Err(MessageError::NotUnderstood { why }),
-                Ok(Answer::StateNotUnderstood(why)) => return Err(MessageError::StateNotUnderstood { why }),
-                Ok(Answer::StateTooLarge(bytes)) => {
+                Ok((Answer::Failed(why), _)) => return Err(MessageError::Refused { why }),
+                Ok((Answer::CallNotUnderstood(why), _)) => return Err(MessageError::NotUnderstood { why }),
+                Ok((Answer::StateNotUnderstood(why), _)) => return Err(MessageError::StateNotUnderstood { why }),
+                Ok((Answer::StateTooLarge(bytes), _)) => {
                     let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
                     return Err(MessageError::StateTooLarge { bytes, limit: MAX_STATE_BYTES });
                 }

@@ -86,9 +86,10 @@ impl Saver {
     }
 
     /// Sends an answer when all that it may show is safe.
-    pub(super) fn answer_when_safe(&self, caller: Caller, answer: Answer) {
+    pub(super) fn answer_when_safe(&self, mut caller: Caller, answer: Answer) {
         let mut draft = self.draft();
         if draft.is_saving || draft.is_changed() || !draft.waiting.is_empty() {
+            caller.await_save();
             draft.waiting.push((caller, answer));
             self.has_work.notify_one();
         } else {

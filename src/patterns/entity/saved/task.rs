@@ -16,8 +16,9 @@ use super::saver::Saver;
 use super::state::{resolve, state_not_understood};
 use super::terms::SavedShard;
 use super::turn::{Turn, TurnRunner};
-use crate::cluster::messaging::Message;
+use crate::cluster::messaging::{Message, Receipt};
 use crate::cluster::role::{RoleContext, RoleResult};
+use crate::id::ReplicaId;
 use crate::patterns::entity::shard::RunningShard;
 use crate::patterns::entity::{EntityContext, EntityMailbox, EntitySpec};
 use crate::sabotage::{Rule, is_broken};
@@ -61,13 +62,16 @@ struct EntityTask<'a, E: SavedEntity> {
 impl<E: SavedEntity> EntityTask<'_, E> {
     async fn run(mut self, mut mailbox: EntityMailbox<SavedProtocol>) {
         let mut has_callers = false;
-        while let Some(message) = mailbox.next().await {
+        while let Some((message, Receipt { from, span })) = mailbox.next_with_receipt().await {
             has_callers |= matches!(message, Message::Call(Request::Call(..), _) | Message::Cast(_));
-            let (request, caller) = match message {
-                Message::Call(request, responder) => (request, Caller::new(responder)),
-                Message::Cast(call) => (Request::Idempotent(call), Caller::absent()),
+            let (request, responder) = match message {
+                Message::Call(request, responder) => (request, Some(responder)),
+                Message::Cast(call) => (Request::Idempotent(call), None),
             };
-            match self.serve(request).await {
+            let caller = Caller::new(responder, span.clone());
+            let served = span.instrument(self.serve(request, from)).await;
+            drop(span);
+            match served {
                 Ok(answer) => self.saver.answer_when_safe(caller, answer),
                 Err(answer) => caller.answer(answer),
             }
@@ -83,15 +87,15 @@ impl<E: SavedEntity> EntityTask<'_, E> {
     }
 
     /// `Ok` is an answer that must wait until the draft is safe, and `Err` one that shows nothing of it.
-    async fn serve(&mut self, request: Request) -> Result<Answer, Answer> {
+    async fn serve(&mut self, request: Request, from: ReplicaId) -> Result<Answer, Answer> {
         let generation = self.refresh_draft()?;
         let now = self.saver.now();
         match request {
-            Request::Call(id, call) => return self.answer_call(generation, &id, &call).await,
+            Request::Call(id, call) => return self.answer_call(generation, &id, Turn::Call(&call, from)).await,
             Request::Idempotent(call) => {
-                let answer = self.turns.take(self.saver, generation, Turn::Call(&call), None).await?;
+                let answer = self.turns.take(self.saver, generation, Turn::Call(&call, from), None).await?;
                 if is_broken(Rule::JobRunsBeforeSafe) {
-                    self.saver.answer_when_safe(Caller::absent(), Answer::Repeat);
+                    self.saver.answer_when_safe(Caller::default(), Answer::Repeat);
                     return Err(answer);
                 }
                 return Ok(answer);
@@ -111,10 +115,10 @@ impl<E: SavedEntity> EntityTask<'_, E> {
         Ok(Answer::Reply(Bytes::new()))
     }
 
-    async fn answer_call(&mut self, generation: u64, id: &CallId, call: &[u8]) -> Result<Answer, Answer> {
+    async fn answer_call(&mut self, generation: u64, id: &CallId, call: Turn<'_>) -> Result<Answer, Answer> {
         let now = self.saver.now();
         match self.saver.with_content(generation, |content| content.calls.recall(id, now))? {
-            Recall::New => self.turns.take(self.saver, generation, Turn::Call(call), Some(id)).await,
+            Recall::New => self.turns.take(self.saver, generation, call, Some(id)).await,
             Recall::Answered(reply) => {
                 self.saver.shard.saved.counters.repeats.fetch_add(1, Ordering::Relaxed);
                 // The version that has the reply may never have been confirmed.

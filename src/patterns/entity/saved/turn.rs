@@ -9,19 +9,21 @@ use super::draft::DraftContent;
 use super::protocol::{Answer, CallId};
 use super::saver::Saver;
 use super::state::LoadedState;
-use crate::cluster::messaging::{decode_message_body, encode_message_to_vec};
+use crate::cluster::messaging::EndpointKind;
 use crate::cluster::role::{RoleError, format_error_chain};
 use crate::driver::panic_guard::catch_future_panic;
 use crate::engine::MAX_APP_MESSAGE;
+use crate::id::ReplicaId;
 use crate::time::Stamp;
+use crate::typed::message::MessageEncoding::Names;
 
 /// Leaves room for the headers of a message.
 const MAX_REPLY_BYTES: usize = MAX_APP_MESSAGE - 1_024;
 
 #[derive(Clone, Copy)]
 pub(super) enum Turn<'a> {
-    /// With the encoded call.
-    Call(&'a [u8]),
+    /// With the encoded call, and its sender.
+    Call(&'a [u8], ReplicaId),
     Alarm,
 }
 
@@ -68,6 +70,15 @@ impl<E: SavedEntity> TurnRunner<E> {
         Ok(answer)
     }
 
+    fn decode_call(&self, call: &[u8], from: ReplicaId) -> Result<E::Call, Answer> {
+        Names.decode_unmarked(call).map_err(|error| {
+            let endpoint = EndpointKind::Entity.named(&self.context.entity);
+            Answer::CallNotUnderstood(
+                self.context.cluster.node.router.report_undecoded("calls to", endpoint, from, error),
+            )
+        })
+    }
+
     async fn run_application(
         &mut self,
         generation: u64,
@@ -75,7 +86,7 @@ impl<E: SavedEntity> TurnRunner<E> {
         turn: Turn<'_>,
     ) -> Result<FinishedTurn, Answer> {
         let call = match turn {
-            Turn::Call(call) => Some(decode_message_body(call).map_err(Answer::CallNotUnderstood)?),
+            Turn::Call(call, from) => Some(self.decode_call(call, from)?),
             Turn::Alarm => None,
         };
         let mut loaded = match self.loaded.take() {
@@ -129,10 +140,10 @@ fn record(
 
 /// A reply that cannot reach its caller must fail its call before the state is saved.
 fn encode_reply<R: Serialize + DeserializeOwned>(reply: &R) -> Result<Bytes, String> {
-    let bytes = encode_message_to_vec(reply)?;
+    let bytes = Names.encode_unmarked(reply)?;
     if bytes.len() > MAX_REPLY_BYTES {
         return Err(format!("the answer has {} bytes, and {MAX_REPLY_BYTES} fit", bytes.len()));
     }
-    decode_message_body::<R>(&bytes)?;
+    Names.decode_unmarked::<R>(&bytes).map_err(|why| why.to_string())?;
     Ok(bytes.into())
 }

@@ -28,7 +28,7 @@ pub async fn echo(context: RoleContext) -> RoleResult {
     Ok(())
 }
 
-trait Caller: Clone + Send + Sync + 'static {
+pub trait Caller: Clone + Send + Sync + 'static {
     fn echo(&self, number: u64) -> impl Step<u64>;
 }
 
@@ -92,7 +92,7 @@ async fn call(caller: &impl Caller, number: u64) -> Result<()> {
 }
 
 /// Returns the median time of a call.
-async fn call_in_turn(caller: impl Caller, count: u64, pause: Duration) -> Result<u64> {
+pub async fn call_in_turn(caller: impl Caller, count: u64, pause: Duration) -> Result<u64> {
     let mut times = Vec::with_capacity(count.try_into()?);
     for number in 0..count {
         if !pause.is_zero() {
@@ -106,7 +106,7 @@ async fn call_in_turn(caller: impl Caller, count: u64, pause: Duration) -> Resul
 }
 
 /// Returns the time until all tasks have made their calls.
-async fn call_at_once(caller: impl Caller, tasks: u64, each: u64) -> Result<u64> {
+pub async fn call_at_once(caller: impl Caller, tasks: u64, each: u64) -> Result<u64> {
     let (began, mut callers) = (now(), JoinSet::new());
     for task in 0..tasks {
         let caller = caller.clone();

@@ -9,6 +9,7 @@ mod entities;
 mod jobs;
 mod load;
 mod local;
+mod named;
 mod presence;
 mod roles;
 mod saved;
@@ -93,6 +94,7 @@ async fn serve(app: String, side: Side) -> Result<()> {
     let commands = Commands::open();
     answer(&[])?;
     match (app.as_str(), side) {
+        ("named", _) => named::serve(side, commands).await,
         ("calls", _) => calls::serve(side, commands).await,
         ("durable", _) => durable::serve(commands).await,
         ("entities", _) => entities::serve(commands).await,

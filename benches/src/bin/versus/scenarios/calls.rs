@@ -9,6 +9,7 @@ use crate::sides::Side::{self, Floor, Keyed, NoThread, Valkey};
 const IN_FLIGHT: u64 = 64;
 
 pub fn all() -> Vec<Scenario> {
+    let named_aim = Aim::at_most(1.15).times_reference("positions");
     vec![
         Scenario::new("call-remote", |lab, side| one_at_a_time(lab, side, 2))
             .beside(&[NoThread, Keyed, Floor, Valkey])
@@ -29,7 +30,21 @@ pub fn all() -> Vec<Scenario> {
             Unit::Nanoseconds,
             &[],
         ),
+        Scenario::new("call-named", with_names)
+            .row("call and reply of eight fields with names", Unit::Nanoseconds, &[named_aim])
+            .row("the same with 64 in flight, for each call", Unit::Nanoseconds, &[named_aim]),
     ]
+}
+
+fn with_names(lab: &Lab, side: Side) -> Result<Vec<Figure>> {
+    let mut fleet = Fleet::launch(lab, side, "named", 2)?;
+    fleet.join_one_by_one()?;
+    let mut figures = Vec::new();
+    for tasks in [1, IN_FLIGHT] {
+        let [named, positional] = fleet.nodes[1].ask_for(&format!("compare {tasks} {}", lab.size(100)))?;
+        figures.push(Figure::from(named).against(positional as f64));
+    }
+    Ok(figures)
 }
 
 /// The last node is the caller, and has made its first calls. With a server, it is the only node.

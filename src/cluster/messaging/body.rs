@@ -1,0 +1,55 @@
+//! [`MessageBody`]: a value of the application, as it is within a node, and encoded between nodes.
+
+use std::any::Any;
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::typed::message::{DecodeCause, DecodeError, MessageEncoding, MessageParts, decode_message};
+
+pub(super) enum MessageBody {
+    Value(Box<dyn Any + Send>),
+    Bytes(Bytes),
+}
+
+impl MessageBody {
+    pub(super) fn encoded_len(&self) -> usize {
+        if let Self::Bytes(bytes) = self { bytes.len() } else { 0 }
+    }
+
+    /// The encoding of the answer to this call. It is that of the call, so every caller can read it.
+    pub(super) fn reply_encoding(&self) -> MessageEncoding {
+        match self {
+            Self::Value(_) => MessageEncoding::Positions,
+            Self::Bytes(bytes) => MessageParts::split(bytes).encoding,
+        }
+    }
+
+    pub(super) fn into_value<T: DeserializeOwned + Send + 'static>(self) -> Result<T, DecodeError> {
+        match self {
+            Self::Value(value) => match value.downcast() {
+                Ok(value) => Ok(*value),
+                Err(_) => Err(DecodeError::of::<T>(DecodeCause::OtherLocalType)),
+            },
+            Self::Bytes(bytes) => decode_message(&bytes),
+        }
+    }
+
+    /// Checks that a value which stays on this node could also go to another one.
+    pub(super) fn check_encodable<T>(&self, encoding: MessageEncoding) -> Result<(), String>
+    where
+        T: Serialize + DeserializeOwned + 'static,
+    {
+        let Self::Value(value) = self else { return Ok(()) };
+        value.downcast_ref::<T>().map_or(Ok(()), |value| encoding.encode_checked(value).map(drop))
+    }
+
+    /// The value stays, because the next attempt may go to a node that needs the other encoding.
+    pub(super) fn encode<T: Serialize + 'static>(&self, encoding: MessageEncoding) -> Result<Vec<u8>, String> {
+        match self {
+            Self::Bytes(bytes) => Ok(bytes.to_vec()),
+            Self::Value(value) => encoding.encode(value.downcast_ref::<T>().ok_or("a value changed its type")?),
+        }
+    }
+}

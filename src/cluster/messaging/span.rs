@@ -1,0 +1,179 @@
+//! [`MessageSpan`]: the span of a sender or a receiver, named by the conventions of OpenTelemetry.
+//!
+//! A sender has a span only within a sampled trace, and a receiver only if its message has a trace context. So a
+//! message outside a trace costs one read of a thread-local value.
+
+use std::fmt::Debug;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use tokio::time::Instant;
+use tracing::field::Empty;
+use tracing::instrument::Instrumented;
+use tracing::{Instrument as _, Span};
+
+use super::endpoint::{Endpoint, EndpointKind};
+use crate::trace_context::{self, Relation};
+use crate::typed::message::MessageParts;
+
+/// The span ends when the last clone is dropped. The default is no span.
+#[derive(Clone, Default)]
+pub(crate) struct MessageSpan(Option<Arc<OpenSpan>>);
+
+struct OpenSpan {
+    span: AssertUnwindSafe<Span>,
+    /// Of a sender.
+    context: Option<Bytes>,
+}
+
+/// The trace context of a message in a mailbox.
+pub(super) struct WaitingTrace {
+    context: Bytes,
+    since: Instant,
+}
+
+impl Drop for OpenSpan {
+    fn drop(&mut self) {
+        // A span that was ever entered is exported with the time of its last exit.
+        self.span.in_scope(|| {});
+    }
+}
+
+impl MessageSpan {
+    /// The span of a caller. Like all constructors, this costs almost nothing outside a trace.
+    #[inline]
+    pub(crate) fn call<'a>(to: impl FnOnce() -> Endpoint<'a>) -> Self {
+        if trace_context::is_sampled() { Self::of_sender(rpc_span("client", to())) } else { Self(None) }
+    }
+
+    /// The span of the sender of a cast, a topic message or a job.
+    #[inline]
+    pub(crate) fn send<'a>(to: impl FnOnce() -> Endpoint<'a>) -> Self {
+        if trace_context::is_sampled() { Self::of_sender(messaging_span("producer", "send", to())) } else { Self(None) }
+    }
+
+    /// The span of the receiver of a cast, a topic message or a job.
+    pub(crate) fn process(context: &[u8], at: Endpoint<'_>) -> Self {
+        let is_linked = matches!(at.kind, EndpointKind::Topic | EndpointKind::Queue);
+        let relation = if is_linked { Relation::Link } else { Relation::Parent };
+        Self::of_receiver(trace_context::adopt(context, relation, || messaging_span("consumer", "process", at)))
+    }
+
+    /// The span of a message that leaves its mailbox.
+    pub(super) fn receive(trace: &WaitingTrace, is_call: bool, at: Endpoint<'_>) -> Self {
+        let span = if is_call {
+            Self::of_receiver(trace_context::adopt(&trace.context, Relation::Parent, || rpc_span("server", at)))
+        } else {
+            Self::process(&trace.context, at)
+        };
+        if let Some(open) = &span.0 {
+            open.span.record("unisono.mailbox.duration", trace.since.elapsed().as_secs_f64());
+        }
+        span
+    }
+
+    /// A child for the time until a save is safe.
+    pub(crate) fn save(&self) -> Self {
+        let Some(open) = &self.0 else { return Self(None) };
+        Self::of_receiver(Some(tracing::info_span!(parent: &open.span.0, "save")))
+    }
+
+    fn of_sender(span: Span) -> Self {
+        // If a filter hides the span, the receiver continues from the one around it.
+        let context = trace_context::of_span(&span).or_else(trace_context::current).map(Bytes::from);
+        Self(Some(Arc::new(OpenSpan { span: AssertUnwindSafe(span), context })))
+    }
+
+    fn of_receiver(span: Option<Span>) -> Self {
+        Self(span.map(|span| Arc::new(OpenSpan { span: AssertUnwindSafe(span), context: None })))
+    }
+
+    /// The trace context that a sender passes on.
+    pub(crate) fn context(&self) -> Option<&Bytes> {
+        self.0.as_ref()?.context.as_ref()
+    }
+
+    /// Puts the trace context into an encoded message, unless that would then have more than `limit` bytes: whether a
+    /// message arrives must not depend on sampling.
+    pub(crate) fn inject(&self, message: Vec<u8>, limit: usize) -> Vec<u8> {
+        let Some(trace_context) = self.context() else { return message };
+        let traced = MessageParts { trace_context, ..MessageParts::split(&message) }.join();
+        if traced.len() <= limit { traced } else { message }
+    }
+
+    pub(crate) fn to_span(&self) -> Span {
+        self.0.as_ref().map_or_else(Span::none, |open| open.span.clone())
+    }
+
+    /// Polls a future within the span.
+    pub(crate) fn instrument<F: Future>(&self, future: F) -> Instrumented<F> {
+        future.instrument(self.to_span())
+    }
+
+    pub(crate) fn set_message_id(&self, id: &str) {
+        if let Some(open) = &self.0 {
+            open.span.record("messaging.message.id", id);
+        }
+    }
+
+    /// Marks the span as failed. The text of an error is left out, since it may quote a message.
+    pub(crate) fn fail(&self, error_type: &str) {
+        if let Some(open) = &self.0 {
+            open.span.record("otel.status_code", "error");
+            open.span.record("error.type", error_type);
+        }
+    }
+
+    /// Passes on a result. An error marks the span with the name of its variant.
+    pub(crate) fn finish<T, E: Debug>(&self, result: Result<T, E>) -> Result<T, E> {
+        if let (Some(_), Err(error)) = (&self.0, &result) {
+            self.fail(format!("{error:?}").split(|letter: char| !letter.is_alphanumeric()).next().unwrap_or_default());
+        }
+        result
+    }
+}
+
+impl WaitingTrace {
+    /// Of a message that this node sends to itself.
+    pub(super) fn of_sender(span: &MessageSpan) -> Option<Box<Self>> {
+        Some(Box::new(Self { context: span.context()?.clone(), since: Instant::now() }))
+    }
+
+    pub(super) fn of_message(message: &Bytes) -> Option<Box<Self>> {
+        let context = MessageParts::split(message).trace_context;
+        (!context.is_empty()).then(|| Box::new(Self { context: message.slice_ref(context), since: Instant::now() }))
+    }
+}
+
+fn rpc_span(kind: &str, endpoint: Endpoint<'_>) -> Span {
+    tracing::info_span!(
+        "call",
+        otel.name = endpoint.name,
+        otel.kind = kind,
+        otel.status_code = Empty,
+        rpc.system.name = "unisono",
+        rpc.method = endpoint.name,
+        "error.type" = Empty,
+        unisono.endpoint.kind = endpoint.kind.label(),
+        unisono.mailbox.duration = Empty,
+    )
+}
+
+fn messaging_span(kind: &str, operation: &str, endpoint: Endpoint<'_>) -> Span {
+    let name = [operation, endpoint.name].join(" ");
+    tracing::info_span!(
+        "message",
+        otel.name = name.as_str(),
+        otel.kind = kind,
+        otel.status_code = Empty,
+        messaging.system = "unisono",
+        messaging.operation.name = operation,
+        "messaging.operation.type" = operation,
+        messaging.destination.name = endpoint.name,
+        messaging.message.id = Empty,
+        "error.type" = Empty,
+        unisono.endpoint.kind = endpoint.kind.label(),
+        unisono.mailbox.duration = Empty,
+    )
+}

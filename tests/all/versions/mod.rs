@@ -1,0 +1,85 @@
+//! Versions of one application in one cluster, whose messages have other types.
+
+mod app;
+mod findings;
+mod updates;
+mod values;
+
+use serde::{Deserialize, Serialize};
+use unisono::Cluster;
+use unisono::doctor::{Check, Finding};
+use unisono::error::MessageError;
+use unisono::testkit::TestCluster;
+
+use self::app::{App, Version};
+use crate::workloads::{LONG, SECOND, sample};
+
+/// On a node of release 0.1.1. Its field has another name, so it reads positions only, as that release does.
+#[derive(Clone, Serialize, Deserialize)]
+struct Released {
+    position: u32,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Unnamed {
+    number: u32,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct UnnamedWithField {
+    number: u32,
+    #[serde(default)]
+    away: Option<u32>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Named {
+    number: u32,
+}
+
+/// The next update adds a field, and puts it first.
+#[derive(Clone, Serialize, Deserialize)]
+struct NamedWithField {
+    #[serde(default)]
+    away: Option<u32>,
+    number: u32,
+}
+
+impl Version for Released {
+    const IS_RELEASED: bool = true;
+
+    fn new(position: u32) -> Self {
+        Self { position }
+    }
+
+    fn number(&self) -> u32 {
+        self.position
+    }
+}
+
+macro_rules! version {
+    ($type:ident, $named:literal $(, $field:ident: $value:expr)?) => {
+        impl Version for $type {
+            const NAMED: bool = $named;
+
+            fn new(number: u32) -> Self {
+                Self { number, $($field: $value)? }
+            }
+
+            fn number(&self) -> u32 {
+                self.number
+            }
+        }
+    };
+}
+
+version!(Unnamed, false);
+version!(UnnamedWithField, false, away: Some(5));
+version!(Named, true);
+version!(NamedWithField, true, away: Some(5));
+
+async fn undecodable(node: &Cluster) -> Vec<Finding> {
+    let mut findings = node.doctor().await.unwrap();
+    findings.retain(|finding| finding.check == Check::UndecodableMessages);
+    findings
+}

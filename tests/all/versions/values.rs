@@ -1,0 +1,172 @@
+//! The changes that the page `versions` calls safe, and values that need names.
+
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use unisono::role::{Message, RoleProtocol};
+use unisono::{DistrServer, Lww, RoleContext, RoleSpec};
+
+use super::*;
+
+/// What a handler that takes an `R` makes of a value.
+async fn read_as<R>(node: &Cluster, written: impl Serialize) -> Result<R, MessageError>
+where
+    R: Serialize + DeserializeOwned + Send + 'static,
+{
+    node.remove_handler("read");
+    node.add_handler("read", |read: R, _| async move { read }).unwrap();
+    node.on_all_nodes().named().call("read", &written).await.remove(node.node()).unwrap()
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+enum First {
+    Open {
+        #[serde(alias = "level")]
+        deck: u8,
+        #[serde(default)]
+        colour: String,
+    },
+    #[serde(alias = "Shut")]
+    Close,
+}
+
+/// Reordered, renamed, widened, with one field less and one variant more.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+enum Second {
+    Repair,
+    #[serde(alias = "Close")]
+    Shut,
+    Open {
+        #[serde(alias = "deck")]
+        level: u64,
+    },
+}
+
+#[test]
+fn the_safe_changes_are_read_in_both_directions() {
+    TestCluster::run(1, |cluster| async move {
+        let node = cluster.start("larry", |builder| builder).await.unwrap();
+        cluster.settle().await.unwrap();
+        let open = |colour: &str| First::Open { deck: 2, colour: colour.to_owned() };
+        assert_eq!(read_as(&node, open("red")).await, Ok(Second::Open { level: 2 }));
+        assert_eq!(read_as(&node, Second::Open { level: 2 }).await, Ok(open("")));
+        assert_eq!(read_as(&node, First::Close).await, Ok(Second::Shut));
+        assert_eq!(read_as(&node, Second::Shut).await, Ok(First::Close));
+        for too_early in [Second::Repair, Second::Open { level: 256 }] {
+            assert!(matches!(read_as::<First>(&node, too_early).await, Err(MessageError::NotUnderstood { .. })));
+        }
+        assert_eq!(read_as(&node, u128::MAX).await, Ok(u128::MAX));
+        let lost = read_as::<Option<Option<u8>>>(&node, Some(None::<u8>)).await;
+        assert!(matches!(lost, Err(MessageError::NotUnderstood { why }) if why.contains("would arrive as `None`")));
+    });
+}
+
+struct JsonServer;
+
+impl DistrServer for JsonServer {
+    const NAMED: bool = true;
+
+    type Call = Value;
+    type Reply = Value;
+    type Cast = Value;
+    type Key = String;
+    type Value = Lww<u32>;
+
+    fn config(&self) -> unisono::server::ServerConfig {
+        unisono::server::ServerConfig::new("json")
+    }
+
+    async fn handle_call(
+        &mut self,
+        call: Value,
+        _: &unisono::server::ServerContext<Self>,
+    ) -> unisono::server::ServerResult<Value> {
+        Ok(call)
+    }
+}
+
+#[test]
+fn values_that_need_names_pass_between_new_nodes_beside_a_released_one() {
+    TestCluster::run(1, |cluster| async move {
+        let _released = App::start::<Released>(&cluster, "old", &Default::default()).await;
+        let serving = |builder: unisono::Builder| {
+            builder.reachable_server_kind("json", |_| JsonServer).role(RoleSpec::new("json"))
+        };
+        let nodes = cluster.start_all(["larry", "gary"], serving).await.unwrap();
+        cluster.settle().await.unwrap();
+        let value = json!({ "a": [1, "b"] });
+        let entry = nodes[0].presence::<(), Value>("json").unwrap().named().track(&(), &json!(1)).unwrap();
+        entry.update(&value).unwrap();
+        cluster.settle().await.unwrap();
+        for node in &nodes {
+            let server = node.role::<JsonServer>("json");
+            assert_eq!(server.call(value.clone()).await.as_ref(), Ok(&value));
+            server.cast(value.clone()).unwrap();
+            assert_eq!(node.presence::<(), Value>("json").unwrap().list(&()), [(entry.id(), value.clone())]);
+        }
+    });
+}
+
+#[test]
+fn an_entry_is_written_again_with_its_last_value_unless_it_was_dropped() {
+    TestCluster::run(1, |cluster| async move {
+        let larry = cluster.start("larry", |builder| builder).await.unwrap();
+        cluster.settle().await.unwrap();
+        let users = larry.presence::<(), Named>("users").unwrap().named();
+        let (_, mut changes) = users.watch(&());
+        let entry = users.track(&(), &Named::new(1)).unwrap();
+        entry.update(&Named::new(2)).unwrap();
+        drop(users.track(&(), &Named::new(3)).unwrap());
+        assert_eq!(changes.next().await.unwrap().unwrap().new.unwrap().number, 1);
+
+        let table = larry.table::<u8, Lww<u8>>("nested").unwrap();
+        let nested = |_| {
+            assert!(format!("{:?}", entry.update(&Named::new(4))).contains("Nested"));
+            Some(0)
+        };
+        table.update(&0, nested).unwrap();
+
+        let old = App::start::<Released>(&cluster, "old", &Default::default()).await.cluster;
+        cluster.settle().await.unwrap();
+        let listed = old.presence::<(), Released>("users").unwrap().list(&());
+        assert_eq!(listed.iter().map(|(_, user)| user.position).collect::<Vec<_>>(), [2]);
+    });
+}
+
+struct Slow<V>(std::marker::PhantomData<V>);
+
+impl<V: Version> RoleProtocol for Slow<V> {
+    const NAMED: bool = V::NAMED;
+
+    type Call = V;
+    type Reply = u32;
+    type Cast = ();
+}
+
+#[test]
+fn a_call_that_waited_at_a_new_node_reaches_its_released_successor() {
+    TestCluster::run(1, |cluster| async move {
+        let deaf = |context: RoleContext| async move {
+            context.stopped().await;
+            Ok(())
+        };
+        let host =
+            cluster.start("host", move |it| it.role_kind("slow", deaf).role(RoleSpec::new("slow"))).await.unwrap();
+        let caller = cluster.start("caller", |builder| builder).await.unwrap();
+        cluster.settle().await.unwrap();
+        let call =
+            tokio::spawn(async move { caller.role::<Slow<Named>>("slow").call_within(Named::new(4), LONG).await });
+        let answering = |context: RoleContext| async move {
+            let mut mailbox = context.mailbox::<Slow<Released>>();
+            while let Some(Message::Call(call, responder)) = mailbox.next().await {
+                responder.reply(call.position);
+            }
+            Ok(())
+        };
+        let released = unisono::internal::engine::Features::RELEASE_0_1_1;
+        cluster.set_engine_options("old", unisono::testkit::NodeOptions::named("old").features(released));
+        cluster.start("old", move |builder| builder.role_kind("slow", answering)).await.unwrap();
+        cluster.settle().await.unwrap();
+        host.leave().await.unwrap();
+        assert_eq!(call.await.unwrap(), Ok(4));
+    });
+}
