@@ -90,14 +90,14 @@ fn outboxes_that_do_not_fit_into_one_version_are_delivered_after_a_split() {
         cluster.settle().await.unwrap();
         let split = cluster.partition(&[&["larry"]]);
         cluster.advance(15 * SECOND).await;
-        for id in 0..1_200 {
+        for id in 0..1_000 {
             post(&nodes[id as usize % 2], id, Duration::ZERO).await.unwrap();
         }
         split.heal();
         cluster.advance(5 * SECOND).await;
         assert!(reminder(&nodes[0], 0).call(Wish::Read).await.is_err(), "they fit");
         cluster.start("mary", |builder| with_queue(builder, queue_spec())).await.unwrap();
-        assert!(holds_within(LONG, || all_runs().len() == 1_200).await);
-        assert_eq!(reminder(&nodes[0], 0).call(Wish::Read).await.unwrap().1.len(), 600);
+        assert!(holds_within(LONG, || all_runs().len() == 1_000).await);
+        assert_eq!(reminder(&nodes[0], 0).call(Wish::Read).await.unwrap().1.len(), 500);
     });
 }

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use unisono::entity::{EntityContext, EntitySpec};
+use unisono::error::MessageError;
 use unisono::internal::engine::Features;
 use unisono::presence::{Presence, Tracked};
 use unisono::role::{Message, RoleProtocol, RoleResult};
@@ -16,6 +17,9 @@ use unisono::topic::{Missed, Topic};
 use unisono::{Builder, Cluster, NodeId, RoleContext, RoleSpec};
 
 use crate::workloads::LONG;
+
+/// The fault of a message whose node has left before a lost packet was sent again.
+pub(super) const INTERRUPTED: &str = "interrupted";
 
 pub(super) trait Version: Clone + Serialize + DeserializeOwned + Send + Sync + 'static {
     const NAMED: bool = false;
@@ -161,6 +165,7 @@ async fn send<V: Version>(cluster: Cluster, topic: Topic<V>, number: u32, nodes:
     for (way, reply) in replies {
         match reply {
             Ok(reply) => assert_eq!(reply.number(), number),
+            Err(MessageError::Interrupted { .. }) => faults.push(INTERRUPTED.to_owned()),
             Err(why) => faults.push(format!("{way}: {why}")),
         }
     }
