@@ -8,7 +8,8 @@
 //! With `UNISONO_STORAGE_DATA_DIR` and the feature `storage`, the table is durable.
 //! With `UNISONO_TOKEN`, the inspector requires that token. An argument such as `127.0.0.1:4869` is the address of the
 //! inspector; the default is a free port on loopback. A second argument such as `1000000` adds a table with that many
-//! articles, small tables of other forms, and a queue with a job that fails.
+//! articles, small tables of other forms, and a queue with a job that fails. A third one adds that many carts, which are
+//! entities, besides a busy one and one that hangs.
 
 #![allow(clippy::print_stdout, reason = "a program for a terminal")]
 
@@ -19,8 +20,10 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use unisono::config::Settings;
+use unisono::entity::{EntitySpec, SavedContext, SavedEntity};
 use unisono::inspector::Inspector;
 use unisono::job::{JobContext, QueueSpec};
+use unisono::role::RoleError;
 use unisono::{Cluster, Config, Counter, Lww, RoleContext, RoleSpec, Set, TableConfig};
 
 unisono::signals! {
@@ -42,6 +45,9 @@ async fn main() -> Result<(), Box<dyn Error>> {
         let send = |to: String, _: JobContext| async move { Err(format!("<u>{to} has no mailbox").into()) };
         builder = builder.job_queue(QueueSpec::new("mails").shards(2).max_attempts(1), send);
     }
+    if env::args().nth(3).is_some() {
+        builder = builder.saved_entity::<Cart>(EntitySpec::new("cart").shards(16).max_active(1_000_000));
+    }
     let cluster = builder.start().await?;
 
     let (mut inspector, mut fragment) = (Inspector::new(&cluster).show_rows(), String::new());
@@ -55,7 +61,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
 
     tokio::select! {
         failed = take_orders(&cluster) => failed?,
-        pressed = tokio::signal::ctrl_c() => pressed?,
+        () = unisono::shutdown_signal()? => {}
     }
     cluster.leave().await?;
     Ok(())
@@ -76,6 +82,9 @@ async fn take_orders(cluster: &Cluster) -> Result<(), Box<dyn Error>> {
     if let Some(articles) = env::args().nth(2) {
         cluster.jobs::<String>("mails")?.enqueue(&"ann@example.org".to_owned()).await?;
         fill_tables(cluster, articles.parse()?).await?;
+    }
+    if let Some(carts) = env::args().nth(3) {
+        fill_carts(cluster, carts.parse()?).await?;
     }
     let table = TableConfig::new("orders");
     let table = if cluster.storage().is_some() { table.durable() } else { table };
@@ -108,5 +117,39 @@ async fn fill_tables(cluster: &Cluster, count: u64) -> Result<(), Box<dyn Error>
     cluster.table::<String, Counter>("visits")?.add_for("front page", 1_200, Duration::from_secs(3_600))?;
     // Without `readable`, the inspector shows bytes.
     cluster.table::<String, Lww<String>>("notes")?.insert("city", &"München".into())?;
+    Ok(())
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Cart {
+    items: Vec<String>,
+}
+
+impl SavedEntity for Cart {
+    type Key = String;
+    /// An item to add. Without one, the call hangs.
+    type Call = Option<String>;
+    type Reply = ();
+
+    async fn call(&mut self, item: Option<String>, context: &mut SavedContext<Self>) -> Result<(), RoleError> {
+        let Some(item) = item else { return std::future::pending().await };
+        self.items.push(item);
+        context.set_alarm(Duration::from_secs(86_400));
+        Ok(())
+    }
+}
+
+async fn fill_carts(cluster: &Cluster, count: u64) -> Result<(), Box<dyn Error>> {
+    let cart = |user: &str| cluster.saved_entity::<Cart>("cart", user);
+    let tea = || Some("tea".to_owned());
+    for user in 0..count {
+        cart(&format!("user {user}"))?.call(tea()).await?;
+    }
+    for _ in 0..100 {
+        cart("busy")?.call(tea()).await?;
+    }
+    for call in [tea(), None, tea()] {
+        cart("<u>stuck")?.cast(call)?;
+    }
     Ok(())
 }

@@ -142,6 +142,8 @@ mod replication;
 mod roles;
 mod sabotage;
 mod seal;
+#[cfg(feature = "shutdown")]
+mod shutdown;
 mod signals;
 mod start;
 mod store;
@@ -172,6 +174,8 @@ pub use engine::{Event, Member, Status};
 pub use id::{NodeId, ReplicaId};
 pub use patterns::DistrServer;
 pub use roles::RoleSpec;
+#[cfg(feature = "shutdown")]
+pub use shutdown::shutdown_signal;
 pub use start::Builder;
 pub use typed::{Counter, Lww, Set};
 
@@ -181,6 +185,6 @@ pub use typed::{Counter, Lww, Set};
 pub use facade::internal;
 
 /// Runs the code of the README as a test.
-#[cfg(all(doctest, unix))]
+#[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct ReadmeDoctests;

@@ -58,8 +58,6 @@ mod options;
 mod output_compat;
 mod rush;
 mod script;
-#[path = "../support/shutdown.rs"]
-mod shutdown;
 mod traffic;
 mod upgrade;
 #[cfg(feature = "inspector")]

@@ -15,7 +15,6 @@ use crate::lot::{ATTENDANT, Car, Lot, Refusal, Rules, gate_role_name};
 use crate::options::Options;
 use crate::output_compat;
 use crate::rush::{RushResult, send_rush};
-use crate::shutdown::shutdown_signal;
 
 /// How long a drained process waits for SIGTERM. The caller still needs its answer, and a preStop hook must end before
 /// the process does, or it is killed with the container.
@@ -87,7 +86,7 @@ pub(crate) async fn run(name: &str, options: &Options) -> Result<(), Box<dyn Err
     });
 
     let ready = cluster.wait_ready(Duration::from_secs(30));
-    let interrupted = shutdown_signal();
+    let interrupted = unisono::shutdown_signal()?;
     tokio::pin!(ready, interrupted);
     let mut is_ready = false;
     loop {
@@ -113,7 +112,8 @@ pub(crate) async fn run(name: &str, options: &Options) -> Result<(), Box<dyn Err
                 Some(Err(lagged)) => say(Line::Missed { lines: lagged.missed }),
                 None if options.inspector.is_some() => {
                     say(Line::Gone { how: "if it was drained, the caller has the result".to_owned() });
-                    return Ok(tokio::time::timeout(SIGTERM_WAIT_AFTER_DRAIN, interrupted).await.unwrap_or(Ok(()))?);
+                    let _ = tokio::time::timeout(SIGTERM_WAIT_AFTER_DRAIN, interrupted).await;
+                    return Ok(());
                 }
                 None => break,
             },
@@ -137,10 +137,7 @@ pub(crate) async fn run(name: &str, options: &Options) -> Result<(), Box<dyn Err
                 Some(Ok(Some(command))) => commands.send(Ok(command))?,
                 Some(Err(why)) => commands.send(Err(why))?,
             },
-            result = &mut interrupted => {
-                result?;
-                break;
-            }
+            () = &mut interrupted => break,
         }
     }
     let how = leave(cluster).await;

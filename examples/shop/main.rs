@@ -44,8 +44,6 @@ mod script;
 #[cfg(feature = "inspector")]
 mod service;
 mod shoppers;
-#[path = "../support/shutdown.rs"]
-mod shutdown;
 #[cfg(feature = "example-otlp")]
 #[path = "../support/traces.rs"]
 mod traces;
@@ -55,7 +53,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use fleet::Fleet;
-use shutdown::shutdown_signal;
+use unisono::shutdown_signal;
 
 type Result<T = (), E = Box<dyn std::error::Error + Send + Sync>> = std::result::Result<T, E>;
 
@@ -83,11 +81,7 @@ async fn main() -> ExitCode {
         }
         [] => unless_interrupted(script::run()).await,
         ["upgrade", old, rebuilt] => unless_interrupted(upgrade::run(old.as_ref(), rebuilt.as_ref())).await,
-        ["--web"] => tokio::select! {
-            biased;
-            result = shutdown_signal() => result.map_err(Into::into),
-            result = keep_running() => result,
-        },
+        ["--web"] => until_interrupted(keep_running()).await,
         #[cfg(feature = "inspector")]
         ["node", cluster, name, data_dir, port, ref peers @ ..] => {
             let result = service::run(cluster, name, data_dir, port, peers, input_end_or_signal()).await;
@@ -132,8 +126,16 @@ fn init_tracing(args: &[String]) -> Result<Box<dyn FnOnce()>> {
 async fn unless_interrupted(script: impl Future<Output = Result>) -> Result {
     tokio::select! {
         biased;
-        _ = shutdown_signal() => Err("the script was interrupted".into()),
+        () = shutdown_signal()? => Err("the script was interrupted".into()),
         result = script => result,
+    }
+}
+
+async fn until_interrupted(work: impl Future<Output = Result>) -> Result {
+    tokio::select! {
+        biased;
+        () = shutdown_signal()? => Ok(()),
+        result = work => result,
     }
 }
 
@@ -141,10 +143,7 @@ async fn unless_interrupted(script: impl Future<Output = Result>) -> Result {
 #[cfg(feature = "inspector")]
 async fn input_end_or_signal() {
     let (mut input, mut sink) = (tokio::io::stdin(), tokio::io::sink());
-    tokio::select! {
-        _ = tokio::io::copy(&mut input, &mut sink) => {}
-        _ = shutdown_signal() => {}
-    }
+    let _ = until_interrupted(async { Ok(tokio::io::copy(&mut input, &mut sink).await.map(drop)?) }).await;
 }
 
 /// Runs three nodes. A node that ends starts again at the same address.

@@ -67,3 +67,14 @@ impl MemoryEstimate {
         self.bytes + self.bytes / 4
     }
 }
+
+/// The memory of the rows that a store holds, by the same measure.
+pub(crate) fn memory_of_rows(store: &Store) -> u64 {
+    let mut bytes = 0;
+    for table in store.all_tables() {
+        let has_index = has_lineage(table.name()) || has_elements(table.name());
+        let overhead = ROW_OVERHEAD_BYTES + if has_index { SHARE_INDEX_BYTES } else { 0 };
+        bytes += table.bytes() + table.len() as u64 * overhead;
+    }
+    bytes
+}

@@ -24,6 +24,7 @@ pub use error::BackupError;
 pub(crate) use export::Export;
 pub use format::{BackupSummary, check_backup};
 pub(crate) use import::Import;
+pub(crate) use memory::memory_of_rows;
 #[cfg(feature = "inspector")]
 pub(crate) use partial_file::create_unnamed_file;
 pub(crate) use partial_file::replace_file;

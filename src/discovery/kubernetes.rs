@@ -40,7 +40,7 @@ const KUBERNETES_RESYNC_INTERVAL: Duration = Duration::from_secs(120);
 /// It lists the objects once and then watches them. It lists them again when the watch fails or the token changes;
 /// without a watch, every five seconds. A service that does not exist, or a selector that matches nothing, is an error.
 ///
-/// The service account of the pod needs to `list` and `watch` these objects; `examples/kubernetes` has the manifests.
+/// The service account of the pod needs to `list` and `watch` these objects; `examples/kubernetes` has a Helm chart.
 /// Its token is read again for each lookup. The certificate of the API server is always verified, by the cryptography
 /// provider that the program has installed for rustls. If there is none, `ring` is installed.
 ///

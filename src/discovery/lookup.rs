@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::time::Duration;
 
-use super::StrategyContext;
+use super::{MemberEvent, StrategyContext};
 
 /// Why a lookup failed, in words that say what to do about it.
 pub type LookupError = Box<dyn Error + Send + Sync>;
@@ -62,6 +62,11 @@ pub trait Lookup: Send + Sync + 'static {
     /// Called after each lookup, and dropped when the next one begins.
     fn changed(&self) -> Changed<'_> {
         Box::pin(std::future::pending())
+    }
+
+    /// Learns what became of an address that it has found. It must not block.
+    fn on_member_event(&self, event: MemberEvent) {
+        let _ = event;
     }
 
     /// Sets the pause between two lookups.
@@ -136,6 +141,10 @@ impl<L: Lookup> Lookup for Tuned<L> {
 
     fn changed(&self) -> Changed<'_> {
         self.lookup.changed()
+    }
+
+    fn on_member_event(&self, event: MemberEvent) {
+        self.lookup.on_member_event(event);
     }
 }
 

@@ -48,7 +48,14 @@ impl<L: Lookup> Strategy for L {
     }
 
     fn run(&mut self, context: StrategyContext) -> StrategyRun<'_> {
-        Box::pin(run_lookup_loop(&*self, context))
+        let lookup = &*self;
+        let mut events = context.member_events();
+        let forward_events = async move {
+            loop {
+                lookup.on_member_event(events.next().await);
+            }
+        };
+        Box::pin(async move { tokio::join!(run_lookup_loop(lookup, context), forward_events).0 })
     }
 }
 

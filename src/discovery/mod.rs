@@ -21,15 +21,16 @@
 //! | `kubernetes` | pods, as soon as they change | `kubernetes` |
 //! | `rancher` | the containers of the same service | `clouds` |
 //!
-//! For a source of your own, implement [`Lookup`], or [`Strategy`] if the source reports addresses by itself. In the
-//! repository, `docs/operations.md` has a complete configuration file, and `docs/kubernetes.md` explains the manifests.
+//! For a source of your own, implement [`Lookup`], or [`Strategy`] if the source reports addresses by itself. Both can
+//! learn [what became of an address](MemberEvent). In the repository,
+//! `docs/operations.md` has a complete configuration file, and `docs/kubernetes.md` explains the chart.
 //!
 //! A wrong address does no harm, and a strategy that fails disconnects no member: it is logged and tried again. But a
 //! new node waits for the first answer of each [`Lookup`] before it founds a cluster, see
 //! [`FoundingConfig`](crate::config::FoundingConfig).
 
 // Input: an external source, such as a list, a subnet or a name server. Output: addresses at which a member *may*
-// listen. Discovery knows nothing of members, views or the engine, and cannot remove a member. A wrong address costs
+// listen. Of members, discovery knows only the addresses, and it cannot remove one. A wrong address costs
 // one datagram; a strategy that fails costs a warning and a restart.
 //
 //   StaticList, File, Dns … ─▶ Lookup ─┬─▶ StrategyContext::found ─▶ drop own address and repeats ─▶ Input::Discovered
@@ -52,6 +53,7 @@ mod kubernetes;
 mod local;
 mod lookup;
 mod lookup_loop;
+mod member_events;
 mod multicast;
 mod node_socket;
 mod options;
@@ -86,6 +88,7 @@ pub use interfaces::{LocalAddress, Nets, NoInterface, NoNets, NoPlace, own_addre
 pub use kubernetes::{Kubernetes, KubernetesError};
 pub use local::Local;
 pub use lookup::{Changed, Lookup, LookupError, LookupResult, Tuned, ask};
+pub use member_events::{MemberEvent, MemberEvents};
 pub use multicast::{Multicast, MulticastConfig};
 pub(crate) use node_socket::NodeUdpSocket;
 pub use options::{AddressRecords, KubernetesAddress, KubernetesConfig, KubernetesSource};

@@ -1,6 +1,7 @@
 //! The status of each strategy, for the application and for the log.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicBool;
@@ -8,8 +9,11 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use tokio::sync::{Notify, watch};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
+#[cfg(doc)]
+use super::MemberEvent;
+use super::member_events::{FollowedAddresses, MemberEvents};
 use crate::sync::IgnorePoison as _;
 
 /// A strategy by which a node looks for others, and its last result.
@@ -32,6 +36,12 @@ pub struct StrategyStatus {
     pub succeeded: u64,
     /// How many have failed since then.
     pub failed: u64,
+    /// How often an address of it has [joined](MemberEvent::Joined) since then.
+    pub joined: u64,
+    /// How often one has [failed to join](MemberEvent::FailedToJoin).
+    pub failed_to_join: u64,
+    /// How often one has [gone](MemberEvent::Gone).
+    pub gone: u64,
 }
 
 impl StrategyStatus {
@@ -110,6 +120,9 @@ struct DiscoveryStrategyState {
     next_lookup_at: Option<Instant>,
     succeeded: u64,
     failed: u64,
+    followed: FollowedAddresses,
+    /// Signals a new address in `followed`.
+    has_news: Arc<Notify>,
     answer: LookupAnswerState,
     /// The worst result for a single name in the lookup that is under way.
     worst_name_answer: LookupAnswerState,
@@ -180,6 +193,32 @@ impl DiscoveryStatus {
         self.0.members.subscribe()
     }
 
+    pub(super) fn member_events(&self, page: u64) -> MemberEvents {
+        MemberEvents(self.lock_strategies().by_id.get_mut(&page).map(|page| page.followed.subscribe()))
+    }
+
+    /// Reports what becomes of the addresses of a strategy, until the strategy is replaced.
+    pub(super) async fn follow_addresses(&self, page: u64) -> Option<Infallible> {
+        let mut members = self.watch_member_addresses();
+        // A node is one of its members. Without a node there are none.
+        members.wait_for(|members| !members.is_empty()).await.ok()?;
+        let has_news = Arc::clone(&self.lock_strategies().by_id.get(&page)?.has_news);
+        loop {
+            let deadline = self
+                .lock_strategies()
+                .by_id
+                .get_mut(&page)?
+                .followed
+                .update(&members.borrow_and_update(), Instant::now());
+            tokio::select! {
+                biased;
+                changed = members.changed() => changed.ok()?,
+                () = has_news.notified() => {}
+                () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => {}
+            }
+        }
+    }
+
     pub(super) fn strategy_name(&self, page: u64) -> String {
         self.lock_strategies().by_id.get(&page).map_or_else(String::new, |page| page.name.clone())
     }
@@ -193,6 +232,9 @@ impl DiscoveryStatus {
     pub(super) fn record_found_address(&self, page: u64, address: SocketAddr) {
         if let Some(page) = self.lock_strategies().by_id.get_mut(&page) {
             page.found_at = Some(Instant::now());
+            if page.followed.add(address, Instant::now()) {
+                page.has_news.notify_one();
+            }
             if !page.found.contains(&address) {
                 if page.found.len() >= StrategyStatus::MOST {
                     page.found.remove(0);
@@ -247,6 +289,9 @@ impl DiscoveryStatus {
             failures: page.failures,
             succeeded: page.succeeded,
             failed: page.failed,
+            joined: page.followed.joined,
+            failed_to_join: page.followed.failed_to_join,
+            gone: page.followed.gone,
             next_in: page.next_lookup_at.and_then(|next| next.checked_duration_since(now)),
         };
         self.lock_strategies().by_id.values().map(status).collect()

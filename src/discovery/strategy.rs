@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-use super::{BeaconIdentity, BeaconOrigin, DiscoveryStatus, LookupAnswerState};
+use super::{BeaconIdentity, BeaconOrigin, DiscoveryStatus, LookupAnswerState, MemberEvents};
 use crate::id::ReplicaId;
 use crate::seal::KeySet;
 use crate::sync::IgnorePoison as _;
@@ -272,6 +272,16 @@ impl StrategyContext {
         if self.found.send(address).await.is_ok() {
             self.lock_recent_addresses().insert(address, Instant::now());
         }
+    }
+
+    /// What becomes of the addresses that this strategy reports, from now on. Ask for it before you report any.
+    pub fn member_events(&self) -> MemberEvents {
+        self.status.member_events(self.strategy_id)
+    }
+
+    /// Makes those events, for as long as the strategy runs.
+    pub(crate) async fn follow_addresses(&self) {
+        self.status.follow_addresses(self.strategy_id).await;
     }
 
     /// Whether this node is alone: all other known members are Down.

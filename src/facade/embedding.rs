@@ -66,8 +66,8 @@
 //!
 //! # Signals
 //!
-//! The library installs no handler, and raises no SIGPIPE. One exception needs Rust 1.90: the inspector on a Unix
-//! socket.
+//! The library installs no handler unless you call `unisono::shutdown_signal`, which waits for Ctrl-C and SIGTERM. It
+//! raises no SIGPIPE. One exception needs Rust 1.90: the inspector on a Unix socket.
 //!
 //! # Shutdown
 //!
@@ -95,8 +95,9 @@
 //!
 //! ```no_run
 //! # async fn serve(cluster: unisono::Cluster, listener: tokio::net::TcpListener, routes: axum::Router) -> std::io::Result<()> {
+//! let stop = unisono::shutdown_signal()?;
 //! let shutdown = async move {
-//!     let _ = tokio::signal::ctrl_c().await;
+//!     stop.await;
 //!     if let Err(why) = cluster.leave().await {
 //!         eprintln!("{why}");
 //!     }

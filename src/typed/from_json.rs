@@ -1,15 +1,18 @@
 //! Reads a key or a value from the text that an operator gives: JSON, or a string without its quotes.
 
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::json_losses::check_nothing_is_lost;
+
 /// Reads a key. Any text that is not the JSON of a key counts as a string.
-pub(super) fn parse_key<K: DeserializeOwned>(text: &str) -> Result<K, String> {
+pub(super) fn parse_key<K: Serialize + DeserializeOwned>(text: &str) -> Result<K, String> {
     parse_json(text).or_else(|why| parse_as_string(text, why))
 }
 
 /// Reads a value. Text that begins like an object, an array or a string must be JSON, so that a forgotten bracket is an
 /// error and not a string.
-pub(super) fn parse_value<V: DeserializeOwned>(text: &str) -> Result<V, String> {
+pub(super) fn parse_value<V: Serialize + DeserializeOwned>(text: &str) -> Result<V, String> {
     parse_json(text).or_else(|why| if begins_like_json(text) { Err(why) } else { parse_as_string(text, why) })
 }
 
@@ -24,8 +27,10 @@ fn parse_as_string<T: DeserializeOwned>(text: &str, json_error: String) -> Resul
 }
 
 /// The error begins with the path of the wrong part, unless that is the whole.
-fn parse_json<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+fn parse_json<T: Serialize + DeserializeOwned>(text: &str) -> Result<T, String> {
     let mut json = serde_json::Deserializer::from_str(text);
     let value = serde_path_to_error::deserialize(&mut json).map_err(|why| why.to_string())?;
-    json.end().map(|()| value).map_err(|why| why.to_string())
+    json.end().map_err(|why| why.to_string())?;
+    check_nothing_is_lost(text, &value)?;
+    Ok(value)
 }

@@ -9,7 +9,7 @@ use serde_json::Value as Json;
 
 use super::encoding::{check_key_round_trip, decode_untyped_msgpack};
 use super::from_json::parse_key;
-use super::row_codec::{RowError, decode_key, encode_key};
+use super::row_codec::{RowError, decode_key, encode_key, encode_postcard};
 use super::share::{ReplicaShareLayout, ReplicaShareRows, user_key_of_row_key};
 use super::share_index::{ReplicaShareIndex, merge_replica_shares};
 use super::to_json::{msgpack_to_json, to_json};
@@ -42,6 +42,11 @@ impl KeyCodec {
                 check_key_round_trip::<K>(&bytes, true).map(|()| bytes).map_err(|why| why.to_string())
             },
         }
+    }
+
+    /// The key of an entity may be empty, as `()` is.
+    pub(crate) fn of_entity<K: Serialize + DeserializeOwned>() -> Self {
+        Self { encode: |text| encode_postcard(&parse_key::<K>(text)?), ..Self::of::<K>() }
     }
 
     /// The codec for the type with this [`type_name`], if that is `String` or a usual integer.

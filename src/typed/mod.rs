@@ -21,12 +21,14 @@ mod element_index;
 mod element_log;
 mod elements_of_key;
 mod encoding;
+mod field_names;
 mod fold;
 mod folding;
 mod folds_of_key;
 mod from_json;
 #[cfg_attr(not(feature = "inspector"), allow(dead_code, reason = "only the inspector encodes JSON"))]
 mod json_codec;
+mod json_losses;
 mod key;
 mod lineage;
 pub(crate) mod message;

@@ -24,6 +24,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("trace_context", &[]),
     ("log_scope", &["trace_context"]),
     ("no_sigpipe", &[]),
+    ("shutdown", &[]),
     ("suggest", &[]),
     ("sync", &[]),
     ("text", &[]),
@@ -42,7 +43,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("replication", MIDDLE),
     ("roles", MIDDLE),
     ("signals", MIDDLE),
-    ("typed", MIDDLE),
+    ("typed", &["crdt", "id", "sabotage", "store", "suggest", "time", "wire"]),
     ("engine", ENGINE),
     // It must not see `seal`: a recording holds no key.
     ("recording", &["engine", "id", "log_scope", "membership", "roles", "store", "time", "wire"]),

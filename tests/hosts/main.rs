@@ -23,6 +23,7 @@ mod disks;
 mod doctor;
 mod joining;
 mod keys;
+mod memory;
 mod names;
 mod recorder;
 mod roles;

@@ -16,8 +16,9 @@ use crate::support::scratch::ScratchDir;
 use crate::support::{parking_lot, print_uncaptured};
 
 /// The programs that must be in `PATH`, besides those of the lab.
-const PROGRAMS: [&str; 9] = [
+const PROGRAMS: [&str; 10] = [
     "etcd",
+    "helm",
     "kube-apiserver",
     "kube-controller-manager",
     "kubectl",

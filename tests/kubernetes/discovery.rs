@@ -21,7 +21,7 @@ fn absent_address(number: usize) -> String {
 /// A namespace with the role, the service, and two pods that exist only in the API. Also returns their addresses.
 fn namespace_with_two_pods(name: &'static str) -> Option<(Namespace, Vec<String>)> {
     let namespace = Namespace::create(ControlPlane::shared()?, name);
-    namespace.run("kubectl apply -f rbac.yaml -f service.yaml");
+    namespace.install("", 0);
     namespace.create_absent_pods("parking", (0..2).map(absent_address));
     namespace.create_absent_pods("other", [absent_address(2)]);
     Some((namespace, (0..2).map(|number| format!("{}:4871", absent_address(number))).collect()))
@@ -74,8 +74,7 @@ fn a_refusal_gives_the_rule_that_is_missing_or_names_the_token() {
 fn a_mistyped_service_is_named_by_a_warning_and_by_the_doctor() {
     let Some(plane) = ControlPlane::shared() else { return };
     let namespace = Namespace::create(plane, "mistyped");
-    namespace.run("kubectl apply -f rbac.yaml -f service.yaml");
-    namespace.apply_stateful_set(r#"service = "praking""#, 1);
+    namespace.install(r#"service = "praking""#, 1);
     let mut kubelet = Kubelet::new(&namespace);
     let warns = |line: &str| line.contains("WARN") && line.contains("no service") && line.contains("praking");
     // A missing service is an answer, so the node is not unconfirmed.
@@ -90,8 +89,7 @@ fn a_mistyped_service_is_named_by_a_warning_and_by_the_doctor() {
 fn nodes_that_use_the_second_address_of_their_pods_join() {
     let Some(plane) = ControlPlane::shared() else { return };
     let namespace = Namespace::create(plane, "dual-stack");
-    namespace.run("kubectl apply -f rbac.yaml");
-    namespace.apply_stateful_set(r#"source = "pods", selector = "app=parking""#, 2);
+    namespace.install(r#"source = "pods", selector = "app=parking""#, 2);
     let mut kubelet = Kubelet::new(&namespace);
     kubelet.binds_ipv6 = true;
     kubelet.run_until_cluster_of(2);
@@ -102,10 +100,9 @@ fn nodes_that_use_the_second_address_of_their_pods_join() {
 fn changes_among_600_pods_cause_no_list() {
     let Some(plane) = ControlPlane::shared() else { return };
     let namespace = Namespace::create(plane, "crowd");
-    namespace.run("kubectl apply -f rbac.yaml");
     namespace.create_absent_pods("crowd", (0..600).map(absent_address));
     // Without the cache of the API server, the list has two pages.
-    namespace.apply_stateful_set(r#"source = "pods", selector = "app=crowd", cached = false"#, 1);
+    namespace.install(r#"source = "pods", selector = "app=crowd", cached = false"#, 1);
     let mut kubelet = Kubelet::new(&namespace);
     kubelet.run_until("the node finds all pods", |kubelet| all_have_found(kubelet, 600));
     let lists = namespace.plane.count_requests("crowd", "list");
@@ -131,15 +128,14 @@ fn changes_among_600_pods_cause_no_list() {
 fn members_recover_from_a_restart_of_the_api_server_and_from_an_invalid_token() {
     let Some(plane) = ControlPlane::start("restart", 3) else { return };
     let namespace = Namespace::create(plane, "restart");
-    namespace.run("kubectl apply -f rbac.yaml");
     // Pods need no controller, and the controllers take long to recover themselves. Each has two addresses.
-    namespace.apply_stateful_set(r#"source = "pods", selector = "app=parking""#, 2);
+    namespace.install(r#"source = "pods", selector = "app=parking""#, 2);
     let mut kubelet = Kubelet::new(&namespace);
     kubelet.run_until_cluster_of(2);
     let all_log = |kubelet: &Kubelet<'_>, text: &str| kubelet.pods().all(|pod| pod.has_logged(text));
 
     // No token expires within ten minutes, but that of a deleted account is refused in the same way.
-    namespace.run("kubectl delete serviceaccount parking && kubectl apply -f rbac.yaml");
+    namespace.run("kubectl delete serviceaccount parking && kubectl create serviceaccount parking");
     namespace.plane.kill_api_server();
     poll_until("the lookups fail", TIMEOUT, || all_log(&kubelet, "the API server cannot be asked"));
     namespace.plane.start_api_server();

@@ -1,4 +1,4 @@
-//! The manifests of `examples/kubernetes` and the strategy `kubernetes`, with a real API server and real controllers.
+//! The chart of `examples/kubernetes` and the strategy `kubernetes`, with a real API server and real controllers.
 //!
 //! The servers and the pods run in network namespaces (see `support::lab`). `kubelet` stands in for the kubelet, the
 //! scheduler and the cluster's DNS. The tests need root, `control_plane::PROGRAMS` in `PATH`, and the command `unisono`

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::control_plane::{ABSENT_MACHINE, API_IP, API_PORT, ControlPlane, unisono_command};
 use crate::process::{Printed, TIMEOUT, poll_until, run};
 
-const MANIFESTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/kubernetes");
+const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/kubernetes");
 
 /// A namespace that enforces the Pod Security Standard `restricted`.
 pub(crate) struct Namespace {
@@ -25,22 +25,21 @@ pub(crate) fn documented_command(begin: &str) -> String {
 }
 
 impl Namespace {
-    /// Creates the namespace, with the secret of the parking lot.
     pub(crate) fn create(plane: Arc<ControlPlane>, name: &'static str) -> Self {
         let labels = json!({ "pod-security.kubernetes.io/enforce": "restricted" });
         plane.request("POST", "/api/v1/namespaces", &json!({ "metadata": { "name": name, "labels": labels } }));
         let namespace = Self { directory: plane.directory.join(name), plane, name };
         std::fs::create_dir(&namespace.directory).unwrap();
         poll_until("the controllers run", TIMEOUT, || !namespace.list("serviceaccounts").is_empty());
-        namespace.shell(&documented_command("kubectl create secret"), "").expect_success();
         namespace
     }
 
-    /// Runs a line of bash in the directory of the manifests. Its `kubectl` works in this namespace.
+    /// Runs a line of bash beside the chart. Its `kubectl` and its `helm` work in this namespace.
     pub(crate) fn shell(&self, line: &str, input: &str) -> Printed {
         let script = format!("kubectl() {{ command kubectl --namespace {} \"$@\"; }}\n{line}", self.name);
         let mut command = self.plane.command("bash");
-        command.env("KUBECONFIG", self.plane.directory.join("kubeconfig")).current_dir(MANIFESTS);
+        command.env("HELM_NAMESPACE", self.name);
+        command.env("KUBECONFIG", self.plane.directory.join("kubeconfig")).current_dir(EXAMPLE);
         run(command.args(["-e", "-o", "pipefail", "-c", &script]), input)
     }
 
@@ -52,14 +51,10 @@ impl Namespace {
         printed.expect_success()
     }
 
-    /// Applies the stateful set with other options of its strategy, and this number of pods.
-    pub(crate) fn apply_stateful_set(&self, options: &str, replicas: u32) {
-        let mut manifest = std::fs::read_to_string(Path::new(MANIFESTS).join("statefulset.yaml")).unwrap();
-        for (old, new) in [(r#"service = "parking""#, options), ("replicas: 3", &format!("replicas: {replicas}"))] {
-            assert!(manifest.contains(old), "{old}");
-            manifest = manifest.replace(old, new);
-        }
-        self.shell("kubectl apply -f -", &manifest).expect_success();
+    /// Installs the chart with other options of its strategy, and this number of pods.
+    pub(crate) fn install(&self, options: &str, replicas: u32) {
+        let values = json!({ "replicas": replicas, "discovery": { "options": options } });
+        self.shell("helm install parking ./chart --values -", &values.to_string()).expect_success();
     }
 
     /// The path of a resource, or of one of its objects.

@@ -1,4 +1,4 @@
-//! The manifests as they are shipped, and the commands of `docs/kubernetes.md`. No rolling update loses a car.
+//! The chart as it is shipped, and the commands of `docs/kubernetes.md`. No rolling update loses a car.
 
 use std::time::Instant;
 
@@ -42,37 +42,41 @@ fn finish_rollout(kubelet: &mut Kubelet<'_>) {
 
 fn roll_out(namespace: &Namespace, kubelet: &mut Kubelet<'_>, kind: &str) {
     let began = Instant::now();
-    namespace.run(&format!("kubectl rollout restart {kind} parking"));
+    namespace.run(&documented_command("helm upgrade"));
     finish_rollout(kubelet);
     namespace.run(&format!("kubectl rollout status {kind} parking --timeout 2m"));
     print_uncaptured(&format!("rolling update of the {kind}: {:.1?}", began.elapsed()));
+    assert!(kubelet.pods().all(|pod| pod.probe("startupProbe") && pod.probe("livenessProbe")));
+    let allowed = "kubectl wait poddisruptionbudget parking --for jsonpath={.status.disruptionsAllowed}=1 --timeout 2m";
+    namespace.run(allowed);
 }
 
 #[test]
 fn a_rolling_update_of_the_stateful_set_keeps_all_cars() {
     let Some(plane) = ControlPlane::shared() else { return };
     let namespace = Namespace::create(plane, "stateful-set");
-    namespace.run(&documented_command("kubectl apply"));
+    namespace.run(&documented_command("helm install"));
     let mut kubelet = start_with_cars(&namespace);
+    let secret = namespace.get("secrets/parking")["data"].take();
     roll_out(&namespace, &mut kubelet, "statefulset");
 
     let pod = kubelet.pods().next().unwrap();
-    assert!(pod.probe("livenessProbe"));
     let members = pod.exec(documented_command("kubectl exec").split_once(" -- ").unwrap().1).expect_success();
     assert!(kubelet.pods().all(|pod| members.contains(&pod.name)), "{members}");
     assert_eq!(namespace.run(&documented_command("kubectl get secret")).len(), 32);
     // kubectl compares its options with the spec. Then it fails, because the stand-in for the kubelet has no address.
     let attach = namespace.shell(&documented_command("kubectl attach"), "").stderr;
     assert!(!attach.contains("TTY") && attach.contains("no preferred addresses"), "{attach}");
-    let allowed = "kubectl wait poddisruptionbudget parking --for jsonpath={.status.disruptionsAllowed}=1 --timeout 2m";
-    namespace.run(allowed);
+    assert_eq!(namespace.get("secrets/parking")["data"], secret, "the upgrade has kept key and token");
+    let mistyped = namespace.shell("helm upgrade parking ./chart --reuse-values --set replica=5", "");
+    assert!(!mistyped.status.success() && mistyped.stderr.contains("replica"), "{mistyped:?}");
 }
 
 #[test]
 fn all_cars_outlast_the_deletion_of_all_pods_of_the_stateful_set() {
     let Some(plane) = ControlPlane::shared() else { return };
     let namespace = Namespace::create(plane, "all-deleted");
-    namespace.run(&documented_command("kubectl apply"));
+    namespace.run(&documented_command("helm install"));
     let mut kubelet = start_with_cars(&namespace);
     // After `kubectl delete pods`, a new pod could get the cars from an old one that still drains.
     namespace.run("kubectl scale statefulset parking --replicas 0");
@@ -85,7 +89,8 @@ fn all_cars_outlast_the_deletion_of_all_pods_of_the_stateful_set() {
 fn a_rolling_update_of_the_deployment_keeps_all_cars() {
     let Some(plane) = ControlPlane::shared() else { return };
     let namespace = Namespace::create(plane, "deployment");
-    namespace.run("kubectl apply -f service.yaml -f deployment.yaml");
+    namespace.run(&documented_command("kubectl create secret"));
+    namespace.run(&documented_command("helm install parking ./chart --set"));
     roll_out(&namespace, &mut start_with_cars(&namespace), "deployment");
 }
 
@@ -94,9 +99,9 @@ fn a_rolling_update_of_the_deployment_keeps_all_cars() {
 fn a_rolling_update_without_the_role_binding_stops_and_keeps_all_cars() {
     let Some(plane) = ControlPlane::shared() else { return };
     let namespace = Namespace::create(plane, "no-binding");
-    namespace.run(&documented_command("kubectl apply"));
+    namespace.run(&documented_command("helm install"));
     let mut kubelet = start_with_cars(&namespace);
-    namespace.run("kubectl delete rolebinding find-nodes");
+    namespace.run("kubectl delete rolebinding parking");
     namespace.expect_discovery("parking", "service=parking", Err("(403)"));
     // The new pods get no data directory: it would give them the addresses of the members.
     namespace.run("kubectl set env statefulset parking UNISONO_STORAGE_DATA_DIR-");
@@ -105,6 +110,6 @@ fn a_rolling_update_without_the_role_binding_stops_and_keeps_all_cars() {
         kubelet.pods().filter(has_founded).any(|pod| !pod.probe("readinessProbe"))
     });
     assert!(kubelet.ready_pods().count() >= 2);
-    namespace.run("kubectl apply -f rbac.yaml");
+    namespace.run("kubectl create rolebinding parking --role parking --serviceaccount no-binding:parking");
     finish_rollout(&mut kubelet);
 }

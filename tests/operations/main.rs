@@ -5,6 +5,7 @@
 mod backup;
 mod command;
 mod entities;
+mod entity_inspection;
 mod guide;
 mod hostile_text;
 mod jobs;

@@ -51,6 +51,12 @@ async fn the_default_shows_no_rows_changes_nothing_and_answers_no_other_site() {
         403,
         "a form of another site"
     );
+    for (given, status) in
+        [("application/json; charset=utf-8", 400), ("Application/JSON", 400), ("text/plain; application/json", 403)]
+    {
+        let header = format!("Content-Type: {given}");
+        assert_eq!(http_request(&server, "POST /api/forget", &[LOCAL_HOST_HEADER, &header]).0, status, "{given}");
+    }
     assert!(larry.is_ready());
 }
 

@@ -11,6 +11,7 @@ mod bad_inputs;
 #[cfg(feature = "clouds")]
 mod clouds;
 mod discovery;
+mod discovery_events;
 mod doctor;
 #[cfg(feature = "storage")]
 mod durable;

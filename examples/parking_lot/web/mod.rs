@@ -61,7 +61,7 @@ pub(crate) async fn serve_demo_page(options: &Options) -> Result<(), Failure> {
     };
     let result = tokio::select! {
         biased;
-        result = crate::shutdown::shutdown_signal() => result.map_err(failed),
+        () = unisono::shutdown_signal().map_err(failed)? => Ok(()),
         result = serve => result,
     };
     for order in orders.values() {

@@ -74,7 +74,8 @@ pub(crate) enum InspectorCliCommand {
     Get(RowKeyArgs),
     /// Write one row through the types of its table; the inspector must allow changes
     ///
-    /// A counter takes its new sum. A set or a bag takes an array of all its members.
+    /// The value replaces the whole row, and the former one is printed. A counter takes its new sum. A set or a bag
+    /// takes an array of all its members.
     #[command(
         after_help = "Examples:\n  unisono set settings city München\n  unisono set cars 'B-AB 123' '{\"space\": 417}'"
     )]
@@ -82,11 +83,33 @@ pub(crate) enum InspectorCliCommand {
         #[command(flatten)]
         row: RowKeyArgs,
         /// The value as JSON; a string needs no quotes
-        #[arg(allow_negative_numbers = true)]
+        #[arg(allow_hyphen_values = true)]
         value: String,
     },
-    /// Remove one row; the inspector must allow changes
+    /// Remove one row, and print its value; the inspector must allow changes
     Remove(RowKeyArgs),
+    /// List the entity types, the busiest and the stuck entities of one, or all about one entity
+    ///
+    /// It starts no entity. For lists of keys and for saved states, the inspector must allow showing rows.
+    Entity {
+        /// The name of the type
+        #[arg(value_name = "TYPE")]
+        name: Option<String>,
+        /// The key as JSON; a string needs no quotes
+        #[arg(allow_negative_numbers = true)]
+        key: Option<String>,
+    },
+    /// End one entity, and abort its call; the inspector must allow changes
+    ///
+    /// Its saved state stays. Calls that wait start it again.
+    EndEntity {
+        /// The name of the type
+        #[arg(value_name = "TYPE")]
+        name: String,
+        /// The key as JSON; a string needs no quotes
+        #[arg(allow_negative_numbers = true)]
+        key: String,
+    },
     /// List the job queues, or the failed jobs of one
     Jobs {
         /// The queue whose failed jobs to show; the inspector must allow showing rows

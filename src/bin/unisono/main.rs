@@ -8,6 +8,7 @@
 mod arguments;
 mod backup;
 mod client;
+mod entities;
 mod local;
 mod output;
 mod remote;

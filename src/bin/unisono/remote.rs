@@ -7,7 +7,7 @@ use super::arguments::{InspectorCliCommand, NodeSettingsArgs, WhatIfArgs};
 use super::client::{InspectorClient, SseStream};
 use super::output::{CliError, CliOutputPrinter, CliResult};
 use super::views::{self, TextTable};
-use super::{backup, local, rows, top};
+use super::{backup, entities, local, rows, top};
 
 pub(crate) async fn run_inspector_command(
     verb: InspectorCliCommand,
@@ -33,9 +33,17 @@ pub(crate) async fn run_inspector_command(
         InspectorCliCommand::Get(row) => out.print(&client.get("get", &row.query()).await?, rows::format_row),
         InspectorCliCommand::Set { row, value } => {
             let value = if value.is_empty() { json!("").to_string() } else { value };
-            out.print(&client.post_text("set", &row.query(), value).await?, views::json_text_field)
+            out.print(&client.post_text("set", &row.query(), value).await?, rows::format_edit)
         }
-        InspectorCliCommand::Remove(row) => change("remove", &row.query()).await,
+        InspectorCliCommand::Remove(row) => out.print(&client.post("remove", &row.query()).await?, rows::format_edit),
+        InspectorCliCommand::Entity { name: None, .. } => list("entities", entities::types_table).await,
+        InspectorCliCommand::Entity { name: Some(name), key: None } => {
+            out.print(&client.get("entity-type", &[("type", &name)]).await?, entities::format_type)
+        }
+        InspectorCliCommand::Entity { name: Some(name), key: Some(key) } => {
+            out.print(&client.get("entity", &[("type", &name), ("key", &key)]).await?, entities::format_entity)
+        }
+        InspectorCliCommand::EndEntity { name, key } => change("end-entity", &[("type", &name), ("key", &key)]).await,
         InspectorCliCommand::Jobs { queue: None, .. } => list("queues", views::queues_table).await,
         InspectorCliCommand::Jobs { queue: Some(queue), limit } => {
             let failed = client.get("failed-jobs", &[("queue", &queue), ("limit", &limit.to_string())]).await?;

@@ -114,6 +114,16 @@ pub(crate) fn format_row(entry: &Value) -> String {
     lines.iter().map(|(name, text)| format!("{name:9}{text}\n")).collect()
 }
 
+/// The answer to `set` or `remove`. The former value is written as `set` takes it.
+pub(crate) fn format_edit(answer: &Value) -> String {
+    let mut text = views::json_text_field(answer);
+    if let Some(former) = answer.get("former").filter(|former| !former.is_null()) {
+        text += &format!("\nformer value: {}", format_part(former, "value"));
+        text.extend(format_note(former).map(|note| format!("\nnote: {note}")));
+    }
+    text
+}
+
 pub(crate) fn format_change(change: &Value) -> String {
     // A node of an earlier release sends only the encoded row.
     let Some(entry) = change.get("entry") else { return views::format_row_change(change) };

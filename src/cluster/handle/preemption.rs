@@ -32,7 +32,7 @@ impl Cluster {
     ///
     /// let provider = Preemption::azure();
     /// tokio::select! {
-    ///     _ = tokio::signal::ctrl_c() => drop(cluster.leave().await?),
+    ///     () = unisono::shutdown_signal()? => drop(cluster.leave().await?),
     ///     (notice, left) = cluster.leave_when_taken(&provider) => {
     ///         if let Err(error) = left {
     ///             eprintln!("{}: not all could be moved: {error}", notice.why);

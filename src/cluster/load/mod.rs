@@ -6,5 +6,5 @@ mod monitor;
 
 pub(crate) use allocation::LoadTracker;
 pub use monitor::Usage;
-pub(crate) use monitor::free_memory::free_memory_bytes;
+pub(crate) use monitor::free_memory::{free_cgroup_memory_bytes, free_memory_bytes};
 pub(crate) use monitor::{HardwareMonitor, task};

@@ -10,19 +10,21 @@
 //! A queue outlives its receiver: calls that arrive while one ends wait for the next. An empty queue has no buffer, and
 //! no key has a timer. [`draining`] says how a shard ends.
 
+mod activity;
 mod draining;
 mod queue;
 mod receiver;
+mod recent_calls;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, Semaphore, oneshot};
 use tokio::time::Instant;
 
+pub(crate) use self::activity::{KeyActivity, ReceiverState};
 pub(super) use self::draining::AwaitedCall;
 use self::draining::DrainStage;
 pub(crate) use self::draining::OwnWork;
@@ -50,6 +52,7 @@ pub(crate) struct KeyedInbox {
     /// One permit for each key. All shards of a type on this node share them.
     room: Arc<Semaphore>,
     calls_per_key: usize,
+    attached: Instant,
 }
 
 #[derive(Default)]
@@ -67,13 +70,6 @@ struct KeyedInboxState {
     own_work: Vec<Instant>,
     is_resumed: bool,
     drain_stage: DrainStage,
-}
-
-/// A receiver that has not asked for a message for a while.
-pub(crate) struct BusyKey {
-    pub(crate) key: MessageKey,
-    pub(crate) lasted: Duration,
-    pub(crate) is_starting: bool,
 }
 
 /// Why a call of a shard to its own entity has no answer.
@@ -153,6 +149,7 @@ impl KeyedInbox {
             awaited_calls: AtomicUsize::new(0),
             room,
             calls_per_key,
+            attached: Instant::now(),
         });
         for early in inbox.set_dispatcher(Arc::<Self>::clone(&keyed)) {
             if let Err((why, item)) = inbox.push(early) {
@@ -278,16 +275,6 @@ impl KeyedInbox {
         let state = self.lock();
         let queues = state.queues.range((after.map_or(Unbounded, Excluded), Unbounded));
         queues.filter(|(_, queue)| queue.generation > 0).map(|(key, _)| key.clone()).take(most).collect()
-    }
-
-    pub(crate) fn busy_keys(&self, at_least: Duration) -> Vec<BusyKey> {
-        let mut busy = Vec::new();
-        for (key, queue) in &self.lock().queues {
-            if let Some(lasted) = queue.busy_since.map(|since| since.elapsed()).filter(|lasted| *lasted >= at_least) {
-                busy.push(BusyKey { key: key.clone(), lasted, is_starting: queue.until_started.is_some() });
-            }
-        }
-        busy
     }
 
     /// A caller gets the reason, and a cast is counted.

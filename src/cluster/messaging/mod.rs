@@ -54,7 +54,9 @@ pub(crate) use endpoint::EndpointKind;
 pub use error::{HandlerError, MessageError};
 pub(crate) use handler::{ErasedHandler, erase_handler_types, spawn_handler};
 pub(crate) use inbox::Inbox;
-pub(crate) use keyed_inbox::{BusyKey, KeyReceiver, KeyedInbox, OwnCallError, OwnWork, ReceiverEnd, ReceiverSignals};
+pub(crate) use keyed_inbox::{
+    KeyActivity, KeyReceiver, KeyedInbox, OwnCallError, OwnWork, ReceiverEnd, ReceiverSignals, ReceiverState,
+};
 pub(crate) use mailbox::Receipt;
 pub use mailbox::{Mailbox, Message, Responder};
 pub(crate) use message_key::MessageKey;

@@ -34,7 +34,7 @@ pub enum KubernetesError {
     /// The API server denies access to this service account.
     #[error(
         "the API server refuses ({code}): {message}; give the service account a role that may `list` and `watch` \
-         {what}, with the rule {rule}, and bind it as in examples/kubernetes/rbac.yaml",
+         {what}, with the rule {rule}, and bind it as in examples/kubernetes/chart",
         rule = rbac_rule(.what)
     )]
     Forbidden {

@@ -135,9 +135,14 @@ pub(crate) async fn run_discovery_strategies(next: Arc<PendingDiscoveryStrategie
     }
 }
 
-/// Runs a strategy without end. When it returns or panics, it is started again after a delay that doubles from 100 ms
-/// to 30 s. The delay is reset once the strategy has run for a minute.
-pub(in crate::driver) async fn supervise_discovery_strategy(mut strategy: Box<dyn Strategy>, context: StrategyContext) {
+/// Runs a strategy without end, and follows its addresses.
+pub(in crate::driver) async fn supervise_discovery_strategy(strategy: Box<dyn Strategy>, context: StrategyContext) {
+    tokio::join!(restart_strategy(strategy, &context), context.follow_addresses());
+}
+
+/// When the strategy returns or panics, it is started again after a delay that doubles from 100 ms to 30 s. The delay
+/// is reset once the strategy has run for a minute.
+async fn restart_strategy(mut strategy: Box<dyn Strategy>, context: &StrategyContext) {
     let mut backoff = ExponentialBackoff::new(MIN_DISCOVERY_RESTART_DELAY, MAX_DISCOVERY_RESTART_DELAY);
     loop {
         let started = Instant::now();

@@ -2,6 +2,7 @@
 
 use super::finding::{Check, Finding, Severity};
 use crate::cluster::handle::Cluster;
+use crate::cluster::messaging::ReceiverState;
 use crate::patterns::entity::saved::{SavedType, SavedTypes};
 use crate::patterns::entity::{HostedEntityType, HostedEntityTypes};
 use crate::patterns::job::HostedQueues;
@@ -40,13 +41,14 @@ fn hung_finding(entity: &str, hosted: &HostedEntityType) -> Option<Finding> {
         return None;
     }
     let mut names = Vec::new();
-    for busy in hung.iter().take(MAX_NAMED_ENTITIES) {
-        let place = if busy.is_starting { "its start" } else { "a call" };
-        names.push(format!("{} in {place} for {} s", (hosted.describe_key)(&busy.key), busy.lasted.as_secs()));
+    for (key, activity) in hung.iter().take(MAX_NAMED_ENTITIES) {
+        let place = if activity.state == ReceiverState::Starting { "its start" } else { "a call" };
+        let seconds = activity.busy_ms.unwrap_or_default() / 1_000;
+        names.push(format!("{} in {place} for {seconds} s", (hosted.describe_key)(key)));
     }
     let problem =
         format!("entities of the type {entity} hang on this node, {} in all: {}", hung.len(), names.join(", "));
-    let remedy = "look at what they wait for, and give that a timeout; `start_deadline` ends a start that hangs";
+    let remedy = "look at what they wait for, and give that a timeout; `unisono end-entity` ends one now";
     Some(Check::EntitiesHang.finding(Severity::Warning, problem, remedy))
 }
 

@@ -132,6 +132,8 @@ pub enum Check {
     /// This node could not decode a message of another node in the last five minutes, or cannot decode an entry of a
     /// presence. The finding names the type and both nodes.
     UndecodableMessages,
+    /// The rows take more memory than the limit of the cgroup leaves free, so the node may not be able to start again.
+    MemoryLimit,
 }
 
 impl Check {

@@ -3,6 +3,7 @@
 mod entities;
 mod finding;
 mod local_setup;
+mod memory;
 mod message_types;
 mod network_paths;
 mod peers;
@@ -19,6 +20,7 @@ pub(crate) use local_setup::{
     ambiguous_address_finding, diagnose_discovery, diagnose_encryption, is_broadcast_strategy, no_interface_finding,
     sort_by_severity,
 };
+pub(crate) use memory::diagnose_memory;
 pub(crate) use message_types::diagnose_message_types;
 pub(crate) use network_paths::DoctorLocalNode;
 pub(crate) use peers::{diagnose_peers, duplicate_name_finding};

@@ -55,6 +55,7 @@ impl Cluster {
         findings.extend(self.node.ambiguous_address.get().map(doctor::ambiguous_address_finding));
         findings.extend(self.diagnose_storage());
         findings.extend(table_types);
+        findings.extend(doctor::diagnose_memory(self).await);
         findings.extend(self.diagnose_state(problems, &findings));
         Ok(doctor::sort_by_severity(findings))
     }

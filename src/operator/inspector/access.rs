@@ -78,7 +78,8 @@ fn authorize_request(shared: &InspectorStateExtractor, request: &Request) -> Res
         let path = request.uri().path();
         let takes_backup = path.ends_with("/api/import") || path.ends_with("/api/restore");
         let needed = if takes_backup { BACKUP_CONTENT_TYPE } else { "application/json" };
-        if header(header::CONTENT_TYPE) != Some(needed) {
+        let media_type = header(header::CONTENT_TYPE).and_then(|value| value.split(';').next());
+        if !media_type.is_some_and(|given| given.trim().eq_ignore_ascii_case(needed)) {
             return Err(InspectorApiError::forbidden(&format!("a change needs the header `Content-Type: {needed}`")));
         }
     }

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::state::{InspectorApiError, InspectorState, InspectorStateExtractor};
 use super::views::as_millis_f64;
-use super::{access, backup, jobs, page, rows, sse};
+use super::{access, backup, entities, jobs, page, rows, sse};
 use crate::cluster::handle::{Cluster, LeaveError};
 use crate::driver::Ended;
 use crate::id::NodeId;
@@ -75,6 +75,9 @@ pub(super) fn inspector_api_router(shared: Arc<InspectorState>) -> Router {
         .route("/api/failed-jobs", get(jobs::get_failed_jobs))
         .route("/api/retry-job", post(jobs::post_retry_job))
         .route("/api/discard-job", post(jobs::post_discard_job))
+        .route("/api/entity-type", get(entities::get_entity_type))
+        .route("/api/entity", get(entities::get_entity))
+        .route("/api/end-entity", post(entities::post_end_entity))
         .route("/api/remove-entity-type", post(post_remove_entity_type))
         .route("/api/drain", post(post_drain_node))
         .route("/api/forget", post(post_forget_node))

@@ -9,6 +9,7 @@ mod access;
 mod api;
 mod application;
 mod backup;
+mod entities;
 mod history;
 mod jobs;
 mod page;

@@ -17,6 +17,7 @@ const INSPECTOR_WEB_ASSETS: &[(&str, &str, &str)] = &[
     ("/style.css", "text/css; charset=utf-8", include_str!("page/style.css")),
     ("/app.js", JAVASCRIPT_MIME_TYPE, include_str!("page/app.js")),
     ("/dom.js", JAVASCRIPT_MIME_TYPE, include_str!("page/dom.js")),
+    ("/entities.js", JAVASCRIPT_MIME_TYPE, include_str!("page/entities.js")),
     ("/lists.js", JAVASCRIPT_MIME_TYPE, include_str!("page/lists.js")),
     ("/load.js", JAVASCRIPT_MIME_TYPE, include_str!("page/load.js")),
     ("/overview.js", JAVASCRIPT_MIME_TYPE, include_str!("page/overview.js")),

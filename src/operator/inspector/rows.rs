@@ -70,6 +70,11 @@ impl RowParameters {
         }
         json
     }
+
+    /// The answer to a change, with the value from before it.
+    fn edit_json(&self, text: String, former: Option<&ReadableRow>) -> Value {
+        json!({ "text": text, "former": former.map(|row| self.row_json(row)) })
+    }
 }
 
 /// Runs `work` on a blocking thread, when one of the few places for that is free.
@@ -153,11 +158,14 @@ pub(super) async fn post_set(
     }
     answer(&shared, query, move |shared, parameters, table| {
         let (text, key) = parameters.key(&table)?;
+        let former = table.get(&key).filter(|_| shared.options.shows_rows);
         table.set(&key, &value).map_err(edit_error)?;
         log_edit(shared, "set", &table, text);
         let row = table.get(&key).filter(|_| shared.options.shows_rows);
         let text = row.as_ref().map_or_else(|| format!("{} is set", Escaped(text)), ToString::to_string);
-        Ok(json!({ "text": text, "entry": row.map(|row| parameters.row_json(&row)) }))
+        let mut answer = parameters.edit_json(text, former.as_ref());
+        answer["entry"] = row.map(|row| parameters.row_json(&row)).into();
+        Ok(answer)
     })
     .await
 }
@@ -165,12 +173,15 @@ pub(super) async fn post_set(
 pub(super) async fn post_remove(shared: InspectorStateExtractor, query: RowQuery) -> RowResult {
     answer(&shared, query, |shared, parameters, table| {
         let (text, key) = parameters.key(&table)?;
+        let former = table.get(&key).filter(|_| shared.options.shows_rows);
         let removed = table.remove(&key).map_err(edit_error)?;
         if removed {
             log_edit(shared, "remove", &table, text);
         }
         let text = if removed { format!("{} is removed", Escaped(text)) } else { no_such_key(&table, text) };
-        Ok(json!({ "text": text, "removed": removed }))
+        let mut answer = parameters.edit_json(text, former.as_ref());
+        answer["removed"] = removed.into();
+        Ok(answer)
     })
     .await
 }

@@ -45,6 +45,7 @@ impl Cluster {
         all.add_entity_metrics(self);
         all.add_job_metrics(self);
         all.add_discovery_metrics(self);
+        all.add_discovered_member_metrics(self);
         all.add_call_and_load_metrics(self, &vitals.stats);
         all.add_topic_metrics(self);
         Ok(all)
@@ -226,6 +227,22 @@ impl Metrics {
         self.add_by("unisono_discovery_addresses", "Addresses that were found last.", "strategy", column(2));
         let name = "unisono_discovery_last_success_timestamp_seconds";
         self.add_by(name, "When that was; 0 if never.", "strategy", column(3));
+    }
+
+    fn add_discovered_member_metrics(&mut self, cluster: &Cluster) {
+        // Two strategies may have one name.
+        let mut counts = BTreeMap::<(String, &'static str), u64>::new();
+        for strategy in cluster.discovery().into_iter().take(MAX_METRIC_LABEL_CARDINALITY) {
+            let events =
+                [("joined", strategy.joined), ("failed_to_join", strategy.failed_to_join), ("gone", strategy.gone)];
+            for (event, count) in events {
+                *counts.entry((strategy.name.clone(), event)).or_default() += count;
+            }
+        }
+        let samples = counts.into_iter().map(|((strategy, event), count)| {
+            Sample::new(vec![("strategy", strategy.into()), ("event", event.into())], count as f64)
+        });
+        self.push("unisono_discovery_members_total", "What became of the found addresses.", samples.collect());
     }
 
     fn add_call_and_load_metrics(&mut self, cluster: &Cluster, stats: &EngineStats) {

@@ -11,10 +11,11 @@ use serde::de::DeserializeOwned;
 use tokio::sync::Semaphore;
 
 use super::spec::EntitySpec;
-use crate::cluster::messaging::{BusyKey, KeyedInbox, MessageKey};
+use crate::cluster::messaging::{KeyActivity, KeyedInbox, MessageKey, ReceiverState};
 use crate::cluster::node::{Extension, Node};
 use crate::patterns::report_limit::ReportLimit;
 use crate::sync::IgnorePoison as _;
+use crate::typed::KeyCodec;
 
 /// A start or an alarm that lasts this long gives up its turn. A call that waits behind it has not timed out yet.
 pub(super) const SLOW_START: Duration = Duration::from_secs(3);
@@ -60,6 +61,7 @@ pub(crate) struct HostedEntityType {
     /// By their index.
     shards: Mutex<BTreeMap<u32, Weak<KeyedInbox>>>,
     pub(crate) describe_key: fn(&MessageKey) -> String,
+    pub(super) keys: KeyCodec,
 }
 
 impl HostedEntityType {
@@ -75,11 +77,16 @@ impl HostedEntityType {
             abort_reports: ReportLimit::default(),
             shards: Mutex::default(),
             describe_key: MessageKey::describe::<K>,
+            keys: KeyCodec::of_entity::<K>(),
         }
     }
 
     pub(super) fn add_shard(&self, index: u32, inbox: &Arc<KeyedInbox>) {
         self.shards.lock().ignore_poison().insert(index, Arc::downgrade(inbox));
+    }
+
+    pub(super) fn shard(&self, index: u32) -> Option<Arc<KeyedInbox>> {
+        self.shards.lock().ignore_poison().get(&index)?.upgrade()
     }
 
     /// The shards on this node, from this index on.
@@ -89,13 +96,17 @@ impl HostedEntityType {
     }
 
     /// The entities that hang in their start or in a call, the longest first. It looks at all entities.
-    pub(crate) fn hung_entities(&self) -> Vec<BusyKey> {
+    pub(crate) fn hung_entities(&self) -> Vec<(MessageKey, KeyActivity)> {
         let mut hung = Vec::new();
         for (_, inbox) in self.shards_from(0) {
-            hung.extend(inbox.busy_keys(SLOW_START));
+            inbox.for_each_activity(|key, activity| {
+                if activity.is_busy_for(if activity.state == ReceiverState::Starting { SLOW_START } else { HUNG_CALL })
+                {
+                    hung.push((key.clone(), activity));
+                }
+            });
         }
-        hung.retain(|entity| entity.is_starting || entity.lasted >= HUNG_CALL);
-        hung.sort_by_key(|entity| Reverse(entity.lasted));
+        hung.sort_by_key(|(_, activity)| Reverse(activity.busy_ms));
         hung
     }
 }

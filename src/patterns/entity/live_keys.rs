@@ -10,6 +10,8 @@ use super::hosted::HostedEntityTypes;
 use crate::cluster::handle::Cluster;
 use crate::cluster::messaging::{MessageError, MessageKey};
 use crate::cluster::role::HandlerContext;
+use crate::engine::Status;
+use crate::id::NodeId;
 use crate::roles::{ShardName, first_shard_role_name};
 
 /// The handler that each node with an entity type has.
@@ -42,6 +44,17 @@ pub(crate) async fn list_live_keys(query: LiveKeysQuery, context: HandlerContext
     page
 }
 
+/// The nodes that run a shard of an entity type.
+pub(crate) fn hosts_of_type<'a>(status: &'a Status, entity: &str) -> BTreeSet<&'a NodeId> {
+    let mut hosts = BTreeSet::new();
+    for role in &status.roles {
+        if ShardName::parse(&role.spec.name).is_some_and(|shard| shard.entity == entity) {
+            hosts.extend(role.running().map(|host| &host.node));
+        }
+    }
+    hosts
+}
+
 impl Cluster {
     /// The keys of the [entities](crate::entity) of this type that run now, on any node, in no order. It starts no
     /// entity. One that starts, ends or moves meanwhile may be missing.
@@ -55,14 +68,8 @@ impl Cluster {
         if status.shard_count(entity).is_none() {
             return Err(MessageError::NoSuchRole { role: first_shard_role_name(entity) });
         }
-        let mut hosts = BTreeSet::new();
-        for role in &status.roles {
-            if ShardName::parse(&role.spec.name).is_some_and(|shard| shard.entity == entity) {
-                hosts.extend(role.running().map(|host| &host.node));
-            }
-        }
         let mut keys = BTreeSet::new();
-        for host in hosts {
+        for host in hosts_of_type(&status, entity) {
             let mut query = LiveKeysQuery { entity: entity.to_owned(), after: None };
             loop {
                 let page: Vec<LiveKey> = self.on_node(host).call(LIVE_KEYS_HANDLER, &query).await?;

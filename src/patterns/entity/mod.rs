@@ -12,6 +12,7 @@
 mod context;
 mod entity_ref;
 mod hosted;
+pub(crate) mod inspection;
 mod live_keys;
 pub(crate) mod saved;
 mod shard;
@@ -24,7 +25,7 @@ mod watchdog;
 pub use context::{EntityContext, EntityMailbox};
 pub use entity_ref::EntityRef;
 pub(crate) use hosted::{HostedEntityType, HostedEntityTypes};
-pub(crate) use live_keys::{LIVE_KEYS_HANDLER, list_live_keys};
+pub(crate) use live_keys::{LIVE_KEYS_HANDLER, hosts_of_type, list_live_keys};
 pub(crate) use shard::run_plain_shard;
 pub use spec::EntitySpec;
 #[cfg(feature = "metrics-data")]

@@ -1,10 +1,11 @@
 //! [`Watchdog`]: keeps an entity that hangs at its start or its end from harming others.
 
+use std::convert::Infallible;
 use std::future::pending;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::{sleep, timeout};
 
 use super::hosted::{HostedEntityType, SLOW_START};
@@ -22,22 +23,23 @@ pub(super) struct Watchdog<'a> {
 impl Watchdog<'_> {
     /// Holds the permit of a start. Returns only if the entity must be aborted.
     pub(super) async fn watch(&self, signals: ReceiverSignals, permit: Option<OwnedSemaphorePermit>) -> ReceiverEnd {
-        let ReceiverSignals { mut started, ended } = signals;
-        let deadline = self.spec.start_deadline.unwrap_or(Duration::MAX);
-        let is_slow = timeout(deadline.min(SLOW_START), &mut started).await.is_err();
-        drop(permit);
-        if is_slow && deadline > SLOW_START && self.hosted.slow_start_reports.is_due() {
-            self.emit(Event::EntityStartSlow { entity: self.spec.name.clone(), lasted: SLOW_START });
-        }
-        if is_slow && timeout(deadline.saturating_sub(SLOW_START), &mut started).await.is_err() {
-            return ReceiverEnd::Failed(format!("it did not finish its start within {deadline:?}"));
-        }
-        drop(started);
-        // A saved entity has no clean-up. It may wait for its last save, which its successor must not read before.
+        let ReceiverSignals { started, mut ended } = signals;
+        let abort = tokio::select! {
+            biased;
+            start = self.watch_start(started, permit) => match start {
+                Ok(()) => ended.await,
+                Err(why) => return ReceiverEnd::Failed(why),
+            },
+            abort = &mut ended => abort,
+        };
+        // A saved entity has no clean-up, and aborts its call itself. It may wait for its last save, which its
+        // successor must not read before.
         if self.spec.is_saved {
             return pending().await;
         }
-        let _ = ended.await;
+        if abort.is_ok() {
+            return ReceiverEnd::Returned;
+        }
         let after = self.context.stop_grace();
         sleep(after).await;
         // The role is aborted, which reports it.
@@ -49,6 +51,23 @@ impl Watchdog<'_> {
             self.emit(Event::EntityAborted { entity: self.spec.name.clone(), after });
         }
         ReceiverEnd::Returned
+    }
+
+    async fn watch_start(
+        &self,
+        mut started: oneshot::Receiver<Infallible>,
+        permit: Option<OwnedSemaphorePermit>,
+    ) -> Result<(), String> {
+        let deadline = self.spec.start_deadline.unwrap_or(Duration::MAX);
+        let is_slow = timeout(deadline.min(SLOW_START), &mut started).await.is_err();
+        drop(permit);
+        if is_slow && deadline > SLOW_START && self.hosted.slow_start_reports.is_due() {
+            self.emit(Event::EntityStartSlow { entity: self.spec.name.clone(), lasted: SLOW_START });
+        }
+        if is_slow && timeout(deadline.saturating_sub(SLOW_START), &mut started).await.is_err() {
+            return Err(format!("it did not finish its start within {deadline:?}"));
+        }
+        Ok(())
     }
 
     fn emit(&self, event: Event) {

@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 use super::Builder;
 use crate::cluster::role::RoleResult;
 use crate::configuration::ConfigError;
+use crate::patterns::entity::inspection::{INSPECT_ENTITY_HANDLER, INSPECT_TYPE_HANDLER, inspect_entity, inspect_type};
 use crate::patterns::entity::saved::{KeyWork, SavedEntity, host_type, run_alarm, run_saved_shard};
 use crate::patterns::entity::{EntityContext, EntitySpec, LIVE_KEYS_HANDLER, list_live_keys, run_plain_shard};
 use crate::patterns::job::{JobContext, JobRecord, QueueSpec, host_queue, job_worker};
@@ -89,7 +90,10 @@ impl Builder {
         match shards {
             Ok(shards) => {
                 if self.factories.shards.is_empty() {
-                    self.factories.handlers.add(LIVE_KEYS_HANDLER.to_owned(), list_live_keys);
+                    let handlers = &mut self.factories.handlers;
+                    handlers.add(LIVE_KEYS_HANDLER.to_owned(), list_live_keys);
+                    handlers.add(INSPECT_ENTITY_HANDLER.to_owned(), inspect_entity);
+                    handlers.add(INSPECT_TYPE_HANDLER.to_owned(), inspect_type);
                 }
                 self.factories.shards.extend(shards);
                 true

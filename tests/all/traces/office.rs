@@ -26,7 +26,10 @@ async fn work(takes: Duration) {
 
 async fn handle(message: Message<Desk>) {
     match message {
-        Message::Call(takes, responder) => responder.reply(work(takes).await),
+        Message::Call(takes, responder) => {
+            work(takes).await;
+            responder.reply(());
+        }
         Message::Cast(()) => work(Duration::ZERO).await,
     }
 }

@@ -66,3 +66,20 @@ fn a_visitor_that_hangs_up_raises_no_signal() {
         }));
     });
 }
+
+#[test]
+fn a_request_to_stop_counts_from_the_call_on() {
+    in_own_process(|| {
+        single_threaded().block_on(async {
+            for name in ["TERM", "INT"] {
+                let mut stop = unisono::shutdown_signal().unwrap();
+                let unpolled = unisono::shutdown_signal().unwrap();
+                assert!(tokio::time::timeout(Duration::ZERO, &mut stop).await.is_err());
+                let kill = format!("kill -{name} {}", std::process::id());
+                assert!(std::process::Command::new("sh").args(["-c", &kill]).status().unwrap().success());
+                tokio::time::timeout(LONG, stop).await.unwrap();
+                tokio::time::timeout(LONG, unpolled).await.unwrap();
+            }
+        });
+    });
+}

@@ -6,7 +6,8 @@ use super::*;
 const GUIDE: &str = include_str!("../../../docs/operations.md");
 
 /// The conditions that need real time, the feature `storage` or a real interface, and the test that provokes each.
-const PROVOKED_ELSEWHERE: [(&str, Check, &str); 12] = [
+const PROVOKED_ELSEWHERE: [(&str, Check, &str); 13] = [
+    ("memory_limit", Check::MemoryLimit, include_str!("../../hosts/memory.rs")),
     ("NotUnderstood", Check::UndecodableMessages, include_str!("../../all/versions/mod.rs")),
     ("EntityStartSlow", Check::EntitiesHang, include_str!("../../all/entities/isolation.rs")),
     ("EntityRetries", Check::EntitiesRetry, include_str!("../../all/entities/alarms.rs")),

@@ -7,6 +7,7 @@ use std::task::Waker;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::Instant;
 
+use super::recent_calls::RecentCalls;
 use crate::cluster::messaging::inbox::InboxItem;
 use crate::driver::panic_guard::catch_panic;
 
@@ -24,8 +25,10 @@ pub(super) struct KeyQueue {
     pub(super) idle_sweeps: u32,
     /// Held until the receiver asks for its first call.
     pub(super) until_started: Option<oneshot::Sender<Infallible>>,
-    /// Held until the receiver is told that no call follows.
-    pub(super) until_ended: Option<oneshot::Sender<Infallible>>,
+    /// Held until the receiver is told that no call follows. It is sent if the receiver is aborted.
+    pub(super) until_ended: Option<oneshot::Sender<()>>,
+    pub(super) is_aborted: bool,
+    pub(super) recent_calls: RecentCalls,
     pub(super) room: OwnedSemaphorePermit,
 }
 
@@ -49,6 +52,8 @@ impl KeyQueue {
             idle_sweeps: 0,
             until_started: None,
             until_ended: None,
+            is_aborted: false,
+            recent_calls: RecentCalls::default(),
             room,
         }
     }

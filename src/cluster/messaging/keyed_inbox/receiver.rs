@@ -25,8 +25,8 @@ pub(crate) struct KeyReceiver {
 pub(crate) struct ReceiverSignals {
     /// The receiver has asked for its first message.
     pub(crate) started: oneshot::Receiver<Infallible>,
-    /// It was told that none follows.
-    pub(crate) ended: oneshot::Receiver<Infallible>,
+    /// It was told that none follows. A value means that an operator has aborted it.
+    pub(crate) ended: oneshot::Receiver<()>,
 }
 
 /// How the receiver of a key has ended.
@@ -42,6 +42,13 @@ pub(crate) enum ReceiverEnd {
 impl KeyReceiver {
     pub(crate) fn key(&self) -> &MessageKey {
         &self.key
+    }
+
+    /// Ready once an operator has aborted this receiver. It registers no waker: [`ReceiverSignals::ended`] wakes the
+    /// task.
+    pub(crate) fn poll_aborted(&self) -> Poll<()> {
+        let is_aborted = self.inbox.lock().queues.get(&self.key).is_some_and(|queue| queue.is_aborted);
+        if is_aborted { Poll::Ready(()) } else { Poll::Pending }
     }
 
     /// The next message with the types of `P`; `None` once this receiver is asked to end.
@@ -77,6 +84,7 @@ impl KeyReceiver {
         };
         state.bytes -= call.body.encoded_len();
         queue.has_served = true;
+        queue.recent_calls.add(now.saturating_duration_since(self.inbox.attached));
         queue.busy_since = Some(now);
         Poll::Ready(Some(call))
     }

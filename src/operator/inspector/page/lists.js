@@ -1,6 +1,7 @@
 //! The views that are lists: members, tables, the application, discovery, events, the doctor and the recorder.
 
 import { h } from './dom.js';
+import { drawEntities, openEntities } from './entities.js';
 import {
   answer, badge, bar, button, bytes, card, clock, condition, count, disk, empty, filter, matching, number, paged, span,
   table, timeline, to, trouble,
@@ -73,7 +74,9 @@ const failedJobs = (queue) =>
 
 export const application = {
   title: 'Application',
+  open: () => store.route.type && openEntities(),
   draw({ presences, topics, entities, queues, timers, shows_rows: showsRows }) {
+    if (store.route.type) return drawEntities();
     const list = (title, items, note, columns) =>
       items.length > 0 && card(title, null, h('p.muted', note),
         table(title.toLowerCase(), items, (it) => JSON.stringify([it.name, it.role, it.node]), columns));
@@ -94,7 +97,7 @@ export const application = {
         Unsent: (it) => bytes(it.backlog_bytes),
       }),
       list('Entity types', entities, 'Entities, starts, failures and saves are those of this node.', {
-        Type: (it) => it.name,
+        Type: ({ name }) => h('a', { href: to('application', { type: name }) }, name),
         Shards: ({ shards, shards_running: running }) =>
           badge(`${number(running)} of ${number(shards)}`, running < shards ? 'warn' : 'good'),
         'Shards here': (it) => number(it.shards_here),

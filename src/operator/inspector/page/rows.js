@@ -100,7 +100,7 @@ function code(text, isEncoded) {
  * @param {string} text
  * @param {boolean} isEncoded
  */
-function folded(text, isEncoded) {
+export function folded(text, isEncoded) {
   if (text.length <= SHORT_CHARACTERS) return code(text, isEncoded);
   const start = [...text.slice(0, SHORT_CHARACTERS)].slice(0, SHORT_CHARACTERS / 2).join('');
   return [code(`${start}…`, isEncoded), h('details', h('summary', 'Show more'), code(text, isEncoded))];

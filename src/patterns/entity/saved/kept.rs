@@ -10,6 +10,8 @@ use crate::cluster::table::{Table, TableConfig, TableError, WriteError};
 use crate::typed::saved::SavedVersion;
 use crate::typed::{Encoding, Lww, Named, RowError};
 
+const MAX_LISTED_IDS: usize = 100;
+
 /// A version of a saved entity that lost a conflict; from [`Cluster::kept_versions`].
 #[derive(Debug)]
 #[non_exhaustive]
@@ -45,6 +47,11 @@ struct StateField<E> {
     state: Option<E>,
 }
 
+/// MessagePack: a map of two fields, up to the value of the second.
+fn row_start(key: &[u8]) -> Vec<u8> {
+    [b"\x82\xa3key", key, b"\xa5state"].concat()
+}
+
 impl KeptVersions {
     pub(super) fn open(cluster: &Cluster, entity: &str, is_durable: bool) -> Result<Self, TableError> {
         let config = TableConfig::new(format!("entity:{entity}/kept"));
@@ -55,10 +62,17 @@ impl KeptVersions {
         self.0.len()
     }
 
+    /// The first ids of the versions of one key, which is encoded with names.
+    pub(super) fn ids_of(&self, key: &[u8]) -> Vec<String> {
+        let start = row_start(key);
+        let is_of_key = |id: &String| self.0.get_encoded(id).is_some_and(|row| row.starts_with(&start));
+        self.0.iter().map(|(id, AnyValue)| id).filter(is_of_key).take(MAX_LISTED_IDS).collect()
+    }
+
     /// Keeps a version. `key` is encoded with names. All nodes give the same version the same id.
     pub(super) fn insert(&self, key: &[u8], version: &SavedVersion) -> Result<(), WriteError> {
-        // MessagePack: a map of two fields, and `nil`.
-        let row = [b"\x82\xa3key", key, b"\xa5state", version.state.as_deref().unwrap_or(b"\xc0")].concat();
+        // MessagePack's `nil`.
+        let row = [&row_start(key), version.state.as_deref().unwrap_or(b"\xc0")].concat();
         let mut id = Xxh3::new();
         id.update(key);
         id.update(&version.encode()?);

@@ -35,6 +35,6 @@ pub(crate) use chores::run_alarm;
 pub(crate) use due_key::{DueKey, KeyWork};
 pub use kept::KeptVersion;
 pub use saved_ref::{EntityKey, SavedRef};
-pub(crate) use saved_type::{SavedType, SavedTypes, states_table};
+pub(crate) use saved_type::{SavedReport, SavedType, SavedTypes, states_table};
 pub(crate) use task::run_saved_shard;
 pub(crate) use terms::LAST_SAVE_TIMEOUT;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 
+use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 
 use super::behaviour::SavedEntity;
@@ -16,7 +17,8 @@ use crate::patterns::entity::EntitySpec;
 use crate::sync::IgnorePoison as _;
 use crate::time::WallTime;
 use crate::typed::agenda::Lane;
-use crate::typed::saved::Saved;
+use crate::typed::saved::{Saved, ranked_versions};
+use crate::typed::{Encoding, Named, to_json};
 
 /// How many outboxes of a type a node delivers at once, and how many keys it settles.
 const MAX_CONCURRENT_CHORES: usize = 16;
@@ -70,6 +72,8 @@ pub(crate) struct SavedType {
     pub(crate) counters: SavedCounters,
     pub(crate) is_queue: bool,
     describe_key: fn(&MessageKey) -> String,
+    key_with_names: fn(&MessageKey) -> Option<Vec<u8>>,
+    state_as_json: fn(&[u8]) -> Result<String, String>,
     /// The limits of the lanes on this node.
     pub(super) alarm_permits: Arc<Semaphore>,
     pub(super) delivery_permits: Arc<Semaphore>,
@@ -93,6 +97,8 @@ impl SavedType {
             kept: KeptVersions::open(cluster, name, is_durable)?,
             counters: SavedCounters::default(),
             describe_key: MessageKey::describe::<E::Key>,
+            key_with_names: |key| Some(Named::bytes(&key.decode::<E::Key>().ok()?, false).ok()?.to_vec()),
+            state_as_json: |state| Ok(to_json(&Named::value::<E>(state).map_err(|why| why.to_string())?)?.to_string()),
             is_queue: spec.job_concurrency.is_some(),
             alarm_permits: Arc::new(Semaphore::new(max_alarms)),
             delivery_permits: Arc::new(Semaphore::new(MAX_CONCURRENT_CHORES)),
@@ -103,6 +109,27 @@ impl SavedType {
     pub(super) fn configure_agenda(&self, cluster: &Cluster) {
         if let Some(shards) = cluster.status().shard_count(&self.name) {
             self.states.configure_agenda(shards);
+        }
+    }
+
+    /// What this node holds of one entity. This runs code of the application, and looks at all kept versions.
+    pub(crate) fn report(&self, cluster: &Cluster, key: &MessageKey, with_state: bool) -> SavedReport {
+        let versions = ranked_versions(&self.states.read(key.encoded())).unwrap_or_default();
+        let version = versions.first().cloned().unwrap_or_default();
+        let timeline = cluster.node.context.store.timeline();
+        let mut error = version.agenda.failed_chore().map(|chore| chore.error.clone());
+        let state = version.state.filter(|_| with_state).map(|state| (self.state_as_json)(&state)).transpose();
+        if let Err(why) = &state {
+            error = Some(format!("the state cannot be shown: {why}"));
+        }
+        SavedReport {
+            state: state.unwrap_or_default(),
+            is_hidden: !with_state,
+            alarm_at_ms: version.agenda.alarm.and_then(|alarm| alarm.due.time(&timeline)),
+            outbox: version.outbox.len(),
+            error: error.filter(|error| with_state && !error.is_empty()),
+            conflicts: versions.len().saturating_sub(1),
+            kept: (self.key_with_names)(key).map(|key| self.kept.ids_of(&key)).unwrap_or_default(),
         }
     }
 
@@ -118,6 +145,24 @@ impl SavedType {
         let error = self.states.version(&key)?.agenda.failed_chore()?.error.clone();
         Some(((self.describe_key)(&MessageKey::from_encoded(key.to_vec().into())), error))
     }
+}
+
+/// One saved entity, for an operator. The routes of the inspector, and the nodes of all releases, have these names.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct SavedReport {
+    /// JSON within a string, so that no reader rounds a number. `None` if there is no state.
+    state: Option<String>,
+    /// Whether the state and the error are left out.
+    is_hidden: bool,
+    alarm_at_ms: Option<WallTime>,
+    /// The number of jobs that their queues have not taken yet.
+    outbox: usize,
+    /// Of the last alarm or delivery, or of the state.
+    error: Option<String>,
+    /// The number of versions besides the first, which its host will settle.
+    conflicts: usize,
+    /// The ids of the versions that lost a conflict.
+    kept: Vec<String>,
 }
 
 /// Counted on this node since its start.

@@ -44,12 +44,12 @@ pub(crate) async fn run_saved_shard<E: SavedEntity>(
 
 async fn run_entity<E: SavedEntity>(shard: Arc<SavedShard>, entity: EntityContext<E::Key>) -> RoleResult {
     let mailbox = entity.mailbox::<SavedProtocol>();
-    let EntityContext { key, token, cluster, .. } = entity;
+    let EntityContext { key, token, cluster, receiver } = entity;
     let table_key = encode_key_for_layout(&key, Some(SAVED_LAYOUT))?.to_vec();
     let entity = Arc::clone(&shard.saved.name);
     let saver = Saver::new(shard, table_key, Named::bytes(&key, false)?.to_vec());
     let context = SavedContext { key, token, cluster, entity, changes: TurnChanges::default() };
-    let task = EntityTask::<E> { saver: &saver, turns: TurnRunner::new(context) };
+    let task = EntityTask::<E> { saver: &saver, turns: TurnRunner::new(context, receiver) };
     tokio::join!(task.run(mailbox), saver.run());
     Ok(())
 }

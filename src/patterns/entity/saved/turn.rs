@@ -1,5 +1,7 @@
 //! [`TurnRunner`]: runs a call or the alarm of the application, and puts what it has changed into the draft.
 
+use std::future::poll_fn;
+
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -9,7 +11,7 @@ use super::draft::DraftContent;
 use super::protocol::{Answer, CallId};
 use super::saver::Saver;
 use super::state::LoadedState;
-use crate::cluster::messaging::EndpointKind;
+use crate::cluster::messaging::{EndpointKind, KeyReceiver};
 use crate::cluster::role::{RoleError, format_error_chain};
 use crate::driver::panic_guard::catch_future_panic;
 use crate::engine::MAX_APP_MESSAGE;
@@ -30,6 +32,7 @@ pub(super) enum Turn<'a> {
 /// The application's part of an entity.
 pub(super) struct TurnRunner<E: SavedEntity> {
     context: SavedContext<E>,
+    receiver: KeyReceiver,
     /// `None` after a turn has failed: it may have left half of its changes.
     loaded: Option<LoadedState<E>>,
 }
@@ -42,8 +45,8 @@ struct FinishedTurn {
 }
 
 impl<E: SavedEntity> TurnRunner<E> {
-    pub(super) fn new(context: SavedContext<E>) -> Self {
-        Self { context, loaded: None }
+    pub(super) fn new(context: SavedContext<E>, receiver: KeyReceiver) -> Self {
+        Self { context, receiver, loaded: None }
     }
 
     /// Returns the answer. A call with an id is remembered. Fails if the draft was discarded meanwhile.
@@ -95,11 +98,12 @@ impl<E: SavedEntity> TurnRunner<E> {
         };
         let failed = |error: RoleError| Answer::Failed(format_error_chain(error.as_ref()));
         let reply = if let Some(call) = call {
-            let reply = loaded.value.call(call, &mut self.context).await.map_err(failed)?;
+            let reply =
+                unless_aborted(&self.receiver, loaded.value.call(call, &mut self.context)).await.map_err(failed)?;
             encode_reply(&reply).map_err(Answer::Failed)?
         } else {
             self.context.clear_alarm();
-            loaded.value.alarm(&mut self.context).await.map_err(failed)?;
+            unless_aborted(&self.receiver, loaded.value.alarm(&mut self.context)).await.map_err(failed)?;
             Bytes::new()
         };
         let changes = &mut self.context.changes;
@@ -112,6 +116,17 @@ impl<E: SavedEntity> TurnRunner<E> {
         let saves = (must_save || has_changed).then(|| loaded.stored.clone());
         self.loaded = Some(loaded);
         Ok(FinishedTurn { reply, saves })
+    }
+}
+
+async fn unless_aborted<R>(
+    receiver: &KeyReceiver,
+    turn: impl Future<Output = Result<R, RoleError>>,
+) -> Result<R, RoleError> {
+    tokio::select! {
+        biased;
+        outcome = turn => outcome,
+        () = poll_fn(|_| receiver.poll_aborted()) => Err("an operator has ended the entity".into()),
     }
 }
 

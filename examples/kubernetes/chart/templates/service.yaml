@@ -2,14 +2,14 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: parking
+  name: {{ .Release.Name | quote }}
+  labels:
+    app.kubernetes.io/instance: {{ .Release.Name | quote }}
 spec:
-  # Headless: its name resolves to all pods, not to one address in front of them.
   clusterIP: None
-  # A node becomes ready by finding others, so it must be listed before it is ready.
   publishNotReadyAddresses: true
   selector:
-    app: parking
+    {{- include "parking.selector" . | nindent 4 }}
   ports:
     - name: cluster
       port: 4871
@@ -17,7 +17,7 @@ spec:
     - name: cluster-udp
       port: 4871
       protocol: UDP
-    # Prometheus finds the pods by the SRV records of this port.
+    # Prometheus finds the pods by this port.
     - name: inspector
       port: 4869
       protocol: TCP

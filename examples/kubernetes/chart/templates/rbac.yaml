@@ -1,13 +1,14 @@
+{{- if eq .Values.discovery.kind "kubernetes" }}
 # A node reads from the API server which pods there are. It changes nothing.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: parking
+  name: {{ .Release.Name | quote }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  name: find-nodes
+  name: {{ .Release.Name | quote }}
 rules:
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
@@ -24,11 +25,12 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  name: find-nodes
+  name: {{ .Release.Name | quote }}
 subjects:
   - kind: ServiceAccount
-    name: parking
+    name: {{ .Release.Name | quote }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
-  name: find-nodes
+  name: {{ .Release.Name | quote }}
+{{- end }}

@@ -1,0 +1,141 @@
+{{- define "parking.secret" -}}
+{{ .Values.existingSecret | default .Release.Name | quote }}
+{{- end }}
+
+{{- define "parking.selector" -}}
+app: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "parking.discovery" -}}
+{{- $default := printf "%s = %q" (eq .Values.discovery.kind "dns" | ternary "name" "service") .Release.Name -}}
+{{ printf "[{ kind = %q, %s }]" .Values.discovery.kind (.Values.discovery.options | default $default) | quote }}
+{{- end }}
+
+{{/* The pods of both kinds. docs/kubernetes.md has the reason for each setting. */}}
+{{- define "parking.pod" -}}
+{{- $hasVolume := eq .Values.kind "StatefulSet" -}}
+metadata:
+  labels:
+    {{- include "parking.selector" . | nindent 4 }}
+spec:
+  {{- if eq .Values.discovery.kind "kubernetes" }}
+  serviceAccountName: {{ .Release.Name | quote }}
+  {{- else }}
+  automountServiceAccountToken: false
+  {{- end }}
+  enableServiceLinks: false
+  terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
+  topologySpreadConstraints:
+    - topologyKey: kubernetes.io/hostname
+      maxSkew: 1
+      whenUnsatisfiable: {{ .Values.spreadOverHosts }}
+      labelSelector:
+        matchLabels:
+          {{- include "parking.selector" . | nindent 10 }}
+      {{- if not $hasVolume }}
+      # The pods that an update is about to end must not count.
+      matchLabelKeys: [pod-template-hash]
+      {{- end }}
+  securityContext:
+    runAsNonRoot: true
+    seccompProfile:
+      type: RuntimeDefault
+    fsGroup: 65534
+    fsGroupChangePolicy: OnRootMismatch
+  volumes:
+    - name: key
+      secret:
+        secretName: {{ include "parking.secret" . }}
+        defaultMode: 0440
+        items:
+          - key: key
+            path: key
+  containers:
+    - name: parking
+      image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | toJson | trimAll "\"") | quote }}
+      imagePullPolicy: {{ .Values.image.pullPolicy }}
+      args: [node, $(UNISONO_NODE), --inspector, {{ printf "%s:4869" .Values.inspectorHost | quote }}]
+      # The example leaves when its input ends.
+      stdin: true
+      securityContext:
+        allowPrivilegeEscalation: false
+        capabilities:
+          drop: [ALL]
+      ports:
+        - name: cluster
+          containerPort: 4871
+          protocol: TCP
+        - name: cluster-udp
+          containerPort: 4871
+          protocol: UDP
+        - name: inspector
+          containerPort: 4869
+          protocol: TCP
+      volumeMounts:
+        - name: key
+          mountPath: /run/parking
+          readOnly: true
+        {{- if $hasVolume }}
+        - name: data
+          mountPath: /var/lib/parking
+        {{- end }}
+      env:
+        {{- if $hasVolume }}
+        - name: UNISONO_STORAGE_DATA_DIR
+          value: /var/lib/parking/data
+        {{- end }}
+        - name: UNISONO_KEY_FILE
+          value: /run/parking/key
+        - name: UNISONO_KEY_MODE
+          value: require
+        - name: UNISONO_TOKEN
+          valueFrom:
+            secretKeyRef:
+              name: {{ include "parking.secret" . }}
+              key: token
+        - name: UNISONO_NODE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.name
+        - name: UNISONO_BIND
+          valueFrom:
+            fieldRef:
+              fieldPath: status.podIP
+        - name: UNISONO_NET
+          value: "0.0.0.0/0, ::/0"
+        - name: UNISONO_OWN_PORT
+          value: "4871"
+        - name: UNISONO_BROADCAST
+          value: "false"
+        - name: UNISONO_DISCOVERY
+          value: {{ include "parking.discovery" . }}
+        {{- range $name, $value := .Values.env }}
+        - name: {{ $name | quote }}
+          value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
+        {{- end }}
+      lifecycle:
+        preStop:
+          exec:
+            command: [unisono, drain]
+      startupProbe:
+        httpGet:
+          path: /alive
+          port: inspector
+        periodSeconds: 2
+        timeoutSeconds: 6
+        failureThreshold: {{ div (int .Values.startupSeconds) 2 }}
+      readinessProbe:
+        httpGet:
+          path: /ready
+          port: inspector
+        periodSeconds: 2
+      livenessProbe:
+        httpGet:
+          path: /alive
+          port: inspector
+        periodSeconds: 10
+        timeoutSeconds: 6
+        failureThreshold: 6
+      resources:
+        {{- toYaml .Values.resources | nindent 8 }}
+{{- end }}

@@ -1,0 +1,10 @@
+# Drains take one pod at a time, so that another node always holds each row.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ .Release.Name | quote }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      {{- include "parking.selector" . | nindent 6 }}

@@ -1,0 +1,20 @@
+{{- if .Values.metrics.serviceMonitor }}
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ .Release.Name | quote }}
+spec:
+  selector:
+    matchLabels:
+      app.kubernetes.io/instance: {{ .Release.Name | quote }}
+  endpoints:
+    - port: inspector
+      authorization:
+        credentials:
+          name: {{ include "parking.secret" . }}
+          key: token
+      relabelings:
+        # The alerts and the dashboard compare the nodes that have the same value.
+        - targetLabel: unisono_cluster
+          replacement: {{ .Release.Name | quote }}
+{{- end }}

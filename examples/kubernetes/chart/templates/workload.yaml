@@ -1,0 +1,35 @@
+apiVersion: apps/v1
+kind: {{ .Values.kind }}
+metadata:
+  name: {{ .Release.Name | quote }}
+spec:
+  replicas: {{ int .Values.replicas }}
+  selector:
+    matchLabels:
+      {{- include "parking.selector" . | nindent 6 }}
+  template:
+    {{- include "parking.pod" . | nindent 4 }}
+  {{- if eq .Values.kind "StatefulSet" }}
+  serviceName: {{ .Release.Name | quote }}
+  podManagementPolicy: Parallel
+  # The volumes outlast their pods, and the release.
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.volume.storageClass }}
+        storageClassName: {{ . | quote }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .Values.volume.size | quote }}
+  {{- else }}
+  strategy:
+    rollingUpdate:
+      # New nodes start before the old ones leave, so that these can hand over.
+      maxSurge: 1
+      maxUnavailable: 0
+  # A new node needs a moment to pull the tables.
+  minReadySeconds: 5
+  {{- end }}

@@ -1,0 +1,144 @@
+//! One entity type with its stuck and its busiest entities, and one entity. The hosts rank them, so any number will do.
+
+import { h } from './dom.js';
+import { answer, badge, button, card, clock, count, number, span, table, to } from './parts.js';
+import { folded } from './rows.js';
+import { ask, store } from './store.js';
+
+/**
+ * @typedef {object} Activity
+ * @property {string} state
+ * @property {number | null} busy_ms
+ * @property {number} waiting
+ * @property {number} calls_per_minute
+ *
+ * @typedef {Activity & { key: string, node: string }} Notable
+ *
+ * @typedef {object} TypeReport
+ * @property {number} entities
+ * @property {Notable[]} stuck
+ * @property {Notable[]} busiest
+ * @property {{ node: string, error: string }[]} silent
+ *
+ * @typedef {object} Saved
+ * @property {string | null} state
+ * @property {boolean} is_hidden
+ * @property {number | null} alarm_at_ms
+ * @property {number} outbox
+ * @property {string | null} error
+ * @property {number} conflicts
+ * @property {string[]} kept
+ *
+ * @typedef {object} EntityReport
+ * @property {string} key
+ * @property {string} shard
+ * @property {string | null} node
+ * @property {string | null} problem
+ * @property {Activity | null} activity
+ * @property {Saved | null} saved
+ */
+
+/** As the hosts count an entity as stuck. */
+const STUCK_MS = 3000;
+
+const route = () => /** @type {{ type: string, key?: string }} */ (store.route);
+const showsRows = () => /** @type {{ state: { shows_rows: boolean } | null }} */ (store).state?.shows_rows;
+
+export function openEntities() {
+  const { type, key } = route();
+  if (key != null) ask('entity', 'entity', { type, key });
+  else if (showsRows()) ask('type', 'entity-type', { type });
+}
+
+/** @param {Activity} activity */
+function state({ state, busy_ms: busy }) {
+  const words = state.replaceAll('_', ' ');
+  return busy == null ? badge(words) : badge(`${words} for ${span(busy)}`, busy >= STUCK_MS ? 'warn' : 'good');
+}
+
+/**
+ * @param {string} title
+ * @param {string} note
+ * @param {Notable[]} entities
+ */
+function notable(title, note, entities) {
+  /** @type {Record<string, (entity: Notable) => unknown>} */
+  const columns = {
+    Key: ({ key }) => h('a', { href: to('application', { type: route().type, key }) }, h('code', key)),
+    Node: (it) => it.node,
+    State: state,
+    Waiting: (it) => number(it.waiting),
+    'Calls a minute': (it) => number(it.calls_per_minute),
+  };
+  const keyOf = (/** @type {Notable} */ it) => `${it.node} ${it.key}`;
+  return card(title, null, h('p.muted', note), table(title.toLowerCase(), entities, keyOf, columns));
+}
+
+function keyForm() {
+  const onsubmit = (/** @type {SubmitEvent & { target: HTMLFormElement }} */ event) => {
+    event.preventDefault();
+    location.hash = to('application', { type: route().type, key: new FormData(event.target).get('key') });
+  };
+  return h('form.fields.login', { onsubmit, autocomplete: 'off' },
+    h('div', h('label', { for: 'key' }, 'Key of an entity'), h('input', { id: 'key', name: 'key', required: true })),
+    h('button.primary', 'Show'));
+}
+
+function drawType() {
+  const report = /** @type {{ type?: { data?: TypeReport } }} */ (store.local).type?.data;
+  const summary = (/** @type {TypeReport} */ { entities }) =>
+    `${number(entities)} ${entities === 1 ? 'entity runs' : 'entities run'}.`;
+  const silent = (/** @type {TypeReport} */ it) =>
+    it.silent.map(({ node, error }) => h('p.banner.bad', h('b', `${node} does not answer:`), ` ${error}`));
+  return [
+    h('p', h('a', { href: to('application') }, '← Application')),
+    card(`Entities of ${route().type}`, showsRows() && button('Refresh', openEntities),
+      showsRows() ? answer('type', summary, silent) : h('p.muted', 'This inspector lists no keys.'), keyForm()),
+    report && notable('Stuck entities', 'Up to ten that have been in their start or in one call for 3 s.', report.stuck),
+    report && notable('Busiest entities', 'Up to ten, by their calls in the last minute.', report.busiest),
+  ];
+}
+
+/** @param {Saved} saved */
+function savedFacts({ state, is_hidden: isHidden, alarm_at_ms: alarm, outbox, error, conflicts, kept }) {
+  const keptTable = to('tables', { table: `entity:${route().type}/kept`, search: kept[0] });
+  return {
+    'Saved state': isHidden ? 'not shown by this inspector' : state === null ? 'none' : folded(state, false),
+    Alarm: alarm === null ? 'none' : clock(alarm),
+    Outbox: count(outbox, 'job'),
+    ...(error && { 'Last error': error }),
+    Conflicts: [
+      conflicts + kept.length === 0 && 'none',
+      conflicts > 0 && [badge(`${count(conflicts, 'version')} not settled`, 'warn'), ' '],
+      kept.length > 0 && h('a', { href: keptTable }, count(kept.length, 'kept version')),
+    ],
+  };
+}
+
+/** @param {EntityReport} report */
+function facts({ shard, node, problem, activity, saved }) {
+  const all = {
+    Shard: h('a', { href: to('roles', { role: shard }) }, shard),
+    Node: node ?? 'none',
+    State: activity ? state(activity) : problem ? 'unknown' : 'not running; the next call starts it',
+    ...(activity && {
+      Waiting: count(activity.waiting, 'message'),
+      Calls: `${number(activity.calls_per_minute)} in the last minute`,
+    }),
+    ...(saved && savedFacts(saved)),
+  };
+  return [
+    problem && h('p.banner.bad', problem),
+    h('dl.facts', Object.entries(all).map(([name, value]) => [h('dt', name), h('dd', value)])),
+    activity && h('p.muted', 'The command ', h('code', 'unisono end-entity'), ' ends it, and aborts its call.'),
+  ];
+}
+
+export function drawEntities() {
+  const { type, key } = route();
+  if (key == null) return drawType();
+  return [
+    h('p', h('a', { href: to('application', { type }) }, `← Entities of ${type}`)),
+    card(`${type} ${key}`, button('Refresh', openEntities), answer('entity', () => '', facts)),
+  ];
+}

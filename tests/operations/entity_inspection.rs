@@ -1,0 +1,142 @@
+//! "Why does cart 4711 not answer?", asked of a node that does not host the type.
+
+use serde_json::Value;
+use unisono::entity::{EntityContext, EntitySpec, SavedContext, SavedEntity};
+use unisono::error::MessageError;
+use unisono::role::{Message, RoleError, RoleProtocol, RoleResult};
+
+use super::command::{assert_output, json};
+use super::*;
+
+#[derive(Default, serde::Serialize, serde::Deserialize)]
+struct Cart {
+    items: u64,
+}
+
+/// A call of zero hangs, after it has changed the state.
+impl SavedEntity for Cart {
+    type Key = u32;
+    type Call = u64;
+    type Reply = u64;
+
+    async fn call(&mut self, more: u64, context: &mut SavedContext<Self>) -> Result<u64, RoleError> {
+        self.items += more.max(1);
+        context.set_alarm_at(unisono::member::WallTime::from_millis(4_102_444_800_000));
+        if more == 0 {
+            std::future::pending::<()>().await;
+        }
+        Ok(self.items)
+    }
+}
+
+struct Clerk;
+
+impl RoleProtocol for Clerk {
+    /// Whether to hang.
+    type Call = bool;
+    /// The calls since its start.
+    type Reply = u32;
+    type Cast = ();
+}
+
+async fn clerk(context: EntityContext<String>) -> RoleResult {
+    if context.key() == "slow" {
+        std::future::pending::<()>().await;
+    }
+    let mut mailbox = context.mailbox::<Clerk>();
+    for count in 1.. {
+        let Some(Message::Call(hangs, responder)) = mailbox.next().await else { break };
+        if hangs {
+            std::future::pending::<()>().await;
+        }
+        responder.reply(count);
+    }
+    Ok(())
+}
+
+/// larry with the inspector, and gary, which hosts all entities.
+async fn office() -> (Cluster, Cluster, InspectorServer) {
+    let node = |name| Cluster::builder().node(name).port(0).preset(Preset::Lan);
+    let hosting = node("gary").saved_entity::<Cart>(EntitySpec::new("cart").shards(4));
+    let gary = hosting.entity_kind(EntitySpec::new("clerk").shards(2), clerk).start().await.unwrap();
+    gary.wait_converged(TIMEOUT).await.unwrap();
+    let larry = node("larry").peer(gary.address()).start().await.unwrap();
+    let all_run = |status: &unisono::Status| status.roles.iter().flat_map(|role| role.running()).count() == 6;
+    larry.wait_until(all_run, TIMEOUT).await.unwrap();
+    let server = serve(Inspector::new(&larry).token(TOKEN).show_rows().allow_changes());
+    (larry, gary, server)
+}
+
+async fn wait_for(server: &InspectorServer, words: &str, holds: impl Fn(&Value) -> bool) {
+    let found = async { while !holds(&json(server.at(), words).await) {} };
+    tokio::time::timeout(TIMEOUT, found).await.expect(words);
+}
+
+#[tokio::test]
+async fn a_saved_entity_that_hangs_is_explained_and_ended_without_a_loss() {
+    let (larry, _gary, server) = office().await;
+    let cart = larry.saved_entity::<Cart>("cart", &4_711).unwrap();
+    assert_output(server.at(), "entity cart 4711", 0, "node gary state not running; the next call starts it").await;
+    assert_output(server.at(), "end-entity cart 4711", 1, "does not run").await;
+    assert_eq!(cart.call_within(3, TIMEOUT).await, Ok(3));
+    let call = |more| {
+        let cart = cart.clone();
+        tokio::spawn(async move { cart.call_within(more, TIMEOUT).await })
+    };
+    let hung = call(0);
+    wait_for(&server, "entity cart 4711", |it| it["activity"]["state"] == "in_a_call").await;
+    let waiting = call(10);
+    wait_for(&server, "entity cart", |it| it["stuck"][0]["waiting"] == 1).await;
+    let shard = format!("key 4711 shard {} node gary state in a call for ", cart.shard().unwrap());
+    let saved = r#"saved {"items":3} alarm 2100-01-01T00:00:00.000Z outbox 0 jobs conflicts 0 not settled"#;
+    for part in [&shard, "waiting 1 messages calls 2 in the last minute", saved] {
+        assert_output(server.at(), "entity cart 4711", 0, part).await;
+    }
+    assert_output(server.at(), "entity cart", 0, "1 entities run stuck KEY NODE STATE").await;
+    assert_output(server.at(), "entity", 0, "cart 4/4").await;
+
+    let reader = serve(Inspector::new(&larry).token(TOKEN));
+    assert!(!json(reader.at(), "entity cart 4711").await.to_string().contains("items"));
+    assert_output(reader.at(), "entity cart", 1, "show_rows").await;
+    assert_output(reader.at(), "end-entity cart 4711", 1, "read-only").await;
+
+    assert_output(server.at(), "end-entity cart 4711", 0, "was busy, and is aborted").await;
+    assert!(matches!(hung.await.unwrap(), Err(MessageError::Refused { why }) if why.contains("operator")));
+    assert_eq!(waiting.await.unwrap(), Ok(13), "the aborted call has changed nothing");
+}
+
+#[tokio::test]
+async fn a_plain_entity_is_ended_when_it_is_idle_in_a_call_or_in_its_start() {
+    let (larry, _gary, server) = office().await;
+    let clerk = |key: &str| larry.entity::<Clerk>("clerk", key).unwrap();
+    for key in ["ann", "ann", "ann", "bob"] {
+        clerk(key).call(false).await.unwrap();
+    }
+    assert_output(server.at(), "entity clerk", 0, r#""ann" gary idle 0 3 "bob" gary idle 0 1"#).await;
+    assert_output(server.at(), "end-entity clerk ann", 0, "is asked to end").await;
+    assert_eq!(clerk("ann").call(false).await, Ok(1));
+
+    let ann = clerk("ann");
+    let hung = tokio::spawn(async move { ann.call_within(true, TIMEOUT).await });
+    wait_for(&server, "entity clerk ann", |it| it["activity"]["state"] == "in_a_call").await;
+    assert_output(server.at(), "end-entity clerk ann", 0, "is aborted").await;
+    assert!(matches!(hung.await.unwrap(), Err(MessageError::Refused { .. })));
+    assert_eq!(clerk("ann").call(false).await, Ok(1));
+
+    clerk("slow").call_within(false, Duration::from_millis(200)).await.unwrap_err();
+    wait_for(&server, "entity clerk slow", |it| it["activity"]["state"] == "starting").await;
+    assert_output(server.at(), "end-entity clerk slow", 0, "is aborted").await;
+    wait_for(&server, "entity clerk slow", |it| it["activity"].is_null()).await;
+}
+
+#[tokio::test]
+async fn wrong_names_and_a_host_that_is_gone_have_clear_answers() {
+    let (larry, gary, server) = office().await;
+    assert_output(server.at(), "entity card 1", 1, "no entity type").await;
+    assert_output(server.at(), "entity cart ann", 1, "the key does not fit the type").await;
+    gary.remove_handler("unisono:inspect-entity-type");
+    assert_output(server.at(), "entity cart", 0, "gary does not answer: it runs an earlier release").await;
+    drop(gary);
+    larry.wait_until(|status| status.roles.iter().all(|role| role.running().count() == 0), TIMEOUT).await.unwrap();
+    assert_output(server.at(), "entity cart 1", 1, "`unisono explain entity:cart/0` says why").await;
+}
