@@ -46,7 +46,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
         builder = builder.job_queue(QueueSpec::new("mails").shards(2).max_attempts(1), send);
     }
     if env::args().nth(3).is_some() {
-        builder = builder.saved_entity::<Cart>(EntitySpec::new("cart").shards(16).max_active(1_000_000));
+        let carts = EntitySpec::new("cart").shards(16).max_active(1_000_000).idle(Duration::from_secs(3_600));
+        builder = builder.saved_entity::<Cart>(carts);
     }
     let cluster = builder.start().await?;
 

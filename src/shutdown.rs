@@ -10,7 +10,7 @@ use std::task::Poll;
 /// console and the shutdown of the system.
 ///
 /// It listens from this call on, so call it first: a request during the start is then not lost. **From then on, these
-/// signals no longer end the process**, also after the future is dropped. The library calls this nowhere.
+/// signals no longer end the process**; on Unix, also after the future is dropped. The library calls this nowhere.
 ///
 /// ```no_run
 /// # async fn f() -> Result<(), Box<dyn std::error::Error>> {

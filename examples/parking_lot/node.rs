@@ -53,6 +53,7 @@ pub(crate) async fn start(name: &str, options: &Options) -> Result<Lot, Box<dyn 
 /// Runs a node until the command `leave`, the end of its input, Ctrl-C or SIGTERM. In each case its gates finish their
 /// calls and move.
 pub(crate) async fn run(name: &str, options: &Options) -> Result<(), Box<dyn Error>> {
+    let interrupted = unisono::shutdown_signal()?;
     let json = options.json;
     let all_lines = output_compat::wants_all_lines();
     let say = move |line: Line| {
@@ -86,7 +87,6 @@ pub(crate) async fn run(name: &str, options: &Options) -> Result<(), Box<dyn Err
     });
 
     let ready = cluster.wait_ready(Duration::from_secs(30));
-    let interrupted = unisono::shutdown_signal()?;
     tokio::pin!(ready, interrupted);
     let mut is_ready = false;
     loop {

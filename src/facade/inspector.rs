@@ -40,7 +40,7 @@
 //! | `/api/failed-jobs?queue=NAME&limit=100` | the jobs that have failed for good, [if allowed](Inspector::show_rows) |
 //! | `/api/entity-type?type=NAME` | its ten busiest entities, and ten that are stuck, [if allowed](Inspector::show_rows) |
 //! | `/api/entity?type=NAME&key=KEY` | the shard, host, activity, alarm and conflicts of one; [if allowed](Inspector::show_rows), its state |
-//! | `POST /api/end-entity?type=NAME&key=KEY` | ends it, and aborts its call; like `drain` |
+//! | `POST /api/end-entity?type=NAME&key=KEY` | ends it, also if it hangs; like `drain` |
 //! | `POST /api/retry-job?queue=NAME&id=ID`, `POST /api/discard-job?queue=NAME&id=ID`, `POST /api/remove-entity-type?type=NAME` | like `drain` |
 //! | `/api/export?table=NAME&table=NAME` | a [backup](crate::Cluster::export) of these tables or of all, [if allowed](Inspector::show_rows) |
 //! | `POST /api/import` | [imports](crate::Cluster::import) the body, [if allowed](Inspector::allow_changes); with `Content-Type: application/octet-stream` |
@@ -58,6 +58,7 @@
 //! `set` refuses a field that the type does not read, and a number that is too large for it. `set` and `remove` answer
 //! with the row from before as `former`, if rows are shown. Its value can be given to `set` again, unless JSON cannot
 //! hold it: a float that is not finite, a number beyond 64 bits, a map key that is no string or number.
+//! Both know only the fields that the program of this node has, so during an update, ask a node of the newer one.
 //!
 //! `search` finds the keys that contain a text, in any case; a key that equals it comes first. Each page is sorted, but
 //! the pages have no order. Pass `next` as `from` until it is null: a page can be short or empty before that. The pages

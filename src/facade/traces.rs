@@ -73,7 +73,8 @@
 //! - Outside a sampled span, a message has no span and no additional byte. So the trace of a receiver does not learn
 //!   that its sender was not sampled.
 //! - The context takes 35 bytes, and a `tracestate` of up to 512 bytes. Baggage is not carried. A malformed context is
-//!   dropped, and so is one that would make its message too large; the message arrives.
+//!   dropped, and so is one that would make its message too large; the message arrives. But the context of a job in an
+//!   outbox counts against the size of the saved state.
 //! - Nodes of release 0.1.1 and earlier get no context. While one is in the view, casts and topic messages have none.
 //! - Alarms, and messages through a [`LocalServer`], continue no trace.
 

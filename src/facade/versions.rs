@@ -28,15 +28,20 @@
 //! | rename a field or variant | add the new name as `alias` | rename it, with the old name as `alias` |
 //! | add a variant | add it | send it |
 //!
-//! The elements of a tuple have no names, and `deny_unknown_fields` forbids new fields. A presence lists the name of its
-//! type in the schema, so a new name is reported until the update is over.
+//! The elements of a tuple have no names, and `deny_unknown_fields` forbids new fields. A variant without braces can get
+//! no field, so write `Ping {}`. A presence has the name of its type in its schema, so a new name is reported until the
+//! update is over.
 //!
 //! # From positions to names
 //!
-//! Add the word in one update, and change fields in a later one. No message fails, because readers take both encodings,
-//! and a reply has the encoding of its call. Nodes of release 0.1.1 and earlier read no names. They are called by
-//! position; and while one is in the view, casts, topics, presence and handed-over states go by position too, unless the
-//! value needs names. Presence entries are then written again, which a watch reports as an update.
+//! Add the word in one update, and change fields in a later one. First check that the values hold no `Some(None)` or
+//! `Some(())`, and that they fit the limits of size and the quota of a presence also with names.
+//!
+//! Then no message fails, because readers take both encodings, and a reply has the encoding of its call. Nodes of
+//! release 0.1.1 and earlier read no names. They are called by position; and while one is in the view, casts, topics,
+//! presence and handed-over states go by position too, unless the value needs names. Presence entries are then written
+//! again, which a watch reports as an update. In a rollback to such a release, casts that already wait in a mailbox
+//! keep their names, and a released successor drops them.
 //!
 //! A successor reads a handed-over state with your code. So let all nodes use `handed_over_as` first, which also reads
 //! what you have encoded with postcard.

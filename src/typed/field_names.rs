@@ -13,15 +13,6 @@ pub(super) enum Step<'a> {
     Index(usize),
 }
 
-impl<'a> Step<'a> {
-    pub(super) fn field(&self) -> Option<&'a str> {
-        match *self {
-            Self::Field(name) => Some(name),
-            Self::Index(_) => None,
-        }
-    }
-}
-
 /// Empty if no struct declares its fields there, or if the path leads through a later element of a tuple.
 pub(super) fn field_names_at<T: DeserializeOwned>(path: &[Step<'_>]) -> &'static [&'static str] {
     let names = Cell::new(&[][..]);
@@ -86,8 +77,7 @@ impl<'de> Deserializer<'de> for PathWalker<'_> {
     }
 
     fn deserialize_enum<V: Visitor<'de>>(self, _: &str, _: &[&str], visitor: V) -> Result<V::Value, Error> {
-        let (step, rest) = self.split_first()?;
-        let variant = step.field().ok_or_else(|| Error::custom("no variant"))?;
+        let (Step::Field(variant), rest) = self.split_first()? else { return Err(Error::custom("no variant")) };
         visitor.visit_enum(MapAccessDeserializer::new(MapDeserializer::new(once((variant, rest)))))
     }
 

@@ -14,8 +14,11 @@ use super::to_json::to_json;
 use crate::suggest::closest_name;
 use crate::text::excerpt;
 
-/// Each probe reads the whole text again. Of further fields that the value does not show, the first is refused.
+/// Each probe reads the whole text again. A value that needs more is refused.
 const MAX_PROBES: usize = 256;
+
+/// Objects count as alike if this many of their fields have the same names.
+const MAX_COMPARED_SIBLINGS: usize = 64;
 
 /// The error names the first part of `text` that `value` lacks.
 pub(super) fn check_nothing_is_lost<T: Serialize + DeserializeOwned>(text: &str, value: &T) -> Result<(), String> {
@@ -35,8 +38,8 @@ struct Comparison<'a> {
     read_again: fn(&Value) -> Option<Value>,
     field_names: fn(&[Step<'_>]) -> &'static [&'static str],
     path: Vec<Step<'a>>,
-    /// The fields that have passed a probe, each with the names on its path and those of its siblings.
-    known: BTreeSet<Vec<&'a str>>,
+    /// The fields that have passed a probe, each with its depth and the names of its siblings.
+    known: BTreeSet<(usize, &'a str, Vec<&'a str>)>,
 }
 
 impl<'a> Comparison<'a> {
@@ -45,18 +48,18 @@ impl<'a> Comparison<'a> {
             (Value::Number(number), Value::String(name)) if name == "inf" || name == "-inf" => {
                 Err(format!("{}{number} is too large for its type", self.place()))
             }
-            (Value::Array(given), Value::Array(read)) => {
-                for (index, (given, read)) in given.iter().zip(read).enumerate() {
-                    self.compare_part(Step::Index(index), given, read)?;
+            (Value::Array(items), _) => {
+                for (index, given) in items.iter().enumerate() {
+                    self.compare_part(Step::Index(index), given, &read[index])?;
                 }
                 Ok(())
             }
-            (Value::Object(fields), Value::Object(read)) => {
+            (Value::Object(fields), _) => {
                 for (name, given) in fields {
-                    match read.get(name) {
-                        Some(read) => self.compare_part(Step::Field(name), given, read)?,
-                        None => self.check_field(name, fields, read)?,
+                    if read.get(name).is_none() {
+                        self.check_field(name, fields, read)?;
                     }
+                    self.compare_part(Step::Field(name), given, &read[name])?;
                 }
                 Ok(())
             }
@@ -72,25 +75,23 @@ impl<'a> Comparison<'a> {
     }
 
     /// A field that the value does not show may still be read: by an alias, or if `skip_serializing_if` hides it.
-    fn check_field(
-        &mut self,
-        name: &'a str,
-        given: &'a Map<String, Value>,
-        read: &Map<String, Value>,
-    ) -> Result<(), String> {
-        let mut shape = vec![name];
-        shape.extend(self.path.iter().filter_map(Step::field));
-        shape.extend(given.keys().map(String::as_str).take(64));
-        if self.known.contains(&shape) {
+    fn check_field(&mut self, name: &'a str, given: &'a Map<String, Value>, read: &Value) -> Result<(), String> {
+        let declared = (self.field_names)(&self.path);
+        let siblings = given.keys().map(String::as_str).take(MAX_COMPARED_SIBLINGS).collect();
+        let shape = (self.path.len(), name, siblings);
+        if declared.contains(&name) || self.known.contains(&shape) {
             return Ok(());
         }
-        if self.known.len() < MAX_PROBES && self.is_read(name) {
+        if self.known.len() >= MAX_PROBES {
+            return Err(format!("{}too many fields to check; write the value as `get` shows it", self.place()));
+        }
+        if self.is_read(name) {
             self.known.insert(shape);
             return Ok(());
         }
-        let declared = (self.field_names)(&self.path).iter().copied();
+        let shown = read.as_object().into_iter().flat_map(Map::keys).map(String::as_str);
         let mut why = format!("{}unknown field `{}`", self.place(), excerpt(name));
-        if let Some(meant) = closest_name(name, declared.chain(read.keys().map(String::as_str))) {
+        if let Some(meant) = closest_name(name, declared.iter().copied().chain(shown)) {
             why += &format!("; did you mean `{meant}`?");
         }
         Err(why)
@@ -109,7 +110,12 @@ impl<'a> Comparison<'a> {
         }
         part[name] = json!([{ "": [] }, true]);
         // A hash set has another order each time.
-        (self.read_again)(&probe).is_none_or(|after| after.to_string().len() != before.to_string().len())
+        let bytes = |value: Value| {
+            let mut bytes = value.to_string().into_bytes();
+            bytes.sort_unstable();
+            bytes
+        };
+        (self.read_again)(&probe).is_none_or(|after| bytes(after) != bytes(before))
     }
 
     /// As serde's own errors begin: `lines[2].price: `.
@@ -143,8 +149,10 @@ mod tests {
         name: String,
         #[serde(skip_serializing_if = "Option::is_none")]
         email: Option<String>,
+        #[serde(alias = "pals")]
         friends: Vec<User>,
-        by_room: BTreeMap<u8, Option<Box<User>>>,
+        id: u128,
+        by_room: BTreeMap<u16, Option<Box<User>>>,
         tags: HashSet<u8>,
         #[serde(skip_serializing_if = "Option::is_none")]
         pet: Option<Pet>,
@@ -162,6 +170,7 @@ mod tests {
 
     #[derive(Serialize, Deserialize, Debug)]
     struct Papers {
+        #[serde(alias = "bred_by")]
         breeder: Option<String>,
     }
 
@@ -171,6 +180,7 @@ mod tests {
             (r#"{"name":"Ann","emial":"b@example.org"}"#, "unknown field `emial`; did you mean `email`?"),
             (r#"{"colour":null,"tags":[1,2,3,4,5,6]}"#, "unknown field `colour`"),
             (r#"{"friends":[{},{"Email":"b"}]}"#, "friends[1]: unknown field `Email`; did you mean `email`?"),
+            (r#"{"pals":[{"emial":"b"}]}"#, "pals[0]: unknown field `emial`; did you mean `email`?"),
             (r#"{"by_room":{"7":{"emial":"b"}}}"#, "by_room.7: unknown field `emial`; did you mean `email`?"),
             (r#"{"pet":{"kind":"Dog","breder":"b"}}"#, "pet: unknown field `breder`; did you mean `breeder`?"),
             (r#"{"pet":{"kind":"Dog","weight":-1e39}}"#, "pet.weight: -1e+39 is too large for its type"),
@@ -185,6 +195,10 @@ mod tests {
         let friends = vec![r#"{"called":"Bob","email":null}"#; 1_000].join(",");
         let text = format!(r#"{{"called":"Ann","email":null,"pet":null,"friends":[{friends}]}}"#);
         assert_eq!(parse_value::<User>(&text).unwrap().friends[999].name, "Bob");
-        assert_eq!(parse_value::<u128>("18446744073709551616"), Ok(1 << 64));
+        let rooms: Vec<_> = (0..1_000).map(|room| format!(r#""{room}":{{"email":null}}"#)).collect();
+        let text = format!(r#"{{"called":"Ann","id":18446744073709551616,"by_room":{{{}}}}}"#, rooms.join(","));
+        assert_eq!(parse_value::<User>(&text).unwrap().id, 1 << 64);
+        let pet = r#"{"pet":{"kind":"Dog","bred_by":"b"}}"#;
+        assert!(format!("{:?}", parse_value::<User>(pet).unwrap()).contains(r#"breeder: Some("b")"#));
     }
 }

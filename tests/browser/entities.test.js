@@ -24,7 +24,7 @@ test('a type shows its stuck and its busiest entities, and each leads to its sta
     assert.equal(await page.locator('[aria-label="busiest entities"] tbody tr').count(), 10);
     await checkLook(page, 'entity-type');
 
-    await page.getByRole('link', { name: 'stuck' }).click();
+    await page.getByRole('link', { name: 'stuck' }).first().click();
     await see(page, '.facts', /entity:cart\/\d+Nodelarry.*in a call.*1 message.*\{"items":\["tea"\]\}Alarm.*\d:\d\d/);
     assert.equal(await page.locator('u').count(), 0);
     await checkLook(page, 'entity');

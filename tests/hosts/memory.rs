@@ -23,10 +23,11 @@ async fn run_child(cgroup: &Path) {
     node.wait_ready(TIMEOUT).await.unwrap();
     let finding = async |used_mib: u64| {
         fs::write(cgroup.join("memory.max"), (256_u64 << 20).to_string()).unwrap();
-        fs::write(cgroup.join("memory.current"), (used_mib << 20).to_string()).unwrap();
+        fs::write(cgroup.join("memory.current"), ((used_mib + 8) << 20).to_string()).unwrap();
+        fs::write(cgroup.join("memory.stat"), format!("active_file {0}\ninactive_file {0}\n", 4 << 20)).unwrap();
         node.doctor().await.unwrap().into_iter().find(|finding| finding.check == Check::MemoryLimit)
     };
-    assert_eq!(finding(255).await, None, "the rows are not to blame");
+    assert_eq!(finding(248).await, None, "the rows are not to blame");
     let table = node.table::<u32, Lww<String>>("notes").unwrap();
     for key in 0..2_000 {
         table.insert(&key, &"x".repeat(10_400)).unwrap();

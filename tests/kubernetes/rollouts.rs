@@ -92,6 +92,22 @@ fn a_rolling_update_of_the_deployment_keeps_all_cars() {
     namespace.run(&documented_command("kubectl create secret"));
     namespace.run(&documented_command("helm install parking ./chart --set"));
     roll_out(&namespace, &mut start_with_cars(&namespace), "deployment");
+    let forgetful = namespace.shell("helm upgrade parking ./chart --set image.tag=v3", "");
+    assert!(!forgetful.status.success() && forgetful.stderr.contains("is a Deployment"), "{forgetful:?}");
+}
+
+#[test]
+fn the_chart_adopts_the_released_manifests_and_keeps_all_cars() {
+    let Some(plane) = ControlPlane::shared() else { return };
+    let namespace = Namespace::create(plane, "adopted");
+    namespace.run(&documented_command("kubectl create secret").replace("parking-keys", "parking"));
+    for manifest in ["rbac", "service", "statefulset"] {
+        let show = format!("git -c safe.directory='*' show d349b47c:examples/kubernetes/{manifest}.yaml");
+        namespace.run(&format!("{show} | kubectl apply -f -"));
+    }
+    let mut kubelet = start_with_cars(&namespace);
+    namespace.run(&documented_command("helm install parking ./chart --take-ownership"));
+    finish_rollout(&mut kubelet);
 }
 
 /// Old pods find new ones while their watches last. But no pod finds the last one, so the update stops there or before.

@@ -50,6 +50,11 @@ async fn clerk(context: EntityContext<String>) -> RoleResult {
             std::future::pending::<()>().await;
         }
         responder.reply(count);
+        if context.key() == "deaf" {
+            // It looks idle, because it has asked for a message once.
+            let _ = tokio::time::timeout(Duration::ZERO, mailbox.next()).await;
+            std::future::pending::<()>().await;
+        }
     }
     Ok(())
 }
@@ -106,7 +111,7 @@ async fn a_saved_entity_that_hangs_is_explained_and_ended_without_a_loss() {
 }
 
 #[tokio::test]
-async fn a_plain_entity_is_ended_when_it_is_idle_in_a_call_or_in_its_start() {
+async fn a_plain_entity_is_ended_when_it_is_idle_stuck_or_deaf() {
     let (larry, _gary, server) = office().await;
     let clerk = |key: &str| larry.entity::<Clerk>("clerk", key).unwrap();
     for key in ["ann", "ann", "ann", "bob"] {
@@ -118,15 +123,19 @@ async fn a_plain_entity_is_ended_when_it_is_idle_in_a_call_or_in_its_start() {
 
     let ann = clerk("ann");
     let hung = tokio::spawn(async move { ann.call_within(true, TIMEOUT).await });
-    wait_for(&server, "entity clerk ann", |it| it["activity"]["state"] == "in_a_call").await;
+    clerk("slow").call_within(false, Duration::from_millis(200)).await.unwrap_err();
+    wait_for(&server, "entity clerk", |it| it["stuck"].as_array().unwrap().len() == 2).await;
     assert_output(server.at(), "end-entity clerk ann", 0, "is aborted").await;
     assert!(matches!(hung.await.unwrap(), Err(MessageError::Refused { .. })));
     assert_eq!(clerk("ann").call(false).await, Ok(1));
 
-    clerk("slow").call_within(false, Duration::from_millis(200)).await.unwrap_err();
-    wait_for(&server, "entity clerk slow", |it| it["activity"]["state"] == "starting").await;
     assert_output(server.at(), "end-entity clerk slow", 0, "is aborted").await;
     wait_for(&server, "entity clerk slow", |it| it["activity"].is_null()).await;
+
+    assert_eq!(clerk("deaf").call(false).await, Ok(1));
+    wait_for(&server, "entity clerk deaf", |it| it["activity"]["state"] == "idle").await;
+    assert_output(server.at(), "end-entity clerk deaf", 0, "is asked to end").await;
+    assert_eq!(clerk("deaf").call_within(false, TIMEOUT).await, Ok(1), "after the stop grace");
 }
 
 #[tokio::test]

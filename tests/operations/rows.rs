@@ -396,7 +396,7 @@ async fn set_damages_no_row_and_a_change_can_be_undone() {
     node.wait_ready(TIMEOUT).await.unwrap();
     let server = serve(Inspector::new(&node).token(TOKEN).show_rows().allow_changes());
     let users = node.table::<String, Lww<User>>("users").unwrap().readable();
-    let ann = User { name: "Ann".to_owned(), email: Some("a@example.org".to_owned()) };
+    let ann = User { name: "Ann\u{200f}".to_owned(), email: Some("a@example.org".to_owned()) };
     users.insert("ann", &ann).unwrap();
     let mistyped = r#"set users ann {"name":"Ann","emial":"b@example.org"}"#;
     assert_output(server.at(), mistyped, 1, "unknown field `emial`; did you mean `email`?").await;

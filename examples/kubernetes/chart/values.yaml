@@ -16,6 +16,7 @@ discovery:
 
 # A secret with the items `key` and `token`. Without a name, the first install makes one, and upgrades keep it.
 # Name one if you render the chart without a cluster, as Argo CD does: each rendering would make another key.
+# Name one also before you rotate the key: `helm rollback` would bring the former one back.
 existingSecret: ""
 
 # Only for a StatefulSet. Kubernetes does not let an upgrade change it.
@@ -48,6 +49,10 @@ metrics:
   # Needs the Prometheus operator. Without it, use monitoring/prometheus.yaml.
   serviceMonitor: false
 
-# Further variables of the container.
+# The variables of the container. They also replace those that the chart computes.
 env:
   RUST_LOG: warn
+  UNISONO_KEY_MODE: require
+  UNISONO_NET: "0.0.0.0/0, ::/0"
+  UNISONO_OWN_PORT: 4871
+  UNISONO_BROADCAST: false

@@ -99,9 +99,10 @@ pub(crate) enum InspectorCliCommand {
         #[arg(allow_negative_numbers = true)]
         key: Option<String>,
     },
-    /// End one entity, and abort its call; the inspector must allow changes
+    /// End one entity, also if it hangs; the inspector must allow changes
     ///
-    /// Its saved state stays. Calls that wait start it again.
+    /// A saved entity loses only the call that it is in. A plain one has its stop grace to clean up, unless it has been
+    /// in one call for 3 s: then it is aborted without its clean-up. Calls that wait start the entity again.
     EndEntity {
         /// The name of the type
         #[arg(value_name = "TYPE")]

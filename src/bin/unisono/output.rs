@@ -58,7 +58,7 @@ fn sanitize_lines(text: &str) -> String {
 }
 
 /// JSON escapes only the control characters of ASCII by itself.
-fn json_for_terminal(value: &Value) -> String {
+pub(crate) fn json_for_terminal(value: &Value) -> String {
     let escaped = |letter: char| {
         if is_control_or_direction(letter) { format!("\\u{:04x}", u32::from(letter)) } else { letter.into() }
     };

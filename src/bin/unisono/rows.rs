@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::client::InspectorClient;
-use super::output::{CliError, CliOutputPrinter, CliResult};
+use super::output::{CliError, CliOutputPrinter, CliResult, json_for_terminal};
 use super::views::{self, TextTable, format_cell, json_array_items};
 
 /// A list shows this many characters of a value, so that one long value does not widen every line.
@@ -68,7 +68,7 @@ async fn read_pages(request: &RowListRequest, client: &InspectorClient) -> Resul
 /// The field `key` or `value` as JSON, or as escaped bytes.
 fn format_part(entry: &Value, part: &str) -> String {
     let is_encoded = entry[format!("is_{part}_encoded")] == true;
-    format_cell(&if is_encoded { entry[part].clone() } else { entry[part].to_string().into() })
+    if is_encoded { format_cell(&entry[part]) } else { json_for_terminal(&entry[part]) }
 }
 
 /// What a reader must know about a value, if anything.

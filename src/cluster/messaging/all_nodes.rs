@@ -9,6 +9,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 
+use super::node_ref::EncodedRequest;
 use super::router::MessageRouter;
 use super::{MessageError, NodeRef};
 use crate::id::NodeId;
@@ -59,13 +60,14 @@ impl AllNodes {
     {
         let status = self.router.local_node.status();
         let members = status.iter().flat_map(|status| &status.members).filter(|member| member.in_view);
+        let mut request = EncodedRequest::new(request);
         let mut calls = JoinSet::new();
         for name in members.map(|member| member.node.clone()) {
             let mut node = NodeRef::new(Arc::clone(&self.router), name.clone());
             if self.is_named {
                 node = node.named();
             }
-            let call = node.prepare(handler, request);
+            let call = node.prepare(handler, &mut request);
             let handler = handler.to_owned();
             calls.spawn(async move { (name, node.send(&handler, call, timeout).await) });
         }

@@ -47,9 +47,12 @@ impl MessageBody {
 
     /// The value stays, because the next attempt may go to a node that needs the other encoding.
     pub(super) fn encode<T: Serialize + 'static>(&self, encoding: MessageEncoding) -> Result<Vec<u8>, String> {
-        match self {
-            Self::Bytes(bytes) => Ok(bytes.to_vec()),
-            Self::Value(value) => encoding.encode(value.downcast_ref::<T>().ok_or("a value changed its type")?),
-        }
+        encoding.encode(self.value::<T>()?)
+    }
+
+    /// The value that a sender has put in.
+    pub(super) fn value<T: 'static>(&self) -> Result<&T, String> {
+        let value = if let Self::Value(value) = self { value.downcast_ref() } else { None };
+        value.ok_or_else(|| "a value changed its type".to_owned())
     }
 }

@@ -15,6 +15,7 @@ use super::error::MessageError;
 use super::inbox::{CallOutcome, CallReplyGuard, Inbox, InboxItem};
 use super::keyed_inbox::AwaitedCall;
 use super::packet::{MAX_TRACED_BODY_BYTES, MessageTarget, UndeliveredReason};
+use super::protocol::{RoleProtocol, encode_cast};
 use super::route::{Destination, Route};
 use super::router::MAX_CALL_TIMEOUT;
 use super::span::MessageSpan;
@@ -45,9 +46,11 @@ enum DeliveryKind {
         check: fn(&MessageBody, MessageEncoding) -> Result<(), String>,
         encode: fn(&MessageBody, MessageEncoding) -> Result<Vec<u8>, String>,
     },
-    /// With its body between nodes.
-    Cast(Bytes),
+    /// It is encoded again if the members change what all of them read, as they do while this node joins.
+    Cast { encoded: Bytes, is_marked: bool, encode: CastEncoder },
 }
+
+type CastEncoder = fn(&MessageBody, &Status, &MessageSpan) -> Result<Bytes, String>;
 
 /// The answer to a call, and the member that gave it.
 pub(super) struct Delivered {
@@ -65,8 +68,29 @@ impl<'a> Delivery<'a> {
         Self::new(kind, MessageBody::Value(Box::new(call)), timeout, span)
     }
 
-    pub(super) fn cast(body: MessageBody, encoded: Bytes, timeout: Duration, span: &'a MessageSpan) -> Self {
-        Self::new(DeliveryKind::Cast(encoded), body, timeout, span)
+    pub(super) fn cast<P: RoleProtocol>(
+        cast: P::Cast,
+        route: &Route,
+        timeout: Duration,
+        span: &'a MessageSpan,
+    ) -> Result<Self, MessageError> {
+        let encode: CastEncoder = |body, status, span| encode_cast::<P>(body.value()?, status, span);
+        let body = MessageBody::Value(Box::new(cast));
+        let status = route.router.local_node.statuses.get();
+        let encoded = route.with_key(encode(&body, &status, span).map_err(|why| MessageError::NotUnderstood { why })?);
+        let kind = DeliveryKind::Cast { encoded, is_marked: status.all_read_marked_messages(), encode };
+        Ok(Self::new(kind, body, timeout, span))
+    }
+
+    fn update_cast_encoding(&mut self, route: &Route, status: &Status) -> Result<(), MessageError> {
+        if let (DeliveryKind::Cast { encoded, is_marked, encode }, Some(body)) = (&mut self.kind, &self.body)
+            && *is_marked != status.all_read_marked_messages()
+        {
+            *encoded =
+                route.with_key(encode(body, status, self.span).map_err(|why| MessageError::NotUnderstood { why })?);
+            *is_marked = !*is_marked;
+        }
+        Ok(())
     }
 
     fn new(kind: DeliveryKind, body: MessageBody, timeout: Duration, span: &'a MessageSpan) -> Self {
@@ -118,6 +142,7 @@ impl<'a> Delivery<'a> {
         loop {
             let route = relocated.as_ref().unwrap_or(given);
             let status = route.status_if_role_known()?;
+            self.update_cast_encoding(route, &status)?;
             if let Some(answer) = self.send_once(route, route.choose(&status, is_urgent), &status).await? {
                 return Ok(answer);
             }
@@ -176,7 +201,7 @@ impl<'a> Delivery<'a> {
                 let (caller, answer) = CallReplyGuard::for_local_caller();
                 (InboxItem::call(body, caller, from, Some(self.until)), Some(answer))
             }
-            DeliveryKind::Cast(encoded) => (InboxItem::cast(body, from, Some(encoded.clone())), None),
+            DeliveryKind::Cast { encoded, .. } => (InboxItem::cast(body, from, Some(encoded.clone())), None),
         };
         if let Err((why, item)) = inbox.push_local(route.key(), item.sent_in(self.span)) {
             return Ok(Some(CallOutcome::NotBegun(why, Some(item.body))));
@@ -211,7 +236,7 @@ impl<'a> Delivery<'a> {
                     Err(why) => Err(why),
                 }
             }
-            DeliveryKind::Cast(encoded) => {
+            DeliveryKind::Cast { encoded, .. } => {
                 let casts = vec![encoded.clone()];
                 let mut offer = CastHandoverBatch { role: route.role.to_string(), is_handed_over: false, casts };
                 router.send_casts_to_successor(peer, true, &mut offer, self.until).await.map(|taken| match taken {

@@ -39,6 +39,24 @@ pub(super) struct HandlerCall {
     /// The receiver and the encoded request.
     request: Result<(ReplicaId, Bytes), MessageError>,
     span: MessageSpan,
+    /// Whether it has names for a member outside the view, which has not announced what it reads.
+    is_guess: bool,
+}
+
+/// A request, encoded at most once in each encoding.
+pub(super) struct EncodedRequest<'a, Q: ?Sized> {
+    request: &'a Q,
+    encoded: [Option<Result<Bytes, String>>; 2],
+}
+
+impl<'a, Q: Serialize + ?Sized> EncodedRequest<'a, Q> {
+    pub(super) fn new(request: &'a Q) -> Self {
+        Self { request, encoded: [None, None] }
+    }
+
+    fn bytes(&mut self, encoding: MessageEncoding) -> Result<Bytes, String> {
+        self.encoded[encoding as usize].get_or_insert_with(|| encoding.encode(self.request).map(Bytes::from)).clone()
+    }
 }
 
 impl NodeRef {
@@ -78,30 +96,38 @@ impl NodeRef {
         Q: Serialize + ?Sized,
         R: DeserializeOwned + Send + 'static,
     {
-        let call = self.prepare(handler, request);
-        self.send(handler, call, timeout).await
+        let began = Instant::now();
+        let call = self.prepare(handler, &mut EncodedRequest::new(request));
+        let is_guess = call.is_guess;
+        let answer = self.send(handler, call, timeout).await;
+        if !is_guess || !matches!(answer, Err(MessageError::NotUnderstood { .. })) {
+            return answer;
+        }
+        let by_position = Self { encoding: MessageEncoding::Positions, ..self.clone() };
+        let call = by_position.prepare(handler, &mut EncodedRequest::new(request));
+        by_position.send(handler, call, timeout.saturating_sub(began.elapsed())).await
     }
 
     /// Encodes a request as its receiver can read it.
-    pub(super) fn prepare<Q: Serialize + ?Sized>(&self, handler: &str, request: &Q) -> HandlerCall {
-        let span = MessageSpan::call(|| EndpointKind::Handler.named(handler));
-        HandlerCall { request: self.encode_request(request, &span), span }
-    }
-
-    fn encode_request<Q>(&self, request: &Q, span: &MessageSpan) -> Result<(ReplicaId, Bytes), MessageError>
+    pub(super) fn prepare<Q>(&self, handler: &str, request: &mut EncodedRequest<'_, Q>) -> HandlerCall
     where
         Q: Serialize + ?Sized,
     {
-        let status = self.router.local_node.status().ok_or_else(|| self.router.local_node.node_stopped_error())?;
-        let peer = self.live_member(&status)?;
-        let is_marked = status.reads_marked_messages(peer.replica);
-        let encoding = if is_marked { self.encoding } else { MessageEncoding::Positions };
-        let mut bytes = encoding.encode(request).map_err(|why| MessageError::NotUnderstood { why })?;
-        // A member outside the view has not announced what it reads.
-        if is_marked && peer.in_view {
-            bytes = span.inject(bytes, MAX_TRACED_BODY_BYTES);
-        }
-        Ok((peer.replica, bytes.into()))
+        let span = MessageSpan::call(|| EndpointKind::Handler.named(handler));
+        let mut is_guess = false;
+        let mut encode = || {
+            let status = self.router.local_node.status().ok_or_else(|| self.router.local_node.node_stopped_error())?;
+            let peer = self.live_member(&status)?;
+            let is_marked = status.reads_marked_messages(peer.replica);
+            let encoding = if is_marked { self.encoding } else { MessageEncoding::Positions };
+            let mut bytes = request.bytes(encoding).map_err(|why| MessageError::NotUnderstood { why })?;
+            is_guess = !peer.in_view && encoding == MessageEncoding::Names;
+            if is_marked && peer.in_view && span.context().is_some() {
+                bytes = span.inject(bytes.into(), MAX_TRACED_BODY_BYTES).into();
+            }
+            Ok((peer.replica, bytes))
+        };
+        HandlerCall { request: encode(), span, is_guess }
     }
 
     /// Sends a request and waits for its answer.
@@ -109,7 +135,7 @@ impl NodeRef {
     where
         R: DeserializeOwned + Send + 'static,
     {
-        let HandlerCall { request, span } = call;
+        let HandlerCall { request, span, .. } = call;
         let answered = async {
             let (peer, bytes) = request?;
             self.call_without_metrics(peer, handler, bytes, timeout).await

@@ -177,8 +177,7 @@ impl<P: RoleProtocol> RoleRef<P> {
     /// Cancel safe: if the future is dropped, the message arrives once or not at all.
     pub async fn cast_within(&self, cast: P::Cast, timeout: Duration) -> Result<(), MessageError> {
         let span = MessageSpan::send(|| self.endpoint());
-        let bytes = self.route.with_key(span.finish(self.encode_cast(&cast, &span))?);
-        let delivery = Delivery::cast(MessageBody::Value(Box::new(cast)), bytes, timeout, &span);
+        let delivery = span.finish(Delivery::cast::<P>(cast, &self.route, timeout, &span))?;
         span.finish(delivery.run(&self.route).await).map(drop)
     }
 

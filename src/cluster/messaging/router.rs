@@ -270,7 +270,9 @@ impl MessageRouter {
         let subject = format!("{what} {at}");
         let writer = self.local_node.statuses.get().name_of(from);
         if self.undecoded.add(DecodeFailure { subject: subject.clone(), writer: writer.clone(), error, count: 1 }) {
-            tracing::warn!(subject, writer, why, "a message cannot be decoded; the doctor counts further ones");
+            // The text may quote the value, which must not get into the span of a trace.
+            let node = self.local_node.node.as_str();
+            tracing::warn!(parent: None, node, subject, writer, why, "a message cannot be decoded; the doctor counts further ones");
         }
         why
     }

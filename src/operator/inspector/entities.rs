@@ -132,10 +132,10 @@ pub(super) async fn post_end_entity(shared: InspectorStateExtractor, query: Enti
     if let Some(why) = problem {
         return Err(InspectorApiError::unavailable(why));
     }
-    let key = report.key;
+    let key = &report.key;
     let text = match report.activity {
         None => return Err(InspectorApiError(StatusCode::NOT_FOUND, format!("the entity {key} does not run"))),
-        Some(KeyActivity { busy_ms: Some(_), .. }) => format!("the entity {key} was busy, and is aborted"),
+        Some(_) if report.is_aborted_by_end() => format!("the entity {key} was busy, and is aborted"),
         Some(_) => format!("the entity {key} is asked to end"),
     };
     Ok(Json(json!({ "text": text })))

@@ -88,9 +88,9 @@ impl InspectorHistory {
         }
         match event {
             Some(
-                fate @ (Event::Down { replica, .. } | Event::Left { replica, .. } | Event::Stalled { replica, .. }),
+                ref fate @ (Event::Down { replica, .. } | Event::Left { replica, .. } | Event::Stalled { replica, .. }),
             ) => {
-                self.outages.insert(replica, (id, fate));
+                self.outages.insert(replica, (id, fate.clone()));
             }
             Some(Event::Joined { replica, .. } | Event::Rejoined { replica, .. } | Event::Resumed { replica, .. }) => {
                 self.outages.remove(&replica);

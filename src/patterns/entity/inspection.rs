@@ -1,6 +1,7 @@
 //! What a host tells an operator about its entities. Only hosts know the type of the keys, so these travel as text.
 
 use std::cmp::Reverse;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -25,6 +26,14 @@ pub(crate) struct EntityQuery {
     pub(crate) with_state: bool,
     /// Whether to end the entity, if it runs on the node that is asked.
     pub(crate) ends: bool,
+}
+
+impl EntityReport {
+    /// Whether an end drops its call at once. A plain entity that is not stuck may still clean up.
+    pub(crate) fn is_aborted_by_end(&self) -> bool {
+        let least = if self.saved.is_some() { Duration::ZERO } else { SLOW_START };
+        self.activity.is_some_and(|activity| activity.is_busy_for(least))
+    }
 }
 
 /// What any host of the type knows of a key.
@@ -55,7 +64,7 @@ pub(crate) async fn inspect_entity(query: EntityQuery, context: HandlerContext) 
     let key = MessageKey::from_encoded(key.into());
     let shard = key.shard(shards);
     let activity = match hosted.shard(shard) {
-        Some(inbox) if query.ends => inbox.end_receiver(&key).inspect(|_| log_end(cluster, &query.entity)),
+        Some(inbox) if query.ends => inbox.end_receiver(&key, SLOW_START).inspect(|_| log_end(cluster, &query.entity)),
         Some(inbox) => inbox.activity_of(&key),
         None => None,
     };

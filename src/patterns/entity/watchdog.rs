@@ -24,20 +24,20 @@ impl Watchdog<'_> {
     /// Holds the permit of a start. Returns only if the entity must be aborted.
     pub(super) async fn watch(&self, signals: ReceiverSignals, permit: Option<OwnedSemaphorePermit>) -> ReceiverEnd {
         let ReceiverSignals { started, mut ended } = signals;
-        let abort = tokio::select! {
+        let is_stuck = tokio::select! {
             biased;
             start = self.watch_start(started, permit) => match start {
                 Ok(()) => ended.await,
                 Err(why) => return ReceiverEnd::Failed(why),
             },
-            abort = &mut ended => abort,
+            is_stuck = &mut ended => is_stuck,
         };
         // A saved entity has no clean-up, and aborts its call itself. It may wait for its last save, which its
         // successor must not read before.
         if self.spec.is_saved {
             return pending().await;
         }
-        if abort.is_ok() {
+        if is_stuck == Ok(true) {
             return ReceiverEnd::Returned;
         }
         let after = self.context.stop_grace();

@@ -29,7 +29,7 @@ pub(super) trait Version: Clone + Serialize + DeserializeOwned + Send + Sync + '
     fn number(&self) -> u32;
 }
 
-struct Desk<V>(PhantomData<V>);
+pub(super) struct Desk<V>(PhantomData<V>);
 
 impl<V: Version> RoleProtocol for Desk<V> {
     const NAMED: bool = V::NAMED;

@@ -170,3 +170,23 @@ fn a_call_that_waited_at_a_new_node_reaches_its_released_successor() {
         assert_eq!(call.await.unwrap(), Ok(4));
     });
 }
+
+#[test]
+fn a_node_that_still_joins_reaches_a_released_one() {
+    for seed in sample(0..10) {
+        TestCluster::run(seed, |cluster| async move {
+            let log = app::SharedLog::default();
+            let old = App::start::<Released>(&cluster, "old", &log).await.cluster;
+            cluster.settle().await.unwrap();
+            let new = cluster.start("new", |builder| builder).await.unwrap();
+            let desk = new.role::<app::Desk<Named>>("desk");
+            let call = async {
+                new.wait_until(|status| status.members.len() == 2, LONG).await.unwrap();
+                new.on_node(old.node()).named().call::<_, Named>("echo", &Named::new(2)).await.map(|it| it.number)
+            };
+            assert_eq!(tokio::join!(desk.cast_within(Named::new(1), LONG), call), (Ok(()), Ok(2)));
+            cluster.settle().await.unwrap();
+            assert_eq!(log.lock().unwrap().casts, [1]);
+        });
+    }
+}

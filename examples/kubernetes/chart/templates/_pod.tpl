@@ -8,7 +8,7 @@ app: {{ .Release.Name | quote }}
 
 {{- define "parking.discovery" -}}
 {{- $default := printf "%s = %q" (eq .Values.discovery.kind "dns" | ternary "name" "service") .Release.Name -}}
-{{ printf "[{ kind = %q, %s }]" .Values.discovery.kind (.Values.discovery.options | default $default) | quote }}
+{{ printf "[{ kind = %q, %s }]" .Values.discovery.kind (.Values.discovery.options | default $default) }}
 {{- end }}
 
 {{/* The pods of both kinds. docs/kubernetes.md has the reason for each setting. */}}
@@ -80,14 +80,6 @@ spec:
           mountPath: /var/lib/parking
         {{- end }}
       env:
-        {{- if $hasVolume }}
-        - name: UNISONO_STORAGE_DATA_DIR
-          value: /var/lib/parking/data
-        {{- end }}
-        - name: UNISONO_KEY_FILE
-          value: /run/parking/key
-        - name: UNISONO_KEY_MODE
-          value: require
         - name: UNISONO_TOKEN
           valueFrom:
             secretKeyRef:
@@ -101,15 +93,11 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: status.podIP
-        - name: UNISONO_NET
-          value: "0.0.0.0/0, ::/0"
-        - name: UNISONO_OWN_PORT
-          value: "4871"
-        - name: UNISONO_BROADCAST
-          value: "false"
-        - name: UNISONO_DISCOVERY
-          value: {{ include "parking.discovery" . }}
-        {{- range $name, $value := .Values.env }}
+        {{- $env := dict "UNISONO_KEY_FILE" "/run/parking/key" "UNISONO_DISCOVERY" (include "parking.discovery" .) }}
+        {{- if $hasVolume }}
+        {{- $env = set $env "UNISONO_STORAGE_DATA_DIR" "/var/lib/parking/data" }}
+        {{- end }}
+        {{- range $name, $value := mergeOverwrite $env .Values.env }}
         - name: {{ $name | quote }}
           value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
         {{- end }}

@@ -1,3 +1,8 @@
+{{- /* Helm would delete all pods of the former kind at once, and their rows with them. */}}
+{{- $other := eq .Values.kind "StatefulSet" | ternary "Deployment" "StatefulSet" }}
+{{- if lookup "apps/v1" $other .Release.Namespace .Release.Name }}
+{{- fail (printf "this release is a %s; upgrade with --reuse-values, or with kind=%s" $other $other) }}
+{{- end }}
 apiVersion: apps/v1
 kind: {{ .Values.kind }}
 metadata:

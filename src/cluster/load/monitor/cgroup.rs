@@ -104,6 +104,17 @@ impl Cgroups {
             .map(|(used, limit)| limit.saturating_sub(used))
             .min()
     }
+
+    /// The same for a new process, which can take all of the file cache.
+    pub(super) fn free_bytes_without_cache(&self) -> Option<u64> {
+        let free = |group: &Cgroup| {
+            let (used, limit) = group.memory_used_and_limit()?;
+            let field = if group.version == CgroupVersion::Two { "active_file" } else { "total_active_file" };
+            let cached = group.read_stat_field("memory.stat", field).unwrap_or_default();
+            Some(limit.saturating_sub(used.saturating_sub(cached)))
+        };
+        self.memory.iter().filter_map(free).min()
+    }
 }
 
 impl Cgroup {

@@ -52,18 +52,17 @@ impl KeyedInbox {
         }
     }
 
-    /// Asks the receiver of a key to end. If it is busy, it is aborted. Returns what it did; `None` if there is none.
-    pub(crate) fn end_receiver(&self, key: &MessageKey) -> Option<KeyActivity> {
+    /// Asks the receiver of a key to end, and tells its watchdog whether it has been busy for `stuck_after`. Returns what
+    /// the receiver did; `None` if there is none.
+    pub(crate) fn end_receiver(&self, key: &MessageKey, stuck_after: Duration) -> Option<KeyActivity> {
         let mut state = self.lock();
         let queue = state.queues.get_mut(key).filter(|queue| queue.generation > 0)?;
         let activity = self.activity(queue, Instant::now());
         queue.ask_to_end();
-        if queue.busy_since.is_some() {
-            queue.is_aborted = true;
-            if let Some(watchdog) = queue.until_ended.take() {
-                // An error means that its task is ending already.
-                let _ = watchdog.send(());
-            }
+        queue.is_aborted = true;
+        if let Some(watchdog) = queue.until_ended.take() {
+            // An error means that its task is ending already.
+            let _ = watchdog.send(activity.is_busy_for(stuck_after));
         }
         Some(activity)
     }

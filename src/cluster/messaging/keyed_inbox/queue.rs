@@ -25,8 +25,9 @@ pub(super) struct KeyQueue {
     pub(super) idle_sweeps: u32,
     /// Held until the receiver asks for its first call.
     pub(super) until_started: Option<oneshot::Sender<Infallible>>,
-    /// Held until the receiver is told that no call follows. It is sent if the receiver is aborted.
-    pub(super) until_ended: Option<oneshot::Sender<()>>,
+    /// Held until the receiver is told that no call follows.
+    pub(super) until_ended: Option<oneshot::Sender<bool>>,
+    /// Whether an operator has ended the receiver.
     pub(super) is_aborted: bool,
     pub(super) recent_calls: RecentCalls,
     pub(super) room: OwnedSemaphorePermit,

@@ -25,8 +25,8 @@ pub(crate) struct KeyReceiver {
 pub(crate) struct ReceiverSignals {
     /// The receiver has asked for its first message.
     pub(crate) started: oneshot::Receiver<Infallible>,
-    /// It was told that none follows. A value means that an operator has aborted it.
-    pub(crate) ended: oneshot::Receiver<()>,
+    /// It was told that none follows. A value means that an operator ends it, and says whether it is stuck.
+    pub(crate) ended: oneshot::Receiver<bool>,
 }
 
 /// How the receiver of a key has ended.
@@ -44,7 +44,7 @@ impl KeyReceiver {
         &self.key
     }
 
-    /// Ready once an operator has aborted this receiver. It registers no waker: [`ReceiverSignals::ended`] wakes the
+    /// Ready once an operator has ended this receiver. It registers no waker: [`ReceiverSignals::ended`] wakes the
     /// task.
     pub(crate) fn poll_aborted(&self) -> Poll<()> {
         let is_aborted = self.inbox.lock().queues.get(&self.key).is_some_and(|queue| queue.is_aborted);

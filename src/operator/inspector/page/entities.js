@@ -46,14 +46,14 @@ const showsRows = () => /** @type {{ state: { shows_rows: boolean } | null }} */
 
 export function openEntities() {
   const { type, key } = route();
-  if (key != null) ask('entity', 'entity', { type, key });
+  if (key !== undefined) ask('entity', 'entity', { type, key });
   else if (showsRows()) ask('type', 'entity-type', { type });
 }
 
 /** @param {Activity} activity */
 function state({ state, busy_ms: busy }) {
   const words = state.replaceAll('_', ' ');
-  return busy == null ? badge(words) : badge(`${words} for ${span(busy)}`, busy >= STUCK_MS ? 'warn' : 'good');
+  return busy === null ? badge(words) : badge(`${words} for ${span(busy)}`, busy >= STUCK_MS ? 'warn' : 'good');
 }
 
 /**
@@ -130,13 +130,13 @@ function facts({ shard, node, problem, activity, saved }) {
   return [
     problem && h('p.banner.bad', problem),
     h('dl.facts', Object.entries(all).map(([name, value]) => [h('dt', name), h('dd', value)])),
-    activity && h('p.muted', 'The command ', h('code', 'unisono end-entity'), ' ends it, and aborts its call.'),
+    activity && h('p.muted', 'The command ', h('code', 'unisono end-entity'), ' ends it, also if it hangs.'),
   ];
 }
 
 export function drawEntities() {
   const { type, key } = route();
-  if (key == null) return drawType();
+  if (key === undefined) return drawType();
   return [
     h('p', h('a', { href: to('application', { type }) }, `← Entities of ${type}`)),
     card(`${type} ${key}`, button('Refresh', openEntities), answer('entity', () => '', facts)),
