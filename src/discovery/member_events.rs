@@ -35,7 +35,8 @@ pub enum MemberEvent {
     Gone(SocketAddr),
 }
 
-/// The [`MemberEvent`]s of one strategy; from [`StrategyContext::member_events`](super::StrategyContext::member_events).
+/// The [`MemberEvent`]s of one strategy; from
+/// [`StrategyContext::member_events`](super::StrategyContext::member_events).
 #[derive(Debug)]
 pub struct MemberEvents(pub(super) Option<broadcast::Receiver<MemberEvent>>);
 

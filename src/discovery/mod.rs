@@ -22,8 +22,8 @@
 //! | `rancher` | the containers of the same service | `clouds` |
 //!
 //! For a source of your own, implement [`Lookup`], or [`Strategy`] if the source reports addresses by itself. Both can
-//! learn [what became of an address](MemberEvent). In the repository,
-//! `docs/operations.md` has a complete configuration file, and `docs/kubernetes.md` explains the chart.
+//! learn [what became of an address](MemberEvent). In the repository, `docs/operations.md` has a complete configuration
+//! file, and `docs/kubernetes.md` explains the chart.
 //!
 //! A wrong address does no harm, and a strategy that fails disconnects no member: it is logged and tried again. But a
 //! new node waits for the first answer of each [`Lookup`] before it founds a cluster, see

@@ -1,10 +1,10 @@
 //! One trace across nodes, with OpenTelemetry.
 //!
-//! With the feature `opentelemetry`, a message that is sent within a sampled span carries the W3C trace context. Install
-//! the layer of **tracing-opentelemetry 0.34** (with opentelemetry 0.33) in your subscriber, and let it see the level
-//! `INFO` of the target `unisono`. With another version of these crates, or without the layer's context activation,
-//! messages carry nothing. `examples/support/traces.rs` is such a set-up. To see the shop's traces in Jaeger, or in any
-//! other receiver of OTLP over HTTP:
+//! With the feature `opentelemetry`, a message that is sent within a sampled span carries the W3C trace context.
+//! Install the layer of **tracing-opentelemetry 0.34** (with opentelemetry 0.33) in your subscriber, and let it see the
+//! level `INFO` of the target `unisono`. With another version of these crates, or without the layer's context
+//! activation, messages carry nothing. `examples/support/traces.rs` is such a set-up. To see the shop's traces in
+//! Jaeger, or in any other receiver of OTLP over HTTP:
 //!
 //! ```sh
 //! OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4318 cargo run --example shop --features example-otlp -- --web

@@ -28,9 +28,9 @@
 //! | rename a field or variant | add the new name as `alias` | rename it, with the old name as `alias` |
 //! | add a variant | add it | send it |
 //!
-//! The elements of a tuple have no names, and `deny_unknown_fields` forbids new fields. A variant without braces can get
-//! no field, so write `Ping {}`. A presence has the name of its type in its schema, so a new name is reported until the
-//! update is over.
+//! The elements of a tuple have no names, and `deny_unknown_fields` forbids new fields. A variant without braces can
+//! get no field, so write `Ping {}`. A presence has the name of its type in its schema, so a new name is reported until
+//! the update is over.
 //!
 //! # From positions to names
 //!

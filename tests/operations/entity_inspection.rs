@@ -139,12 +139,30 @@ async fn a_plain_entity_is_ended_when_it_is_idle_stuck_or_deaf() {
 }
 
 #[tokio::test]
+async fn an_entity_shows_its_own_kept_versions() {
+    #[derive(serde::Serialize, serde::Deserialize)]
+    struct Kept {
+        key: u32,
+        state: Cart,
+    }
+    let (larry, _gary, server) = office().await;
+    let kept = larry.table::<String, Lww<Kept, unisono::table::Named>>("entity:cart/kept").unwrap();
+    for (id, key) in [("other", 4_712), ("own", 4_711)] {
+        kept.insert(id, &Kept { key, state: Cart { items: 1 } }).unwrap();
+    }
+    larry.wait_replicated(unisono::member::ReplicateTo::All, TIMEOUT).await.unwrap();
+    assert_eq!(json(server.at(), "entity cart 4711").await["saved"]["kept"], serde_json::json!(["own"]));
+}
+
+#[tokio::test]
 async fn wrong_names_and_a_host_that_is_gone_have_clear_answers() {
     let (larry, gary, server) = office().await;
     assert_output(server.at(), "entity card 1", 1, "no entity type").await;
     assert_output(server.at(), "entity cart ann", 1, "the key does not fit the type").await;
     gary.remove_handler("unisono:inspect-entity-type");
     assert_output(server.at(), "entity cart", 0, "gary does not answer: it runs an earlier release").await;
+    gary.remove_handler("unisono:inspect-entity");
+    assert_output(server.at(), "entity cart 1", 1, "gary does not tell").await;
     drop(gary);
     larry.wait_until(|status| status.roles.iter().all(|role| role.running().count() == 0), TIMEOUT).await.unwrap();
     assert_output(server.at(), "entity cart 1", 1, "`unisono explain entity:cart/0` says why").await;

@@ -4,6 +4,7 @@
 
 mod backup;
 mod command;
+mod edits;
 mod entities;
 mod entity_inspection;
 mod guide;

@@ -63,8 +63,10 @@ async fn run_child((place, ports): (usize, [u16; 3])) {
         cluster.wait_until(|_| cluster.active_nodes().len() == NODES.len(), TIMEOUT).await.unwrap();
         cluster.wait_converged(TIMEOUT).await.unwrap();
         let checkout = cluster.on_node(&NodeId::new("checkout").unwrap()).named();
+        // Without a trace. The first call of an entity may be repeated, which would add spans.
+        assert_eq!(checkout.call_within("pay", "ann", TIMEOUT).await, Ok(1_u32));
         let paid = checkout.call_within("pay", "ann", TIMEOUT).instrument(tracing::info_span!("request")).await;
-        assert_eq!(paid, Ok(1_u32));
+        assert_eq!(paid, Ok(2_u32));
     }
     tokio::io::copy(&mut tokio::io::stdin(), &mut tokio::io::sink()).await.unwrap();
 }

@@ -75,7 +75,8 @@ pub enum MessageError {
     /// The message has another type than the receiver expects, or it exceeds the
     /// [limits of the encoding](super::RoleProtocol#limits). Not begun.
     #[error(
-        "not understood: {why}; use the same types on both ends, or give them names, within the limits that `RoleProtocol` states",
+        "not understood: {why}; use the same types on both ends, or give them names, \
+         within the limits that `RoleProtocol` states",
         why = Escaped(.why)
     )]
     NotUnderstood {

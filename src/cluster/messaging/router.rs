@@ -272,7 +272,7 @@ impl MessageRouter {
         if self.undecoded.add(DecodeFailure { subject: subject.clone(), writer: writer.clone(), error, count: 1 }) {
             // The text may quote the value, which must not get into the span of a trace.
             let node = self.local_node.node.as_str();
-            tracing::warn!(parent: None, node, subject, writer, why, "a message cannot be decoded; the doctor counts further ones");
+            tracing::warn!(parent: None, node, subject, writer, why, "a message cannot be decoded; see the doctor");
         }
         why
     }

@@ -19,8 +19,8 @@ use crate::typed::{BorrowKey, RowError, encode_compact_checked, encode_key};
 /// Entries in groups, each of which lives as long as its guard and its node; see the [module](crate::presence).
 ///
 /// `G` is the type of the groups, such as a room. Equal groups must have equal encodings, as the keys of a table must.
-/// `()` gives a single group. `V` is the value of an entry, such as a user. It has the [`Compact`](crate::table::Compact) encoding,
-/// unless the presence is [named](Self::named).
+/// `()` gives a single group. `V` is the value of an entry, such as a user. It has the
+/// [`Compact`](crate::table::Compact) encoding, unless the presence is [named](Self::named).
 ///
 /// Get it from [`Cluster::presence`](crate::Cluster::presence). Cloning is cheap. It does not keep its node alive.
 /// After the node has ended, reads return the last state, and writes fail with [`WriteError::Gone`].

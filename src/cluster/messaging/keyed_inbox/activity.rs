@@ -52,8 +52,8 @@ impl KeyedInbox {
         }
     }
 
-    /// Asks the receiver of a key to end, and tells its watchdog whether it has been busy for `stuck_after`. Returns what
-    /// the receiver did; `None` if there is none.
+    /// Asks the receiver of a key to end, and tells its watchdog whether it has been busy for `stuck_after`. Returns
+    /// what the receiver did; `None` if there is none.
     pub(crate) fn end_receiver(&self, key: &MessageKey, stuck_after: Duration) -> Option<KeyActivity> {
         let mut state = self.lock();
         let queue = state.queues.get_mut(key).filter(|queue| queue.generation > 0)?;

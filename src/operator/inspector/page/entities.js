@@ -94,7 +94,7 @@ function drawType() {
     h('p', h('a', { href: to('application') }, '← Application')),
     card(`Entities of ${route().type}`, showsRows() && button('Refresh', openEntities),
       showsRows() ? answer('type', summary, silent) : h('p.muted', 'This inspector lists no keys.'), keyForm()),
-    report && notable('Stuck entities', 'Up to ten that have been in their start or in one call for 3 s.', report.stuck),
+    report && notable('Stuck entities', 'Up to ten that are starting or in one call for 3 s or more.', report.stuck),
     report && notable('Busiest entities', 'Up to ten, by their calls in the last minute.', report.busiest),
   ];
 }
