@@ -1,5 +1,7 @@
 //! The changes that the page `versions` calls safe, and values that need names.
 
+use std::time::Duration;
+
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use unisono::role::{Message, RoleProtocol};
@@ -181,10 +183,17 @@ fn a_node_that_still_joins_reaches_a_released_one() {
             let new = cluster.start("new", |builder| builder).await.unwrap();
             let desk = new.role::<app::Desk<Named>>("desk");
             let call = async {
-                new.wait_until(|status| status.members.len() == 2, LONG).await.unwrap();
-                new.on_node(old.node()).named().call::<_, Named>("echo", &Named::new(2)).await.map(|it| it.number)
+                // The first moment at which the node can send a call.
+                loop {
+                    match new.on_node(old.node()).named().call::<_, Named>("echo", &Named::new(2)).await {
+                        Err(MessageError::NoSuchNode { .. } | MessageError::NotReachable { .. }) => {}
+                        answer => return answer.map(|it| it.number),
+                    }
+                    tokio::time::sleep(Duration::from_millis(1)).await;
+                }
             };
-            assert_eq!(tokio::join!(desk.cast_within(Named::new(1), LONG), call), (Ok(()), Ok(2)));
+            let answers = tokio::join!(desk.cast_within(Named::new(1), LONG), tokio::time::timeout(LONG, call));
+            assert_eq!(answers, (Ok(()), Ok(Ok(2))));
             cluster.settle().await.unwrap();
             assert_eq!(log.lock().unwrap().casts, [1]);
         });
