@@ -37,7 +37,7 @@ pub(crate) const MACHINE: &str = "machine";
 pub(crate) const ABSENT_MACHINE: &str = "absent";
 
 /// Enough for the pods of all tests. No address is used twice, so the nodes of two tests cannot meet.
-const SHARED_HOSTS: u8 = 32;
+const SHARED_HOSTS: u8 = 48;
 
 /// Only the hosts of the lab can reach the API server, so this is no secret.
 const ADMIN_TOKEN: &str = "admin";
