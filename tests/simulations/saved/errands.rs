@@ -17,6 +17,8 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 const RETURN_TIME: Duration = Duration::from_secs(5);
 /// The row of a deleted entity stays for longer than this.
 const DELETED_ROW_RETENTION: Duration = Duration::from_secs(24);
+/// A datagram of a node arrives within this time after its crash, or never.
+const PACKET_LIFETIME: Duration = Duration::from_millis(100);
 /// How far the times of two members may differ.
 const CLOCK_SLACK: Duration = Duration::from_millis(600);
 
@@ -150,8 +152,20 @@ impl Errand {
                 });
                 let is_aborted = self.was_cancel_tried && earlier.end.is_none();
                 let is_excused = was_cut_short || is_taken_back || is_aborted || is_late(later) || is_late(earlier);
-                assert!(is_excused, "{self:?} runs twice: {runs:?}, {hurts:?}");
+                assert!(
+                    is_excused || self.may_meet_late_save(earlier, hurts),
+                    "{self:?} runs twice: {runs:?}, {hurts:?}"
+                );
             }
         }
+    }
+
+    /// Whether a host that has crashed after this alarm was set may still have had a save on its way during the run.
+    fn may_meet_late_save(&self, run: &Run, hurts: &[Hurt]) -> bool {
+        let has_just_crashed = |hurt: &Hurt| {
+            let is_recent = (hurt.began..hurt.began + PACKET_LIFETIME).contains(&run.began);
+            hurt.kind == HurtKind::Crash && hurt.began >= self.asked && is_recent
+        };
+        self.kind == Kind::Alarm && hurts.iter().any(has_just_crashed)
     }
 }
