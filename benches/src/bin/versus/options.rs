@@ -94,7 +94,7 @@ mod tests {
     #[test]
     fn a_word_of_the_list_comes_before_the_text_of_a_row() {
         assert_eq!(select("put").unwrap(), ["put"]);
-        assert_eq!(select("visible-10 flight").unwrap(), ["call-64", "visible-10", "saved-call"]);
+        assert_eq!(select("visible-10 flight").unwrap(), ["call-64", "call-named", "visible-10", "saved-call"]);
         assert_eq!(select("call --only valkey").unwrap(), ["call-remote", "call-rare", "call-64"]);
     }
 
