@@ -47,7 +47,15 @@ impl TopicHubState {
                 }
             }
         }
-        if !items.is_empty() && !self.deliver(topic, |log| items.drain(..).for_each(|item| log.push(item))) {
+        if items.is_empty() {
+            return;
+        }
+        let is_delivered = self.deliver(topic, |log| {
+            for item in items.drain(..) {
+                log.push(item);
+            }
+        });
+        if !is_delivered {
             let messages = items.iter().flatten().filter(|message| message.takes_credit);
             self.links.owe_credit(from, topic, messages.map(|message| credit_for(message.bytes.len())).sum());
         }
