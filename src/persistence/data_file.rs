@@ -8,12 +8,14 @@
 //!
 //! One commit holds rows and checkpoint together, so the context never runs ahead of the rows.
 
+mod copy;
+
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use redb::{
     CompactionMode, Database, ReadableDatabase, ReadableTable, ReadableTableMetadata, Table, TableDefinition,
-    TableError,
+    TableError, WriteTransaction,
 };
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
@@ -21,7 +23,8 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 use super::volume::Volume;
 use crate::crdt::codec::BorrowedBytes;
 use crate::crdt::{EncodedEntry, Record};
-use crate::store::{Checkpoint, DiskChange, DiskChanges, Row, TableName, TypesByTable};
+use crate::store::{Checkpoint, DiskChange, DiskChanges, LoadedRows, TableName, TypesByTable};
+pub(super) use copy::FileCopy;
 
 /// The format of the data directories that this release writes.
 pub(super) const FORMAT: u32 = 1;
@@ -31,6 +34,9 @@ const HEADER: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("header");
 
 /// Rows are read once, at the start, so the cache serves only commits.
 const CACHE_BYTES: usize = 8 << 20;
+
+/// What a page of redb needs for a row besides key and value.
+const ROW_OVERHEAD_BYTES: usize = 8;
 
 /// The first byte of a key: 0 for replicated tables, 1 for local ones.
 const SCOPES: [u8; 2] = [0, 1];
@@ -59,6 +65,26 @@ pub(super) struct FileState {
     checkpoints: [Option<Checkpoint>; 2],
     /// The wrapping sum of the hashes of the rows.
     sums: [u64; 2],
+}
+
+/// What the rows of one scope add up to.
+#[derive(Clone, Copy, Debug, Default)]
+struct RowTotals {
+    hash_sum: u64,
+    /// The room that they take in full pages.
+    bytes: u64,
+}
+
+impl RowTotals {
+    fn add(&mut self, key: &[u8], value: &[u8]) {
+        self.hash_sum = self.hash_sum.wrapping_add(row_hash(key, value));
+        self.bytes += (key.len() + value.len() + ROW_OVERHEAD_BYTES) as u64;
+    }
+
+    fn remove(&mut self, key: &[u8], value: &[u8]) {
+        self.hash_sum = self.hash_sum.wrapping_sub(row_hash(key, value));
+        self.bytes = self.bytes.saturating_sub((key.len() + value.len() + ROW_OVERHEAD_BYTES) as u64);
+    }
 }
 
 /// Why a data file cannot be read or written.
@@ -98,6 +124,8 @@ impl DataFileError {
 pub struct DataFile {
     database: Database,
     state: FileState,
+    /// [`RowTotals::bytes`] by scope. It is known once the rows have been read, or all replaced.
+    row_bytes: [u64; 2],
     /// Whether it shows a commit whose sync has failed. The system may have those pages in its cache only.
     is_in_doubt: bool,
     /// The id of the directory, which each commit writes. Release 0.1.1 keeps it, and writes none.
@@ -113,11 +141,11 @@ impl DataFile {
     /// [`DataFileError`].
     pub fn open(volume: &dyn Volume) -> Result<Self, DataFileError> {
         catch_damage(|| {
-            let mut settings = Database::builder();
-            settings.set_cache_size(CACHE_BYTES).set_check_integrity_on_open(true);
-            let database = volume.open(&settings).map_err(DataFileError::of_database)?;
+            let database =
+                volume.open(settings().set_check_integrity_on_open(true)).map_err(DataFileError::of_database)?;
             Ok(Self {
                 state: read_state(&database)?,
+                row_bytes: [0; 2],
                 types: read_types(&database)?,
                 directory: read_directory(&database),
                 database,
@@ -126,9 +154,14 @@ impl DataFile {
         })
     }
 
-    /// Closes the file after a failed commit. Returns the state that is known to be on the disk, if there is one.
-    pub(super) fn into_synced_state(self) -> Option<FileState> {
-        (!self.is_in_doubt).then_some(self.state)
+    /// The state that is known to be on the disk, if there is one.
+    pub(super) fn synced_state(&self) -> Option<FileState> {
+        (!self.is_in_doubt).then(|| self.state.clone())
+    }
+
+    /// The room that the rows would take in full pages.
+    pub(super) fn row_bytes(&self) -> u64 {
+        self.row_bytes.iter().sum()
     }
 
     /// Opens the file after a failed commit. Unless it has the synced state, no stored row is trusted.
@@ -150,26 +183,35 @@ impl DataFile {
     ///
     /// # Errors
     /// [`DataFileError`], also if the rows are not those that were committed.
-    pub fn read_rows(&self) -> Result<[Vec<Row>; 2], DataFileError> {
+    pub fn read_rows(&mut self) -> Result<[LoadedRows; 2], DataFileError> {
+        let mut rows = <[LoadedRows; 2]>::default();
+        let mut totals = [RowTotals::default(); 2];
         catch_damage(|| {
-            let (mut rows, mut sums) = ([Vec::<Row>::new(), Vec::new()], [0_u64; 2]);
             let transaction = self.database.begin_read().map_err(DataFileError::of_database)?;
             let table = match transaction.open_table(ROWS) {
-                Err(TableError::TableDoesNotExist(_)) if self.owner().is_none() => return Ok(rows),
+                Err(TableError::TableDoesNotExist(_)) if self.owner().is_none() => return Ok(()),
                 table => table.map_err(DataFileError::of_database)?,
             };
+            let mut last_table = None;
             for stored in table.iter().map_err(DataFileError::of_database)? {
                 let (key, value) = stored.map_err(DataFileError::of_database)?;
                 let (key, value) = (key.value(), value.value());
-                let scope = SCOPES.iter().position(|scope| key.first() == Some(scope));
-                let row = scope.and_then(|scope| Some((scope, decode_row(&key[1..], value, rows[scope].last())?)));
-                let (scope, row) = row.ok_or_else(|| DataFileError::Damaged("a row cannot be decoded".to_owned()))?;
-                sums[scope] = sums[scope].wrapping_add(row_hash(key, value));
-                rows[scope].push(row);
+                let scope = scope_of(key)?;
+                let (table, record) = decode_row(&key[1..], value, &mut last_table).ok_or_else(undecodable_row)?;
+                totals[scope].add(key, value);
+                rows[scope].push(table, record);
             }
-            let is_whole = sums == self.state.sums;
-            is_whole.then_some(rows).ok_or_else(|| DataFileError::Damaged("the sum of its rows is wrong".to_owned()))
-        })
+            self.check_totals(&totals)
+        })?;
+        self.row_bytes = totals.map(|totals| totals.bytes);
+        Ok(rows)
+    }
+
+    fn check_totals(&self, totals: &[RowTotals; 2]) -> Result<(), DataFileError> {
+        if totals.map(|totals| totals.hash_sum) != self.state.sums {
+            return Err(DataFileError::Damaged("the sum of its rows is wrong".to_owned()));
+        }
+        Ok(())
     }
 
     /// Writes the changes of the replicated and of the local tables, and returns when the disk has them.
@@ -182,7 +224,7 @@ impl DataFile {
         if changes[0].is_some() || state.checkpoints[0].is_none() {
             state.owner = owner.clone();
         }
-        catch_damage(|| self.write(&mut state, changes).map_err(DataFileError::of_database))?;
+        self.row_bytes = catch_damage(|| self.write(&mut state, changes).map_err(DataFileError::of_database))?;
         (self.state, self.is_in_doubt) = (state, false);
         Ok(())
     }
@@ -214,7 +256,9 @@ impl DataFile {
         Ok(())
     }
 
-    fn write(&self, state: &mut FileState, changes: [Option<DiskChanges>; 2]) -> Result<(), redb::Error> {
+    /// Returns the new `row_bytes`.
+    fn write(&self, state: &mut FileState, changes: [Option<DiskChanges>; 2]) -> Result<[u64; 2], redb::Error> {
+        let mut row_bytes = self.row_bytes;
         let transaction = self.database.begin_write()?;
         let mut table = transaction.open_table(ROWS)?;
         for (scope, changes) in SCOPES.into_iter().zip(changes) {
@@ -223,24 +267,47 @@ impl DataFile {
                 let types = postcard::to_stdvec(&types).map_err(io::Error::other)?;
                 transaction.open_table(HEADER)?.insert(TYPES_KEYS[usize::from(scope)], &types[..])?;
             }
-            let sum = &mut state.sums[usize::from(scope)];
+            let index = usize::from(scope);
+            let mut totals = RowTotals { hash_sum: state.sums[index], bytes: row_bytes[index] };
             let mut rows = last_changes_by_key(scope, rows);
             if replaces_all {
                 let mut none = Vec::new();
-                *sum = keep_equal_rows(&mut table, scope, if self.is_in_doubt { &mut none } else { &mut rows })?;
+                totals = keep_equal_rows(&mut table, scope, if self.is_in_doubt { &mut none } else { &mut rows })?;
             }
-            write_rows(&mut table, rows, sum)?;
-            state.checkpoints[usize::from(scope)] = Some(checkpoint);
+            write_rows(&mut table, rows, &mut totals)?;
+            state.sums[index] = totals.hash_sum;
+            state.checkpoints[index] = Some(checkpoint);
+            row_bytes[index] = totals.bytes;
         }
+        drop(table);
+        self.write_header(&transaction, state)?;
+        transaction.commit()?;
+        Ok(row_bytes)
+    }
+
+    fn write_header(&self, transaction: &WriteTransaction, state: &FileState) -> Result<(), redb::Error> {
         let mut header = transaction.open_table(HEADER)?;
         if let Some(directory) = self.directory {
             header.insert("directory", &directory.to_be_bytes()[..])?;
         }
         header.insert("format", &FORMAT.to_be_bytes()[..])?;
         header.insert("state", &postcard::to_stdvec(state).map_err(io::Error::other)?[..])?;
-        drop((table, header));
-        Ok(transaction.commit()?)
+        Ok(())
     }
+}
+
+fn settings() -> redb::Builder {
+    let mut settings = Database::builder();
+    settings.set_cache_size(CACHE_BYTES);
+    settings
+}
+
+fn scope_of(key: &[u8]) -> Result<usize, DataFileError> {
+    SCOPES.iter().position(|scope| key.first() == Some(scope)).ok_or_else(undecodable_row)
+}
+
+fn undecodable_row() -> DataFileError {
+    DataFileError::Damaged("a row cannot be decoded".to_owned())
 }
 
 fn file_key(scope: u8, table: &TableName, key: &[u8]) -> Vec<u8> {
@@ -258,33 +325,45 @@ fn last_changes_by_key(scope: u8, changes: Vec<DiskChange>) -> Vec<KeyedChange> 
 }
 
 /// Deletes the stored rows of a scope, except those that are among `rows`; these need no write, and are taken out of
-/// `rows`. Returns the sum of their hashes. A nearly full disk has no room for a second copy of all rows.
-fn keep_equal_rows(table: &mut RowTable<'_>, scope: u8, rows: &mut Vec<KeyedChange>) -> Result<u64, redb::Error> {
-    let (mut is_stored, mut sum) = (vec![false; rows.len()], 0_u64);
+/// `rows`. Returns their totals. A nearly full disk has no room for a second copy of all rows.
+fn keep_equal_rows(table: &mut RowTable<'_>, scope: u8, rows: &mut Vec<KeyedChange>) -> Result<RowTotals, redb::Error> {
+    let mut is_stored = vec![false; rows.len()];
+    let mut totals = RowTotals::default();
     table.retain_in(&[scope][..]..&[scope + 1][..], |key, value| {
         let Ok(index) = rows.binary_search_by(|row| row.0[..].cmp(key)) else { return false };
         let encoded = rows[index].1.as_ref().and_then(|record| postcard::to_stdvec(&record.entry()).ok());
         is_stored[index] = encoded.as_deref() == Some(value);
-        sum = sum.wrapping_add(if is_stored[index] { row_hash(key, value) } else { 0 });
+        if is_stored[index] {
+            totals.add(key, value);
+        }
         is_stored[index]
     })?;
     let mut is_stored = is_stored.into_iter();
     rows.retain(|_| is_stored.next() == Some(false));
-    Ok(sum)
+    Ok(totals)
 }
 
-fn write_rows(table: &mut RowTable<'_>, rows: Vec<KeyedChange>, sum: &mut u64) -> Result<(), redb::Error> {
+fn write_rows(table: &mut RowTable<'_>, rows: Vec<KeyedChange>, totals: &mut RowTotals) -> Result<(), redb::Error> {
     let mut value = Vec::new();
     for (key, record) in rows {
-        let former = if let Some(record) = record {
+        if let Some(record) = &record {
             value.clear();
             value = postcard::to_extend(&record.entry(), value).map_err(io::Error::other)?;
-            *sum = sum.wrapping_add(row_hash(&key, &value));
-            table.insert(&key[..], &value[..])?
-        } else {
-            table.remove(&key[..])?
-        };
-        *sum = sum.wrapping_sub(former.map_or(0, |former| row_hash(&key, former.value())));
+        }
+        set_row(table, &key, record.map(|_| &value[..]), totals)?;
+    }
+    Ok(())
+}
+
+fn set_row(table: &mut RowTable<'_>, key: &[u8], value: Option<&[u8]>, totals: &mut RowTotals) -> redb::Result {
+    let former = if let Some(value) = value {
+        totals.add(key, value);
+        table.insert(key, value)?
+    } else {
+        table.remove(key)?
+    };
+    if let Some(former) = former {
+        totals.remove(key, former.value());
     }
     Ok(())
 }
@@ -326,15 +405,16 @@ fn read_types(database: &Database) -> Result<[TypesByTable; 2], DataFileError> {
     Ok(types)
 }
 
-/// Decodes a row from its key without the scope. It shares the name of its table with the previous row, if it can.
-fn decode_row(key: &[u8], value: &[u8], previous: Option<&Row>) -> Option<Row> {
+/// Decodes a row from its key without the scope. It shares the name of its table with the last row, if it can.
+fn decode_row<'a>(key: &[u8], value: &[u8], last_table: &'a mut Option<TableName>) -> Option<(&'a TableName, Record)> {
     let (length, rest) = key.split_first()?;
     let (name, key) = rest.split_at_checked(usize::from(*length))?;
-    let same = previous.map(|row| &row.table).filter(|table| table.as_str().as_bytes() == name);
-    let table = same.cloned().or_else(|| TableName::new(str::from_utf8(name).ok()?).ok())?;
+    if last_table.as_ref().is_none_or(|table| table.as_str().as_bytes() != name) {
+        *last_table = TableName::new(str::from_utf8(name).ok()?).ok();
+    }
     let (meta, value) =
         postcard::from_bytes::<EncodedEntry<BorrowedBytes<'_>>>(value).ok()?.into_meta_and_value().ok()?;
-    Some(Row::from_owned_record(table, Record::new(key, meta, value.as_deref().unwrap_or_default())))
+    Some((last_table.as_ref()?, Record::new(key, meta, value.as_deref().unwrap_or_default())))
 }
 
 fn row_hash(key: &[u8], value: &[u8]) -> u64 {

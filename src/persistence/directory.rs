@@ -20,7 +20,7 @@ const LOCK_FILE: &str = "lock";
 const LABEL_FILE: &str = "unisono.json";
 const RESERVE_FILE: &str = "reserve";
 const DATA_FILE: &str = "rows.redb";
-/// The data file has this name until it is a valid database. So a data file that is empty or incomplete is damaged.
+/// A data file has this name until it is a valid database with all rows. So one that is empty or incomplete is damaged.
 const NEW_DATA_FILE: &str = "rows.new";
 
 /// A process that has just been killed may still hold the lock. The lock is tried this often, with this pause.
@@ -101,14 +101,6 @@ impl Directory {
         Ok(Self { path, missing_label, reserve: Reserve::default(), _lock: lock })
     }
 
-    fn create_data_file(&self, settings: &redb::Builder) -> Result<redb::Database, redb::DatabaseError> {
-        let new = self.path.join(NEW_DATA_FILE);
-        open_private(&new)?.set_len(0)?;
-        let database = settings.create(&new)?;
-        fs::rename(new, self.path.join(DATA_FILE))?;
-        Ok(database)
-    }
-
     fn sync(&self) -> io::Result<()> {
         sync_directory(&self.path)?;
         // The parent has the entry of a directory that is new.
@@ -130,10 +122,34 @@ impl Volume for Directory {
             drop(open_private(&path)?);
             settings.open(path)?
         } else {
-            self.create_data_file(settings)?
+            let database = self.create_new_file(settings)?;
+            self.rename_new_file()?;
+            database
         };
         self.sync()?;
         Ok(database)
+    }
+
+    fn create_new_file(&self, settings: &redb::Builder) -> Result<redb::Database, redb::DatabaseError> {
+        let new = self.path.join(NEW_DATA_FILE);
+        open_private(&new)?.set_len(0)?;
+        settings.create(&new)
+    }
+
+    fn rename_new_file(&self) -> io::Result<()> {
+        let path = self.path.join(DATA_FILE);
+        // Windows may refuse to replace an open file.
+        let former = if cfg!(unix) { File::open(&path).ok() } else { None };
+        fs::rename(self.path.join(NEW_DATA_FILE), path)?;
+        if let Some(former) = former {
+            close_in_background(former);
+        }
+        Ok(())
+    }
+
+    fn discard_new_file(&self) {
+        // A file that stays is emptied before its next use.
+        let _ = fs::remove_file(self.path.join(NEW_DATA_FILE));
     }
 
     fn claim(&self) -> io::Result<()> {
@@ -175,6 +191,13 @@ impl Volume for Directory {
     fn release_reserve(&self) -> bool {
         open_private(&self.path.join(RESERVE_FILE)).and_then(|file| self.reserve.release(&file)).is_ok()
     }
+}
+
+/// The system frees a file without a name when its last handle is closed. That takes about a second for each GB.
+#[allow(clippy::disallowed_methods, reason = "the thread gives the node no input")]
+fn close_in_background(file: File) {
+    // Without a thread, the file is closed here.
+    let _ = std::thread::Builder::new().name("unisono-disk".to_owned()).spawn(move || drop(file));
 }
 
 /// Opens or creates a file that only its owner can read.

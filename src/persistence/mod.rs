@@ -3,12 +3,15 @@
 //! ```text
 //!   start:    Volume ── open, check ─▶ DataFile ── load ─▶ inputs of the engine
 //!   running:  store ── take_disk_changes ─▶ DiskWriter ── one commit ─▶ DataFile
-//!                                               └─▶ Disk: callers of `wait_durable`, status
+//!                                               ├─▶ Disk: callers of `wait_durable`, status
+//!                                               └─▶ Compaction: a step between two commits
 //! ```
 //!
 //! Neither the engine nor a write waits for the disk. The store decides what is durable and how a restart merges it;
 //! this module only keeps the bytes. `docs/storage.md` describes the files.
 
+#[cfg(feature = "storage")]
+mod compaction;
 mod config;
 #[cfg(feature = "storage")]
 mod data_file;

@@ -15,6 +15,21 @@ pub trait Volume: fmt::Debug + Send + Sync {
     /// Those of the database.
     fn open(&self, settings: &redb::Builder) -> Result<redb::Database, redb::DatabaseError>;
 
+    /// Creates an empty database that may become the data file, in place of any former one.
+    ///
+    /// # Errors
+    /// Those of the database.
+    fn create_new_file(&self, settings: &redb::Builder) -> Result<redb::Database, redb::DatabaseError>;
+
+    /// Makes that file the data file, in one step. The next [`open`](Self::open) makes this outlast a power cut.
+    ///
+    /// # Errors
+    /// Those of the file system.
+    fn rename_new_file(&self) -> io::Result<()>;
+
+    /// Deletes that file, if there is one.
+    fn discard_new_file(&self);
+
     /// Marks the place as that of this cluster, once its data file has passed the checks.
     ///
     /// # Errors

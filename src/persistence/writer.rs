@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use super::compaction::Compaction;
 use super::config::StorageConfig;
 use super::data_file::{DataFile, DataFileError, FORMAT, FileState, Owner};
 use super::disk::Disk;
@@ -15,7 +16,7 @@ use super::set_aside_files;
 use super::volume::Volume;
 use crate::engine::{DiskInput, DiskSummary, Event, SetAsideReason};
 use crate::id::ReplicaId;
-use crate::store::{Checkpoint, Row, Store, TypeChange};
+use crate::store::{Checkpoint, LoadedRows, Row, Store, TypeChange};
 use crate::text::Escaped;
 use crate::time::{ExponentialBackoff, Now};
 
@@ -34,7 +35,7 @@ const INPUT_BYTES: usize = 256 << 10;
 pub struct OpenedVolume {
     volume: Box<dyn Volume>,
     file: DataFile,
-    rows: [Vec<Row>; 2],
+    rows: [LoadedRows; 2],
     summary: DiskSummary,
 }
 
@@ -48,7 +49,7 @@ impl OpenedVolume {
         let io_error = |why| StorageError::Io { path: path.clone(), why };
         let mut set_aside = None;
         loop {
-            let reason = match DataFile::open(&*volume).and_then(|file| Ok((file.read_rows()?, file))) {
+            let reason = match DataFile::open(&*volume).and_then(|mut file| Ok((file.read_rows()?, file))) {
                 Ok((rows, file)) => {
                     if let Some(owner) = file.owner().filter(|owner| owner.cluster != cluster) {
                         return Err(StorageError::OtherCluster { path, cluster: owner.cluster.clone() });
@@ -58,6 +59,7 @@ impl OpenedVolume {
                         checkpoint.addresses.clear();
                     }
                     volume.claim().map_err(io_error)?;
+                    volume.discard_new_file();
                     let adopt_stale = config.adopt_stale;
                     let summary =
                         DiskSummary { checkpoint, local_checkpoint, adopt_stale, set_aside, ..DiskSummary::default() };
@@ -90,7 +92,7 @@ impl OpenedVolume {
     }
 
     /// Splits this into the first inputs of the engine of a node, and the writer for its store.
-    pub fn attach(self, owner: Owner, store: Arc<Store>) -> (Vec<DiskInput>, DiskWriter) {
+    pub fn attach(self, owner: Owner, store: Arc<Store>) -> (impl Iterator<Item = DiskInput> + use<>, DiskWriter) {
         let Self { volume, file, rows: [replicated, local], mut summary } = self;
         summary.is_own = file.owner() == Some(&owner);
         summary.owner = file.owner().map(|owner| owner.node.clone());
@@ -111,7 +113,7 @@ impl OpenedVolume {
             store.on_disk_changes(Arc::new(move || disk.changed.notify_one()));
         }
         let rows = in_batches(replicated).map(DiskInput::Rows).chain(in_batches(local).map(DiskInput::LocalRows));
-        let inputs = rows.chain([DiskInput::End(Box::new(summary))]).collect();
+        let inputs = rows.chain([DiskInput::End(Box::new(summary))]);
         let (file, volume) = (Some(file), Some(volume));
         (
             inputs,
@@ -121,6 +123,7 @@ impl OpenedVolume {
                 volume,
                 is_creating: false,
                 is_full: false,
+                compaction: Compaction::new(),
                 owner,
                 directory,
                 store,
@@ -134,8 +137,8 @@ fn age_of(checkpoint: &Checkpoint, now: Now) -> Duration {
     Duration::from_millis(now.wall_ms.saturating_sub(checkpoint.stamp.as_millis()))
 }
 
-fn in_batches(rows: Vec<Row>) -> impl Iterator<Item = Vec<Row>> {
-    let mut rows = rows.into_iter();
+fn in_batches(rows: LoadedRows) -> impl Iterator<Item = Vec<Row>> {
+    let mut rows = rows.into_rows();
     std::iter::from_fn(move || {
         let (mut batch, mut bytes) = (Vec::new(), 0);
         while let Some(row) = (bytes < INPUT_BYTES).then(|| rows.next()).flatten() {
@@ -159,6 +162,7 @@ pub struct DiskWriter {
     is_creating: bool,
     /// Whether the last round failed for lack of room.
     is_full: bool,
+    compaction: Compaction,
     owner: Owner,
     directory: u64,
     store: Arc<Store>,
@@ -195,12 +199,16 @@ impl DiskWriter {
                     () = disk.awaited.notified() => {}
                     () = collected => {}
                     () = set_aside_files::refresh_due(&disk) => {}
+                    () = self.compaction.due() => {}
                 }
             };
             is_last = tokio::select! { biased; () = disk.closing.notified() => true, () = due => false };
             if self.run_round(clock(), &emit) {
                 backoff.reset();
                 retry_pause = None;
+                if !is_last {
+                    self.compact();
+                }
             } else {
                 retry_pause = Some(backoff.next_pause());
             }
@@ -220,11 +228,8 @@ impl DiskWriter {
         let result = result.map_err(|error| error.to_string());
         if result.is_err() {
             // After a failed sync, it is unknown what the disk holds.
-            if let Some(file) = self.file.take() {
-                self.synced = file.into_synced_state();
-            }
-            self.store.rewrite_disk();
-            self.store.unsent().rewrite_disk();
+            self.close_file();
+            self.rewrite_all();
         }
         if let Some(volume) = &self.volume {
             volume.keep_reserve();
@@ -254,10 +259,9 @@ impl DiskWriter {
     /// Returns whether there was anything to write.
     fn commit(&mut self, now: Now, emit: &impl Fn(Event)) -> Result<bool, DataFileError> {
         if let Some(age) = self.store.stale_disk_age() {
-            self.file = None;
+            self.close_file();
             self.set_aside("stale", SetAsideReason::Stale { age }, emit)?;
-            self.store.rewrite_disk();
-            self.store.unsent().rewrite_disk();
+            self.rewrite_all();
             self.store.set_stale_disk_age(None);
         }
         let file = match self.file.take() {
@@ -279,6 +283,9 @@ impl DiskWriter {
         if changes.iter().all(Option::is_none) {
             return Ok(false);
         }
+        if let Some(volume) = &self.volume {
+            self.compaction.note_changes(&**volume, &changes);
+        }
         match &self.volume {
             Some(volume) if self.is_full => commit_to_full_disk(&**volume, file, &self.owner, changes)?,
             _ => file.commit(&self.owner, changes)?,
@@ -286,6 +293,38 @@ impl DiskWriter {
         // The system accepts writes to a file that has no name any more.
         let is_deleted = self.volume.as_ref().is_some_and(|volume| volume.file_bytes() == 0);
         if is_deleted { Err(DataFileError::Io(std::io::Error::other("the data file was deleted"))) } else { Ok(true) }
+    }
+
+    /// Takes a step of the compaction, if one is due.
+    fn compact(&mut self) {
+        let Some(volume) = self.volume.as_deref() else { return };
+        let file_bytes = self.disk.progress.borrow().status.file_bytes;
+        let Some(file) = self.file.take_if(|file| self.compaction.advance(volume, file, file_bytes)) else { return };
+        self.synced = file.synced_state();
+        self.file = file.replace_by_copy(volume).ok();
+        let file_bytes = volume.file_bytes();
+        self.disk.progress.send_modify(|progress| progress.status.file_bytes = file_bytes);
+        if self.file.is_none() {
+            // The next round opens whichever file has the name, or reports why it cannot.
+            volume.discard_new_file();
+            self.rewrite_all();
+            self.disk.changed.notify_one();
+        }
+    }
+
+    fn close_file(&mut self) {
+        if let Some(volume) = &self.volume {
+            self.compaction.cancel(&**volume);
+        }
+        if let Some(file) = self.file.take() {
+            self.synced = file.synced_state();
+        }
+    }
+
+    /// Makes the next commit compare all rows with those of the file.
+    fn rewrite_all(&self) {
+        self.store.rewrite_disk();
+        self.store.unsent().rewrite_disk();
     }
 
     /// Renames the file, which is closed, and reports that.
@@ -322,7 +361,8 @@ impl DiskWriter {
 
 impl Drop for DiskWriter {
     fn drop(&mut self) {
-        (self.file, self.volume) = (None, None);
+        self.close_file();
+        self.volume = None;
         self.disk.progress.send_modify(|progress| progress.is_closed = true);
         self.disk.round_ended.notify_waiters();
     }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, Weak};
 
 use crate::cluster::Cluster;
 use crate::driver::Clock;
-use crate::engine::{DiskInput, Input};
+use crate::engine::Input;
 use crate::id::NodeId;
 use crate::log_scope::LogScope;
 use crate::persistence::{Directory, Disk, DiskWriter, OpenedVolume, Owner, StorageConfig, StorageError};
@@ -46,8 +46,8 @@ pub(crate) fn attach_volume(
     store: &Arc<Store>,
 ) -> (impl Iterator<Item = Input> + use<>, DiskWriter) {
     let owner = Owner { cluster: cluster.to_owned(), node: node.to_string() };
-    let (inputs, writer): (Vec<DiskInput>, _) = volume.attach(owner, Arc::clone(store));
-    (inputs.into_iter().map(Input::Disk), writer)
+    let (inputs, writer) = volume.attach(owner, Arc::clone(store));
+    (inputs.map(Input::Disk), writer)
 }
 
 /// Gives a node its disk. The result writes to it until the node has ended, and blocks its thread for each commit.

@@ -37,6 +37,7 @@ use std::sync::{Arc, Mutex, OnceLock, RwLock};
 pub use collection::compaction::Compactor;
 pub use collection::grace::GRACE;
 pub use corrections::MIN_SKIP_MS;
+pub use disk::loaded_rows::LoadedRows;
 pub use disk::restore::Restore;
 pub use disk::stored_types::TypeChange;
 pub(crate) use reads::scan::ScanPosition;

@@ -8,7 +8,7 @@ use super::saved::Saved;
 use super::share::{RESTORED_NODE_HASH, decode_replica_share, row_key_without_replica, user_key_of_row_key};
 use super::value::{Bag, Counter, MultiValue, Set, TableValue};
 use crate::sabotage::{Rule, is_broken};
-use crate::store::{ImportCounts, Row, TableName};
+use crate::store::{ImportCounts, LoadedRows, Row, TableName};
 use crate::time::Stamp;
 
 /// The suffixes of the tables whose shares replace each other.
@@ -81,18 +81,33 @@ pub(crate) fn without_obsolete_shares(held: &[Row], rows: &[Row]) -> Vec<Row> {
 ///
 /// The cluster may have dropped the replacing share without ever having seen the replaced one, which would then count
 /// again. Counters have [removal records](super::removal_record) for that.
-pub(crate) fn replaced_shares(rows: &[Row]) -> Vec<Row> {
+pub(crate) fn replaced_shares(rows: &LoadedRows) -> Vec<Row> {
     let mut replaced = Vec::new();
-    let keys = rows.chunk_by(are_shares_of_one_key).filter(|rows| rows.len() > 1 && !holds::<Counter>(&rows[0].table));
-    for rows in keys {
-        let shares = merged(rows);
-        let is_replaced = |row: &&Row| {
+    let mut rows_of_key = Vec::new();
+    for (table, records) in rows.runs().filter(|(table, _)| has_lineage(table) && !holds::<Counter>(table)) {
+        for record in records {
+            let row = Row::from_record(table.clone(), record);
+            if rows_of_key.last().is_some_and(|last| !are_shares_of_one_key(last, &row)) {
+                take_replaced_shares(&mut rows_of_key, &mut replaced);
+            }
+            rows_of_key.push(row);
+        }
+    }
+    take_replaced_shares(&mut rows_of_key, &mut replaced);
+    replaced
+}
+
+/// Empties the rows of one key.
+fn take_replaced_shares(rows_of_key: &mut Vec<Row>, replaced: &mut Vec<Row>) {
+    if rows_of_key.len() > 1 {
+        let shares = merged(&*rows_of_key);
+        let is_replaced = |row: &Row| {
             let lineage = shares.obsolete.get(&row.key).and_then(|value| decode_replica_share_lineage(&row.key, value));
             lineage.is_some_and(|(_, lineage)| !lineage.is_removal_marker())
         };
-        replaced.extend(rows.iter().filter(is_replaced).cloned());
+        replaced.extend(rows_of_key.drain(..).filter(is_replaced));
     }
-    replaced
+    rows_of_key.clear();
 }
 
 /// Takes the removal records out of the held rows of a counter that has no value. They would hide the imported shares.

@@ -38,6 +38,21 @@ pub(crate) async fn flush_and_unplug(cluster: &TestCluster, names: &[&str]) {
     names.iter().for_each(|name| cluster.unplug(name));
 }
 
+/// Writes rows of 60 kB to the disk, and removes all but the first ones.
+pub(crate) async fn leave_file_mostly_free(node: &Cluster, rows: u32, kept: u32) {
+    let ballast = node.table::<u32, Lww<String>>(TableConfig::new("ballast").local().durable()).unwrap();
+    let text = "x".repeat(60_000);
+    // Trials do this on bad disks, too.
+    let _ = ballast.insert_many((0..rows).map(|key| (key, text.clone())));
+    let _ = node.wait_durable(SECOND).await;
+    let _ = ballast.remove_many(&(kept..rows).collect::<Vec<_>>());
+    let _ = node.wait_durable(SECOND).await;
+}
+
+pub(crate) fn is_compacting(cluster: &TestCluster, name: &str) -> bool {
+    cluster.disk(name).files().iter().any(|file| file.ends_with("rows.new"))
+}
+
 pub(crate) fn store_of(cluster: &TestCluster, name: &str) -> Arc<Store> {
     let index = cluster.index(name);
     cluster.with_simulation(|simulation| simulation.store(index).clone())

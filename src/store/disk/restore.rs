@@ -15,6 +15,7 @@ use std::sync::Arc;
 use crate::crdt::{CausalContext, Dot, Record, RowKey};
 use crate::sabotage::{Rule, is_broken};
 use crate::store::Store;
+use crate::store::disk::loaded_rows::LoadedRows;
 use crate::store::repair::merge::MergeOutcome;
 use crate::store::rows::changes::Origin;
 use crate::store::rows::row::{Row, TableName};
@@ -49,7 +50,7 @@ pub struct Restore {
     gap_rows: Vec<Row>,
     /// The rows that say how the others are judged.
     first_rows: Vec<Row>,
-    rows: Vec<Row>,
+    rows: LoadedRows,
     /// The rows that other rows of the disk have made obsolete.
     obsolete: Vec<Row>,
     /// The names of the durable tables on the disk.
@@ -72,13 +73,13 @@ impl Restore {
             } else if row.is_about_durability() {
                 self.first_rows.push(row);
             } else {
-                self.rows.push(row);
+                self.rows.push(&row.table, row.to_record());
             }
         }
     }
 
     /// Selects the rows that are to be removed after the merge. `select` gets all rows, in the order of the disk.
-    pub fn mark_obsolete(&mut self, select: impl FnOnce(&[Row]) -> Vec<Row>) {
+    pub fn mark_obsolete(&mut self, select: impl FnOnce(&LoadedRows) -> Vec<Row>) {
         if !is_broken(Rule::DiskKeepsReplacedShares) {
             self.obsolete = select(&self.rows);
         }
@@ -113,7 +114,7 @@ impl Store {
         }
         let mut budget = RESTORE_BATCH_ROWS;
         while budget > 0 && !disk.rows.is_empty() {
-            let rows = disk.rows.split_off(disk.rows.len().saturating_sub(budget.min(RESTORE_PREFETCH_ROWS)));
+            let rows = disk.rows.split_off_last(budget.min(RESTORE_PREFETCH_ROWS));
             budget -= rows.len();
             self.merge_disk_rows(&mut core, now, rows, disk);
         }
@@ -143,9 +144,15 @@ impl Store {
         disk.checkpoint.iter().for_each(|checkpoint| self.take_new_id(now, checkpoint.replica, 0));
         let mut core = self.lock();
         let log = core.disk_log.take();
-        for row in disk.gap_rows.iter().chain(&disk.first_rows).chain(&disk.rows) {
+        for row in disk.gap_rows.iter().chain(&disk.first_rows) {
             let table = self.table(&row.table);
             core.set_record(HashedTableKey::new(&table, &row.key), Some(row.to_record()), Origin::Local);
+        }
+        for (name, records) in disk.rows.runs() {
+            let table = self.table(name);
+            for record in records {
+                core.set_record(HashedTableKey::new(&table, record.key()), Some(record.clone()), Origin::Local);
+            }
         }
         self.update_earliest_expiry(&core);
         core.disk_log.insert(log.unwrap_or_default()).mark_restored();
@@ -186,8 +193,8 @@ impl Store {
         disk.pulled = Some(shards.filter(|(_, shard)| !shard.is_empty()).collect());
         let addresses = disk.checkpoint.as_ref().map(|checkpoint| checkpoint.addresses.clone());
         core.disk_log.get_or_insert_default().begin_merging(addresses.unwrap_or_default());
-        for rows in disk.rows.chunk_by(|one, next| one.table.is_same(&next.table)) {
-            self.table(&rows[0].table).reserve(rows.len());
+        for (table, records) in disk.rows.runs() {
+            self.table(table).reserve(records.len());
         }
         self.merge_disk_time(core, now, disk);
         let Some(checkpoint) = &disk.checkpoint else { return };

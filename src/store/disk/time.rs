@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use crate::crdt::Record;
 use crate::sabotage::{Rule, is_broken};
 use crate::store::Store;
 use crate::store::corrections::{MAX_SKIP_END_MS, MIN_SKIP_MS};
-use crate::store::rows::row::Row;
+use crate::store::disk::loaded_rows::LoadedRows;
 use crate::store::state::core::StoreState;
 use crate::store::state::disk_log::Checkpoint;
 use crate::time::{Now, Stamp, TimeGap, is_clock_set};
@@ -55,17 +56,22 @@ impl Store {
 
     /// Keeps the rows whose stamps are of a clock that was set, and whose expiries are of one that was not. Release
     /// 0.1.1 wrote such rows after a boot without a clock. Their ttls begin again at `resumed`.
-    pub(in crate::store) fn resume_unset_ttls(&self, core: &mut StoreState, now: Now, rows: &[Row], resumed: Stamp) {
+    pub(in crate::store) fn resume_unset_ttls(
+        &self,
+        core: &mut StoreState,
+        now: Now,
+        rows: &LoadedRows,
+        resumed: Stamp,
+    ) {
         if !is_clock_set(core.stamp_time_ms(now)) || is_broken(Rule::UnsetExpiriesEnd) {
             return;
         }
         let mut last_written = None;
-        for row in rows.iter().filter(|row| row.entry.expires.is_some() && row.entry.value.is_some()) {
+        let entries = rows.runs().flat_map(|(_, records)| records).map(Record::meta);
+        for entry in entries.filter(|entry| entry.expires.is_some() && !entry.is_tombstone) {
             let is_unset = |end: Stamp| !is_clock_set(end.as_millis());
-            if is_clock_set(row.entry.stamp.as_millis())
-                && row.entry.meta().expiry(&core.gaps.timeline).is_some_and(is_unset)
-            {
-                last_written = last_written.max(Some(row.entry.stamp));
+            if is_clock_set(entry.stamp.as_millis()) && entry.expiry(&core.gaps.timeline).is_some_and(is_unset) {
+                last_written = last_written.max(Some(entry.stamp));
             }
         }
         let Some(last_written) = last_written else { return };

@@ -21,30 +21,34 @@ impl Store {
     /// Whether rows are held whose dots are yet to be added.
     #[cfg(feature = "testkit")]
     pub(crate) fn has_deferred_dots(&self) -> bool {
-        !self.lock().deferred_dots.is_empty()
+        self.lock().deferred_dots.count > 0
     }
 }
 
 impl StoreState {
     pub(in crate::store) fn defer_dots(&mut self, dots: impl Iterator<Item = Dot>) {
-        if self.deferred_dots.len().saturating_sub(MAX_SURPLUS_DEFERRED_DOTS) as u64
+        if self.deferred_dots.count.saturating_sub(MAX_SURPLUS_DEFERRED_DOTS) as u64
             > 2 * (self.stats.live + self.stats.tombstones)
         {
             self.add_deferred_dots();
         }
-        self.deferred_dots.extend(dots);
+        for dot in dots {
+            self.deferred_dots.push(dot);
+        }
     }
 
     pub(in crate::store) fn add_deferred_dots(&mut self) {
-        let mut dots = std::mem::take(&mut self.deferred_dots);
-        dots.retain(|dot| !self.context.contains(*dot));
-        if dots.is_empty() {
-            return;
+        let mut has_added = false;
+        for (replica, mut seqs) in std::mem::take(&mut self.deferred_dots).seqs_by_author {
+            seqs.retain(|&seq| !self.context.contains(Dot { replica, seq }));
+            seqs.sort_unstable();
+            for run in seqs.chunk_by(|seq, next| next - seq <= 1) {
+                self.context.add_range(replica, run[0], run[run.len() - 1]);
+                has_added = true;
+            }
         }
-        dots.sort_unstable();
-        for run in dots.chunk_by(|dot, next| dot.replica == next.replica && next.seq - dot.seq <= 1) {
-            self.context.add_range(run[0].replica, run[0].seq, run[run.len() - 1].seq);
+        if has_added {
+            self.rehash_context();
         }
-        self.rehash_context();
     }
 }

@@ -4,6 +4,7 @@ use crate::crdt::{CausalContext, Record};
 use crate::store::Store;
 use crate::store::rows::changes::Origin;
 use crate::store::rows::row::Row;
+use crate::store::state::core::DeferredDots;
 use crate::store::state::core::HashedTableKey;
 use crate::time::Stamp;
 
@@ -30,7 +31,7 @@ impl Store {
                 core.set_record(HashedTableKey::new(&table, &key), None, Origin::Local);
             }
         }
-        core.deferred_dots = Vec::new();
+        core.deferred_dots = DeferredDots::default();
         core.replace_context(CausalContext::new());
     }
 

@@ -70,7 +70,7 @@ pub(in crate::store) struct StoreState {
     pub(in crate::store) seq: u64,
     pub(in crate::store) context: CausalContext,
     /// Dots of merged rows that are not in the context yet: see `deferred_dots`.
-    pub(in crate::store) deferred_dots: Vec<Dot>,
+    pub(in crate::store) deferred_dots: DeferredDots,
     pub(in crate::store) roster: BTreeSet<ReplicaId>,
     pub(in crate::store) outbox: OutboxQueue,
     pub(in crate::store) stability: StableTimeTracker,
@@ -110,6 +110,20 @@ pub(in crate::store) struct StoreState {
     pub(in crate::store) injected_contexts: std::collections::BTreeMap<ReplicaId, CausalContext>,
 }
 
+/// Many dots in no order, at eight bytes each.
+#[derive(Debug, Default)]
+pub(in crate::store) struct DeferredDots {
+    pub(in crate::store) seqs_by_author: BTreeMap<ReplicaId, Vec<u64>>,
+    pub(in crate::store) count: usize,
+}
+
+impl DeferredDots {
+    pub(in crate::store) fn push(&mut self, dot: Dot) {
+        self.seqs_by_author.entry(dot.replica).or_default().push(dot.seq);
+        self.count += 1;
+    }
+}
+
 impl StoreState {
     pub(in crate::store) fn new(config: &StoreConfig) -> Self {
         Self {
@@ -118,7 +132,7 @@ impl StoreState {
             gaps: GapRows::default(),
             seq: 0,
             context: CausalContext::new(),
-            deferred_dots: Vec::new(),
+            deferred_dots: DeferredDots::default(),
             roster: BTreeSet::from([config.replica]),
             outbox: OutboxQueue::new(config.outbox_bytes),
             stability: StableTimeTracker::new(config.replica),

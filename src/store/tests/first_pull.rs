@@ -36,7 +36,7 @@ fn a_first_pull_does_not_fragment_the_context() {
     newcomer.join_context(&sponsor.context());
     newcomer.finish_first_pull();
     assert_eq!((newcomer.context(), newcomer.digest()), (sponsor.context(), sponsor.digest()));
-    assert_eq!(newcomer.lock().deferred_dots.capacity(), 0);
+    assert!(newcomer.lock().deferred_dots.seqs_by_author.is_empty());
 }
 
 #[test]
@@ -46,7 +46,7 @@ fn a_repeated_row_takes_bounded_memory() {
     for _ in 0..3 * MAX_SURPLUS_DEFERRED_DOTS {
         newcomer.merge_first_pull(at_ms(1_000), rows.clone());
     }
-    assert!(newcomer.lock().deferred_dots.len() < MAX_SURPLUS_DEFERRED_DOTS + 10);
+    assert!(newcomer.lock().deferred_dots.count < MAX_SURPLUS_DEFERRED_DOTS + 10);
 }
 
 #[test]

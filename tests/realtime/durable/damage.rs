@@ -17,7 +17,8 @@ fn open_data_file(path: &Path, bytes: &[u8]) -> Option<[Vec<Row>; 2]> {
     let lock = || Directory::lock(path, "durable-flips").unwrap();
     fs::write(path.join(DATA_FILE), bytes).unwrap();
     drop(OpenedVolume::open(Box::new(lock()), "durable-flips", &StorageConfig::default()).unwrap());
-    let rows = DataFile::open(&lock()).unwrap().read_rows().unwrap();
+    let rows: [Vec<Row>; 2] =
+        DataFile::open(&lock()).unwrap().read_rows().unwrap().map(|rows| rows.into_rows().collect());
     let Ok(kept) = fs::read(path.join(SET_ASIDE_FILE)) else { return Some(rows) };
     assert!(kept.get(HEADER_BYTES..) == bytes.get(HEADER_BYTES..) && rows.iter().all(Vec::is_empty));
     fs::remove_file(path.join(SET_ASIDE_FILE)).unwrap();
@@ -97,9 +98,9 @@ async fn a_node_with_a_damaged_file_keeps_it_and_takes_the_rows_of_a_member() {
     // The new file has the rows: no other directory does any more.
     larry.leave().await.unwrap();
     let [rows, _] = DataFile::open(&Directory::lock(&directory.join("gary"), "durable-damaged").unwrap())
-        .and_then(|file| file.read_rows())
+        .and_then(|mut file| file.read_rows())
         .unwrap();
-    assert_eq!(rows.iter().filter(|row| !row.table.is_reserved()).count(), 500);
+    assert_eq!(rows.into_rows().filter(|row| !row.table.is_reserved()).count(), 500);
 }
 
 #[tokio::test]

@@ -176,7 +176,7 @@ async fn the_file_does_not_grow_under_overwrites_and_removals() {
     // The tombstones leave the file too.
     let stored_rows = || {
         let [rows, _] = open_copy(&directory, "larry")?.read_rows().ok()?;
-        Some(rows.iter().filter(|row| !row.table.is_reserved()).count())
+        Some(rows.into_rows().filter(|row| !row.table.is_reserved()).count())
     };
     directory.poll_until("the file has only live rows", || stored_rows() == Some(100)).await;
 }
@@ -224,4 +224,26 @@ async fn a_file_and_a_variable_name_the_same_directory() {
     let from_env = Settings::from_toml_str(common).unwrap().with_env([("UNISONO_STORAGE_DATA_DIR", &data)]).unwrap();
     let again = ready(Cluster::builder().settings(from_env)).await;
     assert_eq!((settings(&again).get("limit"), again.storage().unwrap().data_dir), (Some(7), data));
+}
+
+#[tokio::test]
+async fn the_file_shrinks_after_a_clear_and_the_remains_of_a_compaction_are_deleted() {
+    let directory = ScratchDir::new("durable-shrink");
+    let larry = ready(node("durable-shrink", &directory, "larry")).await;
+    let table = larry.table::<u32, Lww<String>>(TableConfig::new("texts").durable()).unwrap();
+    table.insert_many((0..1_000).map(|key| (key, format!("{key:10000}")))).unwrap();
+    larry.wait_durable(TIMEOUT).await.unwrap();
+    // This row is at the end of the file.
+    settings(&larry).insert("limit", &7).unwrap();
+    larry.wait_durable(TIMEOUT).await.unwrap();
+    table.clear().unwrap();
+    let file_bytes = || fs::metadata(directory.join("larry").join(DATA_FILE)).unwrap().len();
+    directory.poll_until("the file shrinks", || file_bytes() < 1 << 20).await;
+    settings(&larry).insert("later", &8).unwrap();
+    larry.leave().await.unwrap();
+
+    fs::write(directory.join("larry/rows.new"), "half a copy").unwrap();
+    let larry = ready(node("durable-shrink", &directory, "larry")).await;
+    assert_eq!([settings(&larry).get("limit"), settings(&larry).get("later")], [Some(7), Some(8)]);
+    assert!(!directory.join("larry/rows.new").exists());
 }

@@ -34,14 +34,15 @@ fn nothing_acknowledged_is_lost_and_nothing_removed_comes_back() {
     let seeds = results.len();
     let count = |has: fn(&Coverage) -> bool| results.iter().filter(|it| has(it)).count();
     let (collected, forgotten) = (count(|it| it.has_collected), count(|it| it.has_forgotten));
+    let cut = count(|it| it.has_cut_compaction);
     println!(
         "{seeds} seeds, {} acknowledged writes; {collected} collected tombstones, {forgotten} forgot authors, {} set a \
-         file aside, {} refused a copy",
+         file aside, {} refused a copy, {cut} lost power in a compaction",
         results.iter().map(|it| it.acknowledged).sum::<usize>(),
         count(|it| it.has_set_aside),
         count(|it| it.has_refused_copy),
     );
-    assert!(seeds < 100 || (collected > seeds / 2 && forgotten > seeds / 4), "the trials are too tame");
+    assert!(seeds < 100 || (collected > seeds / 2 && forgotten > seeds / 4 && cut > 0), "the trials are too tame");
 }
 
 #[test]

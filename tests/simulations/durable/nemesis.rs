@@ -8,6 +8,7 @@ use unisono::testkit::DiskFault;
 use super::history::Promises;
 use super::world::{Host, NAMES, Process, World};
 use crate::workloads::SECOND;
+use crate::workloads::durable::{is_compacting, leave_file_mostly_free};
 use crate::workloads::folds::UNTIL_FOLDED;
 
 const WEEK: Duration = Duration::from_secs(7 * 86_400);
@@ -127,8 +128,12 @@ impl World {
                 self.cluster.advance(Duration::from_millis(1)).await;
             }
             2 | 3 if is_ready => {
+                if self.cluster.seed().is_multiple_of(8) && self.hosts[host].has_disk {
+                    leave_file_mostly_free(&node, 80, 20).await;
+                }
                 self.write(host).await;
                 self.cluster.unplug_during_commit(NAMES[host]).await;
+                self.coverage.has_cut_compaction |= is_compacting(&self.cluster, NAMES[host]);
             }
             _ => self.cluster.unplug(NAMES[host]),
         }

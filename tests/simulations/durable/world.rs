@@ -29,6 +29,7 @@ pub(super) struct Coverage {
     pub(super) has_forgotten: bool,
     pub(super) has_set_aside: bool,
     pub(super) has_refused_copy: bool,
+    pub(super) has_cut_compaction: bool,
     pub(super) acknowledged: usize,
     pub(super) trace_hash: u64,
 }
@@ -71,7 +72,7 @@ pub(super) struct World {
     /// Whether [`Kind::Late`] was durable on all disks, and no earlier copy exists.
     is_late_durable: bool,
     tokens: (Sender<SeenToken>, Receiver<SeenToken>),
-    coverage: Coverage,
+    pub(super) coverage: Coverage,
     /// For the log. Asking the cluster would run its due events, and so change the trial.
     began: Instant,
 }

@@ -198,7 +198,12 @@ impl SimulatedDisk {
     /// Gives a new process the access to a directory.
     fn mount(&self, directory: &Path) -> SimulatedVolume {
         self.end_process();
-        SimulatedVolume { disk: self.clone(), process: self.lock().process, directory: directory.to_owned() }
+        SimulatedVolume {
+            disk: self.clone(),
+            process: self.lock().process,
+            directory: directory.to_owned(),
+            file_name: DATA_FILE,
+        }
     }
 
     /// Reads the data directory of a new process, if it has one, and draws its replica id.

@@ -10,6 +10,7 @@ use super::{DiskFault, DiskState, SimulatedDisk};
 use crate::persistence::Volume;
 
 pub(super) const DATA_FILE: &str = "rows.redb";
+const NEW_DATA_FILE: &str = "rows.new";
 
 /// The chance in 100 that an expected power cut comes at a write, and at a sync.
 const CUT_AT_WRITE_PERCENT: usize = 10;
@@ -21,6 +22,8 @@ pub(super) struct SimulatedVolume {
     pub(super) disk: SimulatedDisk,
     pub(super) process: u64,
     pub(super) directory: PathBuf,
+    /// The file that it reads and writes as a backend.
+    pub(super) file_name: &'static str,
 }
 
 impl SimulatedVolume {
@@ -29,7 +32,7 @@ impl SimulatedVolume {
         if disk.process != self.process {
             return Err(io::Error::other("the process has ended"));
         }
-        act(&mut disk, self.directory.join(DATA_FILE))
+        act(&mut disk, self.directory.join(self.file_name))
     }
 
     fn change(&self, change: FileChange) -> io::Result<()> {
@@ -83,6 +86,23 @@ impl Volume for SimulatedVolume {
 
     fn open(&self, settings: &redb::Builder) -> Result<redb::Database, redb::DatabaseError> {
         settings.create_with_backend(self.clone())
+    }
+
+    fn create_new_file(&self, settings: &redb::Builder) -> Result<redb::Database, redb::DatabaseError> {
+        self.discard_new_file();
+        settings.create_with_backend(Self { file_name: NEW_DATA_FILE, ..self.clone() })
+    }
+
+    fn rename_new_file(&self) -> io::Result<()> {
+        self.with_disk(|disk, path| {
+            let file = disk.files.remove(&self.directory.join(NEW_DATA_FILE)).ok_or(io::ErrorKind::NotFound)?;
+            disk.files.insert(path, file);
+            disk.cut_power_if_expected(CUT_AT_WRITE_PERCENT)
+        })
+    }
+
+    fn discard_new_file(&self) {
+        let _ = self.with_disk(|disk, _| Ok(disk.files.remove(&self.directory.join(NEW_DATA_FILE))));
     }
 
     fn set_aside(&self, label: &str) -> io::Result<PathBuf> {
