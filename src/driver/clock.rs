@@ -44,14 +44,21 @@ impl Clock {
     /// Both clocks of this node.
     pub fn now(&self) -> Now {
         let elapsed = self.start.elapsed();
-        let instant = Instant::from_nanos(u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX));
-        Now { instant, wall_ms: self.wall.now_ms(elapsed) }
+        Now { instant: instant_after(elapsed), wall_ms: self.wall.now_ms(elapsed) }
+    }
+
+    pub(crate) fn to_engine_instant(&self, instant: tokio::time::Instant) -> Instant {
+        instant_after(instant.saturating_duration_since(self.start))
     }
 
     /// The time at which the runtime's timer fires for an instant of this clock.
     pub(super) fn to_tokio_instant(&self, instant: Instant) -> tokio::time::Instant {
         self.start + instant.since(Instant::ZERO)
     }
+}
+
+fn instant_after(elapsed: Duration) -> Instant {
+    Instant::from_nanos(u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX))
 }
 
 /// Whether a test has paused tokio's clock: real time passes, but tokio's clock does not advance.

@@ -18,8 +18,8 @@ const HISTOGRAM_BUCKET_BOUNDS_US: [u32; 17] = [
 
 impl Histogram {
     pub(crate) fn add(&mut self, span: Duration) {
-        self.counts
-            [HISTOGRAM_BUCKET_BOUNDS_US.partition_point(|bound| Duration::from_micros((*bound).into()) < span)] += 1;
+        let nanos = span.as_nanos();
+        self.counts[HISTOGRAM_BUCKET_BOUNDS_US.partition_point(|bound| u128::from(*bound) * 1_000 < nanos)] += 1;
         self.sum = self.sum.saturating_add(span);
     }
 

@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 
 use super::bounded_decode::{decode_msgpack, decode_postcard};
 use super::bounded_encode::EncodeGuard;
-use super::row_codec::{RowError, encode_postcard};
+use super::row_codec::{EncodedBytes, RowError, encode_postcard};
 
 /// It begins with a varint that postcard never writes. Only raw bytes or a float can begin alike, and such a value is
 /// marked too, so that no one can choose a value that is read as another.
@@ -92,6 +92,16 @@ impl MessageEncoding {
             Self::Positions => self.encode_unmarked(value).map(mark_if_ambiguous),
             Self::Names => append_with_names(self.begin_marked(&[], 256), value),
         }
+    }
+
+    /// As [`encode`](Self::encode), without an allocation for a short value by positions.
+    #[inline]
+    pub(crate) fn encode_inline<T: Serialize + ?Sized>(self, value: &T) -> Result<EncodedBytes, String> {
+        let mut bytes = EncodedBytes::new();
+        if self == Self::Names || !bytes.try_set_inline(value) || bytes.starts_with(&MARK) {
+            bytes.set_heap(self.encode(value)?);
+        }
+        Ok(bytes)
     }
 
     /// As [`encode`](Self::encode), and checks that the bytes can be decoded. For a reader that cannot report that.

@@ -160,13 +160,13 @@ impl EncodedBytes {
         Ok(())
     }
 
-    pub(super) fn set_heap(&mut self, bytes: Vec<u8>) {
+    pub(crate) fn set_heap(&mut self, bytes: Vec<u8>) {
         (self.inline_len, self.heap) = (None, bytes);
     }
 
     /// Returns false if the item is too long or cannot be encoded. The attempt on the heap then tells which.
     #[inline]
-    fn try_set_inline<T: Serialize + ?Sized>(&mut self, item: &T) -> bool {
+    pub(super) fn try_set_inline<T: Serialize + ?Sized>(&mut self, item: &T) -> bool {
         let guard = EncodeGuard::positional();
         self.inline_len = postcard::to_slice(&guard.wrap(item), &mut self.inline).ok().map(|bytes| bytes.len());
         self.inline_len.is_some()

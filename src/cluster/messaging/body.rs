@@ -6,7 +6,10 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::typed::EncodedBytes;
 use crate::typed::message::{DecodeCause, DecodeError, MessageEncoding, MessageParts, decode_message};
+
+const VALUE_TAKEN: &str = "the value is in an inbox";
 
 pub(super) enum MessageBody {
     Value(Box<dyn Any + Send>),
@@ -42,17 +45,48 @@ impl MessageBody {
         T: Serialize + DeserializeOwned + 'static,
     {
         let Self::Value(value) = self else { return Ok(()) };
-        value.downcast_ref::<T>().map_or(Ok(()), |value| encoding.encode_checked(value).map(drop))
-    }
-
-    /// The value stays, because the next attempt may go to a node that needs the other encoding.
-    pub(super) fn encode<T: Serialize + 'static>(&self, encoding: MessageEncoding) -> Result<Vec<u8>, String> {
-        encoding.encode(self.value::<T>()?)
+        value.downcast_ref::<T>().map_or(Ok(()), |value| check_round_trip(value, encoding))
     }
 
     /// The value that a sender has put in.
     pub(super) fn value<T: 'static>(&self) -> Result<&T, String> {
         let value = if let Self::Value(value) = self { value.downcast_ref() } else { None };
         value.ok_or_else(|| "a value changed its type".to_owned())
+    }
+}
+
+fn check_round_trip<T: Serialize + DeserializeOwned>(value: &T, encoding: MessageEncoding) -> Result<(), String> {
+    let bytes = encoding.encode_inline(value)?;
+    decode_message::<T>(&bytes).map(drop).map_err(|why| why.to_string())
+}
+
+/// The value of a call, which its caller keeps between two attempts. It is boxed only for an inbox on this node.
+pub(super) trait CallValue: Send {
+    /// The value stays, because the next attempt may go to a node that needs the other encoding.
+    fn encode(&self, encoding: MessageEncoding) -> Result<EncodedBytes, String>;
+
+    /// Takes the value, after a check that it could also go to another node.
+    fn take_checked(&mut self, encoding: MessageEncoding) -> Result<MessageBody, String>;
+
+    /// Keeps the value that an inbox has returned, if it has. Returns whether there is a value now.
+    fn put_back(&mut self, body: Option<MessageBody>) -> bool;
+}
+
+impl<T: Serialize + DeserializeOwned + Send + 'static> CallValue for Option<T> {
+    fn encode(&self, encoding: MessageEncoding) -> Result<EncodedBytes, String> {
+        encoding.encode_inline(self.as_ref().ok_or(VALUE_TAKEN)?)
+    }
+
+    fn take_checked(&mut self, encoding: MessageEncoding) -> Result<MessageBody, String> {
+        let value = self.take().ok_or(VALUE_TAKEN)?;
+        check_round_trip(&value, encoding)?;
+        Ok(MessageBody::Value(Box::new(value)))
+    }
+
+    fn put_back(&mut self, body: Option<MessageBody>) -> bool {
+        if let Some(body) = body {
+            *self = body.into_value().ok();
+        }
+        self.is_some()
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
+use std::time::Duration;
 
 use tokio::time::Instant;
 
@@ -26,37 +27,40 @@ pub(crate) struct CallMetrics {
 
 impl CallMetrics {
     /// Names that do not exist get no histogram.
-    fn times_of(&mut self, to: Endpoint<'_>, exists: bool) -> &mut Histogram {
-        let has_room = self.times.values().map(BTreeMap::len).sum::<usize>() < MAX_TIMED_ENDPOINTS;
-        let by_name = self.times.entry(to.kind).or_default();
-        if exists && has_room && !by_name.contains_key(to.name) {
-            by_name.insert(to.name.to_owned(), Histogram::default());
+    fn add_time(&mut self, to: Endpoint<'_>, exists: bool, took: Duration) {
+        if let Some(times) = self.times.get_mut(&to.kind).and_then(|by_name| by_name.get_mut(to.name)) {
+            times.add(took);
+        } else if exists && self.times.values().map(BTreeMap::len).sum::<usize>() < MAX_TIMED_ENDPOINTS {
+            self.times.entry(to.kind).or_default().entry(to.name.to_owned()).or_default().add(took);
+        } else {
+            self.other_times.add(took);
         }
-        by_name.get_mut(to.name).unwrap_or(&mut self.other_times)
     }
 }
 
-/// Awaits a call. It is measured only in builds with metrics.
-pub(super) async fn measure_call<'a, R>(
+/// Counts a call that has returned, in builds with metrics.
+#[inline]
+pub(super) fn count_call<'a>(
     counts: &Mutex<CallMetrics>,
     to: impl FnOnce() -> Endpoint<'a>,
-    call: impl Future<Output = Result<R, MessageError>>,
-) -> Result<R, MessageError> {
-    let began = cfg!(feature = "metrics-data").then(Instant::now);
-    let result = call.await;
-    if let Some(took) = began.map(|began| began.elapsed()) {
-        let is_unknown = matches!(
-            result,
-            Err(MessageError::NoSuchRole { .. } | MessageError::NoSuchHandler { .. } | MessageError::NoSuchNode { .. })
-        );
-        let mut counts = counts.lock().ignore_poison();
-        counts.times_of(to(), !is_unknown).add(took);
-        counts.results[match result {
-            Ok(_) => 0,
-            Err(MessageError::Timeout { .. }) => 1,
-            Err(MessageError::Interrupted { .. }) => 2,
-            Err(_) => 3,
-        }] += 1;
+    began: Instant,
+    error: Option<&MessageError>,
+) {
+    if !cfg!(feature = "metrics-data") {
+        return;
     }
-    result
+    let took = began.elapsed();
+    let endpoint = to();
+    let is_unknown = matches!(
+        error,
+        Some(MessageError::NoSuchRole { .. } | MessageError::NoSuchHandler { .. } | MessageError::NoSuchNode { .. })
+    );
+    let mut counts = counts.lock().ignore_poison();
+    counts.add_time(endpoint, !is_unknown, took);
+    counts.results[match error {
+        None => 0,
+        Some(MessageError::Timeout { .. }) => 1,
+        Some(MessageError::Interrupted { .. }) => 2,
+        Some(_) => 3,
+    }] += 1;
 }

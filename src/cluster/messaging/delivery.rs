@@ -4,12 +4,10 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep_until};
 
 use super::backoff::DeliveryBackoff;
-use super::body::MessageBody;
+use super::body::{CallValue, MessageBody};
 use super::cast_offer::CastHandoverBatch;
 use super::error::MessageError;
 use super::inbox::{CallOutcome, CallReplyGuard, Inbox, InboxItem};
@@ -17,10 +15,11 @@ use super::keyed_inbox::AwaitedCall;
 use super::packet::{MAX_TRACED_BODY_BYTES, MessageTarget, UndeliveredReason};
 use super::protocol::{RoleProtocol, encode_cast};
 use super::route::{Destination, Route};
-use super::router::MAX_CALL_TIMEOUT;
+use super::router::{MAX_CALL_TIMEOUT, PendingCall};
 use super::span::MessageSpan;
 use crate::engine::Status;
 use crate::id::ReplicaId;
+use crate::typed::EncodedBytes;
 use crate::typed::message::MessageEncoding;
 
 /// How often an urgent task tells the entity that it waits for.
@@ -28,9 +27,8 @@ const HURRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A call, or a cast that waits for a mailbox, and what its sender keeps between two attempts.
 pub(super) struct Delivery<'a> {
-    kind: DeliveryKind,
+    kind: DeliveryKind<'a>,
     span: &'a MessageSpan,
-    body: Option<MessageBody>,
     timeout: Duration,
     until: Instant,
     /// Whether a receiver has the message and may begin it.
@@ -39,15 +37,18 @@ pub(super) struct Delivery<'a> {
     last_refusal: Option<(UndeliveredReason, String)>,
 }
 
-enum DeliveryKind {
-    /// With the functions that know the type of the body.
+enum DeliveryKind<'a> {
     Call {
+        value: &'a mut dyn CallValue,
         encoding: MessageEncoding,
-        check: fn(&MessageBody, MessageEncoding) -> Result<(), String>,
-        encode: fn(&MessageBody, MessageEncoding) -> Result<Vec<u8>, String>,
     },
     /// It is encoded again if the members change what all of them read, as they do while this node joins.
-    Cast { encoded: Bytes, is_marked: bool, encode: CastEncoder },
+    Cast {
+        body: Option<MessageBody>,
+        encoded: Bytes,
+        is_marked: bool,
+        encode: CastEncoder,
+    },
 }
 
 type CastEncoder = fn(&MessageBody, &Status, &MessageSpan) -> Result<Bytes, String>;
@@ -59,13 +60,14 @@ pub(super) struct Delivered {
 }
 
 impl<'a> Delivery<'a> {
-    pub(super) fn call<T>(call: T, encoding: MessageEncoding, timeout: Duration, span: &'a MessageSpan) -> Self
-    where
-        T: Serialize + DeserializeOwned + Send + 'static,
-    {
-        let kind =
-            DeliveryKind::Call { encoding, check: MessageBody::check_encodable::<T>, encode: MessageBody::encode::<T> };
-        Self::new(kind, MessageBody::Value(Box::new(call)), timeout, span)
+    pub(super) fn call(
+        value: &'a mut dyn CallValue,
+        encoding: MessageEncoding,
+        began: Instant,
+        timeout: Duration,
+        span: &'a MessageSpan,
+    ) -> Self {
+        Self::new(DeliveryKind::Call { value, encoding }, began, timeout, span)
     }
 
     pub(super) fn cast<P: RoleProtocol>(
@@ -78,12 +80,13 @@ impl<'a> Delivery<'a> {
         let body = MessageBody::Value(Box::new(cast));
         let status = route.router.local_node.statuses.get();
         let encoded = route.with_key(encode(&body, &status, span).map_err(|why| MessageError::NotUnderstood { why })?);
-        let kind = DeliveryKind::Cast { encoded, is_marked: status.all_read_marked_messages(), encode };
-        Ok(Self::new(kind, body, timeout, span))
+        let kind =
+            DeliveryKind::Cast { body: Some(body), encoded, is_marked: status.all_read_marked_messages(), encode };
+        Ok(Self::new(kind, Instant::now(), timeout, span))
     }
 
     fn update_cast_encoding(&mut self, route: &Route, status: &Status) -> Result<(), MessageError> {
-        if let (DeliveryKind::Cast { encoded, is_marked, encode }, Some(body)) = (&mut self.kind, &self.body)
+        if let DeliveryKind::Cast { body: Some(body), encoded, is_marked, encode } = &mut self.kind
             && *is_marked != status.all_read_marked_messages()
         {
             *encoded =
@@ -93,13 +96,13 @@ impl<'a> Delivery<'a> {
         Ok(())
     }
 
-    fn new(kind: DeliveryKind, body: MessageBody, timeout: Duration, span: &'a MessageSpan) -> Self {
-        let until = Instant::now() + timeout.min(MAX_CALL_TIMEOUT);
-        Self { kind, span, body: Some(body), timeout, until, is_sent: false, last_refusal: None }
+    fn new(kind: DeliveryKind<'a>, began: Instant, timeout: Duration, span: &'a MessageSpan) -> Self {
+        let until = began + timeout.min(MAX_CALL_TIMEOUT);
+        Self { kind, span, timeout, until, is_sent: false, last_refusal: None }
     }
 
     /// The answer to a cast is empty.
-    pub(super) async fn run(mut self, route: &Route) -> Result<Delivered, MessageError> {
+    pub(super) async fn run(&mut self, route: &Route) -> Result<Delivered, MessageError> {
         let awaited = AwaitedCall::of_this_task();
         let is_urgent = || awaited.as_ref().is_some_and(AwaitedCall::is_urgent);
         let hurries = awaited.is_some() && route.key().is_some();
@@ -126,7 +129,7 @@ impl<'a> Delivery<'a> {
         if self.is_sent {
             return Err(MessageError::Timeout { after: self.timeout });
         }
-        let (why, node) = self.last_refusal.unwrap_or((UndeliveredReason::NoReceiver, String::new()));
+        let (why, node) = self.last_refusal.take().unwrap_or((UndeliveredReason::NoReceiver, String::new()));
         Err(route.undelivered_error(&why, &node, self.timeout))
     }
 
@@ -146,7 +149,10 @@ impl<'a> Delivery<'a> {
             if let Some(answer) = self.send_once(route, route.choose(&status, is_urgent), &status).await? {
                 return Ok(answer);
             }
-            retries.wait_before_retry(here, &status, &route.role).await.ok_or_else(|| here.node_stopped_error())?;
+            // The box keeps this rare wait out of the future of each call.
+            Box::pin(retries.wait_before_retry(here, &status, &route.role))
+                .await
+                .ok_or_else(|| here.node_stopped_error())?;
             relocated = given.relocated();
         }
     }
@@ -175,12 +181,18 @@ impl<'a> Delivery<'a> {
             CallOutcome::NotBegun(why, body) => (why, body),
         };
         self.is_sent = false;
-        self.body = body.or(self.body.take());
+        let has_value = match &mut self.kind {
+            DeliveryKind::Call { value, .. } => value.put_back(body),
+            DeliveryKind::Cast { body: kept, .. } => {
+                *kept = body.or(kept.take());
+                kept.is_some()
+            }
+        };
         let is_final = matches!(
             why,
             UndeliveredReason::TooLarge(_) | UndeliveredReason::NotUnderstood(_) | UndeliveredReason::Gone
         );
-        if is_final || self.body.is_none() {
+        if is_final || !has_value {
             return Err(route.undelivered_error(&why, node.as_str(), Duration::ZERO));
         }
         self.last_refusal = Some((why, node.to_string()));
@@ -194,14 +206,16 @@ impl<'a> Delivery<'a> {
         inbox: &Inbox,
         from: ReplicaId,
     ) -> Result<Option<CallOutcome>, MessageError> {
-        let Some(body) = self.body.take() else { return Ok(None) };
-        let (item, answer) = match &self.kind {
-            DeliveryKind::Call { check, encoding, .. } => {
-                check(&body, *encoding).map_err(|why| MessageError::NotUnderstood { why })?;
+        let (item, answer) = match &mut self.kind {
+            DeliveryKind::Call { value, encoding } => {
+                let body = value.take_checked(*encoding).map_err(|why| MessageError::NotUnderstood { why })?;
                 let (caller, answer) = CallReplyGuard::for_local_caller();
                 (InboxItem::call(body, caller, from, Some(self.until)), Some(answer))
             }
-            DeliveryKind::Cast { encoded, .. } => (InboxItem::cast(body, from, Some(encoded.clone())), None),
+            DeliveryKind::Cast { body, encoded, .. } => {
+                let Some(body) = body.take() else { return Ok(None) };
+                (InboxItem::cast(body, from, Some(encoded.clone())), None)
+            }
         };
         if let Err((why, item)) = inbox.push_local(route.key(), item.sent_in(self.span)) {
             return Ok(Some(CallOutcome::NotBegun(why, Some(item.body))));
@@ -223,15 +237,19 @@ impl<'a> Delivery<'a> {
         let router = &route.router;
         self.is_sent = true;
         let sent = match &self.kind {
-            DeliveryKind::Call { encode, encoding, .. } => {
-                let Some(body) = &self.body else { return Ok(None) };
-                let encoded = if status.reads_marked_messages(peer) {
-                    encode(body, *encoding).map(|bytes| self.span.inject(bytes, MAX_TRACED_BODY_BYTES))
+            DeliveryKind::Call { value, encoding } => {
+                let sent = if status.reads_marked_messages(peer) {
+                    send_call(route, peer, value.encode(*encoding), self.span, self.until)?
                 } else {
-                    encode(body, MessageEncoding::Positions)
+                    send_call(
+                        route,
+                        peer,
+                        value.encode(MessageEncoding::Positions),
+                        &MessageSpan::default(),
+                        self.until,
+                    )?
                 };
-                let bytes = route.with_key(encoded.map_err(|why| MessageError::NotUnderstood { why })?.into());
-                match router.send_call(peer, MessageTarget::Role(&route.role), &bytes, self.until) {
+                match sent {
                     Ok(mut pending) => Ok(pending.outcome().await),
                     Err(why) => Err(why),
                 }
@@ -239,14 +257,33 @@ impl<'a> Delivery<'a> {
             DeliveryKind::Cast { encoded, .. } => {
                 let casts = vec![encoded.clone()];
                 let mut offer = CastHandoverBatch { role: route.role.to_string(), is_handed_over: false, casts };
-                router.send_casts_to_successor(peer, true, &mut offer, self.until).await.map(|taken| match taken {
-                    Some(_) => Some(cast_is_taken()),
-                    None => router.local_node.status().map(|_| CallOutcome::Interrupted),
+                Box::pin(router.send_casts_to_successor(peer, true, &mut offer, self.until)).await.map(|taken| {
+                    match taken {
+                        Some(_) => Some(cast_is_taken()),
+                        None => router.local_node.status().map(|_| CallOutcome::Interrupted),
+                    }
                 })
             }
         };
         Ok(sent.unwrap_or_else(|why| Some(CallOutcome::NotBegun(why, None))))
     }
+}
+
+/// Sends an encoded value with the trace context of the span and the key of the route, if they have any.
+fn send_call<'a>(
+    route: &'a Route,
+    peer: ReplicaId,
+    encoded: Result<EncodedBytes, String>,
+    span: &MessageSpan,
+    until: Instant,
+) -> Result<Result<PendingCall<'a>, UndeliveredReason>, MessageError> {
+    let mut value = encoded.map_err(|why| MessageError::NotUnderstood { why })?;
+    if span.context().is_some() {
+        value.set_heap(span.inject(value.to_vec(), MAX_TRACED_BODY_BYTES));
+    }
+    let with_key = route.key().map(|key| key.prepend_to(&value));
+    let body = with_key.as_deref().unwrap_or(&value);
+    Ok(route.router.send_call(peer, MessageTarget::Role(&route.role), body, until))
 }
 
 fn cast_is_taken() -> CallOutcome {

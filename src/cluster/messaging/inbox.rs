@@ -128,7 +128,7 @@ impl CallReplyGuard {
             }
             Some(CallerLocation::Remote { router, to, call }) => {
                 if let Some(router) = router.upgrade() {
-                    match encoding.encode(&reply) {
+                    match encoding.encode_inline(&reply) {
                         Ok(body) => router.reply(to, call, &body),
                         Err(why) => router.refuse(to, call, &why),
                     }

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::MessageError;
 use super::body::MessageBody;
-use super::call_metrics::measure_call;
+use super::call_metrics::count_call;
 use super::endpoint::EndpointKind;
 use super::error::{answer_not_understood, undelivered_message_error};
 use super::inbox::{CallOutcome, CallReplyGuard, InboxItem};
@@ -136,11 +136,13 @@ impl NodeRef {
         R: DeserializeOwned + Send + 'static,
     {
         let HandlerCall { request, span, .. } = call;
-        let answered = async {
-            let (peer, bytes) = request?;
-            self.call_without_metrics(peer, handler, bytes, timeout).await
+        let began = Instant::now();
+        let result = match request {
+            Ok((peer, bytes)) => self.call_without_metrics(peer, handler, bytes, timeout).await,
+            Err(why) => Err(why),
         };
-        span.finish(measure_call(&self.router.call_metrics, || EndpointKind::Handler.named(handler), answered).await)
+        count_call(&self.router.call_metrics, || EndpointKind::Handler.named(handler), began, result.as_ref().err());
+        span.finish(result)
     }
 
     async fn call_without_metrics<R>(

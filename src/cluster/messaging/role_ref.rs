@@ -6,9 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use tokio::time::Instant;
 
 use super::body::MessageBody;
-use super::call_metrics::measure_call;
+use super::call_metrics::count_call;
 use super::delivery::{Delivered, Delivery};
 use super::endpoint::Endpoint;
 use super::error::answer_not_understood;
@@ -66,13 +67,16 @@ impl<P: RoleProtocol> RoleRef<P> {
         span: &MessageSpan,
     ) -> Result<(P::Reply, ReplicaId), MessageError> {
         let encoding = MessageEncoding::names_if(P::NAMED);
-        let call = async {
-            let Delivered { answer, by } = Delivery::call(call, encoding, timeout, span).run(&self.route).await?;
+        let began = Instant::now();
+        let mut call = Some(call);
+        let delivered = Delivery::call(&mut call, encoding, began, timeout, span).run(&self.route).await;
+        let result = delivered.and_then(|Delivered { answer, by }| {
             answer.check_encodable::<P::Reply>(encoding).map_err(|why| answer_not_understood(&why))?;
             let reply = answer.into_value().map_err(|error| self.report_undecoded_reply(by, error))?;
             Ok((reply, by))
-        };
-        measure_call(&self.route.router.call_metrics, || self.endpoint(), call).await
+        });
+        count_call(&self.route.router.call_metrics, || self.endpoint(), began, result.as_ref().err());
+        result
     }
 
     pub(crate) fn report_undecoded_reply(&self, from: ReplicaId, error: DecodeError) -> MessageError {
@@ -177,7 +181,7 @@ impl<P: RoleProtocol> RoleRef<P> {
     /// Cancel safe: if the future is dropped, the message arrives once or not at all.
     pub async fn cast_within(&self, cast: P::Cast, timeout: Duration) -> Result<(), MessageError> {
         let span = MessageSpan::send(|| self.endpoint());
-        let delivery = span.finish(Delivery::cast::<P>(cast, &self.route, timeout, &span))?;
+        let mut delivery = span.finish(Delivery::cast::<P>(cast, &self.route, timeout, &span))?;
         span.finish(delivery.run(&self.route).await).map(drop)
     }
 

@@ -96,6 +96,8 @@ pub(super) struct PendingCall<'a> {
     peer: ReplicaId,
     target: MessageTarget<'a>,
     outcome: oneshot::Receiver<CallOutcome>,
+    /// Whether the router may still list it.
+    is_waiting: bool,
 }
 
 /// The inbox of a role while its task runs. It is closed when this is dropped.
@@ -204,7 +206,7 @@ impl MessageRouter {
         &'a self,
         peer: ReplicaId,
         target: MessageTarget<'a>,
-        body: &Bytes,
+        body: &[u8],
         until: Instant,
     ) -> Result<PendingCall<'a>, UndeliveredReason> {
         check_body_size(body)?;
@@ -217,7 +219,7 @@ impl MessageRouter {
         &'a self,
         peer: ReplicaId,
         target: MessageTarget<'a>,
-        body: &Bytes,
+        body: &[u8],
         until: Instant,
     ) -> Result<PendingCall<'a>, UndeliveredReason> {
         let (sender, outcome) = oneshot::channel();
@@ -231,10 +233,10 @@ impl MessageRouter {
             calls.waiting.insert(number, (peer, sender));
             number
         };
-        let pending = PendingCall { router: self, number, peer, target, outcome };
+        let pending = PendingCall { router: self, number, peer, target, outcome, is_waiting: true };
         let bytes = packet::encode_app_message(&AppMessageHeader::Call { call: number, to: target }, body);
-        let left = until.saturating_duration_since(Instant::now());
-        match self.send(number, peer, Some(left), bytes) {
+        let until = Some(self.clock.to_engine_instant(until));
+        match self.messaging.send(AppMessage { number, to: peer, until, bytes }) {
             Ok(()) => Ok(pending),
             Err(why) => {
                 self.calls.lock().ignore_poison().waiting.remove(&number);
@@ -284,7 +286,7 @@ impl MessageRouter {
     }
 
     fn send(&self, number: u64, to: ReplicaId, left: Option<Duration>, bytes: Bytes) -> Result<(), EnqueueError> {
-        let until = left.map(|left| self.clock.now().instant + left);
+        let until = left.map(|left| self.clock.to_engine_instant(Instant::now()) + left);
         self.messaging.send(AppMessage { number, to, until, bytes })
     }
 }
@@ -292,13 +294,15 @@ impl MessageRouter {
 impl PendingCall<'_> {
     /// The outcome; `None` when this node is gone.
     pub(super) async fn outcome(&mut self) -> Option<CallOutcome> {
-        (&mut self.outcome).await.ok()
+        let outcome = (&mut self.outcome).await;
+        self.is_waiting = false;
+        outcome.ok()
     }
 }
 
 impl Drop for PendingCall<'_> {
     fn drop(&mut self) {
-        if self.router.calls.lock().ignore_poison().waiting.remove(&self.number).is_some() {
+        if self.is_waiting && self.router.calls.lock().ignore_poison().waiting.remove(&self.number).is_some() {
             let head = AppMessageHeader::Cancel { call: self.number, to: self.target };
             // An error means that the queue is full or that this node is gone. The receiver then skips the call after
             // its timeout.

@@ -19,6 +19,8 @@ use crate::sync::{IgnorePoison as _, Mutex, MutexGuard};
 /// Limits of the queue to the engine, in messages and in bytes.
 const MAX_QUEUED_APP_MESSAGES: usize = 16_384;
 const MAX_QUEUED_APP_MESSAGE_BYTES: usize = 8 << 20;
+/// For how many messages the empty queue keeps memory.
+const IDLE_QUEUE_CAPACITY: usize = 64;
 
 /// Takes arriving messages.
 pub trait IncomingMessageHandler: Send + Sync {
@@ -119,7 +121,10 @@ impl AppMessages {
                 bag.waker = Some(context.waker().clone());
             }
             bag.bytes = 0;
-            (std::mem::take(&mut bag.messages), std::mem::take(&mut bag.is_pull_requested))
+            // The queue keeps its memory, so that senders seldom allocate under the lock.
+            let messages: Vec<_> = bag.messages.drain(..).collect();
+            bag.messages.shrink_to(IDLE_QUEUE_CAPACITY);
+            (messages, std::mem::take(&mut bag.is_pull_requested))
         };
         if pulls && let Some(recipient) = self.recipient.get().and_then(Weak::upgrade) {
             recipient.pull_outgoing(&mut messages);

@@ -20,6 +20,10 @@ use crate::wire::{self, Malformed};
 /// A stream is closed after this time without traffic.
 const IDLE_MESSAGE_STREAM_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// The list for the messages of a frame begins with room for this many, or fewer if they cannot be more than short ones.
+const MAX_RESERVED_MESSAGES: usize = 64;
+const SHORT_MESSAGE_BYTES: usize = 8;
+
 impl Messaging {
     pub(in crate::engine) fn send_messages(&mut self, net: &mut NetContext<'_>, messages: Vec<AppMessage>) {
         let mut touched = Vec::new();
@@ -113,7 +117,7 @@ impl Messaging {
     /// Handles what arrived on a stream, in order: messages for this node, relayed messages, and
     /// notices about messages.
     fn dispatch_incoming(&mut self, net: &mut NetContext<'_>, from: ReplicaId, came: Vec<(MessageHeader, Arrived)>) {
-        let mut messages = Vec::new();
+        let mut messages = Vec::with_capacity(came.len());
         for (front, message) in came {
             if front == MessageHeader::Direct {
                 messages.push(message);
@@ -253,7 +257,7 @@ fn decode_messages(frame: &Bytes) -> Result<Vec<(MessageHeader, Arrived)>, Malfo
     if kind != kind::APP_MESSAGES {
         return Err(Malformed);
     }
-    let mut messages = Vec::new();
+    let mut messages = Vec::with_capacity((body.len() / SHORT_MESSAGE_BYTES).min(MAX_RESERVED_MESSAGES));
     while !body.is_empty() {
         let ReceivedMessage { header: front, time_left: left, message, rest } = split_off_next_message(body)?;
         messages.push((front, Arrived { left, bytes: frame.slice_ref(message) }));

@@ -1,5 +1,6 @@
 //! What the event loop brings to the router: messages of other nodes, and reports of those that were not sent.
 
+use std::collections::btree_map::Entry;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
@@ -21,8 +22,9 @@ impl IncomingMessageHandler for MessageRouter {
     fn on_message(self: Arc<Self>, event: MessageEvent) {
         match event {
             MessageEvent::Arrived { from, messages } => {
+                let now = Instant::now();
                 for message in &messages {
-                    self.on_app_message(from, message);
+                    self.on_app_message(from, message, now);
                 }
             }
             MessageEvent::Returned { to, numbers, why } => {
@@ -81,12 +83,12 @@ impl MessageRouter {
         self.count_dropped_casts(roles.find(|role| cast_id_for_role(role) == number).unwrap_or_default(), why, count);
     }
 
-    fn on_app_message(self: &Arc<Self>, from: ReplicaId, message: &Arrived) {
+    fn on_app_message(self: &Arc<Self>, from: ReplicaId, message: &Arrived, now: Instant) {
         let Ok((head, mut body)) = packet::decode_app_message(&message.bytes) else {
             tracing::trace!(%from, "an invalid application message was dropped");
             return;
         };
-        let until = message.left.map(|left| Instant::now() + left);
+        let until = message.left.map(|left| now + left);
         match head {
             AppMessageHeader::Call { call, to } => {
                 let answers: Weak<Self> = Arc::downgrade(self);
@@ -160,11 +162,10 @@ impl MessageRouter {
     }
 
     fn complete_call(&self, from: ReplicaId, call: u64, outcome: CallOutcome) {
-        let waiting = {
-            let mut calls = self.calls.lock().ignore_poison();
+        let waiting = match self.calls.lock().ignore_poison().waiting.entry(call) {
             // Only the node that was called may answer.
-            let is_asked = calls.waiting.get(&call).is_some_and(|(peer, _)| *peer == from);
-            if is_asked { calls.waiting.remove(&call) } else { None }
+            Entry::Occupied(waiting) if waiting.get().0 == from => Some(waiting.remove()),
+            _ => None,
         };
         if let Some((_, waiting)) = waiting {
             // An error means that the caller no longer waits.
