@@ -15,12 +15,12 @@
 use std::fmt;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
-use tokio::sync::{broadcast, mpsc};
+use tokio::sync::mpsc;
 use tokio::time::Sleep;
 use tracing::Level;
 
@@ -28,6 +28,7 @@ use super::Driver;
 use super::channels::app_messages::AppMessages;
 use super::channels::command::{CommandSender, PendingEngineRequests, QueuedEngineRequest};
 use super::channels::end_state::{Ended, NodeShutdownState};
+use super::channels::event_channel::EventChannel;
 use super::channels::ordered_watch::WatchSender;
 use super::clock::Clock;
 use super::net::counters::DriverCounters;
@@ -39,9 +40,6 @@ use crate::log_scope::LogScope;
 use crate::recording::EventLogBuffer;
 use crate::text::Escaped;
 
-/// How many events a receiver may be behind before it misses some.
-const EVENT_CHANNEL_CAPACITY: usize = 1_024;
-
 /// Minimum time between two reports of dropped casts.
 const DROPPED_CASTS_REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -49,7 +47,7 @@ const DROPPED_CASTS_REPORT_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct EngineChannels {
     status: WatchSender<Arc<Status>>,
-    events: broadcast::Sender<Event>,
+    events: Arc<EventChannel>,
     pending_requests: PendingEngineRequests,
     pub(super) event_log: Arc<EventLogBuffer>,
     messaging: Arc<AppMessages>,
@@ -71,7 +69,7 @@ impl<T: fmt::Debug + Send + Sync> NodeLifetimeGuard for T {}
 #[derive(Debug)]
 pub(crate) struct DriverParts {
     status: super::WatchReceiver<Arc<Status>>,
-    events: broadcast::WeakSender<Event>,
+    events: Weak<EventChannel>,
     commander: CommandSender,
     event_log: Arc<EventLogBuffer>,
     messaging: Arc<AppMessages>,
@@ -91,12 +89,12 @@ impl EngineChannels {
         let (commander, orders, waiting) = CommandSender::channel();
         let ring = Arc::new(EventLogBuffer::new(status.node.clone(), Box::new(move || clock.now().wall_ms)));
         let status = WatchSender::new(status);
-        let events = broadcast::Sender::new(EVENT_CHANNEL_CAPACITY);
+        let events = Arc::<EventChannel>::default();
         let messaging = Arc::new(AppMessages::new());
         let end = NodeShutdownState::new();
         let ends = DriverParts {
             status: status.subscribe(),
-            events: events.downgrade(),
+            events: Arc::downgrade(&events),
             commander,
             messaging: Arc::clone(&messaging),
             event_log: Arc::clone(&ring),
@@ -136,14 +134,13 @@ impl EngineChannels {
     /// Creates the shared status of the discovery strategies. Each lookup is also sent as an event, which discovery has
     /// logged already.
     pub(super) fn new_discovery_status(&self) -> DiscoveryStatus {
-        let (events, ring) = (self.events.downgrade(), Arc::clone(&self.event_log));
+        let (events, ring) = (Arc::downgrade(&self.events), Arc::clone(&self.event_log));
         DiscoveryStatus::new(Box::new(move |FinishedDiscoveryLookup { strategy, took, outcome }| {
             let (found, error) = outcome.map_or_else(|why| (0, Some(why)), |found| (found, None));
             if let Some(events) = events.upgrade() {
                 let event = Event::LookedUp { strategy, found, took, error };
                 ring.log_event(&event);
-                // An error means that there is no receiver.
-                let _ = events.send(event);
+                events.send(event);
             }
         }))
     }
@@ -153,8 +150,7 @@ impl EngineChannels {
         if matches!(event, Event::DirectoryCopied { .. }) {
             self.end.set_membership_ended(Ended::DirectoryCopied);
         }
-        // An error means that there is no receiver.
-        let _ = self.events.send(event);
+        self.events.send(event);
     }
 
     /// Passes an event about application messages to their recipient.
@@ -223,7 +219,7 @@ impl Drop for EngineChannels {
 
 /// Sends events that do not come from the engine.
 pub(crate) struct EventEmitter {
-    pub(super) events: broadcast::WeakSender<Event>,
+    pub(super) events: Weak<EventChannel>,
     pub(super) status: super::WatchReceiver<Arc<Status>>,
     pub(super) event_log: Arc<EventLogBuffer>,
     pub(super) log: LogScope,
@@ -234,8 +230,7 @@ impl EventEmitter {
     pub(crate) fn emit(&self, event: Event) {
         if let Some(events) = self.events.upgrade() {
             log_event(&self.log, &self.status.get(), &self.event_log, &event);
-            // An error means that there is no receiver.
-            let _ = events.send(event);
+            events.send(event);
         }
     }
 }

@@ -38,7 +38,7 @@ mod tests;
 mod ticks;
 mod turns;
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tokio::sync::{broadcast, watch};
@@ -48,6 +48,7 @@ pub use channels::app_messages::{AppMessages, EnqueueError, IncomingMessageHandl
 pub use channels::command::{CommandSender, EngineReplyReceiver, NodeGone};
 pub use channels::end_state::Ended;
 use channels::end_state::NodeShutdownState;
+pub(crate) use channels::event_channel::EventChannel;
 pub use channels::ordered_watch::{WatchReceiver, WatchSender};
 pub use clock::Clock;
 pub use net::bind::{BindConfig, BoundSockets, bind_node_sockets};
@@ -113,7 +114,7 @@ impl<M> DriverConfig<M> {
 #[derive(Debug)]
 pub struct Driver {
     status: WatchReceiver<Arc<Status>>,
-    events: broadcast::WeakSender<Event>,
+    pub(crate) events: Weak<EventChannel>,
     commander: CommandSender,
     messaging: Arc<AppMessages>,
     discovery: DiscoveryTasks,
@@ -134,11 +135,7 @@ impl Driver {
     /// All events from now on. A receiver that falls behind by more than 1,024 events gets the number of missed events.
     /// The channel closes when the node is gone.
     pub fn events(&self) -> broadcast::Receiver<Event> {
-        match self.events.upgrade() {
-            Some(events) => events.subscribe(),
-            // The node is gone: return a closed channel.
-            None => broadcast::channel(1).1,
-        }
+        EventChannel::subscribe(&self.events)
     }
 
     /// Sends events that do not come from the engine.

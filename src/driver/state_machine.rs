@@ -81,7 +81,8 @@ impl StateMachine for DoctorOnlyEngine {
     }
 }
 
-impl StateMachine for EngineWithRecorder {
+/// In a box, because the tasks and the stack of a start hold several copies of what they move.
+impl StateMachine for Box<EngineWithRecorder> {
     fn handle(&mut self, now: Now, input: Input) {
         self.recorder.run_and_record_input(&mut self.engine, now, input);
     }

@@ -94,7 +94,7 @@ pub(super) fn start_node(
     let runtime = home.0.as_ref().map(|(_, thread)| thread.runtime().clone());
     let entered = runtime.as_ref().map(Handle::enter);
     let driver = bound.start_driver(DriverConfig {
-        engine: EngineWithRecorder { recorder, engine },
+        engine: Box::new(EngineWithRecorder { recorder, engine }),
         store: store.clone(),
         clock: clock.clone(),
         cluster,

@@ -13,7 +13,7 @@ mod extensions;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use tokio::sync::{broadcast, watch};
@@ -25,7 +25,9 @@ pub(crate) use extensions::{Extension, Extensions, LeaveFuture, LeaveLimits};
 use super::load::LoadTracker;
 use super::messaging::MessageRouter;
 use super::table::TableContext;
-use crate::driver::{CommandSender, DiscoveryTasks, Driver, Ended, NodeSpawner, WatchReceiver, WatchSender};
+use crate::driver::{
+    CommandSender, DiscoveryTasks, Driver, Ended, EventChannel, NodeSpawner, WatchReceiver, WatchSender,
+};
 use crate::engine::{Event, Phase, Status, Unsaved};
 use crate::id::{NodeId, ReplicaId};
 use crate::persistence::Disk;
@@ -78,8 +80,7 @@ pub(crate) struct Node {
     status: WatchReceiver<Arc<Status>>,
     /// The longest stop grace of a role that was started here, in milliseconds.
     longest_grace_ms: AtomicU64,
-    /// Never read. Each reader of events subscribes from it, and gets the events from then on.
-    events: broadcast::Receiver<Event>,
+    events: Weak<EventChannel>,
     driver: Mutex<Option<Driver>>,
 }
 
@@ -124,7 +125,7 @@ impl Node {
             drain_result: tokio::sync::Mutex::default(),
             status: driver.status(),
             longest_grace_ms: AtomicU64::new(0),
-            events: driver.events(),
+            events: driver.events.clone(),
             driver: Mutex::new(Some(driver)),
         }
     }
@@ -145,7 +146,7 @@ impl Node {
     }
 
     pub(crate) fn events(&self) -> broadcast::Receiver<Event> {
-        self.events.resubscribe()
+        EventChannel::subscribe(&self.events)
     }
 
     /// Emits an event that does not come from the engine.

@@ -1,6 +1,7 @@
 //! What a host tells an operator about its entities. Only hosts know the type of the keys, so these travel as text.
 
 use std::cmp::Reverse;
+#[cfg(feature = "inspector")]
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -30,6 +31,7 @@ pub(crate) struct EntityQuery {
 
 impl EntityReport {
     /// Whether an end drops its call at once. A plain entity that is not stuck may still clean up.
+    #[cfg(feature = "inspector")]
     pub(crate) fn is_aborted_by_end(&self) -> bool {
         let least = if self.saved.is_some() { Duration::ZERO } else { SLOW_START };
         self.activity.is_some_and(|activity| activity.is_busy_for(least))

@@ -25,7 +25,9 @@ mod watchdog;
 pub use context::{EntityContext, EntityMailbox};
 pub use entity_ref::EntityRef;
 pub(crate) use hosted::{HostedEntityType, HostedEntityTypes};
-pub(crate) use live_keys::{LIVE_KEYS_HANDLER, hosts_of_type, list_live_keys};
+#[cfg(feature = "inspector")]
+pub(crate) use live_keys::hosts_of_type;
+pub(crate) use live_keys::{LIVE_KEYS_HANDLER, list_live_keys};
 pub(crate) use shard::run_plain_shard;
 pub use spec::EntitySpec;
 #[cfg(feature = "metrics-data")]
