@@ -16,7 +16,11 @@ fn idle_cluster(seed: u64, size: usize) -> (Simulation, Vec<NodeIndex>) {
     idle_cluster_with(seed, size, |options| options)
 }
 
-fn idle_cluster_with(seed: u64, size: usize, change: fn(NodeOptions) -> NodeOptions) -> (Simulation, Vec<NodeIndex>) {
+pub(crate) fn idle_cluster_with(
+    seed: u64,
+    size: usize,
+    change: fn(NodeOptions) -> NodeOptions,
+) -> (Simulation, Vec<NodeIndex>) {
     let mut simulation = Simulation::new(seed);
     let options = |number: usize| change(NodeOptions::named(&format!("n{number}")));
     let nodes = (0..size).map(|number| simulation.add(options(number))).collect();

@@ -23,6 +23,7 @@ mod findings;
 mod folds;
 mod hostile_links;
 mod job_soak;
+mod joins;
 mod overload;
 mod placement;
 mod presence;

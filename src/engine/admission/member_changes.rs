@@ -87,6 +87,28 @@ pub(in crate::engine) fn on_member_joined_or_died_news(
     }
 }
 
+/// A sponsor says that these newcomers have answered it from their addresses. That counts if the token is known.
+pub(in crate::engine) fn on_validated_newcomers(
+    net: &mut NetContext<'_>,
+    sponsor: ReplicaId,
+    mut records: Vec<MemberRecord>,
+    token: u64,
+) {
+    if net.transport.admission_tokens.is_known(token) {
+        let is_in_reach = |record: &mut MemberRecord| {
+            record.state == SwimState::Alive
+                && net.transport.can_contact_unverified_address(net.members, record.identity.address)
+        };
+        let trusted = records.extract_if(.., is_in_reach).collect();
+        net.members.swim.apply_pushed_records(net.cx.now.instant, sponsor, trusted, true);
+    } else {
+        net.transport.request_admission_token(net.cx, net.members, sponsor);
+    }
+    if !records.is_empty() {
+        on_member_joined_or_died_news(net, sponsor, records, true);
+    }
+}
+
 /// How a newcomer that is named in news becomes known to the other members.
 fn choose_newcomer_dissemination(members: &Members, reaches_all: bool) -> NewcomerDissemination {
     if !reaches_all && !members.uses_direct_broadcast() {

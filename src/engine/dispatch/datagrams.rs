@@ -198,7 +198,7 @@ impl Engine {
     }
 
     fn on_message_from_member(&mut self, sender: ReplicaId, message: DatagramMessage) {
-        let Self { cx, members, replication, messaging, names, .. } = self;
+        let Self { cx, members, transport, replication, messaging, names, .. } = self;
         let now = cx.now.instant;
         match message {
             DatagramMessage::Digest(_)
@@ -220,6 +220,14 @@ impl Engine {
             DatagramMessage::NewcomersAdmitted(delta, newcomers) => {
                 self.on_roster_delta(sender, &delta, true);
                 member_changes::on_member_joined_or_died_news(net!(self), sender, newcomers, true);
+            }
+            DatagramMessage::NewcomersValidated(delta, newcomers, token) => {
+                self.on_roster_delta(sender, &delta, true);
+                member_changes::on_validated_newcomers(net!(self), sender, newcomers, token);
+            }
+            DatagramMessage::TokenQuery { nonce } => transport.on_token_query(cx, members, sender, nonce),
+            DatagramMessage::TokenAnswer { nonce, token } => {
+                transport.admission_tokens.on_answer(cx, sender, nonce, token)
             }
             DatagramMessage::ConnectionRefused(about) => members.watchers.on_connect_refusal_report(now, sender, about),
             DatagramMessage::CheckMember(about) => members.watchers.on_liveness_check_request(now, sender, about),

@@ -115,6 +115,7 @@ impl Engine {
             StreamPurpose::Join => {
                 self.cx.store.finish_first_pull();
                 self.restore_and_become_ready(is_founding_unconfirmed(&self.cx, &self.roles, peer));
+                self.inherit_admission_token(peer);
             }
             StreamPurpose::Repair
             | StreamPurpose::Watch

@@ -12,6 +12,7 @@ use crate::engine::net_context::net;
 use crate::engine::protocol::message::DatagramMessage;
 use crate::engine::timers::EngineTimer;
 use crate::engine::transport::stream_table::StreamPhase;
+use crate::id::ReplicaId;
 use crate::membership::{Identity, MemberRecord};
 use crate::wire::{self, MAX_DATAGRAM_BODY_BYTES};
 
@@ -58,7 +59,7 @@ impl Engine {
     /// A newcomer of a release without the feature counts only once its declaration has arrived. Until then it may get
     /// a datagram that it cannot read, which is repaired like a lost one.
     fn can_announce_admissions_together(&self) -> bool {
-        self.members.is_newcomer_announced_by_sponsor() && self.members.all_have_direct_joins
+        self.members.is_newcomer_announced_by_sponsor() && self.members.all_have_direct_joins()
     }
 
     fn admit_newcomer(&mut self, newcomer: &Identity, proof: DepartureProof) -> Admission {
@@ -68,28 +69,44 @@ impl Engine {
     }
 
     /// One datagram tells each member of an admission and where the newcomer listens. So a member that misses it lacks
-    /// both, and its next digest shows that. A member lists the newcomer once it has answered a ping of that member.
+    /// both, and its next digest shows that. A member lists the newcomer at once if it knows the token of the datagram,
+    /// and otherwise once the newcomer has answered a ping of that member.
     fn announce_admissions(&mut self, admissions: Vec<Admission>) {
-        let are_together = admissions.len() > 1 && self.can_announce_admissions_together();
+        let has_token = !admissions.is_empty() && self.members.uses_admission_tokens();
+        let token = if has_token { self.transport.admission_tokens.for_announcement(&mut self.cx) } else { None };
+        let are_together = (admissions.len() > 1 || token.is_some()) && self.can_announce_admissions_together();
+        let room = MAX_DATAGRAM_BODY_BYTES - token.map_or(0, |token| wire::encoded_len(&token));
         let mut batches: Vec<(Roster, Vec<MemberRecord>)> = Vec::new();
         for (delta, record) in admissions {
             match record {
-                Some(record) if are_together && delta.len() == 1 => add_to_batches(&mut batches, delta, record),
+                Some(record) if are_together && delta.len() == 1 => add_to_batches(&mut batches, room, delta, record),
                 record => self.broadcast_roster_delta(None, &delta, record),
             }
         }
         let Self { cx, members, transport, .. } = self;
         for (delta, records) in batches {
-            let message = DatagramMessage::NewcomersAdmitted(delta, records);
-            transport.send_to_members(cx, members, &members.all_targets(None), &message);
+            // A newcomer that comes alone has nothing to learn, and may be of a release that cannot read this.
+            let lone_newcomer = Some(records[0].identity.replica).filter(|_| token.is_some() && records.len() == 1);
+            let message = match token {
+                Some(token) => DatagramMessage::NewcomersValidated(delta, records, token),
+                None => DatagramMessage::NewcomersAdmitted(delta, records),
+            };
+            transport.send_to_members(cx, members, &members.all_targets(lone_newcomer), &message);
+        }
+    }
+
+    /// Asks the sponsor of this node for its token, so that the next announcement needs no pings.
+    pub(super) fn inherit_admission_token(&mut self, sponsor: ReplicaId) {
+        if self.cx.is_ready() && self.members.uses_admission_tokens() {
+            self.transport.request_admission_token(&mut self.cx, &self.members, sponsor);
         }
     }
 }
 
-/// Adds an admission to the last batch if that still fits a datagram on every path, and otherwise begins a new one.
-fn add_to_batches(batches: &mut Vec<(Roster, Vec<MemberRecord>)>, delta: Roster, record: MemberRecord) {
+/// Adds an admission to the last batch if that still fits into `room` bytes, and otherwise begins a new one.
+fn add_to_batches(batches: &mut Vec<(Roster, Vec<MemberRecord>)>, room: usize, delta: Roster, record: MemberRecord) {
     let added = wire::encoded_len(&(&delta, &record));
-    match batches.last_mut().filter(|batch| wire::encoded_len(batch) + added < MAX_DATAGRAM_BODY_BYTES) {
+    match batches.last_mut().filter(|batch| wire::encoded_len(batch) + added < room) {
         Some((roster, records)) => {
             roster.join(&delta);
             records.push(record);

@@ -58,8 +58,8 @@ pub(in crate::engine) struct Members {
     /// Up to this many other members, each member sends its news
     /// to all. With more, news is passed from member to member.
     pub(in crate::engine) eager_to_all: usize,
-    /// Whether this node and all members of the view have [`Features::DIRECT_JOINS`].
-    pub(in crate::engine) all_have_direct_joins: bool,
+    /// The features that this node and all members of the view have.
+    pub(in crate::engine) common_features: Features,
     /// Whether the sets below are out of date.
     pub(in crate::engine) stale: bool,
     /// Members of the roster that are not Down, this node excluded.
@@ -121,7 +121,7 @@ impl Members {
             silent_admitted: BTreeSet::new(),
             hubs: Vec::new(),
             eager_to_all: config.eager_to_all,
-            all_have_direct_joins: config.features.contains(Features::DIRECT_JOINS),
+            common_features: config.features,
         }
     }
 
@@ -317,7 +317,16 @@ impl Members {
     /// Whether sponsors send admissions to all members, and members or hubs the reports, so that no other member passes
     /// them on. Every member pings a newcomer anyway, and forwarding would bring each datagram four times.
     pub(in crate::engine) fn uses_direct_joins(&self) -> bool {
-        self.uses_direct_broadcast() || self.all_have_direct_joins
+        self.uses_direct_broadcast() || self.all_have_direct_joins()
+    }
+
+    pub(in crate::engine) fn all_have_direct_joins(&self) -> bool {
+        self.common_features.contains(Features::DIRECT_JOINS)
+    }
+
+    /// Whether the announcements of newcomers carry a token. In a small cluster the pings cost little.
+    pub(in crate::engine) fn uses_admission_tokens(&self) -> bool {
+        self.is_newcomer_announced_by_sponsor() && self.common_features.contains(Features::ADMISSION_TOKENS)
     }
 
     /// Whether the members are many, and each of them learns of a newcomer directly from its sponsor.

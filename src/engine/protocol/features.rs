@@ -48,6 +48,9 @@ impl Features {
     /// The member reads messages and presence entries that have field names or a trace context.
     pub const MARKED_MESSAGES: Self = Self(512);
 
+    /// The member lists a newcomer without a ping, if the announcement has a token that it has got from a member.
+    pub const ADMISSION_TOKENS: Self = Self(1_024);
+
     /// The features of a node of release 0.1.1.
     pub const RELEASE_0_1_1: Self = Self(63);
 
@@ -62,7 +65,8 @@ impl Features {
             | Self::TIMELINE.0
             | Self::DIRECTORY_IDS.0
             | Self::WITNESS.0
-            | Self::MARKED_MESSAGES.0,
+            | Self::MARKED_MESSAGES.0
+            | Self::ADMISSION_TOKENS.0,
     );
 
     /// Whether this set has all features of the other one.

@@ -96,6 +96,21 @@ pub(in crate::engine) enum DatagramMessage {
     WitnessQuery(Box<WitnessQuery>),
     /// Its answer.
     WitnessAnswer(Box<WitnessAnswer>),
+    /// `NewcomersAdmitted` with the sender's token: see `transport/admission_tokens.rs`. This and the next two are only
+    /// for members with [`Features::ADMISSION_TOKENS`](super::features::Features).
+    NewcomersValidated(Roster, Vec<MemberRecord>, u64),
+    /// Asks for the receiver's token.
+    TokenQuery {
+        /// The answer must repeat it.
+        nonce: u64,
+    },
+    /// Its answer.
+    TokenAnswer {
+        /// That of the query.
+        nonce: u64,
+        /// The token of the sender.
+        token: u64,
+    },
 }
 
 /// The state of a node.

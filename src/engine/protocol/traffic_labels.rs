@@ -25,7 +25,10 @@ fn decode_traffic_label(datagram: &[u8]) -> Result<String, Malformed> {
             DatagramMessage::Digest(_) => "digest, asked",
             DatagramMessage::RowOffer(_) => "offer of rows",
             DatagramMessage::RosterDelta(_) => "roster",
-            DatagramMessage::NewcomerAdmitted(..) | DatagramMessage::NewcomersAdmitted(..) => "admission",
+            DatagramMessage::NewcomerAdmitted(..)
+            | DatagramMessage::NewcomersAdmitted(..)
+            | DatagramMessage::NewcomersValidated(..) => "admission",
+            DatagramMessage::TokenQuery { .. } | DatagramMessage::TokenAnswer { .. } => "token for admissions",
             DatagramMessage::MemberNews(_) => "news of members",
             DatagramMessage::ConnectionRefused(_) | DatagramMessage::CheckMember(_) => "watchers",
             DatagramMessage::RelayQuery(_) | DatagramMessage::RelayOffer(_) => "relays",

@@ -189,7 +189,7 @@ impl RoleManager {
         let outside = members.live_members_outside_view(&in_view);
         let common = self.system.common_protocol_features(&in_view);
         self.input.has_role_agreement = common.contains(Features::ROLE_AGREEMENT);
-        members.all_have_direct_joins = common.contains(Features::DIRECT_JOINS);
+        members.common_features = common;
         let roster = self.update_quorum_denominator(members);
         if in_view != self.input.in_view {
             self.absent_hosts.on_view_changed();

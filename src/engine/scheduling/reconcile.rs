@@ -25,7 +25,7 @@ impl RoleManager {
             // The rows below leave before there is a view, and a hub without the feature would refuse them.
             self.refresh_system_tables(cx);
             let common = self.system.common_protocol_features(self.system.members().keys());
-            members.all_have_direct_joins &= common.contains(Features::DIRECT_JOINS);
+            members.common_features = members.common_features.intersection(common);
         }
         if cx.config.features != Features::NONE {
             self.write_own_system_row(

@@ -56,7 +56,9 @@ impl Replication {
         let is_joining = cx.coalescer.join_burst_end(now).is_some() && !cx.is_leaving();
         // A hub without the feature takes only fingerprints.
         let may_wait = |row: &Row| {
-            members.all_have_direct_joins && is_slow_report(row) && (is_joining || row.table.as_str() != MEMBERS_TABLE)
+            members.all_have_direct_joins()
+                && is_slow_report(row)
+                && (is_joining || row.table.as_str() != MEMBERS_TABLE)
         };
         let reports = if rows.iter().all(|row| is_fingerprint_report(row) || may_wait(row)) {
             waiting.extend(rows.iter().filter(|row| may_wait(row)).map(|row| (now, row.clone())));

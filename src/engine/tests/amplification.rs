@@ -131,7 +131,7 @@ fn sample_messages() -> Vec<DatagramMessage> {
         DatagramMessage::Ping(u64::MAX),
         DatagramMessage::Pong(u64::MAX),
         DatagramMessage::NewcomerAdmitted(roster.clone(), Box::new(alive_record(phantom_named_in_datagram()))),
-        DatagramMessage::NewcomersAdmitted(roster, vec![alive_record(phantom_named_in_datagram())]),
+        DatagramMessage::NewcomersAdmitted(roster.clone(), vec![alive_record(phantom_named_in_datagram())]),
         DatagramMessage::WitnessQuery(Box::new(WitnessQuery {
             id: QueryId { asker: OUTSIDER, witness: OWN, number: 1 },
             writes: 0,
@@ -144,6 +144,9 @@ fn sample_messages() -> Vec<DatagramMessage> {
             writes: 0,
             absent: None,
         })),
+        DatagramMessage::NewcomersValidated(roster, vec![alive_record(phantom_named_in_datagram())], 7),
+        DatagramMessage::TokenQuery { nonce: 7 },
+        DatagramMessage::TokenAnswer { nonce: 7, token: 7 },
     ]
 }
 
@@ -170,6 +173,7 @@ fn no_control_message_is_amplified() {
                 | DatagramMessage::MemberNews(_)
                 | DatagramMessage::NewcomerAdmitted(..)
                 | DatagramMessage::NewcomersAdmitted(..)
+                | DatagramMessage::NewcomersValidated(..)
         );
         assert_eq!(count > 0, is_answered, "{name}");
     }

@@ -80,7 +80,7 @@ fn loads_and_schemas_go_to_the_hubs_and_declarations_only_during_a_burst() {
     ];
     for (table, is_in_burst, has_feature, expected) in cases {
         let mut engine = author(is_in_burst);
-        engine.members.all_have_direct_joins = has_feature;
+        engine.members.common_features = if has_feature { Features::OURS } else { Features::NONE };
         write_own_row(&mut engine, table);
         engine.cx.now = at(920);
         let rows = engine.cx.store.take_outbox(usize::MAX).rows;

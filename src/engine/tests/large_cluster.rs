@@ -127,7 +127,7 @@ fn rows_that_overtake_an_admission_wait_for_it() {
         let dot = deliver_newcomer_row(&mut engine);
         assert!(!engine.cx.store.knows(dot) && engine.cx.stats.outside_roster == 0, "{others}");
         // Only then do members forward a declaration.
-        engine.members.all_have_direct_joins = false;
+        engine.members.common_features = Features::NONE;
         engine.admit_to_roster(&newcomer, DepartureProof::Left);
         assert!(engine.cx.store.knows(dot), "{others}");
         assert_eq!(engine.replication.gossip.rows_to_forward.len(), passed_on, "{others}");

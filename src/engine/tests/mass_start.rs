@@ -12,7 +12,7 @@ use crate::store::encode_owner_row_key;
 
 const MEMBERS: u16 = 40;
 
-fn newcomer(number: u16) -> Identity {
+pub(super) fn newcomer(number: u16) -> Identity {
     identity(ReplicaId(5_000 + u64::from(number)), 500 + number)
 }
 
@@ -24,7 +24,7 @@ fn list(engine: &mut Engine, node: &Identity) {
 }
 
 /// Welcomes these nodes, and returns their streams.
-fn welcome_all(sponsor: &mut Engine, nodes: &[Identity]) -> Vec<StreamId> {
+pub(super) fn welcome_all(sponsor: &mut Engine, nodes: &[Identity]) -> Vec<StreamId> {
     nodes.iter().for_each(|node| list(sponsor, node));
     nodes.iter().map(|node| say_hello(sponsor, node)).collect()
 }
@@ -34,7 +34,10 @@ fn announced_newcomers(sponsor: &mut Engine) -> Vec<usize> {
     let (outputs, first) = (sponsor.cx.take_outputs(), identity(ReplicaId(1_000), 0).address);
     let count = |(to, message)| match message {
         DatagramMessage::NewcomerAdmitted(..) if to == first => Some(1),
-        DatagramMessage::NewcomersAdmitted(roster, records) if to == first => {
+        DatagramMessage::NewcomersAdmitted(roster, records)
+        | DatagramMessage::NewcomersValidated(roster, records, _)
+            if to == first =>
+        {
             assert!(records.iter().all(|record| roster.is_admitted(record.identity.replica)));
             Some(records.len())
         }
@@ -49,7 +52,7 @@ fn newcomers_that_are_welcomed_together_are_announced_together_if_all_members_re
         let mut sponsor = engine_with_members(members, true);
         let streams = welcome_all(&mut sponsor, &[0, 1, 2].map(newcomer));
         for stream in &streams {
-            sponsor.members.all_have_direct_joins = has_feature;
+            sponsor.members.common_features = if has_feature { Features::RELEASE_0_1_1 } else { Features::NONE };
             request_rows(&mut sponsor, *stream);
         }
         assert_eq!(announced_newcomers(&mut sponsor), expected, "{members} members, feature: {has_feature}");

@@ -2,6 +2,7 @@
 //! rarely show, and the parts of an engine for their own tests.
 
 mod address_validation;
+mod admission_tokens;
 mod amplification;
 mod down_causes;
 mod drop_counters;

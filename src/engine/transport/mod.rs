@@ -1,6 +1,7 @@
 //! Datagrams in and out: rate limits, protocol versions, first contact, and nodes of other clusters.
 
 pub(super) mod address_validation;
+mod admission_tokens;
 pub(super) mod amplification_budget;
 pub(super) mod datagrams;
 pub(super) mod foreign_clusters;
@@ -14,6 +15,7 @@ mod unanswered_streams;
 pub(super) mod unvalidated_members;
 
 use address_validation::PingedAddresses;
+use admission_tokens::AdmissionTokens;
 use amplification_budget::AmplificationBudget;
 use foreign_clusters::ForeignClusterEventThrottles;
 use key_refusals::EncryptionKeyRefusals;
@@ -33,6 +35,7 @@ pub(in crate::engine) struct Transport {
     pub(in crate::engine) budget: AmplificationBudget,
     pub(in crate::engine) versions: PeerProtocolVersions,
     pub(in crate::engine) contacts: PingedAddresses,
+    pub(in crate::engine) admission_tokens: AdmissionTokens,
     pub(in crate::engine) known_addresses: KnownAddresses,
     pub(in crate::engine) subnets: Subnets,
     pub(in crate::engine) foreign_clusters: ForeignClusterEventThrottles,
@@ -46,6 +49,7 @@ impl Transport {
             budget: AmplificationBudget::default(),
             versions: PeerProtocolVersions::new(protocol),
             contacts: PingedAddresses::default(),
+            admission_tokens: AdmissionTokens::default(),
             known_addresses: KnownAddresses::default(),
             subnets: Subnets::default(),
             foreign_clusters: ForeignClusterEventThrottles::default(),

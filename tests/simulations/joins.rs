@@ -1,0 +1,88 @@
+//! Joins of a large cluster, whose members list a newcomer on the word of its sponsor.
+
+use std::time::Duration;
+
+use unisono::internal::engine::Features;
+use unisono::security::Mode;
+use unisono::testkit::{NetworkRule, NodeOptions, Rng, Simulation, TableName};
+
+use crate::change_cost::idle_cluster_with;
+use crate::workloads::SECOND;
+use crate::workloads::keys::key;
+
+const MEMBERS: usize = 40;
+const MS: Duration = Duration::from_millis(1);
+
+fn converge(simulation: &mut Simulation) {
+    simulation.run_until(120 * SECOND, Simulation::all_converged).unwrap();
+}
+
+/// The pings of addresses, and their answers, that one more node causes.
+fn pings_of_a_join(simulation: &mut Simulation) -> u64 {
+    simulation.account();
+    simulation.add(NodeOptions::named(&format!("late{}", simulation.nodes().len())));
+    converge(simulation);
+    let sent = simulation.take_account();
+    sent.into_iter().filter(|(kind, _)| kind == "ping of an address").map(|(_, (count, _))| count).sum()
+}
+
+#[test]
+fn members_ping_a_newcomer_only_while_one_of_them_is_of_a_release_without_tokens() {
+    let (mut simulation, _) = idle_cluster_with(1, 2 * MEMBERS, |options| options);
+    let with_tokens: u64 = (0..3).map(|_| pings_of_a_join(&mut simulation)).sum();
+    simulation.add(NodeOptions::named("released").features(Features::RELEASE_0_1_1));
+    converge(&mut simulation);
+    let without: u64 = (0..3).map(|_| pings_of_a_join(&mut simulation)).sum();
+    assert!(without >= 3 * 4 * MEMBERS as u64 && with_tokens < 2 * without / 3, "{with_tokens} and {without}");
+}
+
+/// Nodes join during splits and losses, and some of them die or pause within their admission.
+fn join_with_faults(seed: u64) {
+    let mut rng = Rng::new(seed);
+    let keys: Vec<_> = rng.percent(30).then(|| key(0)).into_iter().collect();
+    let mut simulation = Simulation::new(seed);
+    let add = |simulation: &mut Simulation| {
+        let options = NodeOptions::named(&format!("n{}", simulation.nodes().len()));
+        simulation.add(if keys.is_empty() { options } else { options.keys(&keys, Mode::Require) })
+    };
+    let members: Vec<_> = (0..MEMBERS).map(|_| add(&mut simulation)).collect();
+    converge(&mut simulation);
+    let network = simulation.network();
+    let loss = network.add(NetworkRule::loss(*rng.pick(&[0.0, 0.05])));
+    let split = rng.percent(40).then(|| network.cut(&members[..MEMBERS / 2], &members[MEMBERS / 2..]));
+    let mut paused = Vec::new();
+    for _ in 0..6 {
+        let node = add(&mut simulation);
+        simulation.run_for(MS * *rng.pick(&[1, 3, 10, 100, 3_000]));
+        match rng.below(4) {
+            0 => simulation.unplug(node),
+            1 => {
+                simulation.pause(node);
+                paused.push(node);
+            }
+            _ => {}
+        }
+    }
+    simulation.run_for(SECOND * *rng.pick(&[0, 20]));
+    for node in paused {
+        simulation.resume(node);
+    }
+    drop((loss, split));
+    converge(&mut simulation);
+
+    // The first datagram between two members needs no repair, also if it has to wait for a handshake.
+    let newcomer = add(&mut simulation);
+    converge(&mut simulation);
+    let table = TableName::new("cars").unwrap();
+    simulation.put(newcomer, &table, b"key", b"value").unwrap();
+    simulation.run_for(20 * MS);
+    for node in simulation.alive() {
+        assert_eq!(simulation.view(node).len(), simulation.alive().len());
+        assert!(simulation.store(node).get(&table, b"key").is_some(), "seed {seed}: {}", simulation.name(node));
+    }
+}
+
+#[test]
+fn all_live_nodes_end_in_one_view_whatever_happens_during_their_admission() {
+    crate::seeds::run_all(8, join_with_faults);
+}
