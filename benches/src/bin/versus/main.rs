@@ -1,4 +1,5 @@
-//! Measures unisono beside plain sockets, chitchat, Valkey and etcd, and compares each figure with its aim.
+//! Measures unisono beside plain sockets, chitchat, Valkey, etcd, NATS and ractor_cluster, and compares each
+//! figure with its aim.
 //!
 //! ```text
 //! cargo run --release --bin versus                                 # all rows
@@ -59,10 +60,11 @@ fn run(arguments: &[String]) -> Result<()> {
         Action::Print | Action::Write => {
             let results = rounds::run(&scenarios, &options)?;
             print!("{}", report::tables(&results));
+            let has_failed = results.lines.iter().any(|line| !line.failed.is_empty());
             if options.action == Action::Write {
-                report::write_page(&results)?;
+                report::write_page(results)?;
             }
-            ensure!(results.lines.iter().all(|line| line.failed.is_empty()), "some rows have failed");
+            ensure!(!has_failed, "some rows have failed");
         }
     }
     Ok(())

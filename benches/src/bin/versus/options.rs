@@ -1,5 +1,7 @@
 //! The command line.
 
+use std::path::PathBuf;
+
 use anyhow::{Context, Result, bail, ensure};
 
 use crate::row::Scenario;
@@ -10,13 +12,15 @@ versus [WORD...] [OPTION...]
 
   WORD              only the rows with this word of --list, or its first part: `visible-3`, `visible`;
                     any other word selects the rows whose text contains it
-  --only SIDE,SIDE  only these sides: unisono, no-thread, keyed, floor, chitchat, valkey, etcd
+  --only SIDE,SIDE  only these sides: unisono, no-thread, keyed, baseline, floor, chitchat, valkey, etcd, nats, ractor
+  --baseline FILE   `versus` as built from another commit: its nodes take turns with those of this build
   --rounds N        this many rounds for each row
   --smoke           one round at a tenth of the sizes: checks that the rows work, and gives no valid figures
   --write           also put the figures, without their aims, into docs/performance.md and the chart beside it
   --list            print the words and the rows, and measure nothing
 
-Valkey or Redis, and etcd, are taken from PATH. Data directories are in TMPDIR.";
+Valkey or Redis, etcd and NATS are taken from PATH. The side `ractor` needs the feature of that name.
+Data directories are in TMPDIR.";
 
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Action {
@@ -32,13 +36,20 @@ pub struct Options {
     pub sides: Vec<Side>,
     pub rounds: Option<usize>,
     pub is_smoke: bool,
+    pub baseline: Option<PathBuf>,
     words: Vec<String>,
 }
 
 impl Options {
     pub fn parse(arguments: &[String]) -> Result<Self> {
-        let mut options =
-            Self { action: Action::Print, sides: Side::ALL.into(), rounds: None, is_smoke: false, words: Vec::new() };
+        let mut options = Self {
+            action: Action::Print,
+            sides: Side::ALL.into(),
+            rounds: None,
+            is_smoke: false,
+            baseline: None,
+            words: Vec::new(),
+        };
         let mut arguments = arguments.iter();
         while let Some(argument) = arguments.next() {
             let mut value = || arguments.next().with_context(|| format!("{argument} needs a value"));
@@ -48,6 +59,11 @@ impl Options {
                 "--write" => options.action = Action::Write,
                 "--smoke" => options.is_smoke = true,
                 "--only" => options.sides = value()?.split(',').map(str::parse).collect::<Result<_>>()?,
+                "--baseline" => {
+                    let file = value()?;
+                    options.baseline =
+                        Some(std::fs::canonicalize(file).with_context(|| format!("no baseline {file:?}"))?);
+                }
                 "--rounds" => {
                     let rounds = value()?.parse().ok().filter(|rounds| *rounds > 0);
                     options.rounds = Some(rounds.context("--rounds needs a number from 1")?);
@@ -57,6 +73,7 @@ impl Options {
             }
         }
         ensure!(!options.is_smoke || options.action != Action::Write, "--smoke gives no figures for --write");
+        options.sides.retain(|side| *side != Side::Baseline || options.baseline.is_some());
         Ok(options)
     }
 
@@ -95,12 +112,21 @@ mod tests {
     fn a_word_of_the_list_comes_before_the_text_of_a_row() {
         assert_eq!(select("put").unwrap(), ["put"]);
         assert_eq!(select("visible-10 flight").unwrap(), ["call-64", "call-named", "visible-10", "saved-call"]);
-        assert_eq!(select("call --only valkey").unwrap(), ["call-remote", "call-rare", "call-64"]);
+        assert_eq!(select("call --only valkey").unwrap(), ["call-remote", "call-rare", "call-64", "call-batch"]);
     }
 
     #[test]
     fn unknown_arguments_are_refused() {
-        for line in ["nonsense", "--fast", "--only", "--only zookeeper", "--rounds 0", "put --only etcd"] {
+        for line in [
+            "nonsense",
+            "--fast",
+            "--only",
+            "--only zookeeper",
+            "--rounds 0",
+            "--baseline /none",
+            "--only baseline",
+            "put --only etcd",
+        ] {
             assert!(select(line).is_err(), "{line}");
         }
         assert!(select("--smoke --write").is_err());

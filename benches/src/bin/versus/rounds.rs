@@ -73,13 +73,17 @@ impl Samples {
 pub fn run<'a>(scenarios: &'a [Scenario], options: &Options) -> Result<Results<'a>> {
     harness::prepare()?;
     let (mut results, mut sides) = (Results::default(), options.sides.clone());
-    for side in [Side::Valkey, Side::Etcd] {
+    for side in [Side::Valkey, Side::Etcd, Side::Nats] {
         if scenarios.iter().any(|scenario| scenario.sides.contains(&side)) {
             let version = Server::version(side);
             sides.retain(|it| *it != side || version.is_some());
-            let version = version.unwrap_or_else(|| "not in `PATH`, so its cells are empty".into());
+            let version = version.unwrap_or_else(|| "not in `PATH`, so it has no figures".into());
             results.notes.push(format!("{}: {version}.", side.title()));
         }
+    }
+    if !cfg!(feature = "ractor") && scenarios.iter().any(|scenario| scenario.sides.contains(&Side::Ractor)) {
+        sides.retain(|side| *side != Side::Ractor);
+        results.notes.push(format!("{}: not built; that needs `--features ractor`.", Side::Ractor.title()));
     }
     if let Err(error) = SystemCalls::open() {
         results.notes.push(format!("System calls are not counted: {error:#}."));
@@ -108,7 +112,7 @@ pub fn run<'a>(scenarios: &'a [Scenario], options: &Options) -> Result<Results<'
 fn run_scenario(scenario: &Scenario, sides: &[Side], options: &Options) -> Result<BTreeMap<Side, Samples>> {
     let sides = scenario.sides.iter().filter(|side| sides.contains(side));
     let mut all: BTreeMap<_, _> = sides.map(|side| (*side, Samples::default())).collect();
-    let lab = |is_counting| Lab { is_counting, is_smoke: options.is_smoke };
+    let lab = |is_counting| Lab { is_counting, is_smoke: options.is_smoke, baseline: options.baseline.clone() };
     // These take the most time, and are so far from the others that one round says enough.
     let is_brief = |side| matches!(side, Side::Chitchat | Side::Etcd) && !scenario.depends_on(side);
     for round in 0..options.rounds.unwrap_or(if options.is_smoke { 1 } else { scenario.rounds }) {

@@ -3,13 +3,16 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use futures_util::stream::{FuturesUnordered, TryStreamExt};
 use tokio::task::JoinSet;
 use unisono::role::{Message, RoleProtocol, RoleRef, RoleResult};
 use unisono::{RoleContext, RoleSpec};
 
 use super::{Commands, answer, unknown};
 use crate::sides::multiplexer::Multiplexer;
-use crate::sides::{Side, Step, floor, unisono as node, valkey};
+#[cfg(feature = "ractor")]
+use crate::sides::ractor::{self, RemoteActors};
+use crate::sides::{Side, Step, floor, nats, unisono as node, valkey};
 use crate::{median, now};
 
 pub struct Echo;
@@ -44,6 +47,13 @@ impl Caller for Multiplexer {
     }
 }
 
+#[cfg(feature = "ractor")]
+impl Caller for RemoteActors {
+    async fn echo(&self, number: u64) -> Result<u64> {
+        self.call(number).await
+    }
+}
+
 pub async fn serve(side: Side, mut commands: Commands) -> Result<()> {
     let ports = commands.start().await?;
     match (side, &ports[..]) {
@@ -54,6 +64,24 @@ pub async fn serve(side: Side, mut commands: Commands) -> Result<()> {
         (Side::Floor | Side::Valkey, &[port]) => {
             let codec = if side == Side::Floor { floor::ECHO } else { valkey::ECHO };
             let caller = Multiplexer::connect(port, codec).await?;
+            answer(&[port.into()])?;
+            execute(Some(caller), commands).await
+        }
+        (Side::Nats, &[port]) => {
+            nats::serve_echo(port).await?;
+            answer(&[port.into()])?;
+            execute(None::<Multiplexer>, commands).await
+        }
+        // The caller gets the port twice.
+        (Side::Nats, &[port, _]) => {
+            let caller = nats::caller(port).await?;
+            answer(&[port.into()])?;
+            execute(Some(caller), commands).await
+        }
+        #[cfg(feature = "ractor")]
+        (Side::Ractor, peers) => {
+            let (port, _messages) = ractor::start(peers).await?;
+            let caller = RemoteActors::find(peers.len()).await?;
             answer(&[port.into()])?;
             execute(Some(caller), commands).await
         }
@@ -79,6 +107,7 @@ async fn execute(caller: Option<impl Caller>, mut commands: Commands) -> Result<
                 call_in_turn(caller, count, Duration::from_millis(pause_millis)).await?
             }
             ("call-at-once", &[tasks, each]) => call_at_once(caller, tasks, each).await?,
+            ("call-in-batches", &[size, count]) => call_in_batches(caller, size, count).await?,
             _ => return Err(unknown(&word)),
         };
         answer(&[result])?;
@@ -118,5 +147,17 @@ pub async fn call_at_once(caller: impl Caller, tasks: u64, each: u64) -> Result<
         });
     }
     callers.join_all().await.into_iter().collect::<Result<()>>()?;
+    Ok(now() - began)
+}
+
+/// One task begins all calls of a batch, and then awaits their replies. Returns the time of all batches.
+async fn call_in_batches(caller: impl Caller, size: u64, count: u64) -> Result<u64> {
+    let began = now();
+    for batch in 0..count {
+        let numbers = batch * size..(batch + 1) * size;
+        let calls: FuturesUnordered<_> = numbers.map(|number| call(&caller, number)).collect();
+        // Its budget would make the task give way in the middle of the batch.
+        tokio::task::unconstrained(calls.try_collect::<()>()).await?;
+    }
     Ok(now() - began)
 }

@@ -1,7 +1,7 @@
 //! The application with a durable table, in the working directory. After `start` instead of `open`, it is in memory.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use cpu_time::ThreadTime;
@@ -45,6 +45,7 @@ pub async fn serve(mut commands: Commands) -> Result<()> {
             ("commit-beside-redb", &[count]) => node.commit_beside_redb(count).await?,
             ("commit-unwaited", &[count]) => node.commit_unwaited(count)?,
             ("commit-at-once", &[callers, each]) => vec![node.commit_at_once(callers, each).await?],
+            ("commit-until-shrunk", &[number]) => vec![node.commit_until_shrunk(number).await?],
             ("write-to-disk", &[rows, round]) => node.write_to_disk(rows, round).await?,
             ("leave", []) => node.cluster.leave().await.map(|_| vec![])?,
             ("file-bytes", []) => vec![std::fs::metadata(format!("{DIRECTORY}/rows.redb"))?.len()],
@@ -104,6 +105,22 @@ impl Durable {
             Ok(now() - began)
         };
         (0..count).map(commit).collect()
+    }
+
+    /// Puts one key again and again, until the file has half its length. Returns the longest wait for the disk.
+    async fn commit_until_shrunk(&self, number: u64) -> Result<u64> {
+        let first_bytes = self.disk()?.file_bytes;
+        let start = Instant::now();
+        let mut longest = 0;
+        let mut is_shrunk = false;
+        while !is_shrunk {
+            ensure!(start.elapsed() < TIMEOUT, "the file does not shrink");
+            is_shrunk = self.disk()?.file_bytes <= first_bytes / 2;
+            let began = now();
+            self.commit(number, 1).await?;
+            longest = longest.max(now() - began);
+        }
+        Ok(longest)
     }
 
     /// Returns the number of commits.

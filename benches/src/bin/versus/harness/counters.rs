@@ -38,7 +38,12 @@ pub(super) fn context_switches(processes: &[u32]) -> Result<BTreeMap<std::path::
 }
 
 pub(super) fn resident_bytes(process: u32) -> Result<u64> {
-    Ok(sum_fields(&std::fs::read_to_string(format!("/proc/{process}/status"))?, "VmRSS") * 1_024)
+    memory_bytes(process, "VmRSS")
+}
+
+/// A figure of memory in the file `status`.
+pub(super) fn memory_bytes(process: u32, name: &str) -> Result<u64> {
+    Ok(sum_fields(&std::fs::read_to_string(format!("/proc/{process}/status"))?, name) * 1_024)
 }
 
 pub(super) fn processor_nanoseconds(process: u32) -> Result<u64> {

@@ -1,8 +1,9 @@
 //! The nodes and servers of one side in one round.
 
+use std::path::PathBuf;
 use std::time::Instant;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use unisono::security::Key;
 
 use super::child::Scratch;
@@ -13,6 +14,7 @@ use crate::{TIMEOUT, apps};
 
 pub struct Fleet {
     pub nodes: Vec<Node>,
+    program: PathBuf,
     side: Side,
     app: &'static str,
     key: Key,
@@ -35,7 +37,13 @@ impl Fleet {
     pub fn launch(lab: &Lab, side: Side, app: &'static str, count: u64) -> Result<Self> {
         let (is_counting, key, directory) = (lab.is_counting, Key::generate()?, Scratch::create()?);
         let system_calls = if is_counting { SystemCalls::open().ok() } else { None };
-        let mut fleet = Self { nodes: vec![], side, app, key, servers: vec![], is_counting, system_calls, directory };
+        let (program, side) = match side {
+            Side::Baseline => (lab.baseline.clone().context("no baseline")?, Side::Unisono),
+            // Unlike the path of the program, this stays valid if the program is built again during a run.
+            _ => (PathBuf::from("/proc/self/exe"), side),
+        };
+        let mut fleet =
+            Self { nodes: vec![], program, side, app, key, servers: vec![], is_counting, system_calls, directory };
         if side.has_server() {
             fleet.add_server()?;
         }
@@ -52,7 +60,7 @@ impl Fleet {
     }
 
     pub fn add_node(&mut self) -> Result<()> {
-        self.nodes.push(Node::launch(self.app, self.side, &self.directory.0, &self.key)?);
+        self.nodes.push(Node::launch(&self.program, self.app, self.side, &self.directory.0, &self.key)?);
         Ok(())
     }
 

@@ -17,6 +17,8 @@ pub struct Lab {
     /// Whether system calls and allocations are counted. That takes time.
     pub is_counting: bool,
     pub is_smoke: bool,
+    /// The program of [`Side::Baseline`](crate::sides::Side::Baseline).
+    pub baseline: Option<std::path::PathBuf>,
 }
 
 impl Lab {

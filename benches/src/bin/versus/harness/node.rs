@@ -11,6 +11,7 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use unisono::security::Key;
 
 use super::child::{KillOnDrop, check_interruption};
+use super::counters::{memory_bytes, resident_bytes};
 use crate::sides::Side;
 use crate::sides::unisono::KEY_VARIABLE;
 use crate::{TIMEOUT, apps, now};
@@ -33,9 +34,8 @@ pub struct Node {
 
 impl Node {
     /// Returns when the application waits for commands.
-    pub(super) fn launch(app: &str, side: Side, directory: &Path, key: &Key) -> Result<Self> {
-        // Unlike the path of the program, this stays valid if the program is built again during a run.
-        let mut command = Command::new("/proc/self/exe");
+    pub(super) fn launch(program: &Path, app: &str, side: Side, directory: &Path, key: &Key) -> Result<Self> {
+        let mut command = Command::new(program);
         command
             .arg0("versus")
             .args([apps::FLAG, app, &side.to_string()])
@@ -83,6 +83,20 @@ impl Node {
 
     pub fn id(&self) -> u32 {
         self.child.0.id()
+    }
+
+    /// The most memory that was resident.
+    pub fn peak_bytes(&self) -> Result<u64> {
+        memory_bytes(self.id(), "VmHWM")
+    }
+
+    pub fn resident_bytes(&self) -> Result<u64> {
+        resident_bytes(self.id())
+    }
+
+    /// The resident memory without the code, which processes share.
+    pub fn private_bytes(&self) -> Result<u64> {
+        memory_bytes(self.id(), "RssAnon")
     }
 
     /// Sends SIGKILL, and returns when.

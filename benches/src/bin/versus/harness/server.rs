@@ -1,4 +1,4 @@
-//! Valkey, Redis or etcd on loopback.
+//! Valkey, Redis, etcd or NATS on loopback.
 
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::path::Path;
@@ -18,7 +18,11 @@ pub struct Server {
 
 /// The first program of this side that is installed, and what it prints as its version.
 fn find(side: Side) -> Option<(&'static str, String)> {
-    let programs: &[_] = if side == Side::Etcd { &["etcd"] } else { &["valkey-server", "redis-server"] };
+    let programs: &[_] = match side {
+        Side::Etcd => &["etcd"],
+        Side::Nats => &["nats-server"],
+        _ => &["valkey-server", "redis-server"],
+    };
     programs.iter().find_map(|program| {
         let output = Command::new(program).arg("--version").output().ok()?;
         Some((*program, String::from_utf8(output.stdout).ok()?))
@@ -34,7 +38,7 @@ impl Server {
     /// The name of the program and its version; `None` if it is not installed.
     pub fn version(side: Side) -> Option<String> {
         let (program, text) = find(side)?;
-        let number = text.split([' ', '=', '\n']).find(|word| word.starts_with(|it: char| it.is_ascii_digit()));
+        let number = text.split([' ', '=', '\n', 'v']).find(|word| word.starts_with(|it: char| it.is_ascii_digit()));
         Some(format!("`{program}` {}", number.unwrap_or("of an unknown version")))
     }
 
@@ -48,6 +52,8 @@ impl Server {
             command.args(["--listen-client-urls", &clients, "--advertise-client-urls", &clients]);
             command.args(["--listen-peer-urls", &peers, "--initial-advertise-peer-urls", &peers]);
             command.args(["--initial-cluster", &format!("default={peers}")]);
+        } else if side == Side::Nats {
+            command.args(["--addr", "127.0.0.1", "--port", &port.to_string()]);
         } else {
             command.args(["--bind", "127.0.0.1", "--port", &port.to_string(), "--save", ""]);
             // By default a slow subscriber is cut off, and a new replica waits 5 s and stores its copy in a file.

@@ -4,8 +4,8 @@ use crate::rounds::Line;
 use crate::row::Basis;
 use crate::sides::Side;
 
-/// The sides that are no variant of unisono, in the order of their columns.
-pub const OTHERS: [Side; 4] = [Side::Floor, Side::Chitchat, Side::Valkey, Side::Etcd];
+/// The sides that are no variant of unisono, in the order of the table.
+pub const OTHERS: [Side; 6] = [Side::Floor, Side::Valkey, Side::Chitchat, Side::Etcd, Side::Nats, Side::Ractor];
 
 pub struct Comparison {
     /// What unisono is compared with.

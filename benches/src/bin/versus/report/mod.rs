@@ -11,6 +11,7 @@ use std::path::Path;
 use anyhow::{Context, Result};
 
 use crate::rounds::Results;
+use crate::sides::Side;
 
 pub use table::tables;
 
@@ -19,10 +20,14 @@ const END: &str = "<!-- versus: end -->\n";
 const CHART: &str = "performance.svg";
 
 /// Replaces what is between the markers of `docs/performance.md`, and the chart beside it.
-pub fn write_page(results: &Results<'_>) -> Result<()> {
+/// The page has no figures of other commits.
+pub fn write_page(mut results: Results<'_>) -> Result<()> {
+    for line in &mut results.lines {
+        line.figures.remove(&Side::Baseline);
+    }
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/performance.md");
     let page = std::fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
-    let text = format!("\n![{}]({CHART})\n\n{}\n", chart::TITLE, table::page_tables(results));
+    let text = format!("\n![{}]({CHART})\n\n{}\n", chart::TITLE, table::page_tables(&results));
     std::fs::write(&path, splice(&page, &text).context("docs/performance.md lacks its markers")?)?;
     Ok(std::fs::write(path.with_file_name(CHART), chart::draw(&results.lines))?)
 }

@@ -2,7 +2,7 @@
 //!
 //! The terminal also shows aims and failures. The page is for users, and shows only what was measured.
 
-use super::comparison::{self, OTHERS};
+use super::comparison;
 use super::numbers::{number, quantity};
 use super::verdict::{Verdict, basis_name, bound};
 use crate::rounds::{Line, Results};
@@ -11,6 +11,9 @@ use crate::sides::Side;
 
 /// The variants of unisono share its column.
 const VARIANTS: [Side; 2] = [Side::NoThread, Side::Keyed];
+const OWN_COLUMNS: [Side; 2] = [Side::Floor, Side::Valkey];
+/// These are in few rows, and share a column.
+const RARE_SIDES: [Side; 5] = [Side::Chitchat, Side::Etcd, Side::Nats, Side::Ractor, Side::Baseline];
 
 /// The tables for the terminal.
 pub fn tables(results: &Results<'_>) -> String {
@@ -58,13 +61,17 @@ fn table<'a>(
     cell: fn(&Line<'_>, Side) -> Option<String>,
     last_cells: fn(&Line<'_>) -> Vec<String>,
 ) -> String {
-    let titles = [&["Word", "What", Side::Unisono.title()], &OTHERS.map(Side::title)[..], last_titles].concat();
+    let titles =
+        [&["Word", "What", Side::Unisono.title()], &OWN_COLUMNS.map(Side::title)[..], &["Others"], last_titles]
+            .concat();
     let mut text = format!("| {} |\n{}|\n", titles.join(" | "), "|---".repeat(titles.len()));
     for line in lines {
         let variants = VARIANTS.iter().filter_map(|side| Some(format!("{} {}", cell(line, *side)?, side.title())));
         let ours: Vec<_> = cell(line, Side::Unisono).into_iter().chain(variants).collect();
         let mut cells = vec![format!("`{}`", line.word), line.row.name.clone(), ours.join("; ")];
-        cells.extend(OTHERS.map(|side| cell(line, side).unwrap_or_default()));
+        cells.extend(OWN_COLUMNS.map(|side| cell(line, side).unwrap_or_default()));
+        let rare = RARE_SIDES.iter().filter_map(|side| Some(format!("{} {}", side.title(), cell(line, *side)?)));
+        cells.push(rare.collect::<Vec<_>>().join("; "));
         cells.extend(last_cells(line));
         text += &format!("| {} |\n", cells.join(" | "));
     }
@@ -140,7 +147,7 @@ mod tests {
             assert!(terminal.contains(word), "{terminal}");
             assert!(!page.contains(word), "{page}");
         }
-        assert!(page.ends_with("| `slow` | calls | 6 | 3 |  |  |  | 2 × floor |\n\n- a note\n"), "{page}");
+        assert!(page.ends_with("| `slow` | calls | 6 | 3 |  |  | 2 × floor |\n\n- a note\n"), "{page}");
     }
 
     #[test]

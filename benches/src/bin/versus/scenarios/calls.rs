@@ -4,28 +4,39 @@ use anyhow::Result;
 
 use crate::harness::{Fleet, Lab};
 use crate::row::{Aim, Figure, Scenario, Unit};
-use crate::sides::Side::{self, Floor, Keyed, NoThread, Valkey};
+use crate::sides::Side::{self, Baseline, Floor, Keyed, Nats, NoThread, Ractor, Valkey};
 
 const IN_FLIGHT: u64 = 64;
 
 pub fn all() -> Vec<Scenario> {
     let named_aim = Aim::at_most(1.15).times_reference("positions");
+    let others = [Floor, Valkey, Nats, Ractor];
     vec![
         Scenario::new("call-remote", |lab, side| one_at_a_time(lab, side, 2))
-            .beside(&[NoThread, Keyed, Floor, Valkey])
+            .beside(&others)
+            .beside(&[NoThread, Keyed, Baseline])
             .rounds(5)
             .row("call of a role on another node", Unit::Nanoseconds, &[Aim::at_most(1.8).times(Floor)]),
-        Scenario::new("call-rare", after_a_pause).beside(&[NoThread, Floor, Valkey]).row(
+        Scenario::new("call-rare", after_a_pause).beside(&others).beside(&[NoThread, Baseline]).row(
             "such a call after a pause of 25 ms",
             Unit::Nanoseconds,
+            &[Aim::at_most(1.3).times(Valkey)],
+        ),
+        Scenario::new("call-64", |lab, side| many_at_once(lab, side, "call-at-once"))
+            .beside(&others)
+            .beside(&[NoThread, Baseline])
+            .rounds(5)
+            .row(
+                "calls, 64 in flight",
+                Unit::PerSecond,
+                &[Aim::at_least(0.5).times(Valkey), Aim::at_least(2.5).times(Baseline)],
+            ),
+        Scenario::new("call-batch", |lab, side| many_at_once(lab, side, "call-in-batches")).beside(&others).row(
+            "calls, in batches of 64 from one task",
+            Unit::PerSecond,
             &[],
         ),
-        Scenario::new("call-64", in_flight).beside(&[NoThread, Floor, Valkey]).row(
-            "calls, 64 in flight",
-            Unit::PerSecond,
-            &[Aim::at_least(0.5).times(Valkey)],
-        ),
-        Scenario::new("call-local", |lab, side| one_at_a_time(lab, side, 1)).row(
+        Scenario::new("call-local", |lab, side| one_at_a_time(lab, side, 1)).beside(&[Baseline]).row(
             "call of a role on the same node",
             Unit::Nanoseconds,
             &[],
@@ -47,10 +58,15 @@ fn with_names(lab: &Lab, side: Side) -> Result<Vec<Figure>> {
     Ok(figures)
 }
 
-/// The last node is the caller, and has made its first calls. With a server, it is the only node.
+/// The last node is the caller, and has made its first calls. Valkey needs no other node, since it answers itself.
 fn start(lab: &Lab, side: Side, nodes: u64) -> Result<(Fleet, usize)> {
-    let mut fleet = Fleet::launch(lab, side, "calls", if side.has_server() { 1 } else { nodes })?;
-    fleet.join_one_by_one()?;
+    let mut fleet = Fleet::launch(lab, side, "calls", if side == Valkey { 1 } else { nodes })?;
+    if side == Nats {
+        let port = fleet.found()?;
+        fleet.nodes[1].ask(&format!("start {port} {port}"))?;
+    } else {
+        fleet.join_one_by_one()?;
+    }
     let caller = fleet.nodes.len() - 1;
     fleet.nodes[caller].ask("call 200 0")?;
     Ok((fleet, caller))
@@ -68,9 +84,9 @@ fn after_a_pause(lab: &Lab, side: Side) -> Result<Vec<Figure>> {
     Ok(vec![Figure::from(time).costing(cost)])
 }
 
-fn in_flight(lab: &Lab, side: Side) -> Result<Vec<Figure>> {
+fn many_at_once(lab: &Lab, side: Side, command: &str) -> Result<Vec<Figure>> {
     let ((mut fleet, caller), each) = (start(lab, side, 2)?, lab.size(1_000));
-    let command = format!("call-at-once {IN_FLIGHT} {each}");
+    let command = format!("{command} {IN_FLIGHT} {each}");
     let ([time], cost) = fleet.meter(IN_FLIGHT * each, |fleet| fleet.nodes[caller].ask_for(&command))?;
     Ok(vec![Figure::rate(IN_FLIGHT * each, time).costing(cost)])
 }

@@ -1,7 +1,7 @@
 //! Durable tables, beside tables in memory and beside redb alone.
 
 use anyhow::{Context, Result};
-use unisono_benches::KEYS;
+use unisono_benches::{KEYS, Key, Value};
 
 use super::MILLISECOND;
 use crate::harness::{Fleet, Lab};
@@ -14,7 +14,7 @@ const MANY_ROWS: u64 = 1_000_000;
 
 pub fn all() -> Vec<Scenario> {
     let (as_memory, as_pull) =
-        (Aim::at_most(1.3).times_reference("memory"), Aim::at_most(2.0).times_reference("a pull"));
+        (Aim::at_most(1.3).times_reference("memory"), Aim::at_most(1.2).times_reference("a pull"));
     let (as_redb, to_disk) = (Aim::at_most(1.5).times_reference("a commit of redb"), Aim::at_least(100_000.0));
     vec![
         Scenario::new("durable-put", puts)
@@ -30,10 +30,16 @@ pub fn all() -> Vec<Scenario> {
             .row("a million new keys to the disk", Unit::PerSecond, &[to_disk])
             .row("the same keys to the disk again", Unit::PerSecond, &[to_disk])
             .row("largest backlog of these keys", Unit::Count, &[Aim::at_most(MANY_ROWS as f64)])
-            .row("their file, with 80 MB of keys and values", Unit::Bytes, &[])
-            .row("their file after `leave`", Unit::Bytes, &[])
+            .row("their file right after that", Unit::Bytes, &[])
+            .row("their file once it has shrunk", Unit::Bytes, &[Aim::at_most(2.0).times_reference("keys and values")])
+            .row("longest put and `wait_durable` while it shrinks", Unit::Nanoseconds, &[])
             .row("start with a million rows", Unit::Nanoseconds, &[as_pull])
-            .row("start with a million rows: processor time", Unit::Nanoseconds, &[as_pull]),
+            .row("start with a million rows: processor time", Unit::Nanoseconds, &[as_pull])
+            .row(
+                "start with a million rows: peak memory",
+                Unit::Bytes,
+                &[Aim::at_most(1.15).times_reference("the pulled rows")],
+            ),
     ]
 }
 
@@ -75,16 +81,21 @@ fn many_rows(lab: &Lab, side: Side) -> Result<Vec<Figure>> {
     writer.ask("open")?;
     let [new, first_backlog] = writer.ask_for(&format!("write-to-disk {rows} 0"))?;
     let [again, second_backlog] = writer.ask_for(&format!("write-to-disk {rows} 1"))?;
-    let ([file], _, [file_left]) = (writer.ask_for("file-bytes")?, writer.ask("leave")?, writer.ask_for("file-bytes")?);
+    let [file] = writer.ask_for("file-bytes")?;
+    let [longest_commit] = writer.ask_for(&format!("commit-until-shrunk {rows}"))?;
+    writer.ask("leave")?;
+    let [shrunk_file] = writer.ask_for("file-bytes")?;
     drop(writer);
+    let row_bytes = rows as f64 * (size_of::<Key>() + size_of::<Value>()) as f64;
     let mut figures = vec![Figure::rate(rows, new), Figure::rate(rows, again)];
-    figures.extend([first_backlog.max(second_backlog), file, file_left].map(Figure::from));
+    figures.extend([first_backlog.max(second_backlog), file].map(Figure::from));
+    figures.extend([Figure::from(shrunk_file).against(row_bytes), longest_commit.into()]);
     figures.extend(starts(&mut fleet, rows)?);
     Ok(figures)
 }
 
 /// Starts a node from the data directory and a node that pulls, in turns. The processor time includes the sponsor's.
-fn starts(fleet: &mut Fleet, rows: u64) -> Result<[Figure; 2]> {
+fn starts(fleet: &mut Fleet, rows: u64) -> Result<[Figure; 3]> {
     let commands = ["open".into(), format!("start {}", fleet.found()?)];
     fleet.nodes[0].ask(&format!("put {rows} 1"))?;
     let mut samples = [vec![], vec![]];
@@ -95,12 +106,13 @@ fn starts(fleet: &mut Fleet, rows: u64) -> Result<[Figure; 2]> {
                 let began = now();
                 fleet.nodes[1].ask(command).map(|_| now() - began)
             })?;
-            samples.push([elapsed as f64, cost.processor_nanoseconds]);
             let mut node = fleet.nodes.remove(1);
+            let memory = if command == "open" { node.peak_bytes()? } else { node.resident_bytes()? };
+            samples.push([elapsed as f64, cost.processor_nanoseconds, memory as f64]);
             node.ask(&format!("check {rows} 1"))?;
             node.ask("leave")?;
         }
     }
     let usual = |side: usize, at: usize| median(samples[side].iter().map(|times| times[at])).expect("three samples");
-    Ok([0, 1].map(|at| Figure::new(usual(0, at)).against(usual(1, at))))
+    Ok([0, 1, 2].map(|at| Figure::new(usual(0, at)).against(usual(1, at))))
 }

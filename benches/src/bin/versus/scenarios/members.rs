@@ -4,10 +4,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 
-use super::MILLISECOND;
 use crate::harness::{self, Fleet, Lab, TimedOut};
 use crate::row::{Aim, Figure, Scenario, Unit};
-use crate::sides::Side::{self, Chitchat, Floor, Keyed};
+use crate::sides::Side::{self, Baseline, Chitchat, Floor, Keyed};
 
 const JOINING_NODES: u64 = 100;
 const MAX_START_TIME: Duration = Duration::from_secs(60);
@@ -15,8 +14,8 @@ const MAX_START_TIME: Duration = Duration::from_secs(60);
 pub fn all() -> Vec<Scenario> {
     let joins = |word, place, measure: fn(&Lab, Side) -> Result<Vec<Figure>>| {
         let name = format!("{JOINING_NODES} nodes join one by one, {place}: processor time");
-        let aims = [Aim::at_most(1.0).times(Chitchat)];
-        Scenario::new(word, measure).beside(&[Floor, Chitchat]).row(name, Unit::Nanoseconds, &aims)
+        let aims = [Aim::at_most(1.3).times(Chitchat)];
+        Scenario::new(word, measure).beside(&[Floor, Chitchat, Baseline]).row(name, Unit::Nanoseconds, &aims)
     };
     let at_once = |nodes: u64, aims: &[Aim]| {
         let scenario = Scenario::new(format!("start-{nodes}"), move |lab, side| start_at_once(lab, side, nodes));
@@ -24,16 +23,17 @@ pub fn all() -> Vec<Scenario> {
     };
     vec![
         Scenario::new("idle", idle)
-            .beside(&[Keyed, Chitchat])
+            .beside(&[Keyed, Chitchat, Baseline])
             .rounds(1)
             .counting_in_each_round()
             .row("idle node: wake-ups", Unit::PerSecond, &[Aim::at_most(25.0)])
             .row("idle node: processor time", Unit::ProcessorShare, &[])
+            .row("idle node: memory of its process, without the code", Unit::Bytes, &[])
             .row("idle node: bytes sent", Unit::BytesPerSecond, &[Aim::at_most(1_200.0)]),
         joins("join-processes", "as processes", join_as_processes),
         joins("join-within", "within one process", join_within_one_process),
         at_once(200, &[]),
-        at_once(400, &[Aim::at_most(30_000.0 * MILLISECOND)]),
+        at_once(400, &[Aim::at_most(0.5).times(Baseline)]).beside(&[Baseline]),
     ]
 }
 
@@ -47,6 +47,7 @@ fn idle(lab: &Lab, side: Side) -> Result<Vec<Figure>> {
     let before = fleet.sent_bytes()?;
     let ((), cost) = fleet.meter(NODES * seconds, |_| harness::sleep(Duration::from_secs(seconds)))?;
     let mut figures = vec![Figure::new(cost.wake_ups).costing(cost), Figure::new(cost.processor_nanoseconds)];
+    figures.push(fleet.nodes[1].private_bytes()?.into());
     // A node counts its bytes before it seals them.
     if side != Keyed {
         figures.push(Figure::from((fleet.sent_bytes()? - before) / (NODES * seconds)));

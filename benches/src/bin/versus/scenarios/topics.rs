@@ -1,20 +1,20 @@
-//! Messages of a topic from one node to two others, beside `PUBLISH` of Valkey.
+//! Messages of a topic from one node to two others, beside Valkey, NATS and a process group of ractor.
 
 use anyhow::{Context, Result};
 
 use super::delivery::Delivery;
 use crate::harness::{Fleet, Lab};
 use crate::row::{Aim, Figure, Scenario, Unit};
-use crate::sides::Side::{self, Valkey};
+use crate::sides::Side::{self, Nats, Ractor, Valkey};
 
 pub fn all() -> Vec<Scenario> {
     vec![
-        Scenario::new("topic-delay", delay).beside(&[Valkey]).rounds(5).row(
+        Scenario::new("topic-delay", delay).beside(&[Valkey, Nats, Ractor]).rounds(5).row(
             "a message reaches both subscribers",
             Unit::Nanoseconds,
             &[Aim::at_most(1.0).times(Valkey)],
         ),
-        Scenario::new("topic-rate", rate).beside(&[Valkey]).row(
+        Scenario::new("topic-rate", rate).beside(&[Valkey, Nats, Ractor]).row(
             "messages delivered",
             Unit::PerSecond,
             &[Aim::at_least(1.0).times(Valkey)],

@@ -6,6 +6,9 @@ pub mod etcd;
 pub mod floor;
 mod http;
 pub mod multiplexer;
+pub mod nats;
+#[cfg(feature = "ractor")]
+pub mod ractor;
 pub mod resp;
 pub mod unisono;
 pub mod valkey;
@@ -25,15 +28,29 @@ pub enum Side {
     NoThread,
     /// unisono with a key.
     Keyed,
+    /// unisono in another build of this program.
+    Baseline,
     Floor,
     Chitchat,
     Valkey,
     Etcd,
+    Nats,
+    Ractor,
 }
 
 impl Side {
-    pub const ALL: [Self; 7] =
-        [Self::Unisono, Self::NoThread, Self::Keyed, Self::Floor, Self::Chitchat, Self::Valkey, Self::Etcd];
+    pub const ALL: [Self; 10] = [
+        Self::Unisono,
+        Self::NoThread,
+        Self::Keyed,
+        Self::Baseline,
+        Self::Floor,
+        Self::Chitchat,
+        Self::Valkey,
+        Self::Etcd,
+        Self::Nats,
+        Self::Ractor,
+    ];
 
     /// Its word on the command line, and its name in a table.
     fn names(self) -> (&'static str, &'static str) {
@@ -41,10 +58,13 @@ impl Side {
             Self::Unisono => ("unisono", "unisono"),
             Self::NoThread => ("no-thread", "without the own thread"),
             Self::Keyed => ("keyed", "with a key"),
+            Self::Baseline => ("baseline", "baseline"),
             Self::Floor => ("floor", "floor"),
             Self::Chitchat => ("chitchat", "chitchat"),
             Self::Valkey => ("valkey", "Valkey"),
             Self::Etcd => ("etcd", "etcd"),
+            Self::Nats => ("nats", "NATS"),
+            Self::Ractor => ("ractor", "ractor_cluster"),
         }
     }
 
@@ -53,7 +73,7 @@ impl Side {
     }
 
     pub fn has_server(self) -> bool {
-        matches!(self, Self::Valkey | Self::Etcd)
+        matches!(self, Self::Valkey | Self::Etcd | Self::Nats)
     }
 }
 

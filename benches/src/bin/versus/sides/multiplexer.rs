@@ -22,9 +22,13 @@ pub struct Multiplexer(mpsc::UnboundedSender<Call>);
 
 impl Multiplexer {
     pub async fn connect(port: u16, codec: Codec) -> Result<Self> {
+        Ok(Self::new(Connection::open(port).await?, codec))
+    }
+
+    pub fn new(connection: Connection, codec: Codec) -> Self {
         let (sender, calls) = mpsc::unbounded_channel();
-        tokio::spawn(exchange(Connection::open(port).await?, codec, calls));
-        Ok(Self(sender))
+        tokio::spawn(exchange(connection, codec, calls));
+        Self(sender)
     }
 
     pub async fn call(&self, number: u64) -> Result<u64> {
