@@ -39,7 +39,9 @@ pub fn all() -> Vec<Scenario> {
                 "start with a million rows: peak memory",
                 Unit::Bytes,
                 &[Aim::at_most(1.15).times_reference("the pulled rows")],
-            ),
+            )
+            .row("that start beside a member with the same rows", Unit::Nanoseconds, &[])
+            .row("that start beside a member: peak memory", Unit::Bytes, &[]),
     ]
 }
 
@@ -91,6 +93,7 @@ fn many_rows(lab: &Lab, side: Side) -> Result<Vec<Figure>> {
     figures.extend([first_backlog.max(second_backlog), file].map(Figure::from));
     figures.extend([Figure::from(shrunk_file).against(row_bytes), longest_commit.into()]);
     figures.extend(starts(&mut fleet, rows)?);
+    figures.extend(rejoin(&mut fleet, rows)?);
     Ok(figures)
 }
 
@@ -115,4 +118,21 @@ fn starts(fleet: &mut Fleet, rows: u64) -> Result<[Figure; 3]> {
     }
     let usual = |side: usize, at: usize| median(samples[side].iter().map(|times| times[at])).expect("three samples");
     Ok([0, 1, 2].map(|at| Figure::new(usual(0, at)).against(usual(1, at))))
+}
+
+/// The node holds the rows of its disk while it pulls those of its sponsor.
+fn rejoin(fleet: &mut Fleet, rows: u64) -> Result<[Figure; 2]> {
+    fleet.nodes.clear();
+    for _ in 0..3 {
+        fleet.add_node()?;
+    }
+    let [former, member, restarted] = &mut fleet.nodes[..] else { unreachable!("there are three") };
+    let [port] = former.ask_for("open")?;
+    let [port] = member.ask_for(&format!("start {port}"))?;
+    former.ask("leave")?;
+    let began = now();
+    restarted.ask(&format!("open {port}"))?;
+    let figures = [now() - began, restarted.peak_bytes()?].map(Figure::from);
+    restarted.ask(&format!("check {rows} 1"))?;
+    Ok(figures)
 }
