@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::data_file::{DataFile, DataFileError, FileCopy};
 use super::volume::Volume;
+use crate::crdt::Record;
 use crate::store::DiskChanges;
 use crate::text::Escaped;
 use crate::time::ExponentialBackoff;
@@ -15,8 +16,9 @@ use crate::time::ExponentialBackoff;
 /// A file with less free room than this is left alone.
 const SLACK_BYTES: u64 = 1 << 20;
 
-/// A commit with more rows ends the compaction: such commits need the free room, and the time of the writer.
+/// A larger commit ends the compaction: such commits need the free room, and would make its steps long.
 const MAX_ROWS_PER_COMMIT: usize = 4_096;
+const MAX_BYTES_PER_COMMIT: usize = 4 << 20;
 /// The time after such a commit in which no compaction begins.
 const PAUSE_AFTER_LARGE_COMMIT: Duration = Duration::from_secs(1);
 
@@ -32,8 +34,10 @@ pub(super) struct Compaction {
     copy: Option<FileCopy>,
     /// Whether the file was too long after the last commit.
     is_wanted: bool,
-    /// Whether a large or a failed commit has come since the last round that succeeded.
+    /// Whether a large commit has come since the last call of [`advance`](Self::advance).
     is_interrupted: bool,
+    /// By how much the last copy was longer than its rows. Large rows leave up to half of their pages empty.
+    overhead_bytes: u64,
     /// No step is taken before this. `None` until the first commit, since the file may still be set aside.
     not_before: Option<Instant>,
     pauses: ExponentialBackoff,
@@ -45,6 +49,7 @@ impl Compaction {
             copy: None,
             is_wanted: false,
             is_interrupted: false,
+            overhead_bytes: 0,
             not_before: None,
             pauses: ExponentialBackoff::new(MIN_PAUSE, MAX_PAUSE),
         }
@@ -60,9 +65,9 @@ impl Compaction {
 
     /// Call this before each commit.
     pub(super) fn note_changes(&mut self, volume: &dyn Volume, changes: &[Option<DiskChanges>; 2]) {
-        let is_large = |changes: &DiskChanges| changes.replaces_all || changes.rows.len() > MAX_ROWS_PER_COMMIT;
         if changes.iter().flatten().any(is_large) {
             self.cancel(volume);
+            self.is_interrupted = true;
         } else if let Some(copy) = &mut self.copy {
             copy.note_changes(changes);
         }
@@ -71,44 +76,34 @@ impl Compaction {
         }
     }
 
+    pub(super) fn has_copy(&self) -> bool {
+        self.copy.is_some()
+    }
+
     /// Deletes the copy, if there is one.
     pub(super) fn cancel(&mut self, volume: &dyn Volume) {
         if self.copy.take().is_some() {
             volume.discard_new_file();
         }
         self.is_wanted = false;
-        self.is_interrupted = true;
     }
 
     /// Takes a step if one is due. Call this after each round that has succeeded. Returns whether a closed copy is
     /// ready to replace the file.
-    pub(super) fn advance(&mut self, volume: &dyn Volume, file: &DataFile, file_bytes: u64) -> bool {
-        let Some(not_before) = &mut self.not_before else { return false };
+    pub(super) fn advance(
+        &mut self,
+        volume: &dyn Volume,
+        file: &DataFile,
+        file_bytes: u64,
+    ) -> Result<bool, DataFileError> {
+        let Some(not_before) = &mut self.not_before else { return Ok(false) };
         if std::mem::take(&mut self.is_interrupted) {
             *not_before = (*not_before).max(Instant::now() + PAUSE_AFTER_LARGE_COMMIT);
         }
-        self.is_wanted = self.copy.is_some() || file_bytes > max_file_bytes(file.row_bytes());
+        self.is_wanted = self.copy.is_some() || file_bytes > max_file_bytes(file.row_bytes(), self.overhead_bytes);
         if !self.is_wanted || Instant::now() < *not_before {
-            return false;
+            return Ok(false);
         }
-        let is_complete = match self.step(volume, file) {
-            Ok(false) => return false,
-            Ok(true) => {
-                self.pauses.reset();
-                true
-            }
-            Err(why) => {
-                tracing::warn!(why = %Escaped(&why), "the data file cannot be compacted now");
-                volume.discard_new_file();
-                false
-            }
-        };
-        self.not_before = Some(Instant::now() + self.pauses.next_pause());
-        is_complete
-    }
-
-    /// Leaves a copy only if that is incomplete and sound.
-    fn step(&mut self, volume: &dyn Volume, file: &DataFile) -> Result<bool, DataFileError> {
         let mut copy = match self.copy.take() {
             Some(copy) => copy,
             None => FileCopy::create(volume)?,
@@ -120,9 +115,32 @@ impl Compaction {
         copy.close()?;
         Ok(true)
     }
+
+    /// The copy has become this data file.
+    pub(super) fn on_replaced(&mut self, file: &DataFile, file_bytes: u64) {
+        self.overhead_bytes = file_bytes.saturating_sub(file.row_bytes());
+        self.pauses.reset();
+        self.not_before = Some(Instant::now() + self.pauses.next_pause());
+    }
+
+    /// A step or the replacement has failed, or a commit beside the copy.
+    pub(super) fn on_failure(&mut self, volume: &dyn Volume, why: &DataFileError) {
+        tracing::warn!(why = %Escaped(why), "the data file cannot be compacted now");
+        self.copy = None;
+        volume.discard_new_file();
+        self.not_before = Some(Instant::now() + self.pauses.next_pause());
+    }
 }
 
-/// redb doubles a file that needs one more page, so twice the rows is no sign of waste.
-fn max_file_bytes(row_bytes: u64) -> u64 {
-    row_bytes.saturating_mul(5) / 2 + SLACK_BYTES
+fn is_large(changes: &DiskChanges) -> bool {
+    let records = changes.rows.iter().filter_map(|(_, _, record)| record.as_ref());
+    changes.replaces_all
+        || changes.rows.len() > MAX_ROWS_PER_COMMIT
+        || records.map(Record::key_value_len).sum::<usize>() > MAX_BYTES_PER_COMMIT
+}
+
+/// redb doubles a file that needs one more page, so twice the length of a copy is no sign of waste.
+fn max_file_bytes(row_bytes: u64, overhead_bytes: u64) -> u64 {
+    let copy_bytes = row_bytes + overhead_bytes.min(row_bytes);
+    copy_bytes.saturating_mul(5) / 2 + SLACK_BYTES
 }

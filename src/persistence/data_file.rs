@@ -71,7 +71,7 @@ pub(super) struct FileState {
 #[derive(Clone, Copy, Debug, Default)]
 struct RowTotals {
     hash_sum: u64,
-    /// The room that they take in full pages.
+    /// The room that they take within pages.
     bytes: u64,
 }
 
@@ -159,7 +159,7 @@ impl DataFile {
         (!self.is_in_doubt).then(|| self.state.clone())
     }
 
-    /// The room that the rows would take in full pages.
+    /// The room that the rows take within pages.
     pub(super) fn row_bytes(&self) -> u64 {
         self.row_bytes.iter().sum()
     }

@@ -22,6 +22,8 @@ mod error;
 #[cfg(feature = "storage")]
 mod full_disk;
 #[cfg(feature = "storage")]
+mod opened_volume;
+#[cfg(feature = "storage")]
 mod redb_version;
 #[cfg(feature = "storage")]
 mod reserve;
@@ -40,6 +42,8 @@ pub use directory::Directory;
 pub use disk::{Disk, FlushError, StorageStatus};
 pub use error::StorageError;
 #[cfg(feature = "storage")]
+pub use opened_volume::OpenedVolume;
+#[cfg(feature = "storage")]
 pub use volume::Volume;
 #[cfg(feature = "storage")]
-pub use writer::{DiskWriter, OpenedVolume};
+pub use writer::DiskWriter;

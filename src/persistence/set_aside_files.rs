@@ -1,6 +1,6 @@
 //! Finds the data files that were set aside. Their names are the only record, so deleting a file ends its finding.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::disk::Disk;
@@ -41,4 +41,9 @@ fn is_set_aside(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let parts = name.strip_suffix(".redb").and_then(|stem| stem.split_once('-'));
     matches!(parts, Some(("stale" | "damaged", number)) if number.parse::<u64>().is_ok())
+}
+
+/// Events and recordings can hold only paths that are valid Unicode.
+pub(super) fn as_unicode(path: PathBuf) -> PathBuf {
+    path.to_string_lossy().into_owned().into()
 }

@@ -1,4 +1,4 @@
-//! Loads a data file when its node starts, and then commits the changes of the store to it.
+//! Commits the changes of the store to a data file.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -7,17 +7,13 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::compaction::Compaction;
-use super::config::StorageConfig;
-use super::data_file::{DataFile, DataFileError, FORMAT, FileState, Owner};
+use super::data_file::{DataFile, DataFileError, FileState, Owner};
 use super::disk::Disk;
-use super::error::StorageError;
 use super::full_disk::commit_to_full_disk;
-use super::set_aside_files;
+use super::set_aside_files::{self, as_unicode};
 use super::volume::Volume;
-use crate::engine::{DiskInput, DiskSummary, Event, SetAsideReason};
-use crate::id::ReplicaId;
-use crate::store::{Checkpoint, LoadedRows, Row, Store, TypeChange};
-use crate::text::Escaped;
+use crate::engine::{Event, SetAsideReason};
+use crate::store::{Store, TypeChange};
 use crate::time::{ExponentialBackoff, Now};
 
 /// How long changes are collected for one commit, unless a caller waits.
@@ -26,128 +22,6 @@ const COMMIT_DELAY: Duration = Duration::from_millis(5);
 /// The first and the longest pause after a commit that failed.
 const MIN_RETRY_PAUSE: Duration = Duration::from_millis(100);
 const MAX_RETRY_PAUSE: Duration = Duration::from_secs(5);
-
-/// About how many bytes of rows one input of the engine has. A recording holds each input as one step.
-const INPUT_BYTES: usize = 256 << 10;
-
-/// A data file that has passed all checks, with its content.
-#[derive(Debug)]
-pub struct OpenedVolume {
-    volume: Box<dyn Volume>,
-    file: DataFile,
-    rows: [LoadedRows; 2],
-    summary: DiskSummary,
-}
-
-impl OpenedVolume {
-    /// Reads a volume for a node of this cluster. A file that is damaged is set aside. Blocks.
-    ///
-    /// # Errors
-    /// [`StorageError`].
-    pub fn open(volume: Box<dyn Volume>, cluster: &str, config: &StorageConfig) -> Result<Self, StorageError> {
-        let path = volume.path().to_owned();
-        let io_error = |why| StorageError::Io { path: path.clone(), why };
-        let mut set_aside = None;
-        loop {
-            let reason = match DataFile::open(&*volume).and_then(|mut file| Ok((file.read_rows()?, file))) {
-                Ok((rows, file)) => {
-                    if let Some(owner) = file.owner().filter(|owner| owner.cluster != cluster) {
-                        return Err(StorageError::OtherCluster { path, cluster: owner.cluster.clone() });
-                    }
-                    let [mut checkpoint, local_checkpoint] = file.checkpoints().clone();
-                    if let Some(checkpoint) = checkpoint.as_mut().filter(|_| config.detach) {
-                        checkpoint.addresses.clear();
-                    }
-                    volume.claim().map_err(io_error)?;
-                    volume.discard_new_file();
-                    let adopt_stale = config.adopt_stale;
-                    let summary =
-                        DiskSummary { checkpoint, local_checkpoint, adopt_stale, set_aside, ..DiskSummary::default() };
-                    return Ok(Self { volume, file, rows, summary });
-                }
-                Err(DataFileError::Damaged(why)) if set_aside.is_none() => SetAsideReason::Damaged { why },
-                Err(DataFileError::Damaged(why)) => return Err(io_error(std::io::Error::other(why))),
-                Err(DataFileError::Io(why)) => return Err(io_error(why)),
-                Err(DataFileError::NewerFormat(format)) => {
-                    return Err(StorageError::NewerFormat { path, format, supported: FORMAT });
-                }
-            };
-            let kept = volume.set_aside("damaged").map(as_unicode).map_err(io_error)?;
-            // The event follows when the node is ready, but its start may still fail.
-            tracing::warn!("the data file is renamed to {kept:?}, because {}", Escaped(&reason));
-            set_aside = Some((kept, reason));
-        }
-    }
-
-    /// The replica id for the node, made of a random one. Of nodes that start together, the lowest id founds the
-    /// cluster. So the id begins with the logarithm of the age of the disk, and keeps 54 random bits.
-    pub fn replica_id(&self, random: ReplicaId, now: Now) -> ReplicaId {
-        match &self.summary.checkpoint {
-            Some(checkpoint) => {
-                let age = age_of(checkpoint, now).as_secs().max(1).ilog2().min(31);
-                ReplicaId((u64::from(age) << 54) | (random.0 >> 10))
-            }
-            None => ReplicaId(random.0 | (1 << 63)),
-        }
-    }
-
-    /// Splits this into the first inputs of the engine of a node, and the writer for its store.
-    pub fn attach(self, owner: Owner, store: Arc<Store>) -> (impl Iterator<Item = DiskInput> + use<>, DiskWriter) {
-        let Self { volume, file, rows: [replicated, local], mut summary } = self;
-        summary.is_own = file.owner() == Some(&owner);
-        summary.owner = file.owner().map(|owner| owner.node.clone());
-        // All copies of a directory of release 0.1.1 get the same id.
-        let inherited = summary.owner.as_ref().map(|node| xxhash_rust::xxh3::xxh3_64(node.as_bytes()));
-        let directory = file.directory.or(inherited).unwrap_or(store.replica().0);
-        summary.directory = Some(directory);
-        let disk = Arc::<Disk>::default();
-        disk.progress.send_modify(|progress| {
-            progress.status.data_dir = volume.path().to_owned();
-            progress.status.file_bytes = volume.file_bytes();
-            progress.status.set_aside.clone_from(&summary.set_aside);
-        });
-        set_aside_files::list(&*volume, &disk);
-        for (store, types) in [&store, store.unsent()].into_iter().zip(&file.types) {
-            store.load_types(types.clone());
-            let disk = Arc::clone(&disk);
-            store.on_disk_changes(Arc::new(move || disk.changed.notify_one()));
-        }
-        let rows = in_batches(replicated).map(DiskInput::Rows).chain(in_batches(local).map(DiskInput::LocalRows));
-        let inputs = rows.chain([DiskInput::End(Box::new(summary))]);
-        let (file, volume) = (Some(file), Some(volume));
-        (
-            inputs,
-            DiskWriter {
-                file,
-                synced: None,
-                volume,
-                is_creating: false,
-                is_full: false,
-                compaction: Compaction::new(),
-                owner,
-                directory,
-                store,
-                disk,
-            },
-        )
-    }
-}
-
-fn age_of(checkpoint: &Checkpoint, now: Now) -> Duration {
-    Duration::from_millis(now.wall_ms.saturating_sub(checkpoint.stamp.as_millis()))
-}
-
-fn in_batches(rows: LoadedRows) -> impl Iterator<Item = Vec<Row>> {
-    let mut rows = rows.into_rows();
-    std::iter::from_fn(move || {
-        let (mut batch, mut bytes) = (Vec::new(), 0);
-        while let Some(row) = (bytes < INPUT_BYTES).then(|| rows.next()).flatten() {
-            bytes += row.max_encoded_bytes();
-            batch.push(row);
-        }
-        (!batch.is_empty()).then_some(batch)
-    })
-}
 
 /// Commits the changes of a store. Dropping it closes the file and frees the volume.
 #[derive(Debug)]
@@ -170,6 +44,28 @@ pub struct DiskWriter {
 }
 
 impl DiskWriter {
+    pub(super) fn new(
+        file: DataFile,
+        volume: Box<dyn Volume>,
+        owner: Owner,
+        directory: u64,
+        store: Arc<Store>,
+        disk: Arc<Disk>,
+    ) -> Self {
+        Self {
+            file: Some(file),
+            synced: None,
+            volume: Some(volume),
+            is_creating: false,
+            is_full: false,
+            compaction: Compaction::new(),
+            owner,
+            directory,
+            store,
+            disk,
+        }
+    }
+
     /// The handle for the node.
     pub fn disk(&self) -> Arc<Disk> {
         Arc::clone(&self.disk)
@@ -223,7 +119,18 @@ impl DiskWriter {
             progress.behind_since.get_or_insert_with(Instant::now);
             false
         });
-        let result = self.commit(now, emit);
+        let mut result = self.commit(now, emit);
+        if let (Err(why), Some(volume)) = (&result, self.volume.as_deref())
+            && self.compaction.has_copy()
+        {
+            self.compaction.on_failure(volume, why);
+            // The copy may have taken the room.
+            if why.is_disk_full() {
+                self.close_file();
+                self.rewrite_all();
+                result = self.commit(now, emit);
+            }
+        }
         self.is_full = result.as_ref().is_err_and(DataFileError::is_disk_full);
         let result = result.map_err(|error| error.to_string());
         if result.is_err() {
@@ -297,19 +204,29 @@ impl DiskWriter {
 
     /// Takes a step of the compaction, if one is due.
     fn compact(&mut self) {
-        let Some(volume) = self.volume.as_deref() else { return };
-        let file_bytes = self.disk.progress.borrow().status.file_bytes;
-        let Some(file) = self.file.take_if(|file| self.compaction.advance(volume, file, file_bytes)) else { return };
-        self.synced = file.synced_state();
-        self.file = file.replace_by_copy(volume).ok();
-        let file_bytes = volume.file_bytes();
-        self.disk.progress.send_modify(|progress| progress.status.file_bytes = file_bytes);
-        if self.file.is_none() {
-            // The next round opens whichever file has the name, or reports why it cannot.
-            volume.discard_new_file();
+        let Err(why) = self.advance_compaction() else { return };
+        if let Some(volume) = self.volume.as_deref() {
+            self.compaction.on_failure(volume, &why);
+        }
+        if self.file.is_none() || matches!(why, DataFileError::Damaged(_)) {
+            // The next round checks whichever file has the name, while the store still has all rows.
+            self.close_file();
             self.rewrite_all();
             self.disk.changed.notify_one();
         }
+    }
+
+    fn advance_compaction(&mut self) -> Result<(), DataFileError> {
+        let (Some(volume), Some(file)) = (self.volume.as_deref(), &self.file) else { return Ok(()) };
+        let file_bytes = self.disk.progress.borrow().status.file_bytes;
+        let is_complete = self.compaction.advance(volume, file, file_bytes)?;
+        let Some(file) = self.file.take_if(|_| is_complete) else { return Ok(()) };
+        self.synced = file.synced_state();
+        let file = self.file.insert(file.replace_by_copy(volume)?);
+        let file_bytes = volume.file_bytes();
+        self.compaction.on_replaced(file, file_bytes);
+        self.disk.progress.send_modify(|progress| progress.status.file_bytes = file_bytes);
+        Ok(())
     }
 
     fn close_file(&mut self) {
@@ -368,15 +285,11 @@ impl Drop for DiskWriter {
     }
 }
 
-/// Events and recordings can hold only paths that are valid Unicode.
-fn as_unicode(path: std::path::PathBuf) -> std::path::PathBuf {
-    path.to_string_lossy().into_owned().into()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::persistence::Directory;
+    use crate::id::ReplicaId;
+    use crate::persistence::{Directory, OpenedVolume, StorageConfig};
     use crate::store::StoreConfig;
 
     #[test]

@@ -42,9 +42,11 @@ pub(crate) async fn flush_and_unplug(cluster: &TestCluster, names: &[&str]) {
 pub(crate) async fn leave_file_mostly_free(node: &Cluster, rows: u32, kept: u32) {
     let ballast = node.table::<u32, Lww<String>>(TableConfig::new("ballast").local().durable()).unwrap();
     let text = "x".repeat(60_000);
-    // Trials do this on bad disks, too.
-    let _ = ballast.insert_many((0..rows).map(|key| (key, text.clone())));
-    let _ = node.wait_durable(SECOND).await;
+    // Trials do this on bad disks, too. A large commit would postpone the compaction.
+    for first in (0..rows).step_by(40) {
+        let _ = ballast.insert_many((first..rows).take(40).map(|key| (key, text.clone())));
+        let _ = node.wait_durable(SECOND).await;
+    }
     let _ = ballast.remove_many(&(kept..rows).collect::<Vec<_>>());
     let _ = node.wait_durable(SECOND).await;
 }

@@ -227,7 +227,7 @@ impl Engine {
             }
             DatagramMessage::TokenQuery { nonce } => transport.on_token_query(cx, members, sender, nonce),
             DatagramMessage::TokenAnswer { nonce, token } => {
-                transport.admission_tokens.on_answer(cx, sender, nonce, token)
+                transport.admission_tokens.on_answer(cx, sender, nonce, token);
             }
             DatagramMessage::ConnectionRefused(about) => members.watchers.on_connect_refusal_report(now, sender, about),
             DatagramMessage::CheckMember(about) => members.watchers.on_liveness_check_request(now, sender, about),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use unisono::storage::SetAsideReason;
 use unisono::testkit::{DiskFault, Rng, TestCluster};
 use unisono::{Cluster, Lww, Table, TableConfig};
 
@@ -134,6 +135,8 @@ fn a_failed_commit_and_a_leave_end_a_compaction() {
         assert!(node.wait_durable(LONG).await.is_err());
         assert!(!is_compacting(&cluster, "n1"));
         cluster.disk("n1").repair();
+        cluster.advance(59 * SECOND).await;
+        assert!(file_bytes(&node) > MAX_COMPACT_BYTES, "the next attempt has not waited");
         while !is_compacting(&cluster, "n1") {
             cluster.advance(TICK).await;
         }
@@ -156,5 +159,59 @@ fn large_commits_postpone_a_compaction() {
         }
         cluster.advance(SECOND).await;
         assert!(file_bytes(&node) < MAX_COMPACT_BYTES);
+    });
+}
+
+#[test]
+fn a_copy_that_fills_the_disk_gives_way_to_a_commit() {
+    TestCluster::run(1, |cluster| async move {
+        let node = start_compacting_node(&cluster).await;
+        cluster.disk("n1").set_fault(DiskFault::FilledByCopy);
+        write(&node, 0, 1);
+        node.wait_durable(LONG).await.unwrap();
+        assert!(!is_compacting(&cluster, "n1"));
+        assert_eq!(node.storage().unwrap().failures, 0);
+        cluster.unplug("n1");
+        cluster.disk("n1").repair();
+        assert_eq!(rounds(&start(&cluster, "n1").await)[&0], 1);
+    });
+}
+
+#[test]
+fn rows_that_fill_half_a_page_are_not_copied_again_and_again() {
+    TestCluster::run(1, |cluster| async move {
+        let node = start(&cluster, "n1").await;
+        let insert = |key| texts(&node).insert(&key, &(0, "x".repeat(2_100))).unwrap();
+        for key in 0..1_500 {
+            insert(key);
+        }
+        let mut compactions = 0;
+        for minute in 0..6 {
+            for key in 0..100 {
+                insert(2_000 + 100 * minute + key);
+            }
+            node.wait_durable(LONG).await.unwrap();
+            let before = file_bytes(&node);
+            cluster.advance(61 * SECOND).await;
+            compactions += u32::from(file_bytes(&node) < before * 2 / 3);
+        }
+        assert!(compactions <= 2, "{compactions}");
+    });
+}
+
+#[test]
+fn damage_that_a_compaction_finds_is_repaired_from_memory() {
+    TestCluster::run(1, |cluster| async move {
+        let node = start(&cluster, "n1").await;
+        write(&node, 0, 1);
+        // The rows that stay are more than the cache holds.
+        leave_file_mostly_free(&node, 600, 200).await;
+        for _ in 0..30 {
+            cluster.disk("n1").flip_byte();
+        }
+        cluster.advance(5 * SECOND).await;
+        assert!(matches!(node.storage().unwrap().set_aside, Some((_, SetAsideReason::Damaged { .. }))));
+        flush_and_unplug(&cluster, &["n1"]).await;
+        assert_eq!(rounds(&start(&cluster, "n1").await), [(0, 1)].into());
     });
 }

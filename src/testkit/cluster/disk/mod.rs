@@ -72,6 +72,9 @@ pub enum DiskFault {
     Failing,
     /// A running node completes no commit, and gets no error.
     Stuck,
+    /// Each write to the data file fails for lack of space, while a compaction has its copy on the disk.
+    #[doc(hidden)]
+    FilledByCopy,
 }
 
 /// A copy of all files of a [`SimulatedDisk`]. The default has no files.

@@ -37,7 +37,9 @@ impl SimulatedVolume {
 
     fn change(&self, change: FileChange) -> io::Result<()> {
         self.with_disk(|disk, path| {
-            if disk.fault == Some(DiskFault::Full) {
+            let has_copy =
+                || self.file_name == DATA_FILE && disk.files.contains_key(&self.directory.join(NEW_DATA_FILE));
+            if disk.fault == Some(DiskFault::Full) || (disk.fault == Some(DiskFault::FilledByCopy) && has_copy()) {
                 return Err(io::ErrorKind::StorageFull.into());
             }
             disk.files.entry(path).or_default().change(change);
