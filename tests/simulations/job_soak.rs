@@ -29,12 +29,14 @@ fn ten_jobs_a_second_leave_memory_and_disks_flat() {
         let larry = cluster.start("larry", move |builder| setup(builder).data_dir("/data")).await.unwrap();
         cluster.settle().await.unwrap();
         let jobs = larry.jobs::<u64>("work").unwrap();
-        let mut ticks = tokio::time::interval(Duration::from_millis(1_000 / JOBS_PER_SECOND));
+        let mut next_job_at = tokio::time::Instant::now();
         // The most rows with tombstones, and bytes on the disk, in each quarter of the time.
         let mut peaks = [[0; 2]; 4];
         for peak in &mut peaks {
             for job in 0..seconds * JOBS_PER_SECOND / 4 {
-                ticks.tick().await;
+                // A body that waits in any other way for a day counts as hanging.
+                cluster.advance(next_job_at - tokio::time::Instant::now()).await;
+                next_job_at += Duration::from_millis(1_000 / JOBS_PER_SECOND);
                 jobs.enqueue(&job).await.unwrap();
                 if job % 50 == 0 {
                     let stats = store_of(&cluster, "larry").stats();
