@@ -20,7 +20,7 @@ use crate::wire::{self, Malformed};
 /// A stream is closed after this time without traffic.
 const IDLE_MESSAGE_STREAM_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The list for the messages of a frame begins with room for this many, or fewer if they cannot be more than short ones.
+/// The list for the messages of a frame begins with room for as many short ones as fit the frame, up to this number.
 const MAX_RESERVED_MESSAGES: usize = 64;
 const SHORT_MESSAGE_BYTES: usize = 8;
 

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   member                                                     sponsor
-//!          ◀─────────────────── newcomers, with its token ────  an unknown token: the member pings each newcomer
+//!          ◀─────────────────── newcomers, with its token ────  unknown token: the member pings each
 //!     query, with a nonce ───────────────────────────────────▶
 //!          ◀─────────────────── the token, and the nonce ─────  sent only to the listed address of a member
 //!          ◀─────────────────── newcomers, with that token ───  listed at once: the sponsor has validated them

@@ -9,7 +9,7 @@ use crate::row::{Row, Unit};
 
 pub const TITLE: &str = "unisono beside the other sides";
 
-const WIDTH: f64 = 980.0;
+const WIDTH: f64 = 1_000.0;
 const TOP: f64 = 78.0;
 const ROW_HEIGHT: f64 = 22.0;
 /// Where both figures are equal, and how far from there a factor of 10 is.

@@ -17,7 +17,7 @@ const ENDLESS_JOBS: usize = 30;
 pub fn all() -> Vec<Scenario> {
     vec![
         Scenario::new("jobs-rate", empty_jobs).beside(&[Valkey]).row(
-            "empty jobs from 64 producers; Valkey: a stream, a group and `WAIT 1`",
+            "empty jobs from 64 producers",
             Unit::PerSecond,
             &[Aim::at_least(1.0).times(Valkey)],
         ),

@@ -24,7 +24,7 @@ pub fn all() -> Vec<Scenario> {
                 &[Aim::at_least(10.0).times_reference("one caller")],
             ),
         Scenario::new("saved-64", many_entities).beside(&[Valkey]).row(
-            "calls of 64 saved entities; Valkey: `INCR` and `WAIT 1`",
+            "calls of 64 saved entities",
             Unit::PerSecond,
             &[Aim::at_least(1.0).times(Valkey)],
         ),
