@@ -1,7 +1,7 @@
 //! The nodes of a trial, their calls, and the check at its end.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::task::JoinSet;
@@ -10,9 +10,10 @@ use unisono::config::TimingConfig;
 use unisono::entity::EntitySpec;
 use unisono::error::MessageError;
 use unisono::job::QueueStatus;
+use unisono::member::Events;
 use unisono::role::PartitionPolicy;
 use unisono::testkit::{Rng, TestCluster};
-use unisono::{Builder, Cluster};
+use unisono::{Builder, Cluster, Event};
 
 use super::bystanders::Bystanders;
 use super::errands::{Errand, Hurt, HurtKind, Kind, run_errand, runs_by_id};
@@ -70,6 +71,8 @@ pub(super) struct World {
     calls: JoinSet<Deposit>,
     errands: JoinSet<Errand>,
     hurts: Vec<Hurt>,
+    /// When parts of the cluster that lived apart have merged.
+    merges: Arc<Mutex<Vec<Instant>>>,
     /// The last number of a process or a deposit.
     last_id: u32,
     /// Counts the beginnings and ends of calls.
@@ -100,6 +103,7 @@ impl World {
             calls: JoinSet::new(),
             errands: JoinSet::new(),
             hurts: Vec::new(),
+            merges: Arc::default(),
             last_id: 0,
             clock: Arc::default(),
         }
@@ -149,6 +153,7 @@ impl World {
         }
         let node = self.bystanders.with_timer(builder, self.setup.has_wrong_clocks).start().await.unwrap();
         self.log(format_args!("n{host} starts as {}", node.replica()));
+        tokio::spawn(watch_events(host, node.events(), self.began, Arc::clone(&self.merges)));
         self.last_id += 1;
         self.bystanders.subscribe(&node, self.last_id);
         self.processes[host] = Some((node, self.last_id));
@@ -258,7 +263,7 @@ impl World {
             if !self.setup.is_within_promise || self.setup.has_wrong_clocks {
                 continue;
             }
-            errand.check_not_too_often(&runs, &self.hurts);
+            errand.check_not_too_often(&runs, &self.hurts, &self.merges.lock().unwrap());
             if errand.kind == Kind::Posted && !runs.is_empty() {
                 let (_, posted) = reminder(&node, errand.id).call_within(Wish::Read, LONG).await.unwrap();
                 assert_eq!(posted, [errand.id], "a job has run without its save");
@@ -285,5 +290,18 @@ impl World {
             sum += node.metrics().await.unwrap().get(metric, &["ledger"]).unwrap();
         }
         sum
+    }
+}
+
+/// Notes when islands merge, and prints all events if a single seed runs.
+async fn watch_events(host: usize, mut events: Events, began: Instant, merges: Arc<Mutex<Vec<Instant>>>) {
+    while let Some(event) = events.next().await {
+        let Ok(event) = event else { continue };
+        if matches!(event, Event::IslandsMerged { .. }) {
+            merges.lock().unwrap().push(Instant::now());
+        }
+        if crate::seeds::is_single_seed() {
+            println!("{:>10.3}     n{host}: {event}", began.elapsed().as_secs_f64());
+        }
     }
 }
