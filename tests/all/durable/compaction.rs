@@ -182,20 +182,21 @@ fn rows_that_fill_half_a_page_are_not_copied_again_and_again() {
     TestCluster::run(1, |cluster| async move {
         let node = start(&cluster, "n1").await;
         let insert = |key| texts(&node).insert(&key, &(0, "x".repeat(2_100))).unwrap();
-        for key in 0..1_500 {
+        for key in 0..3_000 {
             insert(key);
         }
         let mut compactions = 0;
-        for minute in 0..6 {
-            for key in 0..100 {
-                insert(2_000 + 100 * minute + key);
-            }
+        for minute in 0..5 {
+            insert(3_000 + minute);
             node.wait_durable(LONG).await.unwrap();
-            let before = file_bytes(&node);
-            cluster.advance(61 * SECOND).await;
-            compactions += u32::from(file_bytes(&node) < before * 2 / 3);
+            let mut has_compacted = false;
+            for _ in 0..12_000 {
+                has_compacted |= is_compacting(&cluster, "n1");
+                cluster.advance(10 * TICK).await;
+            }
+            compactions += u32::from(has_compacted);
         }
-        assert!(compactions <= 2, "{compactions}");
+        assert_eq!(compactions, 1);
     });
 }
 
