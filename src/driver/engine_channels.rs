@@ -134,7 +134,8 @@ impl EngineChannels {
     /// Creates the shared status of the discovery strategies. Each lookup is also sent as an event, which discovery has
     /// logged already.
     pub(super) fn new_discovery_status(&self) -> DiscoveryStatus {
-        let (events, ring) = (Arc::downgrade(&self.events), Arc::clone(&self.event_log));
+        let events = Arc::downgrade(&self.events);
+        let ring = Arc::clone(&self.event_log);
         DiscoveryStatus::new(Box::new(move |FinishedDiscoveryLookup { strategy, took, outcome }| {
             let (found, error) = outcome.map_or_else(|why| (0, Some(why)), |found| (found, None));
             if let Some(events) = events.upgrade() {

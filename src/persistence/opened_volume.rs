@@ -115,7 +115,8 @@ fn age_of(checkpoint: &Checkpoint, now: Now) -> Duration {
 fn in_batches(rows: LoadedRows) -> impl Iterator<Item = Vec<Row>> {
     let mut rows = rows.into_rows();
     std::iter::from_fn(move || {
-        let (mut batch, mut bytes) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut bytes = 0;
         while let Some(row) = (bytes < INPUT_BYTES).then(|| rows.next()).flatten() {
             bytes += row.max_encoded_bytes();
             batch.push(row);
