@@ -9,6 +9,7 @@
 //! One commit holds rows and checkpoint together, so the context never runs ahead of the rows.
 
 mod copy;
+mod totals;
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -18,13 +19,13 @@ use redb::{
     TableError, WriteTransaction,
 };
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::volume::Volume;
 use crate::crdt::codec::BorrowedBytes;
 use crate::crdt::{EncodedEntry, Record};
 use crate::store::{Checkpoint, DiskChange, DiskChanges, LoadedRows, TableName, TypesByTable};
 pub(super) use copy::FileCopy;
+use totals::RowTotals;
 
 /// The format of the data directories that this release writes.
 pub(super) const FORMAT: u32 = 1;
@@ -34,9 +35,6 @@ const HEADER: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("header");
 
 /// Rows are read once, at the start, so the cache serves only commits.
 const CACHE_BYTES: usize = 8 << 20;
-
-/// What a page of redb needs for a row besides key and value.
-const ROW_OVERHEAD_BYTES: usize = 8;
 
 /// The first byte of a key: 0 for replicated tables, 1 for local ones.
 const SCOPES: [u8; 2] = [0, 1];
@@ -65,26 +63,6 @@ pub(super) struct FileState {
     checkpoints: [Option<Checkpoint>; 2],
     /// The wrapping sum of the hashes of the rows.
     sums: [u64; 2],
-}
-
-/// What the rows of one scope add up to.
-#[derive(Clone, Copy, Debug, Default)]
-struct RowTotals {
-    hash_sum: u64,
-    /// The room that they take within pages.
-    bytes: u64,
-}
-
-impl RowTotals {
-    fn add(&mut self, key: &[u8], value: &[u8]) {
-        self.hash_sum = self.hash_sum.wrapping_add(row_hash(key, value));
-        self.bytes += (key.len() + value.len() + ROW_OVERHEAD_BYTES) as u64;
-    }
-
-    fn remove(&mut self, key: &[u8], value: &[u8]) {
-        self.hash_sum = self.hash_sum.wrapping_sub(row_hash(key, value));
-        self.bytes = self.bytes.saturating_sub((key.len() + value.len() + ROW_OVERHEAD_BYTES) as u64);
-    }
 }
 
 /// Why a data file cannot be read or written.
@@ -415,10 +393,6 @@ fn decode_row<'a>(key: &[u8], value: &[u8], last_table: &'a mut Option<TableName
     let (meta, value) =
         postcard::from_bytes::<EncodedEntry<BorrowedBytes<'_>>>(value).ok()?.into_meta_and_value().ok()?;
     Some((last_table.as_ref()?, Record::new(key, meta, value.as_deref().unwrap_or_default())))
-}
-
-fn row_hash(key: &[u8], value: &[u8]) -> u64 {
-    xxh3_64_with_seed(value, xxh3_64(key))
 }
 
 /// The database may panic on a page that is damaged.

@@ -104,9 +104,11 @@ impl MessageEncoding {
         Ok(bytes)
     }
 
-    /// As [`encode`](Self::encode), and checks that the bytes can be decoded. For a reader that cannot report that.
-    pub(crate) fn encode_checked<T: Serialize + DeserializeOwned>(self, value: &T) -> Result<Vec<u8>, String> {
-        let bytes = self.encode(value)?;
+    /// As [`encode_inline`](Self::encode_inline), and checks that the bytes can be decoded. For a reader that cannot
+    /// report that, and for a value that stays on its node.
+    #[inline]
+    pub(crate) fn encode_checked<T: Serialize + DeserializeOwned>(self, value: &T) -> Result<EncodedBytes, String> {
+        let bytes = self.encode_inline(value)?;
         decode_message::<T>(&bytes).map_err(|why| why.to_string())?;
         Ok(bytes)
     }
@@ -129,7 +131,7 @@ where
     T: Serialize + DeserializeOwned,
 {
     if !all_take_names && let Ok(bytes) = MessageEncoding::Positions.encode_checked(value) {
-        return Ok(bytes);
+        return Ok(bytes.to_vec());
     }
     MessageEncoding::Names.encode(value)
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use unisono::internal::engine::Features;
 use unisono::security::Mode;
-use unisono::testkit::{NetworkRule, NodeOptions, Rng, Simulation, TableName};
+use unisono::testkit::{NetworkRule, NodeOptions, Rng, Simulation, Skew, TableName};
 
 use crate::change_cost::idle_cluster_with;
 use crate::workloads::SECOND;
@@ -33,18 +33,20 @@ fn members_ping_a_newcomer_only_while_one_of_them_is_of_a_release_without_tokens
     simulation.add(NodeOptions::named("released").features(Features::RELEASE_0_1_1));
     converge(&mut simulation);
     let without: u64 = (0..3).map(|_| pings_of_a_join(&mut simulation)).sum();
-    assert!(without >= 3 * 4 * MEMBERS as u64 && with_tokens < 2 * without / 3, "{with_tokens} and {without}");
+    assert!(without >= 3 * 4 * MEMBERS as u64 && with_tokens < without / 10, "{with_tokens} and {without}");
 }
 
-/// Nodes join during splits and losses, and some of them die or pause within their admission.
+/// Nodes join during splits and losses, and some of them die or pause within their admission. Some have wrong clocks,
+/// and some lack the features that came after release 0.1.1.
 fn join_with_faults(seed: u64) {
     let mut rng = Rng::new(seed);
     let keys: Vec<_> = rng.percent(30).then(|| key(0)).into_iter().collect();
     let mut simulation = Simulation::new(seed);
-    let add = |simulation: &mut Simulation| {
+    let next_options = |simulation: &Simulation| {
         let options = NodeOptions::named(&format!("n{}", simulation.nodes().len()));
-        simulation.add(if keys.is_empty() { options } else { options.keys(&keys, Mode::Require) })
+        if keys.is_empty() { options } else { options.keys(&keys, Mode::Require) }
     };
+    let add = |simulation: &mut Simulation| simulation.add(next_options(simulation));
     let members: Vec<_> = (0..MEMBERS).map(|_| add(&mut simulation)).collect();
     converge(&mut simulation);
     let network = simulation.network();
@@ -52,7 +54,13 @@ fn join_with_faults(seed: u64) {
     let split = rng.percent(40).then(|| network.cut(&members[..MEMBERS / 2], &members[MEMBERS / 2..]));
     let mut paused = Vec::new();
     for _ in 0..6 {
-        let node = add(&mut simulation);
+        let options = next_options(&simulation);
+        let node = simulation.add(match rng.below(8) {
+            0 => options.skew(Skew::ahead(3_600 * SECOND)),
+            1 => options.skew(Skew::behind(3_600 * SECOND)),
+            2 => options.features(Features::RELEASE_0_1_1),
+            _ => options,
+        });
         simulation.run_for(MS * *rng.pick(&[1, 3, 10, 100, 3_000]));
         match rng.below(4) {
             0 => simulation.unplug(node),

@@ -45,7 +45,7 @@ impl MessageBody {
         T: Serialize + DeserializeOwned + 'static,
     {
         let Self::Value(value) = self else { return Ok(()) };
-        value.downcast_ref::<T>().map_or(Ok(()), |value| check_round_trip(value, encoding))
+        value.downcast_ref::<T>().map_or(Ok(()), |value| encoding.encode_checked(value).map(drop))
     }
 
     /// The value that a sender has put in.
@@ -53,11 +53,6 @@ impl MessageBody {
         let value = if let Self::Value(value) = self { value.downcast_ref() } else { None };
         value.ok_or_else(|| "a value changed its type".to_owned())
     }
-}
-
-fn check_round_trip<T: Serialize + DeserializeOwned>(value: &T, encoding: MessageEncoding) -> Result<(), String> {
-    let bytes = encoding.encode_inline(value)?;
-    decode_message::<T>(&bytes).map(drop).map_err(|why| why.to_string())
 }
 
 /// The value of a call, which its caller keeps between two attempts. It is boxed only for an inbox on this node.
@@ -79,7 +74,7 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> CallValue for Option<T> {
 
     fn take_checked(&mut self, encoding: MessageEncoding) -> Result<MessageBody, String> {
         let value = self.take().ok_or(VALUE_TAKEN)?;
-        check_round_trip(&value, encoding)?;
+        encoding.encode_checked(&value)?;
         Ok(MessageBody::Value(Box::new(value)))
     }
 

@@ -48,7 +48,7 @@ impl Engine {
         }
         transport.ping_known_addresses(cx, members);
         past.replicated.checkpoint = summary.checkpoint;
-        past.replicated.mark_obsolete(replaced_shares);
+        past.replicated.finish_loading(replaced_shares);
     }
 
     /// Makes this node ready once its store has the rows of its disk: it has pulled everything, or has no sponsor.

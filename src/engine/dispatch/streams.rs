@@ -113,7 +113,8 @@ impl Engine {
             let Self { streams, roles, replication, .. } = self;
             match (decode_frame(bytes), streams.open.get(&stream).map(|state| &state.phase)) {
                 (Ok(FrameBody::Rows(rows)), Some(StreamPhase::Pulling(_))) if !is_part => {
-                    replication.on_session_rows(net!(self), roles, stream, rows)
+                    let disk = self.past.as_ref().map(|past| &past.replicated);
+                    replication.on_session_rows(net!(self), roles, stream, rows, disk)
                 }
                 (Ok(FrameBody::Rows(rows)), Some(StreamPhase::ReceivingPush)) => {
                     replication.on_pushed_rows(net!(self), roles, stream, rows)

@@ -141,6 +141,7 @@ impl JoinState {
             }
             return founds;
         }
+        self.look_beyond_first_member(net);
         self.detect_overload(net);
         self.time_out_requests(net.cx, net.streams);
         let is_large = net.members.is_large_cluster();

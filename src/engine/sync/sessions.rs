@@ -22,7 +22,7 @@ use crate::id::ReplicaId;
 use crate::membership::SwimState;
 use crate::replication::{self, RepairFrame, RepairKind, RepairRequester, RepairResponder};
 use crate::sabotage::{Rule, is_broken};
-use crate::store::{MergeOutcome, Row};
+use crate::store::{MergeOutcome, Restore, Row};
 use crate::time::{Instant, Stamp};
 use crate::wire::Malformed;
 
@@ -63,19 +63,24 @@ impl Replication {
         }
     }
 
-    /// Merges rows of a session. Adds only the dots of these rows to the causal context.
+    /// Merges rows of a session. Adds only the dots of these rows to the causal context. `disk` has the rows that wait
+    /// for the end of the first pull.
     pub(in crate::engine) fn on_session_rows(
         &mut self,
         net: &mut NetContext<'_>,
         roles: &mut RoleManager,
         stream: StreamId,
         body: &[u8],
+        disk: Option<&Restore>,
     ) -> Result<(), Malformed> {
         let mut rows = replication::RowDecoder::new(body);
         loop {
-            let some = rows.next_batch(EAGER_ROW_MERGE_BATCH)?;
+            let mut some = rows.next_batch(EAGER_ROW_MERGE_BATCH)?;
             if some.is_empty() {
                 return Ok(());
+            }
+            if let Some(disk) = disk {
+                disk.deduplicate(&mut some);
             }
             self.merge_session_rows(net, roles, stream, some)?;
         }

@@ -41,7 +41,7 @@ fn phantom_named_in_datagram() -> Identity {
     phantom_at(([10, 8, 8, 8], 9).into())
 }
 
-fn datagram(kind: u8, sender: ReplicaId, body: &[u8]) -> Bytes {
+pub(super) fn datagram(kind: u8, sender: ReplicaId, body: &[u8]) -> Bytes {
     let envelope = Envelope { kind, cluster: wire::cluster_name_hash("parking"), sender };
     wire::finish_datagram([&envelope.begin_datagram()[..], body].concat())
 }
@@ -196,7 +196,7 @@ fn carries_updates(message: &Message<Identity>) -> bool {
 }
 
 /// A datagram of SWIM without padding, as an attacker sends it.
-fn swim_body(source: &Identity, message: &Message<Identity>, updates: &[MemberRecord]) -> Vec<u8> {
+pub(super) fn swim_body(source: &Identity, message: &Message<Identity>, updates: &[MemberRecord]) -> Vec<u8> {
     let header = Header { src: source.clone(), src_incarnation: 0, dst: larry(), message: message.clone() };
     let mut bytes = wire::encode(&header);
     if carries_updates(message) {

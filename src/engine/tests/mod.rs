@@ -16,6 +16,7 @@ mod member_lists;
 mod members;
 mod name_conflicts;
 mod name_succession;
+mod postponed_pings;
 mod push;
 mod sessions;
 mod versions;

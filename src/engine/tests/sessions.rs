@@ -1,7 +1,7 @@
 //! Repair sessions: which nodes are served, and what a session commits.
 
 use super::*;
-use crate::crdt::CausalContext;
+use crate::crdt::{CausalContext, Record};
 use crate::engine::protocol::message::{
     DigestMessage, Hello, PullRequesterState, StreamMessage, StreamPurpose, encode_message_frame,
 };
@@ -19,6 +19,20 @@ fn engine_after_pull(rows: &[Row]) -> Engine {
     let bytes = encode_message_frame(&StreamMessage::End { context, floor });
     engine.handle(NOW, Input::Frame { stream, bytes });
     engine
+}
+
+#[test]
+fn a_newcomer_holds_a_row_of_its_disk_and_of_its_sponsor_once() {
+    let stored = row("cars", PEER, b"beetle");
+    let stored = Row::from_record(stored.table.clone(), &Record::from_key_and_entry(&stored.key, &stored.entry));
+    let mut engine = engine(false);
+    engine.handle(NOW, Input::Disk(DiskInput::Rows(vec![stored.clone()])));
+    engine.handle(NOW, Input::Disk(DiskInput::End(Box::default())));
+    let stream = insert_stream(&mut engine.streams, true, StreamPhase::Pulling(RepairRequester::default()));
+    let bytes = replication::pack_rows_in_frame(kind::ROWS, std::slice::from_ref(&stored));
+    engine.handle(NOW, Input::Frame { stream, bytes });
+    let held = engine.cx.store.table(&stored.table).get(b"beetle").unwrap();
+    assert_eq!(held.as_ptr(), stored.entry.value.unwrap().as_ptr());
 }
 
 pub(super) fn hello_frame(identity: Identity, purpose: StreamPurpose) -> Bytes {

@@ -24,6 +24,7 @@ use protocol_versions::PeerProtocolVersions;
 use rate_limiter::RateLimiter;
 use unvalidated_members::Subnets;
 
+use crate::membership::MemberRecord;
 use crate::time::Instant;
 use crate::wire::Versions;
 
@@ -36,6 +37,8 @@ pub(in crate::engine) struct Transport {
     pub(in crate::engine) versions: PeerProtocolVersions,
     pub(in crate::engine) contacts: PingedAddresses,
     pub(in crate::engine) admission_tokens: AdmissionTokens,
+    /// The processes that this newcomer has not pinged yet; `None` once it postpones no more pings.
+    pub(in crate::engine) postponed_records: Option<Vec<MemberRecord>>,
     pub(in crate::engine) known_addresses: KnownAddresses,
     pub(in crate::engine) subnets: Subnets,
     pub(in crate::engine) foreign_clusters: ForeignClusterEventThrottles,
@@ -50,6 +53,7 @@ impl Transport {
             versions: PeerProtocolVersions::new(protocol),
             contacts: PingedAddresses::default(),
             admission_tokens: AdmissionTokens::default(),
+            postponed_records: Some(Vec::new()),
             known_addresses: KnownAddresses::default(),
             subnets: Subnets::default(),
             foreign_clusters: ForeignClusterEventThrottles::default(),

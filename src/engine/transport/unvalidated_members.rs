@@ -11,6 +11,9 @@
 //!
 //! The list of a member that arrives on a stream with its host is taken over as it is. The operating system has checked
 //! the addresses of both ends, and this node may have no path of its own to a member that others reach.
+//!
+//! A newcomer gets such a list from its sponsor. So it postpones the pings for a long list in a datagram, and sends them
+//! only if the first member that it asks does not admit it at once.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -18,11 +21,15 @@ use bytes::Bytes;
 use ipnet::IpNet;
 
 use super::address_validation::{ActionsAfterAddressValidation, NewcomerDissemination};
+use crate::engine::cluster_size::LARGE_CLUSTER_THRESHOLD;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::transport::Transport;
 use crate::membership::{Identity, MemberRecord, SwimDatagram, SwimState};
 use crate::wire::Malformed;
+
+/// Maximum number of records whose pings are postponed. A datagram names some dozens.
+const MAX_POSTPONED_RECORDS: usize = 256;
 
 /// The subnets of the cluster. Without any, all addresses count as inside.
 #[derive(Debug, Default)]
@@ -90,13 +97,34 @@ impl Transport {
             .swim
             .take_unverified_records(&mut datagram, |address| self.is_address_validated(cx, members, address));
         let heard = members.swim.on_decoded_datagram(cx.now.instant, datagram).map_err(|_| Malformed);
-        for record in unproved {
+        match &mut self.postponed_records {
+            Some(postponed)
+                if unproved.len() >= LARGE_CLUSTER_THRESHOLD
+                    && postponed.len() + unproved.len() <= MAX_POSTPONED_RECORDS =>
+            {
+                postponed.extend(unproved);
+            }
+            _ => self.validate_records_of_swim(cx, members, unproved),
+        }
+        heard
+    }
+
+    /// Sends the postponed pings, and postpones no more. Returns whether there were any.
+    pub(in crate::engine) fn send_postponed_pings(&mut self, cx: &mut Context, members: &Members) -> bool {
+        let mut postponed = self.postponed_records.take().unwrap_or_default();
+        let unproved = self.take_unvalidated_member_records(cx, members, &mut postponed);
+        let has_any = !unproved.is_empty();
+        self.validate_records_of_swim(cx, members, unproved);
+        has_any
+    }
+
+    fn validate_records_of_swim(&mut self, cx: &mut Context, members: &Members, records: Vec<MemberRecord>) {
+        for record in records {
             let has_sponsor = members.is_newcomer_announced_by_sponsor()
                 && members.swim.member_at_address(record.identity.address).is_none();
             let spread = if has_sponsor { NewcomerDissemination::BySender } else { NewcomerDissemination::Gossip };
             self.validate_gossiped_member(cx, members, record, spread);
         }
-        heard
     }
 
     /// Takes the records of processes that have not answered from their addresses out of a list.

@@ -42,7 +42,7 @@ impl NamedValue {
         }
         let by_position =
             MessageEncoding::Positions.encode_checked(value).ok().filter(|bytes| bytes.len() <= MAX_VALUE);
-        Ok(Self { by_name, by_position })
+        Ok(Self { by_name: by_name.to_vec(), by_position: by_position.map(|bytes| bytes.to_vec()) })
     }
 
     pub(super) fn bytes(&self, all_take_names: bool) -> &[u8] {

@@ -9,18 +9,17 @@
 //! disk also covers tables in memory, whose rows are lost here. It joins the store's context only when no member can
 //! hold such a row. Until then it only judges the durable rows that arrive.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::crdt::{CausalContext, Dot, Record, RowKey};
+use crate::crdt::{CausalContext, Record, RowKey};
 use crate::sabotage::{Rule, is_broken};
 use crate::store::Store;
 use crate::store::disk::loaded_rows::LoadedRows;
 use crate::store::repair::merge::MergeOutcome;
 use crate::store::rows::changes::Origin;
 use crate::store::rows::row::{Row, TableName};
-use crate::store::rows::row_iter::prefetch_rows;
-use crate::store::rows::shard::Shard;
+use crate::store::rows::shard::{Shard, shard_of};
 use crate::store::state::core::{HashedTableKey, StoreState};
 use crate::store::state::disk_log::Checkpoint;
 use crate::store::state::durable::{FORGOTTEN_AUTHORS, RestoredAuthors, application_table};
@@ -55,10 +54,9 @@ pub struct Restore {
     obsolete: Vec<Row>,
     /// The names of the durable tables on the disk.
     tables: BTreeSet<RowKey>,
-    /// The rows of the sponsor that are not compared yet; `None` before the first step.
-    pulled: Option<Vec<(TableName, Arc<Shard>)>>,
-    /// The dots of the rows that both sides hold.
-    shared: Vec<Dot>,
+    has_begun: bool,
+    /// The shards of the sponsor that are not compared yet, without the rows that the disk has shown to hold too.
+    pulled: BTreeMap<TableName, Vec<Arc<Shard>>>,
     /// The context of the disk, if it has writes that the store did not know.
     news: CausalContext,
 }
@@ -78,10 +76,27 @@ impl Restore {
         }
     }
 
-    /// Selects the rows that are to be removed after the merge. `select` gets all rows, in the order of the disk.
-    pub fn mark_obsolete(&mut self, select: impl FnOnce(&LoadedRows) -> Vec<Row>) {
+    /// Call this after the last row. `select_obsolete` gets all rows in the order of the disk, and returns those that
+    /// are to be removed after the merge.
+    pub fn finish_loading(&mut self, select_obsolete: impl FnOnce(&LoadedRows) -> Vec<Row>) {
         if !is_broken(Rule::DiskKeepsReplacedShares) {
-            self.obsolete = select(&self.rows);
+            self.obsolete = select_obsolete(&self.rows);
+        }
+        self.rows.sort_by_key_hash();
+    }
+
+    /// Lets the rows of a sponsor share their memory with equal rows of the disk. Their content stays.
+    pub fn deduplicate(&self, pulled: &mut [Row]) {
+        self.rows.deduplicate(pulled);
+    }
+
+    fn pop_pulled_shard(&mut self) -> Option<(TableName, Arc<Shard>)> {
+        loop {
+            let mut last = self.pulled.last_entry()?;
+            if let Some(shard) = last.get_mut().pop() {
+                return Some((last.key().clone(), shard));
+            }
+            last.remove();
         }
     }
 
@@ -109,7 +124,7 @@ impl Store {
     /// Takes the next step of merging a disk, and returns whether it was the last. The store must not be open yet.
     pub fn restore(&self, now: Now, disk: &mut Restore) -> bool {
         let mut core = self.lock();
-        if disk.pulled.is_none() {
+        if !std::mem::replace(&mut disk.has_begun, true) {
             self.begin_restore(&mut core, now, disk);
         }
         let mut budget = RESTORE_BATCH_ROWS;
@@ -122,12 +137,11 @@ impl Store {
         if !disk.rows.is_empty() {
             return false;
         }
-        disk.shared.sort_unstable();
         core.add_deferred_dots();
         core.gc_floor = core.gc_floor.max(disk.checkpoint.as_ref().map(|it| it.floor).unwrap_or_default());
         core.durability.past_context.join(&std::mem::take(&mut disk.news));
         while budget > 0 {
-            let Some((table, shard)) = disk.pulled.as_mut().and_then(Vec::pop) else {
+            let Some((table, shard)) = disk.pop_pulled_shard() else {
                 self.remove_obsolete_rows(&mut core, now, &disk.obsolete);
                 self.finish_restore(&mut core);
                 return true;
@@ -188,9 +202,11 @@ impl Store {
     }
 
     fn begin_restore(&self, core: &mut StoreState, now: Now, disk: &mut Restore) {
-        let tables = self.all_tables().into_iter().filter(|table| !table.name().is_owner());
-        let shards = tables.flat_map(|table| table.snapshot_shards().map(|shard| (table.name().clone(), shard)));
-        disk.pulled = Some(shards.filter(|(_, shard)| !shard.is_empty()).collect());
+        for table in self.all_tables() {
+            if !table.name().is_owner() {
+                disk.pulled.insert(table.name().clone(), table.snapshot_shards().into());
+            }
+        }
         let addresses = disk.checkpoint.as_ref().map(|checkpoint| checkpoint.addresses.clone());
         core.disk_log.get_or_insert_default().begin_merging(addresses.unwrap_or_default());
         for (table, records) in disk.rows.runs() {
@@ -236,13 +252,15 @@ impl Store {
         let mut outdated = Vec::new();
         for rows in rows.chunk_by(|one, next| one.table.is_same(&next.table)) {
             let table = self.table(&rows[0].table);
-            prefetch_rows(rows.iter().filter_map(|row| row.entry.value.as_ref()));
+            let mut pulled = disk.pulled.get_mut(table.name());
             table.prefetch_held_records(rows);
             for row in rows {
                 let slot = HashedTableKey::new(&table, &row.key);
                 let is_known = core.context.contains(row.entry.dot) || core.durability.remembers(row.entry.dot);
                 if is_known && slot.meta() == Some(row.entry.meta()) {
-                    disk.shared.push(row.entry.dot);
+                    if let Some(shards) = &mut pulled {
+                        Arc::make_mut(&mut shards[shard_of(slot.key_hash)]).remove(&row.key);
+                    }
                     continue;
                 }
                 let is_removed = is_known && core.was_collected(row) && !is_broken(Rule::DiskRowsReturn);
@@ -272,10 +290,8 @@ impl Store {
         disk: &Restore,
     ) {
         let table = self.table(name);
-        let is_pulled_only = |record: &&Record| {
-            core.durability.is_durable(name, record.key()) && disk.shared.binary_search(&record.meta().dot).is_err()
-        };
-        let mut records: Vec<_> = shard.iter().filter(is_pulled_only).collect();
+        let mut records: Vec<_> =
+            shard.iter().filter(|record| core.durability.is_durable(name, record.key())).collect();
         records.sort_unstable_by_key(|record| record.meta().dot);
         for record in records {
             let (slot, row) = (HashedTableKey::new(&table, record.key()), Row::from_record(name.clone(), record));

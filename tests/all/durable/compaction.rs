@@ -107,7 +107,7 @@ fn a_power_cut_in_a_compaction_loses_no_commit_and_the_file_shrinks_after_the_re
 
 #[test]
 fn a_compaction_on_a_bad_disk_fails_no_caller_leaves_no_file_and_is_tried_again() {
-    for fault in [DiskFault::Full, DiskFault::Failing] {
+    for fault in [DiskFault::Full, DiskFault::Failing, DiskFault::FailingRename] {
         TestCluster::run(1, |cluster| async move {
             let node = start_compacting_node(&cluster).await;
             cluster.disk("n1").set_fault(fault);
@@ -124,6 +124,40 @@ fn a_compaction_on_a_bad_disk_fails_no_caller_leaves_no_file_and_is_tried_again(
             assert_eq!(rounds(&start(&cluster, "n1").await), expected);
         });
     }
+}
+
+#[test]
+fn the_pause_doubles_while_compactions_fail_and_commits_go_on() {
+    TestCluster::run(1, |cluster| async move {
+        let node = start_compacting_node(&cluster).await;
+        cluster.disk("n1").set_fault(DiskFault::FailingRename);
+        // The attempts after 0 s and 60 s fail, and the next is after 180 s.
+        cluster.advance(70 * SECOND).await;
+        write(&node, 0, 1);
+        node.wait_durable(LONG).await.unwrap();
+        cluster.disk("n1").repair();
+        cluster.advance(105 * SECOND).await;
+        assert!(file_bytes(&node) > MAX_COMPACT_BYTES);
+        cluster.advance(10 * SECOND).await;
+        assert!(file_bytes(&node) < MAX_COMPACT_BYTES);
+        cluster.unplug("n1");
+        assert_eq!(rounds(&start(&cluster, "n1").await)[&0], 1);
+    });
+}
+
+#[test]
+fn a_commit_of_few_rows_with_many_bytes_ends_a_compaction() {
+    TestCluster::run(1, |cluster| async move {
+        let node = start_compacting_node(&cluster).await;
+        // Only the last value of each key stays, so the file is still mostly free.
+        for round in 0..450 {
+            write(&node, round % ROWS, round);
+        }
+        node.wait_durable(LONG).await.unwrap();
+        assert!(!is_compacting(&cluster, "n1") && file_bytes(&node) > MAX_COMPACT_BYTES);
+        cluster.advance(2 * SECOND).await;
+        assert!(file_bytes(&node) < MAX_COMPACT_BYTES);
+    });
 }
 
 #[test]

@@ -12,6 +12,7 @@ use super::{JoinState, MAX_CONCURRENT_JOIN_REQUESTS, join_answer_timeout};
 use crate::engine::context::Context;
 use crate::engine::lifecycle::join_answers::{FAILED_JOIN_RETRY_INTERVAL, JOIN_RETRY_INTERVAL, JoinAnswer};
 use crate::engine::members::Members;
+use crate::engine::net_context::NetContext;
 use crate::id::ReplicaId;
 use crate::time::Instant;
 
@@ -32,6 +33,18 @@ impl JoinState {
         self.earliest_founding_at = cx.now.instant + least;
         self.found_alone_at = cx.now.instant + wait;
         self.forced_founding_at = cx.now.instant + most * FORCED_FOUNDING_WAIT_FACTOR;
+    }
+
+    /// Sends the postponed pings once a request has brought no welcome, or this node might found a cluster. It founds
+    /// none before their answers can have arrived.
+    pub(super) fn look_beyond_first_member(&mut self, net: &mut NetContext<'_>) {
+        let now = net.cx.now.instant;
+        let is_due = !self.recent_request_times.is_empty() || now >= self.earliest_founding_at;
+        if is_due && net.transport.send_postponed_pings(net.cx, net.members) {
+            let answered_at = now + JOIN_RETRY_INTERVAL.max(self.slowest_answer);
+            self.earliest_founding_at = self.earliest_founding_at.max(answered_at);
+            self.found_alone_at = self.found_alone_at.max(answered_at);
+        }
     }
 
     /// Whether this node may found a cluster beside the members `there`. Either none of them is formed, and all

@@ -75,6 +75,9 @@ pub enum DiskFault {
     /// Each write to the data file fails for lack of space, while a compaction has its copy on the disk.
     #[doc(hidden)]
     FilledByCopy,
+    /// The copy of a compaction cannot be renamed.
+    #[doc(hidden)]
+    FailingRename,
 }
 
 /// A copy of all files of a [`SimulatedDisk`]. The default has no files.

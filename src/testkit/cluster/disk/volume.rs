@@ -97,6 +97,9 @@ impl Volume for SimulatedVolume {
 
     fn rename_new_file(&self) -> io::Result<()> {
         self.with_disk(|disk, path| {
+            if disk.fault == Some(DiskFault::FailingRename) {
+                return Err(io::ErrorKind::PermissionDenied.into());
+            }
             let file = disk.files.remove(&self.directory.join(NEW_DATA_FILE)).ok_or(io::ErrorKind::NotFound)?;
             disk.files.insert(path, file);
             disk.cut_power_if_expected(CUT_AT_WRITE_PERCENT)

@@ -1,0 +1,79 @@
+//! A newcomer pings the members of a long list only if its first request brings no welcome.
+
+use foca::Message;
+
+use super::amplification::{datagram, swim_body};
+use super::large_cluster::{at, identity, other_members};
+use super::name_succession::sent_messages;
+use super::*;
+use crate::engine::protocol::message::HelloRefusal;
+
+const LONG: u16 = 20;
+
+/// Gary answers the announcement of a newcomer with this many members.
+fn newcomer_with_list(ms: u32, members: u16) -> Engine {
+    let mut newcomer = Engine::new(NOW, config(), store());
+    newcomer.members.swim.apply_records(at(ms).instant, vec![alive_record(gary())]);
+    send_list(&mut newcomer, ms, members);
+    newcomer.handle(at(ms), Input::Deadline);
+    newcomer
+}
+
+fn send_list(engine: &mut Engine, ms: u32, members: u16) {
+    let records: Vec<_> = other_members(members).map(|(id, number)| alive_record(identity(id, number))).collect();
+    let bytes = datagram(kind::SWIM, PEER, &swim_body(&gary(), &Message::Feed, &records));
+    engine.handle(at(ms), Input::Datagram { from: gary().address, bytes });
+}
+
+fn answer_request(newcomer: &mut Engine, ms: u32, answer: &StreamMessage) {
+    let stream = newcomer.streams.find(true, StreamPurpose::Join, PEER).unwrap();
+    newcomer.handle(at(ms), Input::Connected { stream });
+    newcomer.handle(at(ms), Input::Frame { stream, bytes: first_frame(answer) });
+    newcomer.handle(at(ms), Input::Deadline);
+}
+
+fn take_ping_count(engine: &mut Engine) -> u16 {
+    let outputs = engine.cx.take_outputs();
+    let pings = sent_messages(&outputs).filter(|(_, message)| matches!(message, DatagramMessage::Ping(_)));
+    pings.count().try_into().unwrap()
+}
+
+#[test]
+fn a_newcomer_that_is_welcomed_pings_no_member_of_a_long_list() {
+    let mut newcomer = newcomer_with_list(10, LONG);
+    let identity = Box::new(gary());
+    let welcome = StreamMessage::Welcome { identity, common_versions: Versions::OURS, roster: None, members: None };
+    answer_request(&mut newcomer, 12, &welcome);
+    newcomer.handle(at(200), Input::Deadline);
+    assert_eq!(take_ping_count(&mut newcomer), 0);
+    newcomer.become_member(false);
+    send_list(&mut newcomer, 210, LONG);
+    assert_eq!(take_ping_count(&mut newcomer), LONG, "a member postpones nothing");
+}
+
+#[test]
+fn a_short_list_and_one_that_comes_when_the_node_might_found_a_cluster_are_pinged_at_once() {
+    assert_eq!(take_ping_count(&mut newcomer_with_list(10, 8)), 8);
+    assert_eq!(take_ping_count(&mut newcomer_with_list(150, LONG)), LONG);
+}
+
+#[test]
+fn a_refusal_or_silence_of_the_first_member_sends_the_pings() {
+    let mut refused = newcomer_with_list(10, LONG);
+    assert_eq!(take_ping_count(&mut refused), 0);
+    answer_request(&mut refused, 12, &StreamMessage::Refuse(HelloRefusal::Busy));
+    assert_eq!(take_ping_count(&mut refused), LONG);
+
+    let mut unanswered = newcomer_with_list(10, LONG);
+    unanswered.handle(at(60), Input::Deadline);
+    assert_eq!(take_ping_count(&mut unanswered), LONG);
+}
+
+#[test]
+fn a_node_founds_no_cluster_before_the_postponed_pings_can_be_answered() {
+    let mut newcomer = newcomer_with_list(140, LONG);
+    answer_request(&mut newcomer, 160, &StreamMessage::Refuse(HelloRefusal::NotFormed));
+    assert!(!newcomer.cx.has_joined_or_founded_cluster());
+    newcomer.handle(at(210), Input::Deadline);
+    assert!(newcomer.cx.has_joined_or_founded_cluster());
+}
