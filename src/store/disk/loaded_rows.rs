@@ -22,11 +22,19 @@ struct Run {
 }
 
 impl Run {
-    /// A record that probably has this key, if the records are sorted. This does not wait for the record's memory.
-    fn probable_record(&self, key: &[u8]) -> Option<&Record> {
-        let key_hash = hash::key_hash(self.table_hash, key);
-        let index = self.records.binary_search_by_key(&key_hash, |(key_hash, _)| *key_hash).ok()?;
-        Some(&self.records[index].1)
+    /// For each row, a record that probably has its key, if the records are sorted. The binary searches take their
+    /// steps together, so that none waits for the memory of another.
+    fn probable_records(&self, rows: &[Row]) -> Vec<&Record> {
+        let mut searches: Vec<_> = rows.iter().map(|row| (hash::key_hash(self.table_hash, &row.key), 0)).collect();
+        let mut width = self.records.len();
+        while width > 1 {
+            let half = width / 2;
+            for (key_hash, first) in &mut searches {
+                *first += half * usize::from(self.records[*first + half].0 <= *key_hash);
+            }
+            width -= half;
+        }
+        searches.into_iter().map(|(_, index)| &self.records[index].1).collect()
     }
 }
 
@@ -58,8 +66,7 @@ impl LoadedRows {
         self.runs.iter().map(|run| (&run.table, run.records.iter().map(|(_, record)| record)))
     }
 
-    /// Sorts the rows by table and by the hash of their keys. So a merge fills one shard after the other, which stays
-    /// in the CPU cache meanwhile.
+    /// Sorts the rows by table and by the hash of their keys. A merge then takes one shard after the other.
     pub(in crate::store) fn sort_by_key_hash(&mut self) {
         self.runs.sort_by(|one, other| one.table.cmp(&other.table));
         for run in &mut self.runs {
@@ -71,11 +78,10 @@ impl LoadedRows {
     pub(in crate::store) fn deduplicate(&self, rows: &mut [Row]) {
         for rows in rows.chunk_by_mut(|one, next| one.table.is_same(&next.table)) {
             let Ok(index) = self.runs.binary_search_by(|run| run.table.cmp(&rows[0].table)) else { continue };
-            let records: Vec<_> = rows.iter().map(|row| self.runs[index].probable_record(&row.key)).collect();
-            prefetch_rows(records.iter().copied().flatten());
+            let records = self.runs[index].probable_records(rows);
+            prefetch_rows(records.iter().copied());
             for (row, record) in rows.iter_mut().zip(records) {
-                if let Some(record) = record
-                    && record.key() == &row.key[..]
+                if record.key() == &row.key[..]
                     && record.meta() == row.entry.meta()
                     && record.value() == row.entry.value.as_deref()
                 {
