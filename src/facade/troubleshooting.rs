@@ -60,7 +60,7 @@
 //! | casts are missing | `events`: `CastsDropped` | use `cast_within`; if none may be lost, use calls |
 //! | calls to entities fail with `Full` | `doctor`: `entities_full` | raise `max_active`, or add nodes |
 //! | one entity does not answer | `entity TYPE KEY`; `entity TYPE` | `end-entity TYPE KEY`; give what it waits for a timeout; look for a cycle |
-//! | a pod is killed for memory whenever it starts | `doctor` on another node: `memory_limit` | raise the limit: a start needs twice the memory of the rows |
+//! | a pod is killed for memory whenever it starts | `doctor` on another node: `memory_limit` | raise the limit: a start needs up to twice the memory of the rows |
 //! | a dropped entity type is unplaced | `doctor`: `role_unplaced` | `remove-entity-type NAME` |
 //! | a saved entity lacks updates | `doctor`: `kept_versions` | take them from the [kept version][conflicts] |
 //! | calls to saved entities time out | `members` | start or upgrade enough nodes to confirm a save |

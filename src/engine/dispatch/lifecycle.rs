@@ -47,7 +47,7 @@ impl Engine {
     /// Makes this node a member: it has pulled everything, or there is nothing to pull. It is ready unless it gathers.
     pub(in crate::engine) fn become_member(&mut self, is_unconfirmed: bool) {
         self.join = JoinState::default();
-        self.transport.postponed_records = None;
+        self.transport.postponed_lists = None;
         self.cx.timers.stop(EngineTimer::Join);
         self.gathering = Gathering::open_store(&mut self.cx);
         self.cx.coalescer.skip_pause();

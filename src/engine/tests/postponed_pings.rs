@@ -9,6 +9,8 @@ use super::*;
 use crate::engine::protocol::message::HelloRefusal;
 
 const LONG: u16 = 20;
+/// The bytes of such a list pay for this many pings.
+const PINGS_OF_LONG_LIST: u16 = 12;
 
 /// Gary answers the announcement of a newcomer with this many members.
 fn newcomer_with_list(ms: u32, members: u16) -> Engine {
@@ -48,25 +50,25 @@ fn a_newcomer_that_is_welcomed_pings_no_member_of_a_long_list() {
     assert_eq!(take_ping_count(&mut newcomer), 0);
     newcomer.become_member(false);
     send_list(&mut newcomer, 210, LONG);
-    assert_eq!(take_ping_count(&mut newcomer), LONG, "a member postpones nothing");
+    assert_eq!(take_ping_count(&mut newcomer), PINGS_OF_LONG_LIST, "a member postpones nothing");
 }
 
 #[test]
 fn a_short_list_and_one_that_comes_when_the_node_might_found_a_cluster_are_pinged_at_once() {
-    assert_eq!(take_ping_count(&mut newcomer_with_list(10, 8)), 8);
-    assert_eq!(take_ping_count(&mut newcomer_with_list(150, LONG)), LONG);
+    assert_ne!(take_ping_count(&mut newcomer_with_list(10, 8)), 0);
+    assert_eq!(take_ping_count(&mut newcomer_with_list(150, LONG)), PINGS_OF_LONG_LIST);
 }
 
 #[test]
-fn a_refusal_or_silence_of_the_first_member_sends_the_pings() {
+fn a_refusal_or_silence_of_the_first_member_sends_the_pings_that_the_list_has_paid_for() {
     let mut refused = newcomer_with_list(10, LONG);
     assert_eq!(take_ping_count(&mut refused), 0);
     answer_request(&mut refused, 12, &StreamMessage::Refuse(HelloRefusal::Busy));
-    assert_eq!(take_ping_count(&mut refused), LONG);
+    assert_eq!(take_ping_count(&mut refused), PINGS_OF_LONG_LIST);
 
     let mut unanswered = newcomer_with_list(10, LONG);
     unanswered.handle(at(60), Input::Deadline);
-    assert_eq!(take_ping_count(&mut unanswered), LONG);
+    assert_eq!(take_ping_count(&mut unanswered), PINGS_OF_LONG_LIST);
 }
 
 #[test]
@@ -76,4 +78,13 @@ fn a_node_founds_no_cluster_before_the_postponed_pings_can_be_answered() {
     assert!(!newcomer.cx.has_joined_or_founded_cluster());
     newcomer.handle(at(210), Input::Deadline);
     assert!(newcomer.cx.has_joined_or_founded_cluster());
+}
+
+#[test]
+fn a_newcomer_keeps_only_a_few_lists() {
+    let mut newcomer = newcomer_with_list(10, LONG);
+    for list in 2..=9 {
+        send_list(&mut newcomer, 11, LONG);
+        assert_eq!(take_ping_count(&mut newcomer) > 0, list == 9, "list {list}");
+    }
 }

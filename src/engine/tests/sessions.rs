@@ -23,16 +23,21 @@ fn engine_after_pull(rows: &[Row]) -> Engine {
 
 #[test]
 fn a_newcomer_holds_a_row_of_its_disk_and_of_its_sponsor_once() {
-    let stored = row("cars", PEER, b"beetle");
-    let stored = Row::from_record(stored.table.clone(), &Record::from_key_and_entry(&stored.key, &stored.entry));
+    let stored_row = |number: u8| {
+        let Row { table, key, entry, .. } = row("cars", PEER, &[number]);
+        let entry = Entry { dot: Dot { replica: PEER, seq: u64::from(number) }, ..entry };
+        Row::from_record(table, &Record::from_key_and_entry(&key, &entry))
+    };
+    let stored: Vec<_> = (1..=50).map(stored_row).collect();
     let mut engine = engine(false);
-    engine.handle(NOW, Input::Disk(DiskInput::Rows(vec![stored.clone()])));
+    engine.handle(NOW, Input::Disk(DiskInput::Rows(stored.clone())));
     engine.handle(NOW, Input::Disk(DiskInput::End(Box::default())));
     let stream = insert_stream(&mut engine.streams, true, StreamPhase::Pulling(RepairRequester::default()));
-    let bytes = replication::pack_rows_in_frame(kind::ROWS, std::slice::from_ref(&stored));
-    engine.handle(NOW, Input::Frame { stream, bytes });
-    let held = engine.cx.store.table(&stored.table).get(b"beetle").unwrap();
-    assert_eq!(held.as_ptr(), stored.entry.value.unwrap().as_ptr());
+    engine.handle(NOW, Input::Frame { stream, bytes: replication::pack_rows_in_frame(kind::ROWS, &stored) });
+    for row in stored {
+        let held = engine.cx.store.table(&row.table).get(&row.key).unwrap();
+        assert_eq!(held.as_ptr(), row.entry.value.unwrap().as_ptr());
+    }
 }
 
 pub(super) fn hello_frame(identity: Identity, purpose: StreamPurpose) -> Bytes {

@@ -31,6 +31,14 @@ impl AmplificationBudget {
         self.0 = None;
     }
 
+    /// Takes the bytes that are left, for what the datagram causes later.
+    pub(in crate::engine) fn take_rest(&mut self) -> Self {
+        Self(self.0.as_mut().map(|cause| InboundDatagramReplyBudget {
+            from: cause.from,
+            bytes_left: std::mem::take(&mut cause.bytes_left),
+        }))
+    }
+
     /// Whether no datagram is being handled.
     pub(in crate::engine) fn has_no_inbound_datagram(&self) -> bool {
         self.0.is_none()

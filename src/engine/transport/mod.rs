@@ -22,9 +22,8 @@ use key_refusals::EncryptionKeyRefusals;
 use known_addresses::KnownAddresses;
 use protocol_versions::PeerProtocolVersions;
 use rate_limiter::RateLimiter;
-use unvalidated_members::Subnets;
+use unvalidated_members::{PostponedList, Subnets};
 
-use crate::membership::MemberRecord;
 use crate::time::Instant;
 use crate::wire::Versions;
 
@@ -38,7 +37,7 @@ pub(in crate::engine) struct Transport {
     pub(in crate::engine) contacts: PingedAddresses,
     pub(in crate::engine) admission_tokens: AdmissionTokens,
     /// The processes that this newcomer has not pinged yet; `None` once it postpones no more pings.
-    pub(in crate::engine) postponed_records: Option<Vec<MemberRecord>>,
+    pub(in crate::engine) postponed_lists: Option<Vec<PostponedList>>,
     pub(in crate::engine) known_addresses: KnownAddresses,
     pub(in crate::engine) subnets: Subnets,
     pub(in crate::engine) foreign_clusters: ForeignClusterEventThrottles,
@@ -53,7 +52,7 @@ impl Transport {
             versions: PeerProtocolVersions::new(protocol),
             contacts: PingedAddresses::default(),
             admission_tokens: AdmissionTokens::default(),
-            postponed_records: Some(Vec::new()),
+            postponed_lists: Some(Vec::new()),
             known_addresses: KnownAddresses::default(),
             subnets: Subnets::default(),
             foreign_clusters: ForeignClusterEventThrottles::default(),

@@ -12,8 +12,8 @@
 //! The list of a member that arrives on a stream with its host is taken over as it is. The operating system has checked
 //! the addresses of both ends, and this node may have no path of its own to a member that others reach.
 //!
-//! A newcomer gets such a list from its sponsor. So it postpones the pings for a long list in a datagram, and sends them
-//! only if the first member that it asks does not admit it at once.
+//! A newcomer gets such a list from its sponsor. So it postpones the pings for a long list in a datagram. It sends them
+//! if the first member that it asks does not welcome it at once, or as soon as it might found a cluster.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -21,6 +21,7 @@ use bytes::Bytes;
 use ipnet::IpNet;
 
 use super::address_validation::{ActionsAfterAddressValidation, NewcomerDissemination};
+use super::amplification_budget::AmplificationBudget;
 use crate::engine::cluster_size::LARGE_CLUSTER_THRESHOLD;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
@@ -28,8 +29,15 @@ use crate::engine::transport::Transport;
 use crate::membership::{Identity, MemberRecord, SwimDatagram, SwimState};
 use crate::wire::Malformed;
 
-/// Maximum number of records whose pings are postponed. A datagram names some dozens.
-const MAX_POSTPONED_RECORDS: usize = 256;
+/// Maximum number of lists whose pings are postponed. A few members answer a beacon.
+const MAX_POSTPONED_LISTS: usize = 8;
+
+/// Processes that a datagram has named, and the bytes that it may still cause.
+#[derive(Debug)]
+pub(in crate::engine) struct PostponedList {
+    records: Vec<MemberRecord>,
+    budget: AmplificationBudget,
+}
 
 /// The subnets of the cluster. Without any, all addresses count as inside.
 #[derive(Debug, Default)]
@@ -97,12 +105,9 @@ impl Transport {
             .swim
             .take_unverified_records(&mut datagram, |address| self.is_address_validated(cx, members, address));
         let heard = members.swim.on_decoded_datagram(cx.now.instant, datagram).map_err(|_| Malformed);
-        match &mut self.postponed_records {
-            Some(postponed)
-                if unproved.len() >= LARGE_CLUSTER_THRESHOLD
-                    && postponed.len() + unproved.len() <= MAX_POSTPONED_RECORDS =>
-            {
-                postponed.extend(unproved);
+        match &mut self.postponed_lists {
+            Some(lists) if unproved.len() >= LARGE_CLUSTER_THRESHOLD && lists.len() < MAX_POSTPONED_LISTS => {
+                lists.push(PostponedList { records: unproved, budget: self.budget.take_rest() });
             }
             _ => self.validate_records_of_swim(cx, members, unproved),
         }
@@ -111,10 +116,14 @@ impl Transport {
 
     /// Sends the postponed pings, and postpones no more. Returns whether there were any.
     pub(in crate::engine) fn send_postponed_pings(&mut self, cx: &mut Context, members: &Members) -> bool {
-        let mut postponed = self.postponed_records.take().unwrap_or_default();
-        let unproved = self.take_unvalidated_member_records(cx, members, &mut postponed);
-        let has_any = !unproved.is_empty();
-        self.validate_records_of_swim(cx, members, unproved);
+        let mut has_any = false;
+        for PostponedList { mut records, budget } in self.postponed_lists.take().unwrap_or_default() {
+            let unproved = self.take_unvalidated_member_records(cx, members, &mut records);
+            has_any |= !unproved.is_empty();
+            let present_budget = std::mem::replace(&mut self.budget, budget);
+            self.validate_records_of_swim(cx, members, unproved);
+            self.budget = present_budget;
+        }
         has_any
     }
 

@@ -41,9 +41,7 @@ impl JoinState {
         let now = net.cx.now.instant;
         let is_due = !self.recent_request_times.is_empty() || now >= self.earliest_founding_at;
         if is_due && net.transport.send_postponed_pings(net.cx, net.members) {
-            let answered_at = now + JOIN_RETRY_INTERVAL.max(self.slowest_answer);
-            self.earliest_founding_at = self.earliest_founding_at.max(answered_at);
-            self.found_alone_at = self.found_alone_at.max(answered_at);
+            self.earliest_founding_at = self.earliest_founding_at.max(now + JOIN_RETRY_INTERVAL);
         }
     }
 

@@ -16,6 +16,7 @@ pub fn all() -> Vec<Scenario> {
     let (as_memory, as_pull) =
         (Aim::at_most(1.3).times_reference("memory"), Aim::at_most(1.2).times_reference("a pull"));
     let (as_redb, to_disk) = (Aim::at_most(1.5).times_reference("a commit of redb"), Aim::at_least(100_000.0));
+    let as_pulled_rows = Aim::at_most(1.15).times_reference("the pulled rows");
     vec![
         Scenario::new("durable-put", puts)
             .row("durable put of a new key: processor time", Unit::Nanoseconds, &[as_memory])
@@ -35,13 +36,9 @@ pub fn all() -> Vec<Scenario> {
             .row("longest put and `wait_durable` while it shrinks", Unit::Nanoseconds, &[])
             .row("start with a million rows", Unit::Nanoseconds, &[as_pull])
             .row("start with a million rows: processor time", Unit::Nanoseconds, &[as_pull])
-            .row(
-                "start with a million rows: peak memory",
-                Unit::Bytes,
-                &[Aim::at_most(1.15).times_reference("the pulled rows")],
-            )
+            .row("start with a million rows: peak memory", Unit::Bytes, &[as_pulled_rows])
             .row("that start beside a member with the same rows", Unit::Nanoseconds, &[])
-            .row("that start beside a member: peak memory", Unit::Bytes, &[]),
+            .row("that start beside a member: peak memory", Unit::Bytes, &[as_pulled_rows]),
     ]
 }
 
@@ -120,7 +117,7 @@ fn starts(fleet: &mut Fleet, rows: u64) -> Result<[Figure; 3]> {
     Ok([0, 1, 2].map(|at| Figure::new(usual(0, at)).against(usual(1, at))))
 }
 
-/// The node holds the rows of its disk while it pulls those of its sponsor.
+/// The node reads its disk, and then pulls the same rows from its sponsor.
 fn rejoin(fleet: &mut Fleet, rows: u64) -> Result<[Figure; 2]> {
     fleet.nodes.clear();
     for _ in 0..3 {
@@ -129,10 +126,11 @@ fn rejoin(fleet: &mut Fleet, rows: u64) -> Result<[Figure; 2]> {
     let [former, member, restarted] = &mut fleet.nodes[..] else { unreachable!("there are three") };
     let [port] = former.ask_for("open")?;
     let [port] = member.ask_for(&format!("start {port}"))?;
+    let pulled_bytes = member.resident_bytes()?;
     former.ask("leave")?;
     let began = now();
     restarted.ask(&format!("open {port}"))?;
-    let figures = [now() - began, restarted.peak_bytes()?].map(Figure::from);
+    let figures = [Figure::from(now() - began), Figure::from(restarted.peak_bytes()?).against(pulled_bytes as f64)];
     restarted.ask(&format!("check {rows} 1"))?;
     Ok(figures)
 }
