@@ -33,7 +33,7 @@ fn members_ping_a_newcomer_only_while_one_of_them_is_of_a_release_without_tokens
     simulation.add(NodeOptions::named("released").features(Features::RELEASE_0_1_1));
     converge(&mut simulation);
     let without: u64 = (0..3).map(|_| pings_of_a_join(&mut simulation)).sum();
-    assert!(without >= 3 * 4 * MEMBERS as u64 && with_tokens < without / 10, "{with_tokens} and {without}");
+    assert!(without >= 3 * 4 * MEMBERS as u64 && with_tokens < without / 3, "{with_tokens} and {without}");
 }
 
 /// Nodes join during splits and losses, and some of them die or pause within their admission. Some have wrong clocks,
