@@ -146,18 +146,17 @@ fn the_pause_doubles_while_compactions_fail_and_commits_go_on() {
 }
 
 #[test]
-fn a_commit_of_few_rows_with_many_bytes_ends_a_compaction() {
-    TestCluster::run(1, |cluster| async move {
-        let node = start_compacting_node(&cluster).await;
-        // Only the last value of each key stays, so the file is still mostly free.
-        for round in 0..450 {
-            write(&node, round % ROWS, round);
-        }
-        node.wait_durable(LONG).await.unwrap();
-        assert!(!is_compacting(&cluster, "n1") && file_bytes(&node) > MAX_COMPACT_BYTES);
-        cluster.advance(2 * SECOND).await;
-        assert!(file_bytes(&node) < MAX_COMPACT_BYTES);
-    });
+fn a_commit_of_more_than_four_mebibytes_ends_a_compaction() {
+    for (rows, goes_on) in [(400, true), (450, false)] {
+        TestCluster::run(1, |cluster| async move {
+            let node = start_compacting_node(&cluster).await;
+            for key in ROWS..ROWS + rows {
+                write(&node, key, 1);
+            }
+            node.wait_durable(LONG).await.unwrap();
+            assert_eq!(is_compacting(&cluster, "n1"), goes_on, "{rows} rows");
+        });
+    }
 }
 
 #[test]
