@@ -7,7 +7,7 @@
 //! UNISONO_ACCEPT=1 cargo test --all-features --test all data_dirs::the_present_format
 //! ```
 //!
-//! With `UNISONO_RELEASE=0.1.2`, that test writes the fixture of this release.
+//! With `UNISONO_RELEASE=0.1.3`, that test writes the fixture of this release.
 //!
 //! A fixture has the label, and the data file in run-length encoding: pairs of a count and a byte. A count of 0 is
 //! followed by a length and that many bytes as they are.
@@ -79,7 +79,7 @@ fn decode_runs(mut encoded: &[u8]) -> Vec<u8> {
 }
 
 /// Leaves a fixture that exists as it is.
-fn save_fixture(directory: &Path, fixture: &Path) {
+pub(crate) fn save_fixture(directory: &Path, fixture: &Path) {
     if fixture.exists() {
         return;
     }
@@ -88,7 +88,7 @@ fn save_fixture(directory: &Path, fixture: &Path) {
     fs::write(fixture.join(ENCODED_DATA_FILE), encode_runs(&fs::read(directory.join(DATA_FILE)).unwrap())).unwrap();
 }
 
-fn copy_fixture(fixture: &Path, directory: &Path) {
+pub(crate) fn copy_fixture(fixture: &Path, directory: &Path) {
     fs::copy(fixture.join(LABEL_FILE), directory.join(LABEL_FILE)).unwrap();
     let encoded = fs::read(fixture.join(ENCODED_DATA_FILE)).unwrap();
     fs::write(directory.join(DATA_FILE), decode_runs(&encoded)).unwrap();
@@ -177,7 +177,7 @@ async fn check_directory(directory: &Path) {
 
 #[tokio::test]
 async fn directories_of_all_formats_and_releases_open_with_every_value() {
-    assert!(fixture(1).exists() && fixtures().join("0.1.1").exists());
+    assert!(fixture(1).exists() && ["0.1.1", "0.1.2"].iter().all(|release| fixtures().join(release).exists()));
     for entry in fs::read_dir(fixtures()).unwrap() {
         let fixture = entry.unwrap().path();
         println!("{}", fixture.display());

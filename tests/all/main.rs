@@ -42,6 +42,8 @@ mod recorder;
 mod recordings;
 mod roles;
 mod row_groups;
+#[cfg(feature = "storage")]
+mod saved_fixtures;
 mod scenarios;
 mod servers;
 #[path = "../support/mod.rs"]
