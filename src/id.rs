@@ -195,6 +195,16 @@ impl MemberSetId {
         self.with_named(&member.0.to_be_bytes())
     }
 
+    /// The id of a roster without members. It is not that of an empty view, so a roster never equals a view.
+    pub(crate) fn empty_roster() -> Self {
+        Self::default().with_named(b"")
+    }
+
+    /// Whether this is a view or a roster with only this member.
+    pub(crate) fn has_only(self, member: ReplicaId) -> bool {
+        self == Self::default().with(member) || self == Self::empty_roster().with(member)
+    }
+
     /// As [`with`](Self::with), for what has no replica id.
     #[must_use]
     pub(crate) fn with_named(self, name: &[u8]) -> Self {

@@ -358,7 +358,47 @@ rules! {
     /// After a stop of all, a takeover does not wait for the other disks.
     ///
     /// Breaks rule 10 of `docs/saved-entities.md`.
-    TakeoverBeforeDisks = "takeover-before-disks", "engine/witnesses/mod.rs";
+    TakeoverBeforeDisks = "takeover-before-disks", "engine/scheduling/disk_wait.rs";
+    /// The wait ends when the disks of the own list are here, whatever their lists name.
+    ///
+    /// Breaks rule 10 of `docs/saved-entities.md`.
+    ListsNotFetched = "lists-not-fetched", "engine/scheduling/disk_wait.rs";
+    /// A newcomer saves before the disks of the others list it.
+    ///
+    /// Breaks rule 11 of `docs/saved-entities.md`.
+    NewcomerSavesUnlisted = "newcomer-saves-unlisted", "engine/witnesses/own_disk.rs";
+    /// A node that waits removes disks from the list.
+    ///
+    /// Breaks rule 12 of `docs/saved-entities.md`.
+    WaitingNodeUnlists = "waiting-node-unlists", "engine/scheduling/disk_list.rs";
+    /// A majority of the members is enough, whatever disks are missing.
+    ///
+    /// Breaks rule 13 of `docs/saved-entities.md`.
+    MajorityIgnoresDisks = "majority-ignores-disks", "engine/scheduling/disk_census.rs";
+    /// Once most disks are here, the missing ones no longer count against a majority.
+    ///
+    /// Breaks rule 13 of `docs/saved-entities.md`.
+    MissingDisksNotCounted = "missing-disks-not-counted", "engine/scheduling/disk_census.rs";
+    /// A disk whose node had left counts towards a majority.
+    ///
+    /// Breaks rule 13 of `docs/saved-entities.md`.
+    LeftDiskVotes = "left-disk-votes", "engine/scheduling/disk_census.rs";
+    /// An empty disk under a listed name counts towards a majority.
+    ///
+    /// Breaks rule 13 of `docs/saved-entities.md`.
+    EmptyDiskVotes = "empty-disk-votes", "engine/scheduling/disk_census.rs";
+    /// The version of a lone newcomer wins by its token.
+    ///
+    /// Breaks rule 14 of `docs/saved-entities.md`.
+    FreshVersionWins = "fresh-version-wins", "typed/saved.rs";
+    /// A version that another one rules out can win.
+    ///
+    /// Breaks rule 14 of `docs/saved-entities.md`.
+    RuledOutVersionRanks = "ruled-out-version-ranks", "typed/saved.rs";
+    /// A node tries the addresses on its disk only at its start.
+    StoredAddressesTriedOnce = "stored-addresses-tried-once", "engine/dispatch/restore.rs";
+    /// The address of a new member reaches the disk only with the next housekeeping.
+    AddressesStoredLate = "addresses-stored-late", "engine/dispatch/members.rs";
     /// A successor starts before the other instance has stopped.
     ///
     /// The rule: a role stops on one node before it starts on the next, unless its spec says `MakeBeforeBreak`.

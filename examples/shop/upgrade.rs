@@ -1,11 +1,13 @@
 //! A rolling upgrade of a released shop to the same source with this library, and a rolling downgrade back. Chat,
 //! presence, carts, the report and the settings must work at each step, and each build must start from the disks of the
-//! other. Then two nodes run this program, whose carts are saved. No node is killed or paused.
+//! other. If the release has no saved entities, two nodes then run this program, whose carts are saved. No node is
+//! killed or paused.
 
 use std::path::Path;
 use std::time::Duration;
 
 use crate::Result;
+use crate::client::get;
 use crate::fleet::NAMES;
 use crate::requests::{add_apple, count_apples};
 use crate::script::Script;
@@ -36,7 +38,10 @@ pub(crate) async fn run(other: &Path, rebuilt: &Path) -> Result {
         script.fleet.program = program.to_owned();
         script.stop_all(&settings, &counts).await?;
     }
-    introduce_saved_carts(&mut script).await?;
+    // Release 0.1.1 calls itself 0.1.0.
+    if get(script.fleet.nodes()[0].inspector, "/api/state").await?["version"] == "0.1.0" {
+        introduce_saved_carts(&mut script).await?;
+    }
     println!("all promises hold");
     Ok(())
 }

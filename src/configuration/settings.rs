@@ -53,6 +53,7 @@ impl From<Config> for Settings {
 
 pub(crate) fn check_founding_config(founding: &FoundingConfig) -> Result<(), ConfigError> {
     check_duration_or_zero("founding.wait", founding.wait)?;
+    check_duration_or_zero("founding.wait_for_disks", founding.wait_for_disks)?;
     if !(1..=MAX_MEMBERS).contains(&founding.min_nodes) {
         return Err(ConfigError::MinNodes { value: founding.min_nodes });
     }

@@ -67,8 +67,8 @@
 //! - **A call that fails or panics changes nothing.** Neither does one that makes the state larger than 62 KiB.
 //! - **A state that does not decode refuses its calls**, and is never replaced by `Default`. States have field names:
 //!   give a new field `#[serde(default)]`. See [`SavedEntity`].
-//! - **After a stop of all nodes, calls wait up to 10 s** for the nodes that were members before. The states of a node
-//!   that comes later are conflicts.
+//! - **After a stop of all nodes, calls wait for the other disks**, by default for 10 s. The states of a disk that comes
+//!   later are conflicts. See [one history](crate::guide#one-history).
 //! - **Beside nodes of release 0.1.1, a second upgraded node is needed**, or an upgraded majority with `Majority`.
 //!   Older nodes cannot confirm a save, so calls to the first upgraded node time out until then.
 //!
@@ -110,8 +110,9 @@
 //!
 //! If both sides of a split have written an entity, it has two versions after the heal. Its host settles them within
 //! seconds, also without a call. [`SavedEntity::resolve`] may make one state of them. Otherwise the version with the
-//! highest [token](crate::role::FencingToken) stays, and the other one is [kept](crate::Cluster::kept_versions) until
-//! you dismiss it. [`Event::EntityConflicts`](crate::Event::EntityConflicts), a metric and the doctor report it.
+//! highest [token](crate::role::FencingToken) stays, unless a lone node has made it from `Default`. The other one is
+//! [kept](crate::Cluster::kept_versions) until you dismiss it.
+//! [`Event::EntityConflicts`](crate::Event::EntityConflicts), a metric and the doctor report it.
 //!
 //! So each answered change is in some version, unless its only copy dies. A version may also have a change whose caller
 //! got no answer, or repeated it on the other side. In the repository, `docs/saved-entities.md` says how to read,

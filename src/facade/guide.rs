@@ -11,7 +11,7 @@
 //!    [`discovery`]. Across continents, use the [`Preset`] `wan`.
 //! 3. **Await [`Cluster::wait_ready`] at the start, and [`Cluster::leave`] on SIGTERM.** Any other end is a crash.
 //! 4. **Decide what must outlast a stop of all nodes.** Make those tables [durable](crate::storage), give each node a
-//!    data directory, and keep an [export](Cluster::export).
+//!    data directory, and keep an [export](Cluster::export). Set [`wait_for_disks`](#one-history) to five minutes.
 //! 5. **Decide for each role what a second instance would do.** If it does harm, use a [`FencingToken`].
 //! 6. **Give each table that grows** a [ttl](TableConfig::ttl) or a [quota](TableConfig::quota).
 //! 7. **Run NTP**, and start the service after the clock is synchronized.
@@ -22,6 +22,30 @@
 //!    its [revision](field@RoleSpec::revision).
 //! 10. **Test a netsplit and a crash** with the feature `testkit`, as in the [tutorial](crate::tutorial). In tests,
 //!     wait for [convergence](crate::member#convergence) instead of sleeping.
+//!
+//! # One history
+//!
+//! Each data directory lists the disks of the cluster. After a stop of all, saved entities and jobs wait for the listed
+//! disks, because any of them may have the last save. The node that left last waits for no one. Tables, other roles
+//! and [`Cluster::is_ready`] do not wait, so an ordered stateful set starts.
+//!
+//! For a cluster that must never have two histories:
+//!
+//! 1. **Give each host a data directory.** Give its types and queues [`Majority`](PartitionPolicy::Majority) and
+//!    [`wait_for_disk`](EntitySpec::wait_for_disk). `Majority` also needs most of the listed disks, without a bound. A
+//!    disk that is empty, or whose node had left, is not among these. So if all nodes left at once, all must return.
+//! 2. **Set [`founding.wait_for_disks`](FoundingConfig::wait_for_disks) to five minutes.** It bounds the wait for the
+//!    other disks, and counts from the last one that arrived. The default is 10 s. What a later disk alone has is then
+//!    a [conflict](crate::entity#conflicts).
+//! 3. **Set [`founding.join_only`](FoundingConfig::join_only) on each node that starts without a disk, or with an empty
+//!    one**, except at the very first start. Such a node knows of no cluster, and would found one if it finds none.
+//!
+//! [`MessageError::AwaitsDisks`], [`Event::DisksAwaited`] and the doctor name the missing nodes. Start them. If one is
+//! gone for good, [`forget`](Cluster::forget) it, or start a node with its name and an empty disk.
+//!
+//! **Nodes that only call count towards `Majority` too.** Three dead web nodes stop the entities of three healthy
+//! hosts, until they are back or forgotten. So let web nodes [leave](Cluster::leave), and keep them fewer than the
+//! hosts.
 //!
 //! # What is not promised
 //!
@@ -117,8 +141,8 @@
 //!   stops counting a node when it evicts it; if it has regained the majority, after `evict_after`.
 //!
 //! Each side counts the nodes that it knows. So two sides can both have a majority if you add nodes to a minority, call
-//! `forget` there for nodes that still run, or restart all of its nodes at once. They also can if a majority has
-//! evicted the minority, and some nodes of the majority then end up on the side of the minority.
+//! `forget` there for nodes that still run, or restart all of its nodes at once without [disks](#one-history). They also
+//! can if a majority has evicted the minority, and some nodes of the majority then end up on the side of the minority.
 //!
 //! While a node of release 0.1.0 is in the view, starts and moves wait until no role changes, and evicted
 //! nodes do not count. Such a node keeps none of these promises for the roles that it hosts.

@@ -57,7 +57,7 @@
 //! | its node crashes, or pauses until it is Down | the attempts that had begun; a paused one also goes on later |
 //! | a node returns from a pause or a split | the attempts that others run for it: it takes its shards back |
 //! | a split | each job that is due, on each side, also if the other side cancels it; with `Majority`, only begun attempts |
-//! | nodes start apart, and each founds a cluster | the jobs of their disks, as in a split, unless `founding.min_nodes` is a majority |
+//! | after a stop of all, a disk returns later than [`wait_for_disks`](crate::guide#one-history) | the jobs that only that disk knows to be finished |
 //! | an evicted member returns | the jobs that it held, if they were finished or cancelled meanwhile: [`JobsMayRepeat`] reports it |
 //! | a power cut of all nodes | the jobs of the last 10 ms, unless the queue [waits for the disk](QueueSpec::wait_for_disk) |
 //! | a [restore](crate::Cluster::restore) | all jobs of the backup, also those in outboxes; later jobs are removed |

@@ -120,7 +120,8 @@
 //!
 //! - **A role is not exclusive across a network split.** Each side runs it. With [`PartitionPolicy::Majority`], at most
 //!   one side does, after the split was noticed. If two instances would do harm, send [`RoleContext::token`] with each
-//!   request, and let the resource refuse lower tokens; see [`FencingToken`].
+//!   request, and let the resource refuse lower tokens; see [`FencingToken`]. After a stop of all, such a role also
+//!   waits for [most of the disks](crate::guide#one-history).
 //! - **A task that ends by itself counts as failed**, also with `Ok(())`. It is started again after a pause, and on
 //!   another node after some failures ([`Restarts`]). Wait for [`RoleContext::stopped`], or read the mailbox until it
 //!   returns `None`.

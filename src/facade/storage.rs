@@ -34,7 +34,7 @@
 //! | that the durable table of a [server](ServerConfig::durable) was created | quota and ttl of a table: pass them at each start |
 //! | the type names and the schema of a table, to compare them at the next start | the fields and variants of those types |
 //! | roles that were added, changed or removed at run time, and fencing tokens | where roles ran; calls, casts and handed-over states |
-//! | the addresses of members | the cluster key |
+//! | the addresses of members, and the list of their disks | the cluster key |
 //!
 //! A table is durable on all nodes as soon as one node says so, and stays durable. Nodes without a directory can be
 //! members, and so can nodes of a release without this feature. They hold durable tables in memory.
@@ -53,7 +53,7 @@
 //!
 //! - **The first node to start shows its own disk.** If that one is old, readers see old rows until a newer disk has
 //!   joined. While a disk joins, a removed row may be visible for a moment. To wait for more disks, set
-//!   `min_nodes` in [`Settings::founding`].
+//!   `min_nodes` in [`Settings::founding`]. Saved entities and jobs [wait by themselves](crate::guide#one-history).
 //! - **A node without a disk that founds a cluster alone has empty tables**, and runs [`DistrServer::created`] again.
 //!   Set `join_only` on such a node.
 //! - **A disk is stale once the cluster has run for ten days without it.** A node that joins with such a file sets it

@@ -48,7 +48,7 @@
 //! | Symptom | Command | Remedy |
 //! |---|---|---|
 //! | a role runs nowhere | `explain ROLE` | register its kind, or give a node the labels that it needs |
-//! | a `Majority` role runs nowhere | `doctor`: `evicted_still_count` | start the missing nodes, or `forget` them |
+//! | a `Majority` role runs nowhere | `doctor`: `evicted_still_count`, `disks_awaited` | start the missing nodes, or `forget` them |
 //! | a role keeps restarting | `doctor`: `role_fails` | read its error; a task that returns `Ok` early also fails |
 //! | a role runs twice | `members` on each host | end the split; protect resources with fencing tokens |
 //! | a role has moved | `moves` says why | if it moved for balance and should not, change `balance` |
@@ -93,6 +93,7 @@
 //! |---|---|---|
 //! | rows are gone after a stop of all | `doctor`: `no_data_dir` | use durable tables and a data directory |
 //! | rows are old after a stop of all | `members` | start the other nodes; set `founding.min_nodes` |
+//! | calls fail with `AwaitsDisks` | `doctor`: `disks_awaited` | start the named nodes, or `forget` those that are gone |
 //! | `wait_durable` fails | `doctor`: `disk_fails` | free space, and keep the node running: it tries again |
 //! | `wait_durable` times out | `doctor`: `disk_lags` | use a faster disk, or write less |
 //! | a data file was renamed | `doctor`: `data_set_aside` | check the disk; delete the file if no rows are missing |

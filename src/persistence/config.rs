@@ -19,7 +19,7 @@ pub struct StorageConfig {
     ///
     /// Rows that the cluster has removed may come back then, and counters can count twice.
     pub adopt_stale: bool,
-    /// Whether to forget the addresses of members that the directory holds. Default: false.
+    /// Whether to forget the addresses of members and the list of disks that the directory holds. Default: false.
     ///
     /// Set this to run a copy of a directory by itself, and give that node no peers and no broadcast.
     pub detach: bool,

@@ -4,11 +4,13 @@
 //!   rows     scope (1) │ length of the table's name (1) │ name │ key   ─▶   entry
 //!   header   "format" ─▶ 4 bytes;   "state" ─▶ owner, checkpoints, sum of the hashes of all rows
 //!            "types", "local_types" ─▶ the types of the tables that have rows
+//!            "disk_list", "disk_list_writer" ─▶ the disks of the cluster
 //! ```
 //!
 //! One commit holds rows and checkpoint together, so the context never runs ahead of the rows.
 
 mod copy;
+mod disk_list;
 mod totals;
 
 use std::io;
@@ -240,7 +242,10 @@ impl DataFile {
         let transaction = self.database.begin_write()?;
         let mut table = transaction.open_table(ROWS)?;
         for (scope, changes) in SCOPES.into_iter().zip(changes) {
-            let Some(DiskChanges { replaces_all, rows, checkpoint, types }) = changes else { continue };
+            let Some(DiskChanges { replaces_all, rows, checkpoint, types, disk_list }) = changes else { continue };
+            if scope == SCOPES[0] {
+                disk_list::write_disk_list(&transaction, checkpoint.replica, disk_list)?;
+            }
             if let Some(types) = types {
                 let types = postcard::to_stdvec(&types).map_err(io::Error::other)?;
                 transaction.open_table(HEADER)?.insert(TYPES_KEYS[usize::from(scope)], &types[..])?;

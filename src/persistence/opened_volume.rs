@@ -41,12 +41,14 @@ impl OpenedVolume {
         let mut set_aside = None;
         loop {
             let reason = match DataFile::open(&*volume).and_then(|mut file| Ok((file.read_rows()?, file))) {
-                Ok((rows, file)) => {
+                Ok((mut rows, file)) => {
                     if let Some(owner) = file.owner().filter(|owner| owner.cluster != cluster) {
                         return Err(StorageError::OtherCluster { path, cluster: owner.cluster.clone() });
                     }
                     let [mut checkpoint, local_checkpoint] = file.checkpoints().clone();
-                    if let Some(checkpoint) = checkpoint.as_mut().filter(|_| config.detach) {
+                    if !config.detach {
+                        file.read_disk_list(&mut rows[0]);
+                    } else if let Some(checkpoint) = &mut checkpoint {
                         checkpoint.addresses.clear();
                     }
                     volume.claim().map_err(io_error)?;

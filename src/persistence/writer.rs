@@ -138,6 +138,7 @@ impl DiskWriter {
             self.close_file();
             self.rewrite_all();
         }
+        self.store.on_commit_ended(result.is_ok());
         if let Some(volume) = &self.volume {
             volume.keep_reserve();
             set_aside_files::refresh(&**volume, &self.disk);
@@ -168,6 +169,8 @@ impl DiskWriter {
         if let Some(age) = self.store.stale_disk_age() {
             self.close_file();
             self.set_aside("stale", SetAsideReason::Stale { age }, emit)?;
+            // The new file does not stand for the former one in the list of disks.
+            self.directory = self.store.replica().0;
             self.rewrite_all();
             self.store.set_stale_disk_age(None);
         }

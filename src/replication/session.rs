@@ -103,4 +103,6 @@ pub struct RepairRequester {
     pub refused: u64,
     /// How many of them had been collected here as removed.
     pub resurrected: u64,
+    /// How many of those the application had removed.
+    pub removals_undone: u64,
 }

@@ -52,6 +52,7 @@ pub(crate) use rows::sweep::SweepSchedule;
 pub use rows::table::{ConflictSink, RowConflict, RowsSnapshot, StoredTable};
 pub use state::buckets::{BucketHashes, Digest};
 pub use state::disk_log::{Checkpoint, DiskChange, DiskChanges, DiskWaker, RowTypes, TypesByTable};
+pub(crate) use state::durable::DISK_LIST_TABLE;
 pub(crate) use state::journal_edit::JournalEdit;
 pub use state::outbox::OutboxBatch;
 pub use state::row_groups::RowGroups;

@@ -17,7 +17,9 @@ use serde::{Deserialize, Serialize};
 use super::fold::fold_author;
 use super::folds_of_key::{FoldRow, FoldsOfKey, ReplacedVersions};
 use super::row_codec::{RowError, decode_value, encode_value};
-use super::share::{self, ReplicaShareAuthor, ReplicaShareRows, replica_share_row_key, replica_share_row_value};
+use super::share::{
+    self, DecodedReplicaShare, ReplicaShareAuthor, ReplicaShareRows, replica_share_row_key, replica_share_row_value,
+};
 use crate::crdt::Value;
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
@@ -70,6 +72,12 @@ pub struct ReplicaSharesOfKey {
 type ReplicaShareLineageRow<'a> = (&'a RowKey, ReplicaId, ReplicaShareLineage);
 
 impl ReplicaShareLineage {
+    /// Takes the lineage off the payload of a share, and keeps its version.
+    pub(super) fn strip_from(share: DecodedReplicaShare<'_>) -> Result<DecodedReplicaShare<'_>, RowError> {
+        let (lineage, payload) = Self::split_from_payload(share.payload)?;
+        Ok(DecodedReplicaShare { version: lineage.version(), payload, ..share })
+    }
+
     /// Splits a share into its lineage and its payload.
     pub(super) fn split_from_payload(bytes: &[u8]) -> Result<(Self, &[u8]), RowError> {
         postcard::take_from_bytes(bytes)

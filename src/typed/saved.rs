@@ -134,22 +134,54 @@ impl SavedVersion {
         self.ancestors.iter().any(|ancestor| ancestor.0 == author && written <= ancestor.1)
     }
 
-    fn rank(&self) -> impl Ord + use<> {
-        (self.writer.is_none(), self.writer.map(|writer| writer.token))
+    /// Whether one process has made it from nothing, and was alone at its takeover. That process may have missed a
+    /// running cluster.
+    fn is_fresh(&self) -> bool {
+        let is_alone = |takeover: &Mandate| takeover.members.has_only(takeover.token.1);
+        self.ancestors.is_empty() && self.takeovers.first().is_some_and(is_alone) && !is_broken(Rule::FreshVersionWins)
     }
+
+    fn rank(&self, all: &[Self]) -> VersionRank {
+        let Some(Mandate { token, .. }) = self.writer else { return VersionRank::ByOperator };
+        let is_ruled_out = all.iter().any(|other| other.id != self.id && other.rules_out(self));
+        if is_ruled_out && !is_broken(Rule::RuledOutVersionRanks) {
+            VersionRank::RuledOut(token)
+        } else if self.is_fresh() {
+            VersionRank::Fresh(Reverse(token))
+        } else {
+            VersionRank::Established(token)
+        }
+    }
+}
+
+/// The highest rank wins.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum VersionRank {
+    RuledOut((Stamp, ReplicaId)),
+    /// The older one wins: the long history may have had only one host too.
+    Fresh(Reverse<(Stamp, ReplicaId)>),
+    Established((Stamp, ReplicaId)),
+    ByOperator,
 }
 
 /// The versions in the live shares of a key, the winner first.
 pub(crate) fn ranked_versions(live: &ReplicaShareRows) -> Result<Vec<SavedVersion>, RowError> {
-    let mut versions = Vec::with_capacity(live.len());
+    let mut shares = Vec::with_capacity(live.len());
     for (key, value) in live {
-        let share = decode_replica_share(key, value)?;
-        let (lineage, payload) = ReplicaShareLineage::split_from_payload(share.payload)?;
-        versions.push(SavedVersion { id: Some((share.author.replica, lineage.version())), ..decode_value(payload)? });
+        shares.push(ReplicaShareLineage::strip_from(decode_replica_share(key, value)?)?);
+    }
+    rank_shares(&shares)
+}
+
+fn rank_shares(shares: &[DecodedReplicaShare<'_>]) -> Result<Vec<SavedVersion>, RowError> {
+    let mut versions = Vec::with_capacity(shares.len());
+    for share in shares {
+        versions.push(SavedVersion { id: Some((share.author.replica, share.version)), ..decode_value(share.payload)? });
     }
     versions.sort_by_key(|version| Reverse(version.id.map(|(_, written)| written)));
-    if !is_broken(Rule::LaterVersionWins) {
-        versions.sort_by_key(|version| Reverse(version.rank()));
+    if versions.len() > 1 && !is_broken(Rule::LaterVersionWins) {
+        let all = versions.clone();
+        versions.sort_by_cached_key(|version| Reverse(version.rank(&all)));
     }
     // The version of an operator outranks all others, but not those that were made from it.
     if let Some(heir) = versions.iter().position(|version| version.descends_from(&versions[0])) {
@@ -167,11 +199,10 @@ pub(super) struct VersionHead {
 
 impl VersionHead {
     pub(super) fn decode(row_key: &[u8], row_value: &[u8]) -> Result<Self, RowError> {
-        let share = decode_replica_share(row_key, row_value)?;
-        let (lineage, payload) = ReplicaShareLineage::split_from_payload(share.payload)?;
-        let ((state, agenda), _) = postcard::take_from_bytes::<(Option<&[u8]>, Agenda)>(payload)
+        let share = ReplicaShareLineage::strip_from(decode_replica_share(row_key, row_value)?)?;
+        let ((state, agenda), _) = postcard::take_from_bytes::<(Option<&[u8]>, Agenda)>(share.payload)
             .map_err(|why| RowError::Decode { what: "value", why: why.to_string() })?;
-        Ok(Self { written: lineage.version(), is_deleted: state.is_none(), agenda })
+        Ok(Self { written: share.version, is_deleted: state.is_none(), agenda })
     }
 }
 
@@ -196,8 +227,7 @@ impl<V: Serialize + DeserializeOwned + 'static> TableValue for Saved<V> {
     }
 
     fn fold(shares: &[DecodedReplicaShare<'_>]) -> Result<Option<V>, RowError> {
-        let versions: Result<Vec<SavedVersion>, _> = shares.iter().map(|share| decode_value(share.payload)).collect();
-        let winner = versions?.into_iter().max_by_key(SavedVersion::rank);
+        let winner = rank_shares(shares)?.into_iter().next();
         winner.and_then(|winner| winner.state).map(|state| Named::value(&state)).transpose()
     }
 }

@@ -16,6 +16,7 @@ use serde::Serialize;
 use crate::crdt::Value;
 use crate::id::{NodeId, ReplicaId};
 use crate::store::{MAX_KEY, RowKey};
+use crate::time::Stamp;
 
 use super::row_codec::{EncodedBytes, RowError, encode_key_inline};
 
@@ -73,6 +74,8 @@ pub struct DecodedReplicaShare<'a> {
     /// The part of the value: an element of a set, or the hash of a row of a bag. Empty if each
     /// replica has one share of a key.
     pub part: &'a [u8],
+    /// The stamp in its lineage. Zero if it has none, or if that is still a part of `payload`.
+    pub version: Stamp,
     /// Its content.
     pub payload: &'a [u8],
 }
@@ -155,7 +158,12 @@ pub(super) fn decode_replica_share<'a>(
     let foreign = |what| RowError::Decode { what, why: "it is no share of a value".to_owned() };
     let (_, part, replica) = split_replica_share_key(row_key).ok_or_else(|| foreign("key"))?;
     let (node, payload) = row_value.split_first_chunk::<NODE_NAME_HASH_BYTES>().ok_or_else(|| foreign("value"))?;
-    Ok(DecodedReplicaShare { author: ReplicaShareAuthor { replica, node: u64::from_be_bytes(*node) }, part, payload })
+    Ok(DecodedReplicaShare {
+        author: ReplicaShareAuthor { replica, node: u64::from_be_bytes(*node) },
+        part,
+        version: Stamp::default(),
+        payload,
+    })
 }
 
 #[cfg(test)]
@@ -171,7 +179,7 @@ mod tests {
         );
         assert_eq!(
             decode_replica_share(&key, &value),
-            Ok(DecodedReplicaShare { author, part: b"part", payload: b"payload" })
+            Ok(DecodedReplicaShare { author, part: b"part", version: Stamp::default(), payload: b"payload" })
         );
         assert_eq!(user_key_of_row_key(&key), Some(&b"ab"[..]));
         assert!(key.starts_with(&replica_share_key_prefix(b"ab")));

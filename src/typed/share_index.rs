@@ -299,9 +299,7 @@ pub fn decode_replica_shares<'a, T: TableValue>(
     let has_lineage = T::SHARES.is_some_and(|form| form.has_lineage);
     let read = |(key, value): (&'a RowKey, &'a Value)| {
         let share = share::decode_replica_share(key, value)?;
-        let payload =
-            if has_lineage { ReplicaShareLineage::split_from_payload(share.payload)?.1 } else { share.payload };
-        Ok(DecodedReplicaShare { payload, ..share })
+        if has_lineage { ReplicaShareLineage::strip_from(share) } else { Ok(share) }
     };
     group.iter().map(read).collect()
 }

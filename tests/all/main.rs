@@ -46,6 +46,8 @@ mod row_groups;
 mod saved_fixtures;
 mod scenarios;
 mod servers;
+#[cfg(feature = "storage")]
+mod starts;
 #[path = "../support/mod.rs"]
 mod support;
 mod tables;

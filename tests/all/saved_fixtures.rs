@@ -81,8 +81,7 @@ async fn write_conflict(directory: &Path) {
     call(&gary, "ann", Order::Deposit(7)).await;
     let larry = builder("larry", in_directory(directory)).start().await.unwrap();
     call(&larry, "ann", Order::Deposit(100)).await;
-    let mut config = unisono::Config::default();
-    config.peers = vec![gary.members()[0].address.to_string()];
+    let config = unisono::Config { peers: vec![gary.members()[0].address.to_string()], ..Default::default() };
     larry.set_discovery(config.strategies().unwrap());
     assert!(holds_within(LONG, || larry.kept_versions::<Account>("account").unwrap().len() == 1).await);
     gary.leave().await.unwrap();

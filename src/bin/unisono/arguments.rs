@@ -164,7 +164,7 @@ pub(crate) enum InspectorCliCommand {
     Record,
     /// Let the node hand over its roles and rows, and leave; for a preStop hook
     Drain,
-    /// Forget a member that is down and will not come back
+    /// Forget a node that is down and will not come back, and stop waiting for its disk
     Forget {
         /// Its name
         node: String,

@@ -66,13 +66,14 @@ impl Cluster {
     /// after that time, until this call. Be sure that the node has ended: if it runs behind a split, both sides may
     /// then run the role.
     ///
+    /// It also ends the [wait for the node's disk](crate::guide#one-history), even on a node that is not ready yet.
+    ///
     /// If the node comes back after all, it loses nothing, but it may bring removed rows back.
     ///
     /// # Errors
     ///
-    /// [`OperateError::Denied`] if this node is not ready, if no node with this name belongs to the cluster or still
-    /// counts, or if that node is not Down. [`OperateError::Gone`]. Not cancel safe: afterwards the node may or may not
-    /// be forgotten.
+    /// [`OperateError::Denied`] if this node knows no such member or disk, or if that node is not Down.
+    /// [`OperateError::Gone`]. Not cancel safe: afterwards the node may or may not be forgotten.
     ///
     /// ```no_run
     /// # async fn f(cluster: unisono::Cluster) -> Result<(), Box<dyn std::error::Error>> {

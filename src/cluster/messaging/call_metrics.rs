@@ -59,7 +59,7 @@ pub(super) fn count_call<'a>(
     counts.add_time(endpoint, !is_unknown, took);
     counts.results[match error {
         None => 0,
-        Some(MessageError::Timeout { .. }) => 1,
+        Some(MessageError::Timeout { .. } | MessageError::AwaitsDisks { is_sent: true, .. }) => 1,
         Some(MessageError::Interrupted { .. }) => 2,
         Some(_) => 3,
     }] += 1;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::packet::{MAX_BODY_BYTES, UndeliveredReason};
 use crate::configuration::MAX_HANDLER_NAME;
 use crate::driver::Ended;
+use crate::engine::{AWAITED_DISKS_REMEDY, AwaitedDisks, format_node_name_list};
 use crate::id::NodeId;
 use crate::text::Escaped;
 
@@ -127,9 +128,34 @@ pub enum MessageError {
         /// The maximum size in bytes.
         limit: usize,
     },
+    /// No answer came in time, because the cluster [waits for disks](crate::guide#one-history) after a stop of all.
+    #[error(
+        "no answer within {after:?}, because the cluster waits for the disks of {}; {AWAITED_DISKS_REMEDY}",
+        Escaped(format_node_name_list(.nodes))
+    )]
+    #[non_exhaustive]
+    AwaitsDisks {
+        /// The nodes that are missing.
+        nodes: Vec<NodeId>,
+        /// The timeout.
+        after: Duration,
+        /// Whether a host has the call. As after a [`Timeout`](Self::Timeout), it may then be carried out.
+        is_sent: bool,
+    },
 }
 
 impl MessageError {
+    /// Names the missing disks in the error of a call that has waited in vain.
+    pub(crate) fn blaming_disks(self, awaited: &AwaitedDisks) -> Self {
+        let nodes = awaited.nodes.clone();
+        match self {
+            _ if nodes.is_empty() => self,
+            Self::Timeout { after } => Self::AwaitsDisks { nodes, after, is_sent: true },
+            Self::NoInstance { after, .. } => Self::AwaitsDisks { nodes, after, is_sent: false },
+            other => other,
+        }
+    }
+
     /// Whether the message may be sent again without harm: it is certain that no receiver has begun it, or ever will.
     pub fn is_safe_to_retry(&self) -> bool {
         match self {
@@ -147,6 +173,7 @@ impl MessageError {
             | Self::Timeout { .. }
             | Self::Gone(_)
             | Self::StateTooLarge { .. } => false,
+            Self::AwaitsDisks { is_sent, .. } => !is_sent,
         }
     }
 }

@@ -13,7 +13,7 @@ use super::message_key::MessageKey;
 use super::packet::{AppMessageHeader, MessageTarget, UndeliveredReason};
 use super::router::MessageRouter;
 use crate::engine::{Phase, RoleHost, Status};
-use crate::roles::{ClaimState, ShardName, first_shard_role_name, shard_role_name};
+use crate::roles::{ClaimState, PartitionPolicy, ShardName, first_shard_role_name, shard_role_name};
 
 /// For this long after its start, a node waits for other nodes to declare an entity type.
 const DECLARATION_WAIT: Duration = Duration::from_secs(10);
@@ -183,7 +183,12 @@ impl Route {
         if is_type_unknown && here.statuses.get().phase != Phase::Joining {
             return MessageError::NoSuchRole { role: self.role.to_string() };
         }
-        undelivered_message_error(why, &self.role, node, after, here.end_reason())
+        let error = undelivered_message_error(why, &self.role, node, after, here.end_reason());
+        let status = here.statuses.get();
+        let awaited = &status.awaited_disks.0;
+        let needs_majority =
+            status.role(&self.role).is_some_and(|role| role.spec.partition == PartitionPolicy::Majority);
+        if awaited.holds_majority && needs_majority { error.blaming_disks(awaited) } else { error }
     }
 }
 

@@ -56,6 +56,11 @@ impl SavedTable {
         self.with_agenda(|agenda| agenda.len(lane))
     }
 
+    /// Whether no key has a state, or was just deleted.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// The number of keys, with those of entities that were just deleted.
     #[cfg(feature = "metrics-data")]
     pub(crate) fn len(&self) -> usize {

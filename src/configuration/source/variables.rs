@@ -58,6 +58,7 @@ pub(super) fn read_env_variables<N: AsRef<OsStr>, V: AsRef<OsStr>>(
 pub(super) fn apply_to_settings(settings: &mut Settings, variable: &EnvVariable<'_>) -> Result<(), ConfigError> {
     match variable.key {
         "FOUNDING_WAIT" => settings.founding.wait = variable.duration()?,
+        "FOUNDING_WAIT_FOR_DISKS" => settings.founding.wait_for_disks = variable.duration()?,
         "FOUNDING_JOIN_ONLY" => settings.founding.join_only = variable.boolean()?,
         "FOUNDING_MIN_NODES" => settings.founding.min_nodes = variable.parse("a number of nodes")?,
         "FOUNDING_CONFIRM_ALONE" => settings.founding.confirm_alone = variable.boolean()?,
@@ -114,6 +115,7 @@ pub(super) fn apply_to_config(config: &mut Config, variable: &EnvVariable<'_>) -
         "KEY_FILE" => config.security.key_file = Some(value.into()),
         "KEY_MODE" => config.security.mode = Some(variable.parse("`require` or `prefer`")?),
         "FOUNDING_WAIT"
+        | "FOUNDING_WAIT_FOR_DISKS"
         | "FOUNDING_JOIN_ONLY"
         | "FOUNDING_MIN_NODES"
         | "FOUNDING_CONFIRM_ALONE"

@@ -282,7 +282,7 @@ pub enum Event {
     /// Two parts of the cluster that had run apart from each other met and merged.
     #[doc(alias = "partition_healed")]
     IslandsMerged {
-        /// Number of rows that one side had removed and collected, and that came back from the other side.
+        /// Number of rows that the application had removed on one side, and that came back from the other side.
         resurrected: u64,
     },
     /// A member was evicted from the roster.
@@ -642,5 +642,29 @@ pub enum Event {
     JobsMayRepeat {
         /// The queue.
         queue: String,
+    },
+    /// After a stop of all, the cluster [waits for the disks](crate::guide#one-history) of these nodes.
+    ///
+    /// Start them. If one is gone for good, call [`Cluster::forget`](crate::Cluster::forget). Reported when the names
+    /// change, and only if a saved entity, a queue or a role waits.
+    DisksAwaited {
+        /// The nodes that are missing.
+        nodes: Vec<NodeId>,
+        /// [`wait_for_disks`](crate::config::FoundingConfig::wait_for_disks), or `None` if the disks that are here are
+        /// no majority and a role needs one. That wait has no bound.
+        within: Option<Duration>,
+    },
+    /// Saved entities and jobs go on without the disks of these nodes. What only those have is a conflict later.
+    DisksGivenUp {
+        /// The nodes that are missing.
+        nodes: Vec<NodeId>,
+        /// How long no listed disk has arrived.
+        waited: Duration,
+    },
+    /// The disk of this node is slow to store that a new member has a disk. That member saves all the same, so a start
+    /// after a power cut at this moment would not wait for it.
+    DiskListLags {
+        /// How long the new member has waited.
+        waited: Duration,
     },
 }

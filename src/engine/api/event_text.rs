@@ -23,6 +23,10 @@ use crate::text::fmt_escaped;
 /// Planned moves and restarts cause shorter gaps. Only longer ones are logged as information.
 const MIN_ROLE_GAP_FOR_INFO_LOG: Duration = Duration::from_secs(10);
 
+/// The way out of a wait for disks.
+pub(crate) const AWAITED_DISKS_REMEDY: &str =
+    "start these nodes, or run `unisono forget NAME` for each that is gone for good";
+
 /// One sentence, without a period at its end.
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -97,6 +101,22 @@ fn fmt_founding_event(f: &mut fmt::Formatter<'_>, event: &Event) -> fmt::Result 
             "this node ends, because it and the live member {node} have copies of one data directory; set \
              `storage.detach` to run a copy by itself, or join with an empty directory"
         ),
+        Event::DisksAwaited { nodes, within } => {
+            match within {
+                Some(within) => write!(f, "saved entities and jobs wait up to {within:?} for the disks of ")?,
+                None => f.write_str("roles, entities and jobs that need a majority wait for the disks of ")?,
+            }
+            write!(f, "{}; {AWAITED_DISKS_REMEDY}", format_node_name_list(nodes))
+        }
+        Event::DisksGivenUp { nodes, waited } => write!(
+            f,
+            "saved entities and jobs go on without the disks of {}, which did not come within {waited:?}; expect kept \
+             versions and repeated jobs if they return, and raise `founding.wait_for_disks` to wait longer",
+            format_node_name_list(nodes)
+        ),
+        Event::DiskListLags { waited } => {
+            write!(f, "the disk of this node has not stored a new member within {waited:?}; check its load")
+        }
         Event::RowsLost { rows } => {
             write!(f, "this node has left with {rows} rows that no other node is known to hold")
         }
@@ -104,7 +124,7 @@ fn fmt_founding_event(f: &mut fmt::Formatter<'_>, event: &Event) -> fmt::Result 
     }
 }
 
-fn format_node_name_list(nodes: &[NodeId]) -> String {
+pub(crate) fn format_node_name_list(nodes: &[NodeId]) -> String {
     nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(", ")
 }
 
@@ -265,7 +285,7 @@ impl Event {
             }
             // While a cluster starts, it is smaller than the partition policy of some roles asks for.
             Self::RoleUnplaced { why: Unplaced::Partition, .. } => Level::INFO,
-            Self::EntityConflicts { kept: 0, .. } => Level::INFO,
+            Self::EntityConflicts { kept: 0, .. } | Self::DisksAwaited { within: Some(_), .. } => Level::INFO,
             Self::Down { .. }
             | Self::EntityConflicts { .. }
             | Self::EntityStartSlow { .. }
@@ -282,6 +302,9 @@ impl Event {
             | Self::RoleAborted { .. }
             | Self::RoleUnplaced { .. }
             | Self::EvictedStillCount { .. }
+            | Self::DisksAwaited { .. }
+            | Self::DisksGivenUp { .. }
+            | Self::DiskListLags { .. }
             | Self::HandoverIncomplete { .. }
             | Self::LinkBroken { .. }
             | Self::ClockAhead { .. }

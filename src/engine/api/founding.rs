@@ -42,11 +42,23 @@ pub struct FoundingConfig {
     /// Whether an unconfirmed node also confirms itself after 60 s if it is alone. Default: false, so that a rollout
     /// stops at the first node whose lookups fail.
     pub confirm_alone: bool,
+    /// For how long saved entities and jobs [wait for the other disks](crate::guide#one-history) after a stop of all,
+    /// counted from the last one that arrived: 0 to 1 day. Default: 10 s. In production, take 5 minutes.
+    ///
+    /// What needs a [`Majority`](crate::role::PartitionPolicy::Majority) never goes on without most of the disks.
+    #[serde(with = "crate::time::span")]
+    pub wait_for_disks: Duration,
 }
 
 impl Default for FoundingConfig {
     fn default() -> Self {
-        Self { wait: Duration::from_secs(5), join_only: false, min_nodes: 1, confirm_alone: false }
+        Self {
+            wait: Duration::from_secs(5),
+            join_only: false,
+            min_nodes: 1,
+            confirm_alone: false,
+            wait_for_disks: Duration::from_secs(10),
+        }
     }
 }
 

@@ -8,7 +8,7 @@ pub(super) mod config;
 pub(super) mod disk;
 mod entity_text;
 pub(super) mod event;
-mod event_text;
+pub(super) mod event_text;
 pub(super) mod examination;
 pub(super) mod founding;
 pub(super) mod import;

@@ -242,6 +242,19 @@ pub struct Status {
     /// The members of the view that read neither field names nor a trace context in a message, in order.
     #[serde(skip)]
     pub(crate) plain_readers: Uncompared<Vec<ReplicaId>>,
+    #[serde(skip)]
+    pub(crate) awaited_disks: Uncompared<AwaitedDisks>,
+}
+
+/// The disks that are missing since a stop of all, and what waits for them.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) struct AwaitedDisks {
+    /// Empty if nothing waits.
+    pub(crate) nodes: Vec<NodeId>,
+    /// Whether saved entities and jobs wait.
+    pub(crate) holds_saved: bool,
+    /// Whether roles that need a majority wait.
+    pub(crate) holds_majority: bool,
 }
 
 /// A field that `==` ignores, so that a status equals what is read back from its JSON.
@@ -296,7 +309,10 @@ impl Status {
     }
 
     fn is_same_in_all_fields(&self, other: &Self) -> bool {
-        self == other && self.member_sets.0 == other.member_sets.0 && self.plain_readers.0 == other.plain_readers.0
+        self == other
+            && self.member_sets.0 == other.member_sets.0
+            && self.plain_readers.0 == other.plain_readers.0
+            && self.awaited_disks.0 == other.awaited_disks.0
     }
 
     /// Whether all other known members are Down.

@@ -13,6 +13,8 @@ pub enum Quorum {
     One,
     /// With this node, more than half of the roster.
     Majority,
+    /// The same, and at least one.
+    MajorityAndOne,
 }
 
 /// What the witnesses are asked for.
@@ -47,7 +49,7 @@ impl MemberSets {
     pub(crate) fn of(self, quorum: Quorum) -> MemberSetId {
         match quorum {
             Quorum::OneUnlessAlone | Quorum::One => self.view,
-            Quorum::Majority => self.roster,
+            Quorum::Majority | Quorum::MajorityAndOne => self.roster,
         }
     }
 }

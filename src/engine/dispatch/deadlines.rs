@@ -91,6 +91,7 @@ impl Engine {
         self.evict_long_down_members();
         self.names.poll_name_conflict(net!(self));
         self.transport.prune_pinged_addresses(&mut self.cx, &self.members);
+        self.search_stored_addresses();
         self.transport.prune_peer_versions(&self.members);
         self.close_stalled_streams();
         self.messaging.close_idle_streams(&mut self.cx, &mut self.streams);
@@ -120,6 +121,7 @@ impl Engine {
         if self.cx.is_ready() {
             self.roles.prune_tokens_of_removed_roles(&mut self.cx);
             self.roles.maintain_absent_nodes(&mut self.cx, &self.members);
+            self.roles.report_disk_wait(&mut self.cx);
         }
         if self.cx.has_joined_or_founded_cluster() {
             self.cx.store.confirm_present_members(self.absent_members());

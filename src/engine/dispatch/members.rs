@@ -8,7 +8,6 @@ use crate::engine::{Engine, Event, EvictionReason};
 use crate::id::ReplicaId;
 use crate::membership::{DownCause, Identity, LivenessWatchOutput, MemberChange, SwimOutput, SwimState};
 use crate::replication::RepairKind;
-#[cfg(feature = "sabotage")]
 use crate::sabotage::{Rule, is_broken};
 
 impl Engine {
@@ -72,6 +71,9 @@ impl Engine {
         self.replication.peers.retain_live_clock_offsets(self.members.live_roster_peers());
         let ring = self.members.watch_ring();
         self.members.watchers.set_members(self.cx.now.instant, &ring);
+        if !is_broken(Rule::AddressesStoredLate) {
+            self.store_addresses();
+        }
     }
 
     fn on_swim_change(&mut self, change: MemberChange) {

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use crate::engine::api::disk::{DiskInput, DiskSummary};
-use crate::engine::lifecycle::past::{DIRECTORY_ROW_KEY, Past};
+use crate::engine::lifecycle::past::Past;
 use crate::engine::net_context::net;
-use crate::engine::protocol::message::DatagramMessage;
+use crate::engine::protocol::message::{DIRECTORY_ROW_KEY, DatagramMessage};
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Engine, Event, Features};
 use crate::id::ReplicaId;
+use crate::sabotage::{Rule, is_broken};
 use crate::typed::backup_shares::replaced_shares;
 
 /// The pause between two steps of a restore, in which other inputs are handled.
@@ -20,6 +21,9 @@ const RIVAL_QUERY_INTERVAL: Duration = Duration::from_millis(100);
 /// How many addresses of members a data directory keeps.
 const MAX_STORED_ADDRESSES: usize = 64;
 
+/// For how long after its start a node tries the stored addresses although no listed disk is missing.
+const MIN_STORED_ADDRESS_SEARCH: Duration = Duration::from_secs(60);
+
 impl Engine {
     pub(in crate::engine) fn on_disk_input(&mut self, input: DiskInput) {
         if self.cx.has_joined_or_founded_cluster() {
@@ -27,7 +31,7 @@ impl Engine {
         }
         let past = self.past.get_or_insert_default();
         match input {
-            DiskInput::Rows(rows) => past.replicated.add_rows(rows),
+            DiskInput::Rows(rows) => past.add_replicated_rows(rows),
             DiskInput::LocalRows(rows) => past.local.add_rows(rows),
             DiskInput::End(summary) => self.on_disk_loaded(*summary),
         }
@@ -44,6 +48,7 @@ impl Engine {
         past.adopt_stale = summary.adopt_stale;
         for address in summary.checkpoint.iter().flat_map(|checkpoint| &checkpoint.addresses) {
             transport.known_addresses.insert(cx.now.instant, *address);
+            transport.silent_stored_addresses.push(*address);
             cx.founding.expect_members();
         }
         transport.ping_known_addresses(cx, members);
@@ -65,8 +70,8 @@ impl Engine {
                     return self.cx.timers.set(EngineTimer::Join, self.cx.now.instant + RIVAL_QUERY_INTERVAL);
                 }
                 past.judge(&self.cx);
-                if let Some(disk) = &past.replicated.checkpoint {
-                    self.witnesses.await_disks(&self.cx, disk.addresses.clone());
+                if let Some(disk) = past.replicated.checkpoint.as_ref().filter(|_| !past.has_complete_list()) {
+                    self.witnesses.await_addresses(&self.cx, disk.addresses.clone());
                 }
             }
             let is_done = self.cx.store.restore(self.cx.now, &mut past.replicated);
@@ -76,14 +81,20 @@ impl Engine {
                 return self.cx.timers.set(EngineTimer::Join, self.cx.now.instant + RESTORE_STEP_PAUSE);
             }
         }
-        let Past { predecessor, set_aside, directory, .. } = self.past.take().unwrap_or_default();
+        let Past { predecessor, set_aside, directory, forgotten, .. } = self.past.take().unwrap_or_default();
         if let Some((path, reason)) = set_aside {
             self.cx.emit_event(Event::DataSetAside { path, reason });
         }
+        self.roles.disks.own_directory = directory.filter(|_| self.cx.config.features.contains(Features::DISK_LIST));
         self.become_member(is_unconfirmed);
         if let Some(directory) = directory.filter(|_| self.cx.config.features.contains(Features::DIRECTORY_IDS)) {
             self.cx.set_member_row(DIRECTORY_ROW_KEY, Some(&directory.to_be_bytes()));
+            self.roles.invalidate_system_tables();
             self.tend_disk();
+        }
+        for node in forgotten {
+            // A node that has come meanwhile stays.
+            let _ = self.evict_node_on_operator_request(&node);
         }
         self.cx.store.record_ended(self.cx.now, predecessor.into_iter());
     }
@@ -101,8 +112,32 @@ impl Engine {
 
     /// The housekeeping of a node with a data directory.
     pub(in crate::engine) fn tend_disk(&mut self) {
+        self.cx.store.join_past_context();
+        self.store_addresses();
+    }
+
+    /// Pings the stored addresses at which no member has been since the start. The network may come up after the hosts.
+    pub(in crate::engine) fn search_stored_addresses(&mut self) {
+        let Self { cx, members, transport, roles, .. } = self;
+        let is_needed = !cx.is_ready()
+            || roles.disks.has_missing()
+            || cx.now.instant.since(cx.founding.since) < MIN_STORED_ADDRESS_SEARCH;
+        if !is_needed || cx.is_leaving() || is_broken(Rule::StoredAddressesTriedOnce) {
+            return transport.silent_stored_addresses.clear();
+        }
+        let own = members.swim.identity().address;
+        transport.silent_stored_addresses.retain(|address| *address != own && !members.is_live_address(*address));
+        for address in transport.silent_stored_addresses.clone() {
+            transport.contact_discovered_address(cx, members, address, false);
+        }
+    }
+
+    /// Lets the disk have the addresses of the members, if this node has one and is a member.
+    pub(in crate::engine) fn store_addresses(&self) {
         let Self { cx, members, transport, .. } = self;
-        cx.store.join_past_context();
+        if !cx.has_joined_or_founded_cluster() {
+            return;
+        }
         cx.store.refresh_checkpoint(cx.now, || {
             let live = members.live_roster_peers().iter().filter_map(|peer| members.address_of(*peer));
             let mut addresses: Vec<_> = live.chain(transport.known_addresses.iter()).collect();

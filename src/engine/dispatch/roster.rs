@@ -30,14 +30,21 @@ impl Engine {
         }
     }
 
-    /// Evicts all replicas of a node and stops counting it for a majority, at the request of an operator.
+    /// Evicts all replicas of a node for an operator. It no longer counts for a majority, and its disk is not awaited.
     pub(in crate::engine) fn evict_node_on_operator_request(&mut self, node: &NodeId) -> Result<(), Denial> {
         let runs = match self.members.replicas_of_node_to_evict(&self.cx, node) {
-            Err(Denial::Unknown(_)) if self.roles.forget_absent_node(&mut self.cx, node) => return Ok(()),
+            Err(Denial::NotReady) if self.past.as_mut().is_some_and(|past| past.forget(node)) => return Ok(()),
+            Err(Denial::Unknown(_)) => Vec::new(),
             runs => runs?,
         };
-        self.roles.forget_absent_node(&mut self.cx, node);
-        runs.into_iter().for_each(|run| self.evict_from_roster(run, EvictionReason::Forgotten));
+        let was_absent = self.roles.forget_absent_node(&mut self.cx, node);
+        let was_listed = self.roles.unlist_disks_of(&mut self.cx, node);
+        if runs.is_empty() && !was_absent && !was_listed {
+            return Err(Denial::Unknown(node.clone()));
+        }
+        for run in runs {
+            self.evict_from_roster(run, EvictionReason::Forgotten);
+        }
         Ok(())
     }
 

@@ -1,16 +1,17 @@
 //! The content of the data directory, between the start of a node and the moment it becomes ready.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use crate::engine::context::Context;
 use crate::engine::members::Members;
+use crate::engine::protocol::listed_disk::{ListedDisk, decode_directory_id};
+use crate::engine::protocol::message::DIRECTORY_ROW_KEY;
 use crate::engine::{Features, SetAsideReason};
-use crate::id::ReplicaId;
+use crate::id::{NodeId, ReplicaId};
 use crate::sabotage::{Rule, is_broken};
-use crate::store::Restore;
-
-/// The name of the owner row, in the table of members, that holds the id of the data directory.
-pub(in crate::engine) const DIRECTORY_ROW_KEY: &[u8] = b"directory";
+use crate::store::{DISK_LIST_TABLE, Restore, Row};
+use crate::wire;
 
 /// What a node has loaded from its data directory.
 #[derive(Debug, Default)]
@@ -30,9 +31,35 @@ pub(in crate::engine) struct Past {
     pub(in crate::engine) rival: Option<ReplicaId>,
     /// Whether the merge has begun.
     pub(in crate::engine) is_judged: bool,
+    /// The list of disks, as this disk has it.
+    listed: BTreeMap<u64, ListedDisk>,
+    /// The listed nodes that an operator has forgotten before the merge.
+    pub(in crate::engine) forgotten: BTreeSet<NodeId>,
 }
 
 impl Past {
+    pub(in crate::engine) fn add_replicated_rows(&mut self, rows: Vec<Row>) {
+        for row in rows.iter().filter(|row| row.table.as_str() == DISK_LIST_TABLE) {
+            let disk = row.entry.value.as_ref().and_then(|value| wire::decode(value).ok());
+            self.listed.extend(decode_directory_id(&row.key).zip(disk));
+        }
+        self.replicated.add_rows(rows);
+    }
+
+    /// Whether the disk lists all disks that were in the cluster beside it.
+    pub(in crate::engine) fn has_complete_list(&self) -> bool {
+        self.directory.and_then(|own| self.listed.get(&own)).is_some_and(|own| own.is_list_complete)
+    }
+
+    /// Notes that a node is to be forgotten after the merge. Returns whether the disk lists it.
+    pub(in crate::engine) fn forget(&mut self, node: &NodeId) -> bool {
+        let is_listed = self.listed.iter().any(|(id, disk)| disk.node == *node && Some(*id) != self.directory);
+        if is_listed {
+            self.forgotten.insert(node.clone());
+        }
+        is_listed
+    }
+
     /// A member that is not Down and continues this directory. After a move, that may be a process that has just ended.
     pub(in crate::engine) fn find_rival(&self, cx: &Context, members: &Members) -> Option<ReplicaId> {
         let directory = self.directory.filter(|_| !is_broken(Rule::CopyJoins))?.to_be_bytes();
@@ -55,6 +82,8 @@ impl Past {
         if age.is_some() && !self.adopt_stale && !is_broken(Rule::StaleDiskMerges) {
             cx.store.set_stale_disk_age(age);
             self.replicated = Restore::default();
+            // The writer gives the new file this id.
+            self.directory = Some(cx.own_id.0);
         }
     }
 }

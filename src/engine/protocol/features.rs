@@ -51,8 +51,14 @@ impl Features {
     /// The member lists a newcomer without a ping, if the announcement has a token that it has got from a member.
     pub const ADMISSION_TOKENS: Self = Self(1_024);
 
+    /// The member keeps the list of disks, waits for them after a stop of all, and counts them for a majority.
+    pub const DISK_LIST: Self = Self(2_048);
+
     /// The features of a node of release 0.1.1.
     pub const RELEASE_0_1_1: Self = Self(63);
+
+    /// The features of a node of release 0.1.2.
+    pub const RELEASE_0_1_2: Self = Self(2_047);
 
     /// The features of this build.
     pub const OURS: Self = Self(
@@ -66,7 +72,8 @@ impl Features {
             | Self::DIRECTORY_IDS.0
             | Self::WITNESS.0
             | Self::MARKED_MESSAGES.0
-            | Self::ADMISSION_TOKENS.0,
+            | Self::ADMISSION_TOKENS.0
+            | Self::DISK_LIST.0,
     );
 
     /// Whether this set has all features of the other one.

@@ -1,6 +1,7 @@
 //! The messages that engines exchange.
 
 pub(super) mod features;
+pub(super) mod listed_disk;
 pub(super) mod message;
 pub(super) mod probe;
 pub(super) mod roster_parts;

@@ -72,5 +72,6 @@ pub(in crate::engine) fn build_status(
         aliases: transport.member_aliases(members).collect(),
         member_sets: Uncompared(input.member_sets),
         plain_readers: Uncompared(input.plain_readers.clone()),
+        awaited_disks: Uncompared(roles.awaited_disks()),
     }
 }

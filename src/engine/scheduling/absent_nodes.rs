@@ -8,6 +8,10 @@
 //! remove it with `forget`. A side that has a majority again removes all rows after `evict_after`, as it would evict
 //! Down members. No row is written or counted while a member of the view lacks
 //! [`Features::ROLE_AGREEMENT`](crate::engine::Features): that member would compute another assignment.
+//!
+//! A node whose disk is [listed](super::disk_list) counts in the same way while it is not in the roster.
+
+use std::collections::BTreeSet;
 
 use crate::engine::Event;
 use crate::engine::context::Context;
@@ -46,18 +50,33 @@ fn is_name_admitted(members: &Members, node: &NodeId) -> bool {
 
 impl RoleManager {
     /// Updates which absent nodes count. Returns the number of nodes of which a majority needs more than half.
-    pub(super) fn update_quorum_denominator(&mut self, members: &Members) -> usize {
-        let counts = |node: &&NodeId| self.input.has_role_agreement && !is_name_admitted(members, node);
-        self.absent.counted = self.system.absent_nodes().iter().filter(counts).take(MAX_MEMBERS).cloned().collect();
-        members.roster.member_count() + self.absent.len()
+    pub(super) fn update_quorum_denominator(&mut self, members: &Members, view_size: usize) -> usize {
+        let mut counted = self.nodes_counted_beside_roster(members, self.input.has_disk_list);
+        counted.retain(|_| self.input.has_role_agreement);
+        self.absent.counted = counted.into_iter().take(MAX_MEMBERS).cloned().collect();
+        let nodes = members.roster.member_count() + self.absent.len();
+        // No number of other members makes up for the missing disks.
+        if self.lacks_disk_quorum() { nodes.max(2 * view_size) } else { nodes }
+    }
+
+    fn nodes_counted_beside_roster(&self, members: &Members, with_disks: bool) -> BTreeSet<&NodeId> {
+        let evicted = self.system.absent_nodes().iter().filter(|node| !is_name_admitted(members, node));
+        evicted.chain(self.disks.census.nodes_counted_beside_roster().filter(|_| with_disks)).collect()
+    }
+
+    /// The absent nodes that count, without those whose disks are missing since a stop of all.
+    pub(super) fn evicted_nodes_in_quorum(&self) -> Vec<NodeId> {
+        let missing = self.disks.census.missing_nodes();
+        let is_evicted = |node: &&NodeId| !self.lacks_disk_quorum() || missing.binary_search(node).is_err();
+        self.absent.counted.iter().filter(is_evicted).cloned().collect()
     }
 
     /// Whether the live members of the view are a majority.
-    fn has_majority(&mut self, cx: &Context, members: &Members) -> bool {
+    pub(super) fn has_majority(&mut self, cx: &Context, members: &Members) -> bool {
         self.refresh_system_tables(cx);
         let present = 1 + members.live_roster_peers().iter().filter(|member| self.is_in_view(**member)).count();
-        let absent = self.system.absent_nodes().iter().filter(|node| !is_name_admitted(members, node)).count();
-        2 * present > members.roster.member_count() + absent
+        let absent = self.nodes_counted_beside_roster(members, true).len();
+        2 * present > members.roster.member_count() + absent && self.disks.census.has_quorum()
     }
 
     /// Lets a Down member count after its eviction, if this side has no majority. Call this before the eviction.
@@ -102,13 +121,14 @@ impl RoleManager {
 
     /// Reports absent nodes that keep a role from running, and removes obsolete rows. Called once a second.
     pub(in crate::engine) fn maintain_absent_nodes(&mut self, cx: &mut Context, members: &Members) {
-        if self.system.absent_nodes().is_empty() || cx.is_leaving() {
+        if (self.system.absent_nodes().is_empty() && !self.disks.has_missing()) || cx.is_leaving() {
             self.absent.reported.clear();
             self.absent.majority_since = None;
             return;
         }
         let (now, has_majority) = (cx.now.instant, self.has_majority(cx, members));
-        let EvictedNodesInQuorum { counted, reported: told, majority_since: outnumbered_since } = &mut self.absent;
+        let counted = &self.evicted_nodes_in_quorum();
+        let EvictedNodesInQuorum { reported: told, majority_since: outnumbered_since, .. } = &mut self.absent;
         *outnumbered_since = has_majority.then(|| outnumbered_since.unwrap_or(now));
         let is_over = outnumbered_since.is_some_and(|since| now.since(since) >= cx.config.timing.evict_after);
         let needs_majority = || self.input.roles.iter().any(|spec| spec.partition == PartitionPolicy::Majority);
@@ -124,6 +144,9 @@ impl RoleManager {
             let obsolete: Vec<NodeId> =
                 self.system.absent_nodes().iter().filter(|node| is_over || is_back(node)).cloned().collect();
             obsolete.iter().for_each(|node| self.write_absent_node_row(cx, node, false));
+            if is_over {
+                self.unlist_absent_disks(cx);
+            }
         }
     }
 }

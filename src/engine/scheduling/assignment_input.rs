@@ -39,6 +39,10 @@ pub(in crate::engine) struct RoleAssignmentInput {
     pub(in crate::engine) allows_rebalance: bool,
     /// Whether all members of the view have [`Features::ROLE_AGREEMENT`].
     pub(in crate::engine) has_role_agreement: bool,
+    /// Whether all members of the view have [`Features::DISK_LIST`].
+    pub(in crate::engine) has_disk_list: bool,
+    /// Whether the members that are Down have it too.
+    pub(in crate::engine) is_disk_list_complete: bool,
     pub(in crate::engine) fingerprint: Fingerprint,
     pub(in crate::engine) cached_assignment: RoleAssignmentCache,
     pub(in crate::engine) fingerprints: PlacementFingerprints,
@@ -189,8 +193,12 @@ impl RoleManager {
         let outside = members.live_members_outside_view(&in_view);
         let common = self.system.common_protocol_features(&in_view);
         self.input.has_role_agreement = common.contains(Features::ROLE_AGREEMENT);
+        self.input.has_disk_list = common.contains(Features::DISK_LIST);
+        self.input.is_disk_list_complete =
+            self.system.common_protocol_features(self.system.members().keys()).contains(Features::DISK_LIST);
         members.common_features = common;
-        let roster = self.update_quorum_denominator(members);
+        self.take_disk_census(cx, members, &in_view);
+        let roster = self.update_quorum_denominator(members, in_view.len());
         if in_view != self.input.in_view {
             self.absent_hosts.on_view_changed();
         }
@@ -228,7 +236,7 @@ impl RoleManager {
 
     fn member_sets(&self, members: &Members, in_view: &BTreeSet<ReplicaId>) -> MemberSets {
         let view = in_view.iter().copied().fold(MemberSetId::default(), MemberSetId::with);
-        let mut roster = members.roster.members().fold(MemberSetId::default().with_named(b""), MemberSetId::with);
+        let mut roster = members.roster.members().fold(MemberSetId::empty_roster(), MemberSetId::with);
         for node in self.absent.nodes() {
             roster = roster.with_named(node.as_str().as_bytes());
         }

@@ -13,6 +13,7 @@ use crate::engine::scheduling::absent_hosts::AwaitedAbsentHosts;
 use crate::engine::scheduling::absent_nodes::EvictedNodesInQuorum;
 use crate::engine::scheduling::assignment_input::RoleAssignmentInput;
 use crate::engine::scheduling::availability::RoleAvailabilityTracker;
+use crate::engine::scheduling::disk_wait::DiskWait;
 use crate::engine::scheduling::flapping::FlapDetector;
 use crate::engine::scheduling::pending_checks::PendingRoleChecks;
 use crate::engine::scheduling::permits::MajorityLoss;
@@ -64,6 +65,7 @@ impl RoleManager {
             predecessors: AwaitedPreviousRoleHosts::default(),
             absent_hosts: AwaitedAbsentHosts::default(),
             supervisor: RoleSupervisor::new(own, seed),
+            disks: DiskWait::default(),
             input: RoleAssignmentInput::default(),
             system: SystemTableCache::new(),
             rebalance_delay: RebalanceDelay::default(),
@@ -134,14 +136,15 @@ impl RoleManager {
             } else if row.table == tables.signals {
                 self.are_loads_stale = true;
                 RoleManagerDirtyFlags::Loads
-            } else if row.table == tables.members || row.table == tables.absent {
+            } else if row.table == tables.members || row.table == tables.absent || row.table == tables.disks {
                 RoleManagerDirtyFlags::Members
             } else {
                 RoleManagerDirtyFlags::Roles
             };
             self.stale = self.stale.max(stale);
             let is_newcomer = |owner: ReplicaId| !self.input.in_view.contains(&owner);
-            let joins = stale == RoleManagerDirtyFlags::Members && row.owner().is_some_and(is_newcomer);
+            let joins = row.table == tables.disks
+                || (stale == RoleManagerDirtyFlags::Members && row.owner().is_some_and(is_newcomer));
             if stale >= RoleManagerDirtyFlags::Roles && !joins && cx.is_ready() {
                 cx.coalescer.on_urgent_change(cx.now.instant);
             }
@@ -155,7 +158,8 @@ impl RoleManager {
 
     pub(in crate::engine) fn poll_timeout(&self) -> Option<Instant> {
         let permits = [self.agreement.poll_timeout(), self.proposals.due, self.majority_loss.poll_timeout()];
-        let starts = [self.predecessors.due, self.absent_hosts.deadline, self.supervisor.poll_timeout()];
+        let starts =
+            [self.predecessors.due, self.absent_hosts.deadline, self.disks.deadline, self.supervisor.poll_timeout()];
         permits.into_iter().chain(starts).flatten().min()
     }
 

@@ -5,6 +5,9 @@ mod absent_nodes;
 mod application_stall;
 pub(super) mod assignment_input;
 pub(super) mod availability;
+mod disk_census;
+mod disk_list;
+mod disk_wait;
 mod explain;
 pub(super) mod fencing_tokens;
 mod fingerprints;
@@ -53,6 +56,7 @@ pub(in crate::engine) struct RoleManager {
     predecessors: predecessors::AwaitedPreviousRoleHosts,
     absent_hosts: absent_hosts::AwaitedAbsentHosts,
     supervisor: RoleSupervisor,
+    pub(in crate::engine) disks: disk_wait::DiskWait,
     pub(in crate::engine) input: assignment_input::RoleAssignmentInput,
     pub(in crate::engine) system: system_table_cache::SystemTableCache,
     pub(in crate::engine) rebalance_delay: rebalance_delay::RebalanceDelay,

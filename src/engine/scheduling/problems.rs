@@ -16,9 +16,11 @@ impl RoleManager {
         let lacks_majority = |spec: &RoleSpec| {
             spec.partition == PartitionPolicy::Majority && self.input.is_blocked_by_partition_policy(spec)
         };
-        if !self.absent.nodes().is_empty() && self.input.roles.iter().any(lacks_majority) {
-            problems.push(Event::EvictedStillCount { nodes: self.absent.nodes().to_vec() });
+        let evicted = self.evicted_nodes_in_quorum();
+        if !evicted.is_empty() && self.input.roles.iter().any(lacks_majority) {
+            problems.push(Event::EvictedStillCount { nodes: evicted });
         }
+        problems.extend(self.disk_wait_problem(cx));
         problems
     }
 

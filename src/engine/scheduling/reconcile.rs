@@ -77,6 +77,7 @@ impl RoleManager {
         let (store, now) = (&cx.store, cx.now);
         self.supervisor.on_deadline(now, &mut || store.tick(now));
         self.on_majority_loss_timeout(now.instant);
+        self.on_disk_wait_timeout(now.instant);
         if self.proposals.due.take_if(|due| *due <= now.instant).is_some() || edge.is_some() {
             self.invalidate_agreement();
         }
@@ -145,6 +146,7 @@ impl RoleManager {
         if stale >= RoleManagerDirtyFlags::Agreement {
             cx.coalescer.mark_roles_processed(cx.now.instant, self.role_count_if_batched().is_some());
             self.update_agreement(cx);
+            moved |= self.maintain_disk_list(cx, members);
             let tokens = std::mem::take(&mut self.system.changed_roles_mut().tokens);
             self.pending.add(&tokens);
             moved |= self.run_supervisor(cx, members);

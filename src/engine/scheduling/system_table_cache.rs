@@ -7,8 +7,10 @@ use serde::de::DeserializeOwned;
 
 use crate::convergence::{Fingerprint, RoleStepsProposal, VotesByProposer};
 use crate::engine::protocol::features::{Features, PROTOCOL_FEATURES_ROW_KEY};
+use crate::engine::protocol::listed_disk::{ListedDisk, decode_directory_id};
 use crate::engine::protocol::message::{
-    CLAIMS_TABLE, FENCING_TOKENS_TABLE, MEMBERS_TABLE, MemberInfo, PLACEMENT_AGREEMENT_TABLE, ROLES_TABLE,
+    CLAIMS_TABLE, DIRECTORY_ROW_KEY, FENCING_TOKENS_TABLE, MEMBERS_TABLE, MemberInfo, PLACEMENT_AGREEMENT_TABLE,
+    ROLES_TABLE,
 };
 use crate::engine::scheduling::role_rows::{self, RoleSpecRows};
 use crate::id::{NodeId, ReplicaId};
@@ -17,7 +19,7 @@ use crate::roles::{
     parse_fencing_token_row_key,
 };
 use crate::signals;
-use crate::store::{RowKey, Store, TableName, split_owner_key};
+use crate::store::{DISK_LIST_TABLE, RowKey, Store, TableName, split_owner_key};
 use crate::time::Now;
 use crate::wire;
 
@@ -36,13 +38,23 @@ pub(in crate::engine) struct SystemTableNames {
     pub(in crate::engine) roles: TableName,
     pub(in crate::engine) tokens: TableName,
     pub(in crate::engine) absent: TableName,
+    pub(in crate::engine) disks: TableName,
     /// How busy each member is.
     pub(in crate::engine) signals: TableName,
 }
 
 impl SystemTableNames {
-    fn all(&self) -> [&TableName; 7] {
-        [&self.members, &self.claims, &self.agreement, &self.roles, &self.tokens, &self.absent, &self.signals]
+    fn all(&self) -> [&TableName; 8] {
+        [
+            &self.members,
+            &self.claims,
+            &self.agreement,
+            &self.roles,
+            &self.tokens,
+            &self.absent,
+            &self.disks,
+            &self.signals,
+        ]
     }
 
     /// Whether the assignment input is built from this table. There are other reserved tables.
@@ -80,6 +92,8 @@ struct DecodedSystemRows {
     proposals: BTreeMap<ReplicaId, RoleStepsProposal>,
     votes: BTreeMap<ReplicaId, VotesByProposer>,
     absent: BTreeSet<NodeId>,
+    disks: BTreeMap<u64, ListedDisk>,
+    directories: BTreeMap<ReplicaId, u64>,
     claims: BTreeMap<(String, ReplicaId), Claim>,
     roles: RoleSpecRows,
     tokens: IssuedFencingTokens,
@@ -102,6 +116,7 @@ impl SystemTableCache {
             roles: name(ROLES_TABLE),
             tokens: name(FENCING_TOKENS_TABLE),
             absent: name(ABSENT_NODES_TABLE),
+            disks: name(DISK_LIST_TABLE),
             signals: name(signals::SIGNALS_TABLE),
         };
         Self {
@@ -214,6 +229,16 @@ impl SystemTableCache {
     /// The nodes that a side without a majority has evicted.
     pub(in crate::engine) fn absent_nodes(&self) -> &BTreeSet<NodeId> {
         &self.decoded.absent
+    }
+
+    /// The list of disks, by the id of the directory.
+    pub(in crate::engine) fn listed_disks(&self) -> &BTreeMap<u64, ListedDisk> {
+        &self.decoded.disks
+    }
+
+    /// The id of the data directory of each member that has one.
+    pub(in crate::engine) fn directories(&self) -> &BTreeMap<ReplicaId, u64> {
+        &self.decoded.directories
     }
 
     /// All claims, by role and holder.
@@ -335,6 +360,10 @@ impl DecodedSystemRows {
             self.absent.remove(&node);
             return self.absent.extend(value.map(|_| node));
         }
+        if *table == tables.disks {
+            let Some(directory) = decode_directory_id(key) else { return };
+            return insert_or_remove(&mut self.disks, directory, decode_row_value(value));
+        }
         let Some((owner, name)) = split_owner_key(key) else { return };
         if *table == tables.claims {
             let (Ok(role), claim) = (String::from_utf8(name.to_vec()), decode_row_value::<Claim>(value)) else {
@@ -346,6 +375,8 @@ impl DecodedSystemRows {
             insert_or_remove(&mut self.claims, (role, owner), claim);
         } else if *table == tables.members && name == PROTOCOL_FEATURES_ROW_KEY {
             insert_or_remove(&mut self.features, owner, decode_row_value(value));
+        } else if *table == tables.members && name == DIRECTORY_ROW_KEY {
+            insert_or_remove(&mut self.directories, owner, value.and_then(decode_directory_id));
         } else if *table == tables.agreement && name == ROLE_PROPOSAL_ROW_KEY {
             insert_or_remove(&mut self.proposals, owner, decode_row_value(value));
         } else if *table == tables.agreement && name == ROLE_VOTES_ROW_KEY {

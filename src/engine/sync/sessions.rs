@@ -109,6 +109,7 @@ impl Replication {
         };
         pull.new_rows += merged.new_rows.len() as u64;
         pull.resurrected += merged.resurrected;
+        pull.removals_undone += merged.removals_undone;
         pull.refused += merged.refused as u64;
         self.on_rows_merged(net.cx, net.members, roles, &merged);
         Ok(())
@@ -164,7 +165,7 @@ impl Replication {
         merged: &MergeOutcome,
     ) {
         cx.stats.rows_refused += merged.refused as u64;
-        cx.stats.resurrected += merged.resurrected;
+        cx.stats.resurrected += merged.removals_undone;
         if merged.new_rows.is_empty() && merged.resurrected == 0 {
             return;
         }
@@ -338,8 +339,8 @@ impl Replication {
                 cx.emit_event(Event::BucketsRepaired { replica: peer, rows: pull.new_rows + pull.resurrected });
             }
         }
-        if state.is_with_island || pull.resurrected > 0 {
-            cx.emit_event(Event::IslandsMerged { resurrected: pull.resurrected });
+        if state.is_with_island || pull.removals_undone > 0 {
+            cx.emit_event(Event::IslandsMerged { resurrected: pull.removals_undone });
         }
         let compared_buckets = pull.bucket_repair_guard.is_some();
         let (purpose, all_taken) = (state.purpose, pull.refused == 0);

@@ -14,6 +14,8 @@ pub(super) mod stream_table;
 mod unanswered_streams;
 pub(super) mod unvalidated_members;
 
+use std::net::SocketAddr;
+
 use address_validation::PingedAddresses;
 use admission_tokens::AdmissionTokens;
 use amplification_budget::AmplificationBudget;
@@ -39,6 +41,8 @@ pub(in crate::engine) struct Transport {
     /// The processes that this newcomer has not pinged yet; `None` once it postpones no more pings.
     pub(in crate::engine) postponed_lists: Option<Vec<PostponedList>>,
     pub(in crate::engine) known_addresses: KnownAddresses,
+    /// The addresses from the data directory at which no member has been since the start.
+    pub(in crate::engine) silent_stored_addresses: Vec<SocketAddr>,
     pub(in crate::engine) subnets: Subnets,
     pub(in crate::engine) foreign_clusters: ForeignClusterEventThrottles,
     key_refusals: EncryptionKeyRefusals,
@@ -54,6 +58,7 @@ impl Transport {
             admission_tokens: AdmissionTokens::default(),
             postponed_lists: Some(Vec::new()),
             known_addresses: KnownAddresses::default(),
+            silent_stored_addresses: Vec::new(),
             subnets: Subnets::default(),
             foreign_clusters: ForeignClusterEventThrottles::default(),
             key_refusals: EncryptionKeyRefusals::new(now),

@@ -36,6 +36,8 @@ struct HeldQuery {
 pub(super) struct Readiness {
     pub(super) has_caught_up: bool,
     pub(super) awaits_disks: bool,
+    /// Whether the disk of this node is about to list a newcomer.
+    pub(super) lacks_listing: bool,
 }
 
 impl HeldQueries {
@@ -45,6 +47,15 @@ impl HeldQueries {
 
     pub(super) fn has_query_for_copy(&self) -> bool {
         self.0.iter().any(|held| held.query.absent.is_none())
+    }
+
+    /// Those of takeovers and fetches.
+    pub(super) fn has_query_for_report(&self) -> bool {
+        self.0.iter().any(|held| held.query.absent.is_some())
+    }
+
+    pub(super) fn has_query_for_takeover(&self) -> bool {
+        self.0.iter().any(HeldQuery::is_takeover)
     }
 
     /// A query that comes again shows that its rows are overdue, so they are pulled.
@@ -87,6 +98,10 @@ impl HeldQueries {
 }
 
 impl HeldQuery {
+    fn is_takeover(&self) -> bool {
+        self.query.absent.is_some() && !self.query.terms.is_empty()
+    }
+
     fn can_be_answered(&self, net: &NetContext<'_>, readiness: Readiness) -> bool {
         let query = &self.query;
         if !net.cx.is_ready() || net.cx.has_announced_own_departure() {
@@ -96,8 +111,8 @@ impl HeldQuery {
         if query.absent.is_none() {
             return holds_writes && (readiness.has_caught_up || is_broken(Rule::NewWitnessConfirms));
         }
-        let is_takeover = !query.terms.is_empty();
-        (holds_writes || is_broken(Rule::ReportBeforePromise)) && !(is_takeover && readiness.awaits_disks)
+        let waits_for_disk = readiness.lacks_listing || (self.is_takeover() && readiness.awaits_disks);
+        (holds_writes || is_broken(Rule::ReportBeforePromise)) && !waits_for_disk
     }
 
     fn answer(&self, net: &mut NetContext<'_>, roles: &RoleManager, replication: &mut Replication) {

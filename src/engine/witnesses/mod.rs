@@ -20,15 +20,19 @@
 //!
 //! A process that has just started may have lost the promises and copies of its predecessor. So it confirms no copy
 //! before it has completed a takeover or a fetch.
+//!
+//! After a stop of all, nothing is granted before the listed disks are back. A witness reports to a newcomer only when
+//! its own disk lists that newcomer, so no later start overlooks the saves that the newcomer hosts or confirms.
 
 mod answering;
 mod knowledge;
+mod own_disk;
 mod round;
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use self::answering::{HeldQueries, Readiness};
+use self::own_disk::{AwaitedAddresses, ListingWait};
 use self::round::{Purpose, Round};
 use crate::engine::context::Context;
 use crate::engine::net_context::NetContext;
@@ -39,11 +43,6 @@ use crate::engine::sync::Replication;
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Quorum, Reply, RequestId, Term, Verdict, WitnessGoal};
 use crate::id::ReplicaId;
-use crate::sabotage::{Rule, is_broken};
-use crate::time::Instant;
-
-/// For how long after a start of all nodes a takeover waits for the members that a disk names.
-const DISK_WAIT: Duration = Duration::from_secs(10);
 
 /// The questions of this node, and those to it.
 #[derive(Debug, Default)]
@@ -56,8 +55,8 @@ pub(in crate::engine) struct Witnesses {
     held: HeldQueries,
     /// Whether this process has completed a takeover or a fetch.
     has_caught_up: bool,
-    /// The addresses that the disk names, and until when they are awaited.
-    awaited_disks: Option<(Vec<SocketAddr>, Instant)>,
+    awaited_addresses: AwaitedAddresses,
+    listing: ListingWait,
 }
 
 impl Witnesses {
@@ -86,9 +85,8 @@ impl Witnesses {
     }
 
     /// Lets takeovers wait for the members at these addresses, if the cluster is new: their disks may be newer.
-    pub(in crate::engine) fn await_disks(&mut self, cx: &Context, addresses: Vec<SocketAddr>) {
-        let rest = DISK_WAIT.saturating_sub(cx.store.age_of_cluster(cx.now));
-        self.awaited_disks = Some((addresses, cx.now.instant + rest));
+    pub(in crate::engine) fn await_addresses(&mut self, cx: &Context, addresses: Vec<SocketAddr>) {
+        self.awaited_addresses = AwaitedAddresses::new(cx, addresses);
     }
 
     /// The writes of this node have new numbers, so all rounds begin anew.
@@ -146,25 +144,31 @@ impl Witnesses {
         roles: &mut RoleManager,
         replication: &mut Replication,
     ) -> bool {
-        let awaits_writes = roles.awaits_absent_writes();
-        if self.rounds.is_empty() && self.held.is_empty() && !awaits_writes {
+        let is_fetch_awaited = roles.awaits_absent_writes() || (net.cx.is_ready() && roles.disks.needs_fetch());
+        if self.rounds.is_empty() && self.held.is_empty() && !is_fetch_awaited && !self.listing.has_begun() {
             return false;
         }
         roles.refresh_system_tables(net.cx);
-        self.end_wait_for_disks(net, roles);
-        let needs_fetch = awaits_writes || (!self.has_caught_up && self.held.has_query_for_copy());
+        let awaits_list = roles.disks.is_waiting();
+        let awaits_disks = self.awaited_addresses.poll(net, roles) || awaits_list;
+        let needs_fetch = is_fetch_awaited || (!self.has_caught_up && !awaits_list && self.held.has_query_for_copy());
         self.rounds.retain(|round| if round.purpose == Purpose::Fetch { needs_fetch } else { round.has_requests() });
         if needs_fetch && !self.rounds.iter().any(|round| round.purpose == Purpose::Fetch) {
             self.begin_round(net.cx, Purpose::Fetch);
         }
-        let has_fetched = self.decide_rounds(net.cx, roles);
-        let readiness = Readiness { has_caught_up: self.has_caught_up, awaits_disks: self.awaited_disks.is_some() };
+        self.restart_rounds_without_listing(net.cx, roles);
+        roles.disks.has_held_takeover |=
+            awaits_list && (self.rounds.iter().any(Round::is_takeover) || self.held.has_query_for_takeover());
+        let has_fetched = self.decide_rounds(net.cx, roles, awaits_disks);
+        let lacks_listing = (self.listing.has_begun() || self.held.has_query_for_report()) && self.listing.poll(net.cx);
+        let readiness = Readiness { has_caught_up: self.has_caught_up, awaits_disks, lacks_listing };
         self.held.answer(net, roles, replication, readiness);
         let has_sent_rows = self.ask_due_rounds(net, roles, replication);
         if has_fetched {
             roles.on_absent_writes_fetched();
+            roles.on_disk_lists_fetched();
         }
-        has_sent_rows || (has_fetched && awaits_writes)
+        has_sent_rows || (has_fetched && is_fetch_awaited)
     }
 
     fn begin_round(&mut self, cx: &Context, purpose: Purpose) -> &mut Round {
@@ -174,20 +178,22 @@ impl Witnesses {
         &mut self.rounds[position]
     }
 
-    fn end_wait_for_disks(&mut self, net: &NetContext<'_>, roles: &RoleManager) {
-        let Some((addresses, until)) = &mut self.awaited_disks else { return };
-        addresses.retain(|address| !roles.view().any(|member| net.members.address_of(member) == Some(*address)));
-        if addresses.is_empty() || *until <= net.cx.now.instant || is_broken(Rule::TakeoverBeforeDisks) {
-            self.awaited_disks = None;
+    /// The witnesses of a takeover or a fetch must hold the row of this node in the list of disks.
+    fn restart_rounds_without_listing(&mut self, cx: &Context, roles: &RoleManager) {
+        for round in &mut self.rounds {
+            if !round.is_copy() && round.writes < roles.disks.writes_until_listed {
+                self.last_number += 1;
+                round.restart(cx, self.last_number);
+            }
         }
     }
 
     /// Ends the rounds that have a verdict. Returns whether one was a takeover or a fetch.
-    fn decide_rounds(&mut self, cx: &mut Context, roles: &RoleManager) -> bool {
+    fn decide_rounds(&mut self, cx: &mut Context, roles: &RoleManager, awaits_disks: bool) -> bool {
         let mut has_fetched = false;
-        let awaits_disks = self.awaited_disks.is_some();
+        let awaits_list = roles.disks.is_waiting();
         self.rounds.retain_mut(|round| {
-            if awaits_disks && round.is_takeover() {
+            if (awaits_disks && round.is_takeover()) || (awaits_list && round.is_copy()) {
                 return true;
             }
             let Some(verdict) = round.verdict(cx, roles) else { return true };
@@ -196,7 +202,7 @@ impl Witnesses {
             round.reply_to_all(cx, verdict);
             false
         });
-        self.has_caught_up |= has_fetched;
+        self.has_caught_up |= has_fetched && !awaits_list;
         has_fetched
     }
 

@@ -37,7 +37,7 @@ pub(super) struct Round {
     pub(super) purpose: Purpose,
     pub(super) ask_at: Instant,
     /// The witnesses must hold this many writes of this node.
-    writes: u64,
+    pub(super) writes: u64,
     terms: Vec<Term>,
     term_bytes: usize,
     /// The request of each term, until it is answered or cancelled.
@@ -142,6 +142,7 @@ impl Round {
             Quorum::OneUnlessAlone => usize::from(input.in_view.len() > 1),
             Quorum::One => 1,
             Quorum::Majority => input.roster_size / 2,
+            Quorum::MajorityAndOne => (input.roster_size / 2).max(1),
         };
         self.answers.keys().filter(|member| is_witness(roles, **member)).count() >= needed
     }

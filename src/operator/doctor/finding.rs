@@ -134,6 +134,8 @@ pub enum Check {
     UndecodableMessages,
     /// The rows take more memory than the limit of the cgroup leaves free, so the node may not be able to start again.
     MemoryLimit,
+    /// After a stop of all, saved entities, jobs or roles wait for the disks of nodes that have not come back.
+    DisksAwaited,
 }
 
 impl Check {

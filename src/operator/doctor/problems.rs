@@ -39,6 +39,8 @@ pub(crate) fn problem_finding(event: &Event) -> Option<Finding> {
         // That is right for the first node of a cluster.
         Event::FoundedAfterEmptyLookup { .. } => from_text(Check::EmptyLookup, Severity::Note),
         Event::EvictedStillCount { .. } => from_text(Check::EvictedStillCount, Severity::Error),
+        Event::DisksAwaited { within: Some(_), .. } => from_text(Check::DisksAwaited, Severity::Warning),
+        Event::DisksAwaited { within: None, .. } => from_text(Check::DisksAwaited, Severity::Error),
         Event::EntityShardsDiffer { .. } => from_text(Check::SettingDiffers, Severity::Warning),
         Event::NoCommonProtocol { .. } => from_text(Check::NoCommonProtocol, Severity::Error),
         Event::AddressLost { .. } => from_text(Check::Subnet, Severity::Error),

@@ -58,7 +58,7 @@ pub(crate) fn host_queue(cluster: &Cluster, spec: &QueueSpec) {
     let Some(saved) = SavedTypes::of(&cluster.node).get(&entity) else { return };
     let queue = HostedQueue {
         spec: spec.clone(),
-        saved,
+        saved: Arc::clone(&saved),
         aborts: Mutex::default(),
         succeeded: AtomicU64::new(0),
         failed: AtomicU64::new(0),
@@ -70,11 +70,12 @@ pub(crate) fn host_queue(cluster: &Cluster, spec: &QueueSpec) {
         cluster.clone_non_owning(),
         cluster.events(),
         spec.name.clone(),
+        saved,
     ));
 }
 
 /// No row waits for an evicted member, so nothing tells it which of its jobs are finished.
-async fn report_returning_members(cluster: Cluster, mut events: Events, queue: String) {
+async fn report_returning_members(cluster: Cluster, mut events: Events, queue: String, jobs: Arc<SavedType>) {
     let mut evicted = 0_u32;
     while let Some(event) = events.next().await {
         match event {
@@ -86,7 +87,9 @@ async fn report_returning_members(cluster: Cluster, mut events: Events, queue: S
             }
             Ok(Event::IslandsMerged { resurrected }) if evicted > 0 || resurrected > 0 => {
                 evicted = evicted.saturating_sub(1);
-                cluster.node.emit_event(Event::JobsMayRepeat { queue: queue.clone() });
+                if !jobs.states.is_empty() {
+                    cluster.node.emit_event(Event::JobsMayRepeat { queue: queue.clone() });
+                }
             }
             _ => {}
         }

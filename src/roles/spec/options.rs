@@ -29,7 +29,7 @@ pub enum PartitionPolicy {
     /// they are evicted: after an hour, or by a call of [`Cluster::forget`](crate::Cluster::forget). On a side without
     /// a majority they count beyond that hour, until they return or are forgotten; see
     /// [`guide`](crate::guide#what-is-promised-of-roles). A newcomer that has never answered this side counts only for
-    /// a minute.
+    /// a minute. After a stop of all, [most of the disks](crate::guide#one-history) must be back too.
     Majority,
     /// Only a side that sees at least this number of nodes runs the role. If the number is more than half of all nodes,
     /// at most one side runs it; if it is lower, several sides may.

@@ -44,6 +44,9 @@ impl Store {
         let (mut rows, new_tables) = (std::mem::take(&mut log.rows), std::mem::take(&mut log.new_tables));
         let (replaces_all, addresses) = (std::mem::take(&mut log.replaces_all), log.addresses.clone());
         (log.bytes, log.is_due) = (0, false);
+        let has_list = std::mem::take(&mut log.list.is_changed) || replaces_all;
+        log.list.is_committing_newcomer = std::mem::take(&mut log.list.has_newcomer);
+        let disk_list = (has_list && core.is_replicated).then(|| self.disk_list_records());
         let mut shards: Vec<(TableName, Arc<Shard>)> = Vec::new();
         for table in if replaces_all || !new_tables.is_empty() { self.all_tables() } else { Vec::new() } {
             let name = table.name();
@@ -65,7 +68,7 @@ impl Store {
         for (table, shard) in shards {
             rows.extend(shard.iter().map(|record| (table.clone(), record.key_handle(), Some(record.clone()))));
         }
-        Some(DiskChanges { replaces_all, rows, checkpoint, types })
+        Some(DiskChanges { replaces_all, rows, checkpoint, types, disk_list })
     }
 
     /// Makes the next changes replace everything on the disk: a commit has failed.
@@ -99,7 +102,8 @@ impl Store {
         core.disk_log.as_ref().map_or(0, |log| if log.replaces_all { all } else { log.rows.len() as u64 })
     }
 
-    /// Asks for a checkpoint if the addresses have changed, or an hour has passed. Call this periodically.
+    /// Asks for a checkpoint if the addresses have changed, or an hour has passed. Call this periodically, and when
+    /// members change.
     pub fn refresh_checkpoint(&self, now: Now, addresses: impl FnOnce() -> Vec<SocketAddr>) {
         let mut core = self.lock();
         let time = core.clock.estimated_cluster_time(now);

@@ -2,6 +2,7 @@
 
 pub(super) mod commits;
 pub(super) mod durable_rows;
+mod list;
 pub(super) mod loaded_rows;
 pub(super) mod restore;
 pub(super) mod stored_types;

@@ -22,7 +22,7 @@ use crate::store::rows::row::{Row, TableName};
 use crate::store::rows::shard::{Shard, shard_of};
 use crate::store::state::core::{HashedTableKey, StoreState};
 use crate::store::state::disk_log::Checkpoint;
-use crate::store::state::durable::{FORGOTTEN_AUTHORS, RestoredAuthors, application_table};
+use crate::store::state::durable::{DISK_LIST_TABLE, FORGOTTEN_AUTHORS, RestoredAuthors, optional_table};
 use crate::store::state::gap_rows::TIME_GAPS;
 use crate::time::Now;
 
@@ -65,7 +65,7 @@ impl Restore {
     /// Adds rows of the disk.
     pub fn add_rows(&mut self, rows: Vec<Row>) {
         for row in rows {
-            self.tables.extend(row.declared_durable_table().map(RowKey::from));
+            self.tables.extend(row.shows_stored_table().map(RowKey::from));
             if row.table.as_str() == TIME_GAPS {
                 self.gap_rows.push(row);
             } else if row.is_about_durability() {
@@ -114,7 +114,7 @@ impl Restore {
     /// context of another before a bucket repair removes such rows.
     fn has_stored(&self, row: &Row) -> bool {
         self.checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.context.contains(row.entry.dot))
-            && application_table(&row.table, &row.key).is_none_or(|name| self.tables.contains(name))
+            && optional_table(&row.table, &row.key).is_none_or(|name| self.tables.contains(name))
             && !is_broken(Rule::KnownDiskIgnored)
     }
 }
@@ -290,8 +290,9 @@ impl Store {
         disk: &Restore,
     ) {
         let table = self.table(name);
+        let is_list = name.as_str() == DISK_LIST_TABLE;
         let mut records: Vec<_> =
-            shard.iter().filter(|record| core.durability.is_durable(name, record.key())).collect();
+            shard.iter().filter(|record| is_list || core.durability.is_durable(name, record.key())).collect();
         records.sort_unstable_by_key(|record| record.meta().dot);
         for record in records {
             let (slot, row) = (HashedTableKey::new(&table, record.key()), Row::from_record(name.clone(), record));

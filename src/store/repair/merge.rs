@@ -28,6 +28,8 @@ pub struct MergeOutcome {
     pub furthest_ahead: Option<(ReplicaId, Duration)>,
     /// How many values came back whose dot was known: they had been collected as removed here, or lost.
     pub resurrected: u64,
+    /// How many of those are rows that the application had removed.
+    pub removals_undone: u64,
 }
 
 #[doc(hidden)]
@@ -106,6 +108,7 @@ impl Store {
             }
             if !news && was_absent && slot.meta().is_some_and(|meta| !meta.is_tombstone) {
                 merged.resurrected += 1;
+                merged.removals_undone += u64::from(core.durability.is_removed_by_application(row));
                 core.stats.resurrected += 1;
             }
             news

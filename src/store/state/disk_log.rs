@@ -65,6 +65,8 @@ pub struct DiskChanges {
     pub checkpoint: Checkpoint,
     /// The types of all tables that have rows; `None` if the disk has them already.
     pub types: Option<TypesByTable>,
+    /// All rows of the list of disks; `None` if the disk has them already.
+    pub disk_list: Option<Vec<Record>>,
 }
 
 /// Called under the store's lock when there is something to write.
@@ -81,6 +83,22 @@ pub(in crate::store) enum RestorePhase {
     Done,
 }
 
+/// What the disk lacks of the list of disks.
+#[derive(Default)]
+pub(in crate::store) struct DiskListProgress {
+    pub(in crate::store) is_changed: bool,
+    /// Whether another member has added a disk since the last commit began.
+    pub(in crate::store) has_newcomer: bool,
+    pub(in crate::store) is_committing_newcomer: bool,
+    pub(in crate::store) has_commit_failed: bool,
+}
+
+impl DiskListProgress {
+    pub(in crate::store) fn lacks_newcomer(&self) -> bool {
+        (self.has_newcomer || self.is_committing_newcomer) && !self.has_commit_failed
+    }
+}
+
 /// The state of a store that has a disk.
 #[derive(Default)]
 pub(in crate::store) struct DiskLog {
@@ -94,6 +112,7 @@ pub(in crate::store) struct DiskLog {
     pub(in crate::store) is_due: bool,
     pub(in crate::store) phase: RestorePhase,
     pub(in crate::store) addresses: Vec<SocketAddr>,
+    pub(in crate::store) list: DiskListProgress,
     pub(in crate::store) last_checkpoint: Stamp,
     pub(in crate::store) waker: Option<DiskWaker>,
 }
@@ -120,6 +139,14 @@ impl DiskLog {
         }
     }
 
+    pub(in crate::store) fn on_list_changed(&mut self, is_newcomer: bool) {
+        if self.phase == RestorePhase::Done {
+            self.list.is_changed = true;
+            self.list.has_newcomer |= is_newcomer;
+            self.mark_due();
+        }
+    }
+
     pub(in crate::store) fn begin_merging(&mut self, addresses: Vec<SocketAddr>) {
         self.addresses = addresses;
         self.phase = RestorePhase::Merging;
@@ -127,6 +154,7 @@ impl DiskLog {
 
     pub(in crate::store) fn mark_restored(&mut self) {
         (self.phase, self.is_due) = (RestorePhase::Done, false);
+        self.list.is_changed = true;
         self.mark_due();
     }
 

@@ -26,6 +26,9 @@ pub(in crate::store) const DURABLE_TABLES: &str = "_durable";
 pub(in crate::store) const FORGOTTEN_AUTHORS: &str = "_forgotten";
 pub(in crate::store) const RESTORED_CONTEXTS: &str = "_restored";
 
+/// The data directories that belong to the cluster. The engine writes the rows.
+pub(crate) const DISK_LIST_TABLE: &str = "_disks";
+
 /// The creation records of the tables of servers, by the name of the table.
 pub(in crate::store) const CREATION_RECORDS: &str = "_tables";
 
@@ -81,6 +84,11 @@ pub(in crate::store) fn application_table<'a>(table: &'a TableName, key: &'a [u8
     }
 }
 
+/// The name of a table that some disks have and others lack: one of the application, or the list of disks.
+pub(in crate::store) fn optional_table<'a>(table: &'a TableName, key: &'a [u8]) -> Option<&'a [u8]> {
+    if table.as_str() == DISK_LIST_TABLE { Some(DISK_LIST_TABLE.as_bytes()) } else { application_table(table, key) }
+}
+
 fn parse_forgotten_key(key: &[u8]) -> Option<(ReplicaId, u64)> {
     let (author, hash) = key.split_first_chunk()?;
     Some((ReplicaId(u64::from_be_bytes(*author)), u64::from_be_bytes(hash.try_into().ok()?)))
@@ -92,9 +100,13 @@ impl Row {
         [DURABLE_TABLES, FORGOTTEN_AUTHORS, RESTORED_CONTEXTS].contains(&self.table.as_str())
     }
 
-    /// The name of the table that this row declares durable.
-    pub(in crate::store) fn declared_durable_table(&self) -> Option<&[u8]> {
-        (self.table.as_str() == DURABLE_TABLES && !self.entry.is_tombstone()).then_some(&self.key)
+    /// The [`optional_table`] that a disk with this row is known to store.
+    pub(in crate::store) fn shows_stored_table(&self) -> Option<&[u8]> {
+        match self.table.as_str() {
+            DURABLE_TABLES if !self.entry.is_tombstone() => Some(&self.key),
+            DISK_LIST_TABLE => Some(DISK_LIST_TABLE.as_bytes()),
+            _ => None,
+        }
     }
 }
 
@@ -149,18 +161,29 @@ impl Durability {
 
     /// Whether the absence of a known row shows that it was removed, and not that it was lost with the memory.
     pub(in crate::store) fn is_never_lost(&self, row: &Row) -> bool {
-        let Some(name) = application_table(&row.table, &row.key) else {
+        let Some(name) = optional_table(&row.table, &row.key) else {
             // The other rows of the system expire, or are removed again.
             return row.table.as_str() == ROLE_SPECS && self.is_durable(&row.table, &row.key);
         };
-        let has_lost = |(disk, authors): &(RestoredContext, RestoredAuthors)| {
+        let is_stored = self.tables.contains(name) || row.table.as_str() == DISK_LIST_TABLE;
+        is_broken(Rule::MemoryTablesJudged) || (is_stored && !self.may_have_lost(row, name))
+    }
+
+    /// Whether a row that is known here, but not held, was removed by the application.
+    pub(in crate::store) fn is_removed_by_application(&self, row: &Row) -> bool {
+        let name = application_table(&row.table, &row.key);
+        !row.table.is_reserved() && name.is_some_and(|name| !self.may_have_lost(row, name))
+    }
+
+    /// Whether the dot of a row may have come from a disk that did not store its table.
+    fn may_have_lost(&self, row: &Row, table: &[u8]) -> bool {
+        self.restored.values().any(|(disk, authors)| {
             let may_have_known = match authors.last_seqs.get(&row.entry.dot.replica) {
                 Some(last) => row.entry.dot.seq <= *last,
                 None if authors.is_complete && !is_broken(Rule::AnyDiskMayHaveLost) => false,
                 None => row.entry.stamp <= disk.stamp,
             };
-            may_have_known && !disk.tables.contains(&xxh3_64(name))
-        };
-        is_broken(Rule::MemoryTablesJudged) || (self.tables.contains(name) && !self.restored.values().any(has_lost))
+            may_have_known && !disk.tables.contains(&xxh3_64(table))
+        })
     }
 }

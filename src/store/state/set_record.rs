@@ -4,6 +4,7 @@
 use std::sync::atomic::Ordering;
 
 use super::core::{HashedTableKey, StoreState, TimeIndexEntry};
+use super::durable::DISK_LIST_TABLE;
 use super::gap_rows::TIME_GAPS;
 use crate::crdt::{EntryMeta, Record, RowKey};
 use crate::id::ReplicaId;
@@ -66,7 +67,9 @@ impl StoreState {
         );
         let name = slot.table.name();
         if name.is_reserved() {
-            self.on_system_row_changed(slot, record.and_then(Record::value));
+            let is_added = former.and_then(live).is_none() && record.and_then(live).is_some();
+            let is_added_by_peer = is_added && matches!(origin, Origin::Remote(_));
+            self.on_system_row_changed(slot, record.and_then(Record::value), is_added_by_peer);
         }
         self.log_for_disk(name, slot.key, record);
         if let Some(table) = slot.table.arc_if_watched()
@@ -76,7 +79,10 @@ impl StoreState {
         }
     }
 
-    fn on_system_row_changed(&mut self, slot: HashedTableKey<'_>, value: Option<&[u8]>) {
+    fn on_system_row_changed(&mut self, slot: HashedTableKey<'_>, value: Option<&[u8]>, is_added_by_peer: bool) {
+        if let Some(log) = self.disk_log.as_mut().filter(|_| slot.table.name().as_str() == DISK_LIST_TABLE) {
+            log.on_list_changed(is_added_by_peer);
+        }
         if slot.table.is_departed_authors_table() {
             self.update_authors_being_forgotten(slot.key, value.is_some());
         }

@@ -37,7 +37,7 @@ use crate::workloads::joining::silent_sponsor;
 use crate::workloads::keys;
 use crate::workloads::majority::minority_waits;
 use crate::workloads::roles::{count_changed, lower_revision_came_later, role_removed};
-use crate::workloads::saved::rules as saved;
+use crate::workloads::saved::{rules as saved, starts};
 use crate::workloads::scenarios::claim_given_up;
 use crate::workloads::successors::{claim_overtakes_a_row, host_dies_after_a_lost_row};
 use crate::workloads::{returning_disks, wrong_clocks};
@@ -207,6 +207,17 @@ const CANARIES: &[Canary] = &[
     canary(Rule::NewWitnessConfirms, Workload::Scenario(saved::newcomer_joins_the_replaced_host), "is lost"),
     canary(Rule::LowerTokensDropped, Workload::Scenario(saved::both_sides_answer), "is lost"),
     canary(Rule::TakeoverBeforeDisks, Workload::Scenario(saved::oldest_disk_starts_first), "is lost"),
+    canary(Rule::ListsNotFetched, Workload::Scenario(starts::second_disk_names_a_third), "is lost"),
+    canary(Rule::NewcomerSavesUnlisted, Workload::Scenario(starts::power_fails_just_after_a_join), "is lost"),
+    canary(Rule::WaitingNodeUnlists, Workload::Scenario(starts::waiting_nodes_restart), "is lost"),
+    canary(Rule::MajorityIgnoresDisks, Workload::Scenario(starts::one_disk_returns_behind_a_cut), "the minority runs"),
+    canary(Rule::MissingDisksNotCounted, Workload::Scenario(starts::majority_splits_again), "the minority runs"),
+    canary(Rule::LeftDiskVotes, Workload::Scenario(starts::two_leave_together_and_return_first), "is lost"),
+    canary(Rule::EmptyDiskVotes, Workload::Scenario(starts::old_disk_meets_empty_ones), "is lost"),
+    canary(Rule::FreshVersionWins, Workload::Scenario(starts::newcomer_is_behind_a_firewall), "is lost"),
+    canary(Rule::RuledOutVersionRanks, Workload::Scenario(starts::founder_is_frozen_before_the_first_save), "is lost"),
+    canary(Rule::StoredAddressesTriedOnce, Workload::Scenario(starts::switch_is_up_after_the_hosts), "stay apart"),
+    canary(Rule::AddressesStoredLate, Workload::Scenario(starts::cluster_stops_just_after_a_join), "stay apart"),
     canary(
         Rule::ReplacedHostRunsAlarm,
         Workload::Scenario(jobs::alarm_is_cleared_while_its_host_is_frozen),

@@ -6,7 +6,8 @@ use super::*;
 const GUIDE: &str = include_str!("../../../docs/operations.md");
 
 /// The conditions that need real time, the feature `storage` or a real interface, and the test that provokes each.
-const PROVOKED_ELSEWHERE: [(&str, Check, &str); 13] = [
+const PROVOKED_ELSEWHERE: [(&str, Check, &str); 14] = [
+    ("DisksAwaited", Check::DisksAwaited, include_str!("../../all/starts/waits.rs")),
     ("memory_limit", Check::MemoryLimit, include_str!("../../hosts/memory.rs")),
     ("NotUnderstood", Check::UndecodableMessages, include_str!("../../all/versions/mod.rs")),
     ("EntityStartSlow", Check::EntitiesHang, include_str!("../../all/entities/isolation.rs")),
@@ -66,6 +67,8 @@ fn only_events_that_are_over_when_they_are_reported_have_no_finding() {
         "TimeCorrected",
         "TimerRewound",
         "DirectoryCopied",
+        "DisksGivenUp",
+        "DiskListLags",
     ];
     assert_eq!(past, expected);
 }

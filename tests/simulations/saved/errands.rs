@@ -126,7 +126,7 @@ impl Errand {
     }
 
     /// Within the promise, only a fault that the page names lets it run again, or after its cancellation.
-    pub(super) fn check_not_too_often(&self, runs: &[Run], hurts: &[Hurt], merges: &[Instant]) {
+    pub(super) fn check_not_too_often(&self, runs: &[Run], hurts: &[Hurt]) {
         // A host may be hurt when an attempt has begun and its handler has not been called yet.
         let due = self.asked + self.delay;
         let hurts_of = |run: &Run, until: Instant| {
@@ -152,10 +152,8 @@ impl Errand {
                 });
                 let is_aborted = self.was_cancel_tried && earlier.end.is_none();
                 let is_excused = was_cut_short || is_taken_back || is_aborted || is_late(later) || is_late(earlier);
-                // After a stop of all, two nodes may each found a cluster. That is a split without a cut.
-                let ran_on_island = merges.iter().any(|merged| (earlier.began..=later.began).contains(merged));
                 assert!(
-                    is_excused || ran_on_island || self.may_meet_late_save(earlier, hurts),
+                    is_excused || self.may_meet_late_save(earlier, hurts),
                     "{self:?} runs twice: {runs:?}, {hurts:?}"
                 );
             }

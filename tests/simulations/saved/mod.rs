@@ -1,5 +1,5 @@
 //! Trials of saved entities, alarms and jobs on whole nodes, beside a topic and a timer: crashes, freezes, deployments,
-//! splits, power cuts and wrong clocks, each in the middle of calls.
+//! splits, wrong clocks, and stops of all with starts in any order, each in the middle of calls.
 //!
 //! ```text
 //!   nemesis ─▶ World: nodes ── deposits and their answers ─▶ History ── after healing ─▶ check of all entities
@@ -13,6 +13,7 @@ mod bystanders;
 mod errands;
 mod history;
 mod nemesis;
+mod starts;
 mod world;
 
 use unisono::internal::sabotage::break_rules;
@@ -47,6 +48,10 @@ fn nothing_acknowledged_is_lost_or_doubled() {
     let errands: usize = outcomes.iter().map(|outcome| outcome.errands).sum();
     let run_again: usize = outcomes.iter().map(|outcome| outcome.errands_run_again).sum();
     println!("{errands} acknowledged jobs and alarms; {run_again} ran again after a fault");
+    let stops = outcomes.iter().filter(|outcome| outcome.has_stopped_all).count();
+    let strangers = outcomes.iter().filter(|outcome| outcome.has_met_stranger).count();
+    println!("{stops} stopped all nodes, {strangers} met a node that had begun alone");
+    assert!(seeds < 100 || (stops > seeds / 10 && strangers > seeds / 10), "the trials are too tame");
     assert!(seeds < 100 || run_again > seeds / 10, "the trials are too tame");
     assert!(seeds < 100 || (repeated > seeds / 10 && conflicts > seeds / 50), "the trials are too tame");
 }

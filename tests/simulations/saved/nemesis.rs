@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use unisono::testkit::{NetworkRule, Skew};
+use unisono::testkit::{NetworkRule, Partition, Skew};
 
 use super::errands::HurtKind;
-use super::world::{Disks, EVICT_AFTER, NAMES, World};
+use super::world::{Disks, EVICT_AFTER, World};
 use crate::workloads::SECOND;
 use crate::workloads::wrong_clocks::{DAY, HOUR};
 
@@ -25,7 +25,7 @@ impl World {
             if !self.setup.is_within_promise && self.rng.percent(70) {
                 let side = self.pick_hosts(self.setup.nodes / 2);
                 self.log(format_args!("apart: {side:?}"));
-                split = Some(self.cluster.partition(&[&side.iter().map(|host| NAMES[*host]).collect::<Vec<_>>()]));
+                split = Some(self.cut_off(&side));
                 self.wait().await;
             }
             self.fault().await;
@@ -44,41 +44,46 @@ impl World {
             let error = *self.rng.pick(&[Duration::ZERO, HOUR, 2 * DAY]);
             let skew = if self.rng.percent(50) { Skew::ahead(error) } else { Skew::behind(error) };
             self.log(format_args!("the clock of n{host} has {skew:?}"));
-            self.cluster.set_skew(NAMES[host], skew);
+            self.cluster.set_skew(&self.machines[host], skew);
         }
         // Beyond the promise, a node that ends may have the only copy.
         let may_stop = self.setup.is_within_promise || self.setup.disks == Disks::Awaited;
-        match self.rng.below(10) {
+        match self.rng.below(12) {
             0..=2 if may_stop => self.crash(host).await,
             3 if may_stop => self.deploy().await,
             4 if may_stop => self.crash_behind_a_silent_link(host).await,
             5 | 6 if self.setup.needs_majority => self.cut_off_a_minority().await,
-            7 if self.setup.disks == Disks::Awaited => self.cut_all_power().await,
+            7 | 10 | 11 if self.may_stop_all() => self.stop_and_start_all().await,
             8 => self.reset_streams().await,
             _ => self.freeze(host).await,
         }
     }
 
     /// Up to this many hosts, and at least one.
-    fn pick_hosts(&mut self, most: usize) -> Vec<usize> {
+    pub(super) fn pick_hosts(&mut self, most: usize) -> Vec<usize> {
         let first = self.rng.below(self.setup.nodes);
         (0..self.rng.between(1, most)).map(|step| (first + step) % self.setup.nodes).collect()
     }
 
+    pub(super) fn cut_off(&self, side: &[usize]) -> Partition {
+        let machines: Vec<_> = side.iter().map(|host| self.machines[*host].as_str()).collect();
+        self.cluster.partition(&[&machines])
+    }
+
     /// Lets a time pass in which the others may or may not notice a fault.
-    async fn wait(&mut self) {
+    pub(super) async fn wait(&mut self) {
         let span = *self.rng.pick(&[3 * MS, 300 * MS, 2 * SECOND, 4 * SECOND, 7 * SECOND]);
         self.pass(span).await;
     }
 
-    fn kill(&mut self, host: usize) {
+    pub(super) fn kill(&mut self, host: usize) {
         if self.processes[host].take().is_none() {
             return;
         }
         self.note_hurt(host, HurtKind::Crash);
         let has_power = self.rng.percent(60);
         self.log(format_args!("n{host} {}", if has_power { "crashes" } else { "loses its power" }));
-        if has_power { self.cluster.crash(NAMES[host]) } else { self.cluster.unplug(NAMES[host]) }
+        if has_power { self.cluster.crash(&self.machines[host]) } else { self.cluster.unplug(&self.machines[host]) }
     }
 
     async fn crash(&mut self, host: usize) {
@@ -95,7 +100,7 @@ impl World {
     async fn crash_behind_a_silent_link(&mut self, host: usize) {
         let other = (host + self.rng.between(1, self.setup.nodes - 1)) % self.setup.nodes;
         self.log(format_args!("n{host} does not reach n{other}"));
-        let [from, to] = [host, other].map(|host| [self.cluster.index(NAMES[host])]);
+        let [from, to] = [host, other].map(|host| [self.cluster.index(&self.machines[host])]);
         let silent = self.cluster.network().add(NetworkRule::cut().from(&from).to(&to));
         self.pass(50 * MS).await;
         self.kill(host);
@@ -109,32 +114,41 @@ impl World {
         }
         self.log(format_args!("n{host} is frozen"));
         self.note_hurt(host, HurtKind::Pause);
-        self.cluster.freeze(NAMES[host]);
+        self.cluster.freeze(&self.machines[host]);
         self.wait().await;
         if self.rng.percent(15) {
             self.pass(EVICT_AFTER + 5 * SECOND).await;
         }
         self.deposit(host);
         self.log(format_args!("n{host} goes on"));
-        self.cluster.resume(NAMES[host]);
+        self.cluster.resume(&self.machines[host]);
         self.note_recovery(host);
+    }
+
+    /// Lets these nodes leave at the same time.
+    pub(super) async fn leave(&mut self, hosts: &[usize]) {
+        let mut leaves = Vec::new();
+        for &host in hosts {
+            let Some((node, _)) = self.processes[host].clone() else { continue };
+            self.log(format_args!("n{host} leaves"));
+            self.note_hurt(host, HurtKind::Leave);
+            leaves.push((host, tokio::spawn(async move { node.leave().await })));
+        }
+        self.pass(150 * MS).await;
+        for (host, leave) in leaves {
+            let left = leave.await.unwrap();
+            assert!(left.is_ok() || !self.setup.is_within_promise, "{left:?}");
+            self.processes[host] = None;
+        }
     }
 
     /// Replaces each node in turn.
     async fn deploy(&mut self) {
-        for (host, name) in NAMES.iter().enumerate().take(self.setup.nodes) {
-            if let Some((node, _)) = self.processes[host].clone() {
-                self.log(format_args!("n{host} leaves"));
-                self.note_hurt(host, HurtKind::Leave);
-                let leave = tokio::spawn(async move { node.leave().await });
-                self.pass(150 * MS).await;
-                let left = leave.await.unwrap();
-                assert!(left.is_ok() || !self.setup.is_within_promise, "{left:?}");
-                self.processes[host] = None;
-            }
+        for host in 0..self.setup.nodes {
+            self.leave(&[host]).await;
             self.start(host).await;
             if self.setup.is_within_promise {
-                self.cluster.node(name).wait_ready(10 * SECOND).await.unwrap();
+                self.cluster.node(&self.machines[host]).wait_ready(10 * SECOND).await.unwrap();
             }
             self.pass(30 * MS).await;
         }
@@ -143,7 +157,7 @@ impl World {
     async fn cut_off_a_minority(&mut self) {
         let side = self.pick_hosts((self.setup.nodes - 1) / 2);
         self.log(format_args!("apart: {side:?}"));
-        let split = self.cluster.partition(&[&side.iter().map(|host| NAMES[*host]).collect::<Vec<_>>()]);
+        let split = self.cut_off(&side);
         for host in &side {
             self.note_hurt(*host, HurtKind::Pause);
         }
@@ -153,19 +167,6 @@ impl World {
         for host in side {
             self.note_recovery(host);
         }
-    }
-
-    async fn cut_all_power(&mut self) {
-        self.log(format_args!("all lose their power"));
-        for (host, name) in NAMES.iter().enumerate().take(self.setup.nodes) {
-            if self.processes[host].take().is_some() {
-                self.note_hurt(host, HurtKind::Crash);
-                self.cluster.unplug(name);
-            }
-        }
-        let first = self.rng.below(self.setup.nodes);
-        self.start(first).await;
-        self.wait().await;
     }
 
     async fn reset_streams(&mut self) {

@@ -1,19 +1,20 @@
 //! The nodes of a trial, their calls, and the check at its end.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-use unisono::config::TimingConfig;
+use unisono::config::{FoundingConfig, TimingConfig};
 use unisono::entity::EntitySpec;
 use unisono::error::MessageError;
+use unisono::internal::engine::Features;
 use unisono::job::QueueStatus;
 use unisono::member::Events;
 use unisono::role::PartitionPolicy;
-use unisono::testkit::{Rng, TestCluster};
-use unisono::{Builder, Cluster, Event};
+use unisono::testkit::{NodeOptions, Rng, TestCluster};
+use unisono::{Builder, Cluster};
 
 use super::bystanders::Bystanders;
 use super::errands::{Errand, Hurt, HurtKind, Kind, run_errand, runs_by_id};
@@ -21,12 +22,13 @@ use super::history::{self, Deposit};
 use crate::workloads::jobs::{
     Reminder, Wish, forget_runs, holds_within, queue, queue_spec, reminder, reminder_spec, with_queue,
 };
+use crate::workloads::saved::starts::{FIVE_MINUTES, with_gate};
 use crate::workloads::saved::{FIRST_MERGING_KEY, Ledger, Order, kept_deposits, ledger, read};
 use crate::workloads::{LONG, SECOND};
 
 pub(super) const NAMES: [&str; 5] = ["n0", "n1", "n2", "n3", "n4"];
 pub(super) const EVICT_AFTER: Duration = Duration::from_secs(20);
-const KEYS: [u32; 4] = [1, 2, 3, FIRST_MERGING_KEY];
+pub(super) const KEYS: [u32; 4] = [1, 2, 3, FIRST_MERGING_KEY];
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// What has happened in a trial.
@@ -34,6 +36,8 @@ pub(super) struct Outcome {
     pub(super) acknowledged: usize,
     pub(super) has_repeated: bool,
     pub(super) has_kept: bool,
+    pub(super) has_stopped_all: bool,
+    pub(super) has_met_stranger: bool,
     pub(super) errands: usize,
     pub(super) errands_run_again: usize,
     /// Empty unless the trial kept within the promise.
@@ -57,6 +61,39 @@ pub(super) struct Setup {
     /// Whether all faults are such that no loss and no conflict is allowed.
     pub(super) is_within_promise: bool,
     pub(super) has_wrong_clocks: bool,
+    /// Whether n0 has the features of release 0.1.2.
+    pub(super) has_released_node: bool,
+    /// Whether `wait_for_disks` is longer than any start.
+    pub(super) is_patient: bool,
+}
+
+impl Setup {
+    pub(super) fn configure(self, mut builder: Builder) -> Builder {
+        let mut founding = FoundingConfig::default();
+        if self.is_patient {
+            founding.wait_for_disks = FIVE_MINUTES;
+        }
+        if self.disks != Disks::None {
+            builder = builder.data_dir("/data");
+        }
+        let timing = TimingConfig { evict_after: Some(EVICT_AFTER), ..TimingConfig::default() };
+        self.with_types(with_gate(builder.timing(timing).founding(founding)))
+    }
+
+    fn with_types(self, builder: Builder) -> Builder {
+        let mut entities = [EntitySpec::new("ledger").shards(3), reminder_spec().shards(2)];
+        let mut jobs = queue_spec().shards(2).concurrency(20);
+        if self.needs_majority {
+            entities = entities.map(|spec| spec.partition(PartitionPolicy::Majority));
+            jobs = jobs.partition(PartitionPolicy::Majority);
+        }
+        if self.disks == Disks::Awaited {
+            entities = entities.map(EntitySpec::wait_for_disk);
+            jobs = jobs.wait_for_disk();
+        }
+        let [ledgers, reminders] = entities;
+        with_queue(builder, jobs).saved_entity::<Ledger>(ledgers).saved_entity::<Reminder>(reminders)
+    }
 }
 
 pub(super) struct World {
@@ -65,14 +102,15 @@ pub(super) struct World {
     pub(super) setup: Setup,
     /// For the log. Asking the cluster would run its due events, and so change the trial.
     began: Instant,
+    /// The simulated host of each node. It changes when the node moves to another address.
+    pub(super) machines: Vec<String>,
+    pub(super) has_stopped_all: bool,
     /// The node on each host, and the number of its process.
     pub(super) processes: Vec<Option<(Cluster, u32)>>,
     bystanders: Bystanders,
-    calls: JoinSet<Deposit>,
+    pub(super) calls: JoinSet<Deposit>,
     errands: JoinSet<Errand>,
     hurts: Vec<Hurt>,
-    /// When parts of the cluster that lived apart have merged.
-    merges: Arc<Mutex<Vec<Instant>>>,
     /// The last number of a process or a deposit.
     last_id: u32,
     /// Counts the beginnings and ends of calls.
@@ -84,13 +122,19 @@ impl World {
         forget_runs();
         let mut rng = Rng::new(cluster.seed());
         let needs_majority = rng.percent(40);
+        let is_within_promise = rng.percent(70);
         let setup = Setup {
             nodes: *rng.pick(if needs_majority { &[3, 3, 4, 5] } else { &[2, 3, 3, 4] }),
             needs_majority,
-            disks: *rng.pick(&[Disks::None, Disks::None, Disks::WrittenBehind, Disks::Awaited]),
-            is_within_promise: rng.percent(70),
+            disks: *rng.pick(&[Disks::None, Disks::WrittenBehind, Disks::Awaited, Disks::Awaited]),
+            is_within_promise,
             has_wrong_clocks: rng.percent(15),
+            has_released_node: rng.percent(10),
+            is_patient: is_within_promise || rng.percent(50),
         };
+        if setup.has_released_node {
+            cluster.set_engine_options(NAMES[0], NodeOptions::named(NAMES[0]).features(Features::RELEASE_0_1_2));
+        }
         let processes = vec![None; setup.nodes];
         let bystanders = Bystanders::default();
         Self {
@@ -98,12 +142,13 @@ impl World {
             rng,
             setup,
             began: Instant::now(),
+            machines: NAMES.iter().take(setup.nodes).map(ToString::to_string).collect(),
+            has_stopped_all: false,
             processes,
             bystanders,
             calls: JoinSet::new(),
             errands: JoinSet::new(),
             hurts: Vec::new(),
-            merges: Arc::default(),
             last_id: 0,
             clock: Arc::default(),
         }
@@ -112,6 +157,12 @@ impl World {
     pub(super) fn log(&self, step: std::fmt::Arguments<'_>) {
         if crate::seeds::is_single_seed() {
             println!("{:>10.3} {step}", self.began.elapsed().as_secs_f64());
+        }
+    }
+
+    pub(super) fn log_events(&self, node: &Cluster) {
+        if crate::seeds::is_single_seed() {
+            tokio::spawn(print_events(node.node().to_string(), node.events(), self.began));
         }
     }
 
@@ -125,35 +176,18 @@ impl World {
         }
     }
 
-    fn with_types(&self, builder: Builder) -> Builder {
-        let mut entities = [EntitySpec::new("ledger").shards(3), reminder_spec().shards(2)];
-        let mut jobs = queue_spec().shards(2).concurrency(20);
-        if self.setup.needs_majority {
-            entities = entities.map(|spec| spec.partition(PartitionPolicy::Majority));
-            jobs = jobs.partition(PartitionPolicy::Majority);
-        }
-        if self.setup.disks == Disks::Awaited {
-            entities = entities.map(EntitySpec::wait_for_disk);
-            jobs = jobs.wait_for_disk();
-        }
-        let [ledgers, reminders] = entities;
-        with_queue(builder, jobs).saved_entity::<Ledger>(ledgers).saved_entity::<Reminder>(reminders)
-    }
-
     /// Starts a node, unless one runs there.
     pub(super) async fn start(&mut self, host: usize) {
         if self.processes[host].is_some() {
             return;
         }
         self.note_recovery(host);
-        let timing = TimingConfig { evict_after: Some(EVICT_AFTER), ..TimingConfig::default() };
-        let mut builder = self.with_types(self.cluster.builder(NAMES[host]).timing(timing));
-        if self.setup.disks != Disks::None {
-            builder = builder.data_dir("/data");
-        }
-        let node = self.bystanders.with_timer(builder, self.setup.has_wrong_clocks).start().await.unwrap();
+        let setup = self.setup;
+        let bystanders = self.bystanders.clone();
+        let configure = move |builder| bystanders.with_timer(setup.configure(builder), setup.has_wrong_clocks);
+        let node = self.cluster.start_on(&self.machines[host], NAMES[host], configure).await.unwrap();
         self.log(format_args!("n{host} starts as {}", node.replica()));
-        tokio::spawn(watch_events(host, node.events(), self.began, Arc::clone(&self.merges)));
+        self.log_events(&node);
         self.last_id += 1;
         self.bystanders.subscribe(&node, self.last_id);
         self.processes[host] = Some((node, self.last_id));
@@ -209,11 +243,13 @@ impl World {
         let deposits = std::mem::take(&mut self.calls).join_all().await;
         self.check_bystanders().await;
         let (errands, errands_run_again) = self.check_errands().await;
-        let node = self.cluster.node(NAMES[0]);
+        let node = self.cluster.node(&self.machines[0]);
         let mut outcome = Outcome {
             acknowledged: deposits.iter().filter(|deposit| deposit.answer.is_ok()).count(),
             has_repeated: self.count("unisono_entity_repeated_calls_total").await > 0.0,
             has_kept: false,
+            has_stopped_all: self.has_stopped_all,
+            has_met_stranger: false,
             errands,
             errands_run_again,
             histories: String::new(),
@@ -238,13 +274,14 @@ impl World {
             interrupted.is_none() || self.setup.has_wrong_clocks || !self.setup.is_within_promise,
             "{interrupted:?}"
         );
+        outcome.has_met_stranger = self.meet_stranger_sometimes().await;
         outcome
     }
 
     /// Returns how many were acknowledged, and how many of them ran again without having failed.
     async fn check_errands(&mut self) -> (usize, usize) {
         let errands = std::mem::take(&mut self.errands).join_all().await;
-        let node = self.cluster.node(NAMES[0]);
+        let node = self.cluster.node(&self.machines[0]);
         let owed = || {
             let runs = runs_by_id();
             errands.iter().find(|errand| errand.is_owed(runs.get(&errand.id).map_or(&[], Vec::as_slice)))
@@ -263,7 +300,7 @@ impl World {
             if !self.setup.is_within_promise || self.setup.has_wrong_clocks {
                 continue;
             }
-            errand.check_not_too_often(&runs, &self.hurts, &self.merges.lock().unwrap());
+            errand.check_not_too_often(&runs, &self.hurts);
             if errand.kind == Kind::Posted && !runs.is_empty() {
                 let (_, posted) = reminder(&node, errand.id).call_within(Wish::Read, LONG).await.unwrap();
                 assert_eq!(posted, [errand.id], "a job has run without its save");
@@ -293,15 +330,10 @@ impl World {
     }
 }
 
-/// Notes when islands merge, and prints all events if a single seed runs.
-async fn watch_events(host: usize, mut events: Events, began: Instant, merges: Arc<Mutex<Vec<Instant>>>) {
+async fn print_events(node: String, mut events: Events, began: Instant) {
     while let Some(event) = events.next().await {
-        let Ok(event) = event else { continue };
-        if matches!(event, Event::IslandsMerged { .. }) {
-            merges.lock().unwrap().push(Instant::now());
-        }
-        if crate::seeds::is_single_seed() {
-            println!("{:>10.3}     n{host}: {event}", began.elapsed().as_secs_f64());
+        if let Ok(event) = event {
+            println!("{:>10.3}     {node}: {event}", began.elapsed().as_secs_f64());
         }
     }
 }

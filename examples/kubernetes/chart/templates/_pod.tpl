@@ -96,6 +96,7 @@ spec:
         {{- $env := dict "UNISONO_KEY_FILE" "/run/parking/key" "UNISONO_DISCOVERY" (include "parking.discovery" .) }}
         {{- if $hasVolume }}
         {{- $env = set $env "UNISONO_STORAGE_DATA_DIR" "/var/lib/parking/data" }}
+        {{- $env = set $env "UNISONO_FOUNDING_WAIT_FOR_DISKS" "5m" }}
         {{- end }}
         {{- range $name, $value := mergeOverwrite $env .Values.env }}
         - name: {{ $name | quote }}

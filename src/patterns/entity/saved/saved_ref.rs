@@ -139,7 +139,8 @@ impl<E: SavedEntity> SavedRef<E> {
     /// After [`Timeout`](MessageError::Timeout), [`Interrupted`](MessageError::Interrupted) and
     /// [`Gone`](MessageError::Gone), the call has changed the state once or not at all. `Interrupted` means that it was
     /// repeated and its reply was not remembered. After [`Refused`](MessageError::Refused) by an error of the entity,
-    /// and after all other errors, the state is unchanged.
+    /// and after all other errors, the state is unchanged. [`AwaitsDisks`](MessageError::AwaitsDisks) is a timeout that
+    /// names its cause.
     ///
     /// Cancel safe: the call changes the state once or not at all.
     pub async fn call(&self, call: E::Call) -> Result<E::Reply, MessageError> {
@@ -151,7 +152,8 @@ impl<E: SavedEntity> SavedRef<E> {
         let shard = &self.target.entity.shard;
         let call = Names.encode_unmarked(&call).map_err(|why| MessageError::NotUnderstood { why })?;
         let span = MessageSpan::call(|| shard.endpoint());
-        let (reply, host) = span.finish(self.target.call(call.into(), timeout.min(MAX_REPEAT_TIME), &span).await)?;
+        let answer = self.target.call(call.into(), timeout.min(MAX_REPEAT_TIME), &span).await;
+        let (reply, host) = span.finish(answer.map_err(|error| self.target.explain(error)))?;
         span.finish(Names.decode_unmarked(&reply).map_err(|error| shard.report_undecoded_reply(host, error)))
     }
 
@@ -231,6 +233,12 @@ impl UntypedRef {
             id.is_repeat = true;
             pause_before_repeat(until, timeout).await?;
         }
+    }
+
+    fn explain(&self, error: MessageError) -> MessageError {
+        let status = self.statuses.get();
+        let awaited = &status.awaited_disks.0;
+        if awaited.holds_saved { error.blaming_disks(awaited) } else { error }
     }
 
     fn open_call(&self, timeout: Duration) -> (OpenCall<'_>, CallId) {

@@ -35,6 +35,7 @@ pub(super) struct SavedShard {
 impl SavedShard {
     pub(super) fn new(spec: &EntitySpec, saved: Arc<SavedType>, running: Arc<RunningShard>) -> Self {
         let quorum = match running.context.spec().partition {
+            PartitionPolicy::Majority if spec.requires_copy => Quorum::MajorityAndOne,
             PartitionPolicy::Majority => Quorum::Majority,
             _ if spec.requires_copy => Quorum::One,
             _ => Quorum::OneUnlessAlone,

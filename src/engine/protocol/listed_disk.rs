@@ -1,0 +1,48 @@
+//! A row of the list of disks. Its key is the id of a data directory, in eight bytes, big-endian.
+
+use serde::{Deserialize, Serialize};
+
+use crate::id::{NodeId, ReplicaId};
+
+/// One data directory of the cluster. Members and data directories have these fields in this order.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(in crate::engine) struct ListedDisk {
+    pub(in crate::engine) node: NodeId,
+    /// The process that wrote the row. If the roster knows it, the cluster has not stopped since.
+    pub(in crate::engine) writer: ReplicaId,
+    pub(in crate::engine) standing: DiskStanding,
+    /// Whether all members kept the list. If not, it may lack disks.
+    pub(in crate::engine) is_list_complete: bool,
+}
+
+/// What a disk means for a majority of the list.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(in crate::engine) enum DiskStanding {
+    /// It counts for a majority if it is present, and against one if it is not.
+    Voter,
+    /// Its node has left, so the others may have gone on as a smaller cluster. It only counts against a majority.
+    Left,
+    /// It was added while the list had no majority. It does not count.
+    NonVoter,
+}
+
+pub(in crate::engine) fn decode_directory_id(bytes: &[u8]) -> Option<u64> {
+    bytes.try_into().ok().map(u64::from_be_bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_form_stays() {
+        let disk = |standing| ListedDisk {
+            node: NodeId::new("a").unwrap(),
+            writer: ReplicaId(7),
+            standing,
+            is_list_complete: true,
+        };
+        let rows = [DiskStanding::Voter, DiskStanding::Left, DiskStanding::NonVoter].map(disk);
+        assert_eq!(crate::wire::encode(&rows), [1, b'a', 7, 0, 1, 1, b'a', 7, 1, 1, 1, b'a', 7, 2, 1]);
+    }
+}

@@ -1,0 +1,126 @@
+//! Compares the list of disks with the members: which disks are here, and whether they are a majority.
+//!
+//! It follows from rows, the roster and the view, so members that agree on these compute the same.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::crdt::Roster;
+use crate::engine::Features;
+use crate::engine::protocol::listed_disk::{DiskStanding, ListedDisk};
+use crate::engine::scheduling::system_table_cache::SystemTableCache;
+use crate::id::{NodeId, ReplicaId};
+use crate::sabotage::{Rule, is_broken};
+use crate::wire::MAX_MEMBERS;
+
+/// Where a listed disk is.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Whereabouts {
+    /// A member of the view has it.
+    Present,
+    /// A member of the view has its name, and another disk or none.
+    Replaced,
+    /// Its node is in the roster, and not in the view.
+    InRoster,
+    /// Its node is not in the roster.
+    Away,
+}
+
+#[derive(Debug)]
+pub(super) struct CensusEntry {
+    pub(super) directory: u64,
+    pub(super) disk: ListedDisk,
+    pub(super) whereabouts: Whereabouts,
+    /// Whether its row was written since the last stop of all.
+    pub(super) is_current: bool,
+}
+
+impl CensusEntry {
+    /// Whether it may have saves that no running node has seen.
+    pub(super) fn is_missing(&self) -> bool {
+        !self.is_current && matches!(self.whereabouts, Whereabouts::InRoster | Whereabouts::Away)
+    }
+
+    /// Whether a majority of the members must outnumber it, although it is no member.
+    fn counts_beside_roster(&self) -> bool {
+        let counts = match self.disk.standing {
+            DiskStanding::Voter => true,
+            DiskStanding::Left => !self.is_current,
+            DiskStanding::NonVoter => false,
+        };
+        counts && self.whereabouts == Whereabouts::Away && !is_broken(Rule::MissingDisksNotCounted)
+    }
+
+    fn votes(&self) -> bool {
+        let is_here = self.whereabouts == Whereabouts::Present
+            || (self.whereabouts == Whereabouts::Replaced && is_broken(Rule::EmptyDiskVotes));
+        let standing = self.disk.standing;
+        is_here
+            && (standing == DiskStanding::Voter || (standing == DiskStanding::Left && is_broken(Rule::LeftDiskVotes)))
+    }
+}
+
+/// The list of disks, with the whereabouts of each.
+#[derive(Debug, Default)]
+pub(super) struct DiskCensus {
+    pub(super) entries: Vec<CensusEntry>,
+}
+
+impl DiskCensus {
+    pub(super) fn take(system: &SystemTableCache, roster: &Roster, view: &BTreeSet<ReplicaId>) -> Self {
+        if system.listed_disks().is_empty() {
+            return Self::default();
+        }
+        let mut holders = BTreeMap::new();
+        for (member, directory) in system.directories() {
+            let keeps_list = system.protocol_features_of(*member).contains(Features::DISK_LIST);
+            if keeps_list && view.contains(member) {
+                holders.insert(*directory, Whereabouts::Present);
+            } else if keeps_list && roster.is_admitted(*member) {
+                holders.entry(*directory).or_insert(Whereabouts::InRoster);
+            }
+        }
+        let mut entries = Vec::new();
+        for (directory, disk) in system.listed_disks().iter().take(MAX_MEMBERS) {
+            let by_name = match roster.replica_holding_node_name(&disk.node) {
+                Some(holder) if view.contains(&holder) => Whereabouts::Replaced,
+                Some(holder) if roster.is_admitted(holder) => Whereabouts::InRoster,
+                _ => Whereabouts::Away,
+            };
+            entries.push(CensusEntry {
+                directory: *directory,
+                disk: disk.clone(),
+                whereabouts: holders.get(directory).copied().unwrap_or(by_name),
+                is_current: roster.get(disk.writer).is_some(),
+            });
+        }
+        Self { entries }
+    }
+
+    /// Whether a member has ended the wait after the last stop of all.
+    pub(super) fn has_current_entry(&self) -> bool {
+        self.entries.iter().any(|entry| entry.is_current)
+    }
+
+    pub(super) fn has_missing(&self) -> bool {
+        self.entries.iter().any(CensusEntry::is_missing)
+    }
+
+    /// The names of the missing disks, in order.
+    pub(super) fn missing_nodes(&self) -> Vec<NodeId> {
+        let missing = self.entries.iter().filter(|entry| entry.is_missing());
+        let names: BTreeSet<_> = missing.map(|entry| entry.disk.node.clone()).collect();
+        names.into_iter().collect()
+    }
+
+    /// Whether no disk that counts is missing, or most of them are here.
+    pub(super) fn has_quorum(&self) -> bool {
+        let counted = || self.entries.iter().filter(|entry| entry.disk.standing != DiskStanding::NonVoter);
+        !counted().any(CensusEntry::is_missing)
+            || 2 * counted().filter(|entry| entry.votes()).count() > counted().count()
+            || is_broken(Rule::MajorityIgnoresDisks)
+    }
+
+    pub(super) fn nodes_counted_beside_roster(&self) -> impl Iterator<Item = &NodeId> {
+        self.entries.iter().filter(|entry| entry.counts_beside_roster()).map(|entry| &entry.disk.node)
+    }
+}

@@ -1,0 +1,120 @@
+//! Keeps the list of disks: each member writes the row of its own disk, and the first one removes those that are gone.
+//!
+//! A removal removes only the row that it has seen, so lists that were made apart unite. A node that
+//! [waits](super::disk_wait) changes nothing: a second restart must wait for the same disks.
+
+use super::disk_census::{CensusEntry, Whereabouts};
+use crate::engine::Features;
+use crate::engine::context::Context;
+use crate::engine::members::Members;
+use crate::engine::protocol::listed_disk::{DiskStanding, ListedDisk};
+use crate::engine::scheduling::RoleManager;
+use crate::id::{NodeId, ReplicaId};
+use crate::sabotage::{Rule, is_broken};
+use crate::store::RowKey;
+use crate::wire;
+
+impl RoleManager {
+    /// Returns whether a row was written. Call this after the agreement was updated.
+    pub(super) fn maintain_disk_list(&mut self, cx: &mut Context, members: &Members) -> bool {
+        let mut has_written = self.disks.is_open && self.list_own_disk(cx, members);
+        if self.may_remove_disks(cx) {
+            let has_majority = self.has_majority(cx, members);
+            let has_quorum = self.disks.census.has_quorum();
+            let is_obsolete = |entry: &CensusEntry| match entry.whereabouts {
+                Whereabouts::Present | Whereabouts::InRoster => false,
+                _ if entry.disk.standing == DiskStanding::NonVoter => true,
+                Whereabouts::Replaced => has_quorum,
+                Whereabouts::Away => {
+                    let has_left =
+                        entry.disk.standing == DiskStanding::Left || members.leavers.contains_key(&entry.disk.writer);
+                    let still_counts = self.system.absent_nodes().contains(&entry.disk.node);
+                    has_quorum && entry.is_current && !still_counts && (has_left || has_majority)
+                }
+            };
+            let obsolete = self.directories_where(is_obsolete);
+            has_written |= self.unlist(cx, &obsolete);
+        }
+        has_written
+    }
+
+    /// Removes the disks whose nodes are not in the roster. Call this when a majority has lasted for `evict_after`.
+    pub(super) fn unlist_absent_disks(&mut self, cx: &mut Context) {
+        if self.disks.is_open || is_broken(Rule::WaitingNodeUnlists) {
+            let absent = self.directories_where(|entry| entry.whereabouts == Whereabouts::Away);
+            self.unlist(cx, &absent);
+        }
+    }
+
+    /// Removes the disks of a node for an operator. Returns whether it had one.
+    pub(in crate::engine) fn unlist_disks_of(&mut self, cx: &mut Context, node: &NodeId) -> bool {
+        self.refresh_system_tables(cx);
+        let of_node = self.system.listed_disks().iter().filter(|(_, disk)| disk.node == *node);
+        let directories: Vec<_> = of_node.map(|(directory, _)| *directory).collect();
+        self.unlist(cx, &directories)
+    }
+
+    fn list_own_disk(&mut self, cx: &mut Context, members: &Members) -> bool {
+        let Some(directory) = self.disks.own_directory else { return false };
+        let listed = self.system.listed_disks().get(&directory);
+        let has_quorum = self.disks.census.has_quorum();
+        let standing = match listed.map(|disk| disk.standing) {
+            Some(DiskStanding::Voter) if has_quorum && cx.is_leaving() => DiskStanding::Left,
+            // A member that has just come may have a longer list. Then it does not agree.
+            Some(_) if has_quorum && !cx.is_leaving() && self.agreement.is_agreed() => DiskStanding::Voter,
+            Some(standing) => standing,
+            None if cx.is_leaving() => return false,
+            None if has_quorum => DiskStanding::Voter,
+            None => DiskStanding::NonVoter,
+        };
+        let node = &members.swim.identity().node;
+        let is_list_complete = self.input.is_disk_list_complete;
+        let disk = ListedDisk { node: node.clone(), writer: cx.own_id, standing, is_list_complete };
+        if listed == Some(&disk) || !self.write_disk_row(cx, directory, Some(&disk)) {
+            return false;
+        }
+        if self.disks.writes_until_listed == 0 {
+            self.disks.writes_until_listed = cx.store.base_of(cx.own_id);
+        }
+        true
+    }
+
+    /// One member removes rows, so that a leave costs one write.
+    fn may_remove_disks(&self, cx: &Context) -> bool {
+        let keeps_list = |member: &ReplicaId| {
+            self.system.protocol_features_of(*member).contains(Features::DISK_LIST)
+                && self.member_info(*member).is_some_and(|info| !info.is_leaving)
+        };
+        self.disks.is_open
+            && self.disks.census.entries.iter().any(|entry| entry.whereabouts != Whereabouts::Present)
+            && self.agreement.is_agreed()
+            && self.view().find(keeps_list) == Some(cx.own_id)
+    }
+
+    fn directories_where(&self, is_wanted: impl Fn(&CensusEntry) -> bool) -> Vec<u64> {
+        self.disks.census.entries.iter().filter(|entry| is_wanted(entry)).map(|entry| entry.directory).collect()
+    }
+
+    fn unlist(&mut self, cx: &mut Context, directories: &[u64]) -> bool {
+        let mut has_written = false;
+        for directory in directories {
+            has_written |= self.write_disk_row(cx, *directory, None);
+        }
+        has_written
+    }
+
+    /// Returns whether the store took it. That of a node which has nearly left does not.
+    fn write_disk_row(&mut self, cx: &mut Context, directory: u64, disk: Option<&ListedDisk>) -> bool {
+        let table = self.system.tables.disks.clone();
+        let key = directory.to_be_bytes();
+        let is_taken = match disk {
+            Some(disk) => cx.store.put(cx.now, &table, &key, &wire::encode(disk)).is_ok(),
+            None => cx.store.remove(cx.now, &table, &key).is_ok(),
+        };
+        if is_taken {
+            self.system.invalidate_row(&table, &RowKey::from(&key[..]));
+            self.invalidate_members();
+        }
+        is_taken
+    }
+}

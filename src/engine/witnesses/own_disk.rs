@@ -1,0 +1,77 @@
+//! What a witness waits for because of its own disk.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use crate::engine::Event;
+use crate::engine::context::Context;
+use crate::engine::net_context::NetContext;
+use crate::engine::scheduling::RoleManager;
+use crate::engine::timers::EngineTimer;
+use crate::sabotage::{Rule, is_broken};
+use crate::time::Instant;
+
+/// For how long after a start of all nodes a takeover waits for stored addresses. They include those of former members,
+/// so a longer wait would often be in vain.
+const MAX_ADDRESS_WAIT: Duration = Duration::from_secs(10);
+
+/// For how long a newcomer waits until the disk of this node lists it.
+const MAX_LISTING_WAIT: Duration = Duration::from_secs(1);
+
+/// The members that a disk without a complete list names by their addresses.
+#[derive(Debug, Default)]
+pub(super) struct AwaitedAddresses {
+    addresses: Vec<SocketAddr>,
+    until: Instant,
+}
+
+impl AwaitedAddresses {
+    pub(super) fn new(cx: &Context, addresses: Vec<SocketAddr>) -> Self {
+        let bound = MAX_ADDRESS_WAIT.min(cx.config.founding.wait_for_disks);
+        Self { addresses, until: cx.now.instant + bound.saturating_sub(cx.store.age_of_cluster(cx.now)) }
+    }
+
+    /// Returns whether the wait goes on.
+    pub(super) fn poll(&mut self, net: &NetContext<'_>, roles: &RoleManager) -> bool {
+        let is_awaited = |address: &SocketAddr| {
+            net.cx.now.instant < self.until
+                && !roles.view().any(|member| net.members.address_of(member) == Some(*address))
+        };
+        self.addresses.retain(is_awaited);
+        !self.addresses.is_empty()
+    }
+}
+
+/// The wait until the disk of this node has the newcomers of the list.
+#[derive(Debug, Default)]
+pub(super) enum ListingWait {
+    #[default]
+    None,
+    Until(Instant),
+    GivenUp,
+}
+
+impl ListingWait {
+    /// Returns whether the wait goes on.
+    pub(super) fn poll(&mut self, cx: &mut Context) -> bool {
+        let now = cx.now.instant;
+        *self = match *self {
+            _ if !cx.store.disk_lacks_listed_newcomer() || is_broken(Rule::NewcomerSavesUnlisted) => Self::None,
+            Self::None => Self::Until(now + MAX_LISTING_WAIT),
+            Self::Until(until) if now < until => Self::Until(until),
+            Self::Until(_) => {
+                cx.emit_event(Event::DiskListLags { waited: MAX_LISTING_WAIT });
+                Self::GivenUp
+            }
+            Self::GivenUp => Self::GivenUp,
+        };
+        let Self::Until(until) = *self else { return false };
+        cx.timers.set_if_earlier(EngineTimer::Witnesses, until);
+        true
+    }
+
+    /// Whether it must be polled, also if no query waits.
+    pub(super) fn has_begun(&self) -> bool {
+        !matches!(self, Self::None)
+    }
+}

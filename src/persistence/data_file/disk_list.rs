@@ -1,0 +1,55 @@
+//! The list of disks in the header of a data file.
+//!
+//! A release without the list keeps these entries, and does not update them. So the list counts only if its writer is
+//! also that of the checkpoint.
+
+use std::io;
+
+use redb::{ReadableDatabase, ReadableTable, WriteTransaction};
+
+use super::{DataFile, HEADER, decode_row, file_key};
+use crate::crdt::Record;
+use crate::id::ReplicaId;
+use crate::store::{DISK_LIST_TABLE, LoadedRows, TableName};
+
+const ROWS_KEY: &str = "disk_list";
+const WRITER_KEY: &str = "disk_list_writer";
+
+/// Call this in each commit of the replicated tables. `rows` is `None` if they have not changed.
+pub(super) fn write_disk_list(
+    transaction: &WriteTransaction,
+    writer: ReplicaId,
+    rows: Option<Vec<Record>>,
+) -> Result<(), redb::Error> {
+    let mut header = transaction.open_table(HEADER)?;
+    header.insert(WRITER_KEY, &writer.0.to_be_bytes()[..])?;
+    let Some(rows) = rows else { return Ok(()) };
+    let table = TableName::new(DISK_LIST_TABLE).map_err(io::Error::other)?;
+    let mut encoded = Vec::new();
+    for row in rows {
+        encoded.push((file_key(0, &table, row.key()), postcard::to_stdvec(&row.entry()).map_err(io::Error::other)?));
+    }
+    header.insert(ROWS_KEY, &postcard::to_stdvec(&encoded).map_err(io::Error::other)?[..])?;
+    Ok(())
+}
+
+impl DataFile {
+    /// Appends the rows of the list, if the file has a valid one.
+    pub(in crate::persistence) fn read_disk_list(&self, rows: &mut LoadedRows) {
+        let mut last_table = None;
+        for (key, value) in self.encoded_disk_list().unwrap_or_default() {
+            if let Some((table, record)) = key.get(1..).and_then(|key| decode_row(key, &value, &mut last_table)) {
+                rows.push(table, record);
+            }
+        }
+    }
+
+    fn encoded_disk_list(&self) -> Option<Vec<(Vec<u8>, Vec<u8>)>> {
+        let header = self.database.begin_read().ok()?.open_table(HEADER).ok()?;
+        let last_writer = self.state.checkpoints[0].as_ref()?.replica;
+        if header.get(WRITER_KEY).ok()??.value() != last_writer.0.to_be_bytes() {
+            return None;
+        }
+        postcard::from_bytes(header.get(ROWS_KEY).ok()??.value()).ok()
+    }
+}

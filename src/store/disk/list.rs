@@ -1,0 +1,35 @@
+//! The store's side of the list of disks: its rows go to the disk as a whole, and the engine can wait for that.
+//!
+//! A data file keeps them apart from its other rows. An earlier release would load such rows, and never update them.
+
+use crate::crdt::Record;
+use crate::store::Store;
+use crate::store::rows::row::TableName;
+use crate::store::state::durable::DISK_LIST_TABLE;
+
+impl Store {
+    /// The rows of the list, with its tombstones.
+    pub(super) fn disk_list_records(&self) -> Vec<Record> {
+        let table = self.table(&TableName::system(DISK_LIST_TABLE));
+        table.snapshot().into_filter_map(|record| Some(record.clone())).collect()
+    }
+
+    /// Whether this replica has a disk that works, and that lacks a disk which another member has added to the list.
+    pub(crate) fn disk_lacks_listed_newcomer(&self) -> bool {
+        self.journaled_read(|| self.lock().disk_log.as_ref().is_some_and(|log| log.list.lacks_newcomer()))
+    }
+
+    /// Says whether the disk has the changes that were taken last.
+    #[cfg(feature = "storage")]
+    pub(crate) fn on_commit_ended(&self, is_stored: bool) {
+        let mut core = self.lock();
+        let Some(log) = &mut core.disk_log else { return };
+        let lacked_newcomer = log.list.lacks_newcomer();
+        log.list.is_committing_newcomer = false;
+        log.list.has_commit_failed = !is_stored;
+        drop(core);
+        if lacked_newcomer {
+            self.wake_engine();
+        }
+    }
+}

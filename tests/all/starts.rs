@@ -1,0 +1,96 @@
+//! Starts from disks: one cluster has one history, and a wait says what it waits for.
+
+mod waits;
+
+use unisono::Event;
+use unisono::role::PartitionPolicy;
+use unisono::testkit::TestCluster;
+
+use crate::workloads::saved::starts::{self, NAMES, Site};
+use crate::workloads::saved::{Order, ledger};
+use crate::workloads::{SECOND, sample};
+
+macro_rules! scenarios {
+    ($($test:ident: $scenario:ident,)+) => {$(
+        #[test]
+        fn $test() {
+            for seed in sample(0..6) {
+                assert_eq!(starts::$scenario(seed), Ok(()));
+            }
+        }
+    )+};
+}
+
+scenarios! {
+    the_long_history_outranks_that_of_a_newcomer: newcomer_is_behind_a_firewall,
+    the_long_history_outranks_that_of_an_empty_disk: empty_disk_starts_first,
+    a_fresh_version_that_was_ruled_out_does_not_win: founder_is_frozen_before_the_first_save,
+    a_majority_waits_beyond_the_bound: old_disk_starts_long_before_the_others,
+    a_majority_role_runs_on_the_side_with_most_disks: one_disk_returns_behind_a_cut,
+    missing_disks_still_count_when_a_majority_has_started: majority_splits_again,
+    no_job_finishes_twice_after_a_slow_start: nodes_return_in_the_order_of_their_leaves,
+    a_start_waits_for_the_disks_that_other_disks_name: second_disk_names_a_third,
+    a_newcomer_is_on_the_other_disks_before_it_saves: power_fails_just_after_a_join,
+    a_second_restart_waits_for_the_same_disks: waiting_nodes_restart,
+    disks_that_have_left_are_no_majority: two_leave_together_and_return_first,
+    empty_disks_are_no_majority: old_disk_meets_empty_ones,
+    stored_addresses_are_tried_until_they_answer: switch_is_up_after_the_hosts,
+    an_address_is_stored_at_once: cluster_stops_just_after_a_join,
+}
+
+#[test]
+fn a_lone_majority_still_needs_its_copy() {
+    TestCluster::run(1, |cluster| async move {
+        let mut site = Site::new(cluster);
+        site.spec = site.spec.require_copy().partition(PartitionPolicy::Majority);
+        let node = site.start("a").await;
+        ledger(&node, 1).call(Order::Deposit(1)).await.unwrap_err();
+        site.start("b").await;
+        assert_eq!(ledger(&node, 1).call(Order::Deposit(2)).await, Ok(vec![2]));
+    });
+}
+
+/// The events of all nodes that say that jobs or removed rows may be back.
+fn false_alarms(site: &Site) -> Vec<Event> {
+    let mut events = Vec::new();
+    for name in NAMES {
+        let index = site.cluster.index(name);
+        events.extend(site.cluster.with_simulation(|simulation| simulation.events(index).to_vec()));
+        let story = site.cluster.node(name).story().to_string();
+        assert!(!story.contains("may run again"), "{story}");
+    }
+    events.retain(|event| matches!(event, Event::IslandsMerged { resurrected: 1.. }));
+    events
+}
+
+#[test]
+fn a_node_that_returns_to_an_idle_cluster_raises_no_alarm() {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
+        let site = Site::new(cluster);
+        site.open(&NAMES).await;
+        for name in NAMES {
+            site.cluster.node(name).leave().await.unwrap();
+            site.cluster.advance(50 * SECOND).await;
+            site.start(name).await;
+            site.cluster.advance(30 * SECOND).await;
+            assert_eq!(false_alarms(&site), []);
+        }
+    });
+}
+
+#[test]
+fn nodes_that_start_one_after_the_other_raise_no_alarm() {
+    TestCluster::run_seeds(sample(0..5), |cluster| async move {
+        let site = Site::new(cluster);
+        site.open(&NAMES).await;
+        for name in NAMES {
+            site.cluster.node(name).leave().await.unwrap();
+            site.cluster.advance(30 * SECOND).await;
+        }
+        for name in NAMES {
+            site.start(name).await;
+            site.cluster.advance(30 * SECOND).await;
+        }
+        assert_eq!(false_alarms(&site), []);
+    });
+}

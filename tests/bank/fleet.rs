@@ -1,0 +1,155 @@
+//! Up to four processes of `node.rs` on loopback. Each has the addresses of all others.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{BufRead, BufReader, Write};
+use std::path::PathBuf;
+use std::process::{Child, ChildStdout, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+
+use crate::ports::reserved_port;
+use crate::scratch::ScratchDir;
+
+pub(crate) const ACCOUNTS: u64 = 48;
+const MAX_NODES: u16 = 4;
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(crate) fn this_build() -> PathBuf {
+    env!("CARGO_BIN_EXE_bank_node").into()
+}
+
+/// It is killed when this is dropped.
+struct Node {
+    child: Child,
+    output: BufReader<ChildStdout>,
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+pub(crate) struct Fleet {
+    /// The executable of the nodes that start from now on.
+    pub(crate) program: PathBuf,
+    nodes: BTreeMap<usize, Node>,
+    directory: ScratchDir,
+    ports: Vec<u16>,
+    environment: &'static [(&'static str, &'static str)],
+}
+
+fn await_condition(what: &str, mut holds: impl FnMut() -> bool) {
+    let began = Instant::now();
+    while !holds() {
+        assert!(began.elapsed() < TIMEOUT, "{what}");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
+
+impl Fleet {
+    /// It uses four reserved ports from this number on.
+    pub(crate) fn new(first_port: u16, environment: &'static [(&'static str, &'static str)]) -> Self {
+        let ports = (first_port..first_port + MAX_NODES).map(reserved_port).collect();
+        let directory = ScratchDir::new(&format!("bank-{first_port}"));
+        Self { program: this_build(), nodes: BTreeMap::new(), directory, ports, environment }
+    }
+
+    fn spawn(&mut self, node: usize) {
+        let peers: Vec<_> = self.ports.iter().map(|port| format!("127.0.0.1:{port}")).collect();
+        let mut command = Command::new(&self.program);
+        command.envs(self.environment.iter().copied());
+        command.envs([("UNISONO_BIND", "127.0.0.1"), ("UNISONO_PORT", "0"), ("UNISONO_PRESET", "lan")]);
+        command.env("UNISONO_NODE", format!("n{node}")).env("UNISONO_OWN_PORT", self.ports[node].to_string());
+        command.env("UNISONO_PEERS", peers.join(",")).env("BANK_RECEIPTS", self.directory.join("receipts"));
+        command.env("UNISONO_STORAGE_DATA_DIR", self.directory.join(node.to_string()));
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let output = BufReader::new(child.stdout.take().unwrap());
+        self.nodes.insert(node, Node { child, output });
+    }
+
+    /// Starts a node, and waits until it is ready.
+    pub(crate) fn start(&mut self, node: usize) {
+        self.spawn(node);
+        self.await_state(node, |state| state["is_ready"] == true);
+    }
+
+    /// Starts nodes together, and waits until they see all that run.
+    pub(crate) fn start_all(&mut self, nodes: &[usize]) {
+        for node in nodes {
+            self.spawn(*node);
+        }
+        let running = self.nodes.len();
+        for node in nodes {
+            self.await_state(*node, |state| state["view"] == running);
+        }
+    }
+
+    /// Lets a node leave.
+    pub(crate) fn stop(&mut self, node: usize) {
+        let mut node = self.nodes.remove(&node).unwrap();
+        drop(node.child.stdin.take());
+        assert!(node.child.wait().unwrap().success());
+    }
+
+    pub(crate) fn kill(&mut self, node: usize) {
+        self.nodes.remove(&node).unwrap();
+    }
+
+    pub(crate) fn signal(&self, nodes: &[usize], signal: &str) {
+        let processes = nodes.iter().map(|node| self.nodes[node].child.id().to_string());
+        assert!(Command::new("kill").arg(signal).args(processes).status().unwrap().success());
+    }
+
+    fn send(&mut self, node: usize, line: &str) {
+        writeln!(self.nodes.get_mut(&node).unwrap().child.stdin.as_mut().unwrap(), "{line}").unwrap();
+    }
+
+    fn receive(&mut self, node: usize) -> Value {
+        let mut line = String::new();
+        self.nodes.get_mut(&node).unwrap().output.read_line(&mut line).unwrap();
+        serde_json::from_str(&line).unwrap_or_else(|_| panic!("n{node} answers {line:?}"))
+    }
+
+    pub(crate) fn ask(&mut self, node: usize, line: &str) -> Value {
+        self.send(node, line);
+        self.receive(node)
+    }
+
+    pub(crate) fn await_state(&mut self, node: usize, holds: impl Fn(&Value) -> bool) {
+        await_condition(&format!("n{node} does not get into the state"), || holds(&self.ask(node, "state")));
+    }
+
+    /// Makes a deposit at each account. All must succeed.
+    pub(crate) fn deposit(&mut self, node: usize) {
+        self.deposit_while(node, |_| {});
+    }
+
+    pub(crate) fn deposit_while(&mut self, node: usize, meanwhile: impl FnOnce(&mut Self)) {
+        self.send(node, &format!("deposit 1 {}", TIMEOUT.as_millis()));
+        meanwhile(self);
+        let answer = self.receive(node);
+        assert_eq!(answer["acknowledged"], ACCOUNTS, "{answer}");
+    }
+
+    /// The sum of all balances.
+    pub(crate) fn total(&mut self, node: usize) -> u64 {
+        let answer = self.ask(node, &format!("deposit 0 {}", TIMEOUT.as_millis()));
+        assert_eq!(answer["acknowledged"], ACCOUNTS, "{answer}");
+        answer["total"].as_u64().unwrap()
+    }
+
+    /// Requires that each account has this many deposits, and each deposit one receipt.
+    pub(crate) fn audit(&mut self, rounds: u64) {
+        assert_eq!(self.total(0), rounds * ACCOUNTS);
+        let path = self.directory.join("receipts");
+        let read = || std::fs::read_to_string(&path).unwrap_or_default();
+        let expected = usize::try_from(rounds * ACCOUNTS).unwrap();
+        await_condition("a job is lost", || BTreeSet::from_iter(read().lines()).len() >= expected);
+        self.await_state(0, |state| state["jobs"] == 0);
+        assert_eq!(read().lines().count(), expected, "a job has run twice");
+        assert_eq!(self.ask(0, "state")["kept"], 0);
+    }
+}

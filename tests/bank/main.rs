@@ -1,0 +1,116 @@
+//! Saved entities and jobs on real processes and disks: starts in a bad order, and an upgrade with its downgrade.
+//!
+//! `UNISONO_RELEASED_BANK` names `node.rs` as built with a released library. Without it, all nodes run this build.
+
+#![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "tests, on real time")]
+
+mod fleet;
+#[path = "../support/ports.rs"]
+mod ports;
+#[expect(dead_code, reason = "other suites use the rest")]
+#[path = "../support/scratch.rs"]
+mod scratch;
+
+use std::path::PathBuf;
+
+use fleet::{ACCOUNTS, Fleet, this_build};
+
+const THREE: [usize; 3] = [0, 1, 2];
+
+/// The three are stopped while the fourth starts, so that it gets no answer from them.
+#[test]
+fn a_newcomer_that_began_alone_does_not_replace_the_balances() {
+    let mut fleet = Fleet::new(0, &[]);
+    fleet.start_all(&THREE);
+    for _ in 0..6 {
+        fleet.deposit(0);
+    }
+    fleet.signal(&THREE, "-STOP");
+    fleet.start(3);
+    fleet.deposit(3);
+    fleet.signal(&THREE, "-CONT");
+    fleet.await_state(0, |state| state["view"] == 4 && state["kept"] == ACCOUNTS);
+    assert_eq!(fleet.total(0), 6 * ACCOUNTS);
+}
+
+#[test]
+fn an_old_disk_waits_for_a_majority_and_says_so() {
+    let mut fleet = Fleet::new(4, &[("BANK_MAJORITY", "1"), ("UNISONO_FOUNDING_WAIT_FOR_DISKS", "1s")]);
+    fleet.start_all(&THREE);
+    fleet.deposit(0);
+    fleet.kill(0);
+    fleet.deposit(1);
+    fleet.kill(1);
+    fleet.kill(2);
+    fleet.start(0);
+    let refused = fleet.ask(0, "deposit 1 2000");
+    assert_eq!(refused["acknowledged"], 0);
+    for text in [refused["error"].to_string(), fleet.ask(0, "doctor").to_string()] {
+        assert!(text.contains("the disks of n1, n2; start these nodes, or run `unisono forget NAME`"), "{text}");
+    }
+    fleet.start_all(&[1, 2]);
+    assert_eq!((fleet.total(0), &fleet.ask(0, "state")["kept"]), (2 * ACCOUNTS, &0.into()));
+}
+
+/// Each node is ready before the next one starts, as in an ordered stateful set.
+#[test]
+fn nodes_that_return_in_the_order_of_their_leaves_run_no_job_twice() {
+    let mut fleet = Fleet::new(8, &[("UNISONO_FOUNDING_WAIT_FOR_DISKS", "5m")]);
+    fleet.start_all(&THREE);
+    for node in THREE {
+        fleet.deposit(node);
+        fleet.deposit(node);
+        fleet.stop(node);
+    }
+    for node in [0, 1] {
+        fleet.start(node);
+        let refused = fleet.ask(node, "deposit 0 1000");
+        assert!(refused["error"].to_string().contains("n2; start"), "{refused}");
+    }
+    fleet.start(2);
+    fleet.audit(6);
+}
+
+#[test]
+fn an_operator_ends_the_wait_for_a_lost_node() {
+    let mut fleet = Fleet::new(12, &[("UNISONO_FOUNDING_WAIT_FOR_DISKS", "5m")]);
+    fleet.start_all(&[0, 1]);
+    fleet.deposit(0);
+    fleet.audit(1);
+    fleet.kill(1);
+    fleet.kill(0);
+    fleet.start(0);
+    assert_eq!(fleet.ask(0, "deposit 0 500")["acknowledged"], 0);
+    assert_eq!(fleet.ask(0, "forget n1"), serde_json::json!({ "Ok": null }));
+    assert_eq!(fleet.total(0), ACCOUNTS);
+}
+
+#[test]
+fn deposits_and_jobs_outlast_an_upgrade_and_a_downgrade() {
+    let released = std::env::var_os("UNISONO_RELEASED_BANK").map_or_else(this_build, PathBuf::from);
+    let mut fleet = Fleet::new(16, &[]);
+    fleet.program.clone_from(&released);
+    fleet.start_all(&THREE);
+    let mut rounds = 0;
+    for program in [this_build(), released.clone()] {
+        fleet.program = program;
+        for node in THREE {
+            let caller = (node + 1) % THREE.len();
+            fleet.deposit_while(caller, |fleet| fleet.stop(node));
+            fleet.deposit_while(caller, |fleet| fleet.start_all(&[node]));
+            rounds += 2;
+        }
+        fleet.audit(rounds);
+    }
+    // Only the disks have the rows now, and jobs wait among them.
+    for program in [this_build(), released, this_build()] {
+        fleet.deposit(0);
+        rounds += 1;
+        for node in THREE {
+            fleet.stop(node);
+        }
+        fleet.program = program;
+        fleet.start_all(&THREE);
+        fleet.audit(rounds);
+    }
+}
