@@ -395,6 +395,10 @@ rules! {
     ///
     /// Breaks rule 14 of `docs/saved-entities.md`.
     RuledOutVersionRanks = "ruled-out-version-ranks", "typed/saved.rs";
+    /// A takeover does not wait until islands that have met have compared their rows.
+    ///
+    /// Breaks rule 15 of `docs/saved-entities.md`.
+    TakeoverBeforeIslandsCompared = "takeover-before-islands-compared", "engine/witnesses/mod.rs";
     /// A node tries the addresses on its disk only at its start.
     StoredAddressesTriedOnce = "stored-addresses-tried-once", "engine/dispatch/restore.rs";
     /// The address of a new member reaches the disk only with the next housekeeping.

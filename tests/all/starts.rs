@@ -2,7 +2,6 @@
 
 mod waits;
 
-use unisono::Event;
 use unisono::role::PartitionPolicy;
 use unisono::testkit::TestCluster;
 
@@ -28,6 +27,8 @@ scenarios! {
     a_majority_waits_beyond_the_bound: old_disk_starts_long_before_the_others,
     a_majority_role_runs_on_the_side_with_most_disks: one_disk_returns_behind_a_cut,
     missing_disks_still_count_when_a_majority_has_started: majority_splits_again,
+    a_save_needs_most_of_all_disks: majority_saves_and_splits,
+    an_old_disk_that_waited_apart_repeats_no_job: old_disk_waits_behind_a_cut,
     no_job_finishes_twice_after_a_slow_start: nodes_return_in_the_order_of_their_leaves,
     a_start_waits_for_the_disks_that_other_disks_name: second_disk_names_a_third,
     a_newcomer_is_on_the_other_disks_before_it_saves: power_fails_just_after_a_join,
@@ -50,17 +51,11 @@ fn a_lone_majority_still_needs_its_copy() {
     });
 }
 
-/// The events of all nodes that say that jobs or removed rows may be back.
-fn false_alarms(site: &Site) -> Vec<Event> {
-    let mut events = Vec::new();
+fn assert_no_alarm(site: &Site) {
     for name in NAMES {
-        let index = site.cluster.index(name);
-        events.extend(site.cluster.with_simulation(|simulation| simulation.events(index).to_vec()));
         let story = site.cluster.node(name).story().to_string();
-        assert!(!story.contains("may run again"), "{story}");
+        assert!(!story.contains("may run again") && !story.contains("rows came back"), "{story}");
     }
-    events.retain(|event| matches!(event, Event::IslandsMerged { resurrected: 1.. }));
-    events
 }
 
 #[test]
@@ -73,7 +68,7 @@ fn a_node_that_returns_to_an_idle_cluster_raises_no_alarm() {
             site.cluster.advance(50 * SECOND).await;
             site.start(name).await;
             site.cluster.advance(30 * SECOND).await;
-            assert_eq!(false_alarms(&site), []);
+            assert_no_alarm(&site);
         }
     });
 }
@@ -91,6 +86,6 @@ fn nodes_that_start_one_after_the_other_raise_no_alarm() {
             site.start(name).await;
             site.cluster.advance(30 * SECOND).await;
         }
-        assert_eq!(false_alarms(&site), []);
+        assert_no_alarm(&site);
     });
 }

@@ -96,9 +96,9 @@ impl DiskCensus {
         Self { entries }
     }
 
-    /// Whether a member has ended the wait after the last stop of all.
-    pub(super) fn has_current_entry(&self) -> bool {
-        self.entries.iter().any(|entry| entry.is_current)
+    /// The processes that have ended their wait since the last stop of all.
+    pub(super) fn writers_of_current_entries(&self) -> Vec<ReplicaId> {
+        self.entries.iter().filter(|entry| entry.is_current).map(|entry| entry.disk.writer).collect()
     }
 
     pub(super) fn has_missing(&self) -> bool {

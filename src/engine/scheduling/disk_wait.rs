@@ -54,6 +54,20 @@ impl DiskWait {
     pub(in crate::engine) fn has_missing(&self) -> bool {
         self.census.has_missing()
     }
+
+    /// Whether the last save is here, because all disks are, or because another member has ended its wait.
+    fn has_all_disks(&self, members: &Members, view: &BTreeSet<ReplicaId>) -> bool {
+        let writers = self.census.writers_of_current_entries();
+        if writers.is_empty() {
+            let has_all_lists = self.has_fetched_lists || is_broken(Rule::ListsNotFetched);
+            return self.census.entries.is_empty() || (has_all_lists && !self.census.has_missing());
+        }
+        // The rows of another island may arrive before its members are in the view, where a takeover would ask them.
+        let is_on_its_way = |writer: &ReplicaId| {
+            members.roster.is_admitted(*writer) && !view.contains(writer) && !members.down_since.contains_key(writer)
+        };
+        !writers.iter().all(is_on_its_way)
+    }
 }
 
 impl RoleManager {
@@ -77,11 +91,7 @@ impl RoleManager {
             }
         }
         let is_overdue = *disks.deadline.get_or_insert(now + bound) <= now;
-        let has_all_lists = disks.has_fetched_lists || is_broken(Rule::ListsNotFetched);
-        let is_over = disks.census.entries.is_empty()
-            || disks.census.has_current_entry()
-            || (has_all_lists && !disks.census.has_missing())
-            || is_broken(Rule::TakeoverBeforeDisks);
+        let is_over = disks.has_all_disks(members, view) || is_broken(Rule::TakeoverBeforeDisks);
         if !is_over && is_overdue && disks.has_held_takeover && disks.census.has_missing() {
             cx.emit_event(Event::DisksGivenUp { nodes: disks.census.missing_nodes(), waited: bound });
         }

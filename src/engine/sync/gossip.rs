@@ -228,6 +228,9 @@ impl Replication {
         }
         let own = self.own_digest_summary(net.cx, net.members);
         self.gossip.has_equal_answer |= is_answer && own == theirs;
+        if own == theirs {
+            self.uncompared_islands.remove(&sender);
+        }
         if own != theirs && net.cx.coalescer.join_burst_end(net.cx.now.instant).is_none() {
             // In a large cluster, enough other members ask it, too.
             let most = if net.members.is_large_cluster() { 1 } else { MAX_DIGEST_MISMATCH_RECHECKS };

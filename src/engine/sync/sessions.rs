@@ -63,6 +63,15 @@ impl Replication {
         }
     }
 
+    /// Starts bucket repairs with the live members of former islands. Returns whether there are any.
+    pub(in crate::engine) fn compare_with_islands(&mut self, net: &mut NetContext<'_>) -> bool {
+        let live: Vec<_> = self.uncompared_islands.intersection(net.members.live_roster_peers()).copied().collect();
+        for member in &live {
+            self.pull_from(net, *member, RepairKind::Buckets);
+        }
+        !live.is_empty()
+    }
+
     /// Merges rows of a session. Adds only the dots of these rows to the causal context. `disk` has the rows that wait
     /// for the end of the first pull.
     pub(in crate::engine) fn on_session_rows(
@@ -331,6 +340,9 @@ impl Replication {
         let (Some(peer), StreamPhase::Pulling(pull)) = (state.peer, state.phase) else { return None };
         if pull.refused == 0 || is_broken(Rule::CommitPastRefused) {
             cx.store.raise_gc_floor(floor);
+            if pull.bucket_repair_guard.is_some() {
+                self.uncompared_islands.remove(&peer);
+            }
             if pull.bucket_repair_guard.is_none() {
                 cx.store.join_context(context);
             } else if pull.new_rows + pull.resurrected == 0 {

@@ -22,7 +22,8 @@
 //! before it has completed a takeover or a fetch.
 //!
 //! After a stop of all, nothing is granted before the listed disks are back. A witness reports to a newcomer only when
-//! its own disk lists that newcomer, so no later start overlooks the saves that the newcomer hosts or confirms.
+//! its own disk lists that newcomer, so no later start overlooks the saves that the newcomer hosts or confirms. When
+//! islands have met, a takeover waits until the rows that one of them had removed are gone from the other one too.
 
 mod answering;
 mod knowledge;
@@ -43,6 +44,7 @@ use crate::engine::sync::Replication;
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Quorum, Reply, RequestId, Term, Verdict, WitnessGoal};
 use crate::id::ReplicaId;
+use crate::sabotage::{Rule, is_broken};
 
 /// The questions of this node, and those to it.
 #[derive(Debug, Default)]
@@ -150,15 +152,17 @@ impl Witnesses {
         }
         roles.refresh_system_tables(net.cx);
         let awaits_list = roles.disks.is_waiting();
-        let awaits_disks = self.awaited_addresses.poll(net, roles) || awaits_list;
         let needs_fetch = is_fetch_awaited || (!self.has_caught_up && !awaits_list && self.held.has_query_for_copy());
         self.rounds.retain(|round| if round.purpose == Purpose::Fetch { needs_fetch } else { round.has_requests() });
         if needs_fetch && !self.rounds.iter().any(|round| round.purpose == Purpose::Fetch) {
             self.begin_round(net.cx, Purpose::Fetch);
         }
         self.restart_rounds_without_listing(net.cx, roles);
-        roles.disks.has_held_takeover |=
-            awaits_list && (self.rounds.iter().any(Round::is_takeover) || self.held.has_query_for_takeover());
+        let has_takeover = self.rounds.iter().any(Round::is_takeover) || self.held.has_query_for_takeover();
+        roles.disks.has_held_takeover |= awaits_list && has_takeover;
+        let awaits_islands =
+            has_takeover && !is_broken(Rule::TakeoverBeforeIslandsCompared) && replication.compare_with_islands(net);
+        let awaits_disks = self.awaited_addresses.poll(net, roles) || awaits_list || awaits_islands;
         let has_fetched = self.decide_rounds(net.cx, roles, awaits_disks);
         let lacks_listing = (self.listing.has_begun() || self.held.has_query_for_report()) && self.listing.poll(net.cx);
         let readiness = Readiness { has_caught_up: self.has_caught_up, awaits_disks, lacks_listing };

@@ -8,7 +8,7 @@ use unisono::doctor::{Check, Severity};
 use unisono::error::{MessageError, OperateError};
 use unisono::internal::engine::Features;
 use unisono::testkit::{DiskFault, NodeOptions, TestCluster};
-use unisono::{Cluster, Event, Lww};
+use unisono::{Cluster, Lww};
 
 use crate::workloads::jobs::{Work, holds_within, queue};
 use crate::workloads::saved::starts::{NAMES, Site, with_gate};
@@ -32,9 +32,8 @@ async fn finding(node: &Cluster) -> Option<(Severity, String)> {
     Some((finding.severity, finding.to_string()))
 }
 
-fn events_of(site: &Site, name: &str) -> Vec<Event> {
-    let index = site.cluster.index(name);
-    site.cluster.with_simulation(|simulation| simulation.events(index).to_vec())
+fn count_in_story(site: &Site, name: &str, words: &str) -> usize {
+    site.cluster.node(name).story().to_string().matches(words).count()
 }
 
 async fn forget(node: &Cluster, name: &str) -> Result<(), OperateError> {
@@ -81,8 +80,8 @@ fn the_bound_counts_from_the_last_disk_and_its_end_is_a_warning() {
         site.start("b").await;
         let waited = time_to_answer(&a).await;
         assert!((9 * SECOND..11 * SECOND).contains(&waited), "{waited:?}");
-        let warning = Event::DisksGivenUp { nodes: vec!["c".parse().unwrap()], waited: 10 * SECOND };
-        assert!([events_of(site, "a"), events_of(site, "b")].concat().contains(&warning));
+        let warning = "go on without the disks of c, which did not come within 10s";
+        assert!(count_in_story(site, "a", warning) + count_in_story(site, "b", warning) > 0);
     });
 }
 
@@ -319,8 +318,7 @@ fn a_stuck_disk_holds_up_a_newcomer_briefly_and_a_failed_one_not_at_all() {
             site.cluster.advance(2 * SECOND).await;
             site.cluster.disk("a").set_fault(fault);
             assert!(time_to_answer(&site.start("b").await).await < limit);
-            let lags = events_of(site, "a").into_iter().filter(|it| matches!(it, Event::DiskListLags { .. }));
-            assert_eq!(lags.count(), warnings);
+            assert_eq!(count_in_story(site, "a", "has not stored a new member within 1s"), warnings);
         });
     }
 }

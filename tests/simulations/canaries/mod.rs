@@ -211,11 +211,12 @@ const CANARIES: &[Canary] = &[
     canary(Rule::NewcomerSavesUnlisted, Workload::Scenario(starts::power_fails_just_after_a_join), "is lost"),
     canary(Rule::WaitingNodeUnlists, Workload::Scenario(starts::waiting_nodes_restart), "is lost"),
     canary(Rule::MajorityIgnoresDisks, Workload::Scenario(starts::one_disk_returns_behind_a_cut), "the minority runs"),
-    canary(Rule::MissingDisksNotCounted, Workload::Scenario(starts::majority_splits_again), "the minority runs"),
+    canary(Rule::MissingDisksNotCounted, Workload::Scenario(starts::majority_saves_and_splits), "is lost"),
     canary(Rule::LeftDiskVotes, Workload::Scenario(starts::two_leave_together_and_return_first), "is lost"),
     canary(Rule::EmptyDiskVotes, Workload::Scenario(starts::old_disk_meets_empty_ones), "is lost"),
     canary(Rule::FreshVersionWins, Workload::Scenario(starts::newcomer_is_behind_a_firewall), "is lost"),
     canary(Rule::RuledOutVersionRanks, Workload::Scenario(starts::founder_is_frozen_before_the_first_save), "is lost"),
+    canary(Rule::TakeoverBeforeIslandsCompared, Workload::Scenario(starts::old_disk_waits_behind_a_cut), "twice"),
     canary(Rule::StoredAddressesTriedOnce, Workload::Scenario(starts::switch_is_up_after_the_hosts), "stay apart"),
     canary(Rule::AddressesStoredLate, Workload::Scenario(starts::cluster_stops_just_after_a_join), "stay apart"),
     canary(

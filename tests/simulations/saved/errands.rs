@@ -126,7 +126,7 @@ impl Errand {
     }
 
     /// Within the promise, only a fault that the page names lets it run again, or after its cancellation.
-    pub(super) fn check_not_too_often(&self, runs: &[Run], hurts: &[Hurt]) {
+    pub(super) fn check_not_too_often(&self, runs: &[Run], hurts: &[Hurt], reunions: &[Instant]) {
         // A host may be hurt when an attempt has begun and its handler has not been called yet.
         let due = self.asked + self.delay;
         let hurts_of = |run: &Run, until: Instant| {
@@ -152,8 +152,13 @@ impl Errand {
                 });
                 let is_aborted = self.was_cancel_tried && earlier.end.is_none();
                 let is_excused = was_cut_short || is_taken_back || is_aborted || is_late(later) || is_late(earlier);
+                // Nodes that started behind a cut take their shards back when it ends, with the attempts under way.
+                let ran_on_island = reunions.iter().any(|reunion| {
+                    let was_under_way = earlier.end.is_none_or(|(ended, _)| ended >= *reunion);
+                    was_under_way && earlier.began <= *reunion + RETURN_TIME && later.began >= *reunion
+                });
                 assert!(
-                    is_excused || self.may_meet_late_save(earlier, hurts),
+                    is_excused || ran_on_island || self.may_meet_late_save(earlier, hurts),
                     "{self:?} runs twice: {runs:?}, {hurts:?}"
                 );
             }

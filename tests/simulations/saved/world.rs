@@ -111,6 +111,8 @@ pub(super) struct World {
     pub(super) calls: JoinSet<Deposit>,
     errands: JoinSet<Errand>,
     hurts: Vec<Hurt>,
+    /// When nodes that had started without a way to each other got one.
+    pub(super) reunions: Vec<Instant>,
     /// The last number of a process or a deposit.
     last_id: u32,
     /// Counts the beginnings and ends of calls.
@@ -149,6 +151,7 @@ impl World {
             calls: JoinSet::new(),
             errands: JoinSet::new(),
             hurts: Vec::new(),
+            reunions: Vec::new(),
             last_id: 0,
             clock: Arc::default(),
         }
@@ -300,7 +303,7 @@ impl World {
             if !self.setup.is_within_promise || self.setup.has_wrong_clocks {
                 continue;
             }
-            errand.check_not_too_often(&runs, &self.hurts);
+            errand.check_not_too_often(&runs, &self.hurts, &self.reunions);
             if errand.kind == Kind::Posted && !runs.is_empty() {
                 let (_, posted) = reminder(&node, errand.id).call_within(Wish::Read, LONG).await.unwrap();
                 assert_eq!(posted, [errand.id], "a job has run without its save");

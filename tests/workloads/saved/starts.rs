@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use unisono::config::{FoundingConfig, TimingConfig};
 use unisono::entity::EntitySpec;
+use unisono::job::JobOptions;
 use unisono::role::PartitionPolicy;
 use unisono::testkit::{DiskFault, NetworkRule, TestCluster};
 use unisono::{Builder, Cluster, RoleContext};
@@ -259,6 +260,48 @@ pub(crate) fn majority_splits_again(seed: u64) -> Result<(), String> {
         site.cluster.advance(30 * SECOND).await;
         let hosts = site.gate_hosts();
         assert!(hosts.len() == 1 && hosts[0].as_str() >= "c", "the minority runs the role: {hosts:?}");
+    })
+}
+
+/// Two of the three that have started must not be enough for a save: the third may form a majority with the rest.
+pub(crate) fn majority_saves_and_splits(seed: u64) -> Result<(), String> {
+    at_site(seed, Site::with_majority, async |site| {
+        let names = ["a", "b", "c", "d", "e"];
+        site.open(&names).await;
+        site.unplug(&names);
+        for name in NAMES {
+            site.start(name).await;
+        }
+        site.deposit("a").await;
+        site.cluster.advance(15 * SECOND).await;
+        let host = site.cluster.running("entity:ledger/0")[0].to_string();
+        let third = if host == "c" { "b" } else { "c" };
+        let _cut = site.cluster.partition(&[&[third, "d", "e"]]);
+        site.begin_deposit(&host);
+        site.start("d").await;
+        site.start("e").await;
+        site.deposit(third).await;
+        site.audit("a").await;
+    })
+}
+
+/// The node that left last has finished the jobs, and has long removed their rows.
+pub(crate) fn old_disk_waits_behind_a_cut(seed: u64) -> Result<(), String> {
+    const JOBS: u32 = 10;
+    at_site(seed, Site::patient, async |site| {
+        site.open(&["a", "b"]).await;
+        for id in 0..JOBS {
+            let options = JobOptions::new().delay(5 * SECOND);
+            queue(&site.cluster.node("a")).enqueue_with(&Work::new(id), options).await.unwrap();
+        }
+        site.cluster.node("a").leave().await.unwrap();
+        site.cluster.advance(LONG).await;
+        site.cluster.node("b").leave().await.unwrap();
+        let _cut = site.cluster.partition(&[&["a"]]);
+        site.start("a").await;
+        site.start("b").await;
+        site.audit("a").await;
+        assert!((0..JOBS).all(|id| successes(id) == 1), "jobs finish twice");
     })
 }
 
