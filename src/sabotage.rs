@@ -363,6 +363,10 @@ rules! {
     ///
     /// Breaks rule 10 of `docs/saved-entities.md`.
     ListsNotFetched = "lists-not-fetched", "engine/scheduling/disk_wait.rs";
+    /// What needs a majority does not wait for further disks if the bound has passed before the majority was there.
+    ///
+    /// Breaks rule 10 of `docs/saved-entities.md`.
+    MajorityBoundUsedUp = "majority-bound-used-up", "engine/scheduling/disk_wait.rs";
     /// A newcomer saves before the disks of the others list it.
     ///
     /// Breaks rule 11 of `docs/saved-entities.md`.

@@ -27,6 +27,7 @@ scenarios! {
     a_majority_waits_beyond_the_bound: old_disk_starts_long_before_the_others,
     a_majority_role_runs_on_the_side_with_most_disks: one_disk_returns_behind_a_cut,
     missing_disks_still_count_when_a_majority_has_started: majority_splits_again,
+    a_majority_waits_for_the_last_disk: last_disk_follows_the_majority,
     a_save_needs_most_of_all_disks: majority_saves_and_splits,
     an_old_disk_that_waited_apart_repeats_no_job: old_disk_waits_behind_a_cut,
     no_job_finishes_twice_after_a_slow_start: nodes_return_in_the_order_of_their_leaves,

@@ -13,6 +13,8 @@ pub(in crate::engine) struct ListedDisk {
     pub(in crate::engine) standing: DiskStanding,
     /// Whether all members kept the list. If not, it may lack disks.
     pub(in crate::engine) is_list_complete: bool,
+    /// Whether the wait of its writer was over also for what needs a majority.
+    pub(in crate::engine) is_wait_over: bool,
 }
 
 /// What a disk means for a majority of the list.
@@ -20,8 +22,11 @@ pub(in crate::engine) struct ListedDisk {
 pub(in crate::engine) enum DiskStanding {
     /// It counts for a majority if it is present, and against one if it is not.
     Voter,
-    /// Its node has left, so the others may have gone on as a smaller cluster. It only counts against a majority.
+    /// Its node leaves or has left, so the others may go on as a smaller cluster. After a stop of all, it only counts
+    /// against a majority.
     Left,
+    /// It had left before a stop of all, and the list has had no majority since. It only counts against one.
+    Returned,
     /// It was added while the list had no majority. It does not count.
     NonVoter,
 }
@@ -36,13 +41,11 @@ mod tests {
 
     #[test]
     fn the_stored_form_stays() {
-        let disk = |standing| ListedDisk {
-            node: NodeId::new("a").unwrap(),
-            writer: ReplicaId(7),
-            standing,
-            is_list_complete: true,
-        };
-        let rows = [DiskStanding::Voter, DiskStanding::Left, DiskStanding::NonVoter].map(disk);
-        assert_eq!(crate::wire::encode(&rows), [1, b'a', 7, 0, 1, 1, b'a', 7, 1, 1, 1, b'a', 7, 2, 1]);
+        let node = NodeId::new("a").unwrap();
+        let standing = DiskStanding::Left;
+        let disk = ListedDisk { node, writer: ReplicaId(7), standing, is_list_complete: true, is_wait_over: false };
+        assert_eq!(crate::wire::encode(&disk), [1, b'a', 7, 1, 1, 0]);
+        let standings = [DiskStanding::Voter, DiskStanding::Left, DiskStanding::Returned, DiskStanding::NonVoter];
+        assert_eq!(crate::wire::encode(&standings), [0, 1, 2, 3]);
     }
 }

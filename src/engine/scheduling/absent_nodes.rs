@@ -76,7 +76,7 @@ impl RoleManager {
         self.refresh_system_tables(cx);
         let present = 1 + members.live_roster_peers().iter().filter(|member| self.is_in_view(**member)).count();
         let absent = self.nodes_counted_beside_roster(members, true).len();
-        2 * present > members.roster.member_count() + absent && self.disks.census.has_quorum()
+        2 * present > members.roster.member_count() + absent && !self.lacks_disk_quorum()
     }
 
     /// Lets a Down member count after its eviction, if this side has no majority. Call this before the eviction.

@@ -40,22 +40,25 @@ impl CensusEntry {
         !self.is_current && matches!(self.whereabouts, Whereabouts::InRoster | Whereabouts::Away)
     }
 
-    /// Whether a majority of the members must outnumber it, although it is no member.
-    fn counts_beside_roster(&self) -> bool {
-        let counts = match self.disk.standing {
-            DiskStanding::Voter => true,
-            DiskStanding::Left => !self.is_current,
+    /// Whether it is one of the disks of which a majority needs more than half.
+    fn counts(&self) -> bool {
+        match self.disk.standing {
+            DiskStanding::Voter | DiskStanding::Returned => true,
+            DiskStanding::Left => !self.is_current || self.whereabouts != Whereabouts::Away,
             DiskStanding::NonVoter => false,
-        };
-        counts && self.whereabouts == Whereabouts::Away && !is_broken(Rule::MissingDisksNotCounted)
+        }
     }
 
     fn votes(&self) -> bool {
+        let may_vote = match self.disk.standing {
+            DiskStanding::Voter => true,
+            DiskStanding::Left if self.is_current => true,
+            DiskStanding::Left | DiskStanding::Returned => is_broken(Rule::LeftDiskVotes),
+            DiskStanding::NonVoter => false,
+        };
         let is_here = self.whereabouts == Whereabouts::Present
             || (self.whereabouts == Whereabouts::Replaced && is_broken(Rule::EmptyDiskVotes));
-        let standing = self.disk.standing;
-        is_here
-            && (standing == DiskStanding::Voter || (standing == DiskStanding::Left && is_broken(Rule::LeftDiskVotes)))
+        may_vote && is_here
     }
 }
 
@@ -90,15 +93,19 @@ impl DiskCensus {
                 directory: *directory,
                 disk: disk.clone(),
                 whereabouts: holders.get(directory).copied().unwrap_or(by_name),
-                is_current: roster.get(disk.writer).is_some(),
+                // The roster forgets an evicted replica after a while.
+                is_current: roster.get(disk.writer).is_some() || system.absent_nodes().contains(&disk.node),
             });
         }
         Self { entries }
     }
 
-    /// The processes that have ended their wait since the last stop of all.
-    pub(super) fn writers_of_current_entries(&self) -> Vec<ReplicaId> {
-        self.entries.iter().filter(|entry| entry.is_current).map(|entry| entry.disk.writer).collect()
+    pub(super) fn current_rows(&self) -> impl Iterator<Item = &ListedDisk> {
+        self.entries.iter().filter(|entry| entry.is_current).map(|entry| &entry.disk)
+    }
+
+    pub(super) fn is_current(&self, directory: u64) -> bool {
+        self.entries.iter().any(|entry| entry.directory == directory && entry.is_current)
     }
 
     pub(super) fn has_missing(&self) -> bool {
@@ -114,13 +121,15 @@ impl DiskCensus {
 
     /// Whether no disk that counts is missing, or most of them are here.
     pub(super) fn has_quorum(&self) -> bool {
-        let counted = || self.entries.iter().filter(|entry| entry.disk.standing != DiskStanding::NonVoter);
+        let counted = || self.entries.iter().filter(|entry| entry.counts());
         !counted().any(CensusEntry::is_missing)
             || 2 * counted().filter(|entry| entry.votes()).count() > counted().count()
             || is_broken(Rule::MajorityIgnoresDisks)
     }
 
+    /// The nodes that a majority of the members must outnumber, although they are no members.
     pub(super) fn nodes_counted_beside_roster(&self) -> impl Iterator<Item = &NodeId> {
-        self.entries.iter().filter(|entry| entry.counts_beside_roster()).map(|entry| &entry.disk.node)
+        let away = self.entries.iter().filter(|entry| entry.whereabouts == Whereabouts::Away);
+        away.filter(|entry| entry.counts() && !is_broken(Rule::MissingDisksNotCounted)).map(|entry| &entry.disk.node)
     }
 }

@@ -4,6 +4,7 @@
 //! [waits](super::disk_wait) changes nothing: a second restart must wait for the same disks.
 
 use super::disk_census::{CensusEntry, Whereabouts};
+use super::disk_wait::WaitStage;
 use crate::engine::Features;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
@@ -17,10 +18,10 @@ use crate::wire;
 impl RoleManager {
     /// Returns whether a row was written. Call this after the agreement was updated.
     pub(super) fn maintain_disk_list(&mut self, cx: &mut Context, members: &Members) -> bool {
-        let mut has_written = self.disks.is_open && self.list_own_disk(cx, members);
+        let mut has_written = self.disks.stage > WaitStage::Waiting && self.list_own_disk(cx, members);
         if self.may_remove_disks(cx) {
             let has_majority = self.has_majority(cx, members);
-            let has_quorum = self.disks.census.has_quorum();
+            let has_quorum = !self.lacks_disk_quorum();
             let is_obsolete = |entry: &CensusEntry| match entry.whereabouts {
                 Whereabouts::Present | Whereabouts::InRoster => false,
                 _ if entry.disk.standing == DiskStanding::NonVoter => true,
@@ -40,7 +41,7 @@ impl RoleManager {
 
     /// Removes the disks whose nodes are not in the roster. Call this when a majority has lasted for `evict_after`.
     pub(super) fn unlist_absent_disks(&mut self, cx: &mut Context) {
-        if self.disks.is_open || is_broken(Rule::WaitingNodeUnlists) {
+        if self.disks.stage == WaitStage::Over || is_broken(Rule::WaitingNodeUnlists) {
             let absent = self.directories_where(|entry| entry.whereabouts == Whereabouts::Away);
             self.unlist(cx, &absent);
         }
@@ -57,11 +58,12 @@ impl RoleManager {
     fn list_own_disk(&mut self, cx: &mut Context, members: &Members) -> bool {
         let Some(directory) = self.disks.own_directory else { return false };
         let listed = self.system.listed_disks().get(&directory);
-        let has_quorum = self.disks.census.has_quorum();
+        let has_quorum = !self.lacks_disk_quorum();
         let standing = match listed.map(|disk| disk.standing) {
             Some(DiskStanding::Voter) if has_quorum && cx.is_leaving() => DiskStanding::Left,
             // A member that has just come may have a longer list. Then it does not agree.
             Some(_) if has_quorum && !cx.is_leaving() && self.agreement.is_agreed() => DiskStanding::Voter,
+            Some(DiskStanding::Left) if !self.disks.census.is_current(directory) => DiskStanding::Returned,
             Some(standing) => standing,
             None if cx.is_leaving() => return false,
             None if has_quorum => DiskStanding::Voter,
@@ -69,7 +71,8 @@ impl RoleManager {
         };
         let node = &members.swim.identity().node;
         let is_list_complete = self.input.is_disk_list_complete;
-        let disk = ListedDisk { node: node.clone(), writer: cx.own_id, standing, is_list_complete };
+        let is_wait_over = self.disks.stage == WaitStage::Over;
+        let disk = ListedDisk { node: node.clone(), writer: cx.own_id, standing, is_list_complete, is_wait_over };
         if listed == Some(&disk) || !self.write_disk_row(cx, directory, Some(&disk)) {
             return false;
         }
@@ -85,7 +88,7 @@ impl RoleManager {
             self.system.protocol_features_of(*member).contains(Features::DISK_LIST)
                 && self.member_info(*member).is_some_and(|info| !info.is_leaving)
         };
-        self.disks.is_open
+        self.disks.stage > WaitStage::Waiting
             && self.disks.census.entries.iter().any(|entry| entry.whereabouts != Whereabouts::Present)
             && self.agreement.is_agreed()
             && self.view().find(keeps_list) == Some(cx.own_id)

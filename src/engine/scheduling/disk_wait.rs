@@ -1,12 +1,13 @@
 //! The wait for the listed disks after a stop of all. `docs/saved-entities.md` has the rules.
 //!
 //! ```text
-//!   ready ─▶ waits ─┬─ no disk is missing, and the lists of all members are fetched ─┬─▶ open ─▶ writes its row
-//!                   ├─ `wait_for_disks` has passed since the last disk arrived ──────┤
-//!                   └─ the list has a row of a process that the roster knows ────────┘
+//!   Waiting ─┬─ no disk is missing, and the lists of all members are fetched ───────────────────────────┬─▶ Over
+//!            ├─ the bound passes with most disks here ──────────────────────────────────────────────────┤
+//!            └─ it passes without ─▶ MajorityWaits ─ most disks are here; all are, or it passes again ──┘
 //! ```
 //!
-//! The witnesses grant nothing while this node waits. Its row in the list ends the wait of all other members.
+//! The bound is `wait_for_disks` after the last disk that arrived. A node writes its row when it is no longer
+//! `Waiting`, and all other members then take the same step.
 
 use std::collections::BTreeSet;
 
@@ -20,6 +21,17 @@ use crate::roles::PartitionPolicy;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 
+/// Which terms the witnesses may grant.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub(super) enum WaitStage {
+    /// None.
+    #[default]
+    Waiting,
+    /// Those that need no majority. The others could not begin before the bound, so they have not used it up.
+    MajorityWaits,
+    Over,
+}
+
 /// What this node knows of the disks of its cluster.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct DiskWait {
@@ -27,13 +39,15 @@ pub(in crate::engine) struct DiskWait {
     pub(in crate::engine) own_directory: Option<u64>,
     /// The number of own writes up to the first row of this process in the list.
     pub(in crate::engine) writes_until_listed: u64,
-    /// Whether a takeover has had to wait.
+    /// Whether a takeover has had to wait in the present stage.
     pub(in crate::engine) has_held_takeover: bool,
     pub(super) census: DiskCensus,
-    pub(super) is_open: bool,
+    pub(super) stage: WaitStage,
     /// Whether this node holds the lists that the members of the present view have brought.
     pub(super) has_fetched_lists: bool,
-    pub(super) deadline: Option<Instant>,
+    deadline: Option<Instant>,
+    /// The deadline, while it is ahead.
+    pub(super) wake_at: Option<Instant>,
     /// Each extends the wait once, so that a node which keeps restarting cannot hold it up.
     arrived: BTreeSet<u64>,
     /// The wait at the last housekeeping, and whether it was reported.
@@ -41,33 +55,45 @@ pub(in crate::engine) struct DiskWait {
 }
 
 impl DiskWait {
-    /// Whether saved entities and jobs wait. A cluster that has never had a disk has nothing to wait for.
+    /// Whether all saved entities and jobs wait.
     pub(in crate::engine) fn is_waiting(&self) -> bool {
-        !self.is_open && (self.own_directory.is_some() || !self.census.entries.is_empty())
+        self.stage == WaitStage::Waiting && self.is_majority_waiting()
+    }
+
+    /// Whether those wait that need a majority. A cluster that has never had a disk has nothing to wait for.
+    pub(in crate::engine) fn is_majority_waiting(&self) -> bool {
+        self.stage < WaitStage::Over && (self.own_directory.is_some() || !self.census.entries.is_empty())
     }
 
     /// Whether only a fetch is needed to end the wait.
     pub(in crate::engine) fn needs_fetch(&self) -> bool {
-        self.is_waiting() && !self.has_fetched_lists && !self.census.has_missing()
+        self.is_majority_waiting() && !self.has_fetched_lists && !self.census.has_missing()
     }
 
     pub(in crate::engine) fn has_missing(&self) -> bool {
         self.census.has_missing()
     }
 
-    /// Whether the last save is here, because all disks are, or because another member has ended its wait.
-    fn has_all_disks(&self, members: &Members, view: &BTreeSet<ReplicaId>) -> bool {
-        let writers = self.census.writers_of_current_entries();
-        if writers.is_empty() {
-            let has_all_lists = self.has_fetched_lists || is_broken(Rule::ListsNotFetched);
-            return self.census.entries.is_empty() || (has_all_lists && !self.census.has_missing());
+    /// The stage that another member has reached.
+    fn stage_of_others(&self, members: &Members, view: &BTreeSet<ReplicaId>) -> WaitStage {
+        let mut stage = WaitStage::Waiting;
+        for row in self.census.current_rows().filter(|row| !is_on_its_way(members, view, row.writer)) {
+            stage = stage.max(if row.is_wait_over { WaitStage::Over } else { WaitStage::MajorityWaits });
         }
-        // The rows of another island may arrive before its members are in the view, where a takeover would ask them.
-        let is_on_its_way = |writer: &ReplicaId| {
-            members.roster.is_admitted(*writer) && !view.contains(writer) && !members.down_since.contains_key(writer)
-        };
-        !writers.iter().all(is_on_its_way)
+        stage
     }
+
+    /// Whether the last save is here, because all disks are.
+    fn has_all_disks(&self, members: &Members, view: &BTreeSet<ReplicaId>) -> bool {
+        (self.has_fetched_lists || is_broken(Rule::ListsNotFetched))
+            && !self.census.has_missing()
+            && !self.census.current_rows().any(|row| is_on_its_way(members, view, row.writer))
+    }
+}
+
+/// The rows of another island may arrive before its members are in the view, where a takeover would ask them.
+fn is_on_its_way(members: &Members, view: &BTreeSet<ReplicaId>, member: ReplicaId) -> bool {
+    members.roster.is_admitted(member) && !view.contains(&member) && !members.down_since.contains_key(&member)
 }
 
 impl RoleManager {
@@ -76,29 +102,39 @@ impl RoleManager {
         if !cx.config.features.contains(Features::DISK_LIST) {
             return;
         }
-        let disks = &mut self.disks;
-        disks.census = DiskCensus::take(&self.system, &members.roster, view);
-        disks.has_fetched_lists &= *view == self.input.in_view;
-        if !disks.is_waiting() {
-            disks.deadline = None;
-            return;
+        self.disks.census = DiskCensus::take(&self.system, &members.roster, view);
+        self.disks.has_fetched_lists &= *view == self.input.in_view;
+        self.disks.wake_at = None;
+        if self.disks.is_majority_waiting() {
+            self.advance_disk_wait(cx, members, view);
         }
+    }
+
+    fn advance_disk_wait(&mut self, cx: &mut Context, members: &Members, view: &BTreeSet<ReplicaId>) {
         let bound = cx.config.founding.wait_for_disks;
         let now = cx.now.instant;
+        let stage_at_bound = if self.lacks_disk_quorum() { WaitStage::MajorityWaits } else { WaitStage::Over };
+        let disks = &mut self.disks;
         for entry in &disks.census.entries {
             if entry.whereabouts == Whereabouts::Present && disks.arrived.insert(entry.directory) {
                 disks.deadline = Some(now + bound);
             }
         }
-        let is_overdue = *disks.deadline.get_or_insert(now + bound) <= now;
-        let is_over = disks.has_all_disks(members, view) || is_broken(Rule::TakeoverBeforeDisks);
-        if !is_over && is_overdue && disks.has_held_takeover && disks.census.has_missing() {
-            cx.emit_event(Event::DisksGivenUp { nodes: disks.census.missing_nodes(), waited: bound });
+        let deadline = *disks.deadline.get_or_insert(now + bound);
+        // Members of earlier releases store no list. If they alone have brought it, their cluster has not stopped.
+        let has_no_list = disks.census.entries.is_empty() || (!self.input.has_disk_list && disks.arrived.is_empty());
+        let mut stage = disks.stage.max(disks.stage_of_others(members, view));
+        if has_no_list || disks.has_all_disks(members, view) || is_broken(Rule::TakeoverBeforeDisks) {
+            stage = WaitStage::Over;
+        } else if deadline <= now && stage < stage_at_bound {
+            stage = if is_broken(Rule::MajorityBoundUsedUp) { WaitStage::Over } else { stage_at_bound };
+            if disks.has_held_takeover && disks.census.has_missing() {
+                cx.emit_event(Event::DisksGivenUp { nodes: disks.census.missing_nodes(), waited: bound });
+            }
         }
-        if is_over || is_overdue {
-            disks.is_open = true;
-            disks.deadline = None;
-        }
+        disks.has_held_takeover &= stage == disks.stage;
+        disks.stage = stage;
+        disks.wake_at = (stage < WaitStage::Over && now < deadline).then_some(deadline);
     }
 
     /// This node holds all that the members of the present view have brought from their disks.
@@ -110,7 +146,7 @@ impl RoleManager {
     }
 
     pub(super) fn on_disk_wait_timeout(&mut self, now: Instant) {
-        if self.disks.deadline.is_some_and(|deadline| deadline <= now) {
+        if self.disks.wake_at.take_if(|deadline| *deadline <= now).is_some() {
             self.invalidate_members();
         }
     }
@@ -122,8 +158,8 @@ impl RoleManager {
 
     /// For the errors of calls.
     pub(in crate::engine) fn awaited_disks(&self) -> AwaitedDisks {
-        let holds_saved = self.disks.is_waiting();
         let holds_majority = self.lacks_disk_quorum();
+        let holds_saved = self.disks.is_waiting() || (self.disks.is_majority_waiting() && !holds_majority);
         let nodes = if holds_saved || holds_majority { self.disks.census.missing_nodes() } else { Vec::new() };
         AwaitedDisks { nodes, holds_saved, holds_majority }
     }

@@ -159,12 +159,13 @@ impl RoleManager {
     pub(in crate::engine) fn poll_timeout(&self) -> Option<Instant> {
         let permits = [self.agreement.poll_timeout(), self.proposals.due, self.majority_loss.poll_timeout()];
         let starts =
-            [self.predecessors.due, self.absent_hosts.deadline, self.disks.deadline, self.supervisor.poll_timeout()];
+            [self.predecessors.due, self.absent_hosts.deadline, self.disks.wake_at, self.supervisor.poll_timeout()];
         permits.into_iter().chain(starts).flatten().min()
     }
 
     /// This node has a new replica id. Its tasks go on under new claims.
     pub(in crate::engine) fn on_replica_id_changed(&mut self, cx: &Context) {
+        self.disks.writes_until_listed = 0;
         self.supervisor.change_replica_id(cx.own_id, &mut || cx.store.tick(cx.now));
         self.invalidate_system_tables();
     }

@@ -13,7 +13,7 @@ mod serve_tests;
 pub(super) mod sessions;
 pub(super) mod timekeeping;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::engine::api::config::EngineConfig;
 use crate::engine::context::Context;
@@ -38,9 +38,9 @@ pub(in crate::engine) struct Replication {
     /// Members that were evicted from the roster and are back. Each side may hold rows whose tombstones the
     /// other has collected meanwhile. So causal contexts prove nothing until the buckets were compared.
     pub(in crate::engine) needs_bucket_repair: BTreeSet<ReplicaId>,
-    /// Members that had founded a cluster of their own, until their rows were equal or compared bucket by bucket. They
+    /// Members of former islands and when they were met, until their rows were equal or compared bucket by bucket. They
     /// may hold durable rows that were removed here, which no causal context shows.
-    pub(in crate::engine) uncompared_islands: BTreeSet<ReplicaId>,
+    pub(in crate::engine) uncompared_islands: BTreeMap<ReplicaId, Instant>,
 }
 
 impl Replication {
@@ -57,7 +57,7 @@ impl Replication {
             timekeeping: timekeeping::Timekeeping::default(),
             roster_pruner: roster_pruning::RosterPruner::default(),
             needs_bucket_repair: BTreeSet::new(),
-            uncompared_islands: BTreeSet::new(),
+            uncompared_islands: BTreeMap::new(),
         }
     }
 

@@ -26,6 +26,9 @@ use crate::store::{MergeOutcome, Restore, Row};
 use crate::time::{Instant, Stamp};
 use crate::wire::Malformed;
 
+/// For how long after islands have met a takeover waits for their comparison. The link to a member may be broken.
+const MAX_ISLAND_COMPARISON_TIME: Duration = Duration::from_secs(60);
+
 /// The result of a session that this node requested.
 #[derive(Debug)]
 pub(in crate::engine) struct PullOutcome {
@@ -65,7 +68,10 @@ impl Replication {
 
     /// Starts bucket repairs with the live members of former islands. Returns whether there are any.
     pub(in crate::engine) fn compare_with_islands(&mut self, net: &mut NetContext<'_>) -> bool {
-        let live: Vec<_> = self.uncompared_islands.intersection(net.members.live_roster_peers()).copied().collect();
+        let now = net.cx.now.instant;
+        self.uncompared_islands.retain(|_, met| now.since(*met) < MAX_ISLAND_COMPARISON_TIME);
+        let mut live: Vec<_> = self.uncompared_islands.keys().copied().collect();
+        live.retain(|member| net.members.live_roster_peers().contains(member));
         for member in &live {
             self.pull_from(net, *member, RepairKind::Buckets);
         }

@@ -147,7 +147,7 @@ impl Witnesses {
         replication: &mut Replication,
     ) -> bool {
         let is_fetch_awaited = roles.awaits_absent_writes() || (net.cx.is_ready() && roles.disks.needs_fetch());
-        if self.rounds.is_empty() && self.held.is_empty() && !is_fetch_awaited && !self.listing.has_begun() {
+        if self.rounds.is_empty() && self.held.is_empty() && !is_fetch_awaited {
             return false;
         }
         roles.refresh_system_tables(net.cx);
@@ -159,12 +159,13 @@ impl Witnesses {
         }
         self.restart_rounds_without_listing(net.cx, roles);
         let has_takeover = self.rounds.iter().any(Round::is_takeover) || self.held.has_query_for_takeover();
-        roles.disks.has_held_takeover |= awaits_list && has_takeover;
+        roles.disks.has_held_takeover |= (awaits_list && has_takeover)
+            || (roles.disks.is_majority_waiting() && self.rounds.iter().any(Round::is_takeover_by_majority));
         let awaits_islands =
             has_takeover && !is_broken(Rule::TakeoverBeforeIslandsCompared) && replication.compare_with_islands(net);
         let awaits_disks = self.awaited_addresses.poll(net, roles) || awaits_list || awaits_islands;
         let has_fetched = self.decide_rounds(net.cx, roles, awaits_disks);
-        let lacks_listing = (self.listing.has_begun() || self.held.has_query_for_report()) && self.listing.poll(net.cx);
+        let lacks_listing = self.held.has_query_for_report() && self.listing.poll(net.cx);
         let readiness = Readiness { has_caught_up: self.has_caught_up, awaits_disks, lacks_listing };
         self.held.answer(net, roles, replication, readiness);
         let has_sent_rows = self.ask_due_rounds(net, roles, replication);
@@ -197,7 +198,10 @@ impl Witnesses {
         let mut has_fetched = false;
         let awaits_list = roles.disks.is_waiting();
         self.rounds.retain_mut(|round| {
-            if (awaits_disks && round.is_takeover()) || (awaits_list && round.is_copy()) {
+            if (awaits_disks && round.is_takeover())
+                || (awaits_list && round.is_copy())
+                || (roles.disks.is_majority_waiting() && round.is_takeover_by_majority())
+            {
                 return true;
             }
             let Some(verdict) = round.verdict(cx, roles) else { return true };

@@ -15,7 +15,7 @@ use crate::time::Instant;
 /// so a longer wait would often be in vain.
 const MAX_ADDRESS_WAIT: Duration = Duration::from_secs(10);
 
-/// For how long a newcomer waits until the disk of this node lists it.
+/// For how long a newcomer waits for a commit of this node's disk.
 const MAX_LISTING_WAIT: Duration = Duration::from_secs(1);
 
 /// The members that a disk without a complete list names by their addresses.
@@ -44,34 +44,28 @@ impl AwaitedAddresses {
 
 /// The wait until the disk of this node has the newcomers of the list.
 #[derive(Debug, Default)]
-pub(super) enum ListingWait {
-    #[default]
-    None,
-    Until(Instant),
-    GivenUp,
+pub(super) struct ListingWait {
+    /// The number of commits before the one that is awaited.
+    commits: Option<u64>,
+    /// `None` once that commit is given up.
+    until: Option<Instant>,
 }
 
 impl ListingWait {
     /// Returns whether the wait goes on.
     pub(super) fn poll(&mut self, cx: &mut Context) -> bool {
         let now = cx.now.instant;
-        *self = match *self {
-            _ if !cx.store.disk_lacks_listed_newcomer() || is_broken(Rule::NewcomerSavesUnlisted) => Self::None,
-            Self::None => Self::Until(now + MAX_LISTING_WAIT),
-            Self::Until(until) if now < until => Self::Until(until),
-            Self::Until(_) => {
-                cx.emit_event(Event::DiskListLags { waited: MAX_LISTING_WAIT });
-                Self::GivenUp
-            }
-            Self::GivenUp => Self::GivenUp,
-        };
-        let Self::Until(until) = *self else { return false };
-        cx.timers.set_if_earlier(EngineTimer::Witnesses, until);
-        true
-    }
-
-    /// Whether it must be polled, also if no query waits.
-    pub(super) fn has_begun(&self) -> bool {
-        !matches!(self, Self::None)
+        let commits = cx.store.commits_if_newcomer_is_unstored().filter(|_| !is_broken(Rule::NewcomerSavesUnlisted));
+        if commits != self.commits {
+            self.commits = commits;
+            self.until = commits.map(|_| now + MAX_LISTING_WAIT);
+        }
+        if self.until.take_if(|until| *until <= now).is_some() {
+            cx.emit_event(Event::DiskListLags { waited: MAX_LISTING_WAIT });
+        }
+        if let Some(until) = self.until {
+            cx.timers.set_if_earlier(EngineTimer::Witnesses, until);
+        }
+        self.until.is_some()
     }
 }

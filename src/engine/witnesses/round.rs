@@ -69,6 +69,10 @@ impl Round {
         matches!(self.purpose, Purpose::Terms(WitnessGoal::Takeover, _))
     }
 
+    pub(super) fn is_takeover_by_majority(&self) -> bool {
+        matches!(self.purpose, Purpose::Terms(WitnessGoal::Takeover, Quorum::Majority | Quorum::MajorityAndOne))
+    }
+
     pub(super) fn was_asked(&self) -> bool {
         self.asks > 0
     }

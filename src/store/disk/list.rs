@@ -14,9 +14,14 @@ impl Store {
         table.snapshot().into_filter_map(|record| Some(record.clone())).collect()
     }
 
-    /// Whether this replica has a disk that works, and that lacks a disk which another member has added to the list.
-    pub(crate) fn disk_lacks_listed_newcomer(&self) -> bool {
-        self.journaled_read(|| self.lock().disk_log.as_ref().is_some_and(|log| log.list.lacks_newcomer()))
+    /// The number of commits so far, if this replica has a disk that works, and that lacks a disk which another member
+    /// has added to the list.
+    pub(crate) fn commits_if_newcomer_is_unstored(&self) -> Option<u64> {
+        self.journaled_read(|| {
+            let core = self.lock();
+            let list = &core.disk_log.as_ref()?.list;
+            list.lacks_newcomer().then_some(list.commits)
+        })
     }
 
     /// Says whether the disk has the changes that were taken last.
@@ -26,6 +31,7 @@ impl Store {
         let Some(log) = &mut core.disk_log else { return };
         let lacked_newcomer = log.list.lacks_newcomer();
         log.list.is_committing_newcomer = false;
+        log.list.commits += 1;
         log.list.has_commit_failed = !is_stored;
         drop(core);
         if lacked_newcomer {

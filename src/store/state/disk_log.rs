@@ -91,6 +91,7 @@ pub(in crate::store) struct DiskListProgress {
     pub(in crate::store) has_newcomer: bool,
     pub(in crate::store) is_committing_newcomer: bool,
     pub(in crate::store) has_commit_failed: bool,
+    pub(in crate::store) commits: u64,
 }
 
 impl DiskListProgress {

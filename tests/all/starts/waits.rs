@@ -323,6 +323,62 @@ fn a_stuck_disk_holds_up_a_newcomer_briefly_and_a_failed_one_not_at_all() {
     }
 }
 
+#[test]
+fn a_rolling_restart_keeps_the_majority_while_a_disk_is_missing() {
+    at_site(Site::with_majority, async |site| {
+        site.open(&NAMES).await;
+        site.unplug(&NAMES);
+        site.start("a").await;
+        time_to_answer(&site.start("b").await).await;
+        for name in ["a", "b", "a"] {
+            site.cluster.node(name).leave().await.unwrap();
+            site.cluster.advance(5 * SECOND).await;
+            assert!(time_to_answer(&site.start(name).await).await < SECOND);
+        }
+        site.open(&["d"]).await;
+        site.cluster.node("a").leave().await.unwrap();
+        assert!(time_to_answer(&site.cluster.node("d")).await < SECOND);
+    });
+}
+
+#[test]
+fn a_running_minority_regains_its_majority_by_a_new_node() {
+    at_site(
+        |site| site.with_majority().quick_to_evict(),
+        async |site| {
+            site.open(&["a", "b"]).await;
+            site.unplug(&["b"]);
+            site.cluster.advance(5 * LONG).await;
+            assert_eq!(finding(&site.cluster.node("a")).await, None);
+            assert!(time_to_answer(&site.start("d").await).await < SECOND);
+        },
+    );
+}
+
+/// Only members of the earlier release stay, and none of them removes its row.
+#[test]
+fn a_trial_of_this_release_does_not_hold_up_the_later_upgrade() {
+    at_site(
+        |site| site.patient().with_majority().quick_to_evict(),
+        async |site| {
+            for name in NAMES {
+                run_release_0_1_2(site, name);
+            }
+            site.open(&NAMES).await;
+            site.open(&["trial"]).await;
+            site.unplug(&["trial"]);
+            site.cluster.advance(5 * LONG).await;
+            for name in NAMES {
+                site.cluster.node(name).leave().await.unwrap();
+                site.cluster.set_engine_options(name, NodeOptions::named(name));
+                let upgraded = site.start(name).await;
+                site.cluster.settle().await.unwrap();
+                assert!(time_to_answer(&upgraded).await < SECOND, "{name}");
+            }
+        },
+    );
+}
+
 /// The list has no disk of release 0.1.2.
 #[test]
 fn beside_an_earlier_release_a_start_waits_for_the_stored_addresses() {

@@ -208,6 +208,7 @@ const CANARIES: &[Canary] = &[
     canary(Rule::LowerTokensDropped, Workload::Scenario(saved::both_sides_answer), "is lost"),
     canary(Rule::TakeoverBeforeDisks, Workload::Scenario(saved::oldest_disk_starts_first), "is lost"),
     canary(Rule::ListsNotFetched, Workload::Scenario(starts::second_disk_names_a_third), "is lost"),
+    canary(Rule::MajorityBoundUsedUp, Workload::Scenario(starts::last_disk_follows_the_majority), "is lost"),
     canary(Rule::NewcomerSavesUnlisted, Workload::Scenario(starts::power_fails_just_after_a_join), "is lost"),
     canary(Rule::WaitingNodeUnlists, Workload::Scenario(starts::waiting_nodes_restart), "is lost"),
     canary(Rule::MajorityIgnoresDisks, Workload::Scenario(starts::one_disk_returns_behind_a_cut), "the minority runs"),

@@ -223,6 +223,27 @@ pub(crate) fn old_disk_starts_long_before_the_others(seed: u64) -> Result<(), St
     })
 }
 
+/// Only the disk of the host has the last deposit: its witness has confirmed it from memory.
+pub(crate) fn last_disk_follows_the_majority(seed: u64) -> Result<(), String> {
+    at_site(seed, Site::with_majority, async |site| {
+        site.open(&NAMES).await;
+        site.cluster.advance(15 * SECOND).await;
+        let host = site.cluster.running("entity:ledger/0")[0].to_string();
+        let others: Vec<_> = NAMES.into_iter().filter(|name| *name != host).collect();
+        for name in &others {
+            site.cluster.disk(name).set_fault(DiskFault::Stuck);
+        }
+        site.deposit(&host).await;
+        site.unplug(&NAMES);
+        for (name, head_start) in others.into_iter().zip([15 * SECOND, 5 * SECOND]) {
+            site.cluster.disk(name).repair();
+            site.start_and_tempt(name, head_start).await;
+        }
+        site.start(&host).await;
+        site.audit("a").await;
+    })
+}
+
 /// The nodes that only call would give the lone disk a majority of the members.
 pub(crate) fn one_disk_returns_behind_a_cut(seed: u64) -> Result<(), String> {
     at_site(seed, std::convert::identity, async |site| {
@@ -281,7 +302,8 @@ pub(crate) fn majority_saves_and_splits(seed: u64) -> Result<(), String> {
         site.start("d").await;
         site.start("e").await;
         site.deposit(third).await;
-        site.audit("a").await;
+        // The unanswered version of the minority names other members than the takeover, so it is kept.
+        site.check_deposits("a").await;
     })
 }
 
