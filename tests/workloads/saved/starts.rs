@@ -413,7 +413,8 @@ pub(crate) fn waiting_nodes_restart(seed: u64) -> Result<(), String> {
 /// The two that leave together still name each other, and would be a majority of their list.
 pub(crate) fn two_leave_together_and_return_first(seed: u64) -> Result<(), String> {
     at_site(seed, Site::with_majority, async |site| {
-        site.open(&NAMES).await;
+        // The first hosts all roles, so both leaves take equally long.
+        site.open(&["c", "a", "b"]).await;
         let [a, b] = ["a", "b"].map(|name| site.cluster.node(name));
         let (of_a, of_b) = tokio::join!(a.leave(), b.leave());
         assert!(of_a.is_ok() && of_b.is_ok());
