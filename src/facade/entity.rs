@@ -67,8 +67,8 @@
 //! - **A call that fails or panics changes nothing.** Neither does one that makes the state larger than 62 KiB.
 //! - **A state that does not decode refuses its calls**, and is never replaced by `Default`. States have field names:
 //!   give a new field `#[serde(default)]`. See [`SavedEntity`].
-//! - **After a stop of all nodes, calls wait for the other disks**, by default for 10 s. The states of a disk that comes
-//!   later are conflicts. See [one history](crate::guide#one-history).
+//! - **After a stop of all nodes, calls wait for the other disks**, by default for 10 s. The states of a disk that
+//!   comes later are conflicts. See [one history](crate::guide#one-history).
 //! - **Beside nodes of release 0.1.1, a second upgraded node is needed**, or an upgraded majority with `Majority`.
 //!   Older nodes cannot confirm a save, so calls to the first upgraded node time out until then.
 //!

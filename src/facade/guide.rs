@@ -141,8 +141,9 @@
 //!   stops counting a node when it evicts it; if it has regained the majority, after `evict_after`.
 //!
 //! Each side counts the nodes that it knows. So two sides can both have a majority if you add nodes to a minority, call
-//! `forget` there for nodes that still run, or restart all of its nodes at once without [disks](#one-history). They also
-//! can if a majority has evicted the minority, and some nodes of the majority then end up on the side of the minority.
+//! `forget` there for nodes that still run, or restart all of its nodes at once without [disks](#one-history). They
+//! also can if a majority has evicted the minority, and some nodes of the majority then end up on the side of the
+//! minority.
 //!
 //! While a node of release 0.1.0 is in the view, starts and moves wait until no role changes, and evicted
 //! nodes do not count. Such a node keeps none of these promises for the roles that it hosts.

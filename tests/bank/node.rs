@@ -66,12 +66,11 @@ async fn answer(cluster: &Cluster, line: &str) -> Result<Value, RoleError> {
         ["forget", node] => Ok(json!(cluster.forget(&node.parse()?).await.map_err(|why| why.to_string()))),
         ["doctor"] => Ok(json!(cluster.doctor().await?.iter().map(ToString::to_string).collect::<Vec<_>>())),
         ["state"] => {
-            let jobs = cluster.jobs::<u64>("receipts")?.status()?;
+            let queue = cluster.jobs::<u64>("receipts")?.status()?;
             let kept = cluster.kept_versions::<Account>("account")?.len();
             let view = cluster.active_nodes().len();
-            Ok(
-                json!({ "is_ready": cluster.is_ready(), "view": view, "kept": kept, "jobs": jobs.waiting + jobs.running }),
-            )
+            let jobs = queue.waiting + queue.running;
+            Ok(json!({ "is_ready": cluster.is_ready(), "view": view, "kept": kept, "jobs": jobs }))
         }
         _ => Err(format!("{line:?} is no command").into()),
     }
