@@ -58,6 +58,11 @@ impl RoleManager {
     fn list_own_disk(&mut self, cx: &mut Context, members: &Members) -> bool {
         let Some(directory) = self.disks.own_directory else { return false };
         let listed = self.system.listed_disks().get(&directory);
+        // Two islands may have copies of one directory. Each would answer the write of the other.
+        let has_copy = |member| member != cx.own_id && self.system.directories().get(&member) == Some(&directory);
+        if listed.is_some_and(|disk| has_copy(disk.writer) && self.is_in_view(disk.writer)) {
+            return false;
+        }
         let has_quorum = !self.lacks_disk_quorum();
         let standing = match listed.map(|disk| disk.standing) {
             Some(DiskStanding::Voter) if has_quorum && cx.is_leaving() => DiskStanding::Left,

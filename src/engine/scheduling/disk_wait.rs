@@ -77,7 +77,9 @@ impl DiskWait {
     /// The stage that another member has reached.
     fn stage_of_others(&self, members: &Members, view: &BTreeSet<ReplicaId>) -> WaitStage {
         let mut stage = WaitStage::Waiting;
-        for row in self.census.current_rows().filter(|row| !is_on_its_way(members, view, row.writer)) {
+        // A node may also have been evicted while it waited. Its row is then that of a process before the stop.
+        let is_known = |writer| members.roster.get(writer).is_some() && !is_on_its_way(members, view, writer);
+        for row in self.census.current_rows().filter(|row| is_known(row.writer)) {
             stage = stage.max(if row.is_wait_over { WaitStage::Over } else { WaitStage::MajorityWaits });
         }
         stage

@@ -342,6 +342,38 @@ fn a_rolling_restart_keeps_the_majority_while_a_disk_is_missing() {
 }
 
 #[test]
+fn the_eviction_of_a_node_that_waited_does_not_end_the_wait() {
+    at_site(
+        |site| site.patient().quick_to_evict(),
+        async |site| {
+            site.open(&NAMES).await;
+            site.unplug(&NAMES);
+            let a = site.start("a").await;
+            site.start("b").await;
+            site.cluster.advance(SECOND).await;
+            site.unplug(&["b"]);
+            site.cluster.advance(30 * SECOND).await;
+            let error = ledger(&a, 1).call(Order::Read).await.unwrap_err();
+            assert!(error.to_string().contains("the disks of c;"), "{error}");
+        },
+    );
+}
+
+#[test]
+fn two_members_with_copies_of_one_directory_come_to_rest() {
+    at_site(std::convert::identity, async |site| {
+        site.open(&["a"]).await;
+        site.cluster.disk("copy").put_back(&site.cluster.disk("a").copy());
+        site.host("copy").start().await.unwrap();
+        let apart = site.cluster.partition(&[&["copy"]]);
+        site.cluster.advance(5 * SECOND).await;
+        apart.heal();
+        site.cluster.settle_within(10 * SECOND).await.unwrap();
+        assert_eq!(site.cluster.node("a").active_nodes().len(), 2);
+    });
+}
+
+#[test]
 fn a_running_minority_regains_its_majority_by_a_new_node() {
     at_site(
         |site| site.with_majority().quick_to_evict(),
