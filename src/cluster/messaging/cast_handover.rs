@@ -176,6 +176,7 @@ mod tests {
             aliases: Vec::new(),
             member_sets: Default::default(),
             plain_readers: Default::default(),
+            awaited_disks: Default::default(),
         };
         let (mut port, _orders, parts) = EngineChannels::new("parking", Arc::new(status), clock.clone());
         let driver = parts.into_driver(Arc::default(), Arc::default(), ());
