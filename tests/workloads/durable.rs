@@ -30,6 +30,11 @@ pub(crate) async fn start(cluster: &TestCluster, name: &str) -> Cluster {
     node
 }
 
+/// Removes the row of a node from the list of disks. An author is not forgotten while it has a row.
+pub(crate) async fn forget_disk(node: &Cluster, name: &str) {
+    node.forget(&name.parse().unwrap()).await.unwrap();
+}
+
 /// Cuts the power of these nodes once their disks have all rows.
 pub(crate) async fn flush_and_unplug(cluster: &TestCluster, names: &[&str]) {
     for name in names {
@@ -225,6 +230,7 @@ pub(crate) fn disk_brings_a_row_of_a_marked_author(seed: u64) -> Result<(), Stri
         settings(&author).insert(&0, &0).unwrap();
         flush_and_unplug(&cluster, &["author"]).await;
         let first = start(&cluster, "first").await;
+        forget_disk(&first, "author").await;
         // The row is older than a tombstone that was collected.
         settings(&first).remove(&1).unwrap();
         cluster.advance(20 * SECOND).await;

@@ -8,7 +8,7 @@ use unisono::member::Ended;
 use unisono::testkit::{NodeOptions, TestCluster};
 use unisono::{Builder, Cluster, Counter, Lww, RoleContext, RoleSpec, Table, TableConfig};
 
-use super::durable::{flush_and_unplug, settings, start, with_disk};
+use super::durable::{flush_and_unplug, forget_disk, settings, start, with_disk};
 use super::folds::{UNTIL_FOLDED, checked};
 use super::wrong_clocks::DAY;
 use super::{LONG, SECOND};
@@ -46,6 +46,7 @@ pub(crate) async fn leave_a_disk_behind(cluster: &TestCluster) -> Cluster {
     settings(&old).insert(&1, &1).unwrap();
     flush_and_unplug(cluster, &["old"]).await;
     let new = start(cluster, "new").await;
+    forget_disk(&new, "old").await;
     settings(&new).remove(&0).unwrap();
     passages(&new).remove(&0).unwrap();
     cluster.advance(20 * SECOND).await;
