@@ -403,6 +403,10 @@ rules! {
     ///
     /// Breaks rule 15 of `docs/saved-entities.md`.
     TakeoverBeforeIslandsCompared = "takeover-before-islands-compared", "engine/witnesses/mod.rs";
+    /// A shard that has only waited for disks stays when it meets one that works.
+    ///
+    /// Breaks rule 16 of `docs/saved-entities.md`.
+    IdleShardStays = "idle-shard-stays", "engine/scheduling/disk_wait.rs";
     /// A node tries the addresses on its disk only at its start.
     StoredAddressesTriedOnce = "stored-addresses-tried-once", "engine/dispatch/restore.rs";
     /// The address of a new member reaches the disk only with the next housekeeping.

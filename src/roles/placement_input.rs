@@ -200,7 +200,7 @@ impl Claim {
     }
 
     /// Whether the task of the claimed instance may be running.
-    pub(super) fn may_be_running(&self) -> bool {
+    pub(crate) fn may_be_running(&self) -> bool {
         self.is_occupying_node() && self.state != ClaimState::Backoff
     }
 

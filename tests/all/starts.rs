@@ -3,10 +3,11 @@
 mod waits;
 
 use unisono::role::PartitionPolicy;
-use unisono::testkit::TestCluster;
+use unisono::table::Lww;
+use unisono::testkit::{NetworkRule, TestCluster};
 
-use crate::workloads::saved::starts::{self, NAMES, Site};
-use crate::workloads::saved::{Order, ledger};
+use crate::workloads::saved::site::{NAMES, Site};
+use crate::workloads::saved::{Order, ledger, starts};
 use crate::workloads::{SECOND, sample};
 
 macro_rules! scenarios {
@@ -30,6 +31,7 @@ scenarios! {
     a_majority_waits_for_the_last_disk: last_disk_follows_the_majority,
     a_save_needs_most_of_all_disks: majority_saves_and_splits,
     an_old_disk_that_waited_apart_repeats_no_job: old_disk_waits_behind_a_cut,
+    an_old_disk_that_waited_apart_interrupts_no_job: old_disk_arrives_during_jobs,
     no_job_finishes_twice_after_a_slow_start: nodes_return_in_the_order_of_their_leaves,
     a_start_waits_for_the_disks_that_other_disks_name: second_disk_names_a_third,
     a_newcomer_is_on_the_other_disks_before_it_saves: power_fails_just_after_a_join,
@@ -49,6 +51,45 @@ fn a_lone_majority_still_needs_its_copy() {
         ledger(&node, 1).call(Order::Deposit(1)).await.unwrap_err();
         site.start("b").await;
         assert_eq!(ledger(&node, 1).call(Order::Deposit(2)).await, Ok(vec![2]));
+    });
+}
+
+#[test]
+fn a_majority_role_keeps_running_while_a_newcomer_pulls() {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
+        let site = Site::new(cluster);
+        let node = site.start("a").await;
+        site.cluster.settle().await.unwrap();
+        let table = node.table::<u32, Lww<String>>("archive").unwrap();
+        for key in 0..100 {
+            table.insert(&key, &"x".repeat(2_000)).unwrap();
+        }
+        let _slow = site.cluster.network().add(NetworkRule::slow(200_000, 64_000));
+        site.start("b").await;
+        site.cluster.settle().await.unwrap();
+        let story = node.story().to_string();
+        assert!(!story.contains("role gate stopped"), "{story}");
+    });
+}
+
+/// The newcomer counts against the majority as soon as it is Down.
+#[test]
+fn a_majority_role_stops_when_a_newcomer_is_cut_off_in_its_pull() {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
+        let site = Site::new(cluster);
+        let node = site.start("a").await;
+        site.cluster.settle().await.unwrap();
+        let table = node.table::<u32, Lww<String>>("archive").unwrap();
+        for key in 0..100 {
+            table.insert(&key, &"x".repeat(2_000)).unwrap();
+        }
+        let _slow = site.cluster.network().add(NetworkRule::slow(200_000, 64_000));
+        let newcomer = site.host("b").start().await.unwrap();
+        site.cluster.advance(SECOND / 2).await;
+        assert_eq!((newcomer.is_ready(), site.gate_hosts()), (false, vec!["a".to_owned()]));
+        site.cluster.freeze("b");
+        site.cluster.advance(5 * SECOND).await;
+        assert_eq!(site.gate_hosts(), Vec::<String>::new());
     });
 }
 

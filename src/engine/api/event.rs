@@ -638,7 +638,8 @@ pub enum Event {
         /// The error.
         why: String,
     },
-    /// A member that was evicted is back. If it holds [jobs](crate::job) that were finished meanwhile, they run again.
+    /// A member that was evicted is back. If it holds [jobs](crate::job) that were finished meanwhile, they may run
+    /// again.
     JobsMayRepeat {
         /// The queue.
         queue: String,

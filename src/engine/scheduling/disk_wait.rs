@@ -17,7 +17,7 @@ use crate::engine::members::Members;
 use crate::engine::scheduling::RoleManager;
 use crate::engine::{AwaitedDisks, Event, Features};
 use crate::id::ReplicaId;
-use crate::roles::PartitionPolicy;
+use crate::roles::{ClaimWithHolder, PartitionPolicy};
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 
@@ -41,6 +41,8 @@ pub(in crate::engine) struct DiskWait {
     pub(in crate::engine) writes_until_listed: u64,
     /// Whether a takeover has had to wait in the present stage.
     pub(in crate::engine) has_held_takeover: bool,
+    /// The roles of this node whose first takeover has had to wait, and is not granted yet.
+    pub(in crate::engine) idle_roles: BTreeSet<String>,
     pub(super) census: DiskCensus,
     pub(super) stage: WaitStage,
     /// Whether this node holds the lists that the members of the present view have brought.
@@ -75,27 +77,26 @@ impl DiskWait {
     }
 
     /// The stage that another member has reached.
-    fn stage_of_others(&self, members: &Members, view: &BTreeSet<ReplicaId>) -> WaitStage {
+    fn stage_of_others(&self, members: &Members) -> WaitStage {
         let mut stage = WaitStage::Waiting;
         // A node may also have been evicted while it waited. Its row is then that of a process before the stop.
-        let is_known = |writer| members.roster.get(writer).is_some() && !is_on_its_way(members, view, writer);
-        for row in self.census.current_rows().filter(|row| is_known(row.writer)) {
+        for row in self.census.current_rows().filter(|row| members.roster.get(row.writer).is_some()) {
             stage = stage.max(if row.is_wait_over { WaitStage::Over } else { WaitStage::MajorityWaits });
         }
         stage
     }
 
     /// Whether the last save is here, because all disks are.
-    fn has_all_disks(&self, members: &Members, view: &BTreeSet<ReplicaId>) -> bool {
-        (self.has_fetched_lists || is_broken(Rule::ListsNotFetched))
-            && !self.census.has_missing()
-            && !self.census.current_rows().any(|row| is_on_its_way(members, view, row.writer))
+    fn has_all_disks(&self) -> bool {
+        (self.has_fetched_lists || is_broken(Rule::ListsNotFetched)) && !self.census.has_missing()
     }
-}
 
-/// The rows of another island may arrive before its members are in the view, where a takeover would ask them.
-fn is_on_its_way(members: &Members, view: &BTreeSet<ReplicaId>, member: ReplicaId) -> bool {
-    members.roster.is_admitted(member) && !view.contains(&member) && !members.down_since.contains_key(&member)
+    /// The rows of another island may arrive before its members are in the view, where a takeover would ask them.
+    fn is_disk_on_its_way(&self, members: &Members, view: &BTreeSet<ReplicaId>) -> bool {
+        self.census.current_rows().map(|row| row.writer).any(|writer| {
+            members.roster.is_admitted(writer) && !view.contains(&writer) && !members.down_since.contains_key(&writer)
+        })
+    }
 }
 
 impl RoleManager {
@@ -125,8 +126,9 @@ impl RoleManager {
         let deadline = *disks.deadline.get_or_insert(now + bound);
         // Members of earlier releases store no list. If they alone have brought it, their cluster has not stopped.
         let has_no_list = disks.census.entries.is_empty() || (!self.input.has_disk_list && disks.arrived.is_empty());
-        let mut stage = disks.stage.max(disks.stage_of_others(members, view));
-        if has_no_list || disks.has_all_disks(members, view) || is_broken(Rule::TakeoverBeforeDisks) {
+        let is_view_complete = !disks.is_disk_on_its_way(members, view);
+        let mut stage = if is_view_complete { disks.stage.max(disks.stage_of_others(members)) } else { disks.stage };
+        if has_no_list || (is_view_complete && disks.has_all_disks()) || is_broken(Rule::TakeoverBeforeDisks) {
             stage = WaitStage::Over;
         } else if deadline <= now && stage < stage_at_bound {
             stage = if is_broken(Rule::MajorityBoundUsedUp) { WaitStage::Over } else { stage_at_bound };
@@ -150,6 +152,19 @@ impl RoleManager {
     pub(super) fn on_disk_wait_timeout(&mut self, now: Instant) {
         if self.disks.wake_at.take_if(|deadline| *deadline <= now).is_some() {
             self.invalidate_members();
+        }
+    }
+
+    /// Ends an instance that has only waited, if another island runs its role. As the older one it would stay, and the
+    /// jobs under way on the other one would begin again.
+    pub(super) fn release_idle_duplicate(&mut self, cx: &Context, role: &str) {
+        if !self.disks.idle_roles.contains(role) || is_broken(Rule::IdleShardStays) {
+            return;
+        }
+        let is_duplicate = |other: &ClaimWithHolder| other.holder != cx.own_id && other.claim.may_be_running();
+        if !self.supervisor.has_instance(role) || self.input.claims_of(role).iter().any(is_duplicate) {
+            self.disks.idle_roles.remove(role);
+            self.supervisor.release_role(role, None);
         }
     }
 

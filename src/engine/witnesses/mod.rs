@@ -158,9 +158,8 @@ impl Witnesses {
             self.begin_round(net.cx, Purpose::Fetch);
         }
         self.restart_rounds_without_listing(net.cx, roles);
+        self.note_held_takeovers(roles);
         let has_takeover = self.rounds.iter().any(Round::is_takeover) || self.held.has_query_for_takeover();
-        roles.disks.has_held_takeover |= (awaits_list && has_takeover)
-            || (roles.disks.is_majority_waiting() && self.rounds.iter().any(Round::is_takeover_by_majority));
         let awaits_islands =
             has_takeover && !is_broken(Rule::TakeoverBeforeIslandsCompared) && replication.compare_with_islands(net);
         let awaits_disks = self.awaited_addresses.poll(net, roles) || awaits_list || awaits_islands;
@@ -193,20 +192,36 @@ impl Witnesses {
         }
     }
 
+    /// Tells the roles what the wait for the listed disks holds up.
+    fn note_held_takeovers(&self, roles: &mut RoleManager) {
+        roles.disks.has_held_takeover |= roles.disks.is_waiting() && self.held.has_query_for_takeover();
+        for round in &self.rounds {
+            if !round.is_takeover() || !round.awaits_listed_disks(roles) {
+                continue;
+            }
+            roles.disks.has_held_takeover = true;
+            for role in round.open_roles() {
+                if !roles.disks.idle_roles.contains(role) {
+                    roles.disks.idle_roles.insert(role.to_owned());
+                }
+            }
+        }
+    }
+
     /// Ends the rounds that have a verdict. Returns whether one was a takeover or a fetch.
-    fn decide_rounds(&mut self, cx: &mut Context, roles: &RoleManager, awaits_disks: bool) -> bool {
+    fn decide_rounds(&mut self, cx: &mut Context, roles: &mut RoleManager, awaits_disks: bool) -> bool {
         let mut has_fetched = false;
         let awaits_list = roles.disks.is_waiting();
         self.rounds.retain_mut(|round| {
-            if (awaits_disks && round.is_takeover())
-                || (awaits_list && round.is_copy())
-                || (roles.disks.is_majority_waiting() && round.is_takeover_by_majority())
-            {
+            if (awaits_disks && round.is_takeover()) || round.awaits_listed_disks(roles) {
                 return true;
             }
             let Some(verdict) = round.verdict(cx, roles) else { return true };
             has_fetched |= !round.is_copy();
             round.reply_to_superseded(cx, roles);
+            for role in round.open_roles() {
+                roles.disks.idle_roles.remove(role);
+            }
             round.reply_to_all(cx, verdict);
             false
         });

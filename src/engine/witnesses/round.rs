@@ -69,8 +69,20 @@ impl Round {
         matches!(self.purpose, Purpose::Terms(WitnessGoal::Takeover, _))
     }
 
-    pub(super) fn is_takeover_by_majority(&self) -> bool {
-        matches!(self.purpose, Purpose::Terms(WitnessGoal::Takeover, Quorum::Majority | Quorum::MajorityAndOne))
+    pub(super) fn awaits_listed_disks(&self, roles: &RoleManager) -> bool {
+        match self.purpose {
+            Purpose::Fetch => false,
+            Purpose::Terms(WitnessGoal::Takeover, Quorum::Majority | Quorum::MajorityAndOne) => {
+                roles.disks.is_majority_waiting()
+            }
+            Purpose::Terms(..) => roles.disks.is_waiting(),
+        }
+    }
+
+    /// The roles whose requests are not answered yet.
+    pub(super) fn open_roles(&self) -> impl Iterator<Item = &str> {
+        let terms = self.terms.iter().zip(&self.requests);
+        terms.filter(|(_, request)| request.is_some()).map(|(term, _)| &*term.role)
     }
 
     pub(super) fn was_asked(&self) -> bool {

@@ -318,7 +318,7 @@ impl RoleSupervisor {
     }
 
     /// Gives a role up. `to` is the successor.
-    fn release_role(&mut self, role: &str, to: Option<ReplicaId>) {
+    pub(crate) fn release_role(&mut self, role: &str, to: Option<ReplicaId>) {
         let Some(instance) = self.instances.get_mut(role) else { return };
         let started = instance.task;
         match (&instance.phase, to) {

@@ -29,6 +29,10 @@ pub(in crate::store) const RESTORED_CONTEXTS: &str = "_restored";
 /// The data directories that belong to the cluster. The engine writes the rows.
 pub(crate) const DISK_LIST_TABLE: &str = "_disks";
 
+/// Ends the name of a table of saved versions. A version that comes back would run its job again, so these tables are
+/// judged like durable ones also in memory.
+const SAVED_TABLE_SUFFIX: &str = "|saved";
+
 /// The creation records of the tables of servers, by the name of the table.
 pub(in crate::store) const CREATION_RECORDS: &str = "_tables";
 
@@ -165,8 +169,9 @@ impl Durability {
             // The other rows of the system expire, or are removed again.
             return row.table.as_str() == ROLE_SPECS && self.is_durable(&row.table, &row.key);
         };
-        let is_stored = self.tables.contains(name) || row.table.as_str() == DISK_LIST_TABLE;
-        is_broken(Rule::MemoryTablesJudged) || (is_stored && !self.may_have_lost(row, name))
+        let table = row.table.as_str();
+        let is_judged = self.tables.contains(name) || table == DISK_LIST_TABLE || table.ends_with(SAVED_TABLE_SUFFIX);
+        is_broken(Rule::MemoryTablesJudged) || (is_judged && !self.may_have_lost(row, name))
     }
 
     /// Whether a row that is known here, but not held, was removed by the application.

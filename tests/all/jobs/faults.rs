@@ -88,6 +88,7 @@ fn after_a_split_a_finished_job_stays_finished_and_a_new_one_with_its_key_runs()
     });
 }
 
+/// The authors of its rows have ended meanwhile, so no member knows that it has seen these.
 #[test]
 fn the_return_of_an_evicted_member_is_reported() {
     TestCluster::run_seeds(sample(0..4), |cluster| async move {
@@ -103,9 +104,38 @@ fn the_return_of_an_evicted_member_is_reported() {
         cluster.freeze("mary");
         cluster.advance(2 * LONG).await;
         assert_eq!(all_runs().len(), 10);
+        for name in ["larry", "gary"] {
+            cluster.node(name).leave().await.unwrap();
+            cluster.start(name, setup).await.unwrap();
+            cluster.advance(LONG).await;
+        }
         cluster.resume("mary");
         cluster.advance(30 * SECOND).await;
-        assert!(nodes.iter().any(|node| node.story().to_string().contains("jobs of the queue work may run again")));
+        let stories = ["larry", "gary", "mary"].map(|name| cluster.node(name).story().to_string());
+        assert!(stories.iter().any(|story| story.contains("jobs of the queue work may run again")));
+    });
+}
+
+/// The evicted member hosts no shard, so only its rows could make a job run.
+#[test]
+fn an_evicted_member_brings_no_finished_job_back() {
+    TestCluster::run_seeds(sample(0..4), |cluster| async move {
+        forget_runs();
+        let timing = TimingConfig { evict_after: Some(10 * SECOND), ..TimingConfig::default() };
+        let setup = move |builder: Builder| with_queue(builder.timing(timing), queue_spec().shards(3));
+        let hosts = cluster.start_all(["larry", "gary"], setup).await.unwrap();
+        cluster.builder("mary").timing(timing).start().await.unwrap();
+        cluster.settle().await.unwrap();
+        for id in 0..10 {
+            queue(&hosts[0]).enqueue_with(&Work::new(id), JobOptions::new().delay(5 * SECOND)).await.unwrap();
+        }
+        cluster.advance(SECOND).await;
+        cluster.freeze("mary");
+        cluster.advance(2 * LONG).await;
+        cluster.resume("mary");
+        cluster.advance(30 * SECOND).await;
+        cluster.assert_converged().await;
+        assert_eq!(all_runs().len(), 10);
     });
 }
 

@@ -11,7 +11,7 @@ use unisono::testkit::{DiskFault, NodeOptions, TestCluster};
 use unisono::{Cluster, Lww};
 
 use crate::workloads::jobs::{Work, holds_within, queue};
-use crate::workloads::saved::starts::{NAMES, Site, with_gate};
+use crate::workloads::saved::site::{NAMES, Site, with_gate};
 use crate::workloads::saved::{Order, ledger};
 use crate::workloads::{LONG, SECOND};
 

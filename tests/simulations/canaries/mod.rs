@@ -218,6 +218,7 @@ const CANARIES: &[Canary] = &[
     canary(Rule::FreshVersionWins, Workload::Scenario(starts::newcomer_is_behind_a_firewall), "is lost"),
     canary(Rule::RuledOutVersionRanks, Workload::Scenario(starts::founder_is_frozen_before_the_first_save), "is lost"),
     canary(Rule::TakeoverBeforeIslandsCompared, Workload::Scenario(starts::old_disk_waits_behind_a_cut), "twice"),
+    canary(Rule::IdleShardStays, Workload::Scenario(starts::old_disk_arrives_during_jobs), "twice"),
     canary(Rule::StoredAddressesTriedOnce, Workload::Scenario(starts::switch_is_up_after_the_hosts), "stay apart"),
     canary(Rule::AddressesStoredLate, Workload::Scenario(starts::cluster_stops_just_after_a_join), "stay apart"),
     canary(

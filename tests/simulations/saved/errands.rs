@@ -15,8 +15,6 @@ const MS: Duration = Duration::from_millis(1);
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 /// A node that returns has taken its shards back after this time.
 const RETURN_TIME: Duration = Duration::from_secs(5);
-/// The row of a deleted entity stays for longer than this.
-const DELETED_ROW_RETENTION: Duration = Duration::from_secs(24);
 /// A datagram of a node arrives within this time after its crash, or never.
 const PACKET_LIFETIME: Duration = Duration::from_millis(100);
 /// How far the times of two members may differ.
@@ -57,15 +55,6 @@ pub(super) enum HurtKind {
     /// The process goes on afterwards.
     Pause,
     Leave,
-}
-
-impl Hurt {
-    /// Whether the node has missed a deletion, and has returned by `now`, but only after the last trace of that was
-    /// gone. That takes an eviction.
-    fn outlasts_deletion(&self, deleted: Instant, now: Instant) -> bool {
-        let is_too_late = |ended| (deleted + DELETED_ROW_RETENTION..=now).contains(&ended);
-        self.kind == HurtKind::Pause && self.began <= deleted && self.ended.is_some_and(is_too_late)
-    }
 }
 
 /// Makes an errand by chance, and sometimes cancels it.
@@ -126,7 +115,7 @@ impl Errand {
     }
 
     /// Within the promise, only a fault that the page names lets it run again, or after its cancellation.
-    pub(super) fn check_not_too_often(&self, runs: &[Run], hurts: &[Hurt], reunions: &[Instant]) {
+    pub(super) fn check_not_too_often(&self, runs: &[Run], hurts: &[Hurt]) {
         // A host may be hurt when an attempt has begun and its handler has not been called yet.
         let due = self.asked + self.delay;
         let hurts_of = |run: &Run, until: Instant| {
@@ -135,9 +124,8 @@ impl Errand {
         };
         let is_late = |run: &Run| hurts_of(run, run.began).any(|hurt| hurt.kind == HurtKind::Pause);
         for (place, later) in runs.iter().enumerate() {
-            if let Some(cancelled) = self.cancelled.filter(|cancelled| later.began > *cancelled) {
-                let is_brought_back = hurts.iter().any(|hurt| hurt.outlasts_deletion(cancelled, later.began));
-                assert!(is_brought_back || is_late(later), "{self:?} runs after its cancellation: {runs:?}, {hurts:?}");
+            if self.cancelled.is_some_and(|cancelled| later.began > cancelled) {
+                assert!(is_late(later), "{self:?} runs after its cancellation: {runs:?}, {hurts:?}");
             }
             for earlier in runs[..place].iter().filter(|run| !run.has_failed()) {
                 let mut hurts_meanwhile =
@@ -152,13 +140,8 @@ impl Errand {
                 });
                 let is_aborted = self.was_cancel_tried && earlier.end.is_none();
                 let is_excused = was_cut_short || is_taken_back || is_aborted || is_late(later) || is_late(earlier);
-                // Nodes that started behind a cut take their shards back when it ends, with the attempts under way.
-                let ran_on_island = reunions.iter().any(|reunion| {
-                    let was_under_way = earlier.end.is_none_or(|(ended, _)| ended >= *reunion);
-                    was_under_way && earlier.began <= *reunion + RETURN_TIME && later.began >= *reunion
-                });
                 assert!(
-                    is_excused || ran_on_island || self.may_meet_late_save(earlier, hurts),
+                    is_excused || self.may_meet_late_save(earlier, hurts),
                     "{self:?} runs twice: {runs:?}, {hurts:?}"
                 );
             }

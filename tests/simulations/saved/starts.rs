@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use tokio::time::Instant;
 use unisono::testkit::NetworkRule;
 
 use super::errands::HurtKind;
@@ -31,8 +30,8 @@ impl World {
         let mut order = self.shuffled_hosts();
         let has_old_disk = self.stop_all(&order).await;
         // Beyond the promise, that disk may have the only copy.
-        let lost = (has_old_disk && self.setup.is_within_promise && self.rng.percent(25)).then_some(order[0]);
-        if let Some(host) = lost {
+        self.empty_host = (has_old_disk && self.setup.is_within_promise && self.rng.percent(25)).then_some(order[0]);
+        if let Some(host) = self.empty_host {
             self.log(format_args!("n{host} loses its disk"));
             self.cluster.disk(&self.machines[host]).wipe();
         }
@@ -45,10 +44,7 @@ impl World {
         if self.rng.percent(60) {
             order = self.shuffled_hosts();
         }
-        if Some(order[0]) == lost {
-            order.swap(0, 1);
-        }
-        self.start_all(&order, lost.is_some()).await;
+        self.start_all(&order).await;
     }
 
     fn shuffled_hosts(&mut self) -> Vec<usize> {
@@ -107,12 +103,11 @@ impl World {
         self.cluster.disk(&self.machines[host]).put_back(&image);
     }
 
-    /// A node with an empty disk that finds no member founds a cluster, so it must be able to find one.
-    async fn start_all(&mut self, order: &[usize], has_empty_disk: bool) {
+    async fn start_all(&mut self, order: &[usize]) {
         let network = self.cluster.network();
-        let no_discovery = (!has_empty_disk && self.rng.percent(25)).then(|| network.add(NetworkRule::no_broadcast()));
+        let _no_discovery = self.rng.percent(25).then(|| network.add(NetworkRule::no_broadcast()));
         let mut side = Vec::new();
-        if !has_empty_disk && self.rng.percent(30) {
+        if self.rng.percent(30) {
             side = self.pick_hosts(self.setup.nodes - 1);
             self.log(format_args!("apart: {side:?}"));
         }
@@ -121,19 +116,12 @@ impl World {
             self.start(host).await;
             let started: Vec<_> = side.iter().copied().filter(|host| order[..=position].contains(host)).collect();
             cuts.push(self.cut_off(&started));
-            if has_empty_disk && position == 0 {
-                self.cluster.node(&self.machines[host]).wait_ready(LONG).await.unwrap();
-            }
             let pause = *self.rng.pick(&[Duration::ZERO, 300 * MS, 4 * SECOND, 15 * SECOND, 30 * SECOND]);
             self.pass(pause).await;
             let gates = self.cluster.running("gate");
             assert!(gates.len() <= 1 || !self.setup.is_within_promise, "a majority role runs on {gates:?}");
         }
         self.log(format_args!("all have started"));
-        let has_moved = self.machines.iter().any(|machine| machine.ends_with('+'));
-        if !side.is_empty() || (no_discovery.is_some() && has_moved) {
-            self.reunions.push(Instant::now());
-        }
     }
 
     /// A node with no history answers alone: behind a firewall, or as the first after a stop of all. Then it joins
@@ -152,7 +140,7 @@ impl World {
             self.cut_all_power();
         }
         self.log(format_args!("a stranger starts"));
-        let stranger = self.setup.configure(self.cluster.builder(STRANGER)).start().await.unwrap();
+        let stranger = self.setup.configure(self.cluster.builder(STRANGER), false).start().await.unwrap();
         self.log_events(&stranger);
         let firewall = self.cluster.partition(&[&[STRANGER]]);
         for (key, _) in &histories {

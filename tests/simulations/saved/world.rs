@@ -22,7 +22,7 @@ use super::history::{self, Deposit};
 use crate::workloads::jobs::{
     Reminder, Wish, forget_runs, holds_within, queue, queue_spec, reminder, reminder_spec, with_queue,
 };
-use crate::workloads::saved::starts::{FIVE_MINUTES, with_gate};
+use crate::workloads::saved::site::{FIVE_MINUTES, with_gate};
 use crate::workloads::saved::{FIRST_MERGING_KEY, Ledger, Order, kept_deposits, ledger, read};
 use crate::workloads::{LONG, SECOND};
 
@@ -68,8 +68,9 @@ pub(super) struct Setup {
 }
 
 impl Setup {
-    pub(super) fn configure(self, mut builder: Builder) -> Builder {
+    pub(super) fn configure(self, mut builder: Builder, only_joins: bool) -> Builder {
         let mut founding = FoundingConfig::default();
+        founding.join_only = only_joins;
         if self.is_patient {
             founding.wait_for_disks = FIVE_MINUTES;
         }
@@ -111,8 +112,8 @@ pub(super) struct World {
     pub(super) calls: JoinSet<Deposit>,
     errands: JoinSet<Errand>,
     hurts: Vec<Hurt>,
-    /// When nodes that had started without a way to each other got one.
-    pub(super) reunions: Vec<Instant>,
+    /// The node whose disk was wiped. Its next start only joins, as the guide says.
+    pub(super) empty_host: Option<usize>,
     /// The last number of a process or a deposit.
     last_id: u32,
     /// Counts the beginnings and ends of calls.
@@ -151,7 +152,7 @@ impl World {
             calls: JoinSet::new(),
             errands: JoinSet::new(),
             hurts: Vec::new(),
-            reunions: Vec::new(),
+            empty_host: None,
             last_id: 0,
             clock: Arc::default(),
         }
@@ -187,7 +188,9 @@ impl World {
         self.note_recovery(host);
         let setup = self.setup;
         let bystanders = self.bystanders.clone();
-        let configure = move |builder| bystanders.with_timer(setup.configure(builder), setup.has_wrong_clocks);
+        let only_joins = self.empty_host.take_if(|empty| *empty == host).is_some();
+        let configure =
+            move |builder| bystanders.with_timer(setup.configure(builder, only_joins), setup.has_wrong_clocks);
         let node = self.cluster.start_on(&self.machines[host], NAMES[host], configure).await.unwrap();
         self.log(format_args!("n{host} starts as {}", node.replica()));
         self.log_events(&node);
@@ -303,7 +306,7 @@ impl World {
             if !self.setup.is_within_promise || self.setup.has_wrong_clocks {
                 continue;
             }
-            errand.check_not_too_often(&runs, &self.hurts, &self.reunions);
+            errand.check_not_too_often(&runs, &self.hurts);
             if errand.kind == Kind::Posted && !runs.is_empty() {
                 let (_, posted) = reminder(&node, errand.id).call_within(Wish::Read, LONG).await.unwrap();
                 assert_eq!(posted, [errand.id], "a job has run without its save");

@@ -1,6 +1,7 @@
 //! A saved entity that lists its deposits, so that each loss and each repetition shows.
 
 pub(crate) mod rules;
+pub(crate) mod site;
 pub(crate) mod starts;
 
 use std::collections::BTreeSet;
