@@ -181,7 +181,9 @@ pub(crate) fn old_disk_waits_behind_a_cut(seed: u64) -> Result<(), String> {
         site.cluster.node("b").leave().await.unwrap();
         let _cut = site.cluster.partition(&[&["a"]]);
         site.start("a").await;
-        site.start("b").await;
+        // In every other seed it hosts nothing now, so the shards that have waited stay.
+        let builder = if seed.is_multiple_of(2) { site.caller("b").data_dir("/data") } else { site.host("b") };
+        builder.start().await.unwrap().wait_ready(LONG).await.unwrap();
         site.audit("a").await;
         assert!((0..JOBS).all(|id| successes(id) == 1), "jobs finish twice");
     })
@@ -196,7 +198,7 @@ pub(crate) fn old_disk_arrives_during_jobs(seed: u64) -> Result<(), String> {
         site.cluster.advance(SECOND).await;
         site.cluster.node("b").leave().await.unwrap();
         let cut = site.cluster.partition(&[&["a"]]);
-        for name in if seed % 2 == 0 { ["a", "b"] } else { ["b", "a"] } {
+        for name in if seed.is_multiple_of(2) { ["a", "b"] } else { ["b", "a"] } {
             site.start(name).await;
             site.cluster.advance(SECOND).await;
         }
