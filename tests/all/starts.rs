@@ -3,8 +3,7 @@
 mod waits;
 
 use unisono::role::PartitionPolicy;
-use unisono::table::Lww;
-use unisono::testkit::{NetworkRule, TestCluster};
+use unisono::testkit::TestCluster;
 
 use crate::workloads::saved::site::{NAMES, Site};
 use crate::workloads::saved::{Order, ledger, starts};
@@ -51,45 +50,6 @@ fn a_lone_majority_still_needs_its_copy() {
         ledger(&node, 1).call(Order::Deposit(1)).await.unwrap_err();
         site.start("b").await;
         assert_eq!(ledger(&node, 1).call(Order::Deposit(2)).await, Ok(vec![2]));
-    });
-}
-
-#[test]
-fn a_majority_role_keeps_running_while_a_newcomer_pulls() {
-    TestCluster::run_seeds(sample(0..3), |cluster| async move {
-        let site = Site::new(cluster);
-        let node = site.start("a").await;
-        site.cluster.settle().await.unwrap();
-        let table = node.table::<u32, Lww<String>>("archive").unwrap();
-        for key in 0..100 {
-            table.insert(&key, &"x".repeat(2_000)).unwrap();
-        }
-        let _slow = site.cluster.network().add(NetworkRule::slow(200_000, 64_000));
-        site.start("b").await;
-        site.cluster.settle().await.unwrap();
-        let story = node.story().to_string();
-        assert!(!story.contains("role gate stopped"), "{story}");
-    });
-}
-
-/// The newcomer counts against the majority as soon as it is Down.
-#[test]
-fn a_majority_role_stops_when_a_newcomer_is_cut_off_in_its_pull() {
-    TestCluster::run_seeds(sample(0..3), |cluster| async move {
-        let site = Site::new(cluster);
-        let node = site.start("a").await;
-        site.cluster.settle().await.unwrap();
-        let table = node.table::<u32, Lww<String>>("archive").unwrap();
-        for key in 0..100 {
-            table.insert(&key, &"x".repeat(2_000)).unwrap();
-        }
-        let _slow = site.cluster.network().add(NetworkRule::slow(200_000, 64_000));
-        let newcomer = site.host("b").start().await.unwrap();
-        site.cluster.advance(SECOND / 2).await;
-        assert_eq!((newcomer.is_ready(), site.gate_hosts()), (false, vec!["a".to_owned()]));
-        site.cluster.freeze("b");
-        site.cluster.advance(5 * SECOND).await;
-        assert_eq!(site.gate_hosts(), Vec::<String>::new());
     });
 }
 

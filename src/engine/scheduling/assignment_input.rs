@@ -32,8 +32,6 @@ pub(in crate::engine) struct RoleAssignmentInput {
     pub(in crate::engine) roles: Vec<RoleSpec>,
     pub(in crate::engine) holdings: Vec<ClaimWithHolder>,
     pub(in crate::engine) roster_size: usize,
-    /// Whether the view lacks a majority, but has one with the live members that have yet to declare themselves.
-    pub(in crate::engine) has_majority_only_with_newcomers: bool,
     pub(in crate::engine) member_sets: MemberSets,
     /// The members of the view that lack [`Features::MARKED_MESSAGES`], in order.
     pub(in crate::engine) plain_readers: Vec<ReplicaId>,
@@ -201,9 +199,6 @@ impl RoleManager {
         members.common_features = common;
         self.take_disk_census(cx, members, &in_view);
         let roster = self.update_quorum_denominator(members, in_view.len());
-        let newcomers = outside.iter().filter(|member| members.roster.is_admitted(**member)).count();
-        let has_majority_only_with_newcomers =
-            2 * in_view.len() <= roster && 2 * (in_view.len() + newcomers) > roster && !self.lacks_disk_quorum();
         if in_view != self.input.in_view {
             self.absent_hosts.on_view_changed();
         }
@@ -212,14 +207,12 @@ impl RoleManager {
         let input = &mut self.input;
         let is_same = (input.roster_size, input.balance, input.allows_rebalance) == (roster, balance, calm)
             && input.live_outside_view == outside
-            && input.has_majority_only_with_newcomers == has_majority_only_with_newcomers
             && input.candidates.len() == candidates.len()
             && input.candidates.iter().zip(&candidates).all(|(one, other)| {
                 one.is_equal_for_placement(other, input.cached_assignment.computation_info().uses_loads)
             });
         (input.roster_size, input.balance, input.allows_rebalance) = (roster, balance, calm);
         (input.candidates, input.live_outside_view) = (candidates, outside);
-        input.has_majority_only_with_newcomers = has_majority_only_with_newcomers;
         let before = std::mem::replace(&mut input.in_view, in_view);
         input.stalled.retain(|replica| input.in_view.contains(replica));
         let system = &self.system;

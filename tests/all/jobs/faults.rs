@@ -88,7 +88,6 @@ fn after_a_split_a_finished_job_stays_finished_and_a_new_one_with_its_key_runs()
     });
 }
 
-/// The authors of its rows have ended meanwhile, so no member knows that it has seen these.
 #[test]
 fn the_return_of_an_evicted_member_is_reported() {
     TestCluster::run_seeds(sample(0..4), |cluster| async move {
@@ -100,19 +99,15 @@ fn the_return_of_an_evicted_member_is_reported() {
         for id in 0..10 {
             queue(&nodes[0]).enqueue_with(&Work::new(id), JobOptions::new().delay(5 * SECOND)).await.unwrap();
         }
+        // A queue without jobs is not reported.
+        queue(&nodes[0]).enqueue_with(&Work::new(10), JobOptions::new().delay(10 * LONG)).await.unwrap();
         cluster.advance(SECOND).await;
         cluster.freeze("mary");
         cluster.advance(2 * LONG).await;
         assert_eq!(all_runs().len(), 10);
-        for name in ["larry", "gary"] {
-            cluster.node(name).leave().await.unwrap();
-            cluster.start(name, setup).await.unwrap();
-            cluster.advance(LONG).await;
-        }
         cluster.resume("mary");
         cluster.advance(30 * SECOND).await;
-        let stories = ["larry", "gary", "mary"].map(|name| cluster.node(name).story().to_string());
-        assert!(stories.iter().any(|story| story.contains("jobs of the queue work may run again")));
+        assert!(nodes.iter().any(|node| node.story().to_string().contains("jobs of the queue work may run again")));
     });
 }
 
