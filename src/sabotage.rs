@@ -407,6 +407,10 @@ rules! {
     ///
     /// Breaks rule 16 of `docs/saved-entities.md`.
     IdleShardStays = "idle-shard-stays", "engine/scheduling/disk_wait.rs";
+    /// A role that needs a majority stops while half of the nodes pull the rows.
+    NewcomersCostMajority = "newcomers-cost-majority", "engine/scheduling/assignment_input.rs";
+    /// A newcomer keeps such a role running although it has founded another cluster.
+    FounderCountsAsNewcomer = "founder-counts-as-newcomer", "engine/scheduling/assignment_input.rs";
     /// A node tries the addresses on its disk only at its start.
     StoredAddressesTriedOnce = "stored-addresses-tried-once", "engine/dispatch/restore.rs";
     /// The address of a new member reaches the disk only with the next housekeeping.

@@ -134,7 +134,8 @@
 //!   s in the preset `wan`) with [`Event::HandoverIncomplete`].
 //! - **A minority stops its [`Majority`](PartitionPolicy::Majority) roles.** A node asks them to end once it has held
 //!   half of the nodes or more as Down for [`settle`](TimingConfig::settle). Until it has noticed the split and the
-//!   tasks have ended, both sides may run the role.
+//!   tasks have ended, both sides may run the role. Newcomers that still pull the rows keep a role running, but start
+//!   none.
 //! - **A minority does not become a majority by waiting.** It evicts the other side after
 //!   [`evict_after`](TimingConfig::evict_after), but keeps counting these nodes until they return, other processes take
 //!   their names, or you call [`Cluster::forget`]. [`Event::EvictedStillCount`] names them. A side with a majority

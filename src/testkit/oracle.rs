@@ -19,6 +19,8 @@ pub(crate) struct PlacementOracle<'a> {
     pub(crate) input: PlacementInput<'a>,
     /// The members, by host. For a restarted host, this is the process that runs now.
     members: BTreeMap<NodeIndex, &'a Candidate>,
+    /// The most newcomers that one of the members waits for.
+    newcomers: usize,
 }
 
 impl<'a> PlacementOracle<'a> {
@@ -31,7 +33,8 @@ impl<'a> PlacementOracle<'a> {
             Some((*node, found))
         };
         let members = nodes.iter().map(find).collect::<Option<_>>()?;
-        Some(Self { input: placement_input, members })
+        let newcomers = nodes.iter().filter_map(|node| Some(simulation.engine(*node)?.newcomers())).max()?;
+        Some(Self { input: placement_input, members, newcomers })
     }
 
     /// Which of these nodes run each role.
@@ -83,6 +86,16 @@ impl<'a> PlacementOracle<'a> {
             self.eligible_nodes(spec).count().min(spec.count as usize)
         } else {
             0
+        }
+    }
+
+    /// Number of instances that may keep running. Newcomers start none, but they count for a majority.
+    pub(crate) fn permitted_instances(&self, spec: &RoleSpec) -> usize {
+        let has_majority = 2 * (self.members.len() + self.newcomers) > self.input.roster;
+        if spec.partition == PartitionPolicy::Majority && has_majority {
+            self.eligible_nodes(spec).count().min(spec.count as usize)
+        } else {
+            self.expected_instances(spec)
         }
     }
 

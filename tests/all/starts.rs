@@ -6,39 +6,42 @@ use unisono::role::PartitionPolicy;
 use unisono::testkit::TestCluster;
 
 use crate::workloads::saved::site::{NAMES, Site};
-use crate::workloads::saved::{Order, ledger, starts};
+use crate::workloads::saved::{Order, ledger, newcomers, starts};
 use crate::workloads::{SECOND, sample};
 
 macro_rules! scenarios {
-    ($($test:ident: $scenario:ident,)+) => {$(
+    ($($test:ident: $scenario:path,)+) => {$(
         #[test]
         fn $test() {
             for seed in sample(0..6) {
-                assert_eq!(starts::$scenario(seed), Ok(()));
+                assert_eq!($scenario(seed), Ok(()));
             }
         }
     )+};
 }
 
 scenarios! {
-    the_long_history_outranks_that_of_a_newcomer: newcomer_is_behind_a_firewall,
-    the_long_history_outranks_that_of_an_empty_disk: empty_disk_starts_first,
-    a_fresh_version_that_was_ruled_out_does_not_win: founder_is_frozen_before_the_first_save,
-    a_majority_waits_beyond_the_bound: old_disk_starts_long_before_the_others,
-    a_majority_role_runs_on_the_side_with_most_disks: one_disk_returns_behind_a_cut,
-    missing_disks_still_count_when_a_majority_has_started: majority_splits_again,
-    a_majority_waits_for_the_last_disk: last_disk_follows_the_majority,
-    a_save_needs_most_of_all_disks: majority_saves_and_splits,
-    an_old_disk_that_waited_apart_repeats_no_job: old_disk_waits_behind_a_cut,
-    an_old_disk_that_waited_apart_interrupts_no_job: old_disk_arrives_during_jobs,
-    no_job_finishes_twice_after_a_slow_start: nodes_return_in_the_order_of_their_leaves,
-    a_start_waits_for_the_disks_that_other_disks_name: second_disk_names_a_third,
-    a_newcomer_is_on_the_other_disks_before_it_saves: power_fails_just_after_a_join,
-    a_second_restart_waits_for_the_same_disks: waiting_nodes_restart,
-    disks_that_have_left_are_no_majority: two_leave_together_and_return_first,
-    empty_disks_are_no_majority: old_disk_meets_empty_ones,
-    stored_addresses_are_tried_until_they_answer: switch_is_up_after_the_hosts,
-    an_address_is_stored_at_once: cluster_stops_just_after_a_join,
+    the_long_history_outranks_that_of_a_newcomer: starts::newcomer_is_behind_a_firewall,
+    the_long_history_outranks_that_of_an_empty_disk: starts::empty_disk_starts_first,
+    a_fresh_version_that_was_ruled_out_does_not_win: starts::founder_is_frozen_before_the_first_save,
+    a_majority_waits_beyond_the_bound: starts::old_disk_starts_long_before_the_others,
+    a_majority_role_runs_on_the_side_with_most_disks: starts::one_disk_returns_behind_a_cut,
+    missing_disks_still_count_when_a_majority_has_started: starts::majority_splits_again,
+    a_majority_waits_for_the_last_disk: starts::last_disk_follows_the_majority,
+    a_save_needs_most_of_all_disks: starts::majority_saves_and_splits,
+    an_old_disk_that_waited_apart_repeats_no_job: starts::old_disk_waits_behind_a_cut,
+    an_old_disk_that_waited_apart_interrupts_no_job: starts::old_disk_arrives_during_jobs,
+    no_job_finishes_twice_after_a_slow_start: starts::nodes_return_in_the_order_of_their_leaves,
+    a_start_waits_for_the_disks_that_other_disks_name: starts::second_disk_names_a_third,
+    a_newcomer_is_on_the_other_disks_before_it_saves: starts::power_fails_just_after_a_join,
+    a_second_restart_waits_for_the_same_disks: starts::waiting_nodes_restart,
+    disks_that_have_left_are_no_majority: starts::two_leave_together_and_return_first,
+    empty_disks_are_no_majority: starts::old_disk_meets_empty_ones,
+    stored_addresses_are_tried_until_they_answer: starts::switch_is_up_after_the_hosts,
+    an_address_is_stored_at_once: starts::cluster_stops_just_after_a_join,
+    a_majority_role_keeps_running_while_a_newcomer_pulls: newcomers::pull_outlasts_the_agreement,
+    a_majority_role_stops_when_the_newcomer_is_down: newcomers::newcomer_freezes,
+    a_majority_role_stops_when_the_newcomer_founds_a_cluster: newcomers::newcomer_gives_up_and_founds,
 }
 
 #[test]

@@ -118,6 +118,9 @@ impl Engine {
         if stays && asked.is_some_and(|asked| self.members.revoke_forged_goodbye(sender, asked)) {
             self.on_members_changed([sender]);
         }
+        if digest.base_of_receiver == Some(0) {
+            self.roles.on_foreign_digest(sender);
+        }
         self.replication.on_digest(net!(self), from, sender, digest);
     }
 

@@ -96,6 +96,13 @@ impl Engine {
         self.roles.assignment_input().placement_input()
     }
 
+    /// The admitted members that are not Down, and not in the view.
+    #[cfg(feature = "testkit")]
+    pub(crate) fn newcomers(&self) -> usize {
+        let outside = &self.roles.assignment_input().live_outside_view;
+        outside.iter().filter(|member| self.members.roster.is_admitted(**member)).count()
+    }
+
     /// The members of the view.
     #[cfg(feature = "testkit")]
     pub(crate) fn view(&self) -> impl Iterator<Item = ReplicaId> + '_ {

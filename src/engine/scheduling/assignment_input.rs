@@ -18,6 +18,7 @@ use crate::roles::{
     self, AffectedRoles, Assignment, AssignmentComputationInfo, Balance, Candidate, Claim, ClaimWithHolder,
     PlacementInput, RoleAssignmentCache, RoleSpec,
 };
+use crate::sabotage::{Rule, is_broken};
 
 /// The assignment input of this node, updated role by role.
 #[derive(Default)]
@@ -32,6 +33,10 @@ pub(in crate::engine) struct RoleAssignmentInput {
     pub(in crate::engine) roles: Vec<RoleSpec>,
     pub(in crate::engine) holdings: Vec<ClaimWithHolder>,
     pub(in crate::engine) roster_size: usize,
+    /// The members outside the view that have given up their pull, and founded another cluster.
+    pub(in crate::engine) founders_outside_view: BTreeSet<ReplicaId>,
+    /// Whether the view lacks a majority, but has one with the live members that still pull the rows.
+    pub(in crate::engine) has_majority_only_with_newcomers: bool,
     pub(in crate::engine) member_sets: MemberSets,
     /// The members of the view that lack [`Features::MARKED_MESSAGES`], in order.
     pub(in crate::engine) plain_readers: Vec<ReplicaId>,
@@ -120,8 +125,6 @@ fn sabotaged_assignment(
     own: ReplicaId,
     placement_fingerprints: &mut PlacementFingerprints,
 ) -> Option<(Assignment, AssignmentComputationInfo)> {
-    use crate::sabotage::{Rule, is_broken};
-
     let (assignment, notes) = roles::assign_roles_with_injected_bug(placement_input, own)?;
     let nothing = Assignment::default();
     placement_fingerprints.update_assignment(if is_broken(Rule::UnsortedOrphans) { &nothing } else { &assignment });
@@ -158,6 +161,14 @@ impl RoleManager {
         let moved = self.input.update_assignment(cx.own_id, &specs, &affected);
         affected.merge(&moved);
         affected
+    }
+
+    /// A digest shows that its sender has a cluster, but none of this node's writes.
+    pub(in crate::engine) fn on_foreign_digest(&mut self, sender: ReplicaId) {
+        let is_outside = self.input.live_outside_view.contains(&sender) && !is_broken(Rule::FounderCountsAsNewcomer);
+        if is_outside && self.input.founders_outside_view.insert(sender) {
+            self.invalidate_members();
+        }
     }
 
     /// Builds the list of candidates from membership and from what the
@@ -199,6 +210,13 @@ impl RoleManager {
         members.common_features = common;
         self.take_disk_census(cx, members, &in_view);
         let roster = self.update_quorum_denominator(members, in_view.len());
+        self.input.founders_outside_view.retain(|member| outside.contains(member));
+        let pulling = outside.difference(&self.input.founders_outside_view);
+        let newcomers = pulling.filter(|member| members.roster.is_admitted(**member)).count();
+        let has_majority_only_with_newcomers = 2 * in_view.len() <= roster
+            && 2 * (in_view.len() + newcomers) > roster
+            && !self.lacks_disk_quorum()
+            && !is_broken(Rule::NewcomersCostMajority);
         if in_view != self.input.in_view {
             self.absent_hosts.on_view_changed();
         }
@@ -207,12 +225,14 @@ impl RoleManager {
         let input = &mut self.input;
         let is_same = (input.roster_size, input.balance, input.allows_rebalance) == (roster, balance, calm)
             && input.live_outside_view == outside
+            && input.has_majority_only_with_newcomers == has_majority_only_with_newcomers
             && input.candidates.len() == candidates.len()
             && input.candidates.iter().zip(&candidates).all(|(one, other)| {
                 one.is_equal_for_placement(other, input.cached_assignment.computation_info().uses_loads)
             });
         (input.roster_size, input.balance, input.allows_rebalance) = (roster, balance, calm);
         (input.candidates, input.live_outside_view) = (candidates, outside);
+        input.has_majority_only_with_newcomers = has_majority_only_with_newcomers;
         let before = std::mem::replace(&mut input.in_view, in_view);
         input.stalled.retain(|replica| input.in_view.contains(replica));
         let system = &self.system;

@@ -7,6 +7,7 @@
 //! | `Move`, to stop | its spec was removed, or Down members have cost it the majority for `settle` |
 //! | none, to start | this node lacks writes of the previous host, see `predecessors` and `absent_hosts` |
 //! | none, to start | it needs a majority, and this node is unconfirmed: an older cluster may run it |
+//! | none, to stop | it needs a majority, and live members that still pull the rows make one |
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -81,7 +82,12 @@ impl RoleManager {
         for role in due {
             self.await_absent_host(cx, &role);
             self.release_idle_duplicate(cx, &role);
-            let permit = if !self.supervisor.has_instance(&role) && self.should_delay_start(cx, &role) {
+            let must_wait = if self.supervisor.has_instance(&role) {
+                self.awaits_newcomers(&role)
+            } else {
+                self.should_delay_start(cx, &role)
+            };
+            let permit = if must_wait {
                 AllowedRoleActions::Wait
             } else if common < AllowedRoleActions::Move && self.should_stop_without_agreement(cx, &role) {
                 AllowedRoleActions::Move
@@ -108,14 +114,28 @@ impl RoleManager {
         self.propose_due_role_actions(cx, members) || voted
     }
 
-    /// The permit that a role waits for. A start that waits for the writes of the previous host needs none yet.
+    /// The permit that a role waits for. One that waits for the writes of the previous host, or for newcomers, needs
+    /// none yet.
     pub(super) fn permit_awaited_by_role(&self, role: &str) -> Option<AllowedRoleActions> {
         let Self { input, system, supervisor, .. } = self;
         let awaited =
             input.with_supervisor_input(system, AllowedRoleActions::Wait, &AffectedRoles::All, |supervisor_input| {
                 supervisor.permit_needed_for_next_action(role, supervisor_input)
             });
-        awaited.filter(|permit| *permit != AllowedRoleActions::Start || !self.awaits_previous_host(role))
+        match awaited? {
+            AllowedRoleActions::Start if self.awaits_previous_host(role) => None,
+            AllowedRoleActions::Move if self.awaits_newcomers(role) => None,
+            permit => Some(permit),
+        }
+    }
+
+    fn needs_majority(&self, role: &str) -> bool {
+        self.input.placement_input().spec(role).is_some_and(|spec| spec.partition == PartitionPolicy::Majority)
+    }
+
+    /// Whether a role lacks its majority only until the members that join have pulled the rows.
+    fn awaits_newcomers(&self, role: &str) -> bool {
+        self.input.has_majority_only_with_newcomers && self.needs_majority(role)
     }
 
     fn awaits_previous_host(&self, role: &str) -> bool {
@@ -124,9 +144,7 @@ impl RoleManager {
 
     /// Whether a role must not start here yet, whatever the other members know.
     fn should_delay_start(&self, cx: &Context, role: &str) -> bool {
-        let needs_majority =
-            || self.input.placement_input().spec(role).is_some_and(|spec| spec.partition == PartitionPolicy::Majority);
-        self.awaits_previous_host(role) || (cx.founding.is_unconfirmed && needs_majority())
+        self.awaits_previous_host(role) || (cx.founding.is_unconfirmed && self.needs_majority(role))
     }
 
     /// Whether a role must stop here, whatever the other members know.

@@ -219,8 +219,10 @@ impl Witnesses {
             let Some(verdict) = round.verdict(cx, roles) else { return true };
             has_fetched |= !round.is_copy();
             round.reply_to_superseded(cx, roles);
-            for role in round.open_roles() {
-                roles.disks.idle_roles.remove(role);
+            if round.is_takeover() {
+                for role in round.open_roles() {
+                    roles.disks.idle_roles.remove(role);
+                }
             }
             round.reply_to_all(cx, verdict);
             false

@@ -94,7 +94,7 @@ fn check_role_count(
     let overlaps = |claim: &ClaimState| matches!(claim, ClaimState::Yielding { .. });
     let claims = oracle.input.holdings.iter().filter(|holding| holding.role == role);
     let yielding = claims.filter(|holding| overlaps(&holding.claim.state)).count();
-    if running <= wanted + yielding {
+    if running <= spec.map_or(0, |spec| oracle.permitted_instances(spec)) + yielding {
         return Ok(None);
     }
     let excess =

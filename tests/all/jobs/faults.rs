@@ -114,6 +114,15 @@ fn the_return_of_an_evicted_member_is_reported() {
 /// The evicted member hosts no shard, so only its rows could make a job run.
 #[test]
 fn an_evicted_member_brings_no_finished_job_back() {
+    return_after_eviction(&[]);
+}
+
+#[test]
+fn an_evicted_member_brings_no_finished_job_back_after_a_rolling_restart() {
+    return_after_eviction(&["larry", "gary"]);
+}
+
+fn return_after_eviction(restarted: &'static [&'static str]) {
     TestCluster::run_seeds(sample(0..4), |cluster| async move {
         forget_runs();
         let timing = TimingConfig { evict_after: Some(10 * SECOND), ..TimingConfig::default() };
@@ -127,6 +136,11 @@ fn an_evicted_member_brings_no_finished_job_back() {
         cluster.advance(SECOND).await;
         cluster.freeze("mary");
         cluster.advance(2 * LONG).await;
+        for name in restarted {
+            cluster.node(name).leave().await.unwrap();
+            cluster.start(name, setup).await.unwrap();
+            cluster.advance(LONG).await;
+        }
         cluster.resume("mary");
         cluster.advance(30 * SECOND).await;
         cluster.assert_converged().await;

@@ -37,7 +37,7 @@ use crate::workloads::joining::silent_sponsor;
 use crate::workloads::keys;
 use crate::workloads::majority::minority_waits;
 use crate::workloads::roles::{count_changed, lower_revision_came_later, role_removed};
-use crate::workloads::saved::{rules as saved, starts};
+use crate::workloads::saved::{newcomers, rules as saved, starts};
 use crate::workloads::scenarios::claim_given_up;
 use crate::workloads::successors::{claim_overtakes_a_row, host_dies_after_a_lost_row};
 use crate::workloads::{returning_disks, wrong_clocks};
@@ -219,6 +219,8 @@ const CANARIES: &[Canary] = &[
     canary(Rule::RuledOutVersionRanks, Workload::Scenario(starts::founder_is_frozen_before_the_first_save), "is lost"),
     canary(Rule::TakeoverBeforeIslandsCompared, Workload::Scenario(starts::old_disk_waits_behind_a_cut), "twice"),
     canary(Rule::IdleShardStays, Workload::Scenario(starts::old_disk_arrives_during_jobs), "twice"),
+    canary(Rule::NewcomersCostMajority, Workload::Scenario(newcomers::pull_outlasts_the_agreement), "gate stopped"),
+    canary(Rule::FounderCountsAsNewcomer, Workload::Scenario(newcomers::newcomer_gives_up_and_founds), "a majority"),
     canary(Rule::StoredAddressesTriedOnce, Workload::Scenario(starts::switch_is_up_after_the_hosts), "stay apart"),
     canary(Rule::AddressesStoredLate, Workload::Scenario(starts::cluster_stops_just_after_a_join), "stay apart"),
     canary(

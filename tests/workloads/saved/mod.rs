@@ -1,5 +1,6 @@
 //! A saved entity that lists its deposits, so that each loss and each repetition shows.
 
+pub(crate) mod newcomers;
 pub(crate) mod rules;
 pub(crate) mod site;
 pub(crate) mod starts;

@@ -14,7 +14,7 @@ use crate::workloads::{LONG, SECOND};
 const MS: Duration = Duration::from_millis(1);
 
 #[expect(clippy::unnecessary_wraps, reason = "the signature of a scenario")]
-fn at_site(seed: u64, setup: fn(Site) -> Site, story: impl AsyncFnOnce(&Site)) -> Result<(), String> {
+pub(super) fn at_site(seed: u64, setup: fn(Site) -> Site, story: impl AsyncFnOnce(&Site)) -> Result<(), String> {
     TestCluster::run(seed, |cluster| async move { story(&setup(Site::new(cluster))).await });
     Ok(())
 }

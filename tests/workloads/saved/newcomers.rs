@@ -1,0 +1,53 @@
+//! A lone node with a `Majority` role, while a second node pulls its rows.
+
+use unisono::table::Lww;
+use unisono::testkit::NetworkRule;
+
+use super::site::Site;
+use super::starts::at_site;
+use crate::workloads::{LONG, SECOND};
+
+/// Runs a story from half a second into a pull, which gets a hundred rows each second.
+fn during_pull(seed: u64, rows: u32, story: impl AsyncFnOnce(&Site)) -> Result<(), String> {
+    at_site(seed, std::convert::identity, async |site| {
+        let node = site.start("a").await;
+        site.cluster.settle().await.unwrap();
+        let table = node.table::<u32, Lww<String>>("archive").unwrap();
+        for key in 0..rows {
+            table.insert(&key, &"x".repeat(2_000)).unwrap();
+        }
+        let _slow = site.cluster.network().add(NetworkRule::slow(200_000, 64_000));
+        let newcomer = site.host("b").start().await.unwrap();
+        site.cluster.advance(SECOND / 2).await;
+        assert!(!newcomer.is_ready());
+        story(site).await;
+    })
+}
+
+pub(crate) fn pull_outlasts_the_agreement(seed: u64) -> Result<(), String> {
+    during_pull(seed, 100, async |site| {
+        site.cluster.node("b").wait_ready(LONG).await.unwrap();
+        site.cluster.settle().await.unwrap();
+        let story = site.cluster.node("a").story().to_string();
+        assert!(!story.contains("role gate stopped"), "{story}");
+    })
+}
+
+pub(crate) fn newcomer_freezes(seed: u64) -> Result<(), String> {
+    during_pull(seed, 100, async |site| {
+        assert_eq!(site.gate_hosts(), ["a"]);
+        site.cluster.freeze("b");
+        site.cluster.advance(5 * SECOND).await;
+        assert_eq!(site.gate_hosts(), Vec::<String>::new());
+    })
+}
+
+pub(crate) fn newcomer_gives_up_and_founds(seed: u64) -> Result<(), String> {
+    during_pull(seed, 1_000, async |site| {
+        let _firewall = site.cluster.network().add(NetworkRule::no_streams());
+        site.cluster.node("b").wait_ready(10 * LONG).await.unwrap();
+        site.cluster.advance(5 * SECOND).await;
+        let story = site.cluster.node("a").story().to_string();
+        assert!(!site.gate_hosts().contains(&"a".to_owned()), "the role runs without a majority: {story}");
+    })
+}
