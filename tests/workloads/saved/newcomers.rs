@@ -7,7 +7,7 @@ use super::site::Site;
 use super::starts::at_site;
 use crate::workloads::{LONG, SECOND};
 
-/// Runs a story from half a second into a pull, which gets a hundred rows each second.
+/// Runs a story from half a second into a pull, which has got a hundred rows each second.
 fn during_pull(seed: u64, rows: u32, story: impl AsyncFnOnce(&Site)) -> Result<(), String> {
     at_site(seed, std::convert::identity, async |site| {
         let node = site.start("a").await;
@@ -16,10 +16,12 @@ fn during_pull(seed: u64, rows: u32, story: impl AsyncFnOnce(&Site)) -> Result<(
         for key in 0..rows {
             table.insert(&key, &"x".repeat(2_000)).unwrap();
         }
-        let _slow = site.cluster.network().add(NetworkRule::slow(200_000, 64_000));
+        let slow = site.cluster.network().add(NetworkRule::slow(200_000, 64_000));
         let newcomer = site.host("b").start().await.unwrap();
         site.cluster.advance(SECOND / 2).await;
         assert!(!newcomer.is_ready());
+        // Or the queued frames would delay the probes, and the newcomer would be Down.
+        drop(slow);
         story(site).await;
     })
 }
@@ -45,9 +47,12 @@ pub(crate) fn newcomer_freezes(seed: u64) -> Result<(), String> {
 pub(crate) fn newcomer_gives_up_and_founds(seed: u64) -> Result<(), String> {
     during_pull(seed, 1_000, async |site| {
         let _firewall = site.cluster.network().add(NetworkRule::no_streams());
+        site.cluster.freeze("a");
         site.cluster.node("b").wait_ready(10 * LONG).await.unwrap();
+        site.cluster.resume("a");
         site.cluster.advance(5 * SECOND).await;
         let story = site.cluster.node("a").story().to_string();
+        assert!(!story.contains("b went down") && !story.contains("b joined"), "{story}");
         assert!(!site.gate_hosts().contains(&"a".to_owned()), "the role runs without a majority: {story}");
     })
 }
