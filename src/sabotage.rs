@@ -407,6 +407,14 @@ rules! {
     ///
     /// Breaks rule 16 of `docs/saved-entities.md`.
     IdleShardStays = "idle-shard-stays", "engine/scheduling/disk_wait.rs";
+    /// A takeover does not wait for the writes that only the disk of a witness knows.
+    ///
+    /// Breaks rule 17 of `docs/saved-entities.md`.
+    TakeoverBeforePastContext = "takeover-before-past-context", "engine/witnesses/own_disk.rs";
+    /// A host writes a version although its term was last confirmed long ago.
+    ///
+    /// Breaks rule 18 of `docs/saved-entities.md`.
+    OldGrantCounts = "old-grant-counts", "patterns/entity/saved/terms.rs";
     /// A role that needs a majority stops while half of the nodes pull the rows.
     NewcomersCostMajority = "newcomers-cost-majority", "engine/scheduling/assignment_input.rs";
     /// A newcomer keeps such a role running although it has founded another cluster.

@@ -30,6 +30,7 @@ scenarios! {
     a_majority_waits_for_the_last_disk: starts::last_disk_follows_the_majority,
     a_save_needs_most_of_all_disks: starts::majority_saves_and_splits,
     an_old_disk_that_waited_apart_repeats_no_job: starts::old_disk_waits_behind_a_cut,
+    an_old_disk_that_follows_the_last_one_repeats_no_job: starts::old_disk_follows_the_last_one,
     an_old_disk_that_waited_apart_interrupts_no_job: starts::old_disk_arrives_during_jobs,
     no_job_finishes_twice_after_a_slow_start: starts::nodes_return_in_the_order_of_their_leaves,
     a_start_waits_for_the_disks_that_other_disks_name: starts::second_disk_names_a_third,
@@ -40,6 +41,7 @@ scenarios! {
     stored_addresses_are_tried_until_they_answer: starts::switch_is_up_after_the_hosts,
     an_address_is_stored_at_once: starts::cluster_stops_just_after_a_join,
     a_majority_role_keeps_running_while_a_newcomer_pulls: newcomers::pull_outlasts_the_agreement,
+    a_majority_role_keeps_running_while_an_island_arrives: newcomers::island_arrives_from_afar,
     a_majority_role_stops_when_the_newcomer_is_down: newcomers::newcomer_freezes,
     a_majority_role_stops_when_the_newcomer_founds_a_cluster: newcomers::newcomer_gives_up_and_founds,
 }

@@ -119,7 +119,7 @@ impl Engine {
             self.on_members_changed([sender]);
         }
         if digest.base_of_receiver == Some(0) {
-            self.roles.on_foreign_digest(sender);
+            self.roles.on_foreign_digest(&self.cx, sender);
         }
         self.replication.on_digest(net!(self), from, sender, digest);
     }

@@ -80,6 +80,7 @@ impl Engine {
             if !is_done {
                 return self.cx.timers.set(EngineTimer::Join, self.cx.now.instant + RESTORE_STEP_PAUSE);
             }
+            self.witnesses.on_restored(&self.cx);
         }
         let Past { predecessor, set_aside, directory, forgotten, .. } = self.past.take().unwrap_or_default();
         if let Some((path, reason)) = set_aside {

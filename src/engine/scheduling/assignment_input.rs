@@ -1,7 +1,7 @@
 //! The assignment input that every member builds from the same
 //! rows, its fingerprint, and the assignment that follows from it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::convergence::Fingerprint;
 use crate::engine::context::Context;
@@ -19,6 +19,7 @@ use crate::roles::{
     PlacementInput, RoleAssignmentCache, RoleSpec,
 };
 use crate::sabotage::{Rule, is_broken};
+use crate::time::Instant;
 
 /// The assignment input of this node, updated role by role.
 #[derive(Default)]
@@ -33,8 +34,8 @@ pub(in crate::engine) struct RoleAssignmentInput {
     pub(in crate::engine) roles: Vec<RoleSpec>,
     pub(in crate::engine) holdings: Vec<ClaimWithHolder>,
     pub(in crate::engine) roster_size: usize,
-    /// The members outside the view that have given up their pull, and founded another cluster.
-    pub(in crate::engine) founders_outside_view: BTreeSet<ReplicaId>,
+    /// The members outside the view that belong to another island, and since when that is known.
+    pub(in crate::engine) islanders: BTreeMap<ReplicaId, Instant>,
     /// Whether the view lacks a majority, but has one with the live members that still pull the rows.
     pub(in crate::engine) has_majority_only_with_newcomers: bool,
     pub(in crate::engine) member_sets: MemberSets,
@@ -164,11 +165,19 @@ impl RoleManager {
     }
 
     /// A digest shows that its sender has a cluster, but none of this node's writes.
-    pub(in crate::engine) fn on_foreign_digest(&mut self, sender: ReplicaId) {
-        let is_outside = self.input.live_outside_view.contains(&sender) && !is_broken(Rule::FounderCountsAsNewcomer);
-        if is_outside && self.input.founders_outside_view.insert(sender) {
+    pub(in crate::engine) fn on_foreign_digest(&mut self, cx: &Context, sender: ReplicaId) {
+        if self.input.live_outside_view.contains(&sender) && !is_broken(Rule::FounderCountsAsNewcomer) {
+            self.input.islanders.entry(sender).or_insert(cx.now.instant);
+        }
+        if self.input.has_majority_only_with_newcomers && self.stays_apart(cx, sender) {
             self.invalidate_members();
         }
+    }
+
+    /// Whether a member of another island has had the time to arrive. Its side may run the same roles.
+    fn stays_apart(&self, cx: &Context, member: ReplicaId) -> bool {
+        let since = self.input.islanders.get(&member);
+        since.is_some_and(|since| cx.now.instant.since(*since) >= cx.config.timing.membership.suspicion)
     }
 
     /// Builds the list of candidates from membership and from what the
@@ -210,9 +219,9 @@ impl RoleManager {
         members.common_features = common;
         self.take_disk_census(cx, members, &in_view);
         let roster = self.update_quorum_denominator(members, in_view.len());
-        self.input.founders_outside_view.retain(|member| outside.contains(member));
-        let pulling = outside.difference(&self.input.founders_outside_view);
-        let newcomers = pulling.filter(|member| members.roster.is_admitted(**member)).count();
+        self.input.islanders.retain(|member, _| outside.contains(member));
+        let admitted = outside.iter().filter(|member| members.roster.is_admitted(**member));
+        let newcomers = admitted.filter(|member| !self.stays_apart(cx, **member)).count();
         let has_majority_only_with_newcomers = 2 * in_view.len() <= roster
             && 2 * (in_view.len() + newcomers) > roster
             && !self.lacks_disk_quorum()

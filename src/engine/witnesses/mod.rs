@@ -33,7 +33,7 @@ mod round;
 use std::net::SocketAddr;
 
 use self::answering::{HeldQueries, Readiness};
-use self::own_disk::{AwaitedAddresses, ListingWait};
+use self::own_disk::{AwaitedAddresses, ListingWait, PastContextWait};
 use self::round::{Purpose, Round};
 use crate::engine::context::Context;
 use crate::engine::net_context::NetContext;
@@ -59,6 +59,7 @@ pub(in crate::engine) struct Witnesses {
     has_caught_up: bool,
     awaited_addresses: AwaitedAddresses,
     listing: ListingWait,
+    past_context: PastContextWait,
 }
 
 impl Witnesses {
@@ -89,6 +90,11 @@ impl Witnesses {
     /// Lets takeovers wait for the members at these addresses, if the cluster is new: their disks may be newer.
     pub(in crate::engine) fn await_addresses(&mut self, cx: &Context, addresses: Vec<SocketAddr>) {
         self.awaited_addresses = AwaitedAddresses::new(cx, addresses);
+    }
+
+    /// This node has merged its disk.
+    pub(in crate::engine) fn on_restored(&mut self, cx: &Context) {
+        self.past_context = PastContextWait::new(cx);
     }
 
     /// The writes of this node have new numbers, so all rounds begin anew.
@@ -162,7 +168,8 @@ impl Witnesses {
         let has_takeover = self.rounds.iter().any(Round::is_takeover) || self.held.has_query_for_takeover();
         let awaits_islands =
             has_takeover && !is_broken(Rule::TakeoverBeforeIslandsCompared) && replication.compare_with_islands(net);
-        let awaits_disks = self.awaited_addresses.poll(net, roles) || awaits_list || awaits_islands;
+        let awaits_context = has_takeover && self.past_context.poll(net.cx);
+        let awaits_disks = self.awaited_addresses.poll(net, roles) || awaits_list || awaits_islands || awaits_context;
         let has_fetched = self.decide_rounds(net.cx, roles, awaits_disks);
         let lacks_listing = self.held.has_query_for_report() && self.listing.poll(net.cx);
         let readiness = Readiness { has_caught_up: self.has_caught_up, awaits_disks, lacks_listing };

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use super::knowledge::first_pause;
 use crate::engine::Event;
 use crate::engine::context::Context;
 use crate::engine::net_context::NetContext;
@@ -17,6 +18,36 @@ const MAX_ADDRESS_WAIT: Duration = Duration::from_secs(10);
 
 /// For how long a newcomer waits for a commit of this node's disk.
 const MAX_LISTING_WAIT: Duration = Duration::from_secs(1);
+
+/// For how long after its start a node holds up takeovers until it can share the context of its disk.
+const MAX_PAST_CONTEXT_WAIT: Duration = Duration::from_secs(3);
+
+/// The wait until the context has the writes that only the disk knew. A takeover fetches the context, and without these
+/// writes it would take a removed row from an older disk for a new one.
+#[derive(Debug, Default)]
+pub(super) struct PastContextWait {
+    until: Instant,
+}
+
+impl PastContextWait {
+    pub(super) fn new(cx: &Context) -> Self {
+        Self { until: cx.now.instant + MAX_PAST_CONTEXT_WAIT }
+    }
+
+    /// Returns whether the wait goes on.
+    pub(super) fn poll(&self, cx: &mut Context) -> bool {
+        let now = cx.now.instant;
+        if now >= self.until || is_broken(Rule::TakeoverBeforePastContext) {
+            return false;
+        }
+        cx.store.join_past_context();
+        let is_waiting = cx.store.has_past_of_former_member();
+        if is_waiting {
+            cx.timers.set_if_earlier(EngineTimer::Witnesses, now + first_pause(cx));
+        }
+        is_waiting
+    }
+}
 
 /// The members that a disk without a complete list names by their addresses.
 #[derive(Debug, Default)]

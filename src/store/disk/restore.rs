@@ -193,6 +193,12 @@ impl Store {
         }
     }
 
+    /// Whether only the disk knows some writes of an author outside the roster.
+    pub(crate) fn has_past_of_former_member(&self) -> bool {
+        let core = self.lock();
+        core.durability.past_context.replicas().any(|author| !core.roster.contains(&author))
+    }
+
     /// As [`base_of`](Self::base_of), with the writes that the disk knew. Of those, only durable rows are held.
     pub fn base_with_past_of(&self, author: crate::id::ReplicaId) -> u64 {
         let core = self.lock();

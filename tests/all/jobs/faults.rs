@@ -15,6 +15,7 @@ fn each_rule_holds_in_its_history() {
     for seed in sample(0..5) {
         rules::host_dies_while_a_job_runs(seed).unwrap();
         rules::job_is_cancelled_while_its_host_is_frozen(seed).unwrap();
+        rules::job_is_cancelled_while_its_host_is_evicted(seed).unwrap();
         rules::host_dies_before_it_hears_of_its_delivery(seed).unwrap();
     }
 }

@@ -219,6 +219,8 @@ const CANARIES: &[Canary] = &[
     canary(Rule::RuledOutVersionRanks, Workload::Scenario(starts::founder_is_frozen_before_the_first_save), "is lost"),
     canary(Rule::TakeoverBeforeIslandsCompared, Workload::Scenario(starts::old_disk_waits_behind_a_cut), "twice"),
     canary(Rule::IdleShardStays, Workload::Scenario(starts::old_disk_arrives_during_jobs), "twice"),
+    canary(Rule::TakeoverBeforePastContext, Workload::Scenario(starts::old_disk_follows_the_last_one), "twice"),
+    canary(Rule::OldGrantCounts, Workload::Scenario(jobs::job_is_cancelled_while_its_host_is_evicted), "cancellation"),
     canary(Rule::NewcomersCostMajority, Workload::Scenario(newcomers::pull_outlasts_the_agreement), "gate stopped"),
     canary(Rule::FounderCountsAsNewcomer, Workload::Scenario(newcomers::newcomer_gives_up_and_founds), "a majority"),
     canary(Rule::StoredAddressesTriedOnce, Workload::Scenario(starts::switch_is_up_after_the_hosts), "stay apart"),

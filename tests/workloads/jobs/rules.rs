@@ -69,6 +69,20 @@ pub(crate) fn job_is_cancelled_while_its_host_is_frozen(seed: u64) -> Result<(),
     })
 }
 
+pub(crate) fn job_is_cancelled_while_its_host_is_evicted(seed: u64) -> Result<(), String> {
+    in_office(seed, async |cluster, third| {
+        queue(&third).enqueue_with(&Work::new(1), keyed(1).delay(20 * SECOND)).await.unwrap();
+        cluster.freeze("host");
+        cluster.advance(10 * SECOND).await;
+        assert_eq!(queue(&third).cancel("1").await, Ok(CancelOutcome::Removed));
+        third.forget(cluster.node("host").node()).await.unwrap();
+        cluster.advance(LONG).await;
+        cluster.resume("host");
+        cluster.advance(15 * SECOND).await;
+        assert!(runs(1).is_empty(), "it runs after its cancellation");
+    })
+}
+
 pub(crate) fn alarm_fails_once(seed: u64) -> Result<(), String> {
     in_office(seed, async |_, third| {
         reminder(&third, 1).call(Wish::Remind(Work::new(1).failing(1), SECOND)).await.unwrap();

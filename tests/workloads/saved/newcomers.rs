@@ -1,7 +1,7 @@
 //! A lone node with a `Majority` role, while a second node pulls its rows.
 
 use unisono::table::Lww;
-use unisono::testkit::NetworkRule;
+use unisono::testkit::{Delay, NetworkRule};
 
 use super::site::Site;
 use super::starts::at_site;
@@ -41,6 +41,24 @@ pub(crate) fn newcomer_freezes(seed: u64) -> Result<(), String> {
         site.cluster.freeze("b");
         site.cluster.advance(5 * SECOND).await;
         assert_eq!(site.gate_hosts(), Vec::<String>::new());
+    })
+}
+
+/// The rows of the other island need longer than an agreement.
+pub(crate) fn island_arrives_from_afar(seed: u64) -> Result<(), String> {
+    at_site(seed, Site::patient, async |site| {
+        site.open(&["a", "b"]).await;
+        site.cluster.node("b").leave().await.unwrap();
+        site.cluster.advance(SECOND).await;
+        site.cluster.node("a").leave().await.unwrap();
+        let cut = site.cluster.partition(&[&["a"]]);
+        let node = site.start("a").await;
+        site.start("b").await;
+        let _far = site.cluster.network().add(NetworkRule::delay(Delay::Fixed(SECOND / 15)));
+        cut.heal();
+        site.assert_meet(&["a", "b"], LONG).await;
+        let story = node.story().to_string();
+        assert!(!story.contains("role gate stopped"), "{story}");
     })
 }
 

@@ -189,6 +189,30 @@ pub(crate) fn old_disk_waits_behind_a_cut(seed: u64) -> Result<(), String> {
     })
 }
 
+/// Only the disk of c knows that the jobs on that of b have been finished. The host a has never seen them.
+pub(crate) fn old_disk_follows_the_last_one(seed: u64) -> Result<(), String> {
+    const JOBS: u32 = 10;
+    at_site(seed, Site::patient, async |site| {
+        site.open(&NAMES).await;
+        site.cluster.node("a").leave().await.unwrap();
+        for id in 0..JOBS {
+            let options = JobOptions::new().delay(5 * SECOND);
+            queue(&site.cluster.node("c")).enqueue_with(&Work::new(id), options).await.unwrap();
+        }
+        site.cluster.node("b").leave().await.unwrap();
+        site.cluster.advance(LONG).await;
+        site.cluster.node("c").leave().await.unwrap();
+        let cut = site.cluster.partition(&[&["b"]]);
+        site.start("b").await;
+        site.start("a").await;
+        site.start("c").await;
+        site.cluster.advance(u32::try_from(seed % 6).unwrap() * 100 * MS).await;
+        cut.heal();
+        site.audit("a").await;
+        assert!((0..JOBS).all(|id| successes(id) == 1), "jobs finish twice");
+    })
+}
+
 /// The node that left last runs the jobs. The shards of the other one are older, or have the higher tokens.
 pub(crate) fn old_disk_arrives_during_jobs(seed: u64) -> Result<(), String> {
     const JOBS: u32 = 2;

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use super::saved_type::SavedType;
 use crate::cluster::role::RoleContext;
@@ -13,11 +14,16 @@ use crate::id::MemberSetId;
 use crate::patterns::entity::EntitySpec;
 use crate::patterns::entity::shard::RunningShard;
 use crate::roles::{FencingToken, PartitionPolicy};
+use crate::sabotage::{Rule, is_broken};
 use crate::sync::IgnorePoison as _;
 use crate::typed::saved::Mandate;
 
 /// How long a save may still take after its shard was asked to end.
 pub(crate) const LAST_SAVE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// After this time, a successor may have deleted an entity and removed its row. Nothing would then outrank a version of
+/// the old term, so the host asks the witnesses before it writes one.
+const MAX_GRANT_AGE: Duration = Duration::from_secs(20);
 
 /// What the entities of one shard share.
 pub(super) struct SavedShard {
@@ -27,8 +33,8 @@ pub(super) struct SavedShard {
     quorum: Quorum,
     /// The takeover that began the present term, if there is one.
     takeover: Mutex<Option<Mandate>>,
-    /// The members that granted the last takeover or copy.
-    granted_by: Mutex<MemberSetId>,
+    /// The members that granted the last takeover or copy, and when they were asked.
+    last_grant: Mutex<Option<(MemberSetId, Instant)>>,
     term_ended: Notify,
 }
 
@@ -47,7 +53,7 @@ impl SavedShard {
             waits_for_disk,
             quorum,
             takeover: Mutex::new(None),
-            granted_by: Mutex::default(),
+            last_grant: Mutex::default(),
             term_ended: Notify::new(),
         }
     }
@@ -96,9 +102,10 @@ impl SavedShard {
         self.context().cluster().status().member_sets.0.of(self.quorum)
     }
 
-    /// Whether these members have confirmed this term before.
+    /// Whether these members have confirmed this term lately.
     pub(super) fn was_granted_by(&self, members: MemberSetId) -> bool {
-        *self.granted_by.lock().ignore_poison() == members
+        let Some((granted_by, asked)) = *self.last_grant.lock().ignore_poison() else { return false };
+        granted_by == members && (asked.elapsed() < MAX_GRANT_AGE || is_broken(Rule::OldGrantCounts))
     }
 
     /// Waits until a quorum holds all writes of this node. Ends the term if a witness knows a higher token.
@@ -146,9 +153,10 @@ impl SavedShard {
     }
 
     async fn ask(&self, token: FencingToken, goal: WitnessGoal) -> Option<Verdict> {
+        let asked = Instant::now();
         let verdict = self.context().cluster().ask_witnesses(self.context().role(), token, goal, self.quorum).await?;
         if let Verdict::Granted(members) = verdict {
-            *self.granted_by.lock().ignore_poison() = members;
+            *self.last_grant.lock().ignore_poison() = Some((members, asked));
         }
         Some(verdict)
     }
