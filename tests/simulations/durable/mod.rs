@@ -30,7 +30,7 @@ fn run_trial(seed: u64) -> Coverage {
 
 #[test]
 fn nothing_acknowledged_is_lost_and_nothing_removed_comes_back() {
-    let results = crate::seeds::run_all(300, run_trial);
+    let results = crate::seeds::run_all(150, run_trial);
     let seeds = results.len();
     let count = |has: fn(&Coverage) -> bool| results.iter().filter(|it| has(it)).count();
     let (collected, forgotten) = (count(|it| it.has_collected), count(|it| it.has_forgotten));

@@ -115,7 +115,7 @@ impl Errand {
     }
 
     /// Within the promise, only a fault that the page names lets it run again, or after its cancellation.
-    pub(super) fn check_not_too_often(&self, runs: &[Run], hurts: &[Hurt]) {
+    pub(super) fn check_not_too_often(&self, runs: &[Run], hurts: &[Hurt], reunions: &[Instant]) {
         // A host may be hurt when an attempt has begun and its handler has not been called yet.
         let due = self.asked + self.delay;
         let hurts_of = |run: &Run, until: Instant| {
@@ -141,11 +141,19 @@ impl Errand {
                 let is_aborted = self.was_cancel_tried && earlier.end.is_none();
                 let is_excused = was_cut_short || is_taken_back || is_aborted || is_late(later) || is_late(earlier);
                 assert!(
-                    is_excused || self.may_meet_late_save(earlier, hurts),
+                    is_excused || self.ran_on_island(earlier, reunions) || self.may_meet_late_save(earlier, hurts),
                     "{self:?} runs twice: {runs:?}, {hurts:?}"
                 );
             }
         }
+    }
+
+    /// Whether this alarm was under way when islands got a way to each other. Their meeting ends the term of its shard.
+    fn ran_on_island(&self, run: &Run, reunions: &[Instant]) -> bool {
+        let is_under_way = |reunion: &Instant| {
+            run.began <= *reunion + RETURN_TIME && run.end.is_none_or(|(ended, _)| ended >= *reunion)
+        };
+        self.kind == Kind::Alarm && reunions.iter().any(is_under_way)
     }
 
     /// Whether a host that has crashed after this alarm was set may still have had a save on its way during the run.

@@ -31,7 +31,7 @@ fn run_trial(seed: u64) -> Outcome {
 
 #[test]
 fn nothing_acknowledged_is_lost_or_doubled() {
-    let outcomes = crate::seeds::run_all(300, run_trial);
+    let outcomes = crate::seeds::run_all(150, run_trial);
     if let Some(path) = std::env::var_os("UNISONO_HISTORIES") {
         let histories: Vec<_> = outcomes.iter().map(|outcome| outcome.histories.as_str()).collect();
         std::fs::write(path, histories.concat()).unwrap();

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tokio::time::Instant;
 use unisono::testkit::NetworkRule;
 
 use super::errands::HurtKind;
@@ -105,7 +106,7 @@ impl World {
 
     async fn start_all(&mut self, order: &[usize]) {
         let network = self.cluster.network();
-        let _no_discovery = self.rng.percent(25).then(|| network.add(NetworkRule::no_broadcast()));
+        let no_discovery = self.rng.percent(25).then(|| network.add(NetworkRule::no_broadcast()));
         let mut side = Vec::new();
         if self.rng.percent(30) {
             side = self.pick_hosts(self.setup.nodes - 1);
@@ -122,6 +123,10 @@ impl World {
             assert!(gates.len() <= 1 || !self.setup.is_within_promise, "a majority role runs on {gates:?}");
         }
         self.log(format_args!("all have started"));
+        let has_moved = self.machines.iter().any(|machine| machine.ends_with('+'));
+        if !side.is_empty() || (no_discovery.is_some() && has_moved) {
+            self.reunions.push(Instant::now());
+        }
     }
 
     /// A node with no history answers alone: behind a firewall, or as the first after a stop of all. Then it joins

@@ -112,6 +112,8 @@ pub(super) struct World {
     pub(super) calls: JoinSet<Deposit>,
     errands: JoinSet<Errand>,
     hurts: Vec<Hurt>,
+    /// When nodes that had started without a way to each other got one.
+    pub(super) reunions: Vec<Instant>,
     /// The node whose disk was wiped. Its next start only joins, as the guide says.
     pub(super) empty_host: Option<usize>,
     /// The last number of a process or a deposit.
@@ -152,6 +154,7 @@ impl World {
             calls: JoinSet::new(),
             errands: JoinSet::new(),
             hurts: Vec::new(),
+            reunions: Vec::new(),
             empty_host: None,
             last_id: 0,
             clock: Arc::default(),
@@ -306,7 +309,7 @@ impl World {
             if !self.setup.is_within_promise || self.setup.has_wrong_clocks {
                 continue;
             }
-            errand.check_not_too_often(&runs, &self.hurts);
+            errand.check_not_too_often(&runs, &self.hurts, &self.reunions);
             if errand.kind == Kind::Posted && !runs.is_empty() {
                 let (_, posted) = reminder(&node, errand.id).call_within(Wish::Read, LONG).await.unwrap();
                 assert_eq!(posted, [errand.id], "a job has run without its save");
