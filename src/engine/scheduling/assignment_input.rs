@@ -180,6 +180,19 @@ impl RoleManager {
         since.is_some_and(|since| cx.now.instant.since(*since) >= cx.config.timing.membership.suspicion)
     }
 
+    /// How many of the live members outside the view are on their way into it.
+    fn count_newcomers(&self, cx: &Context, members: &Members, outside: &BTreeSet<ReplicaId>) -> usize {
+        let admitted = outside.iter().filter(|member| members.roster.is_admitted(**member));
+        admitted.filter(|member| !self.stays_apart(cx, **member)).count()
+    }
+
+    fn do_newcomers_make_majority(&self, in_view: usize, newcomers: usize, roster: usize) -> bool {
+        2 * in_view <= roster
+            && 2 * (in_view + newcomers) > roster
+            && !self.lacks_disk_quorum()
+            && !is_broken(Rule::NewcomersCostMajority)
+    }
+
     /// Builds the list of candidates from membership and from what the
     /// members declare. Returns whether a change concerns every role.
     fn update_candidates(&mut self, cx: &mut Context, members: &mut Members) -> bool {
@@ -220,12 +233,8 @@ impl RoleManager {
         self.take_disk_census(cx, members, &in_view);
         let roster = self.update_quorum_denominator(members, in_view.len());
         self.input.islanders.retain(|member, _| outside.contains(member));
-        let admitted = outside.iter().filter(|member| members.roster.is_admitted(**member));
-        let newcomers = admitted.filter(|member| !self.stays_apart(cx, **member)).count();
-        let has_majority_only_with_newcomers = 2 * in_view.len() <= roster
-            && 2 * (in_view.len() + newcomers) > roster
-            && !self.lacks_disk_quorum()
-            && !is_broken(Rule::NewcomersCostMajority);
+        let newcomers = self.count_newcomers(cx, members, &outside);
+        let has_majority_only_with_newcomers = self.do_newcomers_make_majority(in_view.len(), newcomers, roster);
         if in_view != self.input.in_view {
             self.absent_hosts.on_view_changed();
         }
