@@ -1,4 +1,4 @@
-//! A lone node with a `Majority` role, while a second node pulls its rows.
+//! A lone node with a `Majority` role, while a second node pulls its rows or arrives from another island.
 
 use unisono::table::Lww;
 use unisono::testkit::{Delay, NetworkRule};
