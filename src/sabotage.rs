@@ -544,6 +544,10 @@ rules! {
     ///
     /// Breaks rule 6 of `docs/jobs.md`.
     PostingNotRecognized = "posting-not-recognized", "patterns/entity/saved/saved_ref.rs";
+    /// A shard forgets expired calls as soon as it starts.
+    ///
+    /// Breaks rule 7 of `docs/jobs.md`.
+    NewShardForgetsCalls = "new-shard-forgets-calls", "patterns/entity/saved/terms.rs";
     /// The replay window moves before the tag of a datagram is checked.
     ///
     /// Breaks rule 1 of `docs/keyed-wire.md`.

@@ -62,7 +62,7 @@
 //! | a power cut of all nodes | the jobs of the last 10 ms, unless the queue [waits for the disk](QueueSpec::wait_for_disk) |
 //! | a [restore](crate::Cluster::restore) | all jobs of the backup, also those in outboxes; later jobs are removed |
 //! | the last nodes leave, and none is left to confirm | with `require_copy` or `Majority`, the attempts that had begun |
-//! | an entity or a queue is away for 25 s while a job passes between them | that job, if it was finished or cancelled by then |
+//! | a job passes from an entity to a queue, and one of them is away for 25 s longer than the other | that job, if it was finished or cancelled by then |
 //! | members change while its node crashes | a job with a key, also if it was finished or cancelled on the next node |
 //!
 //! In the repository, `docs/jobs.md` says how to operate a queue, and how the promise is kept.

@@ -17,7 +17,7 @@ use super::shares_snapshot::ReplicaShareSnapshot;
 use crate::time::{Timeline, WallTime};
 
 /// The row of a deleted entity stays this long. By then it has forgotten the calls with the default timeout.
-const DELETED_ROW_RETENTION: Duration = Duration::from_secs(26);
+pub(crate) const DELETED_ROW_RETENTION: Duration = Duration::from_secs(26);
 
 /// When a key is due in each of [`Lane::ALL`].
 pub(super) type LaneTimes = [Option<WallTime>; Lane::ALL.len()];

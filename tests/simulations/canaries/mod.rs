@@ -40,7 +40,7 @@ use crate::workloads::roles::{count_changed, lower_revision_came_later, role_rem
 use crate::workloads::saved::{newcomers, rules as saved, starts};
 use crate::workloads::scenarios::claim_given_up;
 use crate::workloads::successors::{claim_overtakes_a_row, host_dies_after_a_lost_row};
-use crate::workloads::{returning_disks, wrong_clocks};
+use crate::workloads::{SECOND, returning_disks, wrong_clocks};
 
 /// What runs while a rule is broken.
 #[derive(Clone, Copy)]
@@ -241,6 +241,11 @@ const CANARIES: &[Canary] = &[
     canary(
         Rule::PostingNotRecognized,
         Workload::Scenario(jobs::host_dies_before_it_hears_of_its_delivery),
+        "runs twice",
+    ),
+    canary(
+        Rule::NewShardForgetsCalls,
+        Workload::Scenario(|seed| jobs::all_stop_while_a_job_is_delivered(seed, 30 * SECOND)),
         "runs twice",
     ),
     canary(Rule::StartBeforeStopped, Workload::Scenario(fault_free::grow_without_faults), "instances of"),

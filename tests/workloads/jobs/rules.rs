@@ -109,27 +109,55 @@ pub(crate) fn job_runs_without_a_fault(seed: u64) -> Result<(), String> {
     })
 }
 
-/// The queue is on `third` here. It has finished the job when the successor of the entity delivers it again.
+/// The queue is on `third` here. The host of the entity dies before it hears that the queue has taken its job.
+async fn lose_host_during_delivery(cluster: &TestCluster, delay: Duration) {
+    forget_runs();
+    for name in ["host", "next"] {
+        cluster.start(name, |it| it.data_dir("/data").saved_entity::<Reminder>(reminder_spec())).await.unwrap();
+        cluster.settle().await.unwrap();
+    }
+    cluster.start("third", |builder| with_queue(builder.data_dir("/data"), queue_spec())).await.unwrap();
+    cluster.settle().await.unwrap();
+    let host = cluster.node("host");
+    // This opens the stream.
+    queue(&host).enqueue(&Work::new(2)).await.unwrap();
+    cluster.freeze("third");
+    reminder(&host, 1).call(Wish::Post(Work::new(1), delay)).await.unwrap();
+    cluster.advance(SECOND / 5).await;
+    cluster.unplug("host");
+    cluster.resume("third");
+}
+
+/// The queue has finished the job when the successor of the entity delivers it again.
 #[expect(clippy::unnecessary_wraps, reason = "the signature of a scenario")]
 pub(crate) fn host_dies_before_it_hears_of_its_delivery(seed: u64) -> Result<(), String> {
     TestCluster::run(seed, |cluster| async move {
-        forget_runs();
-        for name in ["host", "next"] {
-            cluster.start(name, |builder| builder.saved_entity::<Reminder>(reminder_spec())).await.unwrap();
-            cluster.settle().await.unwrap();
-        }
-        let third = cluster.start("third", |builder| with_queue(builder, queue_spec())).await.unwrap();
-        cluster.settle().await.unwrap();
-        let host = cluster.node("host");
-        // This opens the stream.
-        queue(&host).enqueue(&Work::new(2)).await.unwrap();
-        cluster.freeze("third");
-        reminder(&host, 1).call(Wish::Post(Work::new(1), Duration::ZERO)).await.unwrap();
-        cluster.advance(SECOND / 5).await;
-        cluster.unplug("host");
-        cluster.resume("third");
+        lose_host_during_delivery(&cluster, Duration::ZERO).await;
         assert!(holds_within(SECOND, || successes(1) == 1).await);
         cluster.advance(15 * SECOND).await;
+        assert_eq!(reminder(&cluster.node("third"), 1).call(Wish::Read).await.unwrap().1, [1]);
+        assert_eq!(runs(1).len(), 1, "it runs twice");
+    });
+    Ok(())
+}
+
+/// A job without a delay is finished before the stop.
+#[expect(clippy::unnecessary_wraps, reason = "the signature of a scenario")]
+pub(crate) fn all_stop_while_a_job_is_delivered(seed: u64, delay: Duration) -> Result<(), String> {
+    TestCluster::run(seed, |cluster| async move {
+        lose_host_during_delivery(&cluster, delay).await;
+        cluster.advance(SECOND / 5).await;
+        assert_eq!(successes(1), usize::from(delay.is_zero()));
+        cluster.unplug("next");
+        cluster.unplug("third");
+        cluster.advance(LONG).await;
+        // The queue gives up its wait for the other disks, so it is the first that works.
+        let third = cluster.restart("third").await.unwrap();
+        cluster.advance(15 * SECOND).await;
+        for name in ["host", "next"] {
+            cluster.restart(name).await.unwrap();
+        }
+        cluster.advance(LONG).await;
         assert_eq!(reminder(&third, 1).call(Wish::Read).await.unwrap().1, [1]);
         assert_eq!(runs(1).len(), 1, "it runs twice");
     });

@@ -74,13 +74,19 @@ impl CallLog {
         wire::decode(bytes).unwrap_or_else(|_| Self { callers: BTreeMap::new(), forgotten_until: now })
     }
 
-    /// Forgets what has expired, and then the oldest until the rest fits.
-    pub(super) fn encode_within(&mut self, room: usize, now: Stamp) -> Bytes {
+    pub(super) fn forget_expired(&mut self, now: Stamp) {
         while let Some(caller) = self.callers.iter().find(|(_, calls)| calls.is_expired(now)).map(|(caller, _)| *caller)
         {
             self.forget_caller(caller);
         }
-        while wire::encoded_len(self) > room && self.shrink() {}
+    }
+
+    /// If it does not fit, it forgets what has expired, and then the oldest.
+    pub(super) fn encode_within(&mut self, room: usize, now: Stamp) -> Bytes {
+        if wire::encoded_len(self) > room {
+            self.forget_expired(now);
+            while wire::encoded_len(self) > room && self.shrink() {}
+        }
         wire::encode(self).into()
     }
 
@@ -186,12 +192,22 @@ mod tests {
         let mut log = CallLog::default();
         log.record(&call(1, 7, 7, 100), Some(&Bytes::new()));
         assert!(!log.is_expired(at(125)) && log.is_expired(at(126)));
+        log.forget_expired(at(200));
         let log = saved(log, ROOM, 200);
         assert!(log.callers.is_empty());
         assert_eq!(log.recall(&call(1, 7, 7, 100), at(101)), Recall::Forgotten, "on a host whose clock is behind");
         assert_eq!(CallLog::default().recall(&call(1, 7, 7, 100), at(200)), Recall::Forgotten, "after a deletion");
         assert_eq!(log.recall(&call(1, 8, 8, 200), at(200)), Recall::New);
         assert_eq!(log.recall(&call(1, 8, 8, 50), at(50)), Recall::New, "a backup from the future refuses nothing");
+    }
+
+    #[test]
+    fn a_full_log_forgets_expired_calls_first() {
+        let mut log = CallLog::default();
+        let reply = Bytes::from_static(&[7; 100]);
+        log.record(&call(1, 0, 0, 100), Some(&reply));
+        log.record(&call(2, 0, 0, 200), Some(&reply));
+        assert_eq!(saved(log, 200, 200).recall(&call(2, 0, 0, 200), at(200)), Recall::Answered(reply));
     }
 
     #[test]

@@ -147,10 +147,12 @@ impl<'a> ShardLane<'a> {
         has_rival(&self.shard.context().cluster().status(), self.shard.context().role())
     }
 
-    /// A member that is Down may bring a version that only the row of a deleted entity can rule out.
+    /// A member that is Down may bring a version that only the row of a deleted entity can rule out. The row also
+    /// has the log of calls.
     fn may_remove_rows(&self) -> bool {
         let status = self.shard.context().cluster().status();
-        status.members.iter().all(|member| member.liveness != Liveness::Down)
+        let is_any_down = status.members.iter().any(|member| member.liveness == Liveness::Down);
+        (self.shard.may_forget_calls() && !is_any_down)
             || self.shard.saved.states.lane_len(Lane::Removal) > MAX_WAITING_REMOVALS
     }
 }

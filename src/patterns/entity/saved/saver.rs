@@ -191,6 +191,9 @@ impl Saver {
         let saved = &self.shard.saved;
         let mut draft = self.draft();
         let content = draft.content_of(generation).ok_or(SaveFailure::Replaced)?;
+        if self.shard.may_forget_calls() {
+            content.calls.forget_expired(now);
+        }
         content.seal(takeover, writer, now);
         content.rows =
             saved.states.replace(&self.key, &content.rows, &content.version)?.ok_or(SaveFailure::Replaced)?;

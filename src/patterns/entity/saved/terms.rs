@@ -1,7 +1,7 @@
 //! [`SavedShard`]: a shard takes calls only within a term, which begins when the witnesses grant a takeover.
 
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use tokio::sync::Notify;
@@ -16,6 +16,7 @@ use crate::patterns::entity::shard::RunningShard;
 use crate::roles::{FencingToken, PartitionPolicy};
 use crate::sabotage::{Rule, is_broken};
 use crate::sync::IgnorePoison as _;
+use crate::typed::agenda_index::DELETED_ROW_RETENTION;
 use crate::typed::saved::Mandate;
 
 /// How long a save may still take after its shard was asked to end.
@@ -35,6 +36,7 @@ pub(super) struct SavedShard {
     takeover: Mutex<Option<Mandate>>,
     /// The members that granted the last takeover or copy, and when they were asked.
     last_grant: Mutex<Option<(MemberSetId, Instant)>>,
+    first_term_began: OnceLock<Instant>,
     term_ended: Notify,
 }
 
@@ -54,6 +56,7 @@ impl SavedShard {
             quorum,
             takeover: Mutex::new(None),
             last_grant: Mutex::default(),
+            first_term_began: OnceLock::new(),
             term_ended: Notify::new(),
         }
     }
@@ -108,6 +111,13 @@ impl SavedShard {
         granted_by == members && (asked.elapsed() < MAX_GRANT_AGE || is_broken(Rule::OldGrantCounts))
     }
 
+    /// Whether calls that have expired may be forgotten. After a stop of all, an outbox repeats its call however long
+    /// the stop has taken.
+    pub(super) fn may_forget_calls(&self) -> bool {
+        let has_run_long_enough = |began: &Instant| began.elapsed() >= DELETED_ROW_RETENTION;
+        self.first_term_began.get().is_some_and(has_run_long_enough) || is_broken(Rule::NewShardForgetsCalls)
+    }
+
     /// Waits until a quorum holds all writes of this node. Ends the term if a witness knows a higher token.
     pub(super) async fn ask_for_copy(&self, writer: Mandate) -> Option<Verdict> {
         let (stamp, replica) = writer.token;
@@ -137,6 +147,7 @@ impl SavedShard {
         let Some(verdict) = self.ask(token, WitnessGoal::Takeover).await else { return };
         if let Verdict::Granted(members) = verdict {
             *self.takeover.lock().ignore_poison() = Some(Mandate { token: (token.stamp, token.replica), members });
+            self.first_term_began.get_or_init(Instant::now);
             self.running.inbox.resume();
             while self.takeover().is_some() {
                 self.term_ended.notified().await;
