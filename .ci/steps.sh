@@ -7,6 +7,17 @@ export CARGO_INCREMENTAL=0
 
 step_times=$(mktemp)
 
+# Each takes a minute or more, and only .ci/long runs it. All are in the suites `simulations` and `operations`.
+# shellcheck disable=SC2034 # the scripts use it
+slow_tests=(
+    backup::a_million_rows_reach_the_other_member
+    canaries::each_invariant_can_fail
+    scenarios::islands_that_lived_apart_for_a_day
+    schedule::variants::the_rules_hold_on_the_second_thousand_seeds
+    soak::nothing_grows_in_thirty_days
+    upstream_bugs::thresholds::writes_reach_all_nodes_around_the_relay_threshold
+)
+
 # `run STEP...` runs steps one after the other.
 run() {
     local step began processor usage=$step_times.$BASHPID
