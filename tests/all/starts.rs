@@ -13,7 +13,7 @@ macro_rules! scenarios {
     ($($test:ident: $scenario:path,)+) => {$(
         #[test]
         fn $test() {
-            for seed in sample(0..6) {
+            for seed in sample(0..8) {
                 assert_eq!($scenario(seed), Ok(()));
             }
         }
