@@ -62,6 +62,7 @@
 //!   members disagree.
 //! - **Small changes are not published**: a part must change by about a quarter.
 //! - **A new node has the score 0**, so it comes first.
+//! - **A node that is stalled or leaving comes last**, whatever its score. It gets work only if all nodes are.
 
 #[cfg(doc)]
 use crate::{

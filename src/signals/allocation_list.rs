@@ -1,6 +1,7 @@
 //! Which node should get work: the members in the order of their load, and a random choice that does not send all work
 //! to the same node.
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::net::SocketAddr;
 use std::ops::Deref;
@@ -28,6 +29,10 @@ pub struct NodeLoad {
     /// The parts of the score, by name: the signals of the application, `cpu` and `memory`, and last `roles`, if
     /// it hosts any.
     pub parts: Arc<[Part]>,
+    /// Whether it is [stalled](crate::Member::stalled) or [leaving](crate::Member::leaving). It then comes last,
+    /// whatever its score.
+    #[serde(default)]
+    pub unavailable: bool,
 }
 
 impl NodeLoad {
@@ -41,7 +46,12 @@ impl NodeLoad {
             parts.push(Part::roles(roles));
         }
         let score = if unclear { f64::MAX } else { total_load_score(&parts) };
-        Self { node, replica, address, score, parts: parts.into() }
+        Self { node, replica, address, score, parts: parts.into(), unavailable: false }
+    }
+
+    /// The lesser one gets work first.
+    fn compare_busy(&self, other: &Self) -> Ordering {
+        self.unavailable.cmp(&other.unavailable).then(self.score.total_cmp(&other.score))
     }
 
     /// The part with this name.
@@ -53,7 +63,7 @@ impl NodeLoad {
 impl fmt::Display for NodeLoad {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", Escaped(&self.node), format_load_score(self.score))?;
-        if !self.parts.is_empty() {
+        if !self.parts.is_empty() || self.unavailable {
             write!(f, " ({})", Escaped(format_load_components(self)))?;
         }
         Ok(())
@@ -74,7 +84,7 @@ impl AllocationList {
     pub fn new(members: impl IntoIterator<Item = NodeLoad>) -> Self {
         let mut members: Vec<NodeLoad> = members.into_iter().collect();
         members.sort_by(|one, other| {
-            one.score.total_cmp(&other.score).then_with(|| (&one.node, one.replica).cmp(&(&other.node, other.replica)))
+            one.compare_busy(other).then_with(|| (&one.node, one.replica).cmp(&(&other.node, other.replica)))
         });
         Self(members.into())
     }
@@ -91,7 +101,9 @@ impl AllocationList {
     /// next to one of 0. Two choices only compare which member is busier.
     #[doc(alias = "power_of_two_choices")]
     pub fn spread(&self, draw: u64) -> Option<&NodeLoad> {
-        let count = self.len() as u64;
+        // One unavailable member takes the last place, which gets nothing. Further ones are not drawn.
+        let available = self.partition_point(|load| !load.unavailable);
+        let count = if available == 0 { self.len() } else { self.len().min(available + 1) } as u64;
         if count < 2 {
             return self.first();
         }
@@ -102,7 +114,7 @@ impl AllocationList {
         let [first, second] =
             [first, second].map(|index| usize::try_from(index).ok().and_then(|index| self.get(index)));
         let (first, second) = (first?, second?);
-        Some(if second.score < first.score { second } else { first })
+        Some(if second.compare_busy(first).is_lt() { second } else { first })
     }
 }
 
@@ -152,7 +164,11 @@ fn format_load_score(score: f64) -> String {
 }
 
 fn format_load_components(load: &NodeLoad) -> String {
-    load.parts.iter().map(Part::to_string).collect::<Vec<_>>().join(", ")
+    let mut components: Vec<_> = load.parts.iter().map(Part::to_string).collect();
+    if load.unavailable {
+        components.push("stalled or leaving".to_owned());
+    }
+    components.join(", ")
 }
 
 #[cfg(test)]
@@ -238,6 +254,25 @@ moe    0000000000000003    unclear
             taken[index] += 1;
         }
         assert_eq!(taken, [14, 12, 10, 8, 6, 4, 2, 0]);
+    }
+
+    #[test]
+    fn unavailable_members_get_work_only_if_all_are() {
+        let unavailable = |node, replica| NodeLoad { unavailable: true, ..load(node, replica, None, 0) };
+        let idle = [unavailable("a", 1), unavailable("b", 2)];
+        let list = AllocationList::new(idle.iter().cloned().chain([load("c", 3, None, 1), load("d", 4, None, 2)]));
+        assert_eq!(names(&list), ["c", "d", "a", "b"]);
+        assert_eq!(list[2].to_string(), "a 0.00 (stalled or leaving)");
+        let mut taken = Vec::new();
+        for first in 0..3_u64 {
+            for second in 0..2_u64 {
+                let draw = ((first << 32).div_ceil(3) << 32) + (second << 31);
+                taken.push(list.spread(draw).unwrap().node.as_str());
+            }
+        }
+        taken.sort_unstable();
+        assert_eq!(taken, ["c", "c", "c", "c", "d", "d"]);
+        assert_eq!(AllocationList::new(idle).spread(u64::MAX).unwrap().node.as_str(), "b");
     }
 
     #[test]

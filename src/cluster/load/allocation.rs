@@ -85,6 +85,7 @@ fn rank_by_load(status: &Status, store: &Store, table: &TableName) -> Allocation
     let members = status.members.iter().filter(|member| member.in_view);
     AllocationList::new(members.map(|member| {
         let roles = roles.get(&member.replica).copied().unwrap_or_default();
-        NodeLoad::new(member.node.clone(), member.replica, member.address, row_of(member.replica), roles)
+        let load = NodeLoad::new(member.node.clone(), member.replica, member.address, row_of(member.replica), roles);
+        NodeLoad { unavailable: member.stalled || member.leaving, ..load }
     }))
 }

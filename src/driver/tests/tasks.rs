@@ -282,6 +282,7 @@ async fn a_panic_of_the_engine_ends_all_waits_and_dumps_the_event_log() {
         liveness: crate::engine::Liveness::Alive,
         in_view: true,
         stalled: false,
+        leaving: false,
         since: Default::default(),
     });
     node.push_outputs([Output::Status(Arc::new(crowded))]);

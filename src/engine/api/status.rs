@@ -60,6 +60,9 @@ pub struct Member {
     /// [`Config::stall_timeout`](crate::Config::stall_timeout).
     #[serde(default)]
     pub stalled: bool,
+    /// Whether it has begun to leave. It stays in the view until its roles have ended.
+    #[serde(default)]
+    pub leaving: bool,
     /// When its address, liveness, view membership or stall last changed. This is the clock of this node, which
     /// continues from the time of its host at the start.
     #[serde(default, rename = "since_ms")]

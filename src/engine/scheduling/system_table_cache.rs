@@ -297,6 +297,10 @@ impl SystemTableCache {
         self.decoded.members.get(&member).is_some_and(|info| info.stalled)
     }
 
+    pub(in crate::engine) fn is_member_leaving(&self, member: ReplicaId) -> bool {
+        self.decoded.members.get(&member).is_some_and(|info| info.is_leaving)
+    }
+
     /// The rows of the table of roles.
     pub(in crate::engine) fn role_rows(&self) -> &RoleSpecRows {
         &self.decoded.roles

@@ -225,3 +225,30 @@ fn spreading_leaves_out_the_busiest_and_is_the_same_for_a_seed() {
     }
     assert_eq!(given(), first);
 }
+
+#[test]
+fn nodes_that_leave_get_no_work_while_their_roles_end() {
+    TestCluster::run(1, |cluster| async move {
+        let with_slow_role = |builder: unisono::Builder| {
+            let gate = |context: unisono::RoleContext| async move {
+                context.stopped().await;
+                tokio::time::sleep(Duration::from_secs(8)).await;
+                Ok(())
+            };
+            builder.role_kind("gate", gate).role(unisono::RoleSpec::new("gate").count(3))
+        };
+        let nodes = cluster.start_all(["larry", "gary", "mary"], with_slow_role).await.unwrap();
+        cluster.settle().await.unwrap();
+        queue(&nodes[2], 50.0);
+        cluster.advance(PROPAGATION_DELAY).await;
+        assert_eq!(names(&nodes[2].allocation_list()), ["gary", "larry", "mary"]);
+        for node in nodes[..2].iter().cloned() {
+            tokio::spawn(async move { node.leave().await });
+        }
+        cluster.advance(Duration::from_secs(1)).await;
+        assert_eq!(names(&nodes[2].allocation_list()), ["mary", "gary", "larry"]);
+        for _ in 0..100 {
+            assert_eq!(nodes[2].allocate_spread().unwrap().node.as_str(), "mary");
+        }
+    });
+}

@@ -16,6 +16,8 @@ fn new_roles_avoid_a_stalled_node(balance: Balance) {
     let (release, released) = std::sync::mpsc::channel::<()>();
     gary.runtime.spawn(async move { released.recv() });
     until(&|status| status.members.iter().any(|member| member.node.as_str() == "gary" && member.stalled));
+    assert_eq!(larry.cluster.allocate().unwrap().node.as_str(), "larry");
+    assert!(larry.cluster.allocation_list().last().unwrap().unavailable);
 
     let add = |spec: RoleSpec| larry.runtime.block_on(larry.cluster.add_role(spec.kind("gate"))).unwrap();
     for number in 0..6 {

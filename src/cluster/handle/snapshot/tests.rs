@@ -14,6 +14,7 @@ fn member(name: &str, replica: u64, liveness: Liveness) -> Member {
         liveness,
         in_view: liveness != Liveness::Down,
         stalled: false,
+        leaving: false,
         since: Default::default(),
     }
 }
