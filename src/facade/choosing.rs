@@ -14,6 +14,7 @@
 //! | [plain entity] | a task for each key | one for each key | open calls, [answered updates] | one side's updates |
 //! | [topic] | live messages | at most once; losses are reported | unsent messages | messages between the sides |
 //! | [presence] | who is online | an entry ends with its node | that node's entries | each side sees only its own |
+//! | [load signals] | find an idle node | loads are seconds old | it is named until Down | each side picks its nodes |
 //! | [timer] | scheduled work | the newest slot runs | a slot may run twice | slots run on each side |
 //!
 //! *Unsent* means that it had reached no other node. An *open call* fails, and may have been carried out.
@@ -22,8 +23,11 @@
 //!
 //! - **Table or entity?** Begin with a table: any node reads and writes it without a call, and a [`Counter`] or a
 //!   [`Set`] merges concurrent writes. Take a saved entity if the calls for one key must take turns, as for a cart.
-//! - **Role, server or entity?** A role is a task that you name in advance, such as a consumer of a queue. A server
-//!   adds the loop over calls, and a table for its state. Entities are for many keys that come and go.
+//! - **Role, server or entity?** A role is a task that you name in advance, such as a consumer of a queue. A
+//!   [`DistrServer`](crate::DistrServer) adds the loop over calls, and a table for its state. Entities are for many
+//!   keys that come and go.
+//! - **Job or `allocate`?** A job runs where its id hashes to, and is retried. For a session that should go
+//!   to an idle node, ask [`allocate_spread`](crate::Cluster::allocate_spread), and send it there yourself.
 //! - **Topic or table?** A topic has no history. If a late reader needs the data, write it to a table and
 //!   [watch](crate::Table::watch) that. A chat room uses a topic for new lines, and a presence for its users.
 //! - **Presence or a row with a ttl?** An entry ends with its guard or its node, and needs no renewal. A row outlives
@@ -44,6 +48,7 @@
 //! [topic]: crate::topic
 //! [presence]: crate::presence
 //! [timer]: crate::timer
+//! [load signals]: crate::load
 //! [answered updates]: crate::entity#what-state-in-a-table-risks
 //! [`Lww`]: crate::Lww
 //! [`Counter`]: crate::Counter
