@@ -331,6 +331,14 @@ rules! {
     ///
     /// Breaks rule 3 of `docs/saved-entities.md`.
     TakeoverWithoutFetch = "takeover-without-fetch", "engine/witnesses/round.rs";
+    /// A pull from before the answer of a witness counts for a takeover.
+    ///
+    /// Breaks rule 3 of `docs/saved-entities.md`.
+    EarlierPullCounts = "earlier-pull-counts", "engine/witnesses/round.rs";
+    /// A takeover is granted although no witness holds the versions that this node holds.
+    ///
+    /// Breaks rule 19 of `docs/saved-entities.md`.
+    TakeoverWithoutCopy = "takeover-without-copy", "engine/witnesses/round.rs";
     /// A witness says what it holds before it has the token of the successor.
     ///
     /// Breaks rule 4 of `docs/saved-entities.md`.

@@ -12,7 +12,9 @@
 //! it carries, so a partial transfer is harmless.
 
 use crate::crdt::CausalContext;
+use crate::id::ReplicaId;
 use crate::store::{MAX_KEY, MAX_VALUE, RepairSnapshot, Row, TombstoneGcGuard};
+use crate::time::Instant;
 use crate::wire::MAX_FRAME_BYTES;
 
 /// How many frames of rows are in flight at once: enough to keep a stream busy, few enough to bound the queue.
@@ -92,6 +94,10 @@ impl RepairResponder {
 /// The requester's side of a repair session.
 #[derive(Debug, Default)]
 pub struct RepairRequester {
+    /// The snapshot of the responder is from after this time.
+    pub requested_at: Instant,
+    /// The responder may leave out their writes, since they push these themselves.
+    pub pushing_authors: Vec<ReplicaId>,
     /// Set if buckets are compared instead of contexts. It keeps tombstones: one that was collected before the session
     /// ends could not keep out the row that it removed.
     pub bucket_repair_guard: Option<TombstoneGcGuard>,

@@ -25,6 +25,14 @@ pub(in crate::engine) struct PeerSyncState {
     newest_digest_sent_at: Option<Instant>,
     /// The last answer, and when its question was sent.
     pub(in crate::engine) last_answer: Option<(Instant, DigestMessage)>,
+    pub(in crate::engine) last_pull: Option<CompletePull>,
+}
+
+/// This node knows all writes that the peer knew at the time of the request, except those of some authors.
+#[derive(Debug)]
+pub(in crate::engine) struct CompletePull {
+    pub(in crate::engine) requested_at: Instant,
+    pub(in crate::engine) left_out: Vec<ReplicaId>,
 }
 
 /// All nodes that ever sent a digest. A node is dropped when it is evicted from the roster.
@@ -81,6 +89,12 @@ impl PeerSyncStates {
             if peer.last_answer.as_ref().is_none_or(|(before, _)| asked >= *before) {
                 peer.last_answer = Some((asked, digest));
             }
+        }
+    }
+
+    pub(super) fn record_pull(&mut self, from: ReplicaId, pull: CompletePull) {
+        if let Some(peer) = self.known.get_mut(&from) {
+            peer.last_pull = Some(pull);
         }
     }
 

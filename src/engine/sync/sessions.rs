@@ -15,6 +15,7 @@ use crate::engine::protocol::message::{
 use crate::engine::scheduling::RoleManager;
 use crate::engine::sync::Replication;
 use crate::engine::sync::eager_rows::EAGER_ROW_MERGE_BATCH;
+use crate::engine::sync::peers::CompletePull;
 use crate::engine::timers::EngineTimer;
 use crate::engine::transport::stream_table::{PullRequest, StreamPhase, StreamTable};
 use crate::engine::{Event, StreamId};
@@ -318,14 +319,20 @@ impl Replication {
             PullRequesterState::Context(net.cx.store.context())
         };
         let restless = state.has_changing_difference;
-        state.phase =
-            StreamPhase::Pulling(RepairRequester { bucket_repair_guard: buckets, ..RepairRequester::default() });
+        let pushing_authors = if restless { self.actively_pushing_authors(net.cx, net.streams) } else { Vec::new() };
+        let Some(state) = net.streams.open.get_mut(&stream) else { return };
+        state.phase = StreamPhase::Pulling(RepairRequester {
+            requested_at: net.cx.now.instant,
+            pushing_authors: pushing_authors.clone(),
+            bucket_repair_guard: buckets,
+            ..RepairRequester::default()
+        });
         let pull = StreamMessage::Pull {
             roster: theirs.filter(|theirs| *theirs != knows).map(|_| net.members.roster.clone()),
             members: tells_members.then(|| net.members.records_to_share()),
             roster_fingerprint: knows,
             have: Box::new(have),
-            pushing_authors: if restless { self.actively_pushing_authors(net.cx, net.streams) } else { Vec::new() },
+            pushing_authors,
         };
         net.cx.transmit_frames(stream, pull.into_frames(encode_message_frame));
     }
@@ -351,6 +358,10 @@ impl Replication {
             }
             if pull.bucket_repair_guard.is_none() {
                 cx.store.join_context(context);
+                self.peers.record_pull(
+                    peer,
+                    CompletePull { requested_at: pull.requested_at, left_out: pull.pushing_authors },
+                );
             } else if pull.new_rows + pull.resurrected == 0 {
                 self.needs_bucket_repair.remove(&peer);
             } else {

@@ -14,8 +14,9 @@
 //! promise to refuse lower tokens, and it is made before the witness says what it holds. No other state is needed.
 //!
 //! - A **copy** needs a [`Quorum`] of answers.
-//! - A **takeover** needs the answers of all witnesses of the view. This node must then hold their own writes, and the
-//!   same writes of all other authors as each of them.
+//! - A **takeover** needs the answers of all witnesses of the view. This node must then hold their own writes, and
+//!   what they hold of authors outside the view: the hashes are equal, or a pull from after the answer is complete.
+//!   A quorum of them must have equal hashes.
 //! - A **fetch** is a takeover without a term and without a quorum. It serves the start of any role after a crash.
 //!
 //! A process that has just started may have lost the promises and copies of its predecessor. So it confirms no copy
@@ -41,6 +42,7 @@ use crate::engine::protocol::message::DatagramMessage;
 use crate::engine::protocol::witness::{WitnessAnswer, WitnessQuery};
 use crate::engine::scheduling::RoleManager;
 use crate::engine::sync::Replication;
+use crate::engine::sync::peers::PeerSyncStates;
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Quorum, Reply, RequestId, Term, Verdict, WitnessGoal};
 use crate::id::ReplicaId;
@@ -142,7 +144,7 @@ impl Witnesses {
                 net.cx.reply_to_command(request, Reply::Verdict(Verdict::Superseded));
             }
         }
-        round.record(*answer);
+        round.record(net.cx.now.instant, &answer);
     }
 
     /// Answers, asks and decides what is due. Returns whether the other parts have new work.
@@ -170,7 +172,7 @@ impl Witnesses {
             has_takeover && !is_broken(Rule::TakeoverBeforeIslandsCompared) && replication.compare_with_islands(net);
         let awaits_context = has_takeover && self.past_context.poll(net.cx);
         let awaits_disks = self.awaited_addresses.poll(net, roles) || awaits_list || awaits_islands || awaits_context;
-        let has_fetched = self.decide_rounds(net.cx, roles, awaits_disks);
+        let has_fetched = self.decide_rounds(net.cx, roles, &replication.peers, awaits_disks);
         let lacks_listing = self.held.has_query_for_report() && self.listing.poll(net.cx);
         let readiness = Readiness { has_caught_up: self.has_caught_up, awaits_disks, lacks_listing };
         self.held.answer(net, roles, replication, readiness);
@@ -216,14 +218,20 @@ impl Witnesses {
     }
 
     /// Ends the rounds that have a verdict. Returns whether one was a takeover or a fetch.
-    fn decide_rounds(&mut self, cx: &mut Context, roles: &mut RoleManager, awaits_disks: bool) -> bool {
+    fn decide_rounds(
+        &mut self,
+        cx: &mut Context,
+        roles: &mut RoleManager,
+        peers: &PeerSyncStates,
+        awaits_disks: bool,
+    ) -> bool {
         let mut has_fetched = false;
         let awaits_list = roles.disks.is_waiting();
         self.rounds.retain_mut(|round| {
             if (awaits_disks && round.is_takeover()) || round.awaits_listed_disks(roles) {
                 return true;
             }
-            let Some(verdict) = round.verdict(cx, roles) else { return true };
+            let Some(verdict) = round.verdict(cx, roles, peers) else { return true };
             has_fetched |= !round.is_copy();
             round.reply_to_superseded(cx, roles);
             if round.is_takeover() {

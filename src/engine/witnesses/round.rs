@@ -11,6 +11,7 @@ use crate::engine::protocol::message::DatagramMessage;
 use crate::engine::protocol::witness::{AbsentWrites, QueryId, WitnessAnswer, WitnessQuery};
 use crate::engine::scheduling::RoleManager;
 use crate::engine::sync::Replication;
+use crate::engine::sync::peers::PeerSyncStates;
 use crate::engine::{Quorum, Reply, RequestId, Term, Verdict, WitnessGoal};
 use crate::id::ReplicaId;
 use crate::replication::RepairKind;
@@ -42,8 +43,17 @@ pub(super) struct Round {
     term_bytes: usize,
     /// The request of each term, until it is answered or cancelled.
     requests: Vec<Option<RequestId>>,
-    answers: BTreeMap<ReplicaId, WitnessAnswer>,
+    answers: BTreeMap<ReplicaId, ReceivedAnswer>,
     asks: u32,
+}
+
+#[derive(Debug)]
+struct ReceivedAnswer {
+    /// The number of the witness's own writes.
+    writes: u64,
+    absent: Option<AbsentWrites>,
+    /// When the witness first answered with its present view.
+    received_at: Instant,
 }
 
 impl Round {
@@ -131,28 +141,40 @@ impl Round {
     }
 
     /// The promise came with the first answer, so the writes after that are not awaited.
-    pub(super) fn record(&mut self, mut answer: WitnessAnswer) {
-        if let Some(first) = self.answers.get(&answer.id.witness) {
-            answer.writes = answer.writes.min(first.writes);
+    pub(super) fn record(&mut self, now: Instant, answer: &WitnessAnswer) {
+        let mut received = ReceivedAnswer { writes: answer.writes, absent: answer.absent, received_at: now };
+        if let Some(earlier) = self.answers.get(&answer.id.witness) {
+            received.writes = received.writes.min(earlier.writes);
+            if earlier.absent.map(|absent| absent.view) == answer.absent.map(|absent| absent.view) {
+                received.received_at = earlier.received_at;
+            }
         }
-        self.answers.insert(answer.id.witness, answer);
+        self.answers.insert(answer.id.witness, received);
     }
 
-    pub(super) fn verdict(&self, cx: &Context, roles: &RoleManager) -> Option<Verdict> {
+    pub(super) fn verdict(&self, cx: &Context, roles: &RoleManager, peers: &PeerSyncStates) -> Option<Verdict> {
         let sets = roles.assignment_input().member_sets;
         let Purpose::Terms(goal, quorum) = self.purpose else {
-            return self.has_fetched(cx, roles).then_some(Verdict::Granted(sets.view));
+            return self.has_fetched(cx, roles, peers).then_some(Verdict::Granted(sets.view));
         };
         let members = sets.of(quorum);
         let is_granted = match goal {
             WitnessGoal::Copy(asked) if asked != members => return Some(Verdict::MembersChanged(members)),
-            WitnessGoal::Copy(_) => self.has_quorum(roles, quorum) || is_broken(Rule::AnswerBeforeCopy),
-            WitnessGoal::Takeover => self.has_quorum(roles, quorum) && self.has_fetched(cx, roles),
+            WitnessGoal::Copy(_) => self.has_quorum(roles, quorum, |_| true) || is_broken(Rule::AnswerBeforeCopy),
+            WitnessGoal::Takeover => {
+                self.has_fetched(cx, roles, peers) && self.has_copied_absent_writes(cx, roles, quorum)
+            }
         };
         is_granted.then_some(Verdict::Granted(members))
     }
 
-    fn has_quorum(&self, roles: &RoleManager, quorum: Quorum) -> bool {
+    /// A read shows the last version of the previous host without a save, so a quorum must hold that version too.
+    fn has_copied_absent_writes(&self, cx: &Context, roles: &RoleManager, quorum: Quorum) -> bool {
+        let ours = absent_writes(cx, roles);
+        self.has_quorum(roles, quorum, |answer| answer.absent == Some(ours) || is_broken(Rule::TakeoverWithoutCopy))
+    }
+
+    fn has_quorum(&self, roles: &RoleManager, quorum: Quorum, counts: impl Fn(&ReceivedAnswer) -> bool) -> bool {
         let input = roles.assignment_input();
         let needed = match quorum {
             Quorum::OneUnlessAlone => usize::from(input.in_view.len() > 1),
@@ -160,22 +182,36 @@ impl Round {
             Quorum::Majority => input.roster_size / 2,
             Quorum::MajorityAndOne => (input.roster_size / 2).max(1),
         };
-        self.answers.keys().filter(|member| is_witness(roles, **member)).count() >= needed
+        self.answers.iter().filter(|(member, answer)| is_witness(roles, **member) && counts(answer)).count() >= needed
     }
 
-    fn has_fetched(&self, cx: &Context, roles: &RoleManager) -> bool {
+    fn has_fetched(&self, cx: &Context, roles: &RoleManager, peers: &PeerSyncStates) -> bool {
         if !other_witnesses(cx, roles).all(|witness| self.answers.contains_key(&witness)) {
             return false;
         }
         let ours = absent_writes(cx, roles);
-        other_witnesses(cx, roles).all(|witness| self.holds_writes_of(cx, witness, ours))
+        other_witnesses(cx, roles).all(|witness| self.holds_writes_of(cx, roles, peers, witness, ours))
     }
 
-    /// Whether this node holds all that a witness held when it answered.
-    fn holds_writes_of(&self, cx: &Context, witness: ReplicaId, ours: AbsentWrites) -> bool {
+    /// Whether this node holds all that a witness held when it answered. A hash cannot tell less from more, so it takes
+    /// a pull to go on beside a witness that holds less.
+    fn holds_writes_of(
+        &self,
+        cx: &Context,
+        roles: &RoleManager,
+        peers: &PeerSyncStates,
+        witness: ReplicaId,
+        ours: AbsentWrites,
+    ) -> bool {
         let Some(answer) = self.answers.get(&witness) else { return false };
-        (answer.absent == Some(ours) && cx.store.base_of(witness) >= answer.writes)
-            || is_broken(Rule::TakeoverWithoutFetch)
+        let last_pull = peers.get(witness).and_then(|peer| peer.last_pull.as_ref());
+        let has_pulled = last_pull.is_some_and(|pull| {
+            let is_after_answer = pull.requested_at > answer.received_at || is_broken(Rule::EarlierPullCounts);
+            is_after_answer && pull.left_out.iter().all(|author| roles.is_in_view(*author))
+        });
+        let holds_absent_writes =
+            answer.absent.is_some_and(|theirs| theirs.view == ours.view && (theirs.hash == ours.hash || has_pulled));
+        (holds_absent_writes && cx.store.base_of(witness) >= answer.writes) || is_broken(Rule::TakeoverWithoutFetch)
     }
 
     /// Asks the witnesses whose answer is missing, and pulls from those that hold more.
@@ -193,8 +229,12 @@ impl Round {
         let only = quickest.filter(|it| self.is_copy() && needs_one && !self.was_asked() && witnesses.contains(it));
         for &witness in &witnesses {
             if let Some(answer) = self.answers.get(&witness) {
-                let Some(ours) = absent.filter(|ours| !self.holds_writes_of(net.cx, witness, *ours)) else { continue };
-                if answer.absent.is_some_and(|theirs| theirs.view == ours.view) {
+                let Some(ours) = absent else { continue };
+                let holds_writes = self.holds_writes_of(net.cx, roles, &replication.peers, witness, ours);
+                if holds_writes && (answer.absent == absent || !self.is_takeover()) {
+                    continue;
+                }
+                if !holds_writes && answer.absent.is_some_and(|theirs| theirs.view == ours.view) {
                     replication.pull_from(net, witness, RepairKind::Rows);
                 }
             } else if only.is_some_and(|only| only != witness) {

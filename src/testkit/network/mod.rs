@@ -296,6 +296,17 @@ impl Network {
         }
         copy
     }
+
+    /// How long a frame takes after the earlier ones of its stream have arrived.
+    pub(super) fn transfer_time(&self, link: DirectedLink, bytes: usize) -> Duration {
+        let mut time = Duration::ZERO;
+        for rule in self.lock().matching(link.from, link.to) {
+            if let NetworkEffect::SlowStreams { bytes_per_second } = rule.effect {
+                time += Duration::from_secs_f64(bytes as f64 / bytes_per_second as f64);
+            }
+        }
+        time
+    }
 }
 
 impl ActiveNetworkRules {

@@ -43,6 +43,7 @@ pub(super) enum NetworkEffect {
     Rejection,
     NoBroadcast,
     Slow { bytes_per_second: u64, queue: usize },
+    SlowStreams { bytes_per_second: u64 },
     NoDatagrams,
     NoStreams,
     StreamsRefused,
@@ -158,6 +159,11 @@ impl NetworkRule {
     #[doc(alias = "bandwidth_limit")]
     pub fn slow(bytes_per_second: u64, queue: usize) -> Self {
         Self::new(NetworkEffect::Slow { bytes_per_second: bytes_per_second.max(1), queue })
+    }
+
+    /// Makes each stream slow by itself, and no datagram. Models a thin link with fair queueing.
+    pub fn slow_streams(bytes_per_second: u64) -> Self {
+        Self::new(NetworkEffect::SlowStreams { bytes_per_second: bytes_per_second.max(1) })
     }
 
     /// Drops datagrams and beacons, but not streams. Models a firewall that passes TCP and drops UDP.

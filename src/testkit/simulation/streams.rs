@@ -270,7 +270,11 @@ impl Simulation {
             return self.reset_stream(near, far);
         }
         let copy = self.network.frame_delivery(&mut self.random, self.now, link, bytes.len());
-        let at = self.ordered_arrival_time(near, self.now + copy.delay);
+        let first_byte_at = self.ordered_arrival_time(near, self.now + copy.delay);
+        let at = first_byte_at + self.network.transfer_time(link, bytes.len());
+        if let Some(pipe) = self.pipes.get_mut(&near) {
+            pipe.last_arrival = at;
+        }
         let bytes = flip_bits(&mut self.random, bytes, copy.bit_flips);
         let (host, generation, stream) = far;
         self.queue.push(at, SimulationEvent::Input { host, generation, input: Input::Frame { stream, bytes } });

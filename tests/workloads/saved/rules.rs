@@ -4,9 +4,9 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use tokio::task::JoinHandle;
-use unisono::Cluster;
 use unisono::entity::EntitySpec;
 use unisono::testkit::{NetworkRule, NodeIndex, Rng, TestCluster};
+use unisono::{Cluster, Lww};
 
 use super::{Ledger, Order, kept_deposits, ledger, read, spec};
 use crate::workloads::{LONG, SECOND};
@@ -163,16 +163,47 @@ pub(crate) fn host_is_frozen_within_a_call(seed: u64) -> Result<(), String> {
     })
 }
 
+/// One witness has the only copy. The other one agrees with the successor.
 pub(crate) fn successor_lacks_the_last_row(seed: u64) -> Result<(), String> {
     in_bank(seed, async |bank| {
+        bank.cluster.start("fourth", |builder| builder).await.unwrap();
+        bank.cluster.settle().await.unwrap();
         let network = bank.cluster.network();
-        let _no_repair = network.add(NetworkRule::no_streams().between(&bank.at("next"), &bank.at("third")));
-        let _silent = network.add(NetworkRule::cut().from(&bank.at("host")).to(&bank.at("next")));
+        // The successor has pulled from the witness before.
+        let lost = network.add(NetworkRule::no_datagrams().from(&bank.at("third")));
+        bank.node("third").table::<u32, Lww<u32>>("notes").unwrap().insert(&1, &1).unwrap();
+        bank.cluster.advance(2 * MS).await;
+        drop(lost);
+        bank.cluster.advance(2 * SECOND).await;
+        let others = [bank.cluster.index("next"), bank.cluster.index("fourth")];
+        let _no_repair = network.add(NetworkRule::no_streams().between(&others, &bank.at("third")));
+        let _silent = network.add(NetworkRule::cut().from(&bank.at("host")).to(&others));
         bank.deposit("host", 2).await;
         bank.cluster.crash("host");
         bank.await_successor().await;
         bank.begin("next", Order::Deposit(3)).await;
         bank.cluster.advance(100 * MS).await;
+        bank.audit().await;
+    })
+}
+
+/// Only the successor has the last version, and the third member cannot fetch it for a while.
+pub(crate) fn successor_dies_after_a_read(seed: u64) -> Result<(), String> {
+    in_bank(seed, async |bank| {
+        let network = bank.cluster.network();
+        let no_repair = network.add(NetworkRule::streams_unanswered().from(&bank.at("third")).to(&bank.at("next")));
+        let _silent = network.add(NetworkRule::cut().from(&bank.at("host")).to(&bank.at("third")));
+        bank.deposit("host", 2).await;
+        bank.cluster.crash("host");
+        bank.await_successor().await;
+        let ledger = ledger(&bank.node("next"), 7);
+        let is_answered = ledger.call_within(Order::Read, SECOND).await.is_ok();
+        drop(no_repair);
+        if !is_answered {
+            ledger.call_within(Order::Read, LONG).await.unwrap();
+        }
+        bank.cluster.crash("next");
+        bank.cluster.restart("next").await.unwrap();
         bank.audit().await;
     })
 }
