@@ -242,7 +242,8 @@ fn nodes_that_leave_get_no_work_while_their_roles_end() {
         queue(&nodes[2], 50.0);
         cluster.advance(PROPAGATION_DELAY).await;
         assert_eq!(names(&nodes[2].allocation_list()), ["gary", "larry", "mary"]);
-        for node in nodes[..2].iter().cloned() {
+        for name in ["larry", "gary"] {
+            let node = cluster.node(name);
             tokio::spawn(async move { node.leave().await });
         }
         cluster.advance(Duration::from_secs(1)).await;
