@@ -33,7 +33,7 @@ const TASK_POLLS_PER_SOCKET_POLL: u32 = 4;
 /// The interval of the heartbeats by which the application's runtime shows that it makes progress.
 const APP_RUNTIME_HEARTBEAT_INTERVAL: Duration = TICK_INTERVAL;
 /// After this time without a beat the application counts as stalled.
-const SILENCE_UNTIL_APP_STALLED: Duration = Duration::from_secs(5);
+pub(crate) const SILENCE_UNTIL_APP_STALLED: Duration = Duration::from_secs(5);
 /// How much of the time between two ticks counts as silence. During the rest, the whole process may have stood still.
 const MAX_SILENCE_PER_TICK: Duration = TICK_INTERVAL.saturating_add(Duration::from_millis(100));
 

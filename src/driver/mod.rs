@@ -43,6 +43,8 @@ use std::time::Duration;
 
 use tokio::sync::{broadcast, watch};
 
+#[cfg(feature = "testkit")]
+pub(crate) use app_runtime::SILENCE_UNTIL_APP_STALLED;
 pub use app_runtime::{AppRuntime, NodeThread};
 pub use channels::app_messages::{AppMessages, EnqueueError, IncomingMessageHandler};
 pub use channels::command::{CommandSender, EngineReplyReceiver, NodeGone};

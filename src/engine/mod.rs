@@ -60,6 +60,7 @@ pub use api::examination::Examination;
 pub(crate) use api::examination::{ExaminedAddressOrigin, NetworkPathProbeResults};
 pub use api::founding::{FoundingConfig, LookupProgress};
 pub use api::import::ImportBatch;
+pub(crate) use api::input::FRAME_PROGRESS_INTERVAL;
 pub use api::input::{Command, Input, Pulse, ReplicateTo, RequestId, StreamId};
 pub use api::output::{Denial, Output, Reply, Unsaved};
 pub use api::reasons::{EvictionReason, JoinObstacle, StopReason};
@@ -223,6 +224,7 @@ impl Engine {
                 Some(peer) => return self.messaging.on_frame_flushed(&mut self.cx, peer, stream),
                 None => self.replication.on_stream_flushed(&mut self.cx, &mut self.streams, stream),
             },
+            Input::FrameProgress { stream } => self.on_frame_progress(stream),
             Input::Messaging(messages) => return self.messaging.send_messages(net!(self), messages),
             Input::Closed { stream } => self.on_stream_closed(stream),
             Input::Unreachable { to } => self.members.on_address_unreachable(&mut self.cx, to),

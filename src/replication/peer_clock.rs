@@ -20,7 +20,19 @@ const CLOCK_QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// that is 500 ms ahead is already suspect.
 const MAX_RTT_FOR_CLOCK_OFFSET: Duration = Duration::from_millis(500);
 
+const MIN_DISTANT_ROUND_TRIP: Duration = Duration::from_millis(40);
+
+/// No query is recent for longer than this. One pause of a process raises the smoothed round trip for a long time.
+const MAX_RECENT_QUERY_AGE: Duration = Duration::from_millis(200);
+
 impl PeerClockEstimator {
+    /// Whether the peer is distant, and a query without an answer was sent less than half a round trip ago.
+    pub fn has_recent_query(&self, now: Instant) -> bool {
+        let Some(round_trip) = self.round_trip.filter(|it| *it >= MIN_DISTANT_ROUND_TRIP) else { return false };
+        let max_age = (round_trip / 2).min(MAX_RECENT_QUERY_AGE);
+        self.pending_queries.iter().flatten().any(|asked| now.since(*asked) < max_age)
+    }
+
     /// Records that a query was sent. If all slots hold recent queries, it replaces the newest.
     pub fn on_query_sent(&mut self, now: Instant) {
         self.pending_queries.sort_unstable();

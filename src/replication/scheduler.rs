@@ -85,6 +85,8 @@ pub struct RepairScheduler {
     mismatches: BTreeMap<ReplicaId, DigestMismatch>,
     gaps_since: BTreeMap<ReplicaId, Instant>,
     pulling: BTreeMap<ReplicaId, Instant>,
+    /// The peers from which nothing is pulled, each with the peer whose session has to end first.
+    postponed: BTreeMap<ReplicaId, ReplicaId>,
     last_island_session: BTreeMap<ReplicaId, Instant>,
     /// When the last session over a mismatch that kept changing was started.
     last_changing_repair: Option<Instant>,
@@ -228,7 +230,9 @@ impl RepairScheduler {
 
     /// Whether a session with `peer` may start now.
     pub fn can_pull_from(&self, peer: ReplicaId) -> bool {
-        self.pulling.len() < MAX_CONCURRENT_REPAIR_PULLS && !self.pulling.contains_key(&peer)
+        self.pulling.len() < MAX_CONCURRENT_REPAIR_PULLS
+            && !self.pulling.contains_key(&peer)
+            && !self.postponed.contains_key(&peer)
     }
 
     /// Whether a session with a member outside the roster may start now: at most one a second, as it may
@@ -258,6 +262,13 @@ impl RepairScheduler {
         self.pulling.remove(&peer);
         self.mismatches.remove(&peer);
         self.gaps_since.clear();
+        self.postponed.retain(|_, awaited| *awaited != peer);
+    }
+
+    /// Notes that a session with `peer` was ended, and starts no other before that with `awaited` is over.
+    pub fn postpone_session(&mut self, peer: ReplicaId, awaited: ReplicaId) {
+        self.on_session_ended(peer);
+        self.postponed.insert(peer, awaited);
     }
 
     /// Forgets a peer that is gone.

@@ -30,11 +30,11 @@ pub use affected::AffectedRoles;
 pub(crate) use affected::rebuild_affected_role_entries;
 pub(crate) use assign::AssignmentComputationInfo;
 pub(crate) use assign::RoleAssignmentCache;
-pub(crate) use assign::explain_placement;
 pub use assign::{
     Assignment, ClaimInfo, Explanation, Obstacle, PlacementReason, PolicyBlock, RankedCandidate, RemovalReason,
     assign_roles,
 };
+pub(crate) use assign::{explain_placement, unmet_requirement};
 pub use balance::Balance;
 pub use change::{Outranked, RoleChange, RoleOrigin};
 pub use claim::{Claim, ClaimState, FencingToken, InstanceId};

@@ -59,6 +59,8 @@ pub(crate) struct NodeStartupPlan {
     pub(crate) runner: Box<dyn RoleRunner>,
     /// The stop grace of tasks whose role sets none.
     pub(crate) stop_grace: Duration,
+    #[cfg(feature = "testkit")]
+    pub(crate) stall_timeout: Duration,
     /// The content of its data directory.
     #[cfg(feature = "storage")]
     pub(crate) volume: Option<crate::persistence::OpenedVolume>,
@@ -123,6 +125,8 @@ impl NodeStartupPlan {
             roles: config.roles.iter().chain(&factories.shards).cloned().collect(),
             runner: Box::new(factories.into_runner(made.subscribe())),
             stop_grace: settings.stop_grace,
+            #[cfg(feature = "testkit")]
+            stall_timeout: settings.stall_timeout,
             #[cfg(feature = "storage")]
             volume: None,
             handle: ClusterHandleParts {

@@ -32,6 +32,9 @@ pub(super) trait SimulatedHostApp: fmt::Debug + Send {
     /// Aborts the task of a role that did not end in time after a stop request.
     fn abort_role(&mut self, role: String, started: InstanceId);
 
+    /// The runtime of the application stops, or goes on.
+    fn set_hanging(&mut self, is_hanging: bool);
+
     /// The status of the node has changed.
     fn on_status(&mut self, status: Arc<Status>);
 

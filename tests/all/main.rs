@@ -47,7 +47,7 @@ mod saved_fixtures;
 mod scenarios;
 mod servers;
 #[cfg(feature = "storage")]
-mod slow_members;
+mod sick_members;
 mod starts;
 #[path = "../support/mod.rs"]
 mod support;

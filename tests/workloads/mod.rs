@@ -21,6 +21,8 @@ pub(crate) mod roles;
 #[cfg(feature = "storage")]
 pub(crate) mod saved;
 pub(crate) mod scenarios;
+#[cfg(feature = "storage")]
+pub(crate) mod sickness;
 pub(crate) mod successors;
 pub(crate) mod tables;
 pub(crate) mod wrong_clocks;

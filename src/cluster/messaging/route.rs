@@ -169,10 +169,12 @@ impl Route {
         hosts.iter().filter(move |host| host.replica != own && is_accepting_messages(host) && !yielded(host))
     }
 
-    /// The next instance on another node, by round robin.
+    /// The next instance on another node, by round robin. One whose application is stalled has no turn, unless all are.
     pub(super) fn next_remote_instance<'a>(&self, status: &'a Status) -> Option<&'a RoleHost> {
         let RouteRule::InTurn(turn) = &self.rule else { return None };
-        let mut running = self.remote_instances(status);
+        let all = self.remote_instances(status);
+        let are_all_stalled = all.clone().all(|host| status.is_stalled(host));
+        let mut running = all.filter(|host| are_all_stalled || !status.is_stalled(host));
         let count = running.clone().count();
         running.nth(turn.fetch_add(1, Ordering::Relaxed).checked_rem(count)?)
     }

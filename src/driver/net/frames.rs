@@ -28,6 +28,7 @@ use tokio::time::timeout;
 use tokio_util::codec::{Decoder, LengthDelimitedCodec};
 
 use super::counters::DriverCounters;
+use super::progress::FrameProgress;
 use crate::seal::{KeySet, MAX_SEALED_RECORD_BYTES, SealedStreamError, StreamRecordDecryptor};
 use crate::wire::{MAX_CONTROL_FRAME_BYTES, MAX_FRAME_BYTES};
 
@@ -37,7 +38,7 @@ pub(in crate::driver) const FRAME_READ_PROGRESS_TIMEOUT: Duration = Duration::fr
 /// The bytes that have to arrive within [`FRAME_READ_PROGRESS_TIMEOUT`], or the rest of the frame if that is less.
 /// There is no limit for a whole frame, because many frames may share a link: 20 calls with 1 MiB each take half a
 /// minute at 5 Mbit/s.
-const MIN_FRAME_READ_PROGRESS_BYTES: usize = 64 << 10;
+const MIN_FRAME_READ_PROGRESS_BYTES: usize = 16 << 10;
 
 /// Maximum number of bytes of long frames that arrive at once, or wait for capacity in the inbox of the event loop. All
 /// streams of a node share this budget.
@@ -129,6 +130,7 @@ pub(in crate::driver) struct FrameReader<R> {
     codec: LengthDelimitedCodec,
     buffer: BytesMut,
     records: Option<EncryptedRecordReader>,
+    pub(super) progress: FrameProgress,
 }
 
 /// The records of a sealed stream, in which its frames arrive.
@@ -141,7 +143,12 @@ struct EncryptedRecordReader {
 
 impl EncryptedRecordReader {
     /// Reads until there is more data. Returns false if the peer closes the stream before.
-    async fn read(&mut self, read: &mut (impl AsyncRead + Unpin), data: &mut BytesMut) -> Result<bool, FrameError> {
+    async fn read(
+        &mut self,
+        read: &mut (impl AsyncRead + Unpin),
+        data: &mut BytesMut,
+        progress: &mut FrameProgress,
+    ) -> Result<bool, FrameError> {
         let before = data.len();
         loop {
             self.opener.open(&mut self.sealed, data, || self.keys.borrow().clone())?;
@@ -149,6 +156,7 @@ impl EncryptedRecordReader {
                 return Ok(true);
             }
             let bytes = if self.sealed.is_empty() && data.is_empty() {
+                progress.on_frame_end();
                 self.sealed = BytesMut::with_capacity(IDLE_DECRYPTION_BUFFER_BYTES);
                 read.read_buf(&mut self.sealed).await?
             } else {
@@ -158,13 +166,14 @@ impl EncryptedRecordReader {
             if bytes == 0 {
                 return Ok(false);
             }
+            progress.on_bytes();
         }
     }
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
     pub(in crate::driver) fn new(read: R) -> Self {
-        Self { read, codec: frame_codec(), buffer: BytesMut::new(), records: None }
+        Self { read, codec: frame_codec(), buffer: BytesMut::new(), records: None, progress: FrameProgress::default() }
     }
 
     /// All bytes after the last frame are records.
@@ -195,6 +204,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
         let reserved = limits.reserve_memory(length).await;
         let frame = self.read_frame_body(length).await?;
+        self.progress.on_frame_end();
         // The bytes behind the frame share its memory, which would stay until the next frame.
         if self.buffer.is_empty() || length > MAX_CONTROL_FRAME_BYTES {
             self.buffer = BytesMut::from(&self.buffer[..]);
@@ -238,11 +248,13 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 
     /// Returns whether the peer sent more, and did not close the stream.
     async fn read_more(&mut self) -> Result<bool, FrameError> {
-        match &mut self.records {
-            Some(records) => records.read(&mut self.read, &mut self.buffer).await,
-            None if self.buffer.capacity() == 0 => Ok(self.read_first_bytes().await? > 0),
-            None => Ok(self.read.read_buf(&mut self.buffer).await? > 0),
-        }
+        let bytes = match &mut self.records {
+            Some(records) => return records.read(&mut self.read, &mut self.buffer, &mut self.progress).await,
+            None if self.buffer.capacity() == 0 => self.read_first_bytes().await?,
+            None => self.read.read_buf(&mut self.buffer).await?,
+        };
+        self.progress.on_bytes();
+        Ok(bytes > 0)
     }
 
     /// Waits without a buffer, and then reads a short frame in one system call.

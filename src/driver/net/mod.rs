@@ -8,6 +8,7 @@ pub(super) mod counters;
 pub(super) mod datagrams;
 pub(super) mod frames;
 pub(super) mod handshake;
+mod progress;
 pub(super) mod stream;
 pub(super) mod stream_slots;
 pub(super) mod streams;

@@ -28,6 +28,7 @@ use tokio::time::timeout;
 use super::counters::DriverCounters;
 use super::frames::{FrameError, FrameLimits, FrameReader};
 use super::handshake::{HandshakeOutcome, StreamHandshake, StreamKeyWatcher, wait_for_key_change, with_length_prefix};
+use super::progress::FrameProgress;
 use crate::engine::{Input, StreamId};
 use crate::no_sigpipe::NoSigpipe;
 use crate::seal::{SealedStreamError, StreamRecordEncryptor};
@@ -56,6 +57,10 @@ impl StreamTaskContext {
     /// An error means that the event loop is gone. This task ends soon, too.
     async fn send_to_event_loop(&self, input: Input) {
         let _ = self.inbox.send(input).await;
+    }
+
+    fn frame_progress(&self) -> FrameProgress {
+        FrameProgress::new(self.stream, self.inbox.clone())
     }
 
     /// Counts the reason for which the stream is closed.
@@ -200,6 +205,7 @@ async fn exchange_frames(
 
 /// Reads frames until the stream ends, or must be closed.
 async fn read_frames(mut reader: FrameReader<impl AsyncRead + Unpin>, is_plain: bool, wiring: &StreamTaskContext) {
+    reader.progress = wiring.frame_progress();
     while let Ok(Some((bytes, reserved))) =
         reader.next(&wiring.limits).await.inspect_err(|error| wiring.count_error(error))
     {
@@ -219,13 +225,14 @@ async fn write_frames(
     wiring: &StreamTaskContext,
 ) -> bool {
     let mut keys = wiring.keys.watch();
+    let mut progress = wiring.frame_progress();
     loop {
         let mut records = Vec::new();
         let frame = tokio::select! {
             biased;
             keys = wait_for_key_change(&mut keys), if sealer.is_some() => {
                 sealer.iter_mut().for_each(|sealer| sealer.append_key_proofs(&keys, &mut records));
-                if write_all(write, &records[..], wiring).await { continue } else { return false }
+                if write_all(write, &records[..], &mut progress, wiring).await { continue } else { return false }
             }
             frame = frames.recv() => frame,
         };
@@ -233,13 +240,13 @@ async fn write_frames(
         let is_written = match &mut sealer {
             Some(sealer) => {
                 sealer.seal(frame, &mut records);
-                write_all(write, &records[..], wiring).await
+                write_all(write, &records[..], &mut progress, wiring).await
             }
             None if wiring.keys.is_plaintext_refused() || !wiring.keys.allows_plaintext() => {
                 wiring.count_error(&SealedStreamError::NoCommonKey.into());
                 false
             }
-            None => write_all(write, frame, wiring).await,
+            None => write_all(write, frame, &mut progress, wiring).await,
         };
         if !is_written {
             return false;
@@ -249,10 +256,16 @@ async fn write_frames(
 }
 
 /// Returns whether all bytes were written.
-async fn write_all(write: &mut (impl AsyncWrite + Unpin), mut left: impl Buf, wiring: &StreamTaskContext) -> bool {
+async fn write_all(
+    write: &mut (impl AsyncWrite + Unpin),
+    mut left: impl Buf,
+    progress: &mut FrameProgress,
+    wiring: &StreamTaskContext,
+) -> bool {
+    progress.on_bytes();
     while left.has_remaining() {
         match timeout(WRITE_STALL_TIMEOUT, write.write_buf(&mut left)).await {
-            Ok(Ok(1..)) => {}
+            Ok(Ok(1..)) => progress.on_bytes(),
             Ok(ended) => {
                 tracing::debug!(stream = wiring.stream.0, ?ended, "a stream broke");
                 return false;
@@ -264,6 +277,7 @@ async fn write_all(write: &mut (impl AsyncWrite + Unpin), mut left: impl Buf, wi
             }
         }
     }
+    progress.on_frame_end();
     true
 }
 
@@ -387,6 +401,31 @@ mod tests {
         assert!(!asked);
         assert_eq!(started.elapsed(), (WRITE_STALL_TIMEOUT - Duration::from_secs(1)) * 5 + WRITE_STALL_TIMEOUT);
         assert_eq!(wiring.counts.streams_stalled.load(Ordering::Relaxed), 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn both_ends_report_a_slow_frame_and_no_quick_one() {
+        for (pause, is_slow) in [(Duration::from_millis(1), false), (Duration::from_millis(100), true)] {
+            let (sending, mut of_sender) = test_context();
+            let (receiving, mut of_receiver) = test_context();
+            let (mut near, mut link_in) = tokio::io::duplex(64);
+            let (mut link_out, far) = tokio::io::duplex(64);
+            let (frames, queued) = mpsc::channel(1);
+            frames.send(Bytes::from(vec![0; 1_000])).await.unwrap();
+            let link = async {
+                let mut part = [0; 64];
+                while let Ok(length @ 1..) = link_in.read(&mut part).await {
+                    tokio::time::sleep(pause).await;
+                    link_out.write_all(&part[..length]).await.unwrap();
+                }
+            };
+            let reading = read_frames(FrameReader::new(far), true, &receiving);
+            let all = async { tokio::join!(write_frames(&mut near, None, queued, &sending), link, reading) };
+            assert!(timeout(Duration::from_secs(5), all).await.is_err());
+            for first in [of_sender.recv().await, of_receiver.recv().await] {
+                assert_eq!(matches!(first, Some(Input::FrameProgress { .. })), is_slow, "{first:?}");
+            }
+        }
     }
 
     /// Only Linux has more than one address on the loopback interface.

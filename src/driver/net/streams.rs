@@ -192,9 +192,10 @@ impl StreamTasks {
                 self.open.remove(stream).is_some_and(|open| open.is_known)
             }
             Input::Accepted { stream, .. } => self.open.get_mut(stream).map(|open| open.is_known = true).is_some(),
-            Input::Connected { stream } | Input::Frame { stream, .. } | Input::Flushed { stream } => {
-                self.open.contains_key(stream)
-            }
+            Input::Connected { stream }
+            | Input::Frame { stream, .. }
+            | Input::Flushed { stream }
+            | Input::FrameProgress { stream } => self.open.contains_key(stream),
             _ => true,
         };
         known.then_some(input)

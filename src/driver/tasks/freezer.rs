@@ -1,4 +1,5 @@
-//! [`Freezer`]: stops all tasks of a simulated node, as a signal stops all threads of a process.
+//! [`Freezer`]: stops all tasks of a simulated node, as a signal stops all threads of a process, or only those of
+//! its application.
 
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,6 +12,7 @@ use crate::sync::IgnorePoison as _;
 #[derive(Debug, Default)]
 pub(crate) struct Freezer {
     is_frozen: AtomicBool,
+    is_application_frozen: AtomicBool,
     /// The tasks that were due meanwhile.
     due: Mutex<Vec<Waker>>,
 }
@@ -20,7 +22,12 @@ impl Freezer {
         self.is_frozen.store(true, Ordering::Relaxed);
     }
 
+    pub(crate) fn freeze_application(&self) {
+        self.is_application_frozen.store(true, Ordering::Relaxed);
+    }
+
     pub(crate) fn thaw(&self) {
+        self.is_application_frozen.store(false, Ordering::Relaxed);
         self.is_frozen.store(false, Ordering::Relaxed);
         let due = std::mem::take(&mut *self.due.lock().ignore_poison());
         for task in due {
@@ -28,10 +35,16 @@ impl Freezer {
         }
     }
 
-    pub(super) fn hold_while_frozen<F: Future>(self: Arc<Self>, task: F) -> impl Future<Output = F::Output> {
+    pub(crate) fn hold_while_frozen<F: Future>(
+        self: Arc<Self>,
+        task: F,
+        is_of_application: bool,
+    ) -> impl Future<Output = F::Output> {
         let mut task = Box::pin(task);
         poll_fn(move |context| {
-            if self.is_frozen.load(Ordering::Relaxed) {
+            if self.is_frozen.load(Ordering::Relaxed)
+                || (is_of_application && self.is_application_frozen.load(Ordering::Relaxed))
+            {
                 self.due.lock().ignore_poison().push(context.waker().clone());
                 return Poll::Pending;
             }

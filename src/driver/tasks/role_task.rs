@@ -108,7 +108,7 @@ impl RoleTasks {
 
     /// The runtime of the tasks hangs, or works again. When it hangs, all tasks that were asked to stop
     /// before are reported as aborted.
-    pub(in crate::driver) fn set_app_runtime_health(&mut self, pulse: Pulse) -> Vec<RoleReport> {
+    pub(crate) fn set_app_runtime_health(&mut self, pulse: Pulse) -> Vec<RoleReport> {
         self.hung = pulse == Pulse::Hung;
         let is_asked = |controls: &RoleTaskControlSenders| controls.stop.get() || controls.is_asked_to_move.get();
         let asked = self.running.iter().filter(|(_, controls)| self.hung && is_asked(controls));

@@ -33,7 +33,9 @@ impl NodeSpawner {
     /// Starts a task. It begins without any lock that the caller holds, so it may log and use the store.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         if let Some(home) = self.0.upgrade() {
-            home.runtime.spawn(home.log.attach(self.freezable(task)));
+            #[cfg(feature = "testkit")]
+            let task = self.freezer().hold_while_frozen(task, false);
+            home.runtime.spawn(home.log.attach(task));
         }
     }
 
@@ -42,11 +44,11 @@ impl NodeSpawner {
         self.log_scope().attach(self.freezable(task))
     }
 
-    /// Lets a test cluster stop a task together with its node.
+    /// Lets a test cluster stop a task of the application.
     #[cfg_attr(not(feature = "testkit"), expect(clippy::unused_self, reason = "only a test cluster freezes"))]
     pub(crate) fn freezable<F: Future>(&self, task: F) -> impl Future<Output = F::Output> + use<F> {
         #[cfg(feature = "testkit")]
-        let task = self.freezer().hold_while_frozen(task);
+        let task = self.freezer().hold_while_frozen(task, true);
         task
     }
 

@@ -668,4 +668,14 @@ pub enum Event {
         /// How long the new member has waited.
         waited: Duration,
     },
+    /// The disk of a node fails or hangs, and a type of saved entities or jobs
+    /// [waits for it](crate::entity::EntitySpec::wait_for_disk). Members whose disks work take its shards. Only that
+    /// node emits this; the doctor of each member reports it.
+    #[non_exhaustive]
+    HostDiskFails {
+        /// The node.
+        node: NodeId,
+        /// The name of the type.
+        entity: String,
+    },
 }

@@ -117,6 +117,11 @@ fn fmt_founding_event(f: &mut fmt::Formatter<'_>, event: &Event) -> fmt::Result 
         Event::DiskListLags { waited } => {
             write!(f, "the disk of this node has not stored a new member within {waited:?}; check its load")
         }
+        Event::HostDiskFails { node, entity } => write!(
+            f,
+            "the disk of {node} fails or hangs, so it leaves the shards of {entity} to members whose disks work; \
+             free room on that disk, or repair it"
+        ),
         Event::RowsLost { rows } => {
             write!(f, "this node has left with {rows} rows that no other node is known to hold")
         }
@@ -305,6 +310,7 @@ impl Event {
             | Self::DisksAwaited { .. }
             | Self::DisksGivenUp { .. }
             | Self::DiskListLags { .. }
+            | Self::HostDiskFails { .. }
             | Self::HandoverIncomplete { .. }
             | Self::LinkBroken { .. }
             | Self::ClockAhead { .. }

@@ -18,6 +18,9 @@ pub struct Examination {
     pub(crate) paths: BTreeMap<SocketAddr, NetworkPathProbeResults>,
     /// How many members were left out, because there are too many.
     pub(crate) skipped: usize,
+    /// How long this node waits for the answer to a probe of membership.
+    #[serde(skip)]
+    pub(crate) probe_timeout: Duration,
     /// Recent events about refused keys and names. The [`EngineEncryptionLayer`](crate::engine::EngineEncryptionLayer)
     /// adds them.
     pub(crate) refusals: Vec<Event>,

@@ -1,6 +1,7 @@
 //! Inputs of an engine: everything that the driver reports and the application asks for.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -16,6 +17,9 @@ use crate::seal::KeyId;
 /// those that it accepts. Numbers are never reused.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub struct StreamId(pub u64);
+
+/// How long a frame takes before the driver first reports [`Input::FrameProgress`], and the pause between two reports.
+pub(crate) const FRAME_PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 
 /// An input of the engine.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -136,6 +140,12 @@ pub enum Input {
     /// A part of the content of the data directory.
     #[doc(hidden)]
     Disk(DiskInput),
+    /// More bytes of a slow frame were read or written.
+    #[doc(hidden)]
+    FrameProgress {
+        /// The stream.
+        stream: StreamId,
+    },
 }
 
 /// Whether the runtime of the application responds, if the node does not run on that runtime itself.
@@ -296,6 +306,15 @@ pub enum Command {
         goal: crate::engine::WitnessGoal,
         /// How many members must confirm.
         quorum: crate::engine::Quorum,
+    },
+    /// The disk of this node holds up a type of saved entities, or no longer does.
+    SetDiskHealth {
+        /// The number that the reply carries.
+        request: RequestId,
+        /// The name of the type.
+        entity: String,
+        /// Whether the disk works.
+        works: bool,
     },
 }
 

@@ -63,6 +63,9 @@ pub struct Member {
     /// Whether it has begun to leave. It stays in the view until its roles have ended.
     #[serde(default)]
     pub leaving: bool,
+    /// Whether its stall has lasted so long that other members take over its work.
+    #[serde(skip)]
+    pub(crate) hung: bool,
     /// When its address, liveness, view membership or stall last changed. This is the clock of this node, which
     /// continues from the time of its host at the start.
     #[serde(default, rename = "since_ms")]
@@ -293,6 +296,12 @@ impl Status {
     /// The number of shards of an entity type that is in force.
     pub(crate) fn shard_count(&self, entity: &str) -> Option<u32> {
         shard_count_of(&self.role(&first_shard_role_name(entity))?.spec)
+    }
+
+    /// Whether the application on the host of an instance is stalled.
+    pub(crate) fn is_stalled(&self, host: &RoleHost) -> bool {
+        let found = self.members.binary_search_by(|it| (&it.node, it.replica).cmp(&(&host.node, host.replica)));
+        found.is_ok_and(|position| self.members[position].stalled)
     }
 
     /// Whether messages to this member may have field names and a trace context.

@@ -35,6 +35,8 @@ pub enum Verdict {
     Superseded,
     /// The members are no longer those of the goal, but these.
     MembersChanged(MemberSetId),
+    /// The takeover is granted, but no quorum holds yet what this node holds of former members.
+    GrantedWithoutCopy(MemberSetId),
 }
 
 /// The members among which each kind of [`Quorum`] is counted.

@@ -38,6 +38,10 @@ impl Engine {
             Command::AskWitnesses { request, term, goal, quorum } => {
                 self.witnesses.add_request(&self.cx, request, term, goal, quorum);
             }
+            Command::SetDiskHealth { request, entity, works } => {
+                self.roles.set_disk_health(&mut self.cx, &self.members, entity, works);
+                self.cx.reply_to_command(request, Reply::Done);
+            }
             Command::Forget { request } => {
                 self.queries.cancel_request(request);
                 self.witnesses.cancel_request(request);

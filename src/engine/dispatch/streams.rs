@@ -13,7 +13,18 @@ use crate::wire::Malformed;
 /// How long a stream that should be busy may be silent.
 const STREAM_STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The same for a stream that sends rows over a thin link. The system takes more only when a third of its buffer is
+/// free.
+const SLOW_SENDER_STALL_TIMEOUT: Duration = Duration::from_secs(30);
+
 impl Engine {
+    pub(in crate::engine) fn on_frame_progress(&mut self, stream: StreamId) {
+        let Some(state) = self.streams.open.get_mut(&stream) else { return };
+        state.last_activity_at = self.cx.now.instant;
+        state.slow_frame_at = Some(self.cx.now.instant);
+        self.replication.end_redundant_transfers(&mut self.cx, &mut self.streams);
+    }
+
     /// Closes streams on which data is due but nothing arrives.
     pub(in crate::engine) fn close_stalled_streams(&mut self) {
         let now = self.cx.now.instant;
@@ -26,7 +37,9 @@ impl Engine {
             _ => true,
         };
         let hangs = |id: StreamId, state: &Stream| {
-            is_due(id, state) && now.since(state.last_activity_at) > STREAM_STALL_TIMEOUT
+            let is_slow_sender = matches!(state.phase, StreamPhase::Serving(_)) && state.slow_frame_at.is_some();
+            let timeout = if is_slow_sender { SLOW_SENDER_STALL_TIMEOUT } else { STREAM_STALL_TIMEOUT };
+            is_due(id, state) && now.since(state.last_activity_at) > timeout
         };
         let timed_out = self.streams.open.iter().filter(|(id, state)| hangs(**id, state));
         let timed_out: Vec<_> = timed_out.map(|(id, _)| *id).collect();
@@ -79,7 +92,12 @@ impl Engine {
         match (state.purpose, &state.phase) {
             (StreamPurpose::Watch, StreamPhase::Idle) => self.members.watchers.on_stream_closed(now, peer),
             (StreamPurpose::Watch, _) => self.members.watchers.on_connect_failed(now, peer, refused),
-            (StreamPurpose::Join, _) => self.join.on_join_stream_lost(&mut self.cx, state, refusal),
+            (StreamPurpose::Join, _) => {
+                self.join.on_join_stream_lost(&mut self.cx, state, refusal);
+                if refused {
+                    self.join.on_connection_refused(peer);
+                }
+            }
             (StreamPurpose::Repair, _) => self.replication.scheduler.on_session_ended(peer),
             (StreamPurpose::Push, _) => self.replication.on_push_ended(&mut self.cx, &mut self.streams, peer),
             (StreamPurpose::LivenessProbe, _) => self.names.on_probe_stream_failed(peer, refused, refusal),
@@ -87,11 +105,15 @@ impl Engine {
         }
     }
 
-    /// Closes the streams with a member that is Down or has moved,
-    /// except this node's watch stream: the watchers close that.
+    /// Closes the streams with a member that is Down or has moved. The watchers close this node's watch stream. A slow
+    /// first pull goes on until it stalls: it may fill the link so that probes are late, and would begin from nothing.
     pub(in crate::engine) fn close_streams_with(&mut self, peer: ReplicaId) {
-        let with =
-            |stream: &Stream| stream.peer == Some(peer) && (stream.purpose != StreamPurpose::Watch || !stream.outgoing);
+        let stays = |stream: &Stream| match stream.purpose {
+            StreamPurpose::Watch => stream.outgoing,
+            StreamPurpose::Join => stream.slow_frame_at.is_some(),
+            _ => false,
+        };
+        let with = |stream: &Stream| stream.peer == Some(peer) && !stays(stream);
         let streams: Vec<_> = self.streams.open.iter().filter(|(_, state)| with(state)).map(|(id, _)| *id).collect();
         for stream in streams {
             self.abort_stream(stream, None);

@@ -126,7 +126,8 @@ impl DoctorPathProber {
     pub(super) fn finish(self, io: &mut DoctorIo<'_>) -> Examination {
         self.streams.into_keys().for_each(|stream| io.close_stream(stream));
         let paths = self.paths.into_iter().map(|(address, path)| (address, path.observations)).collect();
-        Examination { paths, skipped: self.skipped, refusals: Vec::new() }
+        let probe_timeout = io.cx.config.timing.membership.probe_timeout;
+        Examination { paths, skipped: self.skipped, probe_timeout, refusals: Vec::new() }
     }
 
     pub(super) fn probe_all(&mut self, io: &mut DoctorIo<'_>) {

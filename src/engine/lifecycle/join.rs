@@ -11,8 +11,8 @@
 //!
 //! A member that does not answer at once is not waited for: the next one is asked meanwhile, and the first welcome is
 //! taken. A node founds no cluster while it knows a member that it has not asked, or that says that it has a cluster,
-//! or that has one and is out of stream slots. Nor does it while its lookups or its settings forbid that, see
-//! `engine/founding.rs`.
+//! or that has one and is out of stream slots, or whose rows have broken off within the last minute. Nor does it while
+//! its lookups or its settings forbid that, see `engine/founding.rs`.
 
 mod bootstrap;
 
@@ -70,6 +70,8 @@ pub(in crate::engine) struct JoinState {
     sponsor: Option<ReplicaId>,
     /// Number of sponsors that fell silent before all rows had arrived.
     stalled_sponsors: u32,
+    /// The last sponsor whose rows broke off, and when.
+    lost_sponsor: Option<(ReplicaId, Instant)>,
     /// The last answer of each member, and when it came.
     answers: BTreeMap<ReplicaId, (Instant, JoinAnswer)>,
     /// Members that closed a stream without a welcome.
@@ -168,6 +170,7 @@ impl JoinState {
         let is_trying = net.cx.founding.waits_for_discovery() && net.transport.retry_contact_pings(net.cx, net.members);
         let others = there.iter().filter(|(replica, _)| !self.last_answer_is(*replica, JoinAnswer::Failed)).count();
         let is_held_back = is_kept_out
+            || self.awaits_lost_sponsor(now, net.members)
             || net.transport.key_refusal_reason(net.cx, net.members).is_some()
             || net.cx.founding.reason_not_to_bootstrap(now, others).is_some()
             || (is_trying && !net.cx.founding.is_wait_over(now));
@@ -250,12 +253,17 @@ impl JoinState {
     }
 
     /// Gives up a sponsor that is silent while rows are due, and lets the next one be asked: a stream may hang long
-    /// after the path works again. If all sponsors are that slow, each one has twice the time of the one before.
+    /// after the path works again. If all sponsors are that slow, each one has twice the time of the one before. A
+    /// new pull begins from nothing, so a silence is also borne for as long as the rows before it have taken.
     fn check_sponsor_timeout(&mut self, cx: &mut Context, streams: &mut StreamTable, sponsor: ReplicaId) {
         let Some(stream) = streams.find(true, StreamPurpose::Join, sponsor) else { return };
-        let heard = streams.open.get(&stream).map_or(cx.now.instant, |state| state.last_activity_at);
-        let until =
-            heard + join_answer_timeout(cx) * 2_u32.pow(self.stalled_sponsors.min(MAX_SPONSOR_TIMEOUT_DOUBLINGS));
+        let Some(state) = streams.open.get(&stream) else { return };
+        let mut patience =
+            join_answer_timeout(cx) * 2_u32.pow(self.stalled_sponsors.min(MAX_SPONSOR_TIMEOUT_DOUBLINGS));
+        if let StreamPhase::Pulling(pull) = &state.phase {
+            patience = patience.max(state.last_activity_at.since(pull.requested_at));
+        }
+        let until = state.last_activity_at + patience;
         if cx.now.instant < until {
             return cx.timers.set_if_earlier(EngineTimer::Join, until);
         }
@@ -280,6 +288,7 @@ impl JoinState {
     ) {
         if matches!(state.phase, StreamPhase::Pulling(_)) {
             cx.store.start_over();
+            self.lost_sponsor = state.peer.map(|sponsor| (sponsor, cx.now.instant));
         }
         if let Some(sponsor) = state.peer {
             if refusal.is_none() && matches!(state.phase, StreamPhase::AwaitingWelcome) {
@@ -294,6 +303,11 @@ impl JoinState {
             }
             self.on_join_failed(cx, sponsor, refusal);
         }
+    }
+
+    /// No process listens at the address of a member that was asked.
+    pub(in crate::engine) fn on_connection_refused(&mut self, member: ReplicaId) {
+        self.lost_sponsor.take_if(|(sponsor, _)| *sponsor == member);
     }
 
     /// The member that was asked cannot admit this node, or is gone.

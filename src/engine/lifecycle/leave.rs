@@ -261,7 +261,7 @@ impl LeaveState {
                 LeaveStage::YieldingName { until, .. } => replication.send_row_offer(net, peer, until),
                 _ => {}
             }
-            replication.request_digest(net, peer, false);
+            replication.poll_digest(net, peer, false);
         }
         net.cx.timers.set_if_earlier(EngineTimer::QueryMembers, net.cx.now.instant + LEAVE_REPLICATION_POLL_INTERVAL);
     }

@@ -283,6 +283,8 @@ pub(in crate::engine) struct MemberInfo {
 pub(in crate::engine) const MEMBERS_TABLE: &str = "@members";
 /// The name of the owner row, in that table, that holds the id of the member's data directory.
 pub(in crate::engine) const DIRECTORY_ROW_KEY: &[u8] = b"directory";
+/// The name of the owner row, in that table, with the entity types that the member's disk holds up.
+pub(in crate::engine) const FAILING_DISK_ROW_KEY: &[u8] = b"failing-disk";
 /// The name of the table in which each member declares the schemas of its tables.
 pub(in crate::engine) const SCHEMAS_TABLE: &str = "@tables";
 /// The name of the table of claims.

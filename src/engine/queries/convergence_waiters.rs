@@ -43,6 +43,7 @@ struct ConvergenceWaiter {
     request: RequestId,
     /// Whether it waits for roles, too.
     roles: bool,
+    since: Instant,
     last_blocker: Option<Blocker>,
 }
 
@@ -64,7 +65,7 @@ pub(in crate::engine) fn reason_node_not_ready(
 
 impl Queries {
     pub(in crate::engine) fn add_convergence_waiter(&mut self, cx: &mut Context, request: RequestId, roles: bool) {
-        self.convergence.waiters.push(ConvergenceWaiter { request, roles, last_blocker: None });
+        self.convergence.waiters.push(ConvergenceWaiter { request, roles, since: cx.now.instant, last_blocker: None });
         self.convergence.since = cx.now.instant;
         cx.timers.set_if_earlier(EngineTimer::QueryMembers, cx.now.instant);
     }
@@ -100,7 +101,7 @@ impl Queries {
             .filter(|member| self.fresh_digest_of(replication, *member) != Some(own))
             .collect();
         for member in behind {
-            replication.request_digest(net, member, true);
+            replication.poll_digest(net, member, true);
             if !self.has_answered_recently(net.cx, replication, member) {
                 messaging.probe_link(net, member);
             }
@@ -147,6 +148,7 @@ impl Queries {
         if self.convergence.waiters.is_empty() || !net.cx.coalescer.can_publish_now() || is_behind {
             return;
         }
+        self.answer_earlier_waiters(net, roles, replication, messaging, names);
         let blocker = self.convergence_blocker(net, roles, replication, messaging, names);
         let role = if blocker.is_none() { roles.unsettled_role_blocker() } else { None };
         // An unconfirmed node holds roles back, so its lookup is the cause.
@@ -158,7 +160,7 @@ impl Queries {
         *checked_blockers = blockers;
         let (blocker, role) = &*checked_blockers;
         let mut unchecked = waiters.split_off(last_checked.map_or(0, |last| last + 1));
-        unchecked.retain_mut(|ConvergenceWaiter { request, roles, last_blocker: told }| {
+        unchecked.retain_mut(|ConvergenceWaiter { request, roles, last_blocker: told, .. }| {
             match blocker.as_ref().or(role.as_ref().filter(|_| *roles)) {
                 None => {
                     net.cx.reply_to_command(*request, Reply::Converged);
@@ -174,6 +176,37 @@ impl Queries {
             }
         });
         waiters.append(&mut unchecked);
+    }
+
+    /// Answers the callers for whom older digests suffice. Otherwise none would be answered while new ones come more
+    /// often than the digests of the slowest member.
+    fn answer_earlier_waiters(
+        &mut self,
+        net: &mut NetContext<'_>,
+        roles: &mut RoleManager,
+        replication: &Replication,
+        messaging: &Messaging,
+        names: &NameOwnership,
+    ) {
+        let last_since = self.convergence.since;
+        let Some(first) = self.convergence.waiters.first().filter(|first| first.since < last_since) else { return };
+        if net.members.is_large_cluster() {
+            return;
+        }
+        let asked_at = |member| Some(replication.peers.get(member)?.last_answer.as_ref()?.0);
+        let oldest = roles.view().filter(|member| *member != net.cx.own_id).map(asked_at).min().flatten();
+        let Some(oldest) = oldest.filter(|oldest| (first.since..last_since).contains(oldest)) else { return };
+        self.convergence.since = oldest;
+        let blocker = self.convergence_blocker(net, roles, replication, messaging, names);
+        self.convergence.since = last_since;
+        if blocker.is_some() {
+            return;
+        }
+        let are_roles_settled = roles.unsettled_role_blocker().is_none();
+        let is_done = |waiter: &mut ConvergenceWaiter| waiter.since <= oldest && (are_roles_settled || !waiter.roles);
+        for waiter in self.convergence.waiters.extract_if(.., is_done) {
+            net.cx.reply_to_command(waiter.request, Reply::Converged);
+        }
     }
 
     /// What prevents convergence, apart from roles: membership, then tables. `None` if nothing does.

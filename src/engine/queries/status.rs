@@ -28,6 +28,7 @@ pub(in crate::engine) fn build_status(
         in_view: roles.is_in_view(own.replica),
         stalled: roles.system.is_member_app_stalled(own.replica),
         leaving: roles.system.is_member_leaving(own.replica),
+        hung: roles.system.is_member_app_hung(own.replica),
         since: WallTime::from_millis(cx.now.wall_ms),
     };
     // Down members are shown until they are evicted. Of two nodes
@@ -48,6 +49,7 @@ pub(in crate::engine) fn build_status(
         in_view: roles.is_in_view(identity.replica),
         stalled: roles.system.is_member_app_stalled(identity.replica),
         leaving: roles.system.is_member_leaving(identity.replica),
+        hung: roles.system.is_member_app_hung(identity.replica),
         since: WallTime::from_millis(cx.now.wall_ms),
     });
     let mut all: Vec<Member> = others.chain([myself]).collect();

@@ -19,6 +19,10 @@ impl RoleManager {
         explanation.converged = self.is_converged();
         let unable = |obstacle: &Option<Obstacle>| *obstacle == Some(Obstacle::Kind);
         for candidate in explanation.candidates.iter_mut().filter(|candidate| unable(&candidate.obstacle)) {
+            if self.lacks_disk_for(candidate.replica, &explanation.spec.kind) {
+                candidate.obstacle = Some(Obstacle::Disk);
+                continue;
+            }
             // In the assignment input, a leaving or unready member looks like one that cannot build the kind.
             let info = self.member_info(candidate.replica);
             let Some(info) = info.filter(|info| info.kinds.contains(&explanation.spec.kind)) else { continue };

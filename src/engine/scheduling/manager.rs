@@ -14,6 +14,7 @@ use crate::engine::scheduling::absent_nodes::EvictedNodesInQuorum;
 use crate::engine::scheduling::assignment_input::RoleAssignmentInput;
 use crate::engine::scheduling::availability::RoleAvailabilityTracker;
 use crate::engine::scheduling::disk_wait::DiskWait;
+use crate::engine::scheduling::failing_disk::FailingDisk;
 use crate::engine::scheduling::flapping::FlapDetector;
 use crate::engine::scheduling::pending_checks::PendingRoleChecks;
 use crate::engine::scheduling::permits::MajorityLoss;
@@ -73,6 +74,7 @@ impl RoleManager {
             availability: RoleAvailabilityTracker::default(),
             flapping: FlapDetector::default(),
             pulse: Pulse::default(),
+            failing_disk: FailingDisk::default(),
             placement_notifier: PlacementNotifier::default(),
             signals: LoadSignalPublisher::new(),
             tokens_pruned_at: Instant::ZERO,

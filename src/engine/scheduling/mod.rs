@@ -9,6 +9,7 @@ mod disk_census;
 mod disk_list;
 mod disk_wait;
 mod explain;
+mod failing_disk;
 pub(super) mod fencing_tokens;
 mod fingerprints;
 pub(super) mod flapping;
@@ -65,6 +66,7 @@ pub(in crate::engine) struct RoleManager {
     pub(in crate::engine) flapping: flapping::FlapDetector,
     /// Whether the application's runtime responds.
     pulse: Pulse,
+    failing_disk: failing_disk::FailingDisk,
     pub(in crate::engine) placement_notifier: placement_events::PlacementNotifier,
     pub(in crate::engine) signals: signals::LoadSignalPublisher,
     /// When this node last looked for tokens of roles without a spec.

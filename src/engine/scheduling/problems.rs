@@ -21,6 +21,7 @@ impl RoleManager {
             problems.push(Event::EvictedStillCount { nodes: evicted });
         }
         problems.extend(self.disk_wait_problem(cx));
+        problems.extend(self.failing_disk_problems());
         problems
     }
 

@@ -41,10 +41,9 @@ impl RoleManager {
 
     /// Declares the name of this node, the role kinds that it can build, and its state.
     pub(in crate::engine) fn publish_member_info(&mut self, cx: &mut Context, members: &Members) {
-        let (node, kinds) = (members.swim.identity().node.clone(), cx.config.kinds.iter().cloned().collect());
         let info = MemberInfo {
-            node,
-            kinds,
+            node: members.swim.identity().node.clone(),
+            kinds: cx.config.kinds.difference(&self.failing_disk.withdrawn_kinds).cloned().collect(),
             labels: cx.config.labels.clone(),
             balance: cx.config.balance,
             allows_rebalance: self.rebalance_delay.is_declared,
@@ -133,6 +132,7 @@ impl RoleManager {
             }
             if stale == RoleManagerDirtyFlags::Members {
                 self.update_majority_loss(cx, members);
+                self.declare_disk_health(cx, members);
             }
             moved |= self.has_unprocessed_changes();
             self.emit_spec_difference_events(cx, &affected);
@@ -190,7 +190,9 @@ impl RoleManager {
         }
         // Balance moves no role whose claim it knows to be pinned.
         let is_pinned = claims.iter().any(|holding| holding.holder == cx.own_id && holding.claim.pinned);
-        let may_decline = !is_pinned && !cx.is_leaving() && self.supervisor.is_shard_move(&role);
+        let spec = self.input.placement_input().spec(&role);
+        let lacks_disk = spec.is_some_and(|spec| self.failing_disk.withdrawn_kinds.contains(&spec.kind));
+        let may_decline = !is_pinned && !lacks_disk && !cx.is_leaving() && self.supervisor.is_shard_move(&role);
         cx.outputs.push_back(Output::StopRole { role, started, may_decline });
     }
 

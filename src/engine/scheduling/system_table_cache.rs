@@ -9,8 +9,8 @@ use crate::convergence::{Fingerprint, RoleStepsProposal, VotesByProposer};
 use crate::engine::protocol::features::{Features, PROTOCOL_FEATURES_ROW_KEY};
 use crate::engine::protocol::listed_disk::{ListedDisk, decode_directory_id};
 use crate::engine::protocol::message::{
-    CLAIMS_TABLE, DIRECTORY_ROW_KEY, FENCING_TOKENS_TABLE, MEMBERS_TABLE, MemberInfo, PLACEMENT_AGREEMENT_TABLE,
-    ROLES_TABLE,
+    CLAIMS_TABLE, DIRECTORY_ROW_KEY, FAILING_DISK_ROW_KEY, FENCING_TOKENS_TABLE, MEMBERS_TABLE, MemberInfo,
+    PLACEMENT_AGREEMENT_TABLE, ROLES_TABLE,
 };
 use crate::engine::scheduling::role_rows::{self, RoleSpecRows};
 use crate::id::{NodeId, ReplicaId};
@@ -94,6 +94,7 @@ struct DecodedSystemRows {
     absent: BTreeSet<NodeId>,
     disks: BTreeMap<u64, ListedDisk>,
     directories: BTreeMap<ReplicaId, u64>,
+    failing_disks: BTreeMap<ReplicaId, BTreeSet<String>>,
     claims: BTreeMap<(String, ReplicaId), Claim>,
     roles: RoleSpecRows,
     tokens: IssuedFencingTokens,
@@ -241,6 +242,11 @@ impl SystemTableCache {
         &self.decoded.directories
     }
 
+    /// The entity types that the disk of each member holds up.
+    pub(in crate::engine) fn failing_disks(&self) -> &BTreeMap<ReplicaId, BTreeSet<String>> {
+        &self.decoded.failing_disks
+    }
+
     /// All claims, by role and holder.
     pub(in crate::engine) fn claims(&self) -> &BTreeMap<(String, ReplicaId), Claim> {
         &self.decoded.claims
@@ -295,6 +301,10 @@ impl SystemTableCache {
     /// Whether a member declares that its application is stalled.
     pub(in crate::engine) fn is_member_app_stalled(&self, member: ReplicaId) -> bool {
         self.decoded.members.get(&member).is_some_and(|info| info.stalled)
+    }
+
+    pub(in crate::engine) fn is_member_app_hung(&self, member: ReplicaId) -> bool {
+        self.decoded.members.get(&member).is_some_and(|info| info.stalled && info.late)
     }
 
     pub(in crate::engine) fn is_member_leaving(&self, member: ReplicaId) -> bool {
@@ -381,6 +391,8 @@ impl DecodedSystemRows {
             insert_or_remove(&mut self.features, owner, decode_row_value(value));
         } else if *table == tables.members && name == DIRECTORY_ROW_KEY {
             insert_or_remove(&mut self.directories, owner, value.and_then(decode_directory_id));
+        } else if *table == tables.members && name == FAILING_DISK_ROW_KEY {
+            insert_or_remove(&mut self.failing_disks, owner, decode_row_value(value));
         } else if *table == tables.agreement && name == ROLE_PROPOSAL_ROW_KEY {
             insert_or_remove(&mut self.proposals, owner, decode_row_value(value));
         } else if *table == tables.agreement && name == ROLE_VOTES_ROW_KEY {

@@ -70,6 +70,7 @@ impl Replication {
             let rows = self.send_unforwarded_rows_to_all(net, rows);
             if !rows.is_empty() {
                 self.send_own_rows(net, &rows, &outbox.groups);
+                self.send_placement_rows_past_pushes(net, roles, &rows);
             }
         }
         moved

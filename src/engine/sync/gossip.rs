@@ -142,6 +142,13 @@ impl Replication {
         }
     }
 
+    /// For waits that ask again and again. A distant member is asked less often, because its link may be thin too.
+    pub(in crate::engine) fn poll_digest(&mut self, net: &mut NetContext<'_>, peer: ReplicaId, detailed: bool) {
+        if !self.peers.get(peer).is_some_and(|peer| peer.clock.has_recent_query(net.cx.now.instant)) {
+            self.request_digest(net, peer, detailed);
+        }
+    }
+
     pub(in crate::engine) fn request_digest(&mut self, net: &mut NetContext<'_>, peer: ReplicaId, detailed: bool) {
         let mut digest = self.build_digest(net, peer);
         digest.wants_table_digests = detailed;

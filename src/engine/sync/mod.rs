@@ -11,6 +11,7 @@ pub(super) mod roster_pruning;
 #[cfg(test)]
 mod serve_tests;
 pub(super) mod sessions;
+mod slow_transfers;
 pub(super) mod timekeeping;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -27,7 +27,7 @@ use crate::engine::transport::stream_table::StreamTable;
 use crate::id::ReplicaId;
 use crate::replication::{self, EAGER_DATAGRAM_RATE, MAX_PUSHERS_IN_REPAIR_REQUEST, PushBacklog, PushCursor};
 use crate::store::{Row, RowGroups};
-use crate::time::{Instant, TokenBucket};
+use crate::time::{Instant, TokenBucket, TokenBucketRate};
 use crate::wire::Malformed;
 
 /// How long rows are collected for one frame. Longer saves system calls, and each row waits for half of it on average.
@@ -39,6 +39,9 @@ const PUSH_RECONNECT_DELAY: Duration = Duration::from_secs(1);
 /// How long after its last frame a push stream is still expected to bring the missing writes of its sender.
 const PUSH_ACTIVITY_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The limit on datagrams that overtake the pushes.
+const OVERTAKING_DATAGRAM_RATE: TokenBucketRate = TokenBucketRate { per_second: 100, burst: 32 };
+
 /// The pushes of this node.
 #[derive(Debug)]
 pub(in crate::engine) struct RowPushState {
@@ -46,6 +49,7 @@ pub(in crate::engine) struct RowPushState {
     /// Whether datagrams could not have carried all rows since the last housekeeping.
     was_dense: bool,
     allowance: TokenBucket,
+    overtaking_allowance: TokenBucket,
     /// Until then, rows stay in the outbox, so that a frame carries many of them.
     batch_until: Instant,
     pub(in crate::engine) backlog: PushBacklog,
@@ -76,6 +80,7 @@ impl RowPushState {
             dense: false,
             was_dense: false,
             allowance: TokenBucket::new_full(now, EAGER_DATAGRAM_RATE),
+            overtaking_allowance: TokenBucket::new_full(now, OVERTAKING_DATAGRAM_RATE),
             batch_until: now,
             backlog: PushBacklog::default(),
             targets: BTreeMap::new(),
@@ -163,6 +168,32 @@ impl Replication {
             return;
         }
         self.push_rows(net, rows, groups);
+    }
+
+    /// Sends pushed rows that decide on roles in datagrams too. Otherwise no role would start or move before the
+    /// slowest member has all earlier rows.
+    pub(super) fn send_placement_rows_past_pushes(
+        &mut self,
+        net: &mut NetContext<'_>,
+        roles: &RoleManager,
+        rows: &[Row],
+    ) {
+        if !self.pushing.dense {
+            return;
+        }
+        let tables = &roles.system.tables;
+        let is_urgent =
+            |row: &&Row| row.table.is_reserved() && tables.contains(&row.table) && row.table != tables.signals;
+        let urgent: Vec<Row> = rows.iter().filter(is_urgent).cloned().collect();
+        if urgent.is_empty() {
+            return;
+        }
+        let bodies = self.pack_rows(net.cx, kind::ROWS, &urgent, &RowGroups::default()).bodies;
+        if self.pushing.overtaking_allowance.try_take(net.cx.now.instant, OVERTAKING_DATAGRAM_RATE, bodies.len() as u64)
+        {
+            let targets = net.members.broadcast_targets(net.cx, None);
+            self.send_packed_rows(net, bodies, &targets);
+        }
     }
 
     fn push_rows(&mut self, net: &mut NetContext<'_>, rows: &[Row], groups: &RowGroups) {

@@ -41,6 +41,8 @@ pub(in crate::engine) struct Stream {
     pub(in crate::engine) address: SocketAddr,
     pub(in crate::engine) phase: StreamPhase,
     pub(in crate::engine) last_activity_at: Instant,
+    /// When the driver last reported the progress of a slow frame.
+    pub(in crate::engine) slow_frame_at: Option<Instant>,
     /// Whether the session is to compare buckets.
     pub(in crate::engine) compares_buckets: bool,
     /// Whether the other end was outside the roster when the session began.
@@ -60,6 +62,7 @@ impl Stream {
             address,
             phase,
             last_activity_at: now,
+            slow_frame_at: None,
             compares_buckets: false,
             is_with_island: false,
             has_changing_difference: false,

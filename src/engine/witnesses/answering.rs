@@ -88,7 +88,7 @@ impl HeldQueries {
         readiness: Readiness,
     ) {
         self.0.retain(|held| {
-            if !held.can_be_answered(net, readiness) {
+            if !held.can_be_answered(net, roles, readiness) {
                 return net.cx.now.instant.since(held.since) < MAX_HOLD_TIME;
             }
             held.answer(net, roles, replication);
@@ -102,7 +102,7 @@ impl HeldQuery {
         self.query.absent.is_some() && !self.query.terms.is_empty()
     }
 
-    fn can_be_answered(&self, net: &NetContext<'_>, readiness: Readiness) -> bool {
+    fn can_be_answered(&self, net: &NetContext<'_>, roles: &RoleManager, readiness: Readiness) -> bool {
         let query = &self.query;
         if !net.cx.is_ready() || net.cx.has_announced_own_departure() {
             return false;
@@ -112,7 +112,16 @@ impl HeldQuery {
             return holds_writes && (readiness.has_caught_up || is_broken(Rule::NewWitnessConfirms));
         }
         let waits_for_disk = readiness.lacks_listing || (self.is_takeover() && readiness.awaits_disks);
-        (holds_writes || is_broken(Rule::ReportBeforePromise)) && !waits_for_disk
+        (holds_writes || self.holds_promised_rows(roles) || is_broken(Rule::ReportBeforePromise)) && !waits_for_disk
+    }
+
+    /// Of the asker's writes, a report needs only the rows of its tokens, and that of its disk. The others may take
+    /// long over a thin link.
+    fn holds_promised_rows(&self, roles: &RoleManager) -> bool {
+        let tokens = roles.system.stored_fencing_tokens();
+        let mut disks = roles.system.listed_disks().values();
+        self.query.terms.iter().all(|term| tokens.contains(&term.role, term.token))
+            && (roles.disks.own_directory.is_none() || disks.any(|disk| disk.writer == self.query.id.asker))
     }
 
     fn answer(&self, net: &mut NetContext<'_>, roles: &RoleManager, replication: &mut Replication) {

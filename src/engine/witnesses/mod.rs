@@ -10,13 +10,14 @@
 //!     superseded ◀───────── answer
 //! ```
 //!
-//! A witness answers only when it holds the asker's writes, and the row of a token is one of them. So that row is the
-//! promise to refuse lower tokens, and it is made before the witness says what it holds. No other state is needed.
+//! A witness confirms a copy when it holds the asker's writes, and answers a takeover when it holds the row of the
+//! token. That row is the promise to refuse lower tokens, and it is made before the witness says what it holds. No
+//! other state is needed.
 //!
 //! - A **copy** needs a [`Quorum`] of answers.
 //! - A **takeover** needs the answers of all witnesses of the view. This node must then hold their own writes, and
 //!   what they hold of authors outside the view: the hashes are equal, or a pull from after the answer is complete.
-//!   A quorum of them must have equal hashes.
+//!   The verdict says whether a quorum of them has equal hashes.
 //! - A **fetch** is a takeover without a term and without a quorum. It serves the start of any role after a crash.
 //!
 //! A process that has just started may have lost the promises and copies of its predecessor. So it confirms no copy

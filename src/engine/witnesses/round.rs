@@ -25,6 +25,8 @@ const MAX_TERM_BYTES: usize = MAX_DATAGRAM_BODY_BYTES - 80;
 const MAX_PAUSE_DOUBLINGS: u32 = 5;
 /// After this many queries, each also goes over another member: the direct link may be broken.
 const ASKS_BEFORE_RELAY: u32 = 3;
+/// After this many queries, a takeover no longer waits for witnesses that hold less.
+const ASKS_BEFORE_GRANT_WITHOUT_COPY: u32 = 5;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Purpose {
@@ -161,8 +163,11 @@ impl Round {
         let is_granted = match goal {
             WitnessGoal::Copy(asked) if asked != members => return Some(Verdict::MembersChanged(members)),
             WitnessGoal::Copy(_) => self.has_quorum(roles, quorum, |_| true) || is_broken(Rule::AnswerBeforeCopy),
+            WitnessGoal::Takeover if !self.has_fetched(cx, roles, peers) => false,
+            WitnessGoal::Takeover if self.has_copied_absent_writes(cx, roles, quorum) => true,
             WitnessGoal::Takeover => {
-                self.has_fetched(cx, roles, peers) && self.has_copied_absent_writes(cx, roles, quorum)
+                let goes_on = self.asks >= ASKS_BEFORE_GRANT_WITHOUT_COPY && self.has_quorum(roles, quorum, |_| true);
+                return goes_on.then_some(Verdict::GrantedWithoutCopy(members));
             }
         };
         is_granted.then_some(Verdict::Granted(members))

@@ -75,7 +75,8 @@ pub enum Check {
     Config,
     /// Some checks have no result: a node answered too slowly, or there are too many members.
     Incomplete,
-    /// The last commit to the [data directory](crate::storage) has failed.
+    /// The last commit to the [data directory](crate::storage) has failed, or a member gives shards away because
+    /// of its disk.
     DiskFails,
     /// A change has waited for the disk for more than a second.
     DiskLags,
@@ -136,6 +137,8 @@ pub enum Check {
     MemoryLimit,
     /// After a stop of all, saved entities, jobs or roles wait for the disks of nodes that have not come back.
     DisksAwaited,
+    /// The shortest round trip to a node is longer than the timers of the [preset](crate::config::Preset) allow.
+    RoundTrip,
 }
 
 impl Check {

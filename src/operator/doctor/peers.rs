@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::finding::{Check, Finding, Severity};
 use super::network_paths::{DoctorLocalNode, NetworkPathEndpoint, diagnose_network_path, is_missing_beacons};
+use crate::configuration::Preset;
 use crate::engine::{
     Event, Examination, ExaminedAddressOrigin, JoinObstacle, NetworkPathProbeResults, StreamConnectResult,
 };
@@ -14,6 +15,8 @@ use crate::seal::KeyId;
 use crate::time::MAX_CLOCK_DRIFT;
 
 const DUPLICATE_NODE_NAME_ADVICE: &str = "give each process a different name in `node`";
+
+const MAX_NAMED_ROUND_TRIPS: usize = 3;
 
 type ObservedPath<'a> = (NetworkPathEndpoint<'a>, &'a NetworkPathProbeResults);
 
@@ -41,6 +44,7 @@ pub(crate) fn diagnose_peers(own: &DoctorLocalNode, examination: &Examination) -
     }
     findings.extend(answered.iter().flat_map(|(there, seen)| diagnose_network_path(own, *there, seen)));
     findings.extend(diagnose_clock_skew(&answered));
+    findings.extend(diagnose_round_trips(examination.probe_timeout, &answered));
     findings.extend(diagnose_broadcast(own, &answered));
     // One node on loopback is the usual first step, and needs no remark.
     if findings.is_empty() && answered.is_empty() && own.broadcasts && !own.address.ip().is_loopback() {
@@ -184,6 +188,38 @@ fn diagnose_clock_skew(answered: &[ObservedPath<'_>]) -> Vec<Finding> {
     let hosts = if problems.len() > 1 && problems.len() == answered.len() { "this host first" } else { "both hosts" };
     let remedy = format!("synchronize the clock by NTP on {hosts}");
     problems.into_iter().map(|problem| Check::Clock.finding(Severity::Warning, problem, &remedy)).collect()
+}
+
+/// Only the shortest round trip of each path counts, so a busy moment causes no finding.
+fn diagnose_round_trips(probe_timeout: Duration, answered: &[ObservedPath<'_>]) -> Option<Finding> {
+    let mut late: Vec<_> = answered.iter().filter_map(|(there, seen)| Some((seen.clock?.0, there))).collect();
+    late.retain(|(round_trip, _)| *round_trip > probe_timeout);
+    late.sort_by_key(|(round_trip, _)| std::cmp::Reverse(*round_trip));
+    let longest = late.first()?.0;
+    let mut named = Vec::new();
+    for (round_trip, there) in late.iter().take(MAX_NAMED_ROUND_TRIPS) {
+        named.push(format!("{} ms to {there}", round_trip.as_millis()));
+    }
+    if late.len() > MAX_NAMED_ROUND_TRIPS {
+        named.push(format!("too long to {} more nodes", late.len() - MAX_NAMED_ROUND_TRIPS));
+    }
+    let timeout_of = |preset: Preset| preset.timing().membership.probe_timeout;
+    let presets = [(Preset::Local, "local"), (Preset::Lan, "lan"), (Preset::Wan, "wan")];
+    let timers = match presets.into_iter().find(|(preset, _)| timeout_of(*preset) == probe_timeout) {
+        Some((_, name)) => format!("the preset `{name}`"),
+        None => "this node".to_owned(),
+    };
+    let problem = format!(
+        "round trips take {}, and {timers} gives a probe {} ms, so healthy members are suspected",
+        named.join(", "),
+        probe_timeout.as_millis()
+    );
+    let remedy = if longest < timeout_of(Preset::Wan) {
+        "set `preset` to `wan` on all nodes"
+    } else {
+        "use the preset `wan` on all nodes, and raise its `probe_timeout`, `probe_period` and `suspicion` in `timing`"
+    };
+    Some(Check::RoundTrip.finding(Severity::Warning, problem, remedy))
 }
 
 fn diagnose_broadcast(own: &DoctorLocalNode, answered: &[ObservedPath<'_>]) -> Option<Finding> {

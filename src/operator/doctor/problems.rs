@@ -41,6 +41,7 @@ pub(crate) fn problem_finding(event: &Event) -> Option<Finding> {
         Event::EvictedStillCount { .. } => from_text(Check::EvictedStillCount, Severity::Error),
         Event::DisksAwaited { within: Some(_), .. } => from_text(Check::DisksAwaited, Severity::Warning),
         Event::DisksAwaited { within: None, .. } => from_text(Check::DisksAwaited, Severity::Error),
+        Event::HostDiskFails { .. } => from_text(Check::DiskFails, Severity::Warning),
         Event::EntityShardsDiffer { .. } => from_text(Check::SettingDiffers, Severity::Warning),
         Event::NoCommonProtocol { .. } => from_text(Check::NoCommonProtocol, Severity::Error),
         Event::AddressLost { .. } => from_text(Check::Subnet, Severity::Error),

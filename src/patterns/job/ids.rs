@@ -19,12 +19,13 @@ fn next_count(node: &Node) -> u64 {
     node.extensions.get_or_default::<IdCounter>().0.fetch_add(1, Ordering::Relaxed)
 }
 
-/// Prefers an id whose shard runs. One that drains takes no job until its long ones have ended.
+/// Prefers an id whose shard runs, on a host that is not stalled. One that drains takes no job until its long ones have
+/// ended.
 pub(super) fn new_job_id(node: &Node, entity: &str) -> String {
     let status = node.status();
     let is_shard_running = |id: &str| {
         let shard = MessageKey::encode(id).ok()?.shard(status.shard_count(entity)?);
-        Some(status.role(&shard_role_name(entity, shard))?.running().next().is_some())
+        Some(status.role(&shard_role_name(entity, shard))?.running().any(|host| !status.is_stalled(host)))
     };
     let draw = || format!("{}-{}", status.replica, next_count(node));
     let running = std::iter::repeat_with(draw).take(MAX_ID_DRAWS).find(|id| is_shard_running(id) != Some(false));

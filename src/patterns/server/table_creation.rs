@@ -19,7 +19,8 @@
 //!
 //! A node that has created a table writes the record and leaves the queue. If the second write arrives before the first
 //! one, the next node considers itself the first, and learns of the record while it waits for the tables to converge.
-//! If a node crashes before there is a record, it leaves the view, and the next node is first.
+//! If a node crashes before there is a record, it leaves the view, and the next node is first. So it is
+//! if its application hangs for the stall timeout.
 //!
 //! While other nodes write steadily, there may be no moment at which all members hold the same tables. Then the first
 //! node continues after the timeout of [`Cluster::converged`]: a server that does not start is worse than a table that
@@ -93,13 +94,13 @@ pub(super) async fn acquire_table_creation_lock(
         if place.is_none() {
             place = Some(TableCreationQueueEntry::enqueue(node, table)?);
         }
-        let view = replicas_in_view(&node.status());
+        let view = possible_creators(&node.status());
         if !records.is_first_in_queue(|owner| view.contains(&owner)) {
             let statuses = node.status_receiver();
             tokio::select! {
                 biased;
                 () = bell.notified() => {}
-                status = statuses.wait_for(|status| replicas_in_view(status) != view) => drop(status.ok_or(NODE_STOPPED_ERROR_TEXT)?),
+                status = statuses.wait_for(|status| possible_creators(status) != view) => drop(status.ok_or(NODE_STOPPED_ERROR_TEXT)?),
             }
             continue;
         }
@@ -115,7 +116,7 @@ pub(super) async fn acquire_table_creation_lock(
                 Ok(()) => {}
             },
         }
-        let view = replicas_in_view(&node.status());
+        let view = possible_creators(&node.status());
         if records.creation_status() == TableCreationStatus::No
             && records.is_first_in_queue(|owner| view.contains(&owner))
         {
@@ -140,6 +141,10 @@ const NODE_STOPPED_ERROR_TEXT: &str = "the node is gone";
 
 fn replicas_in_view(status: &Status) -> BTreeSet<ReplicaId> {
     status.members.iter().filter(|member| member.in_view).map(|member| member.replica).collect()
+}
+
+fn possible_creators(status: &Status) -> BTreeSet<ReplicaId> {
+    status.members.iter().filter(|member| member.in_view && !member.hung).map(|member| member.replica).collect()
 }
 
 /// Waits until the table has a creation record.

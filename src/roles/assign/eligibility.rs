@@ -49,10 +49,12 @@ pub enum Obstacle {
     },
     /// Another process of the same node has the role.
     SameNode,
+    /// The role waits for the disk, and the disk of this node fails or hangs.
+    Disk,
 }
 
 /// Why a candidate cannot host a role, without regard to claims.
-pub(super) fn unmet_requirement(spec: &RoleSpec, candidate: &Candidate) -> Option<Obstacle> {
+pub(crate) fn unmet_requirement(spec: &RoleSpec, candidate: &Candidate) -> Option<Obstacle> {
     if !candidate.kinds.contains(&spec.kind) {
         return Some(Obstacle::Kind);
     }

@@ -45,6 +45,7 @@ impl fmt::Display for Obstacle {
             Self::Label { label, wanted, has: None } => write!(f, "has no label {label} = {wanted}"),
             Self::Failed { why, until } => write!(f, "failed ({why}), is not asked until {until}"),
             Self::Beside { role } => write!(f, "must not be beside {role}"),
+            Self::Disk => write!(f, "has a disk that fails or hangs"),
             Self::SameNode => write!(f, "another run of the node has it"),
         }
     }

@@ -72,6 +72,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use cache::RoleAssignmentCache;
 pub use eligibility::Obstacle;
+pub(crate) use eligibility::unmet_requirement;
 pub(crate) use explain::explain_placement;
 pub use explain::{ClaimInfo, Explanation, PolicyBlock, RankedCandidate};
 use planner::PlacementPlanner;

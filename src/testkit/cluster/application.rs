@@ -9,19 +9,22 @@
 //!
 //! Uses the same parts as the production driver, except its event loop with sockets and timers.
 
+use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::{Sleep, sleep};
 
 use crate::cluster::Cluster;
 use crate::driver::engine_channels::{EngineChannels, EngineRequestReceiver};
 use crate::driver::tasks::role_task::RoleTasks;
-use crate::driver::{Clock, RoleRunner};
-use crate::engine::{Event, Input, MessageEvent, Reply, RequestId, RoleReport, Status};
+use crate::driver::{Clock, RoleRunner, SILENCE_UNTIL_APP_STALLED};
+use crate::engine::{Event, Input, MessageEvent, Pulse, Reply, RequestId, RoleReport, Status};
 use crate::recording::Recorder;
 use crate::roles::{FencingToken, InstanceId, RoleStart};
 use crate::seal::KeySet;
@@ -39,6 +42,11 @@ pub(super) struct TestClusterApp {
     keys: watch::Receiver<KeySet>,
     /// Ends when the application drops its last handle.
     keep_alive: oneshot::Receiver<Infallible>,
+    stall_timeout: Duration,
+    /// While the application hangs: what the node will notice, and when.
+    coming_pulses: Option<VecDeque<(Pulse, Pin<Box<Sleep>>)>>,
+    /// Inputs that a hang has caused.
+    pending: VecDeque<Input>,
 }
 
 impl TestClusterApp {
@@ -46,6 +54,7 @@ impl TestClusterApp {
     pub(super) fn attach_to_host(
         host: &mut SimulatedHost,
         roles: RoleTasks,
+        stall_timeout: Duration,
         handle: ClusterHandleParts,
         clock: &Clock,
     ) -> Cluster {
@@ -77,13 +86,27 @@ impl TestClusterApp {
             outbox_ready: written,
             keys: handle.keys.subscribe(),
             keep_alive,
+            stall_timeout,
+            coming_pulses: None,
+            pending: VecDeque::new(),
         }));
         handle.into_cluster(run, driver)
     }
 
     /// Creates the part that builds and runs role tasks.
-    pub(super) fn new_role_tasks(runner: Box<dyn RoleRunner>, stop_grace: std::time::Duration) -> RoleTasks {
+    pub(super) fn new_role_tasks(runner: Box<dyn RoleRunner>, stop_grace: Duration) -> RoleTasks {
         RoleTasks::new(runner, stop_grace)
+    }
+
+    fn on_pulse(&mut self, pulse: Pulse) {
+        self.pending.push_back(Input::Application(pulse));
+        self.pending.extend(self.roles.set_app_runtime_health(pulse).into_iter().map(Input::Role));
+    }
+
+    fn poll_pulse(&mut self, context: &mut Context<'_>) -> Option<Pulse> {
+        let coming = self.coming_pulses.as_mut()?;
+        let is_due = coming.front_mut()?.1.as_mut().poll(context).is_ready();
+        if is_due { coming.pop_front().map(|(pulse, _)| pulse) } else { None }
     }
 }
 
@@ -93,8 +116,17 @@ impl SimulatedHostApp for TestClusterApp {
     }
 
     fn stop_role(&mut self, role: String, started: InstanceId, may_decline: bool) {
-        // The runtime of the task is not blocked, so the report follows when the task has ended.
-        let _ = self.roles.ask_to_stop(role, started, may_decline);
+        self.pending.extend(self.roles.ask_to_stop(role, started, may_decline).map(Input::Role));
+    }
+
+    fn set_hanging(&mut self, is_hanging: bool) {
+        if is_hanging {
+            let stalled = (Pulse::Stalled, Box::pin(sleep(SILENCE_UNTIL_APP_STALLED.min(self.stall_timeout))));
+            let hung = (Pulse::Hung, Box::pin(sleep(self.stall_timeout)));
+            self.coming_pulses.get_or_insert([stalled, hung].into());
+        } else if self.coming_pulses.take().is_some() {
+            self.on_pulse(Pulse::Turns);
+        }
     }
 
     fn raise_token(&mut self, role: String, started: InstanceId, token: FencingToken) {
@@ -140,7 +172,15 @@ impl SimulatedHostApp for TestClusterApp {
         if let Poll::Ready(Some(())) = self.outbox_ready.poll_recv(context) {
             return Poll::Ready(SimulatedAppAction::Input(Input::StoreChanged));
         }
-        if let Poll::Ready(report) = self.roles.poll_report(context) {
+        if let Some(pulse) = self.poll_pulse(context) {
+            self.on_pulse(pulse);
+        }
+        if let Some(input) = self.pending.pop_front() {
+            return Poll::Ready(SimulatedAppAction::Input(input));
+        }
+        if self.coming_pulses.is_none()
+            && let Poll::Ready(report) = self.roles.poll_report(context)
+        {
             return Poll::Ready(SimulatedAppAction::Input(Input::Role(report)));
         }
         if let Poll::Ready(Some(order)) = self.requests.poll_recv(context) {

@@ -105,7 +105,21 @@ impl TestCluster {
         });
     }
 
-    /// Resumes a node that is paused or frozen.
+    /// Stops the roles, entities, servers and handlers of a node, as a deadlock of its runtime does. The node itself
+    /// goes on. It reports [`Stalled`](crate::Event::Stalled) after 5 s, and gives up its roles after
+    /// [`stall_timeout`](crate::Config::stall_timeout).
+    ///
+    /// # Panics
+    ///
+    /// If it does not run.
+    pub fn hang(&self, name: &str) {
+        self.with_running_node(name, |stage, index| {
+            stage.processes[name].node.node.spawner.freezer().freeze_application();
+            stage.simulation.set_application_hanging(index, true);
+        });
+    }
+
+    /// Resumes a node that is paused or frozen, or that hangs.
     ///
     /// # Panics
     ///
@@ -113,6 +127,7 @@ impl TestCluster {
     pub fn resume(&self, name: &str) {
         self.with_running_node(name, |stage, index| {
             stage.processes[name].node.node.spawner.freezer().thaw();
+            stage.simulation.set_application_hanging(index, false);
             stage.simulation.resume(index);
         });
     }

@@ -196,12 +196,13 @@ impl TestClusterState {
         wall.set_skew_ms(host.options.skew_ms);
         let clock = Clock::simulated(self.begin + host.booted.since(Instant::ZERO), wall.clone());
         let roles = TestClusterApp::new_role_tasks(plan.runner, plan.stop_grace);
-        let cluster = TestClusterApp::attach_to_host(host, roles, plan.handle, &clock);
+        let cluster = TestClusterApp::attach_to_host(host, roles, plan.stall_timeout, plan.handle, &clock);
         #[cfg(feature = "storage")]
         if let Some(volume) = volume {
             let (inputs, writer) = attach_volume(volume, (&plan.cluster, cluster.node()), &host.store);
             inputs.for_each(|input| self.simulation.feed_engine(index.0, input));
-            self.disk(name).spawn_writer(cluster.node.spawner.freezable(write_behind(&cluster, writer, clock)));
+            let writing = write_behind(&cluster, writer, clock);
+            self.disk(name).spawn_writer(cluster.node.spawner.freezer().hold_while_frozen(writing, false));
         }
         self.processes.insert(
             name.to_owned(),

@@ -297,6 +297,17 @@ impl Network {
         copy
     }
 
+    /// How long the bytes of a frame take from the first to the last, on slow links of both kinds.
+    pub(super) fn time_on_link(&self, link: DirectedLink, bytes: usize) -> Duration {
+        let mut time = self.transfer_time(link, bytes);
+        for rule in self.lock().matching(link.from, link.to) {
+            if let NetworkEffect::Slow { bytes_per_second, .. } = rule.effect {
+                time += Duration::from_secs_f64(bytes as f64 / bytes_per_second as f64);
+            }
+        }
+        time
+    }
+
     /// How long a frame takes after the earlier ones of its stream have arrived.
     pub(super) fn transfer_time(&self, link: DirectedLink, bytes: usize) -> Duration {
         let mut time = Duration::ZERO;

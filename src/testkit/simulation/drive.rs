@@ -94,7 +94,12 @@ impl Simulation {
         let end = (host, there.generation);
         let end = |stream| (end.0, end.1, stream);
         match &input {
-            Input::Frame { stream, .. } | Input::Flushed { stream } if !self.is_stream_end_open(end(*stream)) => return,
+            Input::Frame { stream, .. } | Input::Flushed { stream } | Input::FrameProgress { stream }
+                if !self.is_stream_end_open(end(*stream)) =>
+            {
+                return;
+            }
+            Input::Frame { bytes, .. } => *self.frame_bytes_received.entry(host).or_default() += bytes.len() as u64,
             Input::Closed { stream } => {
                 let end = end(*stream);
                 self.remove_stream_end(end);

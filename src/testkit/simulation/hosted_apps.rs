@@ -79,6 +79,12 @@ impl SimulatedHost {
 }
 
 impl Simulation {
+    pub(in crate::testkit) fn set_application_hanging(&mut self, node: NodeIndex, is_hanging: bool) {
+        if let Some(app) = &mut self.hosts[node.0].app {
+            app.set_hanging(is_hanging);
+        }
+    }
+
     /// Carries out the pending actions of all applications, in the order of
     /// their hosts. Returns whether there were any.
     pub(in crate::testkit) fn poll_apps(&mut self, context: &mut Context<'_>) -> bool {

@@ -121,6 +121,8 @@ pub struct Simulation {
     datagram_counts: Option<Sent>,
     /// The number of bytes in datagrams to each address at which there is no host.
     bytes_to_unknown_addresses: BTreeMap<SocketAddr, u64>,
+    /// The number of bytes in the frames that have reached the engines on each host.
+    frame_bytes_received: BTreeMap<usize, u64>,
     /// Further addresses of hosts, such as virtual IPs.
     aliases: BTreeMap<SocketAddr, usize>,
     bottleneck: bottleneck::DatagramBottleneckQueue,
@@ -152,6 +154,7 @@ impl Simulation {
             recorder: None,
             datagram_counts: None,
             bytes_to_unknown_addresses: BTreeMap::new(),
+            frame_bytes_received: BTreeMap::new(),
             aliases: BTreeMap::new(),
             bottleneck: bottleneck::DatagramBottleneckQueue::default(),
             wiretap: None,

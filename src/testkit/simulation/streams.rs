@@ -17,7 +17,7 @@ use bytes::Bytes;
 
 use super::datagrams::flip_bits;
 use super::{Simulation, SimulationEvent};
-use crate::engine::{Input, StreamId};
+use crate::engine::{FRAME_PROGRESS_INTERVAL, Input, StreamId};
 use crate::testkit::host::NodeIndex;
 use crate::testkit::network::{DirectedLink, NetworkPathState, StreamOpenOutcome, TransportKind};
 use crate::time::Instant;
@@ -84,6 +84,12 @@ impl OneWayStreamPipe {
 }
 
 impl Simulation {
+    /// The number of bytes in the frames that have reached the engines on a host.
+    #[doc(hidden)]
+    pub fn frame_bytes_received(&self, node: NodeIndex) -> u64 {
+        self.frame_bytes_received.get(&node.0).copied().unwrap_or_default()
+    }
+
     /// Sets whether a process takes frames of full length on a stream.
     pub(super) fn allow_long_frames(&mut self, near: SimulatedStreamEndpoint, long: bool) {
         if let Some(pipe) = self.pipes.get_mut(&near) {
@@ -275,12 +281,25 @@ impl Simulation {
         if let Some(pipe) = self.pipes.get_mut(&near) {
             pipe.last_arrival = at;
         }
+        self.report_progress([near, far], at, self.network.time_on_link(link, bytes.len()));
         let bytes = flip_bits(&mut self.random, bytes, copy.bit_flips);
         let (host, generation, stream) = far;
         self.queue.push(at, SimulationEvent::Input { host, generation, input: Input::Frame { stream, bytes } });
         if owes_flush {
             // As with a full buffer, the process may send more when the frame has arrived.
             self.schedule_flush_notification(near, at.since(self.now));
+        }
+    }
+
+    /// Tells both ends of the bytes of a frame that is on the link for this long before its arrival.
+    fn report_progress(&mut self, ends: [SimulatedStreamEndpoint; 2], arrival: Instant, time_on_link: Duration) {
+        let mut at = self.now + arrival.since(self.now).saturating_sub(time_on_link) + FRAME_PROGRESS_INTERVAL;
+        while at < arrival {
+            for (host, generation, stream) in ends {
+                self.queue
+                    .push(at, SimulationEvent::Input { host, generation, input: Input::FrameProgress { stream } });
+            }
+            at = at + FRAME_PROGRESS_INTERVAL;
         }
     }
 

@@ -60,6 +60,25 @@ fn a_server_waits_while_another_one_creates_the_table() {
 }
 
 #[test]
+fn a_creator_whose_application_hangs_is_waited_for_until_the_stall_timeout() {
+    TestCluster::run(1, |cluster| async move {
+        let log = Log::default();
+        let [larry, _gary, mary] = three_node_cluster(&cluster).await;
+        let probe = Probe { pace: SECOND, ..Probe::new(&log) };
+        let _hanging = probe.serve(&mary);
+        while log.count("creating") == 0 {
+            cluster.advance(Duration::from_millis(1)).await;
+        }
+        cluster.hang("mary");
+        let _waiting = probe.serve(&larry);
+        cluster.advance(25 * SECOND).await;
+        assert_eq!(log.take(), ["creating on mary"]);
+        cluster.advance(10 * SECOND).await;
+        assert_eq!(log.take(), ["creating on larry", "created on larry", "init with 1"]);
+    });
+}
+
+#[test]
 fn a_node_that_serves_nothing_is_not_waited_for() {
     TestCluster::run(1, |cluster| async move {
         let log = Log::default();

@@ -1,15 +1,16 @@
 //! Brings about each condition that needs a person, and ends it.
 
-use unisono::config::FoundingConfig;
+use unisono::config::{FoundingConfig, Preset};
 use unisono::discovery::ask;
 use unisono::entity::{EntityContext, EntitySpec};
 use unisono::role::{Balance, Message, PartitionPolicy, RoleProtocol};
 use unisono::security::Key;
-use unisono::testkit::{Delay, NetworkRule, NodeOptions, Skew};
+use unisono::testkit::{Delay, DiskFault, NetworkRule, NodeOptions, Skew};
 use unisono::timer::Every;
 use unisono::{Event, Lww, Status};
 
 use super::*;
+use crate::workloads::saved::{Ledger, Order, ledger, spec};
 
 /// The findings while the condition lasts, and after it.
 type DuringAndAfter = [Vec<Finding>; 2];
@@ -57,6 +58,8 @@ async fn simulate(condition: &str, cluster: &TestCluster) -> DuringAndAfter {
             };
             reconfigured(cluster, with(&ours), with(&other), with(&ours)).await
         }
+        "HostDiskFails" => full_disk(cluster).await,
+        "round_trip" => distant_regions(cluster).await,
         "KeyFileIgnored" => bad_key_file(cluster).await,
         "entities_active" => full_entity_type(cluster).await,
         "presence_bytes" => full_presence(cluster).await,
@@ -106,6 +109,32 @@ async fn lost_members(cluster: &TestCluster, seconds: u32) -> DuringAndAfter {
     cluster.unplug("gary");
     let during = findings_after(seconds, &larry).await;
     larry.forget(gary.node()).await.unwrap();
+    [during, findings_after(30, &larry).await]
+}
+
+/// The findings are those of a member whose own disk works.
+async fn full_disk(cluster: &TestCluster) -> DuringAndAfter {
+    let setup = |builder: Builder| builder.data_dir("/data").saved_entity::<Ledger>(spec().wait_for_disk());
+    let [larry, _] = cluster.start_all(["larry", "gary"], setup).await.unwrap();
+    cluster.settle().await.unwrap();
+    cluster.disk("gary").set_fault(DiskFault::Full);
+    ledger(&larry, 7).call(Order::Deposit(1)).await.unwrap();
+    let during = findings_after(5, &larry).await;
+    cluster.disk("gary").repair();
+    [during, findings_after(20, &larry).await]
+}
+
+async fn distant_regions(cluster: &TestCluster) -> DuringAndAfter {
+    let names = ["larry", "gary", "harry"];
+    let _far = cluster.network().add(NetworkRule::delay(Delay::Fixed(SECOND * 3 / 40)));
+    let [larry, ..] = cluster.start_all(names, plain).await.unwrap();
+    let during = findings_after(10, &larry).await;
+    let is_clear = |it: &Finding| it.problem.contains(" ms to gary") && it.problem.contains("the preset `lan`");
+    assert!(during.iter().any(|it| is_clear(it) && it.remedy.contains("`wan`")), "{during:#?}");
+    for name in names {
+        cluster.crash(name);
+    }
+    let [larry, ..] = cluster.start_all(names, |builder| builder.preset(Preset::Wan)).await.unwrap();
     [during, findings_after(30, &larry).await]
 }
 

@@ -1,5 +1,6 @@
 //! Trials of saved entities, alarms and jobs on whole nodes, beside a topic and a timer: crashes, freezes, deployments,
-//! splits, wrong clocks, and stops of all with starts in any order, each in the middle of calls.
+//! splits, wrong clocks, slow links, hung applications, failing disks, and stops of all with starts in any order, each
+//! in the middle of calls.
 //!
 //! ```text
 //!   nemesis ─▶ World: nodes ── deposits and their answers ─▶ History ── after healing ─▶ check of all entities

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use unisono::testkit::{NetworkRule, Partition, Skew};
+use unisono::testkit::{DiskFault, NetworkRule, Partition, Skew};
 
 use super::errands::HurtKind;
-use super::world::{Disks, EVICT_AFTER, World};
+use super::world::{Disks, EVICT_AFTER, STALL_TIMEOUT, World};
 use crate::workloads::SECOND;
+use crate::workloads::sickness::{ThinLink, write_burst};
 use crate::workloads::wrong_clocks::{DAY, HOUR};
 
 const MS: Duration = Duration::from_millis(1);
@@ -48,13 +49,16 @@ impl World {
         }
         // Beyond the promise, a node that ends may have the only copy.
         let may_stop = self.setup.is_within_promise || self.setup.disks == Disks::Awaited;
-        match self.rng.below(12) {
+        match self.rng.below(15) {
             0..=2 if may_stop => self.crash(host).await,
             3 if may_stop => self.deploy().await,
             4 if may_stop => self.crash_behind_a_silent_link(host).await,
             5 | 6 if self.setup.needs_majority => self.cut_off_a_minority().await,
             7 | 10 | 11 if self.may_stop_all() => self.stop_and_start_all().await,
             8 => self.reset_streams().await,
+            12 if may_stop => self.crash_beside_a_slow_member(host).await,
+            13 => self.hang(host).await,
+            14 if self.setup.disks == Disks::Awaited => self.break_disk(host).await,
             _ => self.freeze(host).await,
         }
     }
@@ -106,6 +110,50 @@ impl World {
         self.kill(host);
         silent.heal();
         self.wait().await;
+    }
+
+    /// The slow member is seconds behind when the host ends.
+    async fn crash_beside_a_slow_member(&mut self, host: usize) {
+        let slow = (host + self.rng.between(1, self.setup.nodes - 1)) % self.setup.nodes;
+        self.log(format_args!("the link of n{slow} is slow"));
+        let _link =
+            ThinLink { bytes_per_second: 125_000, round_trip: 40 * MS }.attach(&self.cluster, &self.machines[slow]);
+        let writer = self.rng.below(self.setup.nodes);
+        if let Some((node, _)) = &self.processes[writer] {
+            write_burst(node, 400_000);
+        }
+        self.pass(300 * MS).await;
+        self.kill(host);
+        self.wait().await;
+    }
+
+    async fn hang(&mut self, host: usize) {
+        if self.processes[host].is_none() {
+            return;
+        }
+        self.log(format_args!("the application of n{host} hangs"));
+        self.note_hurt(host, HurtKind::Pause);
+        self.cluster.hang(&self.machines[host]);
+        let span = *self.rng.pick(&[2 * SECOND, 7 * SECOND, STALL_TIMEOUT + SECOND]);
+        self.pass(span).await;
+        self.log(format_args!("n{host} goes on"));
+        self.cluster.resume(&self.machines[host]);
+        self.note_recovery(host);
+    }
+
+    async fn break_disk(&mut self, host: usize) {
+        let fault = *self.rng.pick(&[DiskFault::Full, DiskFault::Failing, DiskFault::Stuck]);
+        self.log(format_args!("the disk of n{host} is {fault:?}"));
+        self.note_hurt(host, HurtKind::Pause);
+        let disk = self.cluster.disk(&self.machines[host]);
+        disk.set_fault(fault);
+        self.wait().await;
+        self.wait().await;
+        self.log(format_args!("the disk of n{host} is repaired"));
+        disk.repair();
+        // The writer tries again within this time.
+        self.pass(5 * SECOND).await;
+        self.note_recovery(host);
     }
 
     async fn freeze(&mut self, host: usize) {

@@ -28,6 +28,7 @@ use crate::workloads::{LONG, SECOND};
 
 pub(super) const NAMES: [&str; 5] = ["n0", "n1", "n2", "n3", "n4"];
 pub(super) const EVICT_AFTER: Duration = Duration::from_secs(20);
+pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) const KEYS: [u32; 4] = [1, 2, 3, FIRST_MERGING_KEY];
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -78,7 +79,7 @@ impl Setup {
             builder = builder.data_dir("/data");
         }
         let timing = TimingConfig { evict_after: Some(EVICT_AFTER), ..TimingConfig::default() };
-        self.with_types(with_gate(builder.timing(timing).founding(founding)))
+        self.with_types(with_gate(builder.timing(timing).stall_timeout(STALL_TIMEOUT).founding(founding)))
     }
 
     fn with_types(self, builder: Builder) -> Builder {

@@ -15,6 +15,7 @@ fn member(name: &str, replica: u64, liveness: Liveness) -> Member {
         in_view: liveness != Liveness::Down,
         stalled: false,
         leaving: false,
+        hung: false,
         since: Default::default(),
     }
 }

@@ -24,7 +24,19 @@ const FORCED_FOUNDING_WAIT_FACTOR: u32 = 10;
 /// In a large group, if this many members have no cluster, or do not answer, the same is assumed of all.
 const JOIN_ANSWER_SAMPLE_SIZE: usize = 64;
 
+/// For how long after a broken first pull a node founds no cluster, unless its sponsor is known to have ended.
+const LOST_SPONSOR_WAIT: Duration = Duration::from_secs(60);
+
 impl JoinState {
+    pub(super) fn awaits_lost_sponsor(&self, now: Instant, members: &Members) -> bool {
+        let Some((sponsor, lost_at)) = self.lost_sponsor else { return false };
+        let has_ended = members.swim.member(sponsor).is_none()
+            || members.known_dead.contains(&sponsor)
+            || members.leavers.contains_key(&sponsor)
+            || members.reported_left.contains(&sponsor);
+        !has_ended && now.since(lost_at) < LOST_SPONSOR_WAIT
+    }
+
     pub(super) fn set_founding_deadlines(&mut self, cx: &mut Context) {
         let (least, most) = cx.config.timing.alone_after;
         let spread = most.saturating_sub(least);

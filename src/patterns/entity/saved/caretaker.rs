@@ -1,4 +1,5 @@
-//! The work of a saved type on each node that has registered it: it keeps the agenda in order, and reports conflicts.
+//! The work of a saved type on each node that has registered it: it keeps the agenda in order, reports conflicts,
+//! and tells the engine when the disk holds the type up.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -7,17 +8,28 @@ use std::time::Duration;
 use super::behaviour::SavedEntity;
 use super::saved_type::{SavedType, SavedTypes};
 use crate::cluster::handle::Cluster;
-use crate::engine::Event;
+use crate::engine::{Command, Event};
 use crate::patterns::entity::EntitySpec;
 use crate::text::Escaped;
 
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A disk that is this far behind counts as failing.
+const MAX_DISK_LAG: Duration = Duration::from_secs(4);
+
+/// After how many rounds in a row a disk counts as failing, and as working again.
+const ROUNDS_UNTIL_DISK_FAILS: u32 = 2;
+const ROUNDS_UNTIL_DISK_WORKS: u32 = 10;
 
 struct Caretaker {
     cluster: Cluster,
     saved: Arc<SavedType>,
     /// How many resolved conflicts and kept versions were reported.
     reported: (u64, u64),
+    waits_for_disk: bool,
+    /// What the engine knows of the disk, and how many rounds in a row have found the opposite.
+    disk_works: bool,
+    contrary_rounds: u32,
 }
 
 /// Opens the tables of a type on a node that has just started, and starts its caretaker.
@@ -30,7 +42,14 @@ pub(crate) fn host_type<E: SavedEntity>(cluster: &Cluster, spec: &EntitySpec, is
         }
     };
     SavedTypes::of(&cluster.node).add(Arc::clone(&saved));
-    let caretaker = Caretaker { cluster: cluster.clone_non_owning(), saved, reported: (0, 0) };
+    let caretaker = Caretaker {
+        cluster: cluster.clone_non_owning(),
+        saved,
+        reported: (0, 0),
+        waits_for_disk: spec.waits_for_disk,
+        disk_works: true,
+        contrary_rounds: 0,
+    };
     cluster.node.spawner.spawn(caretaker.run());
 }
 
@@ -40,7 +59,23 @@ impl Caretaker {
         while tokio::time::timeout(ROUND_INTERVAL, gone.wait_for(|gone| *gone)).await.is_err() {
             self.saved.configure_agenda(&self.cluster);
             self.report_conflicts();
+            if self.waits_for_disk {
+                self.report_disk_health().await;
+            }
         }
+    }
+
+    async fn report_disk_health(&mut self) {
+        let works = self.cluster.storage().is_none_or(|disk| disk.error.is_none() && disk.lag < MAX_DISK_LAG);
+        self.contrary_rounds = if works == self.disk_works { 0 } else { self.contrary_rounds + 1 };
+        if self.contrary_rounds < if works { ROUNDS_UNTIL_DISK_WORKS } else { ROUNDS_UNTIL_DISK_FAILS } {
+            return;
+        }
+        self.disk_works = works;
+        self.contrary_rounds = 0;
+        let command = |request| Command::SetDiskHealth { request, entity: self.saved.name.to_string(), works };
+        // An error means that the node is gone.
+        let _ = self.cluster.query_engine(Duration::MAX, command, Some).await;
     }
 
     fn report_conflicts(&mut self) {

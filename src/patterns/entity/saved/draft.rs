@@ -51,6 +51,8 @@ pub(super) struct DraftContent {
     pub(super) is_resolved: bool,
     /// Whether it differs from `rows`.
     pub(super) is_changed: bool,
+    /// Whether it was inherited, and no witness may hold it. It then counts as changed.
+    pub(super) is_only_copy: bool,
 }
 
 impl Draft {
@@ -72,7 +74,7 @@ impl Draft {
 
 impl DraftContent {
     /// Goes on from the first of the ranked versions in `rows`.
-    pub(super) fn new(rows: ReplicaShareRows, versions: Vec<SavedVersion>, now: Stamp) -> Self {
+    pub(super) fn new(rows: ReplicaShareRows, versions: Vec<SavedVersion>, is_only_copy: bool, now: Stamp) -> Self {
         let version = SavedVersion::after(&versions);
         let mut losers = versions;
         if !losers.is_empty() {
@@ -80,7 +82,15 @@ impl DraftContent {
             losers.retain(|other| !is_same_outcome(&winner, other) && !winner.rules_out(other));
         }
         let calls = CallLog::decode(&version.calls, now);
-        Self { is_changed: rows.len() > 1, rows, version, calls, losers, is_resolved: false }
+        Self {
+            is_changed: rows.len() > 1 || is_only_copy,
+            is_only_copy,
+            rows,
+            version,
+            calls,
+            losers,
+            is_resolved: false,
+        }
     }
 
     /// Takes the changes of a call or an alarm, unless they do not fit.

@@ -198,6 +198,7 @@ impl Saver {
         content.rows =
             saved.states.replace(&self.key, &content.rows, &content.version)?.ok_or(SaveFailure::Replaced)?;
         content.is_changed = false;
+        content.is_only_copy = false;
         saved.counters.saves.fetch_add(1, Ordering::Relaxed);
         if std::mem::take(&mut content.is_resolved) {
             saved.counters.resolved.fetch_add(1, Ordering::Relaxed);
@@ -215,7 +216,7 @@ impl Saver {
                 writer.members = members;
                 Ok(false)
             }
-            Some(Verdict::Superseded) | None => Err(SaveFailure::Replaced),
+            Some(Verdict::Superseded | Verdict::GrantedWithoutCopy(_)) | None => Err(SaveFailure::Replaced),
         }
     }
 

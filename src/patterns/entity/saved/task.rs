@@ -131,6 +131,10 @@ impl<E: SavedEntity> EntityTask<'_, E> {
 
     async fn run_alarm(&mut self, generation: u64) -> Result<(), Answer> {
         let shard = &self.saver.shard;
+        if self.saver.with_content(generation, |content| content.is_only_copy)? {
+            // The answer saves the version, and the alarm is still due then.
+            return Ok(());
+        }
         // The successor of a replaced host may have cleared the alarm.
         if !is_broken(Rule::ReplacedHostRunsAlarm) && !shard.confirm_term().await {
             return Err(Answer::Repeat);
@@ -167,7 +171,8 @@ impl<E: SavedEntity> EntityTask<'_, E> {
             let rows = shard.saved.states.read(key);
             let versions = ranked_versions(&rows).map_err(|why| state_not_understood(&why))?;
             let is_by_operator = versions.first().is_some_and(|winner| winner.writer.is_none());
-            let mut content = DraftContent::new(rows, versions, self.saver.now());
+            let is_only_copy = versions.first().is_some_and(|winner| shard.may_have_only_copy(winner));
+            let mut content = DraftContent::new(rows, versions, is_only_copy, self.saver.now());
             if !content.losers.is_empty() && !is_by_operator {
                 resolve::<E>(&mut content, &shard.context().cluster().node.context.store.timeline());
             }

@@ -1,6 +1,6 @@
 //! [`SavedShard`]: a shard takes calls only within a term, which begins when the witnesses grant a takeover.
 
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::roles::{FencingToken, PartitionPolicy};
 use crate::sabotage::{Rule, is_broken};
 use crate::sync::IgnorePoison as _;
 use crate::typed::agenda_index::DELETED_ROW_RETENTION;
-use crate::typed::saved::Mandate;
+use crate::typed::saved::{Mandate, SavedVersion};
 
 /// How long a save may still take after its shard was asked to end.
 pub(crate) const LAST_SAVE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -25,6 +25,9 @@ pub(crate) const LAST_SAVE_TIMEOUT: Duration = Duration::from_secs(1);
 /// After this time, a successor may have deleted an entity and removed its row. Nothing would then outrank a version of
 /// the old term, so the host asks the witnesses before it writes one.
 const MAX_GRANT_AGE: Duration = Duration::from_secs(20);
+
+/// The pause before a shard asks again whether the witnesses hold what it has inherited.
+const INHERITANCE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// What the entities of one shard share.
 pub(super) struct SavedShard {
@@ -36,6 +39,8 @@ pub(super) struct SavedShard {
     takeover: Mutex<Option<Mandate>>,
     /// The members that granted the last takeover or copy, and when they were asked.
     last_grant: Mutex<Option<(MemberSetId, Instant)>>,
+    /// Whether the witnesses may lack versions of earlier terms.
+    is_inheritance_uncopied: AtomicBool,
     first_term_began: OnceLock<Instant>,
     term_ended: Notify,
 }
@@ -56,6 +61,7 @@ impl SavedShard {
             quorum,
             takeover: Mutex::new(None),
             last_grant: Mutex::default(),
+            is_inheritance_uncopied: AtomicBool::new(false),
             first_term_began: OnceLock::new(),
             term_ended: Notify::new(),
         }
@@ -98,6 +104,12 @@ impl SavedShard {
 
     pub(super) fn takeover(&self) -> Option<Mandate> {
         *self.takeover.lock().ignore_poison()
+    }
+
+    /// Whether this node may have the only copy of a version. It must then be saved again before an answer shows it.
+    pub(super) fn may_have_only_copy(&self, version: &SavedVersion) -> bool {
+        self.is_inheritance_uncopied.load(Ordering::Relaxed)
+            && version.writer.map(|writer| writer.token) != self.takeover().map(|takeover| takeover.token)
     }
 
     /// The members among which a quorum is counted now.
@@ -145,17 +157,29 @@ impl SavedShard {
 
     async fn hold_term(&self, token: FencingToken) {
         let Some(verdict) = self.ask(token, WitnessGoal::Takeover).await else { return };
-        if let Verdict::Granted(members) = verdict {
+        if let Verdict::Granted(members) | Verdict::GrantedWithoutCopy(members) = verdict {
+            self.is_inheritance_uncopied.store(verdict != Verdict::Granted(members), Ordering::Relaxed);
             *self.takeover.lock().ignore_poison() = Some(Mandate { token: (token.stamp, token.replica), members });
             self.first_term_began.get_or_init(Instant::now);
             self.running.inbox.resume();
             while self.takeover().is_some() {
-                self.term_ended.notified().await;
+                tokio::select! {
+                    biased;
+                    () = self.term_ended.notified() => {}
+                    () = self.check_inheritance(token), if self.is_inheritance_uncopied.load(Ordering::Relaxed) => {}
+                }
             }
             self.end_term();
         }
         // This instance is stopped, or its token is raised when the other one has ended.
         std::future::pending::<()>().await;
+    }
+
+    async fn check_inheritance(&self, token: FencingToken) {
+        tokio::time::sleep(INHERITANCE_CHECK_INTERVAL).await;
+        if let Some(Verdict::Granted(_)) = self.ask(token, WitnessGoal::Takeover).await {
+            self.is_inheritance_uncopied.store(false, Ordering::Relaxed);
+        }
     }
 
     fn end_term(&self) {
@@ -166,7 +190,7 @@ impl SavedShard {
     async fn ask(&self, token: FencingToken, goal: WitnessGoal) -> Option<Verdict> {
         let asked = Instant::now();
         let verdict = self.context().cluster().ask_witnesses(self.context().role(), token, goal, self.quorum).await?;
-        if let Verdict::Granted(members) = verdict {
+        if let Verdict::Granted(members) | Verdict::GrantedWithoutCopy(members) = verdict {
             *self.last_grant.lock().ignore_poison() = Some((members, asked));
         }
         Some(verdict)

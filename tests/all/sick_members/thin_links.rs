@@ -1,0 +1,120 @@
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use unisono::config::Preset;
+use unisono::testkit::{NetworkRule, TestCluster};
+use unisono::{Builder, Cluster};
+
+use crate::workloads::jobs::holds_within;
+use crate::workloads::sickness::{ThinLink, archive, write_burst};
+use crate::workloads::{LONG, SECOND};
+
+const ROUND_TRIP: Duration = Duration::from_millis(200);
+const MODEM: ThinLink = ThinLink { bytes_per_second: 8_000, round_trip: ROUND_TRIP };
+const ONE_MEGABIT: ThinLink = ThinLink { bytes_per_second: 125_000, round_trip: ROUND_TRIP };
+
+fn distant(builder: Builder) -> Builder {
+    builder.preset(Preset::Wan)
+}
+
+/// Starts a sponsor with this many bytes of rows, and then a newcomer. Returns the latter, and the number of rows.
+async fn begin_join(cluster: &TestCluster, preset: Preset, bytes: usize) -> (Cluster, usize) {
+    let sponsor = cluster.start("sponsor", move |builder| builder.preset(preset)).await.unwrap();
+    sponsor.wait_ready(LONG).await.unwrap();
+    let rows = write_burst(&sponsor, bytes);
+    (cluster.start("newcomer", move |builder| builder.preset(preset)).await.unwrap(), rows)
+}
+
+#[test]
+fn a_node_joins_over_64_kilobits() {
+    TestCluster::run(1, |cluster| async move {
+        let (newcomer, rows) = begin_join(&cluster, Preset::Wan, 400_000).await;
+        let _link = MODEM.attach(&cluster, "newcomer");
+        newcomer.wait_ready(LONG).await.unwrap();
+        assert_eq!(archive(&newcomer).len(), rows);
+    });
+}
+
+#[test]
+fn a_first_pull_goes_on_although_it_starves_the_probes() {
+    TestCluster::run(1, |cluster| async move {
+        let (newcomer, rows) = begin_join(&cluster, Preset::Wan, 400_000).await;
+        let _link = cluster.network().add(NetworkRule::slow(MODEM.bytes_per_second, 8_000));
+        newcomer.wait_ready(LONG).await.unwrap();
+        assert_eq!(archive(&newcomer).len(), rows);
+        cluster.settle_within(2 * LONG).await.unwrap();
+    });
+}
+
+/// Lets something happen during a first pull. Returns when the newcomer was ready, and whether it had all rows then.
+fn break_first_pull(fault: impl AsyncFnOnce(&TestCluster) + 'static) -> (Duration, bool) {
+    TestCluster::run(1, |cluster| async move {
+        let (newcomer, rows) = begin_join(&cluster, Preset::Lan, 1_500_000).await;
+        let _link = ThinLink { round_trip: SECOND / 100, ..ONE_MEGABIT }.attach(&cluster, "newcomer");
+        cluster.advance(SECOND).await;
+        let began = cluster.elapsed();
+        let ready = async {
+            newcomer.wait_ready(2 * LONG).await.unwrap();
+            (cluster.elapsed() - began, archive(&newcomer).len() == rows)
+        };
+        tokio::join!(ready, fault(&cluster)).0
+    })
+}
+
+#[test]
+fn a_newcomer_keeps_trying_while_its_sponsor_may_be_alive() {
+    let (_, has_all_rows) = break_first_pull(async |cluster| {
+        let _dropout = cluster.partition(&[&["newcomer"]]);
+        cluster.advance(30 * SECOND).await;
+    });
+    assert!(has_all_rows);
+    let (waited, _) = break_first_pull(async |cluster| cluster.unplug("sponsor"));
+    assert!((LONG..LONG + 15 * SECOND).contains(&waited), "{waited:?}");
+}
+
+#[test]
+fn a_newcomer_does_not_wait_for_a_sponsor_that_has_ended() {
+    let (after_crash, _) = break_first_pull(async |cluster| cluster.crash("sponsor"));
+    let (after_restart, _) = break_first_pull(async |cluster| {
+        cluster.unplug("sponsor");
+        cluster.advance(2 * SECOND).await;
+        cluster.restart("sponsor").await.unwrap();
+    });
+    assert!(after_crash.max(after_restart) < 15 * SECOND, "{after_crash:?}, {after_restart:?}");
+}
+
+#[test]
+fn a_burst_crosses_a_thin_link_once() {
+    TestCluster::run(1, |cluster| async move {
+        let [writer, _, _, slow] = cluster.start_all(["writer", "larry", "gary", "slow"], distant).await.unwrap();
+        cluster.settle().await.unwrap();
+        let _link = ONE_MEGABIT.attach(&cluster, "slow");
+        let rows = write_burst(&writer, 2_400_000);
+        assert!(holds_within(LONG, || archive(&slow).len() == rows).await);
+        cluster.advance(30 * SECOND).await;
+        let index = cluster.index("slow");
+        let received = cluster.with_simulation(|simulation| simulation.frame_bytes_received(index));
+        assert!(received < 3_000_000, "{received} bytes");
+    });
+}
+
+#[test]
+fn callers_that_wait_for_the_tables_neither_starve_nor_flood_the_link() {
+    TestCluster::run(1, |cluster| async move {
+        let [larry, _] = cluster.start_all(["larry", "slow"], distant).await.unwrap();
+        let _link = MODEM.attach(&cluster, "slow");
+        cluster.advance(LONG).await;
+        let sent_before = larry.stats().await.unwrap().datagrams_sent;
+        let mut waits = JoinSet::new();
+        for _ in 0..50 {
+            let larry = larry.clone();
+            waits.spawn(async move { larry.wait_tables(3 * ROUND_TRIP).await });
+            cluster.advance(ROUND_TRIP / 2).await;
+        }
+        for wait in waits.join_all().await {
+            wait.unwrap();
+        }
+        let sent = larry.stats().await.unwrap().datagrams_sent - sent_before;
+        assert!(sent < 100, "{sent} datagrams in 5 s");
+    });
+}
