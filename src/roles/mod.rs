@@ -47,7 +47,9 @@ pub(crate) use placement_input::claims_for_role;
 pub use placement_input::{Candidate, ClaimWithHolder, PlacementInput};
 #[cfg(feature = "sabotage")]
 pub(crate) use sabotaged_assignment::assign_roles_with_injected_bug;
-pub(crate) use shard_names::{ShardName, entity_role_kind, first_shard_role_name, shard_count_of, shard_role_name};
+pub(crate) use shard_names::{
+    ShardName, entity_role_kind, first_shard_role_name, has_shards, shard_count_of, shard_role_name,
+};
 pub(crate) use spec::format_role_count;
 #[cfg(feature = "inspector")]
 pub(crate) use spec::parse_role_count;

@@ -39,6 +39,12 @@ impl<'a> ShardName<'a> {
     }
 }
 
+/// Whether there is a shard among these roles, which are sorted by name.
+pub(crate) fn has_shards(roles: &[RoleSpec]) -> bool {
+    let first = roles.partition_point(|spec| spec.name.as_str() < ENTITY_KIND_PREFIX);
+    roles.get(first).is_some_and(|spec| spec.name.starts_with(ENTITY_KIND_PREFIX))
+}
+
 /// The number of shards that the spec of a shard names in its arguments.
 pub(crate) fn shard_count_of(spec: &RoleSpec) -> Option<u32> {
     spec.arguments.parse().ok().filter(|count| *count > 0)

@@ -75,6 +75,8 @@ impl Case {
     /// Returns how long after the end of the host the role runs again, and the entity answers.
     async fn fail_over(self, cluster: TestCluster, is_sick: bool) -> [Duration; 2] {
         let host = cluster.start("host", move |it| self.candidate(it)).await.unwrap();
+        // The others have not been asked as witnesses when the host ends.
+        ledger(&host, 7).call_within(Order::Deposit(1), LONG).await.unwrap();
         cluster.settle().await.unwrap();
         let next = cluster.start("next", move |it| self.candidate(it)).await.unwrap();
         let could_host = is_sick && matches!(self.sickness, Sickness::Hang(_));
@@ -83,8 +85,6 @@ impl Case {
             cluster.start("bystander", move |it| self.member(it)).await.unwrap();
         }
         cluster.settle().await.unwrap();
-        let account = ledger(&next, 7);
-        account.call_within(Order::Deposit(1), LONG).await.unwrap();
         let link = ThinLink { bytes_per_second: 125_000, round_trip: self.round_trip };
         let mut guards = Vec::new();
         match self.sickness {
@@ -113,7 +113,7 @@ impl Case {
         next.wait_until(|status| runs_here(status, "gate"), LONG).await.unwrap();
         let role_took = ended.elapsed();
         next.wait_until(|status| runs_here(status, "entity:ledger/0"), LONG).await.unwrap();
-        assert_eq!(account.call_within(Order::Read, LONG).await.unwrap(), [1]);
+        assert_eq!(ledger(&next, 7).call_within(Order::Read, LONG).await.unwrap(), [1]);
         let story = next.story().to_string();
         assert!(!story.contains("sick went down") && !story.contains("may be missing"), "{story}");
         if crate::seeds::is_single_seed() {

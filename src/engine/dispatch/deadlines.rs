@@ -96,6 +96,7 @@ impl Engine {
         self.close_stalled_streams();
         self.messaging.close_idle_streams(&mut self.cx, &mut self.streams);
         self.replication.stop_pushing_if_idle(&mut self.cx, &mut self.streams);
+        self.replication.sent.prune(self.cx.now.instant);
         self.roles.update_slow_responder_flag(&mut self.cx, &self.members);
         self.replication.exchange_member_lists(net!(self));
         self.replication.pull_missed_first_rows(net!(self));

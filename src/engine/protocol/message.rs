@@ -39,7 +39,8 @@ pub(in crate::engine) mod kind {
 pub(in crate::engine) enum DatagramMessage {
     /// The state of the sender, as a question or as the answer to one.
     Digest(Box<DigestMessage>),
-    /// The sender wrote rows that fit no datagram. The receiver has to fetch them.
+    /// The sender wrote rows that fit no datagram. The receiver has to fetch them. A dot of the receiver itself
+    /// asks it to send its later rows again; releases up to 0.1.2 ignore that.
     RowOffer(Vec<Dot>),
     /// What changed in the roster.
     RosterDelta(Roster),

@@ -71,6 +71,7 @@ impl Replication {
             if !rows.is_empty() {
                 self.send_own_rows(net, &rows, &outbox.groups);
                 self.send_placement_rows_past_pushes(net, roles, &rows);
+                self.sent.push(net.cx.now.instant, rows, outbox.groups);
             }
         }
         moved

@@ -254,6 +254,8 @@ impl Replication {
         let passed = |due: &RepairKind| *due == RepairKind::Buckets && is_broken(Rule::NoBucketRepair);
         if let Some(due) = due.filter(|due| !passed(due)) {
             self.pull_from(net, sender, due);
+        } else if own != theirs {
+            self.request_resend(net, sender);
         }
     }
 

@@ -7,6 +7,7 @@ mod hubs;
 pub(super) mod peers;
 pub(super) mod pending_rows;
 pub(super) mod push;
+mod resends;
 pub(super) mod roster_pruning;
 #[cfg(test)]
 mod serve_tests;
@@ -33,6 +34,7 @@ pub(in crate::engine) struct Replication {
     pub(in crate::engine) first_rows_check_at: Option<Instant>,
     pub(in crate::engine) packing: eager_rows::RowPackingByteLimits,
     pub(in crate::engine) pushing: push::RowPushState,
+    pub(in crate::engine) sent: resends::SentRows,
     acked_writes: acked_writes::AckedWriteCheckpoints,
     timekeeping: timekeeping::Timekeeping,
     pub(in crate::engine) roster_pruner: roster_pruning::RosterPruner,
@@ -54,6 +56,7 @@ impl Replication {
             first_rows_check_at: None,
             packing: eager_rows::RowPackingByteLimits::default(),
             pushing: push::RowPushState::new(now),
+            sent: resends::SentRows::default(),
             acked_writes: acked_writes::AckedWriteCheckpoints::default(),
             timekeeping: timekeeping::Timekeeping::default(),
             roster_pruner: roster_pruning::RosterPruner::default(),

@@ -26,6 +26,7 @@ pub(in crate::engine) struct PeerSyncState {
     /// The last answer, and when its question was sent.
     pub(in crate::engine) last_answer: Option<(Instant, DigestMessage)>,
     pub(in crate::engine) last_pull: Option<CompletePull>,
+    pub(super) resend_requested_at: Option<Instant>,
 }
 
 /// This node knows all writes that the peer knew at the time of the request, except those of some authors.
@@ -49,6 +50,10 @@ pub(in crate::engine) struct PeerSyncStates {
 impl PeerSyncStates {
     pub(in crate::engine) fn get(&self, peer: ReplicaId) -> Option<&PeerSyncState> {
         self.known.get(&peer)
+    }
+
+    pub(super) fn get_mut(&mut self, peer: ReplicaId) -> Option<&mut PeerSyncState> {
+        self.known.get_mut(&peer)
     }
 
     /// Whether a digest is late: a newer one of the same sender has already arrived. If it is

@@ -39,8 +39,8 @@ const PUSH_RECONNECT_DELAY: Duration = Duration::from_secs(1);
 /// How long after its last frame a push stream is still expected to bring the missing writes of its sender.
 const PUSH_ACTIVITY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The limit on datagrams that overtake the pushes.
-const OVERTAKING_DATAGRAM_RATE: TokenBucketRate = TokenBucketRate { per_second: 100, burst: 32 };
+/// The limit on datagrams that overtake the pushes, or are sent again.
+const EXTRA_DATAGRAM_RATE: TokenBucketRate = TokenBucketRate { per_second: 100, burst: 32 };
 
 /// The pushes of this node.
 #[derive(Debug)]
@@ -49,7 +49,7 @@ pub(in crate::engine) struct RowPushState {
     /// Whether datagrams could not have carried all rows since the last housekeeping.
     was_dense: bool,
     allowance: TokenBucket,
-    overtaking_allowance: TokenBucket,
+    extra_allowance: TokenBucket,
     /// Until then, rows stay in the outbox, so that a frame carries many of them.
     batch_until: Instant,
     pub(in crate::engine) backlog: PushBacklog,
@@ -80,7 +80,7 @@ impl RowPushState {
             dense: false,
             was_dense: false,
             allowance: TokenBucket::new_full(now, EAGER_DATAGRAM_RATE),
-            overtaking_allowance: TokenBucket::new_full(now, OVERTAKING_DATAGRAM_RATE),
+            extra_allowance: TokenBucket::new_full(now, EXTRA_DATAGRAM_RATE),
             batch_until: now,
             backlog: PushBacklog::default(),
             targets: BTreeMap::new(),
@@ -106,6 +106,10 @@ impl RowPushState {
         self.was_dense |= !sparse;
         self.dense |= !sparse;
         !self.dense
+    }
+
+    pub(super) fn try_send_extra_datagrams(&mut self, now: Instant, datagrams: usize) -> bool {
+        self.extra_allowance.try_take(now, EXTRA_DATAGRAM_RATE, datagrams as u64)
     }
 
     /// Whether frames of a push were sent and not flushed yet.
@@ -189,8 +193,7 @@ impl Replication {
             return;
         }
         let bodies = self.pack_rows(net.cx, kind::ROWS, &urgent, &RowGroups::default()).bodies;
-        if self.pushing.overtaking_allowance.try_take(net.cx.now.instant, OVERTAKING_DATAGRAM_RATE, bodies.len() as u64)
-        {
+        if self.pushing.try_send_extra_datagrams(net.cx.now.instant, bodies.len()) {
             let targets = net.members.broadcast_targets(net.cx, None);
             self.send_packed_rows(net, bodies, &targets);
         }

@@ -46,6 +46,7 @@ impl Replication {
     /// Starts a session with `peer`, if one is allowed now.
     pub(in crate::engine) fn pull_from(&mut self, net: &mut NetContext<'_>, peer: ReplicaId, due: RepairKind) {
         let Some(address) = net.members.address_of(peer) else { return };
+        self.request_resend(net, peer);
         // A leaving node pulls, too. Its roles move once all members agree, and for that it needs the same rows.
         if net.cx.has_joined_or_founded_cluster()
             && !net.cx.has_announced_own_departure()
@@ -196,8 +197,13 @@ impl Replication {
         self.schedule_gap_repair(cx, members);
     }
 
-    /// Handles an offer of rows that fit no datagram.
+    /// Handles an offer of rows that fit no datagram, or a request to resend own rows.
     pub(in crate::engine) fn on_row_offer(&mut self, net: &mut NetContext<'_>, sender: ReplicaId, dots: &[Dot]) {
+        for dot in dots.iter().take(2) {
+            if dot.replica == net.cx.own_id && net.members.uses_direct_broadcast() {
+                self.resend_rows(net, sender, *dot);
+            }
+        }
         if dots.iter().any(|dot| !net.cx.store.knows(*dot)) {
             self.pull_from(net, sender, RepairKind::Rows);
         }

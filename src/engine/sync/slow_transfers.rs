@@ -7,7 +7,6 @@
 use std::time::Duration;
 
 use crate::engine::context::Context;
-use crate::engine::protocol::message::StreamPurpose;
 use crate::engine::sync::Replication;
 use crate::engine::transport::stream_table::{StreamPhase, StreamTable};
 
@@ -23,7 +22,7 @@ impl Replication {
             if state.slow_frame_at.is_none_or(|at| cx.now.instant.since(at) >= SLOW_TRANSFER_MEMORY) {
                 continue;
             }
-            let is_repair = state.purpose == StreamPurpose::Repair && matches!(state.phase, StreamPhase::Pulling(_));
+            let is_repair = state.is_slow_repair_pull();
             if is_repair && kept.is_none() {
                 kept = state.peer;
             } else if is_repair || matches!(state.phase, StreamPhase::ReceivingPush) {

@@ -69,6 +69,12 @@ impl Stream {
             reassembler: RosterReassembler::default(),
         }
     }
+
+    pub(in crate::engine) fn is_slow_repair_pull(&self) -> bool {
+        self.slow_frame_at.is_some()
+            && self.purpose == StreamPurpose::Repair
+            && matches!(self.phase, StreamPhase::Pulling(_))
+    }
 }
 
 #[derive(Debug)]

@@ -45,8 +45,9 @@ use crate::engine::scheduling::RoleManager;
 use crate::engine::sync::Replication;
 use crate::engine::sync::peers::PeerSyncStates;
 use crate::engine::timers::EngineTimer;
-use crate::engine::{Quorum, Reply, RequestId, Term, Verdict, WitnessGoal};
+use crate::engine::{Features, Quorum, Reply, RequestId, Term, Verdict, WitnessGoal};
 use crate::id::ReplicaId;
+use crate::roles::has_shards;
 use crate::sabotage::{Rule, is_broken};
 
 /// The questions of this node, and those to it.
@@ -156,12 +157,13 @@ impl Witnesses {
         replication: &mut Replication,
     ) -> bool {
         let is_fetch_awaited = roles.awaits_absent_writes() || (net.cx.is_ready() && roles.disks.needs_fetch());
-        if self.rounds.is_empty() && self.held.is_empty() && !is_fetch_awaited {
+        let is_catch_up_due = self.is_catch_up_due(net, roles);
+        if self.rounds.is_empty() && self.held.is_empty() && !is_fetch_awaited && !is_catch_up_due {
             return false;
         }
         roles.refresh_system_tables(net.cx);
         let awaits_list = roles.disks.is_waiting();
-        let needs_fetch = is_fetch_awaited || (!self.has_caught_up && !awaits_list && self.held.has_query_for_copy());
+        let needs_fetch = is_fetch_awaited || is_catch_up_due;
         self.rounds.retain(|round| if round.purpose == Purpose::Fetch { needs_fetch } else { round.has_requests() });
         if needs_fetch && !self.rounds.iter().any(|round| round.purpose == Purpose::Fetch) {
             self.begin_round(net.cx, Purpose::Fetch);
@@ -183,6 +185,20 @@ impl Witnesses {
             roles.on_disk_lists_fetched();
         }
         has_sent_rows || (has_fetched && is_fetch_awaited)
+    }
+
+    /// In a small cluster with entities, a new process does not wait for the first query: that may come with a failover,
+    /// when this node is far behind and the only witness.
+    fn is_catch_up_due(&self, net: &NetContext<'_>, roles: &RoleManager) -> bool {
+        if self.has_caught_up || roles.disks.is_waiting() {
+            return false;
+        }
+        let input = roles.assignment_input();
+        let may_be_asked = net.cx.config.features.contains(Features::WITNESS)
+            && input.in_view.len() > 1
+            && !net.members.is_large_cluster()
+            && has_shards(&input.roles);
+        may_be_asked || self.held.has_query_for_copy()
     }
 
     fn begin_round(&mut self, cx: &Context, purpose: Purpose) -> &mut Round {

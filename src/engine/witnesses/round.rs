@@ -47,6 +47,7 @@ pub(super) struct Round {
     requests: Vec<Option<RequestId>>,
     answers: BTreeMap<ReplicaId, ReceivedAnswer>,
     asks: u32,
+    first_asked_at: Instant,
 }
 
 #[derive(Debug)]
@@ -70,6 +71,7 @@ impl Round {
             requests: Vec::new(),
             answers: BTreeMap::new(),
             asks: 0,
+            first_asked_at: cx.now.instant,
         }
     }
 
@@ -232,7 +234,13 @@ impl Round {
         let absent = (!self.is_copy()).then(|| absent_writes(net.cx, roles));
         let needs_one = matches!(self.purpose, Purpose::Terms(_, Quorum::OneUnlessAlone | Quorum::One));
         let only = quickest.filter(|it| self.is_copy() && needs_one && !self.was_asked() && witnesses.contains(it));
+        if !self.was_asked() {
+            self.first_asked_at = net.cx.now.instant;
+        }
+        let waited = net.cx.now.instant.since(self.first_asked_at);
         for &witness in &witnesses {
+            let round_trip = replication.peers.get(witness).and_then(|peer| peer.clock.round_trip());
+            let may_be_on_its_way = self.was_asked() && !self.is_copy() && Some(waited) < round_trip;
             if let Some(answer) = self.answers.get(&witness) {
                 let Some(ours) = absent else { continue };
                 let holds_writes = self.holds_writes_of(net.cx, roles, &replication.peers, witness, ours);
@@ -242,7 +250,7 @@ impl Round {
                 if !holds_writes && answer.absent.is_some_and(|theirs| theirs.view == ours.view) {
                     replication.pull_from(net, witness, RepairKind::Rows);
                 }
-            } else if only.is_some_and(|only| only != witness) {
+            } else if may_be_on_its_way || only.is_some_and(|only| only != witness) {
                 continue;
             }
             let id = QueryId { asker: net.cx.own_id, witness, number: self.number };

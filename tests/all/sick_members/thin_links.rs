@@ -99,6 +99,23 @@ fn a_burst_crosses_a_thin_link_once() {
 }
 
 #[test]
+fn a_lost_row_does_not_wait_for_the_end_of_a_slow_pull() {
+    TestCluster::run(1, |cluster| async move {
+        let [writer, larry, slow] = cluster.start_all(["writer", "larry", "slow"], distant).await.unwrap();
+        cluster.settle().await.unwrap();
+        let _link = ONE_MEGABIT.attach(&cluster, "slow");
+        let rows = write_burst(&writer, 2_400_000);
+        cluster.advance(4 * SECOND).await;
+        let dropout = cluster.network().add(NetworkRule::no_datagrams().to(&[cluster.index("slow")]));
+        archive(&larry).insert(&rows, &String::new()).unwrap();
+        cluster.advance(ROUND_TRIP).await;
+        drop(dropout);
+        assert!(holds_within(10 * ROUND_TRIP, || archive(&slow).get(&rows).is_some()).await);
+        assert!(archive(&slow).len() < rows / 2);
+    });
+}
+
+#[test]
 fn callers_that_wait_for_the_tables_neither_starve_nor_flood_the_link() {
     TestCluster::run(1, |cluster| async move {
         let [larry, _] = cluster.start_all(["larry", "slow"], distant).await.unwrap();

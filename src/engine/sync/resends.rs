@@ -1,0 +1,108 @@
+//! Repairs a lost datagram of a member whose pull is slow.
+//!
+//! Such a member starts no other session, and its full link drops datagrams. Without their rows it could neither agree
+//! on roles nor confirm a save before the pull is over. So it asks the author to send its latest rows again.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use crate::crdt::Dot;
+use crate::engine::net_context::NetContext;
+use crate::engine::protocol::message::{DatagramMessage, kind};
+use crate::engine::sync::Replication;
+use crate::engine::transport::stream_table::Stream;
+use crate::id::ReplicaId;
+use crate::store::{Row, RowGroups};
+use crate::time::Instant;
+
+/// For how long own rows are kept, and in how much memory.
+const SENT_ROWS_TTL: Duration = Duration::from_secs(10);
+const MAX_SENT_ROWS_BYTES: usize = 512 << 10;
+
+/// How many datagrams follow each dot of a request.
+const MAX_RESENT_DATAGRAMS: usize = 6;
+
+/// The rows that this node has sent last, also those that it has replaced since: their dots leave gaps too.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct SentRows {
+    batches: VecDeque<SentBatch>,
+    bytes: usize,
+}
+
+#[derive(Debug)]
+struct SentBatch {
+    sent_at: Instant,
+    rows: Vec<Row>,
+    groups: RowGroups,
+    bytes: usize,
+}
+
+impl SentRows {
+    pub(super) fn push(&mut self, now: Instant, rows: Vec<Row>, groups: RowGroups) {
+        let bytes = rows.capacity() * size_of::<Row>() + rows.iter().map(Row::max_encoded_bytes).sum::<usize>();
+        self.bytes += bytes;
+        self.batches.push_back(SentBatch { sent_at: now, rows, groups, bytes });
+        self.prune(now);
+    }
+
+    pub(in crate::engine) fn prune(&mut self, now: Instant) {
+        while let Some(oldest) = self.batches.front()
+            && (self.bytes > MAX_SENT_ROWS_BYTES || now.since(oldest.sent_at) >= SENT_ROWS_TTL)
+        {
+            self.bytes -= oldest.bytes;
+            self.batches.pop_front();
+        }
+    }
+
+    /// The rows after this dot that are at least `min_age` old. None if the first of them is no longer kept.
+    fn after(&self, dot: Dot, now: Instant, min_age: Duration) -> (Vec<Row>, RowGroups) {
+        let mut rows = Vec::new();
+        let mut groups = RowGroups::default();
+        let oldest = self.batches.front().and_then(|batch| batch.rows.first());
+        if oldest.is_none_or(|row| row.entry.dot.seq > dot.seq.saturating_add(1)) {
+            return (rows, groups);
+        }
+        for batch in self.batches.iter().take_while(|batch| now.since(batch.sent_at) >= min_age) {
+            for group in batch.groups.split(&batch.rows) {
+                if group.iter().any(|row| row.entry.dot.replica == dot.replica && row.entry.dot.seq > dot.seq) {
+                    groups.insert(group);
+                    rows.extend_from_slice(group);
+                }
+            }
+        }
+        (rows, groups)
+    }
+}
+
+impl Replication {
+    /// If a slow pull keeps this node from a session with `author`: asks for its rows after the first gap, and after
+    /// the last one that is here. At most once in a round trip.
+    pub(super) fn request_resend(&mut self, net: &mut NetContext<'_>, author: ReplicaId) {
+        if self.scheduler.can_pull_from(author) || !net.streams.open.values().any(Stream::is_slow_repair_pull) {
+            return;
+        }
+        let now = net.cx.now.instant;
+        let Some(peer) = self.peers.get_mut(author) else { return };
+        let pause = peer.clock.round_trip().unwrap_or_default().max(net.cx.config.timing.gap_timeout);
+        if peer.resend_requested_at.is_some_and(|at| now.since(at) < pause) {
+            return;
+        }
+        peer.resend_requested_at = Some(now);
+        let mut seqs = vec![net.cx.store.base_of(author), net.cx.store.context().highest_seq(author)];
+        seqs.dedup();
+        let dots = seqs.into_iter().filter(|seq| *seq > 0).map(|seq| Dot { replica: author, seq }).collect();
+        net.send_to_member(author, &DatagramMessage::RowOffer(dots));
+    }
+
+    /// Rows that may still be on their way are left out.
+    pub(super) fn resend_rows(&mut self, net: &mut NetContext<'_>, to: ReplicaId, after: Dot) {
+        let now = net.cx.now.instant;
+        self.sent.prune(now);
+        let (rows, groups) = self.sent.after(after, now, net.cx.config.timing.gap_timeout);
+        let mut bodies = self.pack_rows(net.cx, kind::ROWS, &rows, &groups).bodies;
+        bodies.truncate(MAX_RESENT_DATAGRAMS);
+        if self.pushing.try_send_extra_datagrams(now, bodies.len()) {
+            self.send_packed_rows(net, bodies, &[to]);
+        }
+    }
+}
