@@ -37,7 +37,7 @@
 //! |---|---|---|
 //! | a member is Down | `members` says why | refused: start its process; no answer: check host and network |
 //! | members come and go | `doctor`: `udp_blocked`, `path_mtu` | let datagrams of 1,200 bytes pass in both directions |
-//! | live members are suspected | `rtt FROM TO`, `load` | near 100 ms: use the preset `wan`; or add processor time |
+//! | live members are suspected | `doctor`: `round_trip`; `load` | use the preset `wan`; or add processor time |
 //! | nodes list different members | `members` on each | repair the network and wait; do not restart the smaller side |
 //! | a host is gone for good | `forget NODE` | that ends the wait for it; never forget a node behind a split |
 //!

@@ -61,10 +61,13 @@ fn each_fault_is_found_with_its_direction_and_only_while_it_lasts() {
 fn loss_delay_and_a_pause_cause_no_false_finding() {
     TestCluster::run_seeds(sample(0..12), |cluster| async move {
         let [larry, ..] = three(&cluster, cluster.seed() % 2 == 1).await;
-        for rule in [NetworkRule::loss(0.2), NetworkRule::delay(Delay::Uniform(Duration::ZERO, SECOND * 3 / 4))] {
+        let delay = NetworkRule::delay(Delay::Uniform(Duration::ZERO, SECOND * 3 / 4));
+        // Such delays are too long for the preset.
+        for (rule, true_finding) in [(NetworkRule::loss(0.2), None), (delay, Some(Check::RoundTrip))] {
             let _fault = cluster.network().add(rule);
             let findings = larry.doctor().await.unwrap();
-            assert!(findings.iter().all(|it| it.check == Check::Incomplete), "{findings:#?}");
+            let is_true = |check| check == Check::Incomplete || Some(check) == true_finding;
+            assert!(findings.iter().all(|it| is_true(it.check)), "{findings:#?}");
         }
         cluster.settle().await.unwrap();
         cluster.pause("gary");

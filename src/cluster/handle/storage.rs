@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Cluster;
 use crate::cluster::table::WaitError;
-use crate::engine::Blocker;
+use crate::engine::{Blocker, Command};
 use crate::persistence::{FlushError, StorageStatus};
 
 impl Cluster {
@@ -35,5 +35,12 @@ impl Cluster {
     pub fn storage(&self) -> Option<StorageStatus> {
         let store = &self.node.context.store;
         Some(self.node.disk.get()?.status(store.disk_backlog() + store.unsent().disk_backlog()))
+    }
+
+    /// Tells the engine whether the disk works for a type of saved entities that waits for it.
+    pub(crate) async fn set_disk_health(&self, entity: &str, works: bool) {
+        let command = |request| Command::SetDiskHealth { request, entity: entity.to_owned(), works };
+        // An error means that the node is gone.
+        let _ = self.query_engine(Duration::MAX, command, Some).await;
     }
 }

@@ -29,7 +29,8 @@ use crate::typed::message::{DecodeError, MessageEncoding};
 /// cheap. It does not keep the node alive.
 ///
 /// A message goes to the instance on this node, if one runs here. Otherwise it goes to the running instances on other
-/// nodes, in turn. If no instance runs, it goes to one that is starting on this node.
+/// nodes, in turn; to a [stalled](crate::Event::Stalled) one only if all are. If no instance runs, it goes to one that
+/// is starting on this node.
 ///
 /// If the link to its node is broken although both nodes run ([`Event::LinkBroken`](crate::Event::LinkBroken)), the
 /// message goes over one member that reaches both. Such messages are limited in number and rate, and are processed at

@@ -97,7 +97,7 @@ impl PeerSyncStates {
         }
     }
 
-    pub(super) fn record_pull(&mut self, from: ReplicaId, pull: CompletePull) {
+    pub(in crate::engine) fn record_pull(&mut self, from: ReplicaId, pull: CompletePull) {
         if let Some(peer) = self.known.get_mut(&from) {
             peer.last_pull = Some(pull);
         }

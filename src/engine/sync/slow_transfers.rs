@@ -8,10 +8,13 @@ use std::time::Duration;
 
 use crate::engine::context::Context;
 use crate::engine::sync::Replication;
-use crate::engine::transport::stream_table::{StreamPhase, StreamTable};
+use crate::engine::transport::stream_table::StreamTable;
 
 /// For how long after its last slow frame a transfer counts as slow.
 const SLOW_TRANSFER_MEMORY: Duration = Duration::from_secs(1);
+
+/// A shorter push goes on. It may have the claims and tokens of a failover, which are newer than the pull.
+const MIN_REDUNDANT_PUSH_BYTES: usize = 96 << 10;
 
 impl Replication {
     pub(in crate::engine) fn end_redundant_transfers(&mut self, cx: &mut Context, streams: &mut StreamTable) {
@@ -25,7 +28,7 @@ impl Replication {
             let is_repair = state.is_slow_repair_pull();
             if is_repair && kept.is_none() {
                 kept = state.peer;
-            } else if is_repair || matches!(state.phase, StreamPhase::ReceivingPush) {
+            } else if is_repair || state.pushed_bytes >= MIN_REDUNDANT_PUSH_BYTES {
                 redundant.push(*stream);
             }
         }

@@ -264,7 +264,7 @@ impl Witnesses {
     }
 
     /// New copies wait while an earlier one is on its first way, so that one query serves all saves of a round trip.
-    /// Returns whether rows were sent.
+    /// So do takeovers, of which a failover brings one for each shard. Returns whether rows were sent.
     fn ask_due_rounds(
         &mut self,
         net: &mut NetContext<'_>,
@@ -273,9 +273,11 @@ impl Witnesses {
     ) -> bool {
         let now = net.cx.now.instant;
         let is_copy_under_way = self.rounds.iter().any(|round| round.is_copy() && round.is_on_first_way(now));
+        let is_takeover_under_way = self.rounds.iter().any(|round| round.is_takeover() && round.is_on_first_way(now));
         let mut has_sent_rows = false;
         for round in &mut self.rounds {
-            if round.is_copy() && !round.was_asked() && is_copy_under_way {
+            let waits = (round.is_copy() && is_copy_under_way) || (round.is_takeover() && is_takeover_under_way);
+            if waits && !round.was_asked() {
                 continue;
             }
             if round.ask_at <= now {

@@ -288,3 +288,35 @@ fn other_witnesses(cx: &Context, roles: &RoleManager) -> impl Iterator<Item = Re
     let own = cx.own_id;
     roles.view().filter(move |member| *member != own && is_witness(roles, *member))
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::engine::sync::peers::CompletePull;
+    use crate::engine::tests::{EngineParts, NOW, OWN, PEER, engine_parts};
+    use crate::id::MemberSetId;
+
+    #[test]
+    fn a_pull_counts_only_if_it_follows_the_answer_for_this_view_and_leaves_out_no_absent_author() {
+        let EngineParts { cx, roles, mut replication, .. } = engine_parts();
+        let at = |seconds| NOW.instant + Duration::from_secs(seconds);
+        let ours = absent_writes(&cx, &roles);
+        let answer = |view: MemberSetId| WitnessAnswer {
+            id: QueryId { asker: OWN, witness: PEER, number: 1 },
+            superseded: Vec::new(),
+            writes: 0,
+            absent: Some(AbsentWrites { view, hash: !ours.hash }),
+        };
+        let mut round = Round::new(&cx, 1, Purpose::Fetch);
+        round.record(at(1), &answer(ours.view.with(PEER)));
+        round.record(at(3), &answer(ours.view));
+        round.record(at(5), &answer(ours.view));
+        replication.peers.record_digest_request(at(0), PEER);
+        for (requested, left_out, counts) in [(2, vec![], false), (4, vec![ReplicaId(77)], false), (4, vec![], true)] {
+            replication.peers.record_pull(PEER, CompletePull { requested_at: at(requested), left_out });
+            assert_eq!(round.holds_writes_of(&cx, &roles, &replication.peers, PEER, ours), counts, "{requested}");
+        }
+    }
+}

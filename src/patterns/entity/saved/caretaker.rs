@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::behaviour::SavedEntity;
 use super::saved_type::{SavedType, SavedTypes};
 use crate::cluster::handle::Cluster;
-use crate::engine::{Command, Event};
+use crate::engine::Event;
 use crate::patterns::entity::EntitySpec;
 use crate::text::Escaped;
 
@@ -73,9 +73,7 @@ impl Caretaker {
         }
         self.disk_works = works;
         self.contrary_rounds = 0;
-        let command = |request| Command::SetDiskHealth { request, entity: self.saved.name.to_string(), works };
-        // An error means that the node is gone.
-        let _ = self.cluster.query_engine(Duration::MAX, command, Some).await;
+        self.cluster.set_disk_health(&self.saved.name, works).await;
     }
 
     fn report_conflicts(&mut self) {
