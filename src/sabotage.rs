@@ -339,6 +339,10 @@ rules! {
     ///
     /// Breaks rule 19 of `docs/saved-entities.md`.
     TakeoverWithoutCopy = "takeover-without-copy", "engine/witnesses/round.rs";
+    /// A term begins although no witness holds the last save of the previous term on this node.
+    ///
+    /// Breaks rule 19 of `docs/saved-entities.md`.
+    OwnSavesNotCopied = "own-saves-not-copied", "patterns/entity/saved/terms.rs";
     /// A witness says what it holds before it has the token of the successor.
     ///
     /// Breaks rule 4 of `docs/saved-entities.md`.

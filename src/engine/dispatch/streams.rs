@@ -22,6 +22,7 @@ impl Engine {
         let Some(state) = self.streams.open.get_mut(&stream) else { return };
         state.last_activity_at = self.cx.now.instant;
         state.slow_frame_at = Some(self.cx.now.instant);
+        state.slow_frame_reports = state.slow_frame_reports.saturating_add(1);
         self.replication.end_redundant_transfers(&mut self.cx, &mut self.streams);
     }
 

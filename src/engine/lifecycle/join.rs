@@ -254,7 +254,8 @@ impl JoinState {
 
     /// Gives up a sponsor that is silent while rows are due, and lets the next one be asked: a stream may hang long
     /// after the path works again. If all sponsors are that slow, each one has twice the time of the one before. A
-    /// new pull begins from nothing, so a silence is also borne for as long as the rows before it have taken.
+    /// new pull begins from nothing, so a silence is also borne for as long as the rows before it have taken, up to
+    /// the limit of all streams.
     fn check_sponsor_timeout(&mut self, cx: &mut Context, streams: &mut StreamTable, sponsor: ReplicaId) {
         let Some(stream) = streams.find(true, StreamPurpose::Join, sponsor) else { return };
         let Some(state) = streams.open.get(&stream) else { return };

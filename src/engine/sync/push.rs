@@ -303,9 +303,8 @@ impl Replication {
         stream: StreamId,
         body: &[u8],
     ) -> Result<(), Malformed> {
-        let Some(state) = net.streams.open.get_mut(&stream) else { return Ok(()) };
-        state.pushed_bytes = state.pushed_bytes.saturating_add(body.len());
-        if !state.peer.is_some_and(|sender| net.members.roster.is_admitted(sender)) {
+        let sender = net.streams.open.get(&stream).and_then(|state| state.peer);
+        if !sender.is_some_and(|sender| net.members.roster.is_admitted(sender)) {
             net.cx.stats.outside_roster += 1;
             net.streams.close(net.cx, stream);
             return Ok(());

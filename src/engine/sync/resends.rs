@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::crdt::Dot;
+use crate::engine::context::Context;
 use crate::engine::net_context::NetContext;
 use crate::engine::protocol::message::{DatagramMessage, kind};
 use crate::engine::sync::Replication;
@@ -82,8 +83,8 @@ impl Replication {
             return;
         }
         let now = net.cx.now.instant;
+        let pause = self.loss_timeout(net.cx, author);
         let Some(peer) = self.peers.get_mut(author) else { return };
-        let pause = peer.clock.round_trip().unwrap_or_default().max(net.cx.config.timing.gap_timeout);
         if peer.resend_requested_at.is_some_and(|at| now.since(at) < pause) {
             return;
         }
@@ -94,11 +95,17 @@ impl Replication {
         net.send_to_member(author, &DatagramMessage::RowOffer(dots));
     }
 
+    /// After this time, a datagram to or from a peer counts as lost.
+    fn loss_timeout(&self, cx: &Context, peer: ReplicaId) -> Duration {
+        let round_trip = self.peers.get(peer).and_then(|peer| peer.clock.round_trip());
+        round_trip.unwrap_or_default().max(cx.config.timing.gap_timeout)
+    }
+
     /// Rows that may still be on their way are left out.
     pub(super) fn resend_rows(&mut self, net: &mut NetContext<'_>, to: ReplicaId, after: Dot) {
         let now = net.cx.now.instant;
         self.sent.prune(now);
-        let (rows, groups) = self.sent.after(after, now, net.cx.config.timing.gap_timeout);
+        let (rows, groups) = self.sent.after(after, now, self.loss_timeout(net.cx, to));
         let mut bodies = self.pack_rows(net.cx, kind::ROWS, &rows, &groups).bodies;
         bodies.truncate(MAX_RESENT_DATAGRAMS);
         if self.pushing.try_send_extra_datagrams(now, bodies.len()) {

@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use crate::engine::context::Context;
 use crate::engine::sync::Replication;
-use crate::engine::transport::stream_table::StreamTable;
+use crate::engine::transport::stream_table::{StreamPhase, StreamTable};
 
 /// For how long after its last slow frame a transfer counts as slow.
 const SLOW_TRANSFER_MEMORY: Duration = Duration::from_secs(1);
 
-/// A shorter push goes on. It may have the claims and tokens of a failover, which are newer than the pull.
-const MIN_REDUNDANT_PUSH_BYTES: usize = 96 << 10;
+/// A transfer is ended after this many reports of slow frames, which take 2 s or more. Each new stream to a distant
+/// member is slow at first, and a short push may have the claims of a failover, which are newer than the pull.
+const SLOW_REPORTS_UNTIL_END: u32 = 8;
 
 impl Replication {
     pub(in crate::engine) fn end_redundant_transfers(&mut self, cx: &mut Context, streams: &mut StreamTable) {
@@ -26,9 +27,10 @@ impl Replication {
                 continue;
             }
             let is_repair = state.is_slow_repair_pull();
+            let is_push = matches!(state.phase, StreamPhase::ReceivingPush);
             if is_repair && kept.is_none() {
                 kept = state.peer;
-            } else if is_repair || state.pushed_bytes >= MIN_REDUNDANT_PUSH_BYTES {
+            } else if (is_repair || is_push) && state.slow_frame_reports >= SLOW_REPORTS_UNTIL_END {
                 redundant.push(*stream);
             }
         }

@@ -43,8 +43,7 @@ pub(in crate::engine) struct Stream {
     pub(in crate::engine) last_activity_at: Instant,
     /// When the driver last reported the progress of a slow frame.
     pub(in crate::engine) slow_frame_at: Option<Instant>,
-    /// The bytes of the rows that were pushed to this node.
-    pub(in crate::engine) pushed_bytes: usize,
+    pub(in crate::engine) slow_frame_reports: u32,
     /// Whether the session is to compare buckets.
     pub(in crate::engine) compares_buckets: bool,
     /// Whether the other end was outside the roster when the session began.
@@ -65,7 +64,7 @@ impl Stream {
             phase,
             last_activity_at: now,
             slow_frame_at: None,
-            pushed_bytes: 0,
+            slow_frame_reports: 0,
             compares_buckets: false,
             is_with_island: false,
             has_changing_difference: false,

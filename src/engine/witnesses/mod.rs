@@ -21,7 +21,7 @@
 //! - A **fetch** is a takeover without a term and without a quorum. It serves the start of any role after a crash.
 //!
 //! A process that has just started may have lost the promises and copies of its predecessor. So it confirms no copy
-//! before it has completed a takeover or a fetch.
+//! before it has completed a takeover or a fetch with all members of its view.
 //!
 //! After a stop of all, nothing is granted before the listed disks are back. A witness reports to a newcomer only when
 //! its own disk lists that newcomer, so no later start overlooks the saves that the newcomer hosts or confirms. When
@@ -32,6 +32,7 @@ mod knowledge;
 mod own_disk;
 mod round;
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use self::answering::{HeldQueries, Readiness};
@@ -59,7 +60,9 @@ pub(in crate::engine) struct Witnesses {
     /// The witness that confirmed a copy last. It is asked first.
     quickest: Option<ReplicaId>,
     held: HeldQueries,
-    /// Whether this process has completed a takeover or a fetch.
+    /// The view of the last takeover or fetch that this process has completed.
+    fetched_view: BTreeSet<ReplicaId>,
+    /// Whether that had covered the view when a copy was asked for.
     has_caught_up: bool,
     awaited_addresses: AwaitedAddresses,
     listing: ListingWait,
@@ -177,6 +180,7 @@ impl Witnesses {
         let awaits_disks = self.awaited_addresses.poll(net, roles) || awaits_list || awaits_islands || awaits_context;
         let has_fetched = self.decide_rounds(net.cx, roles, &replication.peers, awaits_disks);
         let lacks_listing = self.held.has_query_for_report() && self.listing.poll(net.cx);
+        self.has_caught_up = self.has_caught_up || (self.held.has_query_for_copy() && self.has_fetched_view(roles));
         let readiness = Readiness { has_caught_up: self.has_caught_up, awaits_disks, lacks_listing };
         self.held.answer(net, roles, replication, readiness);
         let has_sent_rows = self.ask_due_rounds(net, roles, replication);
@@ -187,8 +191,8 @@ impl Witnesses {
         has_sent_rows || (has_fetched && is_fetch_awaited)
     }
 
-    /// In a small cluster with entities, a new process does not wait for the first query: that may come with a failover,
-    /// when this node is far behind and the only witness.
+    /// In a small cluster with entities, a new process does not wait for the first query: that may come with a
+    /// failover, when this node is far behind and the only witness.
     fn is_catch_up_due(&self, net: &NetContext<'_>, roles: &RoleManager) -> bool {
         if self.has_caught_up || roles.disks.is_waiting() {
             return false;
@@ -198,7 +202,11 @@ impl Witnesses {
             && input.in_view.len() > 1
             && !net.members.is_large_cluster()
             && has_shards(&input.roles);
-        may_be_asked || self.held.has_query_for_copy()
+        (may_be_asked || self.held.has_query_for_copy()) && !self.has_fetched_view(roles)
+    }
+
+    fn has_fetched_view(&self, roles: &RoleManager) -> bool {
+        !self.fetched_view.is_empty() && roles.assignment_input().in_view.is_subset(&self.fetched_view)
     }
 
     fn begin_round(&mut self, cx: &Context, purpose: Purpose) -> &mut Round {
@@ -259,7 +267,9 @@ impl Witnesses {
             round.reply_to_all(cx, verdict);
             false
         });
-        self.has_caught_up |= has_fetched && !awaits_list;
+        if has_fetched && !awaits_list {
+            self.fetched_view.clone_from(&roles.assignment_input().in_view);
+        }
         has_fetched
     }
 

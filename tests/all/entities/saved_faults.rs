@@ -38,6 +38,7 @@ fn a_crash_loses_nothing_and_doubles_nothing() {
         rules::host_dies_before_its_answer_has_left,
         rules::successor_lacks_the_last_row,
         rules::successor_dies_after_a_read,
+        rules::host_dies_after_a_read_in_its_next_term,
     ]);
 }
 

@@ -94,7 +94,7 @@ fn a_burst_crosses_a_thin_link_once() {
         cluster.advance(30 * SECOND).await;
         let index = cluster.index("slow");
         let received = cluster.with_simulation(|simulation| simulation.frame_bytes_received(index));
-        assert!(received < 3_000_000, "{received} bytes");
+        assert!(received < 3_600_000, "{received} bytes");
     });
 }
 

@@ -197,6 +197,7 @@ const CANARIES: &[Canary] = &[
     canary(Rule::WitnessNeverRefuses, Workload::Scenario(saved::host_is_frozen), "is lost"),
     canary(Rule::TakeoverWithoutFetch, Workload::Scenario(saved::successor_lacks_the_last_row), "is lost"),
     canary(Rule::EarlierPullCounts, Workload::Scenario(saved::successor_lacks_the_last_row), "is lost"),
+    canary(Rule::OwnSavesNotCopied, Workload::Scenario(saved::host_dies_after_a_read_in_its_next_term), "is lost"),
     canary(Rule::TakeoverWithoutCopy, Workload::Scenario(saved::successor_dies_after_a_read), "is lost"),
     canary(Rule::ReportBeforePromise, Workload::Scenario(saved::witness_misses_the_token), "is lost"),
     canary(Rule::SaveReplacesUnread, Workload::Scenario(saved::host_is_frozen_within_a_call), "is lost"),

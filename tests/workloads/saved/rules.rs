@@ -208,6 +208,25 @@ pub(crate) fn successor_dies_after_a_read(seed: u64) -> Result<(), String> {
     })
 }
 
+pub(crate) fn host_dies_after_a_read_in_its_next_term(seed: u64) -> Result<(), String> {
+    in_bank(seed, async |bank| {
+        let network = bank.cluster.network();
+        let host = bank.node("host");
+        let _no_repair = network.add(NetworkRule::streams_unanswered().to(&bank.at("host")));
+        let dropout = network.add(NetworkRule::no_datagrams().from(&bank.at("host")));
+        ledger(&host, 7).call_within(Order::Deposit(2), 5 * MS).await.unwrap_err();
+        drop(dropout);
+        // The same number of shards in other words restarts the shard.
+        let respelled = host.status().role(SHARD).unwrap().spec.clone().arguments("01").revision(1);
+        host.add_role(respelled).await.unwrap();
+        bank.cluster.advance(2 * SECOND).await;
+        let shown = ledger(&host, 7).call_within(Order::Read, SECOND).await.unwrap_or_default();
+        bank.calls.borrow_mut().push(tokio::spawn(async move { shown.last().copied() }));
+        bank.cluster.crash("host");
+        bank.audit().await;
+    })
+}
+
 /// The loss may also split the cluster, so conflicts are allowed.
 pub(crate) fn witness_misses_the_token(seed: u64) -> Result<(), String> {
     in_bank(seed, async |bank| {

@@ -157,7 +157,9 @@ impl SavedShard {
 
     async fn hold_term(&self, token: FencingToken) {
         let Some(verdict) = self.ask(token, WitnessGoal::Takeover).await else { return };
-        if let Verdict::Granted(members) | Verdict::GrantedWithoutCopy(members) = verdict {
+        if let Verdict::Granted(members) | Verdict::GrantedWithoutCopy(members) = verdict
+            && self.copy_earlier_saves(token, members).await
+        {
             self.is_inheritance_uncopied.store(verdict != Verdict::Granted(members), Ordering::Relaxed);
             *self.takeover.lock().ignore_poison() = Some(Mandate { token: (token.stamp, token.replica), members });
             self.first_term_began.get_or_init(Instant::now);
@@ -173,6 +175,20 @@ impl SavedShard {
         }
         // This instance is stopped, or its token is raised when the other one has ended.
         std::future::pending::<()>().await;
+    }
+
+    /// The last save of an earlier term on this node may not have been confirmed, and a read would show it. Returns
+    /// whether the new term may begin.
+    async fn copy_earlier_saves(&self, token: FencingToken, mut members: MemberSetId) -> bool {
+        if self.saved.counters.saves.load(Ordering::Relaxed) == 0 || is_broken(Rule::OwnSavesNotCopied) {
+            return true;
+        }
+        loop {
+            match self.ask(token, WitnessGoal::Copy(members)).await {
+                Some(Verdict::MembersChanged(changed)) => members = changed,
+                verdict => return matches!(verdict, Some(Verdict::Granted(_))),
+            }
+        }
     }
 
     async fn check_inheritance(&self, token: FencingToken) {
