@@ -100,7 +100,9 @@ pub(super) async fn acquire_table_creation_lock(
             tokio::select! {
                 biased;
                 () = bell.notified() => {}
-                status = statuses.wait_for(|status| possible_creators(status) != view) => drop(status.ok_or(NODE_STOPPED_ERROR_TEXT)?),
+                status = statuses.wait_for(|status| possible_creators(status) != view) => {
+                    status.ok_or(NODE_STOPPED_ERROR_TEXT)?;
+                }
             }
             continue;
         }
