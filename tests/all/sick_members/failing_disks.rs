@@ -4,6 +4,7 @@ use unisono::role::{Balance, Obstacle};
 use unisono::testkit::{DiskFault, NodeOptions, TestCluster};
 use unisono::{Builder, Cluster, RoleContext, RoleSpec};
 
+use crate::workloads::jobs::{Reminder, Wish, Work, forget_runs, reminder, reminder_spec, runs};
 use crate::workloads::saved::{Ledger, Order, ledger, read, spec};
 use crate::workloads::{LONG, SECOND};
 
@@ -93,5 +94,23 @@ fn the_shards_stay_if_no_other_member_has_their_label() {
         cluster.disk("first").set_fault(DiskFault::Full);
         ledger(&first, 8).call(Order::Deposit(2)).await.unwrap_err();
         assert_eq!(read(&first, 7).await, [1]);
+    });
+}
+
+#[test]
+fn an_alarm_that_is_set_on_a_full_disk_runs_once() {
+    TestCluster::run(1, |cluster| async move {
+        forget_runs();
+        let setup = |builder: Builder| {
+            builder.data_dir("/data").saved_entity::<Reminder>(reminder_spec().shards(1).wait_for_disk())
+        };
+        let first = cluster.start("first", setup).await.unwrap();
+        cluster.settle().await.unwrap();
+        cluster.start("second", setup).await.unwrap();
+        cluster.settle().await.unwrap();
+        cluster.disk("first").set_fault(DiskFault::Full);
+        reminder(&first, 1).call(Wish::Remind(Work::new(1), SECOND / 50)).await.unwrap();
+        cluster.advance(5 * SECOND).await;
+        assert_eq!(runs(1).iter().map(|run| run.node.as_str()).collect::<Vec<_>>(), ["second"]);
     });
 }

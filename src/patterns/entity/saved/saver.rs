@@ -220,6 +220,15 @@ impl Saver {
         }
     }
 
+    /// Whether the disk has all writes of this node, if the type waits for it. `false` if the shard ends first.
+    pub(super) async fn confirm_disk(&self) -> bool {
+        tokio::select! {
+            biased;
+            stored = self.wait_for_disk() => stored.is_ok(),
+            () = self.shard.last_save_timeout() => false,
+        }
+    }
+
     async fn wait_for_disk(&self) -> Result<(), SaveFailure> {
         if !self.shard.waits_for_disk {
             return Ok(());

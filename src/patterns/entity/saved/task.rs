@@ -135,6 +135,10 @@ impl<E: SavedEntity> EntityTask<'_, E> {
             // The answer saves the version, and the alarm is still due then.
             return Ok(());
         }
+        // Behind a save that waits for a failing disk, the end of the alarm would not reach the successor.
+        if !self.saver.confirm_disk().await {
+            return Err(Answer::Repeat);
+        }
         // The successor of a replaced host may have cleared the alarm.
         if !is_broken(Rule::ReplacedHostRunsAlarm) && !shard.confirm_term().await {
             return Err(Answer::Repeat);
