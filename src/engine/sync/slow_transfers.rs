@@ -1,4 +1,4 @@
-//! Lets a thin link carry the missing rows once.
+//! Keeps a thin link from carrying the missing rows several times.
 //!
 //! A node that is behind differs from all members, so each of them would send it the same rows, beside the push of
 //! their author. Of the transfers that are slow, only the oldest pull goes on: it ends for sure, and it also closes

@@ -84,7 +84,7 @@ fn a_newcomer_does_not_wait_for_a_sponsor_that_has_ended() {
 }
 
 #[test]
-fn a_burst_crosses_a_thin_link_once() {
+fn a_burst_does_not_cross_a_thin_link_twice() {
     TestCluster::run(1, |cluster| async move {
         let [writer, _, _, slow] = cluster.start_all(["writer", "larry", "gary", "slow"], distant).await.unwrap();
         cluster.settle().await.unwrap();
