@@ -1,7 +1,7 @@
 //! Repairs a lost datagram of a member whose pull is slow.
 //!
-//! Such a member starts no other session, and its full link drops datagrams. Without their rows it could neither agree
-//! on roles nor confirm a save before the pull is over. So it asks the author to send its latest rows again.
+//! The full link of such a member drops datagrams, and its other sessions are postponed. Without the lost rows it could
+//! neither agree on roles nor confirm a save before the pull is over. So it asks their author to send them again.
 
 use std::collections::VecDeque;
 use std::time::Duration;
