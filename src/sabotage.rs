@@ -48,10 +48,6 @@ rules! {
     ///
     /// Breaks rule 8 of `docs/replicated-map.md`.
     CommitPastRefused = "commit-past-refused", "engine/sync/sessions.rs";
-    /// A session that brings no rows, because all missing rows are being pushed, claims them nevertheless.
-    ///
-    /// Breaks rule 9 of `docs/replicated-map.md`.
-    ExpectedClaimed = "expected-claimed", "engine/sync/sessions.rs";
     /// A process that lost its memory comes back under its former replica id.
     ///
     /// Breaks rule 1 of `docs/replicated-map.md`.
@@ -74,10 +70,6 @@ rules! {
     ///
     /// Breaks rule 23 of `docs/replicated-map.md`.
     SharedIdKept = "shared-id-kept", "engine/admission/duplicate_id.rs";
-    /// A newcomer takes eager rows before its first pull is complete.
-    ///
-    /// Breaks rule 10 of `docs/replicated-map.md`.
-    EarlyEager = "early-eager", "engine/sync/eager_rows.rs";
     /// A session does not begin with the responder's roster.
     ///
     /// Breaks rule 8 of `docs/replicated-map.md`.
@@ -90,14 +82,6 @@ rules! {
     ///
     /// Breaks rule 11 of `docs/replicated-map.md`.
     DotGc = "dot-gc", "store/collection/collect.rs";
-    /// Eager rows are accepted from authors in neither roster nor context.
-    ///
-    /// Breaks rule 15 of `docs/replicated-map.md`.
-    DepartedTaken = "departed-taken", "store/collection/departed.rs";
-    /// Rows of departed authors are adopted before everything promised is stable.
-    ///
-    /// Breaks rule 15 of `docs/replicated-map.md`.
-    HastyAdoption = "hasty-adoption", "store/collection/departed.rs";
     /// Reports made under an earlier roster still count.
     ///
     /// Breaks rule 12 of `docs/replicated-map.md`.
@@ -106,22 +90,6 @@ rules! {
     ///
     /// Breaks rule 12 of `docs/replicated-map.md`.
     UnlockedPromise = "unlocked-promise", "store/state/stability.rs";
-    /// The receiver of an owner row forgets the dots of the writes that the row replaced.
-    ///
-    /// Breaks rule 7 of `docs/replicated-map.md`.
-    SwallowedForgotten = "swallowed-forgotten", "store/repair/merge.rs";
-    /// Owner rows are deleted when their owner is Down.
-    ///
-    /// Breaks rule 16 of `docs/replicated-map.md`.
-    OwnerRowsOfTheDown = "owner-rows-of-the-down", "engine/dispatch/members.rs";
-    /// An owner lets its removed rows come back from an island.
-    ///
-    /// Breaks rule 16 of `docs/replicated-map.md`.
-    OwnerWithoutLastWord = "owner-without-last-word", "store/repair/merge.rs";
-    /// Islands that meet trust each other's contexts.
-    ///
-    /// Breaks rule 17 of `docs/replicated-map.md`.
-    TrustingIslands = "trusting-islands", "engine/sync/sessions.rs";
     /// The row that arrives last wins, whatever its rank.
     ///
     /// Breaks rule 4 of `docs/replicated-map.md`.
@@ -138,22 +106,6 @@ rules! {
     ///
     /// Breaks rule 2 of `docs/replicated-map.md`.
     WallClockOnly = "wall-clock-only", "store/state/core.rs";
-    /// A share of a value counts beside the share that replaced it.
-    ///
-    /// Breaks rule 19 of `docs/replicated-map.md`.
-    BothCounted = "both-counted", "typed/lineage.rs";
-    /// Two folds that name one share count it twice.
-    ///
-    /// Breaks rule 24 of `docs/replicated-map.md`.
-    FoldsAddUp = "folds-add-up", "typed/folds_of_key.rs";
-    /// A fold counts a share that was removed, or that has a newer version.
-    ///
-    /// Breaks rule 24 of `docs/replicated-map.md`.
-    FoldIgnoresShares = "fold-ignores-shares", "typed/folds_of_key.rs";
-    /// An imported row keeps its rank, although a tombstone that was collected here may outrank it elsewhere.
-    ///
-    /// Breaks rule 28 of `docs/replicated-map.md`.
-    ImportKeepsRank = "import-keeps-rank", "store/repair/import.rs";
     /// A restore does not write a row that has its value already.
     ///
     /// Breaks rule 29 of `docs/replicated-map.md`.
@@ -198,127 +150,37 @@ rules! {
     ///
     /// Breaks rule 17 of `docs/replicated-map.md`.
     BlindDigest = "blind-digest", "store/state/core.rs";
-    /// Bucket repair is never started.
-    ///
-    /// Breaks rule 17 of `docs/replicated-map.md`.
-    NoBucketRepair = "no-bucket-repair", "engine/sync/gossip.rs";
     /// Sessions are started although nothing differs.
     ///
     /// Breaks rule 20 of `docs/replicated-map.md`.
     RestlessRepair = "restless-repair", "engine/sync/gossip.rs";
-    /// In a large cluster, news for all members goes only to random members, not to the successor on the ring.
-    ///
-    /// Breaks rule 22 of `docs/replicated-map.md`.
-    RandomOnly = "random-only", "engine/members/mod.rs";
-    /// A relay returns an application message that it also passed on.
-    ///
-    /// The rule: a relay either passes a message on or returns it, so a call is never carried out twice.
-    RelayedTwice = "relayed-twice", "engine/messaging/relay.rs";
-    /// A stamp advances the clock however far it is in the future.
-    ///
-    /// Breaks rule 3 of `docs/replicated-map.md`.
-    AnyFuture = "any-future", "store/repair/merge.rs";
-    /// A member that is Down is evicted from the roster at once.
-    ///
-    /// Breaks rule 14 of `docs/replicated-map.md`.
-    DownReplacesRoster = "down-replaces-roster", "engine/members/roster.rs";
-    /// A refusal that one watcher saw counts as proof of death, however many members there are.
-    ///
-    /// The rule: one refused connection makes a member suspect, because a firewall between two nodes refuses as well.
-    /// Down takes refusals seen by two watchers, or by one if only two members live.
-    OneRefusal = "one-refusal", "membership/watch_streams.rs";
-    /// A suspected member is informed only once, whether or not the message arrives.
-    ///
-    /// The rule: a suspect is notified directly, and again until it refutes (Lifeguard).
-    ToldOnce = "told-once", "membership/swim/foca_output.rs";
-    /// The timers stay as configured, however late the members answer.
-    ///
-    /// The rule: with more than 16 other members, the timers of SWIM, digests and agreement grow while answers to
-    /// probes or the node's own timers are late. Otherwise late answers cause suspicions and repairs, which delay the
-    /// answers further.
-    NoBackoff = "no-backoff", "engine/backoff.rs";
     /// Each Down record is accepted as proof, whatever this node received from the member itself.
     ///
     /// The rule: a Down report about a live member counts at once only if that member was suspected and did not answer,
     /// or if watchers proved its death. Otherwise the member is asked first, because a node that returns from a
     /// netsplit holds all others as Down.
     HearsayTaken = "hearsay-taken", "membership/swim/down_confirmation.rs";
-    /// A node that is suspected does not refute it.
-    ///
-    /// The rule: a suspect refutes the suspicion with a higher incarnation.
-    NoIncarnation = "no-incarnation", "membership/swim.rs";
     /// The return of a member that was Down is ignored.
     ForgetDown = "forget-down", "membership/swim/foca_output.rs";
-    /// Addresses from discovery are ignored once any member is alive.
-    ///
-    /// The rule: discovery never stops. Otherwise the two sides of a netsplit may never meet again.
-    DiscoveryStops = "discovery-stops", "engine/admission/member_changes.rs";
     /// A newcomer asks one member only, and founds a cluster of its own although it did not ask the others.
     ///
     /// The rule: no node founds a cluster beside one that it can join. It also waits beside a cluster that has no free
     /// slots for its streams.
     OneSponsorAtATime = "one-sponsor-at-a-time", "engine/lifecycle/join.rs";
-    /// Members that are Down get no announcements.
-    ///
-    /// The rule: each second, a node announces itself to one random Down member, so that the sides of a netsplit meet
-    /// again.
-    DownNotAnnouncedTo = "down-not-announced-to", "membership/swim/failure_detection.rs";
-    /// A member that flaps takes its roles back each time.
-    ///
-    /// The rule: a member that is found Down repeatedly leaves its roles to other members for a while.
-    EagerReturn = "eager-return", "engine/scheduling/flapping.rs";
-    /// A member that answers too late hosts roles when it is alone in its view.
-    ///
-    /// The rule: a flapping member that still receives packets from members that it holds as Down hosts no roles.
-    LateHosts = "late-hosts", "engine/scheduling/flapping.rs";
     /// A former process with this node's name, which the roster remembers, is taken for a live one.
     ///
     /// The rule: a live node that was superseded gives up its name only if its successor answers, directly or over
     /// another member.
     NamesOfTheDead = "names-of-the-dead", "engine/admission/name_conflict.rs";
-    /// A newcomer is admitted in place of the process that has its name, whether that process is alive or not.
-    ///
-    /// The rule: a name passes to another process only with proof that the former process is gone.
-    UnprovedSuccession = "unproved-succession", "engine/admission/name_succession.rs";
-    /// A node that leaves no longer serves rows.
-    ///
-    /// The rule: a node that leaves serves its rows until another member holds them.
-    LeaverDoesNotServe = "leaver-does-not-serve", "engine/context.rs";
-    /// A node that leaves cuts off running tasks when its time for handovers is over, whatever their stop grace.
-    ///
-    /// The rule: a node that leaves lets its tasks end within their stop grace.
-    LeaveCutsOff = "leave-cuts-off", "engine/lifecycle/leave.rs";
-    /// Roles start, stop and move on a placement input that the members did not agree on.
-    ///
-    /// The rule: starting a missing instance needs agreement, or 10 s without agreement.
-    AssignUnagreed = "assign-unagreed", "engine/scheduling/manager.rs";
     /// Agreement needs only this node's own fingerprint, whatever the others report.
     ///
     /// The rule: agreed means that every member of the view reports the same fingerprint.
     SelfAgreement = "self-agreement", "convergence/agreement.rs";
-    /// Roles stop and move on agreement alone, without convergence.
-    ///
-    /// The rule: stopping and moving need convergence: agreement that is unchanged for `settle`. Two stops need no
-    /// agreement: the spec was removed, or Down members have cost the role its majority for `settle`. Members that join
-    /// or leave are not Down.
-    NoConvergenceToStop = "no-convergence-to-stop", "engine/scheduling/manager.rs";
     /// A role starts, stops and moves only by the fingerprint of all roles.
     ///
     /// The rule: no role waits for other roles. While the fingerprint keeps changing, a node proposes its steps, and
     /// each member votes on the input of each role alone.
     AllRolesWait = "all-roles-wait", "engine/scheduling/permits.rs";
-    /// A side without a majority no longer counts the members that it has evicted.
-    ///
-    /// The rule: a side without a majority evicts like any other, but records the evicted members in the table
-    /// `_absent`, and keeps counting them for `Majority`.
-    EvictedNotCounted = "evicted-not-counted", "engine/scheduling/absent_nodes.rs";
-    /// A successor starts although its node lacks writes of the previous host.
-    ///
-    /// The rule: a successor starts when its causal context has no gap below the row that released the claim. It waits
-    /// at most 3 s.
-    HastySuccessor = "hasty-successor", "engine/scheduling/predecessors.rs";
-    /// After a crash, a successor starts without the writes that other members hold of the previous host.
-    CrashedHostNotFetched = "crashed-host-not-fetched", "engine/scheduling/absent_hosts.rs";
     /// A saved entity answers before another member holds its version.
     ///
     /// Breaks rule 1 of `docs/saved-entities.md`.
@@ -435,10 +297,6 @@ rules! {
     StoredAddressesTriedOnce = "stored-addresses-tried-once", "engine/dispatch/restore.rs";
     /// The address of a new member reaches the disk only with the next housekeeping.
     AddressesStoredLate = "addresses-stored-late", "engine/dispatch/members.rs";
-    /// A successor starts before the other instance has stopped.
-    ///
-    /// The rule: a role stops on one node before it starts on the next, unless its spec says `MakeBeforeBreak`.
-    StartBeforeStopped = "start-before-stopped", "roles/supervisor/mod.rs";
     /// A fencing token is not above the tokens that were seen.
     ///
     /// The rule: every start takes a fencing token above all tokens of the role that its node knows.
@@ -448,11 +306,6 @@ rules! {
     /// The rule: after a netsplit the longest-running instance stays, and its token is raised above those of the
     /// instances that ended.
     SurvivorNotRaised = "survivor-not-raised", "roles/supervisor/mod.rs";
-    /// Tokens are removed because of a higher one, without a mark that stands for them.
-    ///
-    /// The rule: the token of an ended instance is marked before lower tokens are removed, and all live tokens must
-    /// exceed a marked one.
-    EndedNotMarked = "ended-not-marked", "engine/scheduling/fencing_tokens.rs";
     /// Placement depends on the node that computes it, and the fingerprint does not cover the result.
     ///
     /// The rule: placement is a pure function of the view and of rows that all members hold.
@@ -462,12 +315,6 @@ rules! {
     /// The rule: of several specs of a role, the highest revision wins, then a change at run time, then the later
     /// write.
     LowerRevisionStands = "lower-revision-stands", "engine/scheduling/role_rows.rs";
-    /// A configured spec wins over a change at run time with the same revision.
-    ConfigurationStands = "configuration-stands", "engine/scheduling/role_rows.rs";
-    /// The removal of a role is only a tombstone of its row.
-    ///
-    /// The rule: the removal of a role is a row of its own, because tombstones are collected.
-    RemovalNotKept = "removal-not-kept", "engine/scheduling/registry.rs";
     /// A superfluous instance is not stopped.
     NeverStopExtra = "never-stop-extra", "roles/supervisor/mod.rs";
     /// A role is placed anew each time, whichever node has it.
@@ -476,20 +323,10 @@ rules! {
     NoStickiness = "no-stickiness", "roles/sabotaged_assignment.rs";
     /// A node keeps all instances that it has, however many they are.
     NoBound = "no-bound", "roles/sabotaged_assignment.rs";
-    /// New instances go anywhere, however busy the nodes are.
-    ///
-    /// The rule: a new instance goes to the least busy eligible node.
-    LoadsIgnored = "loads-ignored", "roles/sabotaged_assignment.rs";
-    /// Roles are moved for balance while members join and leave.
-    ///
-    /// The rule: with `Balance::Even`, the default, moves for balance wait until no member has joined or left for 10 s.
-    HastyBalance = "hasty-balance", "roles/sabotaged_assignment.rs";
     /// A role runs on every side, whatever its policy.
     NoPolicy = "no-policy", "roles/sabotaged_assignment.rs";
     /// A role runs anywhere, whatever its constraints.
     NoConstraints = "no-constraints", "roles/sabotaged_assignment.rs";
-    /// An instance whose successor runs is not stopped.
-    YieldsForEver = "yields-for-ever", "roles/supervisor/mod.rs";
     /// Skipped time counts for ttls and graces.
     SkipsCountForTtl = "skips-count-for-ttl", "time/timeline.rs";
     /// Stamp time stays behind the stamps of a disk or an island.
@@ -518,20 +355,6 @@ rules! {
     StaleDiskMerges = "stale-disk-merges", "engine/lifecycle/past.rs";
     /// A disk without a table counts as having lost its older rows, also those of authors that it never knew.
     AnyDiskMayHaveLost = "any-disk-may-have-lost", "store/state/durable.rs";
-    /// A time before 2020 counts for the median of the members.
-    UnsetTimeCounts = "unset-time-counts", "engine/sync/timekeeping.rs";
-    /// Rows that a gap has extended keep their stored expiry beside members that know no gaps.
-    OldMembersExpireEarly = "old-members-expire-early", "engine/sync/timekeeping.rs";
-    /// A stored row ends at once if its stamp is of a clock that was set, and its expiry is not.
-    UnsetExpiriesEnd = "unset-expiries-end", "store/disk/time.rs";
-    /// The expiries of a backup are taken as they are, although only one of the two clocks was set.
-    UnsetBackupTimeCounts = "unset-backup-time-counts", "backup/source.rs";
-    /// A restore keeps the rows that its backup lacks.
-    RestoreKeepsOtherRows = "restore-keeps-other-rows", "backup/restore_table.rs";
-    /// An import takes the record of a counter's removal.
-    ImportRemovesCounter = "import-removes-counter", "typed/backup_shares.rs";
-    /// A disk adopts the types with which a table is opened, whatever it has stored.
-    TypesAlwaysAdopted = "types-always-adopted", "store/disk/stored_types.rs";
     /// A host runs an alarm without asking whether it was replaced.
     ///
     /// Breaks rule 1 of `docs/jobs.md`.
@@ -560,10 +383,6 @@ rules! {
     ///
     /// Breaks rule 7 of `docs/jobs.md`.
     NewShardForgetsCalls = "new-shard-forgets-calls", "patterns/entity/saved/terms.rs";
-    /// The replay window moves before the tag of a datagram is checked.
-    ///
-    /// Breaks rule 1 of `docs/keyed-wire.md`.
-    WindowBeforeTag = "window-before-tag", "seal/peer_ciphers.rs";
     /// Counters begin again when the keys change.
     ///
     /// Breaks rule 2 of `docs/keyed-wire.md`.
@@ -576,10 +395,6 @@ rules! {
     ///
     /// Breaks rule 4 of `docs/keyed-wire.md`.
     UnsealedReply = "unsealed-reply", "seal/endpoint/mod.rs";
-    /// An introduction that echoes no handshake binds its source address to its sender.
-    ///
-    /// Breaks rule 4 of `docs/keyed-wire.md`.
-    IntroductionUnasked = "introduction-unasked", "seal/endpoint/receive.rs";
 }
 
 /// Whether this rule is broken: never, without the feature `sabotage`.

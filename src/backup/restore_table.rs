@@ -67,7 +67,7 @@ impl TableRestore {
     pub(super) fn remove_some_others(&mut self, target: RestoreTarget<'_>) -> Result<bool, RestoreWriteError> {
         let end = self.held.records.len().min(self.next_removal + REMOVAL_STEP_ROWS);
         while self.next_removal < end {
-            if self.is_replaced[self.next_removal] || is_broken(Rule::RestoreKeepsOtherRows) {
+            if self.is_replaced[self.next_removal] {
                 self.next_removal += 1;
                 continue;
             }

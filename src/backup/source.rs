@@ -6,7 +6,6 @@ use std::io::{Read, Seek, SeekFrom};
 use super::error::BackupError;
 use super::format::{BackupReader, BackupSummary};
 use super::memory::MemoryEstimate;
-use crate::sabotage::{Rule, is_broken};
 use crate::store::{Row, Store};
 use crate::time::{Now, Stamp, is_clock_set};
 use crate::typed::backup_shares::are_shares_of_one_key;
@@ -80,7 +79,7 @@ impl<R: Read + Seek> BackupSource<R> {
     fn expiry_origins(&self, store: &Store, now: Now) -> (Stamp, Stamp) {
         let exported_ms = self.summary.at.as_millis();
         let is_comparable = is_clock_set(exported_ms) == is_clock_set(store.time_of_day(now).as_millis());
-        if is_comparable || is_broken(Rule::UnsetBackupTimeCounts) {
+        if is_comparable {
             return (Stamp::default(), store.lead(now));
         }
         // A clock that was not set says nothing about the age of the backup, so each ttl keeps its rest.

@@ -22,7 +22,6 @@ use std::time::Duration;
 
 use crate::engine::api::config::Timing;
 use crate::engine::cluster_size::{self, VERY_LARGE_CLUSTER_THRESHOLD};
-use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 
 /// Maximum lateness of answers to which the timers adapt.
@@ -61,7 +60,7 @@ impl TimerBackoff {
         let longest = MAX_TIMER_BACKOFF.min(MAX_TIMER_BACKOFF_PER_MEMBER * u32::try_from(members).unwrap_or(u32::MAX));
         // The backoff begins before probes fail.
         let delay = round_trip.saturating_sub(self.configured.membership.probe_timeout / 2).min(longest);
-        !is_broken(Rule::NoBackoff) && std::mem::replace(&mut self.delay, delay) != delay
+        std::mem::replace(&mut self.delay, delay) != delay
     }
 
     /// Adapts to the number of joins in the current burst. Returns whether the timers change.
@@ -76,14 +75,14 @@ impl TimerBackoff {
         let half = Some(self.join_delay / 2).filter(|half| is_large && *half >= PROBE_BACKOFF_STEP);
         let delay = delay.max(half.unwrap_or_default());
         self.join_delay_until = now + delay * JOIN_BACKOFF_HOLD_FACTOR;
-        !is_broken(Rule::NoBackoff) && std::mem::replace(&mut self.join_delay, delay) != delay
+        std::mem::replace(&mut self.join_delay, delay) != delay
     }
 
     /// Adapts to the backoff of a node that waits for its admission. Returns whether the timers change.
     pub(in crate::engine) fn update_from_admission_wait(&mut self, backoff: Duration) -> bool {
         let steps = backoff.min(MAX_TIMER_BACKOFF).as_millis() / PROBE_BACKOFF_STEP.as_millis();
         let delay = PROBE_BACKOFF_STEP * u32::try_from(steps).unwrap_or(0);
-        !is_broken(Rule::NoBackoff) && std::mem::replace(&mut self.join_delay, delay) != delay
+        std::mem::replace(&mut self.join_delay, delay) != delay
     }
 
     /// By how much answers are late.

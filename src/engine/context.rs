@@ -22,7 +22,6 @@ use crate::engine::coalescer::ChangeCoalescer;
 use crate::engine::founding::FoundingState;
 use crate::engine::timers::Timers;
 use crate::id::ReplicaId;
-use crate::sabotage::{Rule, is_broken};
 use crate::store::Store;
 use crate::time::Now;
 use crate::wire::{self, Envelope};
@@ -103,7 +102,7 @@ impl Context {
     /// Whether this node has evicted itself. Before that, it still serves
     /// its rows, because it waits until other members have fetched them.
     pub(in crate::engine) fn has_announced_own_departure(&self) -> bool {
-        self.departure >= OwnDepartureState::Goodbye || (self.is_leaving() && is_broken(Rule::LeaverDoesNotServe))
+        self.departure >= OwnDepartureState::Goodbye
     }
 
     /// Whether this node has left or was replaced. It then sends nothing more.

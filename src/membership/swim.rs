@@ -17,7 +17,6 @@ use super::member_list::MemberList;
 use super::observing_codec::ObservingSwimCodec;
 use super::{Identity, MemberRecord, SwimDatagram, SwimState, SwimTiming};
 use crate::id::ReplicaId;
-use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 use crate::wire;
 
@@ -122,9 +121,6 @@ impl Swim {
         self.filter_unconfirmed_updates(&mut datagram);
         if !self.drop_updates_over_capacity(&mut datagram) {
             return Ok(());
-        }
-        if is_broken(Rule::NoIncarnation) {
-            datagram.retain_updates(|update| update.id().address != self.identity().address);
         }
         let before = self.foca.identity().clone();
         let outcome = self.foca.handle_data(&datagram.bytes(), &mut self.runtime);

@@ -28,7 +28,6 @@ use std::time::Duration;
 use super::watch_ring::LivenessWatchRing;
 use super::{DownCause, Identity};
 use crate::id::ReplicaId;
-use crate::sabotage::{Rule, is_broken};
 use crate::time::{ExponentialBackoff, Instant};
 
 /// How long the refusal of another watcher counts.
@@ -334,7 +333,7 @@ impl TcpLivenessWatcher {
 
     /// Reports Down if there are enough refusals. Returns whether there are.
     fn declare_down_if_confirmed(&mut self, now: Instant, target: ReplicaId) -> bool {
-        let only_two = self.ring.len() == 2 || is_broken(Rule::OneRefusal);
+        let only_two = self.ring.len() == 2;
         let lost = self.is_banned_from_accusing(now, target);
         let Some(watch) = self.watches.get_mut(&target) else { return false };
         let counts = |at: Instant| now.since(at) <= MAX_CONNECT_REFUSAL_AGE;

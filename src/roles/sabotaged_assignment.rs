@@ -15,15 +15,7 @@ pub(crate) fn assign_roles_with_injected_bug(
     input: &PlacementInput<'_>,
     own: ReplicaId,
 ) -> Option<(Assignment, AssignmentComputationInfo)> {
-    let rules = [
-        Rule::UnsortedOrphans,
-        Rule::NoStickiness,
-        Rule::NoBound,
-        Rule::NoPolicy,
-        Rule::NoConstraints,
-        Rule::LoadsIgnored,
-        Rule::HastyBalance,
-    ];
+    let rules = [Rule::UnsortedOrphans, Rule::NoStickiness, Rule::NoBound, Rule::NoPolicy, Rule::NoConstraints];
     if !rules.into_iter().any(is_broken) {
         return None;
     }
@@ -40,14 +32,11 @@ pub(crate) fn assign_roles_with_injected_bug(
             spec.spread_over = None;
         }
     }
-    for candidate in &mut candidates {
-        if is_broken(Rule::UnsortedOrphans) {
+    if is_broken(Rule::UnsortedOrphans) {
+        for candidate in &mut candidates {
             // The new names have the same order but other hashes.
             let name = format!("{:x}-{}", own.0, candidate.node);
             candidate.node = NodeId::new(name).expect("nodes that break rules have short names");
-        }
-        if is_broken(Rule::LoadsIgnored) {
-            candidate.load = 0;
         }
     }
     if is_broken(Rule::NoStickiness) {
@@ -56,12 +45,10 @@ pub(crate) fn assign_roles_with_injected_bug(
     for holding in &mut holdings {
         holding.claim.pinned |= is_broken(Rule::NoBound);
     }
-    let calm = input.calm || is_broken(Rule::HastyBalance);
     Some(assign_roles_with_info(&PlacementInput {
         candidates: &candidates,
         roles: &roles,
         holdings: &holdings,
-        calm,
         ..*input
     }))
 }

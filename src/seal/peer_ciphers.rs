@@ -203,8 +203,9 @@ impl PeerCiphers {
         if sender == self.own {
             return Err(DecryptFailure::Reflected);
         }
-        let (is_mine, mut known) = (receiver == self.own, self.known.get_mut(&sender));
-        let is_new = match &known {
+        let is_mine = receiver == self.own;
+        let known = self.known.get(&sender);
+        let is_new = match known {
             Some(pair) if is_mine => pair.window.is_new(counter),
             Some(pair) => kind != kind::HANDSHAKE || counter > pair.highest_handshake,
             None => !is_mine || counter > self.retired.get(&sender).copied().unwrap_or(0),
@@ -216,9 +217,6 @@ impl PeerCiphers {
                 self.rekey_reason = Some(RekeyReason::KeyRemoved);
             }
             return Err(DecryptFailure::Replayed);
-        }
-        if let Some(pair) = known.as_mut().filter(|_| is_mine && is_broken(Rule::WindowBeforeTag)) {
-            pair.window.mark_seen(counter);
         }
         let cached = known.and_then(|pair| pair.incoming.as_ref()).filter(|(id, _)| is_mine && *id == key.id());
         let mut derived = None;

@@ -7,7 +7,6 @@ use super::lineage::{ReplicaSharesOfKey, decode_replica_share_lineage};
 use super::saved::Saved;
 use super::share::{RESTORED_NODE_HASH, decode_replica_share, row_key_without_replica, user_key_of_row_key};
 use super::value::{Bag, Counter, MultiValue, Set, TableValue};
-use crate::sabotage::{Rule, is_broken};
 use crate::store::{ImportCounts, LoadedRows, Row, TableName};
 use crate::time::Stamp;
 
@@ -125,7 +124,7 @@ pub(crate) fn shares_to_import(held: &[Row], rows: &[Row], is_old: bool, counts:
     news.retain(|row| !held.iter().any(|held| held.key == row.key && written_at(held) >= written_at(row)));
     // A backup also holds the records of removals, but an import removes no key.
     let removes_key = backup.live.is_empty() || merged(held.iter().chain(&news)).live.is_empty();
-    if removes_key && !is_broken(Rule::ImportRemovesCounter) {
+    if removes_key {
         news.clear();
     }
     if let Some(table) = news.first().map(|row| row.table.clone()).filter(|_| !present.live.is_empty()) {

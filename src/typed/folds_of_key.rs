@@ -9,7 +9,6 @@ use std::sync::Arc;
 use super::fold::{Absorbed, Fold};
 use crate::crdt::Value;
 use crate::id::ReplicaId;
-use crate::sabotage::{Rule, is_broken};
 use crate::store::RowKey;
 use crate::time::Stamp;
 
@@ -52,7 +51,7 @@ impl FoldRow {
     fn without(&self, replaced: &ReplacedVersions) -> Cow<'_, Fold> {
         let mut fold = Cow::Borrowed(&self.fold);
         let is_void = |(author, up_to): &(&ReplicaId, &Stamp)| self.holds(**author, **up_to);
-        for (author, up_to) in replaced.iter().filter(is_void).filter(|_| !is_broken(Rule::FoldIgnoresShares)) {
+        for (author, up_to) in replaced.iter().filter(is_void) {
             if self.continues(*author) {
                 fold.to_mut().clear_up_to(*up_to);
             } else {
@@ -110,11 +109,7 @@ impl FoldsOfKey {
         let first = live.next()?;
         let mut content = first.without(replaced);
         for row in live {
-            if is_broken(Rule::FoldsAddUp) {
-                content.to_mut().base += row.total;
-            } else {
-                content.to_mut().join(&row.without(replaced));
-            }
+            content.to_mut().join(&row.without(replaced));
         }
         let total = if let Cow::Owned(joined) = &content { joined.total() } else { first.total };
         (!content.is_empty()).then_some((content, total))

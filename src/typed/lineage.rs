@@ -22,7 +22,6 @@ use super::share::{
 };
 use crate::crdt::Value;
 use crate::id::ReplicaId;
-use crate::sabotage::{Rule, is_broken};
 use crate::store::{RowKey, StoreTransaction, StoredTable};
 use crate::time::Stamp;
 
@@ -168,7 +167,7 @@ impl ReplicaSharesOfKey {
         };
         let (mut live, mut obsolete) = (ReplicaShareRows::new(), ReplicaShareRows::new());
         for ((key, value), lineage) in self.ordinary_rows().zip(&lineages) {
-            let counts = lineage.as_ref().is_none_or(counts) || is_broken(Rule::BothCounted);
+            let counts = lineage.as_ref().is_none_or(counts);
             if counts { &mut live } else { &mut obsolete }.insert(key.clone(), value.clone());
         }
         let total = self.folds.content(&replaced).map(|(_, total)| total);

@@ -2,7 +2,6 @@
 //! the rest arrives, and when nodes restart.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::panic::catch_unwind;
 use std::time::Duration;
 
 use unisono::Cluster;
@@ -94,12 +93,6 @@ fn inject_faults(cluster: &TestCluster, chance: u64) -> [RuleGuard; 3] {
 #[test]
 fn readers_only_see_whole_writes() {
     TestCluster::run_seeds(0..20, write_and_check);
-}
-
-/// Runs [`write_and_check`] as a scenario for the canaries: a panic becomes an error.
-pub(crate) fn check_atomic_writes(seed: u64) -> Result<(), String> {
-    let told = catch_unwind(|| TestCluster::run(seed, write_and_check));
-    told.map_err(|panic| panic.downcast_ref::<String>().cloned().unwrap_or_else(|| "it panicked".to_owned()))
 }
 
 async fn write_and_check(cluster: TestCluster) {

@@ -90,14 +90,11 @@ fn a_lost_row_costs_one_session_of_the_node_that_misses_it() {
 
 #[test]
 fn forwarded_reports_reach_every_member_without_a_session() {
-    (0..12).for_each(|seed| assert_eq!(change_in_a_large_cluster(seed), Ok(()), "seed {seed}"));
-}
-
-/// A change in a large cluster at rest, for the canaries.
-pub(crate) fn change_in_a_large_cluster(seed: u64) -> Result<(), String> {
-    let (mut simulation, nodes) = idle_cluster_with(seed, 25, |options| options.eager_to_all(16));
-    let before = add_unplaceable_role(&mut simulation, &nodes);
-    simulation.run_for(COST_WINDOW);
-    let sessions: u64 = traffic_since(&simulation, &nodes, &before).iter().map(|cost| cost.0).sum();
-    if sessions > 0 { Err(format!("{sessions} sessions were opened over a change at rest")) } else { Ok(()) }
+    for seed in 0..12 {
+        let (mut simulation, nodes) = idle_cluster_with(seed, 25, |options| options.eager_to_all(16));
+        let before = add_unplaceable_role(&mut simulation, &nodes);
+        simulation.run_for(COST_WINDOW);
+        let sessions: u64 = traffic_since(&simulation, &nodes, &before).iter().map(|cost| cost.0).sum();
+        assert_eq!(sessions, 0, "seed {seed}");
+    }
 }

@@ -244,10 +244,6 @@ pub(crate) fn handover_under_churn(seed: u64) -> Result<(), String> {
     compare("leave", seed..seed + 1, time_to_leave)
 }
 
-pub(crate) fn handover_with_overlap(seed: u64) -> Result<(), String> {
-    compare("make before break", seed..seed + 1, time_to_leave_with_overlap)
-}
-
 /// Requires that under churn each step takes at most twice as long as at rest.
 fn assert_not_held_up(seeds: u64, steps: &[(&str, Step)]) {
     let _guard = break_rules(&crate::workloads::broken_rules());

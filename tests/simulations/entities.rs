@@ -1,6 +1,5 @@
 //! Entities under calls while their shards move, over many seeds.
 
-use unisono::internal::sabotage::{Rule, break_rules};
 use unisono::testkit::TestCluster;
 
 use crate::workloads::entities::{move_shards_for_balance, replace_all_nodes, split_and_heal};
@@ -19,12 +18,4 @@ fn no_call_fails_runs_twice_or_meets_stale_state_while_shards_move_for_balance()
 #[test]
 fn no_entity_is_stale_after_a_heal() {
     TestCluster::run_seeds(0..30, split_and_heal);
-}
-
-#[test]
-fn a_successor_that_does_not_wait_for_writes_meets_stale_state() {
-    let _broken = break_rules(&[Rule::HastySuccessor]);
-    let mut failures =
-        (0..60).filter_map(|seed| TestCluster::run(seed, |cluster| replace_all_nodes(cluster, 12, 0.2)).err());
-    assert!(failures.any(|why| why.contains(": Ok(")));
 }

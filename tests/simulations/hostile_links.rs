@@ -9,12 +9,8 @@ use crate::workloads::messages::{Ask, CUT_DIRECTIONS, Log, cut, gate_of, with_ga
 use crate::workloads::{LONG, SECOND};
 
 /// Links break and heal in one or both directions, possible relays crash, and all nodes call each other. Returns an
-/// error if a call was started twice, or was started after its caller got the answer that it was not.
-pub(crate) fn hostile_links(seed: u64) -> Result<(), String> {
-    relayed_under_hostile_links(seed).map(drop)
-}
-
-/// Like [`hostile_links`], and returns how many messages went over a relay.
+/// error if a call was started twice, or was started after its caller got the answer that it was not. Otherwise
+/// returns how many messages went over a relay.
 fn relayed_under_hostile_links(seed: u64) -> Result<u64, String> {
     TestCluster::run(seed, |cluster| async move {
         let (log, mut rng) = (Log::default(), Rng::new(seed));

@@ -28,6 +28,7 @@ mod overload;
 mod placement;
 mod presence;
 mod role_cost;
+mod rules;
 #[cfg(feature = "storage")]
 mod saved;
 mod scenarios;

@@ -37,15 +37,12 @@ fn overloaded(seed: u64) -> Simulation {
     simulation
 }
 
-/// Also a scenario for the canaries. With fixed timers, the suspicions alone keep the queue full.
-pub(crate) fn overload(seed: u64) -> Result<(), String> {
-    let recovered = overloaded(seed).run_until(45 * SECOND, Simulation::all_converged);
-    recovered.map(drop).map_err(|_| format!("seed {seed}: the cluster did not recover from the overload"))
-}
-
+/// With fixed timers, the suspicions alone would keep the queue full.
 #[test]
 fn a_cluster_recovers_from_an_overload() {
-    (0..5).try_for_each(overload).unwrap();
+    for seed in 0..5 {
+        overloaded(seed).run_until(45 * SECOND, Simulation::all_converged).unwrap();
+    }
 }
 
 #[test]

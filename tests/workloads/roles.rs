@@ -9,7 +9,7 @@ pub(crate) fn gate(count: u32, revision: u64) -> RoleSpec {
     RoleSpec::new("gate").count(count).revision(revision)
 }
 
-/// For the canaries: a change on one node must hold when another node restarts.
+/// A change on one node must hold when another node restarts.
 fn change_survives_restart(
     seed: u64,
     change: impl FnOnce(&mut Simulation, NodeIndex),

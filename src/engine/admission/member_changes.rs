@@ -10,12 +10,12 @@ use crate::engine::protocol::message::DatagramMessage;
 use crate::engine::transport::address_validation::NewcomerDissemination;
 use crate::id::ReplicaId;
 use crate::membership::{Identity, MemberRecord, SwimState};
-use crate::sabotage::{Rule, is_broken};
 
 /// One in this many reports of a live member's address causes an announcement: discovery reports it often.
 const REANNOUNCE_TO_MEMBER_ONE_IN_N: u32 = 4;
 
-/// Discovery reports an address at which a member may listen.
+/// Discovery reports an address at which a member may listen. It counts also while other members live, or the two sides
+/// of a netsplit may never meet again.
 pub(in crate::engine) fn on_address_discovered(net: &mut NetContext<'_>, address: SocketAddr) {
     net.transport.known_addresses.insert(net.cx.now.instant, address);
     contact_address_from_discovery(net, address, REANNOUNCE_TO_MEMBER_ONE_IN_N, false);
@@ -26,9 +26,6 @@ pub(in crate::engine) fn on_address_discovered(net: &mut NetContext<'_>, address
 fn contact_address_from_discovery(net: &mut NetContext<'_>, address: SocketAddr, seldom: u32, calls: bool) {
     // A process that was killed and restarted at once is still taken for its former self, so an announcement to a
     // live member is useful. In a large cluster, a few members are enough to send it.
-    if is_broken(Rule::DiscoveryStops) && !net.members.live_roster_peers().is_empty() {
-        return;
-    }
     if address == net.members.swim.identity().address {
         return;
     }

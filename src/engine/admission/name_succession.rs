@@ -27,7 +27,6 @@ use crate::engine::protocol::message::{DatagramMessage, Hello, HelloRefusal, Str
 use crate::engine::timers::EngineTimer;
 use crate::id::ReplicaId;
 use crate::membership::{Identity, MemberRecord, SwimState};
-use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 
 /// A replica that does not answer for this long has lost its name to the replica that wants it.
@@ -137,9 +136,6 @@ pub(in crate::engine) fn name_availability(
 ) -> NameAvailability {
     let holder = members.roster.replica_holding_node_name(&newcomer.node).filter(|holder| *holder != newcomer.replica);
     let Some(holder) = holder else { return NameAvailability::Free(None) };
-    if is_broken(Rule::UnprovedSuccession) {
-        return NameAvailability::Free(Some((holder, DepartureProof::Silent)));
-    }
     if holder == cx.own_id && members.roster.is_admitted(holder) {
         return NameAvailability::Taken(Box::new(members.swim.identity().clone()));
     }

@@ -159,11 +159,6 @@ impl Engine {
         self.roles.on_down_members_changed(&mut self.cx, &self.members);
         self.replication.scheduler.forget_peer(replica);
         self.close_streams_with(replica);
-        #[cfg(feature = "sabotage")]
-        if is_broken(Rule::OwnerRowsOfTheDown) {
-            self.cx.store.delete_rows_of_owner(replica);
-            self.roles.invalidate_system_tables();
-        }
         let (node, left) = (identity.node.clone(), self.members.leavers.contains_key(&replica));
         if !self.members.roster.is_admitted(replica) || left {
             return;

@@ -13,7 +13,6 @@ use crate::engine::sync::Replication;
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Event, Output, Reply, RequestId};
 use crate::id::ReplicaId;
-use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 
 /// How often other members are asked how much they hold.
@@ -111,9 +110,7 @@ impl LeaveState {
         leaving.stage = LeaveStage::Stopping { aborting: false };
         let grace = leaving.timeouts.stop_grace;
         let graces = roles.locally_running_roles().map(|(_, _, spec)| spec.stop_grace.unwrap_or(grace));
-        let last = cx.now.instant + graces.max().unwrap_or_default() + ROLE_STOP_GRACE_MARGIN;
-        let broken = is_broken(Rule::LeaveCutsOff);
-        let until = if broken { leaving.since + leaving.timeouts.hand_over } else { last };
+        let until = cx.now.instant + graces.max().unwrap_or_default() + ROLE_STOP_GRACE_MARGIN;
         self.set_stage_timeout(cx, until);
     }
 
@@ -230,9 +227,6 @@ impl LeaveState {
             LeaveStage::Draining => {
                 self.stop_roles(net.cx, roles);
                 return None;
-            }
-            LeaveStage::Stopping { .. } if is_broken(Rule::LeaveCutsOff) => {
-                return Some(self.enter_goodbye_stage(net.cx, net.members, replication));
             }
             LeaveStage::Stopping { .. } => {
                 if !self.abort_roles(net.cx, roles) {

@@ -21,7 +21,6 @@ use crate::engine::{Features, HOUSEKEEPING_INTERVAL};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::{Identity, MemberRecord, Swim, SwimState, TcpLivenessWatcher};
 use crate::replication;
-use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 
 /// How many members pass on the reports of a group. There are two, in case one is lost.
@@ -398,7 +397,6 @@ impl Members {
         let Members { live_admitted: live, live_admitted_list, .. } = self;
         let behind = (Bound::Excluded(cx.own_id), Bound::Unbounded);
         let next = live.range(behind).chain(live.iter()).copied().find(|peer| Some(*peer) != except);
-        let next = next.filter(|_| !is_broken(Rule::RandomOnly));
         replication::gossip_targets(live_admitted_list, next, except, &mut cx.random)
     }
 

@@ -12,7 +12,6 @@ use crate::engine::context::Context;
 use crate::engine::members::{Members, OwnRosterStatus, RosterChange};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::Identity;
-use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 
 /// Number of roster entries that fit a datagram on every path. Each takes 10 bytes for its id, 5 for its
@@ -142,7 +141,6 @@ impl Members {
         let silent = &self.silent_admitted;
         self.silent_since.retain(|replica, _| silent.contains(replica));
         let since = silent.iter().map(|replica| (*replica, *self.silent_since.entry(*replica).or_insert(now)));
-        let hasty = is_broken(Rule::DownReplacesRoster);
         // Before its first pull is complete, this node knows no writes.
         let wrote_nothing =
             |replica: &&ReplicaId| cx.has_joined_or_founded_cluster() && cx.store.base_of(**replica) == 0;
@@ -156,7 +154,7 @@ impl Members {
                 usual
             }
         };
-        let too_long = |replica: ReplicaId, since: Instant| hasty || now.since(since) >= timeout(replica);
+        let too_long = |replica: ReplicaId, since: Instant| now.since(since) >= timeout(replica);
         let long = since.filter(|(replica, since)| too_long(*replica, *since)).map(|(replica, _)| replica);
         long.take(MAX_MEMBER_EVICTIONS_PER_SECOND).collect()
     }

@@ -21,7 +21,6 @@ use crate::engine::net_context::NetContext;
 use crate::engine::protocol::message::StreamPurpose;
 use crate::engine::{Arrived, Output};
 use crate::id::ReplicaId;
-use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 
 /// Maximum number of relayed messages that wait here, and maximum number of their bytes.
@@ -119,9 +118,6 @@ impl Messaging {
         net.cx.stats.relayed += 1;
         net.cx.stats.relayed_bytes += length as u64;
         self.flush_queue(net.cx, to);
-        if is_broken(Rule::RelayedTwice) {
-            self.send_relay_notice(net.cx, from, MessageHeader::RelayRefused { to, number });
-        }
     }
 
     /// Sends a notice about messages to a peer, if there is a stream to it. If the stream is gone, the peer needs

@@ -11,7 +11,6 @@ use crate::engine::scheduling::RoleManager;
 use crate::engine::{Event, Features};
 use crate::id::ReplicaId;
 use crate::roles::AffectedRoles;
-use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 
 /// The starts that wait for the writes of absent hosts.
@@ -42,7 +41,6 @@ impl RoleManager {
             || !self.input.assignment().wants(role, cx.own_id)
             || self.supervisor.has_instance(role)
             || !cx.config.features.contains(Features::WITNESS)
-            || is_broken(Rule::CrashedHostNotFetched)
         {
             return;
         }

@@ -19,7 +19,6 @@ use crate::engine::members::Members;
 use crate::engine::scheduling::RoleManager;
 use crate::id::{NodeId, ReplicaId};
 use crate::roles::PartitionPolicy;
-use crate::sabotage::{Rule, is_broken};
 use crate::store::RowKey;
 use crate::time::Instant;
 use crate::wire::MAX_MEMBERS;
@@ -86,7 +85,7 @@ impl RoleManager {
         members: &Members,
         replica: ReplicaId,
     ) {
-        let applies = cx.is_ready() && self.input.has_role_agreement && !is_broken(Rule::EvictedNotCounted);
+        let applies = cx.is_ready() && self.input.has_role_agreement;
         if !applies || self.has_majority(cx, members) || self.system.absent_nodes().len() >= MAX_MEMBERS {
             return;
         }

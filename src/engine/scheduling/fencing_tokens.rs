@@ -7,7 +7,6 @@ use crate::engine::context::Context;
 use crate::engine::scheduling::RoleManager;
 use crate::engine::scheduling::permits::uses_per_role_agreement;
 use crate::roles::{ENDED_INSTANCE_MARKER, FENCING_TOKEN_RETENTION, FencingToken, InstanceId, fencing_token_row_key};
-use crate::sabotage::{Rule, is_broken};
 use crate::store::RowKey;
 use crate::time::Stamp;
 use crate::wire;
@@ -86,9 +85,6 @@ impl RoleManager {
             if known.obsolete_tokens(role, ended).next().is_some() {
                 passed.push(highest);
             }
-        }
-        if is_broken(Rule::EndedNotMarked) {
-            marked.clear();
         }
         passed.iter().for_each(|(role, ended)| self.system.drop_tokens_below(role, *ended));
         // Mark the tokens as ended first, so that no member ever lacks both the mark and the removed rows.

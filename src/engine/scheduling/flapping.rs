@@ -26,7 +26,6 @@ use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::scheduling::RoleManager;
 use crate::engine::timers::EngineTimer;
-use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 
 /// If several members find this node Down within this time, it counts once.
@@ -110,7 +109,7 @@ impl FlapDetector {
 impl RoleManager {
     /// Determines whether this node is late, and declares it if that changes.
     pub(in crate::engine) fn update_slow_responder_flag(&mut self, cx: &mut Context, members: &Members) {
-        let late = self.flapping.unready && members.has_traffic_from_down_members(cx) && !is_broken(Rule::LateHosts);
+        let late = self.flapping.unready && members.has_traffic_from_down_members(cx);
         if std::mem::replace(&mut self.flapping.late, late) != late && cx.is_ready() && !cx.is_leaving() {
             self.publish_member_info(cx, members);
         }
@@ -131,7 +130,7 @@ impl RoleManager {
         if self.flapping.any_down.was_recently_set(now) && !self.flapping.most_down.was_recently_set(now) {
             return;
         }
-        let wait = self.flapping.record_rejoin(now).filter(|_| !is_broken(Rule::EagerReturn));
+        let wait = self.flapping.record_rejoin(now);
         if let Some(wait) = wait.filter(|_| cx.is_ready() && !cx.is_leaving()) {
             self.flapping.unready = true;
             cx.timers.set(EngineTimer::UnreadyTimeout, now + wait);

@@ -29,7 +29,6 @@ use crate::engine::scheduling::system_table_cache::SystemTableCache;
 use crate::engine::{Blocker, MemberLag, Pulse, RoleLag, RoleStatus, Timing};
 use crate::id::ReplicaId;
 use crate::roles::{AffectedRoles, AllowedRoleActions, ClaimState, InstanceId, RoleSpec, RoleSupervisor};
-use crate::sabotage::{Rule, is_broken};
 use crate::store::{Row, RowKey, TableName};
 use crate::time::{Instant, Now};
 
@@ -226,13 +225,9 @@ impl RoleManager {
     /// What the supervisor may do with every role. To start missing roles, the members have to agree, or the node
     /// has to have waited long enough for that. To stop or move roles, the view has to be converged.
     pub(super) fn actions_permitted_for_all_roles(&self) -> AllowedRoleActions {
-        let agreed = self.agreement.is_agreed();
-        let may_move = self.agreement.is_converged()
-            || (agreed && is_broken(Rule::NoConvergenceToStop))
-            || is_broken(Rule::AssignUnagreed);
-        if may_move {
+        if self.agreement.is_converged() {
             AllowedRoleActions::Move
-        } else if agreed || self.agreement.is_timed_out() {
+        } else if self.agreement.is_agreed() || self.agreement.is_timed_out() {
             AllowedRoleActions::Start
         } else {
             AllowedRoleActions::Wait

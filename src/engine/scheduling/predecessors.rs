@@ -17,7 +17,6 @@ use crate::engine::members::Members;
 use crate::engine::scheduling::RoleManager;
 use crate::id::ReplicaId;
 use crate::roles::{AffectedRoles, Claim, ClaimState};
-use crate::sabotage::{Rule, is_broken};
 use crate::store::{Row, split_owner_key};
 use crate::time::Instant;
 use crate::wire;
@@ -72,9 +71,6 @@ impl AwaitedPreviousRoleHosts {
     }
 
     fn await_writes_of(&mut self, cx: &Context, member: ReplicaId, role: &str, seq: u64) {
-        if is_broken(Rule::HastySuccessor) {
-            return;
-        }
         let releases = &mut self.members.entry(member).or_default().releases;
         let (awaited, _) = releases.entry(role.to_owned()).or_insert((seq, cx.now.instant));
         *awaited = seq.max(*awaited);

@@ -16,7 +16,6 @@ use crate::roles::{
     AffectedRoles, Outranked, RoleChange, RoleOrigin, RoleSpec, RoleSpecError, ShardName, entity_role_kind,
     first_shard_role_name, shard_count_of,
 };
-use crate::sabotage::{Rule, is_broken};
 use crate::store::RowKey;
 use crate::time::Stamp;
 use crate::wire;
@@ -235,14 +234,7 @@ impl RoleManager {
         let change =
             RoleChange { changed: true, outranked: Some(describe_outranked_role_spec((revision, origin), row)) };
         let configured = row.configured;
-        let wrote = if is_broken(Rule::RemovalNotKept) {
-            let (table, key) = (self.roles_table().clone(), role_row_key(role, (revision, origin)));
-            let removed = cx.store.remove(cx.now, &table, &key);
-            self.on_role_row_changed(&table, &key);
-            removed.is_ok()
-        } else {
-            self.write_role_row(cx, role, (revision, RoleOrigin::RunTime), None, configured)
-        };
+        let wrote = self.write_role_row(cx, role, (revision, RoleOrigin::RunTime), None, configured);
         if wrote { Ok(change) } else { Err(Denial::Leaving) }
     }
 

@@ -89,8 +89,7 @@ impl RoleSpecRows {
 
     fn rank_sort_key(&self, (revision, origin): RoleSpecPrecedence) -> (u64, bool) {
         let revision = if is_broken(Rule::LowerRevisionStands) { !revision } else { revision };
-        let broken = is_broken(Rule::ConfigurationStands);
-        (revision, (origin == RoleOrigin::RunTime) != broken)
+        (revision, origin == RoleOrigin::RunTime)
     }
 
     /// The effective row of a role: a spec or a removal.

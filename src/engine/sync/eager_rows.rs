@@ -12,7 +12,6 @@ use crate::engine::sync::hubs::reaches_all_directly;
 use crate::engine::timers::EngineTimer;
 use crate::id::ReplicaId;
 use crate::replication;
-use crate::sabotage::{Rule, is_broken};
 use crate::store::{Row, RowGroups};
 use crate::wire::{MAX_DATAGRAM_BODY_BYTES, Malformed};
 
@@ -88,8 +87,7 @@ impl Replication {
     ) -> Result<(), Malformed> {
         // Before its first pull, a node takes no rows: its sponsor may
         // know removals whose tombstones the sender has collected.
-        let early = is_broken(Rule::EarlyEager);
-        if !(cx.has_joined_or_founded_cluster() || early) || !members.roster.is_admitted(sender) {
+        if !cx.has_joined_or_founded_cluster() || !members.roster.is_admitted(sender) {
             let rows = || replication::unpack_rows(body).unwrap_or_default();
             if !self.try_buffer_rows_until_admission(cx, members, sender, rows) {
                 cx.stats.outside_roster += 1;

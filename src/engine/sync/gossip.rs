@@ -251,8 +251,7 @@ impl Replication {
         let knows_more = net.cx.store.known().wrapping_sub(known).cast_signed() > 0;
         let due = self.scheduler.compare_digests(net.cx.now.instant, sender, [own, theirs], knows_more);
         let due = due.or(is_broken(Rule::RestlessRepair).then_some(RepairKind::Rows));
-        let passed = |due: &RepairKind| *due == RepairKind::Buckets && is_broken(Rule::NoBucketRepair);
-        if let Some(due) = due.filter(|due| !passed(due)) {
+        if let Some(due) = due {
             self.pull_from(net, sender, due);
         } else if own != theirs {
             self.request_resend(net, sender);

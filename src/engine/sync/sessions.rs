@@ -314,7 +314,7 @@ impl Replication {
         tells_members: bool,
     ) {
         let knows = net.members.roster.fingerprint();
-        let needs_buckets = self.needs_bucket_repair.contains(&peer) && !is_broken(Rule::TrustingIslands);
+        let needs_buckets = self.needs_bucket_repair.contains(&peer);
         let Some(state) = net.streams.open.get_mut(&stream) else { return };
         state.compares_buckets |= needs_buckets;
         let buckets = state.compares_buckets.then(|| net.cx.store.hold_tombstones());
@@ -396,8 +396,7 @@ impl Replication {
         let serve = match have {
             // There are no rows to send, so no snapshot is taken. `End` then claims only what the requester has.
             PullRequesterState::Context(have) if net.cx.store.context().is_subset_ignoring(have, expected) => {
-                let claims = is_broken(Rule::ExpectedClaimed);
-                RepairResponder::without_rows(if claims { net.cx.store.context() } else { have.clone() })
+                RepairResponder::without_rows(have.clone())
             }
             PullRequesterState::Context(context) => {
                 RepairResponder::new(net.cx.store.snapshot_for_repair(context), frame)

@@ -82,11 +82,7 @@ impl Replication {
         self.peers.time.set_lead_ms(timeline.lead_ms(time_ms));
         // A member that cannot skip would keep a time that was never set, and must not be left alone with it.
         let has_old_members = LazyCell::new(|| !cx.all_members_have(Features::TIMELINE));
-        let counts = |offset_ms| {
-            is_clock_set(cx.now.wall_ms.saturating_add_signed(offset_ms))
-                || *has_old_members
-                || is_broken(Rule::UnsetTimeCounts)
-        };
+        let counts = |offset_ms| is_clock_set(cx.now.wall_ms.saturating_add_signed(offset_ms)) || *has_old_members;
         let next = self.peers.time_after_following_median(cx.now.instant, counts);
         let change_ms = next.offset_ms().saturating_sub(self.peers.time.offset_ms());
         let is_far = change_ms.unsigned_abs() >= MIN_SKIP_MS;
@@ -191,7 +187,7 @@ impl Timekeeping {
     fn rewrite_expiries_for_old_members(&mut self, cx: &Context, members: &Members) {
         let roster = Some(members.roster.fingerprint());
         let has_gaps = !cx.store.timeline().gaps_after(0).is_empty();
-        if self.rewritten_for == roster || !has_gaps || is_broken(Rule::OldMembersExpireEarly) {
+        if self.rewritten_for == roster || !has_gaps {
             return;
         }
         let old = cx.members_without(Features::TIMELINE);

@@ -7,7 +7,6 @@ use rand::RngExt;
 use super::Swim;
 use crate::id::ReplicaId;
 use crate::membership::{Identity, MemberRecord, SwimState, raw_datagrams};
-use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 
 impl Swim {
@@ -96,9 +95,6 @@ impl Swim {
     /// as Down, would never meet again. An announcement is accepted by address. A receiver that holds the sender as
     /// Down answers so, and both come back under a renewed identity.
     pub(super) fn announce_to_down_member(&mut self, acquainted: impl Fn(ReplicaId) -> bool) {
-        if is_broken(Rule::DownNotAnnouncedTo) {
-            return;
-        }
         let is_down = |record: &&MemberRecord| record.state == SwimState::Down && acquainted(record.identity.replica);
         let picked = match self.members.iter().filter(is_down).count() {
             0 => return,

@@ -64,9 +64,7 @@ impl Swim {
             if held.is_some_and(|held| held.identity == identity && held.incarnation == incarnation) {
                 self.notify_suspect(&identity);
                 let again = self.runtime.now + self.runtime.timing.gossip_interval;
-                if !is_broken(Rule::ToldOnce) {
-                    self.suspects_to_notify.insert(identity.replica, (identity, again));
-                }
+                self.suspects_to_notify.insert(identity.replica, (identity, again));
             }
         }
         self.refresh_own_fingerprint();
@@ -157,6 +155,7 @@ impl Swim {
         due.iter().for_each(|identity| self.notify_suspect(identity));
     }
 
+    /// A suspect is notified directly, and again until it refutes the suspicion with a higher incarnation (Lifeguard).
     fn notify_suspect(&mut self, identity: &Identity) {
         let held = self.members.by_address(identity.address).filter(|held| held.state == SwimState::Suspect);
         if let Some(about) = held.cloned() {

@@ -121,13 +121,15 @@ impl RoleSupervisor {
     }
 
     /// `Some` if a role is to start on this node. The value says whether another node hands the role over.
+    ///
+    /// A role stops on one node before it starts on the next, unless its spec says [`Handover::MakeBeforeBreak`].
     fn should_start(&self, role: &str, supervisor_input: &SupervisorInput<'_>) -> Option<bool> {
         if self.leaving || self.instances.contains_key(role) || !supervisor_input.assignment.wants(role, self.own) {
             return None;
         }
         let standing = HandoverPlan::new(supervisor_input.placement, supervisor_input.assignment, role);
         let moved = standing.is_handed_over_to(self.own);
-        (moved || standing.has_free_slot_for(self.own) || is_broken(Rule::StartBeforeStopped)).then_some(moved)
+        (moved || standing.has_free_slot_for(self.own)).then_some(moved)
     }
 
     /// Handles the report of a task. Reports about earlier starts are ignored.
@@ -269,7 +271,6 @@ impl RoleSupervisor {
                     self.publish_claim(role);
                 }
             }
-            RoleInstancePhase::Yielding { .. } if is_broken(Rule::YieldsForEver) => {}
             RoleInstancePhase::Yielding { to } if input.is_running_on(role, *to) => {
                 let started = instance.task;
                 instance.phase = RoleInstancePhase::Draining { to: None };

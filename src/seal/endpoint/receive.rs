@@ -14,7 +14,6 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::{RejectionNotice, SealEndpoint, address_hash, auth_tag_suffix};
-use crate::sabotage::{Rule, is_broken};
 use crate::seal::key::KeyId;
 use crate::seal::output::{NotAuthentic, RekeyReason, SealOutput};
 use crate::seal::packet::{
@@ -109,8 +108,6 @@ impl SealEndpoint {
                 return;
             }
             self.bind_peer_to_address(handshake_packet.to, peer);
-        } else if is_broken(Rule::IntroductionUnasked) {
-            self.bind_peer_to_address(from, peer);
         } else if self.routes.known.get(&from).is_some_and(|route| route.peer != Some(peer)) {
             self.on_unexpected_source_address(from, peer, false);
         }

@@ -149,12 +149,6 @@ impl Store {
         self.lock().roster == *members
     }
 
-    /// Deletes the owner rows of a member that is Down.
-    #[cfg(feature = "sabotage")]
-    pub(crate) fn delete_rows_of_owner(&self, gone: ReplicaId) {
-        self.delete_rows_of_owners(&mut self.lock(), |_, owner| owner == gone);
-    }
-
     pub(in crate::store) fn delete_rows_of_owners(
         &self,
         core: &mut StoreState,

@@ -34,7 +34,6 @@ use std::collections::BTreeSet;
 
 use crate::crdt::{EntryMeta, Record};
 use crate::id::ReplicaId;
-use crate::sabotage::{Rule, is_broken};
 use crate::store::rows::changes::Origin;
 use crate::store::rows::row::{DEPARTED_AUTHORS_TABLE, Row};
 use crate::store::rows::table::StoredTable;
@@ -153,7 +152,7 @@ impl Store {
         core.are_promises_frozen = !authors.is_empty();
         let promised = core.stability.last_promised_stamp();
         let stable = promised.is_some() && core.confirmed_time() >= promised;
-        if authors.is_empty() || !(stable || is_broken(Rule::HastyAdoption)) {
+        if authors.is_empty() || !stable {
             return false;
         }
         core.are_promises_frozen = false;
@@ -192,9 +191,8 @@ impl StoreState {
     /// forgotten: a session may bring back a removal of that author that other members hold a little longer, but this
     /// says nothing about its other writes.
     pub(in crate::store) fn is_known_author(&self, author: ReplicaId) -> bool {
-        let takes_all = is_broken(Rule::DepartedTaken);
         let is_known = self.context.has_dots_of(author) && !self.authors_being_forgotten.contains(&author);
-        takes_all || self.roster.contains(&author) || is_known
+        self.roster.contains(&author) || is_known
     }
 
     fn has_lowest_replica_id(&self) -> bool {

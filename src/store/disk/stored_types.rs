@@ -6,7 +6,6 @@
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard};
 
-use crate::sabotage::{Rule, is_broken};
 use crate::store::Store;
 use crate::store::state::core::StoreState;
 use crate::store::state::disk_log::{DiskChange, RestorePhase, RowTypes, TypesByTable};
@@ -97,7 +96,7 @@ impl Store {
             // Until the disk is merged, an empty table may still get rows from it.
             let is_merged = core.disk_log.as_ref().is_some_and(|log| log.phase == RestorePhase::Done);
             let is_emptied = is_merged && !self.has_durable_rows(&core, stored);
-            if is_emptied || accepted.contains(&stored.text) || is_broken(Rule::TypesAlwaysAdopted) {
+            if is_emptied || accepted.contains(&stored.text) {
                 registry.stored.remove(table);
                 registry.is_unwritten = true;
             } else {

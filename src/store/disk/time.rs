@@ -63,7 +63,7 @@ impl Store {
         rows: &LoadedRows,
         resumed: Stamp,
     ) {
-        if !is_clock_set(core.stamp_time_ms(now)) || is_broken(Rule::UnsetExpiriesEnd) {
+        if !is_clock_set(core.stamp_time_ms(now)) {
             return;
         }
         let mut last_written = None;

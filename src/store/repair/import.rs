@@ -11,7 +11,6 @@ use std::ops::AddAssign;
 use serde::{Deserialize, Serialize};
 
 use crate::crdt::EntryMeta;
-use crate::sabotage::{Rule, is_broken};
 use crate::store::rows::changes::Origin;
 use crate::store::state::core::{HashedTableKey, StoreState};
 use crate::store::state::durable::{CREATION_RECORDS, DURABLE_TABLES, application_table};
@@ -110,7 +109,7 @@ impl StoreState {
         let former = row.entry.meta();
         let held = slot.meta();
         let mut ranked = former.imported_above(self.gc_floor.max(held.map(|held| held.rank_time).unwrap_or_default()));
-        if ranked.rank_time > Row::MAX_RANK || is_broken(Rule::ImportKeepsRank) {
+        if ranked.rank_time > Row::MAX_RANK {
             ranked = former;
         }
         // A row of the system only has to exist.

@@ -47,7 +47,7 @@ impl Store {
     pub fn merge_first_pull(&self, now: Now, rows: Vec<Row>) -> MergeOutcome {
         self.merge_unseen_rows(now, rows, StoredTable::reserve_like_previous_shard, |core, row, _| {
             let is_new = !core.context.contains(row.entry.dot);
-            core.defer_dots(replaced_dots(row).chain([row.entry.dot]));
+            core.defer_dots(row.replaced_dots().chain([row.entry.dot]));
             is_new
         })
     }
@@ -92,7 +92,7 @@ impl Store {
         let mut wakes = false;
         let all = |_: &mut StoreState, _: &Row, _| true;
         let merged = self.merge_valid_rows(rows, StoredTable::prefetch_held_records, all, |core, slot, row, merged| {
-            let own = row.owner() == Some(core.replica) && !is_broken(Rule::OwnerWithoutLastWord);
+            let own = row.owner() == Some(core.replica);
             let was_absent = slot.meta().is_none();
             if own && was_absent {
                 // A closed store draws no new dot, because no other replica would receive
@@ -162,11 +162,6 @@ impl Store {
     }
 }
 
-/// The dots that become known with a row, besides its own.
-fn replaced_dots(row: &Row) -> impl Iterator<Item = Dot> {
-    row.replaced_dots().filter(|_| !is_broken(Rule::SwallowedForgotten))
-}
-
 impl StoreState {
     fn is_acceptable_row(&self, row: &Row) -> bool {
         let Dot { replica, seq } = row.entry.dot;
@@ -179,7 +174,7 @@ impl StoreState {
     /// Adds the dots of a row to the context; returns whether its own dot was unknown. The replaced dots may be added
     /// too, because this row replaced their entries.
     fn add_row_dots(&mut self, row: &Row) -> bool {
-        for dot in replaced_dots(row) {
+        for dot in row.replaced_dots() {
             self.add_dot(dot);
         }
         self.add_dot(row.entry.dot)
@@ -266,9 +261,6 @@ impl StoreState {
     fn observe_remote_stamps(&mut self, now: Now, entry: EntryMeta, merged: &mut MergeOutcome) {
         if entry.rank_time != entry.stamp {
             let _ = self.clock.observe(now, entry.rank_time);
-        }
-        if is_broken(Rule::AnyFuture) {
-            self.clock.advance_to(entry.stamp);
         }
         if let Err(ahead) = self.clock.observe(now, entry.stamp) {
             self.stats.ahead += 1;

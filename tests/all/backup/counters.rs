@@ -171,3 +171,8 @@ fn a_restore_takes_the_counters_that_an_import_skips() {
         }
     });
 }
+
+#[test]
+fn a_backup_of_a_removed_counter_does_not_remove_an_imported_one() {
+    crate::workloads::backups::import_of_a_removed_counter(0).unwrap();
+}

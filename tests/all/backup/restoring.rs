@@ -5,7 +5,7 @@ use unisono::table::{Bag, Merge, MultiValue, TableValue};
 use unisono::{Counter, Set};
 
 use super::*;
-use crate::workloads::backups::restore_beside_a_removal;
+use crate::workloads::backups::{restore_beside_a_later_row, restore_beside_a_removal};
 use crate::workloads::durable::{flush_and_unplug, start};
 use crate::workloads::sample;
 
@@ -167,4 +167,11 @@ fn only_the_chosen_tables_change_and_expired_rows_stay_away() {
         assert_eq!(restore(&larry, &backup, &[]).await, [0, 0, 1, 0, 1]);
         assert_eq!((empty.len(), open::<Lww<u8>>(&larry, "later").len()), (0, 1));
     });
+}
+
+#[test]
+fn a_restore_removes_a_row_that_its_backup_lacks() {
+    for seed in 0..2 {
+        assert_eq!(restore_beside_a_later_row(seed), Ok(()), "seed {seed}");
+    }
 }

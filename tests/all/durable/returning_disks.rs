@@ -36,3 +36,10 @@ fn a_copy_is_refused_beside_an_original_that_announces_no_directory() {
         assert_copy_is_refused(&cluster).await;
     });
 }
+
+#[test]
+fn a_disk_reports_rows_of_another_type() {
+    for seed in sample(0..3) {
+        assert_eq!(disk_meets_another_type(seed), Ok(()), "seed {seed}");
+    }
+}

@@ -12,7 +12,22 @@ use unisono::internal::wire;
 use unisono::security::Mode;
 use unisono::testkit::{NodeOptions, Simulation};
 
-use crate::workloads::keys::{bytes_of, cluster, key, set_keys};
+use crate::workloads::keys::{bytes_of, cluster, forged_counter, key, moved_introduction, set_keys};
+use crate::workloads::sample;
 
 const SECOND: Duration = Duration::from_secs(1);
 const NAMES: [&str; 3] = ["larry", "gary", "harry"];
+
+#[test]
+fn a_forged_counter_does_not_move_the_replay_window() {
+    for seed in sample(0..3) {
+        assert_eq!(forged_counter(seed), Ok(()), "seed {seed}");
+    }
+}
+
+#[test]
+fn an_introduction_from_a_forged_source_binds_no_address() {
+    for seed in sample(0..3) {
+        assert_eq!(moved_introduction(seed), Ok(()), "seed {seed}");
+    }
+}

@@ -11,6 +11,7 @@ use unisono::{
 
 use super::registry::current_specs;
 use super::*;
+use crate::workloads::roles::{count_changed, role_removed};
 use crate::workloads::sample;
 
 /// Longer than nodes set up by [`with_short_retention`] remember a Down member and its tombstones.
@@ -257,4 +258,18 @@ fn a_change_that_others_hold_outlives_the_node_that_made_it() {
         cluster.settle().await.unwrap();
         assert_eq!((current_specs(&now(&cluster)), cluster.running("gate").len()), (vec![Some((3, 0)); 4], 3));
     });
+}
+
+#[test]
+fn a_changed_count_holds_when_a_killed_node_returns() {
+    for seed in sample(0..3) {
+        assert_eq!(count_changed(seed), Ok(()), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_removal_holds_when_a_killed_node_returns() {
+    for seed in sample(0..3) {
+        assert_eq!(role_removed(seed), Ok(()), "seed {seed}");
+    }
 }

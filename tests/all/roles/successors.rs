@@ -30,8 +30,6 @@ fn a_claim_that_overtakes_a_row_waits_for_it() {
 /// the leave from the goodbye.
 #[test]
 fn a_successor_that_missed_the_release_waits_for_the_other_members() {
-    #[cfg(feature = "sabotage")]
-    let _guard = unisono::internal::sabotage::break_rules(&crate::workloads::broken_rules());
     for seed in sample(0..5) {
         let (mut simulation, [host, next, _]) = start(seed, Handover::BreakBeforeMake);
         simulation.leave(host, Duration::from_millis(80));

@@ -9,12 +9,6 @@
 //! long to find the error, it is a scenario written for the rule. To run the schedules of the map with a broken rule:
 //! `UNISONO_VARIANT=dot-gc cargo test-long --test simulations schedule::variants::by_hand`.
 
-mod departed;
-mod fault_free;
-mod placement;
-mod scenarios;
-mod tokens;
-
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;
@@ -22,24 +16,16 @@ use std::time::Instant;
 use unisono::internal::sabotage::{Rule, break_rules};
 use unisono::testkit::{Plan, Trial};
 
-use crate::atomic_writes::check_atomic_writes;
-use crate::change_cost::change_in_a_large_cluster;
-use crate::churn::{handover_under_churn, handover_with_overlap};
+use crate::churn::handover_under_churn;
 use crate::duplicate_replica_ids::forged_dots;
-use crate::hostile_links::hostile_links;
-use crate::overload::overload;
+use crate::rules::{fault_free, placement, scenarios};
 use crate::schedule;
 use crate::workloads::backups;
 use crate::workloads::durable;
-use crate::workloads::folds::{both_sides_fold, removal_beside_a_fold};
 use crate::workloads::jobs::rules as jobs;
 use crate::workloads::joining::silent_sponsor;
-use crate::workloads::keys;
-use crate::workloads::majority::minority_waits;
-use crate::workloads::roles::{count_changed, lower_revision_came_later, role_removed};
+use crate::workloads::roles::lower_revision_came_later;
 use crate::workloads::saved::{newcomers, rules as saved, starts};
-use crate::workloads::scenarios::claim_given_up;
-use crate::workloads::successors::{claim_overtakes_a_row, host_dies_after_a_lost_row};
 use crate::workloads::{SECOND, returning_disks, wrong_clocks};
 
 /// What runs while a rule is broken.
@@ -68,7 +54,6 @@ const fn canary(rule: Rule, workload: Workload, expected_message: &'static str) 
     Canary { rule, also_broken: &[], workload, expected_message }
 }
 
-const ISLANDS: Workload = Workload::Scenario(scenarios::islands);
 const DEPLOY: Workload = Workload::Engines(Plan::Deploy);
 
 const CANARIES: &[Canary] = &[
@@ -76,11 +61,6 @@ const CANARIES: &[Canary] = &[
     // Each of these two rules hides an error in the other.
     Canary { also_broken: &[Rule::BareSession], ..canary(Rule::CommitPastRefused, Workload::Map(0), "came back") },
     Canary { also_broken: &[Rule::CommitPastRefused], ..canary(Rule::BareSession, Workload::Map(0), "came back") },
-    canary(
-        Rule::ExpectedClaimed,
-        Workload::Scenario(scenarios::pushes_in_flight_during_repair),
-        "bucket repair was needed",
-    ),
     // A node that notices it takes a new id.
     Canary { also_broken: &[Rule::SharedIdKept], ..canary(Rule::ReuseId, Workload::Engines(Plan::Hurt), "heals") },
     canary(Rule::SharedIdKept, Workload::Scenario(forged_dots), "for good"),
@@ -88,30 +68,14 @@ const CANARIES: &[Canary] = &[
     Canary { also_broken: &[Rule::LastHolderGoes], ..canary(Rule::HastyFounding, DEPLOY, "no node holds") },
     Canary { also_broken: &[Rule::HastyFounding], ..canary(Rule::LastHolderGoes, DEPLOY, "no node holds") },
     canary(Rule::UncalibratedClock, DEPLOY, "know the same and hold"),
-    canary(Rule::WindowBeforeTag, Workload::Scenario(keys::forged_counter), "refused genuine datagrams"),
-    canary(Rule::IntroductionUnasked, Workload::Scenario(keys::moved_introduction), "for another process"),
     canary(Rule::CounterRepeats, Workload::Engines(Plan::Lossy), "with a counter that it had used"),
     canary(Rule::RemovedKeyStays, Workload::Engines(Plan::Lossy), "under a key that it does not hold"),
     canary(Rule::UnsealedReply, Workload::Engines(Plan::Lossy), "that was not sealed"),
-    canary(Rule::EarlyEager, Workload::Scenario(scenarios::newcomer), "before its first pull"),
     canary(Rule::AgeGc, Workload::Map(0), "came back"),
     canary(Rule::DotGc, Workload::Map(100), "bucket repair was needed"),
-    canary(Rule::DepartedTaken, Workload::Scenario(departed::late_copy), "came back"),
-    canary(Rule::HastyAdoption, Workload::Scenario(departed::adopted_and_removed), "came back"),
     canary(Rule::StaleReports, Workload::Map(1_600), "came back"),
     canary(Rule::UnlockedPromise, Workload::Map(0), "came back"),
-    canary(Rule::SwallowedForgotten, Workload::Scenario(scenarios::coalesced_owner_rows), "although nothing was lost"),
-    canary(Rule::OwnerRowsOfTheDown, Workload::Scenario(scenarios::partition), "came back"),
-    canary(Rule::OwnerWithoutLastWord, Workload::Scenario(claim_given_up), "no node runs the role"),
-    // Wrong contexts make bucket repair necessary, which then hides the error.
-    Canary { also_broken: &[Rule::NoBucketRepair], ..canary(Rule::TrustingIslands, ISLANDS, "did not become one") },
-    Canary { also_broken: &[Rule::TrustingIslands], ..canary(Rule::NoBucketRepair, ISLANDS, "did not become one") },
-    Canary { also_broken: &[Rule::TrustingIslands], ..canary(Rule::BlindDigest, ISLANDS, "did not become one") },
     canary(Rule::ArrivalWins, Workload::Map(0), ""),
-    canary(Rule::BothCounted, Workload::Scenario(check_atomic_writes), "no set of whole writes"),
-    canary(Rule::FoldsAddUp, Workload::Scenario(both_sides_fold), "the count is wrong"),
-    canary(Rule::FoldIgnoresShares, Workload::Scenario(removal_beside_a_fold), "the count is wrong"),
-    canary(Rule::ImportKeepsRank, Workload::Scenario(backups::import_beside_a_tombstone), "is gone again"),
     canary(Rule::RestoreSkipsEqualRows, Workload::Scenario(backups::restore_beside_a_removal), "is gone again"),
     canary(Rule::DiskRowsReturn, Workload::Scenario(durable::old_disk_joins), "came back"),
     canary(Rule::DiskRemovalsLost, Workload::Scenario(durable::old_disk_founds), "came back"),
@@ -144,55 +108,20 @@ const CANARIES: &[Canary] = &[
         "the row came back",
     ),
     canary(Rule::StaleDiskMerges, Workload::Scenario(returning_disks::stale_disk_joins), "the stale disk is merged"),
-    canary(Rule::TypesAlwaysAdopted, Workload::Scenario(returning_disks::disk_meets_another_type), "is not reported"),
-    canary(Rule::UnsetTimeCounts, Workload::Scenario(wrong_clocks::island_has_no_time), "the time is wrong"),
-    canary(
-        Rule::OldMembersExpireEarly,
-        Workload::Scenario(wrong_clocks::released_member_is_a_day_behind),
-        "the row ends early",
-    ),
-    canary(Rule::UnsetExpiriesEnd, Workload::Scenario(wrong_clocks::release_boots_without_a_clock), "the ttl is wrong"),
-    canary(
-        Rule::UnsetBackupTimeCounts,
-        Workload::Scenario(wrong_clocks::backup_meets_an_unset_clock),
-        "the ttl is wrong",
-    ),
-    canary(Rule::RestoreKeepsOtherRows, Workload::Scenario(backups::restore_beside_a_later_row), "from its backup"),
-    canary(Rule::ImportRemovesCounter, Workload::Scenario(backups::import_of_a_removed_counter), "the counter is gone"),
     canary(Rule::CopyJoins, Workload::Scenario(returning_disks::copy_starts_beside_its_original), "the copy joins"),
-    canary(Rule::RandomOnly, Workload::Scenario(change_in_a_large_cluster), "sessions were opened"),
-    canary(Rule::RelayedTwice, Workload::Scenario(hostile_links), "was begun"),
     canary(Rule::OwnStampRemoval, Workload::Map(0), "must be"),
     canary(Rule::OwnStampPut, Workload::Engines(Plan::Skewed), "and knew"),
     canary(Rule::WallClockOnly, Workload::Map(0), "does not come after"),
-    canary(Rule::AnyFuture, Workload::Scenario(scenarios::wrong_clock), "ahead of time"),
-    canary(Rule::DownReplacesRoster, Workload::Scenario(scenarios::partition), "was evicted"),
-    canary(Rule::OneRefusal, Workload::Scenario(scenarios::firewall), "was found Down"),
-    canary(Rule::ToldOnce, Workload::Scenario(scenarios::lossy_with_short_suspicion), "was found Down"),
-    canary(Rule::NoBackoff, Workload::Scenario(overload), "did not recover"),
     canary(Rule::HearsayTaken, Workload::Scenario(scenarios::partition_heals_without_false_downs), "was found Down"),
-    canary(Rule::NoIncarnation, Workload::Scenario(scenarios::lossy), "was found Down"),
     canary(Rule::ForgetDown, Workload::Engines(Plan::Hurt), "heals"),
-    canary(Rule::DiscoveryStops, Workload::Scenario(scenarios::two_clusters), "did not become one"),
     canary(Rule::OneSponsorAtATime, Workload::Scenario(silent_sponsor), "made a cluster of its own"),
-    canary(Rule::DownNotAnnouncedTo, Workload::Scenario(scenarios::silent_discovery), "did not become one"),
-    canary(Rule::EagerReturn, Workload::Scenario(scenarios::flapping), "back at once"),
-    canary(Rule::LateHosts, Workload::Scenario(scenarios::delayed_packets), "ran twice"),
     canary(Rule::NamesOfTheDead, Workload::Engines(Plan::Hurt), "no other node has its name"),
-    canary(Rule::UnprovedSuccession, Workload::Scenario(scenarios::name_in_use), "an admission proves that it is gone"),
-    canary(Rule::LeaverDoesNotServe, Workload::Scenario(scenarios::last_write_lost), "left a whole cluster"),
-    canary(Rule::LeaveCutsOff, Workload::Scenario(scenarios::long_job), "was cut off"),
-    canary(Rule::AssignUnagreed, Workload::Scenario(fault_free::grow_without_faults), "without convergence"),
     canary(
         Rule::SelfAgreement,
         Workload::Scenario(fault_free::join_while_one_is_cut_off),
         "agrees on a fingerprint that",
     ),
-    canary(Rule::NoConvergenceToStop, Workload::Scenario(fault_free::grow_without_faults), "without convergence"),
     canary(Rule::AllRolesWait, Workload::Scenario(handover_under_churn), "held up"),
-    canary(Rule::EvictedNotCounted, Workload::Scenario(minority_waits), "the minority runs the role"),
-    canary(Rule::HastySuccessor, Workload::Scenario(claim_overtakes_a_row), "without the last row"),
-    canary(Rule::CrashedHostNotFetched, Workload::Scenario(host_dies_after_a_lost_row), "without the last row"),
     canary(Rule::AnswerBeforeCopy, Workload::Scenario(saved::host_dies_before_its_row_has_left), "is lost"),
     canary(Rule::WitnessNeverRefuses, Workload::Scenario(saved::host_is_frozen), "is lost"),
     canary(Rule::TakeoverWithoutFetch, Workload::Scenario(saved::successor_lacks_the_last_row), "is lost"),
@@ -251,22 +180,15 @@ const CANARIES: &[Canary] = &[
         Workload::Scenario(|seed| jobs::all_stop_while_a_job_is_delivered(seed, 30 * SECOND)),
         "runs twice",
     ),
-    canary(Rule::StartBeforeStopped, Workload::Scenario(fault_free::grow_without_faults), "instances of"),
     canary(Rule::TokenNotAbove, Workload::Engines(Plan::Hurt), "was started with"),
     canary(Rule::SurvivorNotRaised, Workload::Engines(Plan::Hurt), "has ended"),
-    canary(Rule::EndedNotMarked, Workload::Scenario(tokens::token_rises_above_a_removed_token), "has ended"),
     canary(Rule::UnsortedOrphans, Workload::Engines(Plan::Hurt), "equal fingerprints mean equal assignments"),
     canary(Rule::LowerRevisionStands, Workload::Scenario(lower_revision_came_later), "stands at"),
-    canary(Rule::ConfigurationStands, Workload::Scenario(count_changed), "the configuration took over"),
-    canary(Rule::RemovalNotKept, Workload::Scenario(role_removed), "is back at"),
     canary(Rule::NeverStopExtra, Workload::Engines(Plan::Hurt), "in the converged component"),
     canary(Rule::NoStickiness, Workload::Scenario(placement::one_node_dies), "though only"),
     canary(Rule::NoBound, Workload::Scenario(placement::nodes_join_sequentially), "is its share"),
-    canary(Rule::LoadsIgnored, Workload::Scenario(placement::one_node_is_busy), "the busiest node"),
-    canary(Rule::HastyBalance, Workload::Scenario(placement::second_node_joins), "come and go"),
     canary(Rule::NoPolicy, Workload::Engines(Plan::Hurt), "in the converged component"),
     canary(Rule::NoConstraints, Workload::Engines(Plan::Lossy), "against its constraints"),
-    canary(Rule::YieldsForEver, Workload::Scenario(handover_with_overlap), "held up"),
 ];
 
 /// Runs one seed with these rules broken.
@@ -343,10 +265,13 @@ fn random_trials_detect_lost_and_resurrected_rows() {
     }
 }
 
+/// A rule that [`RULES_BY_INVARIANT`] names needs no canary of its own.
 #[test]
 fn every_rule_has_its_canary() {
     for rule in Rule::ALL {
-        assert_eq!(CANARIES.iter().filter(|canary| canary.rule == *rule).count(), 1, "{rule:?}");
+        let canaries = CANARIES.iter().filter(|canary| canary.rule == *rule).count();
+        let fails_an_invariant = RULES_BY_INVARIANT.iter().any(|(_, broken, _)| broken.contains(rule));
+        assert!(canaries == 1 || (canaries == 0 && fails_an_invariant), "{rule:?} has {canaries} canaries");
     }
 }
 
@@ -415,7 +340,7 @@ fn each_invariant_can_fail() {
     }
 }
 
-/// Runs the canary of the rule in the environment: `UNISONO_VARIANT=early-eager`.
+/// Runs the canary of the rule in the environment: `UNISONO_VARIANT=dot-gc`.
 #[test]
 fn by_hand() {
     let named = crate::workloads::broken_rules();

@@ -265,7 +265,7 @@ impl World {
             return;
         }
         match body {
-            Body::Rows(_) if !self.nodes[i].is_ready() && !is_broken(Rule::EarlyEager) => {
+            Body::Rows(_) if !self.nodes[i].is_ready() => {
                 self.counts.refused += 1;
             }
             Body::Rows(rows) => {

@@ -61,9 +61,10 @@ impl Stores {
         self.members.iter().for_each(|member| member.tend_departed(self.now(), 0));
     }
 
-    fn outcome(&self) -> Result<(), String> {
-        let back = self.members.iter().find(|member| member.get(&lot(), b"key").is_some());
-        back.map_or(Ok(()), |member| Err(format!("what was removed came back at {}", member.replica())))
+    fn assert_row_is_gone(&self) {
+        for member in &self.members {
+            assert!(member.get(&lot(), b"key").is_none(), "what was removed came back at {}", member.replica());
+        }
     }
 }
 
@@ -72,7 +73,8 @@ fn lot() -> TableName {
 }
 
 /// The members forget everything about an author. Then a delayed copy of its row arrives.
-pub(super) fn late_copy(_seed: u64) -> Result<(), String> {
+#[test]
+fn a_late_copy_of_a_forgotten_author_does_not_bring_a_row_back() {
     let mut stores = Stores::new();
     let copy = stores.depart();
     stores.members[1].remove(stores.now(), &lot(), b"key").unwrap();
@@ -84,17 +86,16 @@ pub(super) fn late_copy(_seed: u64) -> Result<(), String> {
         stores.maintain();
         stores.replicate_all();
         stores.members.iter().for_each(|member| _ = member.forget_departed());
-        if stores.second > 100 {
-            return Err("the author is not forgotten".to_owned());
-        }
+        assert!(stores.second <= 100, "the author is not forgotten");
     }
     stores.members[2].merge_eager(stores.now(), copy);
-    stores.outcome()
+    stores.assert_row_is_gone();
 }
 
 /// A row is removed. The member that may adopt the row does not know of the removal yet, and the
 /// adopted row arrives late.
-pub(super) fn adopted_and_removed(_seed: u64) -> Result<(), String> {
+#[test]
+fn an_adoption_does_not_bring_a_removed_row_back() {
     let mut stores = Stores::new();
     stores.depart();
     stores.members[1].remove(stores.now(), &lot(), b"key").unwrap();
@@ -110,12 +111,10 @@ pub(super) fn adopted_and_removed(_seed: u64) -> Result<(), String> {
     let removed = |member: &Arc<Store>| member.stats().tombstones == 0;
     while !stores.members.iter().all(removed) {
         stores.exchange_reports();
-        if stores.second > 100 {
-            return Err("the removal is never collected".to_owned());
-        }
+        assert!(stores.second <= 100, "the removal is never collected");
     }
     stores.members[2].merge_eager(stores.now(), slow);
-    stores.outcome()
+    stores.assert_row_is_gone();
 }
 
 /// A row without changes does not keep its departed author in the context: a member adopts it. The adopted row
@@ -145,7 +144,7 @@ fn untouched_rows_are_adopted_and_their_author_is_forgotten() {
     assert_eq!(stores.members[2].digest().root, before.root);
     stores.members[2].remove(stores.now(), &lot(), b"key").unwrap();
     stores.replicate_all();
-    assert_eq!(stores.outcome(), Ok(()));
+    stores.assert_row_is_gone();
 }
 
 /// The members keep an author in the context as long as any row of it is left.

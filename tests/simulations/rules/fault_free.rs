@@ -65,7 +65,7 @@ impl FaultFreeChecker {
 }
 
 /// Nodes join one after the other, and take over some of the roles of the first one.
-pub(super) fn grow_without_faults(seed: u64) -> Result<(), String> {
+fn grow_without_faults(seed: u64) -> Result<(), String> {
     let mut rng = Rng::new(seed);
     let mut simulation = Simulation::new(seed);
     let mut roles = vec![RoleSpec::new("two").count(2)];
@@ -93,7 +93,7 @@ pub(super) fn grow_without_faults(seed: u64) -> Result<(), String> {
 
 /// One of four nodes is cut off, and a fifth joins before the others detect that. No node may agree on behalf of the
 /// one that is cut off.
-pub(super) fn join_while_one_is_cut_off(seed: u64) -> Result<(), String> {
+pub(crate) fn join_while_one_is_cut_off(seed: u64) -> Result<(), String> {
     let mut simulation = Simulation::new(seed);
     let nodes: Vec<_> = (0..4).map(|number| simulation.add(options(&format!("n{number}")))).collect();
     let mut calm = FaultFreeChecker::default();

@@ -44,7 +44,7 @@ impl PlacementFixture {
 }
 
 /// A node dies. The roles of the other nodes must stay where they are.
-pub(super) fn one_node_dies(seed: u64) -> Result<(), String> {
+pub(crate) fn one_node_dies(seed: u64) -> Result<(), String> {
     let mut stage = PlacementFixture::new(seed);
     let nodes: Vec<NodeIndex> = (0..5).map(|_| stage.add()).collect();
     stage.wait_until_stable()?;
@@ -66,7 +66,7 @@ pub(super) fn one_node_dies(seed: u64) -> Result<(), String> {
 
 /// The first node runs all roles. Each node that joins gets its share after the rebalance delay, and no node has more
 /// than ⌈mean⌉.
-pub(super) fn nodes_join_sequentially(seed: u64) -> Result<(), String> {
+pub(crate) fn nodes_join_sequentially(seed: u64) -> Result<(), String> {
     let mut stage = PlacementFixture::new(seed);
     for number in 1..=5 {
         let newest = stage.add();
@@ -86,31 +86,36 @@ pub(super) fn nodes_join_sequentially(seed: u64) -> Result<(), String> {
 }
 
 /// The first node runs all roles, and keeps them for a while after a second node joined.
-pub(super) fn second_node_joins(seed: u64) -> Result<(), String> {
-    let mut stage = PlacementFixture::new(seed);
-    stage.add();
-    stage.wait_until_stable()?;
-    let before = stage.hosts();
-    stage.add();
-    stage.wait_until_stable()?;
-    let moved = before.iter().zip(stage.hosts()).filter(|(before, after)| **before != *after).count();
-    if moved > 0 { Err(format!("seed {seed}: {moved} roles moved while members come and go")) } else { Ok(()) }
+#[test]
+fn no_role_moves_for_balance_just_after_a_join() {
+    for seed in 0..3 {
+        let mut stage = PlacementFixture::new(seed);
+        stage.add();
+        stage.wait_until_stable().unwrap();
+        let before = stage.hosts();
+        stage.add();
+        stage.wait_until_stable().unwrap();
+        assert_eq!(stage.hosts(), before, "seed {seed}");
+    }
 }
 
 /// One of three nodes is busy while roles are added.
-pub(super) fn one_node_is_busy(seed: u64) -> Result<(), String> {
-    let mut stage = PlacementFixture::new(seed);
-    let roles = std::mem::take(&mut stage.roles);
-    let spec = |name: &str| RoleSpec::new(name).kind("gate");
-    let nodes = ["n0", "n1", "n2"].map(|name| stage.simulation.add(options(name).role(spec("first"))));
-    stage.simulation.run_for(5 * SECOND);
-    stage.simulation.sample(nodes[1], 1_000.0);
-    stage.simulation.run_for(3 * SECOND);
-    for role in &roles {
-        stage.simulation.add_role(nodes[0], spec(&role.name));
+#[test]
+fn new_roles_do_not_go_to_the_busiest_node() {
+    for seed in 0..3 {
+        let mut stage = PlacementFixture::new(seed);
+        let roles = std::mem::take(&mut stage.roles);
+        let spec = |name: &str| RoleSpec::new(name).kind("gate");
+        let nodes = ["n0", "n1", "n2"].map(|name| stage.simulation.add(options(name).role(spec("first"))));
+        stage.simulation.run_for(5 * SECOND);
+        stage.simulation.sample(nodes[1], 1_000.0);
+        stage.simulation.run_for(3 * SECOND);
+        for role in &roles {
+            stage.simulation.add_role(nodes[0], spec(&role.name));
+        }
+        stage.roles = roles;
+        stage.wait_until_stable().unwrap();
+        let given = stage.hosts().iter().filter(|hosts| hosts[..] == [nodes[1]]).count();
+        assert_eq!(given, 0, "seed {seed}");
     }
-    stage.roles = roles;
-    stage.wait_until_stable()?;
-    let given = stage.hosts().iter().filter(|hosts| hosts[..] == [nodes[1]]).count();
-    if given > 0 { Err(format!("seed {seed}: {given} roles were given to the busiest node")) } else { Ok(()) }
 }
