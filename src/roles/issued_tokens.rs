@@ -111,12 +111,6 @@ impl IssuedFencingTokens {
         self.roles.iter().map(|(role, tokens)| (role.as_str(), tokens.keys().copied()))
     }
 
-    /// Every token of every role, in order, with its instance.
-    #[cfg(test)]
-    pub(super) fn all_tokens(&self) -> impl Iterator<Item = (&str, FencingToken, InstanceId)> {
-        self.roles.iter().flat_map(|(role, tokens)| tokens.iter().map(move |(token, to)| (role.as_str(), *token, *to)))
-    }
-
     /// The highest token of an instance of this role that has ended, or that will end because there is one too many.
     /// The token of every instance that stays must be above it. An instance whose node is Down counts as ended, because
     /// it may have ended.

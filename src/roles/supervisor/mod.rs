@@ -410,8 +410,4 @@ impl RoleSupervisor {
 }
 
 #[cfg(test)]
-mod cluster_tests;
-#[cfg(test)]
-mod sim;
-#[cfg(test)]
 mod tests;

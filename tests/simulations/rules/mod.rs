@@ -3,6 +3,7 @@
 
 mod departed;
 pub(crate) mod fault_free;
+mod instance_counts;
 pub(crate) mod placement;
 pub(crate) mod scenarios;
 mod tokens;

@@ -53,6 +53,19 @@ fn an_instance_that_must_end_keeps_its_token() {
 }
 
 #[test]
+fn an_instance_without_a_task_gets_its_higher_token_with_the_next_start() {
+    let mut bench = supervisor_after_partition();
+    assert!(bench.reconcile(AllowedRoleActions::Wait).is_empty());
+    bench.claims.remove(&("r".to_owned(), OTHER));
+    bench.view = vec![ME];
+    assert_eq!(bench.report_failed("r", "boom"), ["claim r Backoff"]);
+    assert!(bench.reconcile(AllowedRoleActions::Move).is_empty(), "no task could take a raised token");
+    bench.ms += 100;
+    assert_eq!(bench.fire_deadline(), ["claim r Starting", "start r "]);
+    assert!(bench.token("r").stamp > Stamp(500));
+}
+
+#[test]
 fn a_start_gets_a_token_above_those_without_an_instance() {
     let mut bench = SupervisorHarness::new(&[ME], &[RoleSpec::new("r")]);
     let (token, to) =
