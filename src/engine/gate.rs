@@ -13,11 +13,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use crate::engine::doctor::SealDiagnosticsCollector;
-use crate::engine::transport::foreign_clusters::{EventThrottle, FOREIGN_CLUSTER_EVENT_INTERVAL};
+use crate::engine::transport::foreign_clusters::FOREIGN_CLUSTER_EVENT_INTERVAL;
 use crate::engine::{Event, Input, Liveness, Output, Reply, Status};
 use crate::id::ReplicaId;
 use crate::seal::{KeySet, SealEndpoint, SealOutput};
-use crate::time::{Instant, Now};
+use crate::time::{Instant, Now, Throttle};
 
 /// Opens the datagrams for an engine, and seals those from it. It needs no timer, since an engine has an input
 /// at least once a second.
@@ -26,7 +26,7 @@ pub struct EngineEncryptionLayer {
     endpoint: SealEndpoint,
     now: Instant,
     status: Option<Arc<Status>>,
-    event_throttle: EventThrottle<SocketAddr>,
+    event_throttle: Throttle<SocketAddr>,
     observer: SealDiagnosticsCollector,
     outputs: VecDeque<Output>,
 }
@@ -35,13 +35,12 @@ impl EngineEncryptionLayer {
     /// The gate of a new process, with its advertised address.
     pub fn new(now: Now, replica: ReplicaId, address: SocketAddr, keys: KeySet) -> Self {
         let endpoint = SealEndpoint::new(now, replica, address, keys);
-        let (told, witness) = Default::default();
         Self {
             endpoint,
             now: now.instant,
             status: None,
-            event_throttle: told,
-            observer: witness,
+            event_throttle: Throttle::default(),
+            observer: SealDiagnosticsCollector::default(),
             outputs: VecDeque::new(),
         }
     }

@@ -6,21 +6,17 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::sync::IgnorePoison as _;
+use crate::time::Throttle;
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// When the last report was made.
+/// A [`Throttle`] that tasks share, on the clock of their runtime.
 #[derive(Default)]
-pub(super) struct ReportLimit(Mutex<Option<Instant>>);
+pub(super) struct ReportLimit(Mutex<Throttle<(), Instant>>);
 
 impl ReportLimit {
     /// After `true`, the caller makes its report.
     pub(super) fn is_due(&self) -> bool {
-        let mut reported = self.0.lock().ignore_poison();
-        if reported.is_some_and(|reported| reported.elapsed() < REPORT_INTERVAL) {
-            return false;
-        }
-        *reported = Some(Instant::now());
-        true
+        self.0.lock().ignore_poison().try_report(Instant::now(), (), REPORT_INTERVAL)
     }
 }

@@ -21,7 +21,7 @@ use crate::engine::{Input, StreamId};
 use crate::id::ReplicaId;
 use crate::log_scope::LogScope;
 use crate::seal::KeySet;
-use crate::time::ExponentialBackoff;
+use crate::time::{ExponentialBackoff, Throttle};
 use crate::wire::MAX_FRAME_BYTES;
 
 /// Maximum number of frames that wait to be written. The engine sends the next one after `Flushed`, so few ever wait.
@@ -40,8 +40,7 @@ pub(in crate::driver) struct StreamTasks {
     /// The tasks of incoming streams. Each stream keeps its slot until its task has ended.
     incoming: BTreeMap<StreamId, AbortHandle>,
     slots: InboundStreamSlots,
-    /// When the last warning about evicted streams was logged.
-    warned: Option<Instant>,
+    eviction_warnings: Throttle<(), Instant>,
     next_accepted: u64,
     inbox: mpsc::Sender<Input>,
     counts: Arc<DriverCounters>,
@@ -76,7 +75,7 @@ impl StreamTasks {
             tasks: JoinSet::new(),
             incoming: BTreeMap::new(),
             slots: InboundStreamSlots::default(),
-            warned: None,
+            eviction_warnings: Throttle::default(),
             next_accepted: 1,
             inbox,
             limits: FrameLimits::new(Arc::clone(&counts)),
@@ -120,8 +119,7 @@ impl StreamTasks {
         let stream = StreamId(self.next_accepted);
         self.next_accepted += 2;
         let displaced = self.slots.acquire(stream, from.ip());
-        if displaced.is_some() && self.warned.is_none_or(|warned| warned.elapsed() >= STREAM_EVICTION_LOG_INTERVAL) {
-            self.warned = Some(Instant::now());
+        if displaced.is_some() && self.eviction_warnings.try_report(Instant::now(), (), STREAM_EVICTION_LOG_INTERVAL) {
             tracing::warn!(%from, "too many nodes that are not members open streams, so old streams are closed");
         }
         let closed = displaced.and_then(|displaced| self.evict(displaced));

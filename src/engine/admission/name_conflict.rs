@@ -19,12 +19,11 @@ use crate::engine::members::Members;
 use crate::engine::net_context::NetContext;
 use crate::engine::protocol::message::DatagramMessage;
 use crate::engine::transport::Transport;
-use crate::engine::transport::foreign_clusters::EventThrottle;
 use crate::engine::{Event, NotReady};
 use crate::id::ReplicaId;
 use crate::membership::Identity;
 use crate::sabotage::{Rule, is_broken};
-use crate::time::Instant;
+use crate::time::{Instant, Throttle};
 use crate::wire::MIN_MTU_SAFE_DATAGRAM_BYTES;
 
 /// Minimum pause between two events. A process that is restarted again and again has a new replica id each time.
@@ -43,7 +42,7 @@ const NAME_CONFLICT_NOTICE_DURATION: Duration = Duration::from_secs(10);
 /// What this node knows of other nodes with its name.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct NameConflict {
-    throttle: EventThrottle<(ReplicaId, bool)>,
+    throttle: Throttle<(ReplicaId, bool)>,
     last_event_at: Option<Instant>,
     /// The node that has the name in the cluster that refused this node, and when this node was last refused.
     refused_for_holder: Option<(Identity, Instant)>,

@@ -18,10 +18,10 @@ use rand::RngExt;
 
 use super::probe_io::{DoctorIo, MIN_DOCTOR_PROBE_BYTES};
 use crate::engine::protocol::probe::{DoctorMessage, DoctorProbeRequest, DoctorProbeResponse};
-use crate::engine::transport::foreign_clusters::{EventThrottle, FOREIGN_CLUSTER_EVENT_INTERVAL};
+use crate::engine::transport::foreign_clusters::FOREIGN_CLUSTER_EVENT_INTERVAL;
 use crate::engine::{Event, JoinObstacle};
 use crate::id::ReplicaId;
-use crate::time::Instant;
+use crate::time::{Instant, Throttle};
 use crate::wire::MAX_PLAINTEXT_BYTES;
 
 /// Maximum number of addresses that are watched.
@@ -45,7 +45,7 @@ const JOIN_CHECK_TTL: Duration = Duration::from_secs(300);
 #[derive(Debug, Default)]
 pub(in crate::engine) struct JoinChecks {
     pending: BTreeMap<SocketAddr, PendingJoin>,
-    event_throttle: EventThrottle<SocketAddr>,
+    event_throttle: Throttle<SocketAddr>,
 }
 
 #[derive(Debug)]

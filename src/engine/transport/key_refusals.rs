@@ -10,10 +10,10 @@ use std::time::Duration;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::transport::Transport;
-use crate::engine::transport::foreign_clusters::{EventThrottle, FOREIGN_CLUSTER_EVENT_INTERVAL};
+use crate::engine::transport::foreign_clusters::FOREIGN_CLUSTER_EVENT_INTERVAL;
 use crate::engine::{Event, NotReady};
 use crate::seal::KeyId;
-use crate::time::Instant;
+use crate::time::{Instant, Throttle};
 
 /// How long after its start a refusal keeps a node from founding a cluster.
 const KEY_REFUSAL_FOUNDING_DELAY: Duration = Duration::from_secs(30);
@@ -22,12 +22,12 @@ const KEY_REFUSAL_FOUNDING_DELAY: Duration = Duration::from_secs(30);
 pub(in crate::engine) struct EncryptionKeyRefusals {
     until: Instant,
     last: Option<NotReady>,
-    event_throttle: EventThrottle<SocketAddr>,
+    event_throttle: Throttle<SocketAddr>,
 }
 
 impl EncryptionKeyRefusals {
     pub(super) fn new(now: Instant) -> Self {
-        Self { until: now + KEY_REFUSAL_FOUNDING_DELAY, last: None, event_throttle: EventThrottle::default() }
+        Self { until: now + KEY_REFUSAL_FOUNDING_DELAY, last: None, event_throttle: Throttle::default() }
     }
 }
 

@@ -19,14 +19,13 @@ use std::net::SocketAddr;
 use address_validation::PingedAddresses;
 use admission_tokens::AdmissionTokens;
 use amplification_budget::AmplificationBudget;
-use foreign_clusters::ForeignClusterEventThrottles;
 use key_refusals::EncryptionKeyRefusals;
 use known_addresses::KnownAddresses;
 use protocol_versions::PeerProtocolVersions;
 use rate_limiter::RateLimiter;
 use unvalidated_members::{PostponedList, Subnets};
 
-use crate::time::Instant;
+use crate::time::{Instant, Throttle};
 use crate::wire::Versions;
 
 /// The state for the exchange of datagrams: rate limits, the
@@ -44,7 +43,8 @@ pub(in crate::engine) struct Transport {
     /// The addresses from the data directory at which no member has been since the start.
     pub(in crate::engine) silent_stored_addresses: Vec<SocketAddr>,
     pub(in crate::engine) subnets: Subnets,
-    pub(in crate::engine) foreign_clusters: ForeignClusterEventThrottles,
+    /// The reports of other clusters, by the hashes of their names.
+    foreign_clusters: Throttle<u64>,
     key_refusals: EncryptionKeyRefusals,
 }
 
@@ -60,7 +60,7 @@ impl Transport {
             known_addresses: KnownAddresses::default(),
             silent_stored_addresses: Vec::new(),
             subnets: Subnets::default(),
-            foreign_clusters: ForeignClusterEventThrottles::default(),
+            foreign_clusters: Throttle::default(),
             key_refusals: EncryptionKeyRefusals::new(now),
         }
     }

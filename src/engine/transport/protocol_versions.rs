@@ -16,10 +16,9 @@ use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::protocol::message::{FrameBody, HelloRefusal, StreamMessage, kind};
 use crate::engine::transport::Transport;
-use crate::engine::transport::foreign_clusters::EventThrottle;
 use crate::engine::{Event, NotReady, Output, StreamId};
 use crate::id::ReplicaId;
-use crate::time::Instant;
+use crate::time::{Instant, Throttle};
 use crate::wire::{self, MAX_MEMBERS, Malformed, Versions, WirePreamble};
 
 /// Minimum time before an address is sent the versions of this node again.
@@ -52,8 +51,8 @@ pub(in crate::engine) struct PeerProtocolVersions {
     /// The versions that all members have in common, as a member last
     /// reported. That member may know members that this node does not know.
     reported_common: Versions,
-    reply_throttle: EventThrottle<SocketAddr>,
-    event_throttle: EventThrottle<SocketAddr>,
+    reply_throttle: Throttle<SocketAddr>,
+    event_throttle: Throttle<SocketAddr>,
     /// The nodes without a common version, and when each was last met.
     mismatches: BTreeMap<SocketAddr, (Versions, Instant)>,
     /// The member whose versions kept this node out of the cluster, and when.
@@ -62,14 +61,13 @@ pub(in crate::engine) struct PeerProtocolVersions {
 
 impl PeerProtocolVersions {
     pub(in crate::engine) fn new(own: Versions) -> Self {
-        let (answered, throttle) = (EventThrottle::default(), EventThrottle::default());
         Self {
             own,
             by_address: BTreeMap::new(),
             mixed: false,
             reported_common: own,
-            reply_throttle: answered,
-            event_throttle: throttle,
+            reply_throttle: Throttle::default(),
+            event_throttle: Throttle::default(),
             mismatches: BTreeMap::new(),
             last_refusal: None,
         }

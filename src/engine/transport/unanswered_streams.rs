@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use crate::engine::context::Context;
 use crate::engine::members::Members;
-use crate::engine::transport::foreign_clusters::{EventThrottle, FOREIGN_CLUSTER_EVENT_INTERVAL};
+use crate::engine::transport::foreign_clusters::FOREIGN_CLUSTER_EVENT_INTERVAL;
 use crate::engine::{Event, JoinObstacle};
 use crate::id::ReplicaId;
-use crate::time::Instant;
+use crate::time::{Instant, Throttle};
 
 /// Maximum number of nodes whose streams are counted.
 const MAX_PEERS_WITH_UNANSWERED_STREAMS: usize = 64;
@@ -27,7 +27,7 @@ const UNANSWERED_STREAMS_TTL: Duration = Duration::from_secs(15);
 #[derive(Debug, Default)]
 pub(in crate::engine) struct UnansweredStreams {
     peers: BTreeMap<ReplicaId, StreamAttempts>,
-    event_throttle: EventThrottle<SocketAddr>,
+    event_throttle: Throttle<SocketAddr>,
 }
 
 #[derive(Debug)]
