@@ -104,7 +104,7 @@
 //! - A panic in `call` or `leave`, a deadlock, or a shutdown that hangs: see [`embedding`](crate::embedding).
 //! - `unisono record` prints the last events of a node with their causes. The [`recorder`](crate::recorder) can also
 //!   record a whole run, which `unisono replay FILE` repeats.
-//! - In the repository, `docs/operations.md` lists all events and metrics.
+//! - In the repository, `docs/operations.md` lists all warning events and all metrics.
 //!
 //! [conflicts]: crate::entity#conflicts
 //! [risks]: crate::entity#what-state-in-a-table-risks

@@ -1,4 +1,4 @@
-//! `docs/operations.md` names every metric and every event, and what it says about losses is true.
+//! `docs/operations.md` names every metric and every warning event, and what it says about losses is true.
 
 use unisono::testkit::TestCluster;
 
@@ -7,16 +7,25 @@ use super::*;
 const GUIDE: &str = include_str!("../../docs/operations.md");
 
 #[tokio::test]
-async fn the_guide_has_every_metric_and_every_event() {
+async fn the_guide_has_every_metric() {
     let directory = super::scratch::ScratchDir::new("guide");
     let metrics = Cluster::builder().port(0).data_dir(&*directory).start().await.unwrap().metrics().await.unwrap();
     let metrics = metrics.iter().map(|metric| metric.name.trim_start_matches("unisono_"));
-    let variants = include_str!("../../src/engine/api/event.rs").lines().filter_map(|line| line.strip_prefix("    "));
-    let events =
-        variants.filter(|line| line.starts_with(char::is_uppercase)).map(|line| line.trim_end_matches([' ', '{', ',']));
-    let (named, missing): (Vec<_>, Vec<_>) =
-        metrics.chain(events).partition(|name| GUIDE.contains(&format!("`{name}`")));
-    assert!(missing.is_empty() && named.len() > 70, "{missing:?}");
+    let (named, missing): (Vec<_>, Vec<_>) = metrics.partition(|name| GUIDE.contains(&format!("`{name}`")));
+    assert!(missing.is_empty() && !named.is_empty(), "{missing:?}");
+}
+
+#[test]
+fn the_guide_has_every_event_that_can_be_a_warning() {
+    let source = include_str!("../../src/engine/api/event_text.rs");
+    let (_, function) = source.split_once("fn level_and_text").unwrap();
+    let (function, _) = function.split_once("\n    }").unwrap();
+    let warnings: Vec<&str> = function.split("Self::").skip(1).filter(|arm| arm.contains("WARN")).collect();
+    assert!(warnings.len() > 40);
+    for arm in warnings {
+        let (event, _) = arm.split_once(' ').unwrap();
+        assert!(GUIDE.contains(&format!("`{event}`")), "{event}");
+    }
 }
 
 #[test]

@@ -7,6 +7,7 @@ use std::fmt;
 use std::net::SocketAddr;
 
 use super::blocker::{Blocker, MemberLag, NotReady, RoleLag};
+use super::event_text::describe_key_refusal;
 use crate::id::NodeId;
 use crate::text::fmt_escaped;
 use crate::wire::MAX_MEMBERS;
@@ -50,7 +51,7 @@ impl fmt::Display for NotReady {
             Self::NoCommonProtocol { address, theirs, ours } => {
                 write!(f, "the member at {address} speaks protocol {theirs}, this node {ours}; update the older one")
             }
-            Self::NoCommonKey { address, keys } => super::key_text::fmt_key_refused_event(f, *address, keys),
+            Self::NoCommonKey { address, keys } => f.write_str(&describe_key_refusal(*address, keys)),
             Self::Lookup { strategy, error: Some(why) } => write!(f, "the strategy {strategy} fails: {why}"),
             Self::Lookup { strategy, .. } => write!(f, "the strategy {strategy} has not answered yet"),
             Self::AwaitsMembers { empty_strategy: Some(strategy) } => {

@@ -1,12 +1,12 @@
 //! Events as sentences for people, and what the log needs to know about them.
 //!
 //! ```text
-//!   Event ─┬─ Display ──────────────────▶ the message: "gary joined"
-//!          ├─ level ────────────────────▶ warn, info or debug
+//!   Event ─┬─ level_and_text ───────────▶ warn, info or debug, and the message: "gary joined"
 //!          └─ member, role, down_cause ─▶ the fields of the message
 //! ```
 
 use std::fmt;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use tracing::Level;
@@ -14,11 +14,14 @@ use tracing::Level;
 use super::event::Event;
 use super::reasons::{EvictionReason, StopReason};
 use super::status::Unplaced;
-use super::{entity_text, key_text};
 use crate::id::{NodeId, ReplicaId};
 use crate::roles::RoleOrigin;
-use crate::seal::RekeyReason;
-use crate::text::fmt_escaped;
+use crate::seal::{KeyId, Mode, NotAuthentic, RekeyReason};
+use crate::text::Escaped;
+
+const WARN: Level = Level::WARN;
+const INFO: Level = Level::INFO;
+const DEBUG: Level = Level::DEBUG;
 
 /// Planned moves and restarts cause shorter gaps. Only longer ones are logged as information.
 const MIN_ROLE_GAP_FOR_INFO_LOG: Duration = Duration::from_secs(10);
@@ -30,341 +33,336 @@ pub(crate) const AWAITED_DISKS_REMEDY: &str =
 /// One sentence, without a period at its end.
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt_escaped(f, |f| match self {
-            Self::Joined { node, .. } => write!(f, "{node} joined"),
-            Self::Suspected { node, .. } => write!(f, "{node} does not answer"),
-            Self::Down { node, cause, .. } => write!(f, "{node} went down: {cause}"),
-            Self::Left { node, .. } => write!(f, "{node} left"),
-            Self::Rejoined { node, .. } => write!(f, "{node} came back"),
-            Self::Stalled { node, .. } => {
-                write!(f, "the application on {node} is stalled; look for code that blocks where it should await")
-            }
-            Self::Resumed { node, .. } => write!(f, "the application on {node} responds again"),
-            Self::Ready => f.write_str("this node is ready"),
-            Self::Unready { wait } => {
-                write!(f, "this node takes no roles for {wait:?}, because other members repeatedly found it Down")
-            }
-            Self::Converged { view } => write!(f, "all members agree: {}", format_node_name_list(view)),
-            Self::BucketsRepaired { replica, rows } => {
-                write!(f, "buckets were repaired with {rows} rows of replica {replica}")
-            }
-            Self::IslandsMerged { resurrected } => {
-                write!(f, "two parts of the cluster merged, and {resurrected} removed rows came back")
-            }
-            Self::Evicted { replica, why, .. } => write!(f, "replica {replica} was evicted: {why}"),
-            Self::MachineTaken { why, left: Some(left) } => {
-                write!(f, "the provider takes this machine away in {left:.0?}, so this node leaves: {why}")
-            }
-            Self::MachineTaken { why, .. } => {
-                write!(f, "the provider takes this machine away, so this node leaves: {why}")
-            }
-            other => fmt_founding_event(f, other),
-        })
-    }
-}
-
-/// The events about the beginning and the end of a cluster.
-fn fmt_founding_event(f: &mut fmt::Formatter<'_>, event: &Event) -> fmt::Result {
-    match event {
-        Event::Unconfirmed { strategy, error } => {
-            f.write_str("this node may have missed a running cluster, so it fails its readiness probe ")?;
-            f.write_str("and starts no role that needs a majority: ")?;
-            match (strategy, error) {
-                (Some(strategy), Some(why)) => write!(f, "the strategy {strategy} fails: {why}"),
-                (Some(strategy), None) => write!(f, "the strategy {strategy} has not answered yet"),
-                (None, _) => f.write_str("it is still asking the nodes that it has found"),
-            }
-        }
-        Event::Confirmed => f.write_str("this node is confirmed, and passes its readiness probe"),
-        Event::FoundedAfterEmptyLookup { strategy } => {
-            write!(f, "this node founded a cluster, because the strategy {strategy} names no node; ")?;
-            f.write_str("if other nodes run, correct that strategy")
-        }
-        Event::StorageFailed { why } => {
-            write!(f, "this node cannot write to its data directory: {why}; free space on that disk, or replace it")
-        }
-        Event::StoredTypesDiffer { table, stored, ours } => {
-            write!(f, "the rows of table {table:?} were stored as {stored:?}, and this node reads them as {ours:?}; ")?;
-            f.write_str("use the former types and copy the rows to a new table, or, if the bytes mean the same, ")?;
-            f.write_str("pass the former text to `TableConfig::accept_stored_types`")
-        }
-        Event::StorageResumed => f.write_str("the data directory has all rows again"),
-        Event::DataSetAside { path, reason } => {
-            write!(f, "the data file is not used, because {reason}; it is kept as {path:?}")
-        }
-        Event::TimeCorrected { from, to } => write!(f, "the time of the cluster has stepped from {from} to {to}"),
-        Event::TimerRewound { role, name, until } => {
-            write!(f, "the timer {name} of role {role} may repeat its slots up to {until}, because the time went back")
-        }
-        Event::DirectoryCopied { node } => write!(
-            f,
-            "this node ends, because it and the live member {node} have copies of one data directory; set \
-             `storage.detach` to run a copy by itself, or join with an empty directory"
-        ),
-        Event::DisksAwaited { nodes, within } => {
-            match within {
-                Some(within) => write!(f, "saved entities and jobs wait up to {within:?} for the disks of ")?,
-                None => f.write_str("roles, entities and jobs that need a majority wait for the disks of ")?,
-            }
-            write!(f, "{}; {AWAITED_DISKS_REMEDY}", format_node_name_list(nodes))
-        }
-        Event::DisksGivenUp { nodes, waited } => write!(
-            f,
-            "saved entities and jobs go on without the disks of {}, which did not come within {waited:?}; expect kept \
-             versions and repeated jobs if they return, and raise `founding.wait_for_disks` to wait longer",
-            format_node_name_list(nodes)
-        ),
-        Event::DiskListLags { waited } => {
-            write!(f, "the disk of this node has not stored a new member within {waited:?}; check its load")
-        }
-        Event::HostDiskFails { node, entity } => write!(
-            f,
-            "the disk of {node} fails or hangs, so it leaves the shards of {entity} to members whose disks work; \
-             free room on that disk, or repair it"
-        ),
-        Event::RowsLost { rows } => {
-            write!(f, "this node has left with {rows} rows that no other node is known to hold")
-        }
-        other => fmt_role_event(f, other),
-    }
-}
-
-pub(crate) fn format_node_name_list(nodes: &[NodeId]) -> String {
-    nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(", ")
-}
-
-/// The events about roles.
-fn fmt_role_event(f: &mut fmt::Formatter<'_>, event: &Event) -> fmt::Result {
-    match event {
-        Event::RoleStarted { role, .. } => write!(f, "role {role} started on this node"),
-        Event::RoleTokenRaised { role, token } => write!(f, "role {role} has a higher fencing token: {token}"),
-        Event::RoleMoves { role, to } => write!(f, "role {role} moves from this node to {}", format_node_name_list(to)),
-        Event::RoleStopped { role, why } => write!(f, "role {role} stopped on this node: {why}"),
-        Event::RoleAborted { role, after } => {
-            write!(f, "role {role} was aborted on this node, because it did not end within {after:.1?}")
-        }
-        Event::RoleSpecDiffers { role, standing, declared, .. } if standing.revision == declared.revision => {
-            let revision = declared.revision;
-            write!(f, "role {role} runs by another spec than this node declares, and both have revision {revision}")
-        }
-        Event::RoleSpecDiffers { role, standing, declared, .. } => {
-            let (standing, declared) = (standing.revision, declared.revision);
-            write!(f, "role {role} runs by revision {standing} of its spec, and this node declares revision {declared}")
-        }
-        Event::RoleRemoved { role, revision, .. } => {
-            write!(f, "role {role} does not run although this node declares it: revision {revision} removed it")
-        }
-        Event::BalanceDiffers { standing, declared } => {
-            write!(f, "the cluster uses the balance `{standing}`, and this node is configured with `{declared}`")
-        }
-        Event::RoleUnplaced { role, kind, why } => write!(f, "role {role} of kind {kind} has no place: {why}"),
-        Event::RoleStartSlow { role, lasted } => {
-            write!(f, "role {role} has been starting on this node for {lasted:.0?}; look at what its task waits for")
-        }
-        Event::RolePlaced { role } => write!(f, "role {role} has a place again"),
-        Event::RoleGaveUp { role, node, why, .. } => {
-            write!(f, "{node} gave up role {role}, because it failed too often: {why}")
-        }
-        Event::RoleExclusionOver { role, node, .. } => write!(f, "{node} may run role {role} again"),
-        Event::RoleOverlap { role, instances, lasted, over } => {
-            let runs = if *over { "ran" } else { "has run" };
-            write!(f, "role {role} {runs} {instances} times at once for {lasted:.1?}, more than its spec asks for")
-        }
-        Event::RoleGap { role, missing, lasted, over } => {
-            let lacks = if *over { "lacked" } else { "has lacked" };
-            let instances = if *missing == 1 { "instance" } else { "instances" };
-            write!(f, "role {role} {lacks} {missing} {instances} for {lasted:.1?}")
-        }
-        Event::EvictedStillCount { nodes } => write!(
-            f,
-            "this side has no majority, because evicted nodes still count: {}; forget those that will not come back",
-            format_node_name_list(nodes)
-        ),
-        Event::HandoverIncomplete { role, replica, waited } => {
-            write!(
-                f,
-                "role {role} starts after {waited:.1?}, although writes of its previous host {replica} may be missing"
-            )
-        }
-        other => entity_text::fmt_entity_event(f, other).unwrap_or_else(|| fmt_network_event(f, other)),
-    }
-}
-
-/// The events about addresses, links and nodes that do not understand each other.
-fn fmt_network_event(f: &mut fmt::Formatter<'_>, event: &Event) -> fmt::Result {
-    match event {
-        Event::LinkBroken { from, to, over: Some(over), .. } => {
-            write!(f, "{from} and {to} do not reach each other; messages go over {over}")
-        }
-        Event::LinkBroken { from, to, .. } => {
-            write!(f, "{from} and {to} do not reach each other, and no member relays their messages")
-        }
-        Event::LinkRestored { from, to, lasted, .. } => {
-            write!(f, "{from} and {to} reach each other again, after {lasted:.1?}")
-        }
-        Event::CastsDropped { to, why, count } => write!(f, "{count} casts were dropped, the last for {to:?}: {why}"),
-        Event::ClockAhead { replica, ahead } => {
-            write!(f, "the clock of replica {replica} is {ahead:.1?} ahead; set the clock of its host")
-        }
-        Event::LookedUp { strategy, error: Some(why), .. } => write!(f, "the strategy {strategy} failed: {why}"),
-        Event::LookedUp { strategy, found, took, .. } => {
-            write!(f, "the strategy {strategy} found {found} addresses in {took:.1?}")
-        }
-        Event::OtherCluster { address, name: Some(name) } => {
-            write!(f, "the node at {address} belongs to the cluster {name} and is ignored")
-        }
-        Event::OtherCluster { address, .. } => {
-            write!(f, "the node at {address} belongs to another cluster and is ignored")
-        }
-        Event::Unanswered { address, answers: false } => {
-            write!(f, "the node at {address} sends beacons but does not answer; let UDP and TCP through to its port")
-        }
-        Event::Unanswered { address, .. } => {
-            write!(f, "the node at {address} answers small datagrams only; let UDP datagrams of 1,200 bytes through")
-        }
-        Event::CannotJoin { address, why } => write!(f, "the node at {address} answers, but cannot be joined: {why}"),
-        Event::AddressLost { address } => {
-            write!(f, "this host lost {address}, where this node listens; give the host an address in the subnets")
-        }
-        Event::AddressChanged { old, new } => write!(f, "this node listens at {new} now, because its host lost {old}"),
-        other => fmt_conflict_event(f, other),
-    }
-}
-
-/// The events about nodes that contradict each other.
-fn fmt_conflict_event(f: &mut fmt::Formatter<'_>, event: &Event) -> fmt::Result {
-    match event {
-        Event::NameTaken { node, address, keeps: true, .. } => {
-            write!(f, "{node} at {address} uses the name or the address of this node and is not admitted")
-        }
-        Event::NameTaken { node, address, .. } => {
-            write!(f, "{node} at {address} has the name or the address of this node; give this node its own")
-        }
-        Event::EntityShardsDiffer { entity, standing, declared } => {
-            write!(f, "entity type {entity} keeps its {standing} shards, although this node has {declared}; ")?;
-            f.write_str("correct this node, or stop all nodes to change the number")
-        }
-        Event::SchemaDiffers { table, node, ours, theirs, .. } => {
-            write!(f, "{node} uses the types {theirs} for table {table}, not {ours}; neither reads the other's rows")
-        }
-        Event::NoCommonProtocol { address, theirs, ours } => {
-            write!(
-                f,
-                "the node at {address} speaks protocol {theirs} and this node speaks {ours}; update the older one"
-            )
-        }
-        Event::NotAuthentic { address, why } => key_text::fmt_not_authentic_event(f, *address, *why),
-        Event::KeyRefused { address, keys } => key_text::fmt_key_refused_event(f, *address, keys),
-        Event::KeysChanged { keys, mode } => key_text::fmt_keys_changed_event(f, keys, *mode),
-        Event::KeyFileIgnored { why } => write!(f, "this node keeps its keys: {why}"),
-        Event::Rekeyed { why } => key_text::fmt_rekeyed_event(f, *why),
-        Event::ReplicaChanged { old, new } => {
-            write!(
-                f,
-                "another process used the replica id {old}, so this node goes on as {new}; \
-                 was this machine cloned or restored?"
-            )
-        }
-        // `Event::log_level` names every variant, so the compiler points a new one to this file.
-        other => fmt::Debug::fmt(other, f),
+        let (_, text) = self.level_and_text();
+        write!(f, "{}", Escaped(text))
     }
 }
 
 impl Event {
     /// The level at which the event is logged.
-    ///
-    /// A warning needs a person. What a person planned, and what the cluster repairs by itself, is information.
     pub(crate) fn log_level(&self) -> Level {
+        let (level, _) = self.level_and_text();
+        level
+    }
+
+    /// The text is not escaped yet.
+    ///
+    /// A warning needs a person. What a person planned, and what the cluster repairs by itself, is information. Each
+    /// warning has a row in `docs/operations.md`: `tests/operations/guide.rs` reads these arms to check that.
+    fn level_and_text(&self) -> (Level, String) {
         match self {
-            // `Event::Left` reports a member that left.
-            Self::Evicted { why: EvictionReason::Leaves | EvictionReason::Left, .. } => Level::DEBUG,
-            Self::RoleGap { lasted, .. } if *lasted < MIN_ROLE_GAP_FOR_INFO_LOG => Level::DEBUG,
-            Self::RoleOverlap { over: false, .. }
-            | Self::RoleGap { over: false, .. }
-            | Self::RoleStopped { why: StopReason::Failed { .. }, .. } => Level::WARN,
-            // Of two specs with one revision, the order of arrival decides which one is in force.
-            Self::RoleSpecDiffers { standing, declared, origin: RoleOrigin::Configuration, .. }
-                if standing.revision == declared.revision =>
-            {
-                Level::WARN
+            // Members
+            Self::Joined { node, .. } => (INFO, format!("{node} joined")),
+            Self::Suspected { node, .. } => (DEBUG, format!("{node} does not answer")),
+            Self::Down { node, cause, .. } => (WARN, format!("{node} went down: {cause}")),
+            Self::Left { node, .. } => (INFO, format!("{node} left")),
+            Self::Rejoined { node, .. } => (INFO, format!("{node} came back")),
+            Self::Stalled { node, .. } => {
+                (WARN, format!("the application on {node} is stalled; look for code that blocks where it should await"))
             }
-            // While a cluster starts, it is smaller than the partition policy of some roles asks for.
-            Self::RoleUnplaced { why: Unplaced::Partition, .. } => Level::INFO,
-            Self::EntityConflicts { kept: 0, .. } | Self::DisksAwaited { within: Some(_), .. } => Level::INFO,
-            Self::Down { .. }
-            | Self::EntityConflicts { .. }
-            | Self::EntityStartSlow { .. }
-            | Self::EntityAborted { .. }
-            | Self::EntityRetries { .. }
-            | Self::JobFailed { .. }
-            | Self::JobsMayRepeat { .. }
-            | Self::Stalled { .. }
-            | Self::RoleGaveUp { .. }
-            | Self::RoleStartSlow { .. }
-            | Self::RoleRemoved { .. }
-            | Self::BalanceDiffers { .. }
-            | Self::Unready { .. }
-            | Self::RoleAborted { .. }
-            | Self::RoleUnplaced { .. }
-            | Self::EvictedStillCount { .. }
-            | Self::DisksAwaited { .. }
-            | Self::DisksGivenUp { .. }
-            | Self::DiskListLags { .. }
-            | Self::HostDiskFails { .. }
-            | Self::HandoverIncomplete { .. }
-            | Self::LinkBroken { .. }
-            | Self::ClockAhead { .. }
-            | Self::TimeCorrected { .. }
-            | Self::TimerRewound { .. }
-            | Self::DirectoryCopied { .. }
-            | Self::CastsDropped { .. }
-            | Self::Unanswered { .. }
-            | Self::CannotJoin { .. }
-            | Self::Unconfirmed { .. }
-            | Self::FoundedAfterEmptyLookup { .. }
-            | Self::RowsLost { .. }
-            | Self::StorageFailed { .. }
-            | Self::DataSetAside { .. }
-            | Self::AddressLost { .. }
-            | Self::NameTaken { .. }
-            | Self::SchemaDiffers { .. }
-            | Self::StoredTypesDiffer { .. }
-            | Self::EntityShardsDiffer { .. }
-            | Self::NoCommonProtocol { .. }
-            | Self::NotAuthentic { .. }
-            | Self::KeyRefused { .. }
-            | Self::KeyFileIgnored { .. }
-            | Self::Rekeyed { why: RekeyReason::Restored }
-            | Self::ReplicaChanged { .. } => Level::WARN,
-            Self::Joined { .. }
-            | Self::Left { .. }
-            | Self::Rejoined { .. }
-            | Self::Resumed { .. }
-            | Self::Ready
-            | Self::StorageResumed
-            | Self::RoleStarted { .. }
-            | Self::RoleMoves { .. }
-            | Self::RoleStays { .. }
-            | Self::BucketsRepaired { .. }
-            | Self::RoleStopped { .. }
-            | Self::RoleSpecDiffers { .. }
-            | Self::RolePlaced { .. }
-            | Self::RoleOverlap { .. }
-            | Self::RoleGap { .. }
-            | Self::LinkRestored { .. }
-            | Self::IslandsMerged { .. }
-            | Self::Evicted { .. }
-            | Self::MachineTaken { .. }
-            | Self::Confirmed
-            | Self::OtherCluster { .. }
-            | Self::KeysChanged { .. }
-            | Self::Rekeyed { .. }
-            | Self::AddressChanged { .. } => Level::INFO,
-            Self::Suspected { .. }
-            | Self::Converged { .. }
-            | Self::RoleTokenRaised { .. }
-            | Self::RoleExclusionOver { .. }
-            | Self::LookedUp { .. } => Level::DEBUG,
+            Self::Resumed { node, .. } => (INFO, format!("the application on {node} responds again")),
+            Self::Ready => (INFO, "this node is ready".to_owned()),
+            Self::Unready { wait } => {
+                (WARN, format!("this node takes no roles for {wait:?}, because other members repeatedly found it Down"))
+            }
+            Self::Converged { view } => (DEBUG, format!("all members agree: {}", format_node_name_list(view))),
+            Self::BucketsRepaired { replica, rows } => {
+                (INFO, format!("buckets were repaired with {rows} rows of replica {replica}"))
+            }
+            Self::IslandsMerged { resurrected } => {
+                (INFO, format!("two parts of the cluster merged, and {resurrected} removed rows came back"))
+            }
+            Self::Evicted { replica, why } => {
+                // `Event::Left` reports a member that left.
+                let level = if matches!(why, EvictionReason::Leaves | EvictionReason::Left) { DEBUG } else { INFO };
+                (level, format!("replica {replica} was evicted: {why}"))
+            }
+
+            // The start and the end of this node
+            Self::Unconfirmed { strategy, error } => {
+                let why = match (strategy, error) {
+                    (Some(strategy), Some(why)) => format!("the strategy {strategy} fails: {why}"),
+                    (Some(strategy), None) => format!("the strategy {strategy} has not answered yet"),
+                    (None, _) => "it is still asking the nodes that it has found".to_owned(),
+                };
+                let text = format!(
+                    "this node may have missed a running cluster, so it fails its readiness probe and starts no role \
+                     that needs a majority: {why}"
+                );
+                (WARN, text)
+            }
+            Self::Confirmed => (INFO, "this node is confirmed, and passes its readiness probe".to_owned()),
+            Self::FoundedAfterEmptyLookup { strategy } => {
+                let remedy = "if other nodes run, correct that strategy";
+                (WARN, format!("this node founded a cluster, because the strategy {strategy} names no node; {remedy}"))
+            }
+            Self::MachineTaken { why, left: Some(left) } => {
+                (INFO, format!("the provider takes this machine away in {left:.0?}, so this node leaves: {why}"))
+            }
+            Self::MachineTaken { why, .. } => {
+                (INFO, format!("the provider takes this machine away, so this node leaves: {why}"))
+            }
+            Self::RowsLost { rows } => {
+                (WARN, format!("this node has left with {rows} rows that no other node is known to hold"))
+            }
+
+            // Disks
+            Self::StorageFailed { why } => {
+                let remedy = "free space on that disk, or replace it";
+                (WARN, format!("this node cannot write to its data directory: {why}; {remedy}"))
+            }
+            Self::StorageResumed => (INFO, "the data directory has all rows again".to_owned()),
+            Self::StoredTypesDiffer { table, stored, ours } => {
+                let text = format!(
+                    "the rows of table {table:?} were stored as {stored:?}, and this node reads them as {ours:?}; use \
+                     the former types and copy the rows to a new table, or, if the bytes mean the same, pass the \
+                     former text to `TableConfig::accept_stored_types`"
+                );
+                (WARN, text)
+            }
+            Self::DataSetAside { path, reason } => {
+                (WARN, format!("the data file is not used, because {reason}; it is kept as {path:?}"))
+            }
+            Self::DirectoryCopied { node } => {
+                let text = format!(
+                    "this node ends, because it and the live member {node} have copies of one data directory; set \
+                     `storage.detach` to run a copy by itself, or join with an empty directory"
+                );
+                (WARN, text)
+            }
+            Self::DisksAwaited { nodes, within } => {
+                let (level, wait) = match within {
+                    Some(within) => (INFO, format!("saved entities and jobs wait up to {within:?}")),
+                    None => (WARN, "roles, entities and jobs that need a majority wait".to_owned()),
+                };
+                (level, format!("{wait} for the disks of {}; {AWAITED_DISKS_REMEDY}", format_node_name_list(nodes)))
+            }
+            Self::DisksGivenUp { nodes, waited } => {
+                let text = format!(
+                    "saved entities and jobs go on without the disks of {}, which did not come within {waited:?}; \
+                     expect kept versions and repeated jobs if they return, and raise `founding.wait_for_disks` to \
+                     wait longer",
+                    format_node_name_list(nodes)
+                );
+                (WARN, text)
+            }
+            Self::DiskListLags { waited } => {
+                (WARN, format!("the disk of this node has not stored a new member within {waited:?}; check its load"))
+            }
+            Self::HostDiskFails { node, entity } => {
+                let text = format!(
+                    "the disk of {node} fails or hangs, so it leaves the shards of {entity} to members whose disks \
+                     work; free room on that disk, or repair it"
+                );
+                (WARN, text)
+            }
+
+            // Time
+            Self::ClockAhead { replica, ahead } => {
+                (WARN, format!("the clock of replica {replica} is {ahead:.1?} ahead; set the clock of its host"))
+            }
+            Self::TimeCorrected { from, to } => {
+                (WARN, format!("the time of the cluster has stepped from {from} to {to}"))
+            }
+            Self::TimerRewound { role, name, until } => {
+                let why = "the time went back";
+                (WARN, format!("the timer {name} of role {role} may repeat its slots up to {until}, because {why}"))
+            }
+
+            // Roles
+            Self::RoleStarted { role, .. } => (INFO, format!("role {role} started on this node")),
+            Self::RoleTokenRaised { role, token } => {
+                (DEBUG, format!("role {role} has a higher fencing token: {token}"))
+            }
+            Self::RoleMoves { role, to } => {
+                (INFO, format!("role {role} moves from this node to {}", format_node_name_list(to)))
+            }
+            Self::RoleStays { role } => {
+                (INFO, format!("role {role} stays on this node, because a long call or a job runs"))
+            }
+            Self::RoleStopped { role, why } => {
+                let level = if matches!(why, StopReason::Failed { .. }) { WARN } else { INFO };
+                (level, format!("role {role} stopped on this node: {why}"))
+            }
+            Self::RoleAborted { role, after } => {
+                (WARN, format!("role {role} was aborted on this node, because it did not end within {after:.1?}"))
+            }
+            Self::RoleSpecDiffers { role, standing, declared, origin } if standing.revision == declared.revision => {
+                // Of two specs with one revision, the order of arrival decides which one is in force.
+                let level = if matches!(origin, RoleOrigin::Configuration) { WARN } else { INFO };
+                let text = format!(
+                    "role {role} runs by another spec than this node declares, and both have revision {}",
+                    declared.revision
+                );
+                (level, text)
+            }
+            Self::RoleSpecDiffers { role, standing, declared, .. } => {
+                let text = format!(
+                    "role {role} runs by revision {} of its spec, and this node declares revision {}",
+                    standing.revision, declared.revision
+                );
+                (INFO, text)
+            }
+            Self::RoleRemoved { role, revision, .. } => (
+                WARN,
+                format!("role {role} does not run although this node declares it: revision {revision} removed it"),
+            ),
+            Self::BalanceDiffers { standing, declared } => (
+                WARN,
+                format!("the cluster uses the balance `{standing}`, and this node is configured with `{declared}`"),
+            ),
+            Self::RoleUnplaced { role, kind, why } => {
+                // While a cluster starts, it is smaller than the partition policy of some roles asks for.
+                let level = if matches!(why, Unplaced::Partition) { INFO } else { WARN };
+                (level, format!("role {role} of kind {kind} has no place: {why}"))
+            }
+            Self::RolePlaced { role } => (INFO, format!("role {role} has a place again")),
+            Self::RoleStartSlow { role, lasted } => {
+                let remedy = "look at what its task waits for";
+                (WARN, format!("role {role} has been starting on this node for {lasted:.0?}; {remedy}"))
+            }
+            Self::RoleGaveUp { role, node, why, .. } => {
+                (WARN, format!("{node} gave up role {role}, because it failed too often: {why}"))
+            }
+            Self::RoleExclusionOver { role, node, .. } => (DEBUG, format!("{node} may run role {role} again")),
+            Self::RoleOverlap { role, instances, lasted, over } => {
+                let (level, runs) = if *over { (INFO, "ran") } else { (WARN, "has run") };
+                let text = format!(
+                    "role {role} {runs} {instances} times at once for {lasted:.1?}, more than its spec asks for"
+                );
+                (level, text)
+            }
+            Self::RoleGap { role, missing, lasted, over } => {
+                let (level, lacks) = if *over { (INFO, "lacked") } else { (WARN, "has lacked") };
+                let level = if *lasted < MIN_ROLE_GAP_FOR_INFO_LOG { DEBUG } else { level };
+                let instances = if *missing == 1 { "instance" } else { "instances" };
+                (level, format!("role {role} {lacks} {missing} {instances} for {lasted:.1?}"))
+            }
+            Self::EvictedStillCount { nodes } => {
+                let nodes = format_node_name_list(nodes);
+                let remedy = "forget those that will not come back";
+                (WARN, format!("this side has no majority, because evicted nodes still count: {nodes}; {remedy}"))
+            }
+            Self::HandoverIncomplete { role, replica, waited } => {
+                let text = format!(
+                    "role {role} starts after {waited:.1?}, although writes of its previous host {replica} may be \
+                     missing"
+                );
+                (WARN, text)
+            }
+
+            // Entities and jobs
+            Self::EntityConflicts { entity, resolved, kept } => {
+                let level = if *kept == 0 { INFO } else { WARN };
+                let text = format!(
+                    "saved entities of type {entity} had several versions: {resolved} resolved, {kept} kept in the \
+                     table entity:{entity}/kept"
+                );
+                (level, text)
+            }
+            Self::EntityStartSlow { entity, lasted } => {
+                (WARN, format!("an entity of type {entity} has been starting for {lasted:.0?}; the doctor names it"))
+            }
+            Self::EntityAborted { entity, after } => {
+                (WARN, format!("an entity of type {entity} was aborted, because it did not end within {after:.1?}"))
+            }
+            Self::EntityRetries { entity, why } => {
+                (WARN, format!("an entity of type {entity} has to try again: {why}"))
+            }
+            Self::JobFailed { queue, why } => (WARN, format!("a job of the queue {queue} has failed for good: {why}")),
+            Self::JobsMayRepeat { queue } => {
+                (WARN, format!("an evicted member is back, so finished jobs of the queue {queue} may run again"))
+            }
+
+            // Addresses and links
+            Self::LinkBroken { from, to, over: Some(over), .. } => {
+                (WARN, format!("{from} and {to} do not reach each other; messages go over {over}"))
+            }
+            Self::LinkBroken { from, to, .. } => {
+                (WARN, format!("{from} and {to} do not reach each other, and no member relays their messages"))
+            }
+            Self::LinkRestored { from, to, lasted, .. } => {
+                (INFO, format!("{from} and {to} reach each other again, after {lasted:.1?}"))
+            }
+            Self::CastsDropped { to, why, count } => {
+                (WARN, format!("{count} casts were dropped, the last for {to:?}: {why}"))
+            }
+            Self::LookedUp { strategy, error: Some(why), .. } => {
+                (DEBUG, format!("the strategy {strategy} failed: {why}"))
+            }
+            Self::LookedUp { strategy, found, took, .. } => {
+                (DEBUG, format!("the strategy {strategy} found {found} addresses in {took:.1?}"))
+            }
+            Self::OtherCluster { address, name: Some(name) } => {
+                (INFO, format!("the node at {address} belongs to the cluster {name} and is ignored"))
+            }
+            Self::OtherCluster { address, .. } => {
+                (INFO, format!("the node at {address} belongs to another cluster and is ignored"))
+            }
+            Self::Unanswered { address, answers: false } => {
+                let remedy = "let UDP and TCP through to its port";
+                (WARN, format!("the node at {address} sends beacons but does not answer; {remedy}"))
+            }
+            Self::Unanswered { address, .. } => {
+                let remedy = "let UDP datagrams of 1,200 bytes through";
+                (WARN, format!("the node at {address} answers small datagrams only; {remedy}"))
+            }
+            Self::CannotJoin { address, why } => {
+                (WARN, format!("the node at {address} answers, but cannot be joined: {why}"))
+            }
+            Self::AddressLost { address } => {
+                let remedy = "give the host an address in the subnets";
+                (WARN, format!("this host lost {address}, where this node listens; {remedy}"))
+            }
+            Self::AddressChanged { old, new } => {
+                (INFO, format!("this node listens at {new} now, because its host lost {old}"))
+            }
+
+            // Nodes that contradict each other
+            Self::NameTaken { node, address, keeps: true, .. } => {
+                (WARN, format!("{node} at {address} uses the name or the address of this node and is not admitted"))
+            }
+            Self::NameTaken { node, address, .. } => {
+                (WARN, format!("{node} at {address} has the name or the address of this node; give this node its own"))
+            }
+            Self::ReplicaChanged { old, new } => {
+                let hint = "was this machine cloned or restored?";
+                (WARN, format!("another process used the replica id {old}, so this node goes on as {new}; {hint}"))
+            }
+            Self::EntityShardsDiffer { entity, standing, declared } => {
+                let text = format!(
+                    "entity type {entity} keeps its {standing} shards, although this node has {declared}; correct \
+                     this node, or stop all nodes to change the number"
+                );
+                (WARN, text)
+            }
+            Self::SchemaDiffers { table, node, ours, theirs, .. } => {
+                let effect = "neither reads the other's rows";
+                (WARN, format!("{node} uses the types {theirs} for table {table}, not {ours}; {effect}"))
+            }
+            Self::NoCommonProtocol { address, theirs, ours } => {
+                let remedy = "update the older one";
+                (WARN, format!("the node at {address} speaks protocol {theirs} and this node speaks {ours}; {remedy}"))
+            }
+
+            // Keys
+            Self::NotAuthentic { address, why } => (WARN, describe_not_authentic(*address, *why)),
+            Self::KeyRefused { address, keys } => (WARN, describe_key_refusal(*address, keys)),
+            Self::KeysChanged { keys, mode } => {
+                let plain = if *mode == Mode::Require && !keys.is_empty() { "refuses" } else { "accepts" };
+                (INFO, format!("this node holds {} now, and {plain} plain traffic", KeyId::format_list(keys)))
+            }
+            Self::KeyFileIgnored { why } => (WARN, format!("this node keeps its keys: {why}")),
+            Self::Rekeyed { why } => {
+                let level = if matches!(why, RekeyReason::Restored) { WARN } else { INFO };
+                let why = match why {
+                    RekeyReason::CounterExhausted => "a counter of datagrams was used up",
+                    RekeyReason::TooManySenders => "it had to remember too many former senders",
+                    RekeyReason::KeyRemoved => "a datagram looked like a replay after a key was removed",
+                    RekeyReason::Restored => "it has repeated counters; do not restore a machine with a running node",
+                };
+                (level, format!("this node has derived new secrets, because {why}"))
+            }
         }
     }
 
@@ -417,6 +415,28 @@ impl Event {
             _ => None,
         }
     }
+}
+
+fn describe_not_authentic(address: SocketAddr, why: NotAuthentic) -> String {
+    let (what, remedy) = match why {
+        NotAuthentic::UnknownKey(key) => (format!("uses key {key}, which this node lacks"), "give both a common key"),
+        NotAuthentic::BadTag => ("sends what does not open".to_owned(), "give both the same cluster name"),
+        NotAuthentic::PlainHere => ("uses no key".to_owned(), "give it a key of this node"),
+        NotAuthentic::NoKeyHere => ("uses a key, and this node has none".to_owned(), "give this node that key"),
+    };
+    format!("the process at {address} {what}; if it belongs to this cluster, {remedy}")
+}
+
+pub(super) fn describe_key_refusal(address: SocketAddr, keys: &[KeyId]) -> String {
+    if keys.is_empty() {
+        format!("the node at {address} requires a key, and this node has none; give it a key of the cluster")
+    } else {
+        format!("no node at {address} answers with {}; give both nodes a common key", KeyId::format_list(keys))
+    }
+}
+
+pub(crate) fn format_node_name_list(nodes: &[NodeId]) -> String {
+    nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(", ")
 }
 
 #[cfg(test)]
