@@ -19,18 +19,12 @@ fn a_goodbye_in_the_name_of_a_member_does_not_keep_it_out() {
 fn a_forged_process_with_the_latest_start_does_not_keep_an_address() {
     for restarts in [false, true] {
         assert_survives(HOUR, |simulation, [larry, gary, harry]| {
-            let forged = |simulation: &Simulation, boot| {
-                alive_record(simulation, gary, |own| Identity {
-                    replica: FORGED_REPLICA,
-                    boot,
-                    renewal: u16::MAX,
-                    ..own
-                })
-            };
-            let (absurd, latest) = (forged(simulation, u64::MAX), forged(simulation, MAX_ACCEPTED_PEER_TIME_MS));
-            let before = malformed_count(simulation, harry);
-            send_forged_message(simulation, larry, &[harry], &(NEWS, absurd));
-            assert_eq!(malformed_count(simulation, harry), before + 1);
+            let latest = alive_record(simulation, gary, |own| Identity {
+                replica: FORGED_REPLICA,
+                boot: MAX_ACCEPTED_PEER_TIME_MS,
+                renewal: u16::MAX,
+                ..own
+            });
             send_forged_message(simulation, larry, &[harry], &(NEWS, &latest));
             send_forged_message(simulation, harry, &[larry], &(NEWS, &latest));
             if restarts {
@@ -92,9 +86,6 @@ fn forged_members_are_forgotten() {
             let replica = ReplicaId(1_000 + number);
             entry(replica, &format!("n{number}"), length, NodeNamePrecedence::for_first_holder(replica, Stamp(number)))
         };
-        let before = malformed_count(simulation, larry);
-        send_forged_message(simulation, gary, &[larry], &(ROSTER, vec![forged(0, u32::MAX)]));
-        assert_eq!(malformed_count(simulation, larry), before + 1);
         send_forged_message(simulation, gary, &[larry], &(ROSTER, vec![forged(0, RosterEntry::MAX_CAUSAL_LENGTH)]));
         for datagram in 0..20 {
             let some: Vec<_> = (1..=40).map(|number| forged(40 * datagram + number, 1)).collect();

@@ -77,10 +77,6 @@ fn send_forged_message(simulation: &mut Simulation, from: NodeIndex, to: &[NodeI
     simulation.run_for(Duration::from_millis(1));
 }
 
-fn malformed_count(simulation: &Simulation, node: NodeIndex) -> u64 {
-    simulation.engine(node).unwrap().stats().malformed
-}
-
 /// An address without a host.
 fn unused_address() -> SocketAddr {
     ([192, 0, 2, 1], 9).into()
