@@ -1,7 +1,7 @@
 //! A thread of low priority casts while the processor is busy.
 //!
 //! The scheduler may stop such a thread for a third of a second. So it must not do the node's work, which others would
-//! wait for. The test counts that work; `guests` in `benches` measures the delays.
+//! wait for. The test counts that work.
 
 use super::*;
 

@@ -63,7 +63,7 @@ mod tests {
     fn accepts(values: [Value; 2]) -> bool {
         let (sender, reader) = tokio::sync::mpsc::unbounded_channel();
         values.into_iter().for_each(|value| sender.send(value).unwrap());
-        unisono_benches::runtime().block_on(receive(reader, 2)).is_ok()
+        tokio::runtime::Runtime::new().unwrap().block_on(receive(reader, 2)).is_ok()
     }
 
     #[test]
