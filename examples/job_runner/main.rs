@@ -18,6 +18,7 @@ mod process;
 use std::collections::BTreeSet;
 use std::error::Error;
 use std::path::PathBuf;
+use std::process::Command;
 use std::sync::LazyLock;
 
 use process::Process;
@@ -109,7 +110,7 @@ impl Runner {
         let cluster = format!("jobs-{}", std::process::id());
         let mut args = vec!["node", &name, &cluster, self.results.to_str().ok_or("the path is no text")?];
         args.extend(self.nodes.iter().map(|node| node.address.as_str()));
-        let mut process = Process::start(&args)?;
+        let mut process = Process::spawn_piped(Command::new(std::env::current_exe()?).args(args))?;
         let address = process.read_line()?.ok_or_else(|| format!("{name} has not joined"))?;
         self.nodes.push(NodeProcess { name, address, process });
         Ok(())

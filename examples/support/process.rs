@@ -1,29 +1,29 @@
-//! This program, started again as a child process. A command is a line of its input, an answer a line of its output.
+//! A child process of an example or a test. A command is a line of its input, an answer a line of its output.
 //!
 //! All calls block. Make them in `main`, which runs on no worker of tokio, and not in a spawned task.
 
-#![allow(dead_code, reason = "no example uses all of it")]
+#![allow(dead_code, reason = "no program uses all of it")]
 
 use std::io::{BufRead, BufReader, Error, ErrorKind, Lines, Result, Write};
-use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
 /// A child process. It is killed when this is dropped.
 pub(crate) struct Process {
     pub(crate) child: Child,
-    output: Lines<BufReader<ChildStdout>>,
+    /// Set by `spawn_piped`. Take it to read on another thread.
+    pub(crate) output: Option<Lines<BufReader<ChildStdout>>>,
 }
 
 impl Process {
-    pub(crate) fn start(args: &[&str]) -> Result<Self> {
-        Self::start_program(&std::env::current_exe()?, args)
+    /// Starts a process with the input and output that the command sets.
+    pub(crate) fn spawn(command: &mut Command) -> Result<Self> {
+        Ok(Self { child: command.spawn()?, output: None })
     }
 
-    /// Starts another executable, such as another version of this program.
-    pub(crate) fn start_program(program: &Path, args: &[&str]) -> Result<Self> {
-        let mut command = Command::new(program);
-        let mut child = command.args(args).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
-        let output = BufReader::new(child.stdout.take().ok_or(ErrorKind::BrokenPipe)?).lines();
+    /// Starts a process with pipes for `send_line` and `read_line`.
+    pub(crate) fn spawn_piped(command: &mut Command) -> Result<Self> {
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+        let output = child.stdout.take().map(|pipe| BufReader::new(pipe).lines());
         Ok(Self { child, output })
     }
 
@@ -33,7 +33,7 @@ impl Process {
 
     /// The next line; `None` at the end of the output.
     pub(crate) fn read_line(&mut self) -> Result<Option<String>> {
-        self.output.next().transpose()
+        self.output.as_mut().ok_or(ErrorKind::BrokenPipe)?.next().transpose()
     }
 
     /// Sends a signal, as in `kill -STOP`.

@@ -1,14 +1,14 @@
 //! Up to four processes of `node.rs` on loopback. Each has the addresses of all others.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{BufRead, BufReader, Write};
 use std::path::PathBuf;
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
 use crate::ports::reserved_port;
+use crate::process::Process;
 use crate::scratch::ScratchDir;
 
 pub(crate) const ACCOUNTS: u64 = 48;
@@ -19,23 +19,10 @@ pub(crate) fn this_build() -> PathBuf {
     env!("CARGO_BIN_EXE_bank_node").into()
 }
 
-/// It is killed when this is dropped.
-struct Node {
-    child: Child,
-    output: BufReader<ChildStdout>,
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
 pub(crate) struct Fleet {
     /// The executable of the nodes that start from now on.
     pub(crate) program: PathBuf,
-    nodes: BTreeMap<usize, Node>,
+    nodes: BTreeMap<usize, Process>,
     directory: ScratchDir,
     ports: Vec<u16>,
     environment: &'static [(&'static str, &'static str)],
@@ -65,9 +52,7 @@ impl Fleet {
         command.env("UNISONO_NODE", format!("n{node}")).env("UNISONO_OWN_PORT", self.ports[node].to_string());
         command.env("UNISONO_PEERS", peers.join(",")).env("BANK_RECEIPTS", self.directory.join("receipts"));
         command.env("UNISONO_STORAGE_DATA_DIR", self.directory.join(node.to_string()));
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let output = BufReader::new(child.stdout.take().unwrap());
-        self.nodes.insert(node, Node { child, output });
+        self.nodes.insert(node, Process::spawn_piped(&mut command).unwrap());
     }
 
     /// Starts a node, and waits until it is ready.
@@ -104,12 +89,11 @@ impl Fleet {
     }
 
     fn send(&mut self, node: usize, line: &str) {
-        writeln!(self.nodes.get_mut(&node).unwrap().child.stdin.as_mut().unwrap(), "{line}").unwrap();
+        self.nodes.get_mut(&node).unwrap().send_line(line).unwrap();
     }
 
     fn receive(&mut self, node: usize) -> Value {
-        let mut line = String::new();
-        self.nodes.get_mut(&node).unwrap().output.read_line(&mut line).unwrap();
+        let line = self.nodes.get_mut(&node).unwrap().read_line().unwrap().unwrap_or_default();
         serde_json::from_str(&line).unwrap_or_else(|_| panic!("n{node} answers {line:?}"))
     }
 

@@ -7,6 +7,8 @@
 mod fleet;
 #[path = "../support/ports.rs"]
 mod ports;
+#[path = "../../examples/support/process.rs"]
+mod process;
 #[expect(dead_code, reason = "other suites use the rest")]
 #[path = "../support/scratch.rs"]
 mod scratch;

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use unisono::{Cluster, Event, Lww, Table, TableConfig};
 
-use crate::support::child::{rerun, test_name};
+use crate::support::child::{assert_passes, rerun, test_name};
 use crate::support::print_uncaptured;
 use crate::support::scratch::ScratchDir;
 
@@ -63,6 +63,5 @@ fn a_node_follows_a_clock_that_is_set_and_keeps_its_ttls_across_restarts() {
     let mut command = rerun(&test_name());
     command.env("LD_PRELOAD", String::from_utf8(library.stdout).unwrap().trim()).env(CLOCK_FILE_ENV, &clock);
     command.env("FAKETIME_NO_CACHE", "1").env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
-    let output = String::from_utf8(command.output().unwrap().stdout).unwrap();
-    assert!(output.contains("ok. 1 passed"), "{output}");
+    assert_passes(&mut command);
 }

@@ -9,7 +9,7 @@ use unisono::error::{StartError, StorageError};
 use unisono::storage::check_backup;
 use unisono::{Builder, Cluster, Lww, TableConfig};
 
-use crate::support::child::{rerun, test_name};
+use crate::support::child::{assert_passes, rerun, test_name};
 use crate::support::scratch::ScratchDir;
 
 /// In the environment of the child: its directory.
@@ -44,9 +44,7 @@ fn with_failing_sync(errno: &str, warnings: usize, test: impl AsyncFnOnce(&Path)
     assert!(compiler.status().unwrap().success());
 
     let mut child = rerun(&test_name());
-    let output = child.env(CHILD_ENV, &*directory).env("LD_PRELOAD", directory.join("fsync.so")).output().unwrap();
-    let output = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    assert!(output.contains("ok. 1 passed"), "{output}");
+    let output = assert_passes(child.env(CHILD_ENV, &*directory).env("LD_PRELOAD", directory.join("fsync.so")));
     assert_eq!(output.matches("cannot sync a directory").count(), warnings, "{output}");
 }
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 use unisono::error::{LeaveError, StartError, StorageError, WaitError};
 use unisono::{Cluster, Event, Lww, Table, TableConfig};
 
+use crate::support::child::{assert_passes, rerun_within, test_name};
 use crate::support::print_uncaptured;
 use crate::support::scratch::ScratchDir;
 
@@ -31,12 +32,8 @@ fn with_small_disk(test: impl AsyncFnOnce(&Path)) {
         assert!(!required, "UNISONO_HOSTS=required, and there can be no mount namespace");
         return print_uncaptured("SKIPPED: no mount namespaces here; run it as root");
     }
-    let name = std::thread::current().name().unwrap().to_owned();
-    let disk = ScratchDir::new(&name.replace("::", "-"));
-    let mut command = Command::new("unshare");
-    command.arg("--mount").arg(std::env::current_exe().unwrap()).args(["--exact", &name]).env(CHILD_ENV, &*disk);
-    let output = String::from_utf8(command.output().unwrap().stdout).unwrap();
-    assert!(output.contains("ok. 1 passed"), "{output}");
+    let disk = ScratchDir::new(&test_name().replace("::", "-"));
+    assert_passes(rerun_within(Command::new("unshare").arg("--mount")).env(CHILD_ENV, &*disk));
 }
 
 fn mount(options: &[&str], disk: &Path) {

@@ -7,7 +7,7 @@ use std::process::Command;
 use unisono::doctor::Check;
 use unisono::{Cluster, Lww};
 
-use crate::support::child::test_name;
+use crate::support::child::{assert_passes, rerun_within};
 use crate::support::scratch::ScratchDir;
 use crate::{TIMEOUT, lab, lock_lab};
 
@@ -50,8 +50,6 @@ fn the_doctor_warns_while_a_start_would_exceed_the_limit() {
     fs::write(cgroup.join("cgroup"), "0::/\n").unwrap();
     fs::write(cgroup.join("mountinfo"), format!("1 1 0:1 / {} rw - cgroup2 cgroup2 rw\n", cgroup.display())).unwrap();
     let mut child = Command::new("unshare");
-    child.args(["--mount", "sh", "-ec", ENTER_CGROUP]).arg(&*cgroup).arg(std::env::current_exe().unwrap());
-    let output = child.args(["--exact", &test_name()]).env(CHILD_ENV, &*cgroup).output().unwrap();
-    let output = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    assert!(output.contains("ok. 1 passed"), "{output}");
+    child.args(["--mount", "sh", "-ec", ENTER_CGROUP]).arg(&*cgroup);
+    assert_passes(rerun_within(&mut child).env(CHILD_ENV, &*cgroup));
 }

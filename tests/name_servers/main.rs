@@ -13,7 +13,12 @@
 mod namespace;
 #[path = "../support/ports.rs"]
 mod ports;
+#[path = "../../examples/support/process.rs"]
+mod process;
 mod resolv_conf;
+#[expect(dead_code, reason = "other suites use the rest")]
+#[path = "../support/scratch.rs"]
+mod scratch;
 mod servers;
 mod shutdown;
 #[path = "../support/views.rs"]

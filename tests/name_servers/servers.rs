@@ -1,16 +1,18 @@
 //! Name servers from the system's packages. Each is a process that ends with the test.
 
 use std::net::{IpAddr, SocketAddr};
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::path::Path;
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 
 use crate::ports::reserved_port;
+use crate::process::Process;
+use crate::scratch::ScratchDir;
 
-/// A name server on the loopback network, and the directory of its files.
+/// A name server on the loopback network. Dropping it kills the process, and then removes the directory of its files.
 pub(super) struct Server {
-    process: Child,
-    pub(super) directory: PathBuf,
+    process: Process,
+    pub(super) directory: ScratchDir,
     pub(super) address: SocketAddr,
     serial: u32,
 }
@@ -36,12 +38,11 @@ impl Server {
         name: &str,
         command: impl FnOnce(&Path, IpAddr, u16) -> Command,
     ) -> Option<Self> {
-        let directory = std::env::temp_dir().join(format!("unisono-dns-{name}-{}", std::process::id()));
-        std::fs::create_dir_all(&directory).unwrap();
+        let directory = ScratchDir::new(&format!("dns-{name}"));
         let mut command = command(&directory, address.ip(), address.port());
         let log = std::fs::File::create(directory.join("log")).unwrap();
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
-        match command.spawn() {
+        match Process::spawn(&mut command) {
             Ok(process) => Some(Self { process, directory, address, serial: 1 }),
             Err(why) => {
                 skip_unless_required(&format!("{command:?} does not start: {why}; install the package {package}"));
@@ -117,8 +118,7 @@ impl Server {
     }
 
     pub(super) fn signal(&self, signal: &str) {
-        let sent = Command::new("kill").args([format!("-{signal}"), self.process.id().to_string()]).status();
-        assert!(sent.unwrap().success());
+        self.process.signal(&format!("-{signal}")).unwrap();
     }
 }
 
@@ -129,12 +129,9 @@ fn write_zone(directory: &Path, serial: u32, records: &str) {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
         if std::thread::panicking() {
             let log = std::fs::read_to_string(self.directory.join("log")).unwrap_or_default();
             println!("the log of the name server at {}:\n{log}", self.address);
         }
-        let _ = std::fs::remove_dir_all(&self.directory);
     }
 }

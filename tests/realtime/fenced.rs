@@ -14,13 +14,14 @@ use std::time::Duration;
 
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::process::{Child, Command};
 use tokio::sync::Notify;
 use unisono::{
     Cluster, RoleContext, RoleSpec,
     role::{FencingToken, RoleError},
 };
 
+use crate::support::child::rerun;
+use crate::support::process::Process;
 use crate::support::resource::Resource;
 use crate::support::run_async_test;
 use crate::support::stage::Failure;
@@ -93,7 +94,7 @@ struct Fixture {
     changed: Arc<Notify>,
     address: String,
     cluster: String,
-    processes: BTreeMap<&'static str, Child>,
+    processes: BTreeMap<&'static str, Process>,
 }
 
 impl Fixture {
@@ -114,19 +115,15 @@ impl Fixture {
     }
 
     fn start(&mut self, name: &'static str) -> Result<(), Failure> {
-        let this = std::env::current_exe().map_err(|why| why.to_string())?;
-        let mut command = Command::new(this);
-        command.args(["fenced::node", "--exact", "--nocapture"]);
+        let mut command = rerun("fenced::node");
         command.env(NODE_ENV, format!("{name} {} {}", self.cluster, self.address));
-        let child = command.stdin(Stdio::piped()).stdout(Stdio::null()).kill_on_drop(true).spawn();
+        let child = Process::spawn(command.stdin(Stdio::piped()).stdout(Stdio::null()));
         self.processes.insert(name, child.map_err(|why| why.to_string())?);
         Ok(())
     }
 
     fn signal(&self, name: &str, signal: &str) -> Result<(), Failure> {
-        let process = self.processes.get(name).and_then(Child::id).ok_or(format!("{name} does not run"))?;
-        let sent = std::process::Command::new("kill").args([signal, &process.to_string()]).status();
-        sent.ok().filter(|sent| sent.success()).map(drop).ok_or(format!("kill {signal} {name} failed"))
+        self.processes[name].signal(signal).map_err(|why| format!("{name}: {why}"))
     }
 
     /// Waits until `found` returns a value for the resource.

@@ -29,6 +29,7 @@ mod parking_web;
 #[path = "../support/ports.rs"]
 mod ports;
 mod recorder;
+mod reports;
 #[cfg(all(unix, feature = "storage"))]
 mod saved;
 mod stalled;

@@ -6,27 +6,25 @@
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::path::Path;
-use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, BufReader};
-use tokio::process::{Child, Command};
 use unisono::Cluster;
 use unisono::config::Preset;
 use unisono::entity::{EntitySpec, SavedContext, SavedEntity};
 use unisono::role::RoleError;
 
 use crate::ports::reserved_port;
+use crate::reports::{parse_report, report};
 use crate::support::child::{rerun, test_name};
 use crate::support::print_uncaptured;
+use crate::support::process::Process;
 use crate::support::scratch::ScratchDir;
 
 /// In the environment of a child: its number, the first of three ports, and the directory.
 const CHILD_ENV: &str = "SAVED_TEST_CHILD";
-/// Marks the reports of a child within the output of the test harness.
-const REPORT_PREFIX: &str = "report: ";
 const TIMEOUT: Duration = Duration::from_secs(60);
 const NODES: u16 = 3;
 const ACCOUNTS: u32 = 8;
@@ -55,10 +53,6 @@ enum Report {
     /// An account, and its balance after an acknowledged deposit.
     Deposit(u32, u64),
     Fault(String),
-}
-
-fn report(report: &Report) {
-    println!("{REPORT_PREFIX}{}", serde_json::to_string(report).unwrap());
 }
 
 fn random_below(limit: u64) -> u64 {
@@ -125,32 +119,26 @@ impl History {
 }
 
 struct Fleet {
+    children: BTreeMap<u16, Process>,
     directory: ScratchDir,
-    children: BTreeMap<u16, Child>,
     history: Arc<Mutex<History>>,
 }
 
 impl Fleet {
     fn start(&mut self, node: u16) {
-        let mut command = Command::from(rerun(&test_name()));
         let directory: &Path = &self.directory;
-        command.env(CHILD_ENV, serde_json::to_string(&(node, reserved_port(215), directory)).unwrap());
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
-        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
+        let setup = serde_json::to_string(&(node, reserved_port(215), directory)).unwrap();
+        let mut child = Process::spawn_piped(rerun(&test_name()).env(CHILD_ENV, setup)).unwrap();
+        let lines = child.output.take().unwrap();
         let history = Arc::clone(&self.history);
-        tokio::spawn(async move {
-            while let Ok(Some(line)) = lines.next_line().await {
-                if let Some(Ok(report)) = line.split_once(REPORT_PREFIX).map(|(_, it)| serde_json::from_str(it)) {
+        std::thread::spawn(move || {
+            for line in lines.map_while(Result::ok) {
+                if let Some(report) = parse_report(&line) {
                     history.lock().unwrap().note(node, report);
                 }
             }
         });
         self.children.insert(node, child);
-    }
-
-    async fn signal(&self, node: u16, signal: &str) {
-        let process = self.children[&node].id().unwrap().to_string();
-        assert!(Command::new("kill").args([signal, &process]).status().await.unwrap().success());
     }
 
     /// Waits until these nodes see just each other, and each has made further deposits at each account.
@@ -192,9 +180,9 @@ async fn no_deposit_is_lost_or_doubled_by_stops_kills_and_restarts() {
         let is_killed = round % 2 == 1;
         tokio::time::sleep(Duration::from_millis(random_below(200))).await;
         if is_killed {
-            fleet.children.remove(&victim).unwrap().kill().await.unwrap();
+            drop(fleet.children.remove(&victim).unwrap());
         } else {
-            fleet.signal(victim, "-STOP").await;
+            fleet.children[&victim].signal("-STOP").unwrap();
         }
         // Half of the faults last until the others have taken over, and half end at any moment before.
         if round % 4 < 2 {
@@ -205,7 +193,7 @@ async fn no_deposit_is_lost_or_doubled_by_stops_kills_and_restarts() {
         if is_killed {
             fleet.start(victim);
         } else {
-            fleet.signal(victim, "-CONT").await;
+            fleet.children[&victim].signal("-CONT").unwrap();
         }
         fleet.await_service(&all).await;
     }

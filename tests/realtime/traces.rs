@@ -21,7 +21,8 @@ use unisono::role::{HandlerContext, RoleError};
 use unisono::{Cluster, NodeId};
 
 use crate::ports::reserved_port;
-use crate::support::child::{KillOnDrop, rerun, test_name};
+use crate::support::child::{rerun, test_name};
+use crate::support::process::Process;
 
 /// In the environment of a child: its place in [`NODES`], and the ports of all.
 const CHILD_ENV: &str = "TRACES_TEST_CHILD";
@@ -122,7 +123,7 @@ async fn one_request_through_three_processes_is_one_trace() {
         let mut command = rerun(&test_name());
         command.env(CHILD_ENV, serde_json::to_string(&(place, ports)).unwrap());
         command.env("OTEL_EXPORTER_OTLP_ENDPOINT", &endpoint).env("OTEL_BSP_SCHEDULE_DELAY", "50").env("NO_PROXY", "*");
-        KillOnDrop(command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap())
+        Process::spawn(command.stdin(Stdio::piped()).stdout(Stdio::null())).unwrap()
     });
 
     let expected = [

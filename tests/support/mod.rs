@@ -6,6 +6,8 @@ pub(crate) mod child;
 pub(crate) mod lab;
 #[path = "../../examples/parking_lot/line.rs"]
 pub(crate) mod line;
+#[path = "../../examples/support/process.rs"]
+pub(crate) mod process;
 pub(crate) mod resource;
 pub(crate) mod scratch;
 #[path = "../../examples/parking_lot/harness.rs"]

@@ -7,19 +7,18 @@
 
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, RandomState};
-use std::process::Stdio;
 
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
-use tokio::process::{Child, ChildStdout, Command};
+use tokio::io::{AsyncBufReadExt, BufReader};
 use unisono::config::FoundingConfig;
 
 use super::*;
+use crate::reports::{next_report, report};
+use crate::support::child::{rerun, test_name};
 use crate::support::print_uncaptured;
+use crate::support::process::Process;
 
 /// In the environment of a child: its number, the first of three ports, and the directory.
 const CHILD_ENV: &str = "DURABLE_TEST_CHILD";
-/// Marks the reports of a child within the output of the test harness.
-const REPORT_PREFIX: &str = "report: ";
 
 const NODES: u16 = 3;
 /// A node that is killed later than the others takes no more steps than this, so that the table stays small.
@@ -49,10 +48,6 @@ fn value_of((round, node, number): Key) -> u64 {
 
 fn random_below(limit: u64) -> u64 {
     RandomState::new().hash_one(()) % limit
-}
-
-fn report(report: &Report) {
-    println!("{REPORT_PREFIX}{}", serde_json::to_string(report).unwrap());
 }
 
 /// The child. It ends with its input.
@@ -85,32 +80,9 @@ async fn run_child((number, first_port, directory): (u16, u16, String)) {
     input.next_line().await.unwrap();
 }
 
-struct NodeProcess {
-    child: Child,
-    output: Lines<BufReader<ChildStdout>>,
-}
-
-impl NodeProcess {
-    fn start(number: u16, directory: &Path) -> Self {
-        let mut command = Command::new(std::env::current_exe().unwrap());
-        command.args(["--exact", std::thread::current().name().unwrap(), "--nocapture"]);
-        command.env(CHILD_ENV, serde_json::to_string(&(number, reserved_port(183), directory)).unwrap());
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
-        Self { output: BufReader::new(child.stdout.take().unwrap()).lines(), child }
-    }
-
-    async fn send(&mut self, line: &str) {
-        self.child.stdin.as_mut().unwrap().write_all(format!("{line}\n").as_bytes()).await.unwrap();
-    }
-
-    /// The next report; `None` if the process has ended.
-    async fn report(&mut self) -> Option<Report> {
-        loop {
-            if let Some((_, report)) = self.output.next_line().await.unwrap()?.split_once(REPORT_PREFIX) {
-                return serde_json::from_str(report).ok();
-            }
-        }
-    }
+fn start_child(number: u16, directory: &Path) -> Process {
+    let setup = serde_json::to_string(&(number, reserved_port(183), directory)).unwrap();
+    Process::spawn_piped(rerun(&test_name()).env(CHILD_ENV, setup)).unwrap()
 }
 
 /// What the nodes have told the application.
@@ -149,22 +121,22 @@ impl History {
 }
 
 /// Starts all nodes in random order, and checks the rows of each.
-async fn start_and_check(directory: &Path, round: u32, history: &History) -> Vec<NodeProcess> {
+async fn start_and_check(directory: &Path, round: u32, history: &History) -> Vec<Process> {
     let (mut numbers, mut nodes) = (Vec::from_iter(0..NODES), Vec::new());
     numbers.sort_by_cached_key(|_| random_below(u64::MAX));
     for number in numbers {
         // Sometimes a node has founded the cluster before the next one starts.
         tokio::time::sleep(Duration::from_millis(if nodes.is_empty() { 0 } else { random_below(300) })).await;
-        nodes.push(NodeProcess::start(number, directory));
+        nodes.push(start_child(number, directory));
     }
     for node in &mut nodes {
-        assert!(matches!(node.report().await, Some(Report::Joined)), "round {round}");
+        assert!(matches!(next_report(node), Some(Report::Joined)), "round {round}");
     }
     for node in &mut nodes {
-        node.send("").await;
+        node.send_line("").unwrap();
     }
     for node in &mut nodes {
-        let Some(Report::Rows(rows)) = node.report().await else { panic!("round {round}: a node has ended") };
+        let Some(Report::Rows(rows)) = next_report(node) else { panic!("round {round}: a node has ended") };
         history.check(round, rows);
     }
     nodes
@@ -182,23 +154,23 @@ async fn killing_all_nodes_loses_no_durable_write() {
         for (turn, node) in nodes.iter_mut().enumerate() {
             let removable = history.present.iter().copied().skip(turn).step_by(NODES.into());
             let order: Order = (round, removable.take(MAX_STEPS as usize).collect());
-            node.send(&serde_json::to_string(&order).unwrap()).await;
+            node.send_line(&serde_json::to_string(&order).unwrap()).unwrap();
         }
         for _ in 0..2 + random_below(MAX_STEPS.into()) {
-            history.note(nodes[0].report().await.unwrap());
+            history.note(next_report(&mut nodes[0]).unwrap());
         }
         tokio::time::sleep(Duration::from_millis(random_below(3))).await;
-        nodes.iter_mut().for_each(|node| node.child.start_kill().unwrap());
+        for node in &mut nodes {
+            node.child.kill().unwrap();
+        }
         for mut node in nodes {
-            while let Some(report) = node.report().await {
+            while let Some(report) = next_report(&mut node) {
                 history.note(report);
             }
-            assert_eq!(node.child.wait().await.unwrap().code(), None, "the signal has ended it");
+            assert_eq!(node.child.wait().unwrap().code(), None, "the signal has ended it");
         }
     }
-    for mut node in start_and_check(&directory, rounds, &history).await {
-        node.child.kill().await.unwrap();
-    }
+    drop(start_and_check(&directory, rounds, &history).await);
     assert!(history.steps >= rounds);
     let (puts, removals) = (2 * history.steps, history.removed.len());
     print_uncaptured(&format!("{rounds} times kill -9: {puts} durable puts and {removals} removals, all kept"));

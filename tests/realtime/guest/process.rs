@@ -1,23 +1,20 @@
 //! The processes of a test. Each is this test program, started again.
 
-use std::io::{BufRead, BufReader, Read};
-use std::process::Stdio;
+use std::io::Read;
 use std::sync::mpsc;
 
 use super::*;
-use crate::support::child::{KillOnDrop, rerun, test_name};
+use crate::reports::{next_report, report};
+use crate::support::child::{rerun, test_name};
+use crate::support::process::Process;
 
 /// In the environment of a child: `test` or `peer`.
 const PART_ENV: &str = "UNISONO_GUEST_PART";
 /// In the environment of a child: the name of its test.
 const TEST_ENV: &str = "UNISONO_GUEST_TEST";
-/// Marks the address of a peer within the output of the test harness.
-const ADDRESS_PREFIX: &str = "address: ";
 
-fn start_child(test: &str, part: &str) -> KillOnDrop {
-    let mut command = rerun(test);
-    command.env(TEST_ENV, test).env(PART_ENV, part);
-    KillOnDrop(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap())
+fn start_child(test: &str, part: &str) -> Process {
+    Process::spawn_piped(rerun(test).env(TEST_ENV, test).env(PART_ENV, part)).unwrap()
 }
 
 /// Runs the body of the calling test in a new process. It fails if that hangs, dies, or panics on any thread.
@@ -35,16 +32,12 @@ pub(super) fn in_own_process(body: impl FnOnce()) {
         }
         Ok(_) => single_threaded().block_on(run_peer()),
         Err(_) => {
-            let mut child = start_child(&test_name(), "test");
-            let mut output = child.0.stdout.take().unwrap();
+            let mut process = start_child(&test_name(), "test");
+            let lines = process.output.take().unwrap();
             let (sender, ended) = mpsc::channel();
-            std::thread::spawn(move || {
-                let mut text = String::new();
-                output.read_to_string(&mut text).unwrap();
-                sender.send(text)
-            });
+            std::thread::spawn(move || sender.send(lines.map(Result::unwrap).collect::<Vec<_>>().join("\n")));
             let output = ended.recv_timeout(4 * LONG).expect("the program hangs");
-            assert!(output.contains("ok. 1 passed"), "{:?}: {output}", child.0.wait());
+            assert!(output.contains("ok. 1 passed"), "{:?}: {output}", process.child.wait());
         }
     }
 }
@@ -60,16 +53,14 @@ fn is_missing_timer(panic: &std::panic::PanicHookInfo<'_>) -> bool {
 /// A node in another process. It founds a cluster, runs the echo, and subscribes to the topic `log`.
 pub(super) struct PeerProcess {
     pub(super) address: SocketAddr,
-    _child: KillOnDrop,
+    _child: Process,
 }
 
 impl PeerProcess {
     /// Call this within [`in_own_process`]. Dropping the result kills the peer.
     pub(super) fn start() -> Self {
         let mut child = start_child(&std::env::var(TEST_ENV).unwrap(), "peer");
-        let mut lines = BufReader::new(child.0.stdout.as_mut().unwrap()).lines();
-        let address = lines.find_map(|line| line.unwrap().split_once(ADDRESS_PREFIX)?.1.parse().ok());
-        Self { address: address.expect("the peer starts"), _child: child }
+        Self { address: next_report(&mut child).expect("the peer starts"), _child: child }
     }
 }
 
@@ -78,7 +69,7 @@ async fn run_peer() {
     let cluster = start(with_echo(node("peer"))).await;
     let received = cluster.table::<u32, Lww<u32>>("received").unwrap();
     let mut log = cluster.topic::<String>("log").unwrap().subscribe().unwrap();
-    println!("{ADDRESS_PREFIX}{}", cluster.address());
+    report(&cluster.address());
     std::thread::spawn(|| {
         let _ = std::io::stdin().read_to_end(&mut Vec::new());
         std::process::exit(0)

@@ -1,17 +1,14 @@
 //! An application that blocks in a process of its own. That process is this test program, started again.
 
-use std::io::{BufRead, BufReader, Lines, Write};
-use std::process::{ChildStdout, Stdio};
-
 use unisono::config::TimingConfig;
 
 use super::*;
-use crate::support::child::{KillOnDrop, rerun, test_name};
+use crate::reports::{next_report, report};
+use crate::support::child::{rerun, test_name};
+use crate::support::process::Process;
 
 /// Set in the environment of the child process.
 const CHILD_ENV: &str = "UNISONO_STALLED_CHILD";
-/// Marks the reports of the child within the output of the test harness.
-const REPORT_PREFIX: &str = "report: ";
 
 /// Timers that a host with many tests at once can keep. A node that is silent for 3 s is still suspected, after at most
 /// two periods.
@@ -28,48 +25,22 @@ fn relaxed_timers(builder: unisono::Builder) -> unisono::Builder {
 fn run_child() -> ! {
     let app = App::start_with("child", None, relaxed_timers);
     app.runtime.block_on(app.cluster.wait_converged(LONG)).unwrap();
-    println!("{REPORT_PREFIX}{}", app.cluster.address());
+    report(&app.cluster.address());
     for line in std::io::stdin().lines() {
         let span = Duration::from_secs(line.unwrap().parse().unwrap());
         app.runtime.spawn(async move {
-            println!("{REPORT_PREFIX}blocked");
+            report(&"blocked");
             std::thread::sleep(span);
-            println!("{REPORT_PREFIX}resumed");
+            report(&"resumed");
         });
     }
     std::process::exit(0)
 }
 
-/// The child process, which is killed when this is dropped.
-struct ChildProcess {
-    child: KillOnDrop,
-    output: Lines<BufReader<ChildStdout>>,
-}
-
-impl ChildProcess {
-    /// Starts the current test again, as the child. In the child, this does not return.
-    fn start() -> Self {
-        if std::env::var_os(CHILD_ENV).is_some() {
-            run_child();
-        }
-        let mut command = rerun(&test_name());
-        command.env(CHILD_ENV, "1");
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let output = BufReader::new(child.stdout.take().unwrap()).lines();
-        Self { child: KillOnDrop(child), output }
-    }
-
-    fn report(&mut self) -> String {
-        self.output
-            .find_map(|line| Some(line.unwrap().split_once(REPORT_PREFIX)?.1.to_owned()))
-            .expect("the child reports")
-    }
-
-    /// Returns when the application has begun to block.
-    fn block(&mut self, span: Duration) {
-        writeln!(self.child.0.stdin.as_ref().unwrap(), "{}", span.as_secs()).unwrap();
-        assert_eq!(self.report(), "blocked");
-    }
+/// Returns when the application of the child has begun to block.
+fn block(child: &mut Process, span: Duration) {
+    child.send_line(&span.as_secs().to_string()).unwrap();
+    assert_eq!(next_report::<String>(child).as_deref(), Some("blocked"));
 }
 
 /// Sends three calls at once. Each must end with its own timeout, and not with an error of the connection.
@@ -83,8 +54,12 @@ fn assert_calls_time_out(app: &App) {
 
 #[test]
 fn a_blocked_process_is_never_down_and_loses_its_role_only_if_it_hangs() {
-    let mut host = ChildProcess::start();
-    let app = App::start_with("parent", Some(host.report().parse().unwrap()), relaxed_timers);
+    if std::env::var_os(CHILD_ENV).is_some() {
+        run_child();
+    }
+    let mut host = Process::spawn_piped(rerun(&test_name()).env(CHILD_ENV, "1")).unwrap();
+    let address: SocketAddr = next_report(&mut host).expect("the child starts");
+    let app = App::start_with("parent", Some(address), relaxed_timers);
     app.wait_for_view(2);
     app.runtime.block_on(app.cluster.wait_converged(LONG)).unwrap();
     let mut events = app.cluster.events();
@@ -92,19 +67,19 @@ fn a_blocked_process_is_never_down_and_loses_its_role_only_if_it_hangs() {
     let (name, token) = ask();
     assert_eq!(name, "child");
 
-    host.block(3 * SECOND);
+    block(&mut host, 3 * SECOND);
     let cars: Table<u32, Lww<u32>> = app.cluster.table("cars").unwrap();
     // On a thread of its own, so that the load does not block the application of this process.
     let writing = std::thread::spawn(move || (0..50_000).try_for_each(|car| cars.insert(&car, &car)));
     assert_calls_time_out(&app);
-    assert_eq!(host.report(), "resumed");
+    assert_eq!(next_report::<String>(&mut host).as_deref(), Some("resumed"));
     writing.join().unwrap().unwrap();
     app.runtime.block_on(app.cluster.wait_converged(4 * LONG)).unwrap();
     let accused = |event: &Event| matches!(event, Event::Suspected { .. } | Event::Down { .. } | Event::Stalled { .. });
     assert_eq!(drain_events(&app, &mut events, accused), []);
     assert_eq!(ask(), (name, token), "the same instance answers");
 
-    host.block(Duration::MAX);
+    block(&mut host, Duration::MAX);
     let moved = |status: &unisono::Status| status.roles[0].running().any(|one| one.replica == app.cluster.replica());
     app.runtime.block_on(app.cluster.wait_until(moved, LONG)).unwrap();
     let (successor, next) = ask();
