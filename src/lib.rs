@@ -145,6 +145,7 @@ mod seal;
 #[cfg(feature = "shutdown")]
 mod shutdown;
 mod signals;
+mod sorted_map;
 mod start;
 mod store;
 mod suggest;

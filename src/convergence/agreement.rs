@@ -1,11 +1,12 @@
 //! Whether all members of the view report the same fingerprint, and since when.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::Fingerprint;
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
+use crate::sorted_map::SortedMap;
 use crate::time::Instant;
 
 /// How long to wait for agreement before missing instances are started without it.
@@ -84,7 +85,7 @@ impl FingerprintAgreement {
         now: Instant,
         own: Fingerprint,
         view: &BTreeSet<ReplicaId>,
-        reports: &BTreeMap<ReplicaId, Fingerprint>,
+        reports: &SortedMap<ReplicaId, Fingerprint>,
     ) -> Option<AgreementTransition> {
         let before = self.on_deadline(now);
         let unchanged = self.own == Some(own) && self.view == *view;
@@ -163,7 +164,7 @@ impl FingerprintAgreement {
     /// [`update`](Self::update). Call this only on demand, because it compares the reports of all members.
     pub fn lagging_member(
         &self,
-        reports: &BTreeMap<ReplicaId, Fingerprint>,
+        reports: &SortedMap<ReplicaId, Fingerprint>,
     ) -> Option<(ReplicaId, AgreementLagReason)> {
         find_lagging_member(self.own?, &self.view, reports)
     }
@@ -172,12 +173,12 @@ impl FingerprintAgreement {
 fn find_lagging_member(
     own: Fingerprint,
     view: &BTreeSet<ReplicaId>,
-    reports: &BTreeMap<ReplicaId, Fingerprint>,
+    reports: &SortedMap<ReplicaId, Fingerprint>,
 ) -> Option<(ReplicaId, AgreementLagReason)> {
     if let Some(silent) = view.iter().find(|member| !reports.contains_key(member)) {
         return Some((*silent, AgreementLagReason::NoReport));
     }
-    let mut votes: BTreeMap<Fingerprint, usize> = BTreeMap::new();
+    let mut votes: SortedMap<Fingerprint, usize> = SortedMap::new();
     for member in view {
         *votes.entry(reports[member]).or_default() += 1;
     }

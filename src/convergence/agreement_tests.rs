@@ -16,7 +16,7 @@ fn view(ids: &[u64]) -> BTreeSet<ReplicaId> {
     ids.iter().copied().map(ReplicaId).collect()
 }
 
-fn reports(of: &[(u64, u128)]) -> BTreeMap<ReplicaId, Fingerprint> {
+fn reports(of: &[(u64, u128)]) -> SortedMap<ReplicaId, Fingerprint> {
     of.iter().map(|(id, fingerprint)| (ReplicaId(*id), fingerprint_of(*fingerprint))).collect()
 }
 

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Fingerprint;
 use crate::id::ReplicaId;
+use crate::sorted_map::SortedMap;
 
 /// The steps that a member wants to take. Its next proposal replaces this one.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -63,7 +64,7 @@ pub fn collect_votes(
     proposer: ReplicaId,
     number: u64,
     voters: impl Iterator<Item = ReplicaId>,
-    votes: &BTreeMap<ReplicaId, VotesByProposer>,
+    votes: &SortedMap<ReplicaId, VotesByProposer>,
 ) -> Option<Vec<&ProposalVote>> {
     voters.map(|voter| votes.get(&voter)?.get(&proposer).filter(|vote| vote.number == number)).collect()
 }

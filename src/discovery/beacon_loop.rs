@@ -8,7 +8,7 @@
 //!
 //! This module sends no replies: the engine contacts the nodes that are found.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -24,6 +24,7 @@ use super::beacon_sender::{BeaconIdentity, BeaconOrigin};
 use super::beacon_timer::BeaconTimer;
 use crate::id::ReplicaId;
 use crate::seal::{BeaconCipher, OpenedBeacon};
+use crate::sorted_map::SortedMap;
 use crate::{time, wire};
 
 /// The transport of beacons.
@@ -49,7 +50,7 @@ pub(super) struct BeaconLoop<A> {
     opener: BeaconCipher,
     /// The replicas whose beacons arrived within [`Self::DUPLICATE_WINDOW`], so that several copies of one beacon count
     /// once.
-    recent_senders: BTreeMap<ReplicaId, Instant>,
+    recent_senders: SortedMap<ReplicaId, Instant>,
     /// The nodes that were found, each with the time at which it is reported.
     pending_reports: BTreeSet<(Instant, SocketAddr, ReplicaId)>,
 }
@@ -72,7 +73,7 @@ impl<A: BeaconTransport> BeaconLoop<A> {
             logs_results,
             rng,
             opener: BeaconCipher::default(),
-            recent_senders: BTreeMap::new(),
+            recent_senders: SortedMap::new(),
             pending_reports: BTreeSet::new(),
         }
     }

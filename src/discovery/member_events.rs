@@ -5,13 +5,15 @@
 //!               └─ 10 s ─▶ Missing ─ a member has it ─┘
 //! ```
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::Instant;
+
+use crate::sorted_map::SortedMap;
 
 /// Longer than a join takes, also with lost packets.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -65,7 +67,7 @@ enum AddressState {
 /// The addresses of one strategy.
 #[derive(Default)]
 pub(super) struct FollowedAddresses {
-    states: BTreeMap<SocketAddr, AddressState>,
+    states: SortedMap<SocketAddr, AddressState>,
     /// Made by the first reader.
     readers: Option<broadcast::Sender<MemberEvent>>,
     pub(super) joined: u64,

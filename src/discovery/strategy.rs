@@ -1,6 +1,5 @@
 //! The trait of all discovery strategies, and the context with which a strategy runs.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
@@ -12,6 +11,7 @@ use tokio::time::Instant;
 use super::{BeaconIdentity, BeaconOrigin, DiscoveryStatus, LookupAnswerState, MemberEvents};
 use crate::id::ReplicaId;
 use crate::seal::KeySet;
+use crate::sorted_map::SortedMap;
 use crate::sync::IgnorePoison as _;
 use crate::wire;
 
@@ -319,7 +319,7 @@ impl StrategyContext {
 
 /// The addresses found within the last second.
 #[derive(Debug, Default)]
-struct RecentlyDiscoveredAddresses(BTreeMap<SocketAddr, Instant>);
+struct RecentlyDiscoveredAddresses(SortedMap<SocketAddr, Instant>);
 
 impl RecentlyDiscoveredAddresses {
     const DEDUP_WINDOW: Duration = Duration::from_secs(1);

@@ -123,11 +123,12 @@ pub struct Replayed {
 ///
 /// [`ReplayError`]; [`ReplayError::Diverged`] names the first step that differs.
 pub fn replay(path: impl AsRef<Path>, mut each: impl FnMut(&ReplayedStep)) -> Result<Replayed, ReplayError> {
-    replay_from_reader(&mut BufReader::new(File::open(path)?), &mut each)
+    replay_from_reader(BufReader::new(File::open(path)?), &mut each)
 }
 
+/// Generic, so that only a program that replays compiles the decoders of all inputs.
 pub(super) fn replay_from_reader(
-    mut from: &mut dyn BufRead,
+    mut from: impl BufRead,
     each: &mut dyn FnMut(&ReplayedStep),
 ) -> Result<Replayed, ReplayError> {
     let mut first_line = Vec::new();
@@ -175,7 +176,7 @@ pub(super) fn replay_from_reader(
 /// recorded outputs, so what this engine would do with their answers means nothing.
 fn list_steps_after_divergence(
     header: &RecordingHeader,
-    mut from: &mut dyn BufRead,
+    mut from: impl BufRead,
     first: u64,
     each: &mut dyn FnMut(&ReplayedStep),
 ) -> io::Result<u64> {

@@ -19,6 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{AffectedRoles, Assignment, ClaimWithHolder, FencingToken, InstanceId, PlacementInput};
 use crate::id::ReplicaId;
+use crate::sorted_map::SortedMap;
 use crate::time::{Now, Stamp};
 
 /// The highest valid stamp of a token (the year 6429). No clock reaches it. Higher stamps are invalid, because no token
@@ -49,7 +50,7 @@ const FENCING_TOKEN_BYTES: usize = 16;
 /// The tokens that were issued for each role, each with its instance.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct IssuedFencingTokens {
-    roles: BTreeMap<String, BTreeMap<FencingToken, InstanceId>>,
+    roles: SortedMap<String, BTreeMap<FencingToken, InstanceId>>,
 }
 
 /// The key of the row of a token.

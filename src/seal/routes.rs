@@ -1,12 +1,13 @@
 //! Which process listens at which address, and the handshakes that ask for it.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
 
 use super::packet::SealEndpointId;
+use crate::sorted_map::SortedMap;
 use crate::time::Instant;
 use crate::wire::MAX_MEMBERS;
 
@@ -87,8 +88,8 @@ pub(super) struct PendingHandshake {
 /// All addresses that this process sends to.
 #[derive(Clone, Default)]
 pub(super) struct SealRoutes {
-    pub(super) known: BTreeMap<SocketAddr, SealRoute>,
-    handshakes: BTreeMap<u64, PendingHandshake>,
+    pub(super) known: SortedMap<SocketAddr, SealRoute>,
+    handshakes: SortedMap<u64, PendingHandshake>,
 }
 
 impl SealRoutes {

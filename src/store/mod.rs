@@ -30,7 +30,6 @@ mod schemas;
 mod state;
 mod writes;
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, RwLock};
 
@@ -65,6 +64,7 @@ pub use writes::write_error::StoreWriteError;
 use crate::crdt::{CausalContext, Dot, Value};
 pub use crate::crdt::{Record, RowKey};
 use crate::id::ReplicaId;
+use crate::sorted_map::SortedMap;
 use crate::time::Now;
 use state::core::StoreState;
 
@@ -147,7 +147,7 @@ pub struct Store {
     /// While set, only the system writes.
     holds_application: AtomicBool,
     timeline: state::gap_rows::SharedTimeline,
-    tables: RwLock<BTreeMap<TableName, Arc<StoredTable>>>,
+    tables: RwLock<SortedMap<TableName, Arc<StoredTable>>>,
     core: Mutex<StoreState>,
     gc_guards: Arc<AtomicUsize>,
     schemas: schemas::DeclaredSchemas,

@@ -15,7 +15,6 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 use super::{MAX_ACCEPTED_PEER_TIME_MS, Stamp, WallTime, checked_ms};
-use crate::sabotage::{Rule, is_broken};
 
 /// A clock before the year 2020 has not been set since its host booted.
 pub fn is_clock_set(time_of_day_ms: u64) -> bool {
@@ -105,7 +104,7 @@ impl Timeline {
     fn extend_by_gaps(&self, written: Stamp, stored: Stamp) -> Stamp {
         let counter = stored.0 - Stamp::from_millis(stored.as_millis()).0;
         let gaps = if counter == 0 { &self.skipped } else { &self.idle };
-        if gaps.is_empty() || is_broken(Rule::SkipsCountForTtl) {
+        if gaps.is_empty() {
             return stored;
         }
         // The clock of such an author had to stay above earlier stamps, so the stamp does not say when the ttl began.

@@ -25,13 +25,14 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("log_scope", &["trace_context"]),
     ("no_sigpipe", &[]),
     ("shutdown", &[]),
+    ("sorted_map", &[]),
     ("suggest", &[]),
     ("sync", &[]),
     ("text", &[]),
     ("id", &[]),
     // Rules that tests break on purpose. Not part of production builds.
     ("sabotage", &[]),
-    ("time", &["sabotage"]),
+    ("time", &[]),
     ("crdt", &["id", "time"]),
     // `wire` and `store` do not import each other: the store limits the size of a key, the wire limits the size of a
     // frame. The modules that put rows into frames see both, and make sure that the rows fit.
@@ -48,7 +49,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // It must not see `seal`: a recording holds no key.
     ("recording", &["engine", "id", "log_scope", "membership", "roles", "store", "time", "wire"]),
     ("persistence", &["crdt", "directory_sync", "engine", "id", "store", "time"]),
-    ("backup", &["directory_sync", "replication", "sabotage", "store", "time", "typed"]),
+    ("backup", &["directory_sync", "replication", "store", "time", "typed"]),
     // What cloud providers report about the machine.
     ("clouds", &["blocking", "no_sigpipe"]),
     ("discovery", &["blocking", "clouds", "id", "no_sigpipe", "seal", "time", "wire"]),
@@ -304,6 +305,7 @@ fn is_allowed(edge: &Edge) -> bool {
         // Each layer that words a message escapes the names in it.
         || edge.to == "text"
         || edge.to == "sync"
+        || edge.to == "sorted_map"
         || below.is_some_and(|below| below.contains(&edge.to.as_str()))
 }
 

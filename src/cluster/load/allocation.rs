@@ -1,6 +1,5 @@
 //! [`LoadTracker`]: the load of a node, and the members ordered by their published loads.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -11,6 +10,7 @@ use crate::engine::Status;
 use crate::id::ReplicaId;
 use crate::roles::ClaimState;
 use crate::signals::{self, AllocationList, GaugeBoard, NodeLoad};
+use crate::sorted_map::SortedMap;
 use crate::store::{ChangeSink, RowChange, Store, TableName};
 use crate::sync::IgnorePoison as _;
 
@@ -77,7 +77,7 @@ fn rank_by_load(status: &Status, store: &Store, table: &TableName) -> Allocation
         let index = rows.binary_search_by(|(owner, name, _)| (*owner, name.as_slice()).cmp(&(replica, &[]))).ok()?;
         Some(&*rows[index].2)
     };
-    let mut roles = BTreeMap::<ReplicaId, u32>::new();
+    let mut roles = SortedMap::<ReplicaId, u32>::new();
     for host in status.roles.iter().flat_map(|role| &role.hosts) {
         let runs = !matches!(host.state, ClaimState::Stopped { .. } | ClaimState::Failed { .. });
         *roles.entry(host.replica).or_default() += u32::from(runs);

@@ -1,6 +1,5 @@
 //! The named handlers of a node, with the node that they run on.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -11,6 +10,7 @@ use crate::cluster::Cluster;
 use crate::cluster::messaging::{ErasedHandler, HandlerError, erase_handler_types, spawn_handler};
 use crate::configuration::ConfigError;
 use crate::id::ReplicaId;
+use crate::sorted_map::SortedMap;
 
 /// What a handler gets besides the request.
 #[derive(Clone, Debug)]
@@ -37,7 +37,7 @@ type CallHandlerFactory = Arc<dyn Fn(Cluster) -> ErasedHandler + Send + Sync>;
 /// The handlers that a builder collects.
 #[derive(Clone, Default)]
 pub(crate) struct CallHandlerFactories {
-    by_name: BTreeMap<String, CallHandlerFactory>,
+    by_name: SortedMap<String, CallHandlerFactory>,
     /// The error of the first handler that cannot be registered; the start of the node returns it.
     pub(crate) first_error: Option<ConfigError>,
 }

@@ -1,10 +1,9 @@
 //! The settings of tables that were closed. A later call that omits the settings gets them from here.
 
-use std::collections::BTreeMap;
-
 use super::config::TableConfig;
 use super::error::MAX_TABLES;
 use super::row_checks::RowChecker;
+use crate::sorted_map::SortedMap;
 use crate::store::TableName;
 use crate::typed::{KeyCodec, ReplicaShareLayout, ValueCodec};
 
@@ -33,8 +32,8 @@ pub(super) struct TableTypes {
 #[derive(Default)]
 pub(super) struct ClosedTables {
     /// Each declaration with its key in `names_in_order`.
-    by_name: BTreeMap<String, (u64, TableDeclaration)>,
-    names_in_order: BTreeMap<u64, String>,
+    by_name: SortedMap<String, (u64, TableDeclaration)>,
+    names_in_order: SortedMap<u64, String>,
 }
 
 impl ClosedTables {

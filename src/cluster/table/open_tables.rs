@@ -1,6 +1,5 @@
 //! The tables in use on a node. All handles to one name share the state that is kept in addition to the rows.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
@@ -11,6 +10,7 @@ use super::key_watchers::KeyWatchers;
 use super::row_checks::{KeyCheck, RowChecker, check_rows};
 use super::skipped_rows::SkippedRowCounters;
 use crate::driver::NodeSpawner;
+use crate::sorted_map::SortedMap;
 use crate::store::{ChangeSink, RowTypes, Store, StoredTable, SweepSchedule, TableName, thread_holds_store_lock};
 use crate::sync::IgnorePoison as _;
 use crate::typed::{
@@ -63,7 +63,7 @@ pub(crate) struct OpenTables {
 
 #[derive(Default)]
 struct TableSlots {
-    open: BTreeMap<String, Arc<OpenTable>>,
+    open: SortedMap<String, Arc<OpenTable>>,
     closed: ClosedTables,
     sweeps: SweepSchedule,
 }

@@ -1,6 +1,5 @@
 //! The node's own UDP socket.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -12,6 +11,7 @@ use tokio::net::UdpSocket;
 
 use super::counters::DriverCounters;
 use crate::engine::Input;
+use crate::sorted_map::SortedMap;
 use crate::time::Instant;
 use crate::wire::MAX_DATAGRAM_BYTES;
 
@@ -39,7 +39,7 @@ pub(in crate::driver) struct DatagramSocket {
     is_new: bool,
     counts: Arc<DriverCounters>,
     /// When it was last reported that an address cannot be reached.
-    unreachable: BTreeMap<SocketAddr, Instant>,
+    unreachable: SortedMap<SocketAddr, Instant>,
 }
 
 impl DatagramSocket {
@@ -50,7 +50,7 @@ impl DatagramSocket {
     const MAX_UNREACHABLE_ADDRESSES: usize = 4_096;
 
     pub(in crate::driver) fn new(socket: UdpHandles, counts: Arc<DriverCounters>) -> Self {
-        Self { sender: socket.sender, receiver: socket.receiver, is_new: false, counts, unreachable: BTreeMap::new() }
+        Self { sender: socket.sender, receiver: socket.receiver, is_new: false, counts, unreachable: SortedMap::new() }
     }
 
     /// Switches to another socket.

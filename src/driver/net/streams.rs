@@ -1,6 +1,5 @@
 //! All streams of a node, and the acceptor of incoming ones.
 
-use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -21,6 +20,7 @@ use crate::engine::{Input, StreamId};
 use crate::id::ReplicaId;
 use crate::log_scope::LogScope;
 use crate::seal::KeySet;
+use crate::sorted_map::SortedMap;
 use crate::time::{ExponentialBackoff, Throttle};
 use crate::wire::MAX_FRAME_BYTES;
 
@@ -35,10 +35,10 @@ const STREAM_EVICTION_LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// `tasks`; its inputs are dropped.
 pub(in crate::driver) struct StreamTasks {
     own: IpAddr,
-    open: BTreeMap<StreamId, OpenStream>,
+    open: SortedMap<StreamId, OpenStream>,
     tasks: JoinSet<()>,
     /// The tasks of incoming streams. Each stream keeps its slot until its task has ended.
-    incoming: BTreeMap<StreamId, AbortHandle>,
+    incoming: SortedMap<StreamId, AbortHandle>,
     slots: InboundStreamSlots,
     eviction_warnings: Throttle<(), Instant>,
     next_accepted: u64,
@@ -71,9 +71,9 @@ impl StreamTasks {
         let (inbox, receiver) = mpsc::channel(MAX_QUEUED_STREAM_INPUTS);
         let streams = Self {
             own,
-            open: BTreeMap::new(),
+            open: SortedMap::new(),
             tasks: JoinSet::new(),
-            incoming: BTreeMap::new(),
+            incoming: SortedMap::new(),
             slots: InboundStreamSlots::default(),
             eviction_warnings: Throttle::default(),
             next_accepted: 1,

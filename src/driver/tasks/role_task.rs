@@ -13,7 +13,6 @@
 //! reported as stopped. There is one exception: the application's runtime has made no progress for the stall timeout.
 //! Then its tasks count as ended when they are asked to stop, and other nodes take over with higher fencing tokens.
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -31,6 +30,7 @@ use crate::driver::panic_guard::{catch_future_panic, catch_panic};
 use crate::engine::{Pulse, RoleReport};
 use crate::log_scope::LogScope;
 use crate::roles::{FencingToken, InstanceId, RoleStart};
+use crate::sorted_map::SortedMap;
 
 /// The future that runs a role.
 pub type RoleFuture = Pin<Box<dyn Future<Output = Result<(), String>> + Send>>;
@@ -51,7 +51,7 @@ pub(in crate::driver) const MAX_QUEUED_ROLE_TASK_REPORTS: usize = 64;
 pub(crate) struct RoleTasks {
     runner: Box<dyn RoleRunner>,
     stop_grace: Duration,
-    running: BTreeMap<(String, InstanceId), RoleTaskControlSenders>,
+    running: SortedMap<(String, InstanceId), RoleTaskControlSenders>,
     tasks: JoinSet<()>,
     /// Reports of the tasks, in order.
     reports: mpsc::Receiver<RoleReport>,
@@ -97,7 +97,7 @@ impl RoleTaskControlSenders {
 impl RoleTasks {
     pub(crate) fn new(runner: Box<dyn RoleRunner>, stop_grace: Duration) -> Self {
         let (sender, reports) = mpsc::channel(MAX_QUEUED_ROLE_TASK_REPORTS);
-        let (running, tasks) = (BTreeMap::new(), JoinSet::new());
+        let (running, tasks) = (SortedMap::new(), JoinSet::new());
         Self { runner, stop_grace, running, tasks, reports, sender, runtime: None, hung: false }
     }
 

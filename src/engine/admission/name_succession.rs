@@ -11,7 +11,6 @@
 //! replica that superseded it. The result is a proof, and is part of the admission. A superseded node yields its name
 //! only after its rival has answered, since everything else can be forged.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rand::RngExt;
@@ -27,6 +26,7 @@ use crate::engine::protocol::message::{DatagramMessage, Hello, HelloRefusal, Str
 use crate::engine::timers::EngineTimer;
 use crate::id::ReplicaId;
 use crate::membership::{Identity, MemberRecord, SwimState};
+use crate::sorted_map::SortedMap;
 use crate::time::Instant;
 
 /// A replica that does not answer for this long has lost its name to the replica that wants it.
@@ -103,7 +103,7 @@ pub(in crate::engine) enum RivalRosterEntriesVerdict {
 /// The holder checks in progress, by the replica that is checked.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct NameHolderLivenessChecks {
-    open: BTreeMap<ReplicaId, NameHolderLivenessCheck>,
+    open: SortedMap<ReplicaId, NameHolderLivenessCheck>,
     /// The replica that took this node's name, and that answered the check.
     confirmed_rival: Option<ReplicaId>,
 }

@@ -212,7 +212,8 @@ impl Engine {
             DatagramMessage::LivenessAck { .. } => names.on_liveness_ack(net!(self), sender, message),
             DatagramMessage::RowOffer(dots) => replication.on_row_offer(net!(self), sender, &dots),
             DatagramMessage::RosterDelta(delta) => self.on_roster_delta(sender, &delta, false),
-            DatagramMessage::MemberNews(records) => {
+            DatagramMessage::MemberNews(mut records) => {
+                members.swim.check_pushed_death_proofs(now, sender, &mut records);
                 member_changes::on_member_joined_or_died_news(net!(self), sender, records, false);
             }
             DatagramMessage::NewcomerAdmitted(delta, newcomer) => {

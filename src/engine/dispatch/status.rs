@@ -9,6 +9,7 @@ use crate::id::ReplicaId;
 use crate::roles::Assignment;
 #[cfg(feature = "testkit")]
 use crate::roles::PlacementInput;
+use crate::sorted_map::SortedMap;
 
 impl Engine {
     /// The number of replicas in the roster, evicted ones included.
@@ -47,7 +48,7 @@ impl Engine {
 
     /// The fingerprint that each node reports, as far as this one knows.
     #[cfg(feature = "testkit")]
-    pub(crate) fn reported_fingerprints(&self) -> &std::collections::BTreeMap<ReplicaId, Fingerprint> {
+    pub(crate) fn reported_fingerprints(&self) -> &SortedMap<ReplicaId, Fingerprint> {
         self.roles.system.reported_fingerprints()
     }
 

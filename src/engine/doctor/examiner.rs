@@ -1,6 +1,6 @@
 //! One examination: rounds of probes to each address, until all have passed or the time is over.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use crate::engine::StreamId;
 use crate::engine::api::examination::{Examination, ExaminedAddressOrigin, NetworkPathProbeResults};
 use crate::engine::protocol::probe::{DoctorMessage, DoctorProbeRequest, DoctorProbeResponse, StreamConnectResult};
 use crate::membership::SwimState;
+use crate::sorted_map::SortedMap;
 use crate::time::Instant;
 
 /// Maximum number of examined members, and of all examined addresses.
@@ -41,8 +42,8 @@ pub(super) struct DoctorPathProber {
     round: u32,
     beacons: bool,
     skipped: usize,
-    paths: BTreeMap<SocketAddr, DoctorProbedPath>,
-    streams: BTreeMap<StreamId, OutboundDoctorStream>,
+    paths: SortedMap<SocketAddr, DoctorProbedPath>,
+    streams: SortedMap<StreamId, OutboundDoctorStream>,
 }
 
 #[derive(Debug)]

@@ -10,7 +10,6 @@
 //! The ping of the other address also joins nodes of release 0.1.0, which ignore an announcement unless it names the
 //! address that they advertise. Questions go only to addresses that have answered a ping.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -21,6 +20,7 @@ use crate::engine::protocol::probe::{DoctorMessage, DoctorProbeRequest, DoctorPr
 use crate::engine::transport::foreign_clusters::FOREIGN_CLUSTER_EVENT_INTERVAL;
 use crate::engine::{Event, JoinObstacle};
 use crate::id::ReplicaId;
+use crate::sorted_map::SortedMap;
 use crate::time::{Instant, Throttle};
 use crate::wire::MAX_PLAINTEXT_BYTES;
 
@@ -44,7 +44,7 @@ const JOIN_CHECK_TTL: Duration = Duration::from_secs(300);
 /// The addresses at which this node has announced itself, until the process there is a member.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct JoinChecks {
-    pending: BTreeMap<SocketAddr, PendingJoin>,
+    pending: SortedMap<SocketAddr, PendingJoin>,
     event_throttle: Throttle<SocketAddr>,
 }
 

@@ -1,6 +1,5 @@
 //! Answers the probes of another doctor. No probe causes more bytes in datagrams than it has.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -9,6 +8,7 @@ use super::recent_map::BoundedExpiringMap;
 use crate::engine::StreamId;
 use crate::engine::api::examination::NetworkPathProbeResults;
 use crate::engine::protocol::probe::{DoctorMessage, DoctorProbeRequest, DoctorProbeResponse, StreamConnectResult};
+use crate::sorted_map::SortedMap;
 use crate::time::Instant;
 
 /// Maximum number of streams from other doctors, and of questions on each stream.
@@ -26,7 +26,7 @@ pub(super) struct DoctorProbeResponder {
     longest_datagrams: BoundedExpiringMap<u64, u16>,
     /// The addresses in the beacons of doctors.
     beacons: BoundedExpiringMap<SocketAddr, ()>,
-    inbound_streams: BTreeMap<StreamId, InboundDoctorStream>,
+    inbound_streams: SortedMap<StreamId, InboundDoctorStream>,
 }
 
 /// A stream that another doctor has opened.

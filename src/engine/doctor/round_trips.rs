@@ -4,7 +4,6 @@
 //!   asker ── Start ─▶ from ── Out ─▶ to ── Back ─▶ from ── Elapsed ─▶ asker
 //! ```
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rand::RngExt;
@@ -13,13 +12,14 @@ use super::probe_io::{DOCTOR_PROBE_TIMEOUT, DoctorIo};
 use crate::engine::protocol::probe::{DoctorMessage, RttMeasurementEndpoints, RttMeasurementStep};
 use crate::engine::{Reply, RequestId};
 use crate::id::ReplicaId;
+use crate::sorted_map::SortedMap;
 use crate::time::Instant;
 
 /// The result is the shortest of this many round trips. The first one may include a handshake.
 const DOCTOR_RTT_SAMPLE_COUNT: usize = 3;
 
 #[derive(Debug, Default)]
-pub(super) struct DoctorRoundTripMeter(pub(super) BTreeMap<RequestId, RoundTripMeasurement>);
+pub(super) struct DoctorRoundTripMeter(pub(super) SortedMap<RequestId, RoundTripMeasurement>);
 
 #[derive(Debug)]
 pub(super) struct RoundTripMeasurement {

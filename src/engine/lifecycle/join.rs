@@ -16,7 +16,7 @@
 
 mod bootstrap;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -34,6 +34,7 @@ use crate::engine::transport::stream_table::{Stream, StreamPhase};
 use crate::id::ReplicaId;
 use crate::membership::SwimState;
 use crate::sabotage::{Rule, is_broken};
+use crate::sorted_map::SortedMap;
 use crate::time::Instant;
 
 /// The pause after a refusal whose reason will hardly have changed: the name, the protocol version, or a full cluster.
@@ -65,7 +66,7 @@ pub(in crate::engine) struct JoinState {
     /// No member is asked before this time, because all would refuse for the same reason.
     pause_until: Instant,
     /// Members that were asked and have not answered, and when they were asked.
-    pending_requests: BTreeMap<ReplicaId, Instant>,
+    pending_requests: SortedMap<ReplicaId, Instant>,
     /// The member that welcomed this node, and that sends its rows.
     sponsor: Option<ReplicaId>,
     /// Number of sponsors that fell silent before all rows had arrived.
@@ -73,7 +74,7 @@ pub(in crate::engine) struct JoinState {
     /// The last sponsor whose rows broke off, and when.
     lost_sponsor: Option<(ReplicaId, Instant)>,
     /// The last answer of each member, and when it came.
-    answers: BTreeMap<ReplicaId, (Instant, JoinAnswer)>,
+    answers: SortedMap<ReplicaId, (Instant, JoinAnswer)>,
     /// Members that closed a stream without a welcome.
     unanswered: UnansweredJoins,
     backoff: JoinBackoff,

@@ -1,9 +1,9 @@
 //! What members answer to a node that asks for admission, and what their silence means.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::id::ReplicaId;
+use crate::sorted_map::SortedMap;
 use crate::time::Instant;
 
 /// The pause before a member that could not admit this node is asked again. Also the time that a member has
@@ -44,7 +44,7 @@ impl JoinAnswer {
 /// A member that is busy or out of stream slots does that. So does a process that ends, or a device on the path. The
 /// digests of the member show the difference: only a live node that has a cluster sends them.
 #[derive(Debug, Default)]
-pub(super) struct UnansweredJoins(BTreeMap<ReplicaId, UnansweredJoin>);
+pub(super) struct UnansweredJoins(SortedMap<ReplicaId, UnansweredJoin>);
 
 #[derive(Clone, Copy, Debug)]
 struct UnansweredJoin {

@@ -5,7 +5,7 @@ pub(super) mod roster;
 #[cfg(test)]
 mod roster_tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::ops::Bound;
 use std::time::Duration;
@@ -21,6 +21,7 @@ use crate::engine::{Features, HOUSEKEEPING_INTERVAL};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::{Identity, MemberRecord, Swim, SwimState, TcpLivenessWatcher};
 use crate::replication;
+use crate::sorted_map::SortedMap;
 use crate::time::Instant;
 
 /// How many members pass on the reports of a group. There are two, in case one is lost.
@@ -38,13 +39,13 @@ pub(in crate::engine) struct Members {
     pub(in crate::engine) watchers: TcpLivenessWatcher,
     pub(in crate::engine) roster: Roster,
     /// Members that announced that they leave, and when the announcement arrived.
-    pub(in crate::engine) leavers: BTreeMap<ReplicaId, Instant>,
+    pub(in crate::engine) leavers: SortedMap<ReplicaId, Instant>,
     /// When each member was found Down.
-    pub(in crate::engine) down_since: BTreeMap<ReplicaId, Instant>,
+    pub(in crate::engine) down_since: SortedMap<ReplicaId, Instant>,
     /// Down members whose hosts refused connections, so that their processes count as ended.
     pub(in crate::engine) known_dead: BTreeSet<ReplicaId>,
     /// Since when each member of the roster has been Down or unknown to SWIM.
-    pub(in crate::engine) silent_since: BTreeMap<ReplicaId, Instant>,
+    pub(in crate::engine) silent_since: SortedMap<ReplicaId, Instant>,
     /// Members that a datagram admitted, and that have neither been live since nor in a list on a stream. They may
     /// not exist.
     pub(in crate::engine) unverified: BTreeSet<ReplicaId>,
@@ -105,10 +106,10 @@ impl Members {
             watchers: TcpLivenessWatcher::new(identity.replica),
             swim: Swim::new(identity, &config.timing.membership, config.seed ^ 0x5757_494d),
             roster: Roster::default(),
-            leavers: BTreeMap::new(),
-            down_since: BTreeMap::new(),
+            leavers: SortedMap::new(),
+            down_since: SortedMap::new(),
             known_dead: BTreeSet::new(),
-            silent_since: BTreeMap::new(),
+            silent_since: SortedMap::new(),
             unverified: BTreeSet::new(),
             reported_down: BTreeSet::new(),
             reported_left: BTreeSet::new(),

@@ -3,14 +3,13 @@
 //! The [witnesses](crate::engine::witnesses) fetch these writes, once for each view and for all roles. No start waits
 //! longer than for a [live predecessor](super::predecessors).
 
-use std::collections::BTreeMap;
-
 use super::predecessors::role_handover_timeout;
 use crate::engine::context::Context;
 use crate::engine::scheduling::RoleManager;
 use crate::engine::{Event, Features};
 use crate::id::ReplicaId;
 use crate::roles::AffectedRoles;
+use crate::sorted_map::SortedMap;
 use crate::time::Instant;
 
 /// The starts that wait for the writes of absent hosts.
@@ -19,7 +18,7 @@ pub(super) struct AwaitedAbsentHosts {
     /// Whether the writes were fetched since the view last changed, or the wait for them was given up.
     is_fetched: bool,
     /// The previous host of each role that waits.
-    roles: BTreeMap<String, ReplicaId>,
+    roles: SortedMap<String, ReplicaId>,
     /// Set while a role waits.
     pub(super) deadline: Option<Instant>,
 }

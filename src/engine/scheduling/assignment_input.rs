@@ -1,7 +1,7 @@
 //! The assignment input that every member builds from the same
 //! rows, its fingerprint, and the assignment that follows from it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::convergence::Fingerprint;
 use crate::engine::context::Context;
@@ -19,6 +19,7 @@ use crate::roles::{
     PlacementInput, RoleAssignmentCache, RoleSpec,
 };
 use crate::sabotage::{Rule, is_broken};
+use crate::sorted_map::SortedMap;
 use crate::time::Instant;
 
 /// The assignment input of this node, updated role by role.
@@ -35,7 +36,7 @@ pub(in crate::engine) struct RoleAssignmentInput {
     pub(in crate::engine) holdings: Vec<ClaimWithHolder>,
     pub(in crate::engine) roster_size: usize,
     /// The members outside the view that belong to another island, and since when that is known.
-    pub(in crate::engine) islanders: BTreeMap<ReplicaId, Instant>,
+    pub(in crate::engine) islanders: SortedMap<ReplicaId, Instant>,
     /// Whether the view lacks a majority, but has one with the live members that still pull the rows.
     pub(in crate::engine) has_majority_only_with_newcomers: bool,
     pub(in crate::engine) member_sets: MemberSets,
@@ -166,7 +167,7 @@ impl RoleManager {
 
     /// A digest shows that its sender has a cluster, but none of this node's writes.
     pub(in crate::engine) fn on_foreign_digest(&mut self, cx: &Context, sender: ReplicaId) {
-        if self.input.live_outside_view.contains(&sender) && !is_broken(Rule::FounderCountsAsNewcomer) {
+        if self.input.live_outside_view.contains(&sender) {
             self.input.islanders.entry(sender).or_insert(cx.now.instant);
         }
         if self.input.has_majority_only_with_newcomers && self.stays_apart(cx, sender) {
@@ -187,10 +188,7 @@ impl RoleManager {
     }
 
     fn do_newcomers_make_majority(&self, in_view: usize, newcomers: usize, roster: usize) -> bool {
-        2 * in_view <= roster
-            && 2 * (in_view + newcomers) > roster
-            && !self.lacks_disk_quorum()
-            && !is_broken(Rule::NewcomersCostMajority)
+        2 * in_view <= roster && 2 * (in_view + newcomers) > roster && !self.lacks_disk_quorum()
     }
 
     /// Builds the list of candidates from membership and from what the

@@ -2,7 +2,7 @@
 //!
 //! It follows from rows, the roster and the view, so members that agree on these compute the same.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::crdt::Roster;
 use crate::engine::Features;
@@ -10,6 +10,7 @@ use crate::engine::protocol::listed_disk::{DiskStanding, ListedDisk};
 use crate::engine::scheduling::system_table_cache::SystemTableCache;
 use crate::id::{NodeId, ReplicaId};
 use crate::sabotage::{Rule, is_broken};
+use crate::sorted_map::SortedMap;
 use crate::wire::MAX_MEMBERS;
 
 /// Where a listed disk is.
@@ -73,7 +74,7 @@ impl DiskCensus {
         if system.listed_disks().is_empty() {
             return Self::default();
         }
-        let mut holders = BTreeMap::new();
+        let mut holders = SortedMap::new();
         for (member, directory) in system.directories() {
             let keeps_list = system.protocol_features_of(*member).contains(Features::DISK_LIST);
             if keeps_list && view.contains(member) {

@@ -9,7 +9,7 @@
 //! | none, to start | it needs a majority, and this node is unconfirmed: an older cluster may run it |
 //! | none, to stop | it needs a majority, and live members that still pull the rows make one |
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::engine::context::Context;
 use crate::engine::members::Members;
@@ -21,6 +21,7 @@ use crate::id::ReplicaId;
 use crate::membership::SwimState;
 use crate::roles::{AffectedRoles, AllowedRoleActions, PartitionPolicy, SupervisorInput};
 use crate::sabotage::{Rule, is_broken};
+use crate::sorted_map::SortedMap;
 use crate::time::Instant;
 
 /// Whether Down members cost this node's side the majority.
@@ -78,7 +79,7 @@ impl RoleManager {
         let mut due =
             self.pending.take_due(common, || asked.chain(self.supervisor.hosted_role_names()).cloned().collect());
         due.extend(approved.keys().cloned());
-        let mut groups: BTreeMap<AllowedRoleActions, BTreeSet<String>> = BTreeMap::new();
+        let mut groups: SortedMap<AllowedRoleActions, BTreeSet<String>> = SortedMap::new();
         for role in due {
             self.await_absent_host(cx, &role);
             self.release_idle_duplicate(cx, &role);

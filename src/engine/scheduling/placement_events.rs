@@ -1,6 +1,6 @@
 //! Events about roles that no node can run, roles that a node gave up, and a different balance setting.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::engine::Event;
 use crate::engine::api::status::Unplaced;
@@ -11,15 +11,16 @@ use crate::id::{NodeId, ReplicaId};
 use crate::roles::{
     self, AffectedRoles, Balance, Candidate, ClaimState, ClaimWithHolder, InstanceId, PartitionPolicy, RoleSpec,
 };
+use crate::sorted_map::SortedMap;
 use crate::suggest::closest_name;
 
 /// What was reported already.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct PlacementNotifier {
     balance: Option<Balance>,
-    unplaced: BTreeMap<String, Unplaced>,
+    unplaced: SortedMap<String, Unplaced>,
     /// The instance that was given up, by role and member.
-    gave_up: BTreeMap<(String, ReplicaId), InstanceId>,
+    gave_up: SortedMap<(String, ReplicaId), InstanceId>,
 }
 
 /// Whether a member can host a role at all: it can build it and has the labels that it asks for.

@@ -8,7 +8,6 @@
 //!
 //! No start waits longer than the timeout. For a member that is Down, see [`absent_hosts`](super::absent_hosts).
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::engine::Event;
@@ -17,6 +16,7 @@ use crate::engine::members::Members;
 use crate::engine::scheduling::RoleManager;
 use crate::id::ReplicaId;
 use crate::roles::{AffectedRoles, Claim, ClaimState};
+use crate::sorted_map::SortedMap;
 use crate::store::{Row, split_owner_key};
 use crate::time::Instant;
 use crate::wire;
@@ -35,7 +35,7 @@ pub(super) fn role_handover_timeout(cx: &Context) -> Duration {
 /// The previous hosts of roles, as long as this node lacks writes that they made before their release.
 #[derive(Debug, Default)]
 pub(super) struct AwaitedPreviousRoleHosts {
-    members: BTreeMap<ReplicaId, AwaitedPreviousRoleHost>,
+    members: SortedMap<ReplicaId, AwaitedPreviousRoleHost>,
     /// When to check the timeouts.
     pub(super) due: Option<Instant>,
 }
@@ -43,7 +43,7 @@ pub(super) struct AwaitedPreviousRoleHosts {
 #[derive(Debug, Default)]
 struct AwaitedPreviousRoleHost {
     /// For each role: the sequence number of its release, and when that arrived.
-    releases: BTreeMap<String, (u64, Instant)>,
+    releases: SortedMap<String, (u64, Instant)>,
     /// Up to which sequence number all writes were known at the last check.
     base: u64,
     has_left: bool,

@@ -19,7 +19,6 @@
 //! Proposals and votes are owner rows in the table of fingerprints. A cluster without further changes writes none. No
 //! node proposes while a member of its view lacks [`Features::ROLE_AGREEMENT`](crate::engine::Features).
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::convergence::{Fingerprint, ProposalVote, RoleStepsProposal, VotesByProposer, collect_votes};
@@ -32,6 +31,7 @@ use crate::engine::scheduling::report_throttle::{FINGERPRINT_INTERVAL_PER_MEMBER
 use crate::engine::scheduling::system_table_cache::{ROLE_PROPOSAL_ROW_KEY, ROLE_VOTES_ROW_KEY};
 use crate::id::ReplicaId;
 use crate::roles::AllowedRoleActions;
+use crate::sorted_map::SortedMap;
 use crate::time::Instant;
 use crate::wire;
 
@@ -44,7 +44,7 @@ const MAX_PROPOSAL_ROLE_NAME_BYTES: usize = 32 << 10;
 /// The steps of this node that wait for a permit, its proposal, and its votes.
 #[derive(Debug, Default)]
 pub(super) struct RoleActionProposals {
-    steps: BTreeMap<String, RoleActionAwaitingPermit>,
+    steps: SortedMap<String, RoleActionAwaitingPermit>,
     /// The number of the last proposal.
     number: u64,
     /// The proposal that waits for votes.
@@ -79,7 +79,7 @@ struct ProposalAwaitingVotes {
     at: Instant,
     view: Fingerprint,
     /// The steps that were not withdrawn.
-    steps: BTreeMap<String, ProposedRoleAction>,
+    steps: SortedMap<String, ProposedRoleAction>,
 }
 
 #[derive(Debug)]
@@ -192,8 +192,8 @@ impl RoleManager {
 
     /// Closes this node's proposal once all members have voted. Returns the permits of the steps that all approve, and
     /// that still rest on the same input.
-    pub(super) fn count_votes(&mut self, cx: &Context) -> BTreeMap<String, AllowedRoleActions> {
-        let mut approved = BTreeMap::new();
+    pub(super) fn count_votes(&mut self, cx: &Context) -> SortedMap<String, AllowedRoleActions> {
+        let mut approved = SortedMap::new();
         let Some(open) = self.proposals.open.take() else { return approved };
         let waiting = |role: &String| self.proposals.steps.get(role).filter(|step| step.since <= open.at);
         let is_old = cx.now.instant.since(open.at) >= cx.config.timing.agreement_timeout;
@@ -231,7 +231,7 @@ impl RoleManager {
             return false;
         }
         let (now, view) = (cx.now.instant, self.input.fingerprints.view_without_roles);
-        let mut open = ProposalAwaitingVotes { at: now, view, steps: BTreeMap::new() };
+        let mut open = ProposalAwaitingVotes { at: now, view, steps: SortedMap::new() };
         let (mut steps, mut bytes) = (Vec::new(), 0);
         for role in self.role_actions_due_for_proposal(cx, members) {
             if self.permit_awaited_by_role(&role).is_none() {
@@ -309,7 +309,7 @@ mod tests {
         let step = |role: &str, hosts: &[_]| {
             (role.to_owned(), ProposedRoleAction { index: 0, hash: 0, hosts: hosts.to_vec() })
         };
-        let steps = [step("one", &[larry]), step("two", &[larry, gary]), step("other", &[larry])].into();
+        let steps = [step("one", &[larry]), step("two", &[larry, gary]), step("other", &[larry])].into_iter().collect();
         let open = ProposalAwaitingVotes { at: Instant::ZERO, view: Fingerprint::default(), steps };
         let mut proposals = RoleActionProposals { open: Some(open), ..RoleActionProposals::default() };
         proposals.on_peer_action_approved("one", &[gary]);

@@ -4,7 +4,7 @@
 //! A node declares its configuration once, when it becomes ready. It writes no row if the effective row outranks its
 //! own. It never has to repeat this, because rows of different rank do not overwrite each other.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::engine::context::Context;
 use crate::engine::members::Members;
@@ -16,6 +16,7 @@ use crate::roles::{
     AffectedRoles, Outranked, RoleChange, RoleOrigin, RoleSpec, RoleSpecError, ShardName, entity_role_kind,
     first_shard_role_name, shard_count_of,
 };
+use crate::sorted_map::SortedMap;
 use crate::store::RowKey;
 use crate::time::Stamp;
 use crate::wire;
@@ -23,7 +24,7 @@ use crate::wire;
 /// The roles that this node declares.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct DeclaredRoles {
-    declared: BTreeMap<String, DeclaredRole>,
+    declared: SortedMap<String, DeclaredRole>,
     /// Rows that were superfluous at the last check.
     superfluous: BTreeSet<RowKey>,
 }

@@ -14,12 +14,13 @@
 //! dropped first. Removals of roles that no known configuration names are dropped before all others. So a
 //! program that adds and removes a role for each of its jobs cannot push out the removal of a configured role.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
 use crate::roles::{RoleOrigin, RoleSpec, ShardName};
 use crate::sabotage::{Rule, is_broken};
+use crate::sorted_map::SortedMap;
 use crate::store::RowKey;
 use crate::time::Stamp;
 use crate::wire;
@@ -44,7 +45,7 @@ pub(in crate::engine) struct RoleSpecRow {
 /// The rows that can be decoded.
 #[derive(Default, PartialEq, Debug)]
 pub(in crate::engine) struct RoleSpecRows {
-    rows: BTreeMap<String, BTreeMap<RoleSpecPrecedence, RoleSpecRow>>,
+    rows: SortedMap<String, SortedMap<RoleSpecPrecedence, RoleSpecRow>>,
     /// The number of roles whose effective row is a spec.
     spec_count: usize,
 }
@@ -99,7 +100,7 @@ impl RoleSpecRows {
 
     fn highest_ranked<'a>(
         &self,
-        rows: &'a BTreeMap<RoleSpecPrecedence, RoleSpecRow>,
+        rows: &'a SortedMap<RoleSpecPrecedence, RoleSpecRow>,
     ) -> Option<(RoleSpecPrecedence, &'a RoleSpecRow)> {
         rows.iter().max_by_key(|(rank, _)| self.rank_sort_key(**rank)).map(|(rank, row)| (*rank, row))
     }

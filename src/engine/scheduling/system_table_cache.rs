@@ -1,6 +1,6 @@
 //! The decoded rows of the system tables. Only rows that changed are decoded again.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -19,6 +19,7 @@ use crate::roles::{
     parse_fencing_token_row_key,
 };
 use crate::signals;
+use crate::sorted_map::SortedMap;
 use crate::store::{DISK_LIST_TABLE, RowKey, Store, TableName, split_owner_key};
 use crate::time::Now;
 use crate::wire;
@@ -86,19 +87,19 @@ pub(in crate::engine) struct ChangedRoles {
 /// The content of the rows that can be decoded.
 #[derive(Default, PartialEq, Debug)]
 struct DecodedSystemRows {
-    members: BTreeMap<ReplicaId, MemberInfo>,
-    features: BTreeMap<ReplicaId, Features>,
-    reports: BTreeMap<ReplicaId, Fingerprint>,
-    proposals: BTreeMap<ReplicaId, RoleStepsProposal>,
-    votes: BTreeMap<ReplicaId, VotesByProposer>,
+    members: SortedMap<ReplicaId, MemberInfo>,
+    features: SortedMap<ReplicaId, Features>,
+    reports: SortedMap<ReplicaId, Fingerprint>,
+    proposals: SortedMap<ReplicaId, RoleStepsProposal>,
+    votes: SortedMap<ReplicaId, VotesByProposer>,
     absent: BTreeSet<NodeId>,
-    disks: BTreeMap<u64, ListedDisk>,
-    directories: BTreeMap<ReplicaId, u64>,
-    failing_disks: BTreeMap<ReplicaId, BTreeSet<String>>,
-    claims: BTreeMap<(String, ReplicaId), Claim>,
+    disks: SortedMap<u64, ListedDisk>,
+    directories: SortedMap<ReplicaId, u64>,
+    failing_disks: SortedMap<ReplicaId, BTreeSet<String>>,
+    claims: SortedMap<(String, ReplicaId), Claim>,
     roles: RoleSpecRows,
     tokens: IssuedFencingTokens,
-    loads: BTreeMap<ReplicaId, u8>,
+    loads: SortedMap<ReplicaId, u8>,
 }
 
 /// What has to be read again.
@@ -189,7 +190,7 @@ impl SystemTableCache {
     }
 
     /// What each member declares about itself.
-    pub(in crate::engine) fn members(&self) -> &BTreeMap<ReplicaId, MemberInfo> {
+    pub(in crate::engine) fn members(&self) -> &SortedMap<ReplicaId, MemberInfo> {
         &self.decoded.members
     }
 
@@ -213,17 +214,17 @@ impl SystemTableCache {
     }
 
     /// The fingerprint that each node reports.
-    pub(in crate::engine) fn reported_fingerprints(&self) -> &BTreeMap<ReplicaId, Fingerprint> {
+    pub(in crate::engine) fn reported_fingerprints(&self) -> &SortedMap<ReplicaId, Fingerprint> {
         &self.decoded.reports
     }
 
     /// The last proposal of each node.
-    pub(in crate::engine) fn proposals(&self) -> &BTreeMap<ReplicaId, RoleStepsProposal> {
+    pub(in crate::engine) fn proposals(&self) -> &SortedMap<ReplicaId, RoleStepsProposal> {
         &self.decoded.proposals
     }
 
     /// The votes of each node.
-    pub(in crate::engine) fn votes(&self) -> &BTreeMap<ReplicaId, VotesByProposer> {
+    pub(in crate::engine) fn votes(&self) -> &SortedMap<ReplicaId, VotesByProposer> {
         &self.decoded.votes
     }
 
@@ -233,22 +234,22 @@ impl SystemTableCache {
     }
 
     /// The list of disks, by the id of the directory.
-    pub(in crate::engine) fn listed_disks(&self) -> &BTreeMap<u64, ListedDisk> {
+    pub(in crate::engine) fn listed_disks(&self) -> &SortedMap<u64, ListedDisk> {
         &self.decoded.disks
     }
 
     /// The id of the data directory of each member that has one.
-    pub(in crate::engine) fn directories(&self) -> &BTreeMap<ReplicaId, u64> {
+    pub(in crate::engine) fn directories(&self) -> &SortedMap<ReplicaId, u64> {
         &self.decoded.directories
     }
 
     /// The entity types that the disk of each member holds up.
-    pub(in crate::engine) fn failing_disks(&self) -> &BTreeMap<ReplicaId, BTreeSet<String>> {
+    pub(in crate::engine) fn failing_disks(&self) -> &SortedMap<ReplicaId, BTreeSet<String>> {
         &self.decoded.failing_disks
     }
 
     /// All claims, by role and holder.
-    pub(in crate::engine) fn claims(&self) -> &BTreeMap<(String, ReplicaId), Claim> {
+    pub(in crate::engine) fn claims(&self) -> &SortedMap<(String, ReplicaId), Claim> {
         &self.decoded.claims
     }
 
@@ -260,7 +261,7 @@ impl SystemTableCache {
     /// The claims on a role, by holder.
     pub(in crate::engine) fn claims_on_role(&self, role: &str) -> impl Iterator<Item = (&(String, ReplicaId), &Claim)> {
         let first = (role.to_owned(), ReplicaId(0));
-        self.claims().range(first..).take_while(move |((of, _), _)| of == role)
+        self.claims().iter_from(&first).take_while(move |((of, _), _)| of == role)
     }
 
     /// Whether a member claims a role, in the view or not.
@@ -413,7 +414,7 @@ fn decode_row_value<T: Serialize + DeserializeOwned>(value: Option<&[u8]>) -> Op
     value.and_then(|value| wire::decode(value).ok())
 }
 
-fn insert_or_remove<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: Option<V>) {
+fn insert_or_remove<K: Ord, V>(map: &mut SortedMap<K, V>, key: K, value: Option<V>) {
     match value {
         Some(value) => drop(map.insert(key, value)),
         None => drop(map.remove(&key)),

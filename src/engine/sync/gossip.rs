@@ -1,7 +1,6 @@
 //! Digests: the state of each member, the missing rows that it reveals, and the reports that stable time needs.
 
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -18,6 +17,7 @@ use crate::membership::SwimState;
 use crate::replication::{RepairKind, StateDigests};
 use crate::sabotage::{Rule, is_broken};
 use crate::signals;
+use crate::sorted_map::SortedMap;
 use crate::store::{Row, RowGroups, StabilityReport};
 use crate::time::Instant;
 use crate::wire::Versions;
@@ -68,7 +68,7 @@ pub(in crate::engine) struct DigestGossipState {
     /// The member whose report was passed on last. The next digest continues after it.
     report_cursor: ReplicaId,
     /// When each member's clock was reported as wrong.
-    clock_reported_at: BTreeMap<ReplicaId, Instant>,
+    clock_reported_at: SortedMap<ReplicaId, Instant>,
 }
 
 impl DigestGossipState {
@@ -83,7 +83,7 @@ impl DigestGossipState {
             has_equal_answer: false,
             recheck: BTreeSet::new(),
             report_cursor: ReplicaId(0),
-            clock_reported_at: BTreeMap::new(),
+            clock_reported_at: SortedMap::new(),
         }
     }
 }
@@ -316,8 +316,8 @@ impl Replication {
         cx.stats.ahead += 1;
         let now = cx.now.instant;
         self.gossip.clock_reported_at.retain(|_, told| now.since(*told) < MIN_CLOCK_SKEW_EVENT_INTERVAL);
-        if let Entry::Vacant(pending_changes) = self.gossip.clock_reported_at.entry(replica) {
-            pending_changes.insert(now);
+        if !self.gossip.clock_reported_at.contains_key(&replica) {
+            self.gossip.clock_reported_at.insert(replica, now);
             cx.emit_event(Event::ClockAhead { replica, ahead });
         }
     }

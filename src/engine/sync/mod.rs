@@ -15,13 +15,14 @@ pub(super) mod sessions;
 mod slow_transfers;
 pub(super) mod timekeeping;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::engine::api::config::EngineConfig;
 use crate::engine::context::Context;
 use crate::engine::members::{Members, RosterChange};
 use crate::id::ReplicaId;
 use crate::replication::RepairScheduler;
+use crate::sorted_map::SortedMap;
 use crate::time::Instant;
 
 /// The known state of the other nodes, and the rows on the way to and from them.
@@ -43,7 +44,7 @@ pub(in crate::engine) struct Replication {
     pub(in crate::engine) needs_bucket_repair: BTreeSet<ReplicaId>,
     /// Members of former islands and when they were met, until their rows were equal or compared bucket by bucket. They
     /// may hold durable rows that were removed here, which no causal context shows.
-    pub(in crate::engine) uncompared_islands: BTreeMap<ReplicaId, Instant>,
+    pub(in crate::engine) uncompared_islands: SortedMap<ReplicaId, Instant>,
 }
 
 impl Replication {
@@ -61,7 +62,7 @@ impl Replication {
             timekeeping: timekeeping::Timekeeping::default(),
             roster_pruner: roster_pruning::RosterPruner::default(),
             needs_bucket_repair: BTreeSet::new(),
-            uncompared_islands: BTreeMap::new(),
+            uncompared_islands: SortedMap::new(),
         }
     }
 

@@ -1,11 +1,12 @@
 //! The state of each other node beyond membership: its clock, its digest, and how many of this node's writes it holds.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::engine::protocol::message::DigestMessage;
 use crate::id::ReplicaId;
 use crate::replication::{ClusterTime, PeerClockEstimator};
+use crate::sorted_map::SortedMap;
 use crate::store::MIN_SKIP_MS;
 use crate::time::{Instant, Now};
 
@@ -39,9 +40,9 @@ pub(in crate::engine) struct CompletePull {
 /// All nodes that ever sent a digest. A node is dropped when it is evicted from the roster.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct PeerSyncStates {
-    known: BTreeMap<ReplicaId, PeerSyncState>,
+    known: SortedMap<ReplicaId, PeerSyncState>,
     /// The clock offsets of live members. Only these count.
-    offsets: BTreeMap<ReplicaId, i64>,
+    offsets: SortedMap<ReplicaId, i64>,
     /// The number of live members, measured or not.
     live_count: usize,
     pub(in crate::engine) time: ClusterTime,

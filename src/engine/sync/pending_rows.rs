@@ -15,7 +15,7 @@
 //! sponsor yet, and their author has not listed the other node yet. Digests wait for the end of a join burst, and would
 //! show that only after a useless round of reports. So each newcomer to a large cluster checks it once.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::engine::context::Context;
@@ -26,6 +26,7 @@ use crate::engine::sync::Replication;
 use crate::id::ReplicaId;
 use crate::membership::SwimState;
 use crate::replication::RepairKind;
+use crate::sorted_map::SortedMap;
 use crate::store::Row;
 
 /// The time after the admission of a member in which its first rows usually arrive.
@@ -42,7 +43,7 @@ const MAX_REMEMBERED_BEACON_SENDERS: usize = 1_024;
 /// under its own id.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct RowsAwaitingAdmission {
-    rows: BTreeMap<ReplicaId, Vec<Row>>,
+    rows: SortedMap<ReplicaId, Vec<Row>>,
     count: usize,
     /// Replicas that sent a beacon. In a large cluster only a few members answer it, so the others know the newcomer
     /// only once it is admitted.

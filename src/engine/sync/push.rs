@@ -11,7 +11,6 @@
 //! down. Rows wait in the backlog, then in the store's outbox. Rows that do not fit there are left
 //! to repair sessions. In a large cluster, where members pass rows on, nothing is pushed.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::engine::StreamId;
@@ -26,6 +25,7 @@ use crate::engine::transport::stream_table::StreamPhase;
 use crate::engine::transport::stream_table::StreamTable;
 use crate::id::ReplicaId;
 use crate::replication::{self, EAGER_DATAGRAM_RATE, MAX_PUSHERS_IN_REPAIR_REQUEST, PushBacklog, PushCursor};
+use crate::sorted_map::SortedMap;
 use crate::store::{Row, RowGroups};
 use crate::time::{Instant, TokenBucket, TokenBucketRate};
 use crate::wire::Malformed;
@@ -53,9 +53,9 @@ pub(in crate::engine) struct RowPushState {
     /// Until then, rows stay in the outbox, so that a frame carries many of them.
     batch_until: Instant,
     pub(in crate::engine) backlog: PushBacklog,
-    pub(in crate::engine) targets: BTreeMap<ReplicaId, RowPushTarget>,
+    pub(in crate::engine) targets: SortedMap<ReplicaId, RowPushTarget>,
     /// Peers that get no push, and until when.
-    reconnect_after: BTreeMap<ReplicaId, Instant>,
+    reconnect_after: SortedMap<ReplicaId, Instant>,
 }
 
 /// One peer that rows are pushed to.
@@ -83,8 +83,8 @@ impl RowPushState {
             extra_allowance: TokenBucket::new_full(now, EXTRA_DATAGRAM_RATE),
             batch_until: now,
             backlog: PushBacklog::default(),
-            targets: BTreeMap::new(),
-            reconnect_after: BTreeMap::new(),
+            targets: SortedMap::new(),
+            reconnect_after: SortedMap::new(),
         }
     }
 
@@ -136,7 +136,7 @@ impl RowPushState {
     /// one peer has everything, gives up the slowest peers and returns their streams.
     fn trim_backlog(&mut self) -> Vec<StreamId> {
         let slowest =
-            |to: &BTreeMap<_, RowPushTarget>| to.values().map(|pushed| pushed.cursor.next_frame_number()).min();
+            |to: &SortedMap<_, RowPushTarget>| to.values().map(|pushed| pushed.cursor.next_frame_number()).min();
         let mut given_up = Vec::new();
         loop {
             let end = self.backlog.next_frame_number();

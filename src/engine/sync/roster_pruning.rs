@@ -3,7 +3,7 @@
 //! Every process has a new replica id, so the state that is kept for each replica grows
 //! with every restart. The store prunes the causal context; this module prunes the roster.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::crdt::Roster;
@@ -14,6 +14,7 @@ use crate::engine::sync::Replication;
 use crate::engine::transport::stream_table::StreamTable;
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::SwimState;
+use crate::sorted_map::SortedMap;
 use crate::time::Instant;
 
 /// Maximum number of evicted replicas in the roster, however recent their eviction is.
@@ -40,7 +41,7 @@ impl MembershipPeriod {
 /// The membership period of each replica in the roster, which decides when an evicted one may be forgotten.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct RosterPruner {
-    periods: BTreeMap<ReplicaId, MembershipPeriod>,
+    periods: SortedMap<ReplicaId, MembershipPeriod>,
     /// The fingerprint and the length of the roster that `periods` was taken from.
     roster: (u64, usize),
 }

@@ -89,7 +89,7 @@ impl Replication {
         if self.timekeeping.step.is_due(cx.now.instant, is_far, STEP_DELAY) {
             // If this node has shared the time of those members, it was suspended, and the difference has passed.
             let is_skip = timeline.is_skipped(time_ms) || !self.peers.has_shared_time_with(next.offset_ms());
-            if change_ms > 0 && is_skip && can_correct_time(cx) && !is_broken(Rule::IslandStepsWithoutGap) {
+            if change_ms > 0 && is_skip && can_correct_time(cx) {
                 cx.store.skip_time(cx.now, change_ms.unsigned_abs());
             }
             self.peers.time = next;
@@ -236,7 +236,7 @@ fn agreed_clock_error_ms(cx: &Context, members: &Members) -> Option<i64> {
     }
     errors.sort_unstable();
     let voters = members.roster.members().filter(|member| !members.known_dead.contains(member)).count();
-    let majority = if is_broken(Rule::OneClockCorrects) { 1 } else { voters / 2 + 1 };
+    let majority = voters / 2 + 1;
     let agreeing =
         errors.windows(majority).find(|votes| votes[0].abs_diff(votes[majority - 1]) <= MAX_VOTE_SPREAD_MS)?;
     Some(agreeing[majority / 2])

@@ -24,7 +24,6 @@
 //! only pings. A ping is as long as its answer, and not longer than any datagram that names an address, except that a
 //! beacon can be made some bytes shorter. RFC 9000 §8.1 validates addresses for the same reason.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -38,6 +37,7 @@ use crate::engine::protocol::message::{DatagramMessage, kind};
 use crate::engine::transport::Transport;
 use crate::id::ReplicaId;
 use crate::membership::{Identity, MemberRecord, Swim, SwimState};
+use crate::sorted_map::SortedMap;
 use crate::time::Instant;
 use crate::wire;
 
@@ -111,7 +111,7 @@ struct PingedAddressState {
 
 /// The addresses that were pinged, and at which no live member is known yet.
 #[derive(Debug, Default)]
-pub(in crate::engine) struct PingedAddresses(BTreeMap<SocketAddr, PingedAddressState>);
+pub(in crate::engine) struct PingedAddresses(SortedMap<SocketAddr, PingedAddressState>);
 
 impl ActionsAfterAddressValidation {
     /// Adds later actions. A later datagram replaces the deferred one, but only another announcement replaces an
@@ -348,7 +348,7 @@ impl Transport {
         let (number, asks) = unpack_nonces(number);
         let is_asked = |contact: &PingedAddressState| contact.nonce == Some(number);
         let found = if self.contacts.0.get(&from).is_some_and(is_asked) {
-            self.contacts.0.range_mut(from..).next()
+            self.contacts.0.get_key_value_mut(&from)
         } else {
             self.contacts.0.iter_mut().find(|(_, contact)| is_asked(contact))
         };

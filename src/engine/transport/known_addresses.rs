@@ -1,8 +1,8 @@
 //! The addresses that discovery named and those of former members. The last holder of rows tries them when it leaves.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
+use crate::sorted_map::SortedMap;
 use crate::time::Instant;
 
 /// Maximum number of addresses. The one that was noted longest ago is forgotten first.
@@ -10,7 +10,7 @@ const MAX_KNOWN_PEER_ADDRESSES: usize = 64;
 
 /// Each address, and when it was noted last.
 #[derive(Debug, Default)]
-pub(in crate::engine) struct KnownAddresses(BTreeMap<SocketAddr, Instant>);
+pub(in crate::engine) struct KnownAddresses(SortedMap<SocketAddr, Instant>);
 
 impl KnownAddresses {
     pub(in crate::engine) fn insert(&mut self, now: Instant, address: SocketAddr) {

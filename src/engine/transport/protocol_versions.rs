@@ -8,7 +8,6 @@
 //! other's messages. They would hold each other as Down, and could share neither roles nor tables. (If two members
 //! admit two newcomers at the same moment, a pair without a common version can slip through. These two then report it.)
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -18,6 +17,7 @@ use crate::engine::protocol::message::{FrameBody, HelloRefusal, StreamMessage, k
 use crate::engine::transport::Transport;
 use crate::engine::{Event, NotReady, Output, StreamId};
 use crate::id::ReplicaId;
+use crate::sorted_map::SortedMap;
 use crate::time::{Instant, Throttle};
 use crate::wire::{self, MAX_MEMBERS, Malformed, Versions, WirePreamble};
 
@@ -45,7 +45,7 @@ const MAX_NON_MEMBER_VERSION_ENTRIES: usize = 256;
 pub(in crate::engine) struct PeerProtocolVersions {
     own: Versions,
     /// By address, because a process sends to addresses and receives from them.
-    by_address: BTreeMap<SocketAddr, Versions>,
+    by_address: SortedMap<SocketAddr, Versions>,
     /// Whether any node has lately used other versions than this node.
     mixed: bool,
     /// The versions that all members have in common, as a member last
@@ -54,7 +54,7 @@ pub(in crate::engine) struct PeerProtocolVersions {
     reply_throttle: Throttle<SocketAddr>,
     event_throttle: Throttle<SocketAddr>,
     /// The nodes without a common version, and when each was last met.
-    mismatches: BTreeMap<SocketAddr, (Versions, Instant)>,
+    mismatches: SortedMap<SocketAddr, (Versions, Instant)>,
     /// The member whose versions kept this node out of the cluster, and when.
     last_refusal: Option<(SocketAddr, Versions, Instant)>,
 }
@@ -63,12 +63,12 @@ impl PeerProtocolVersions {
     pub(in crate::engine) fn new(own: Versions) -> Self {
         Self {
             own,
-            by_address: BTreeMap::new(),
+            by_address: SortedMap::new(),
             mixed: false,
             reported_common: own,
             reply_throttle: Throttle::default(),
             event_throttle: Throttle::default(),
-            mismatches: BTreeMap::new(),
+            mismatches: SortedMap::new(),
             last_refusal: None,
         }
     }

@@ -6,7 +6,6 @@
 //!                 AwaitingPull ─▶ AwaitingAdmission (join) ─▶ Serving
 //! ```
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -21,6 +20,7 @@ use crate::engine::{Output, StreamId};
 use crate::id::ReplicaId;
 use crate::membership::Identity;
 use crate::replication::{RepairRequester, RepairResponder};
+use crate::sorted_map::SortedMap;
 use crate::time::Instant;
 
 /// How many sessions a node serves at once. Each keeps a snapshot in memory, and no tombstones are collected meanwhile.
@@ -109,7 +109,7 @@ pub(in crate::engine) enum StreamPhase {
 /// All streams, by number.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct StreamTable {
-    pub(in crate::engine) open: BTreeMap<StreamId, Stream>,
+    pub(in crate::engine) open: SortedMap<StreamId, Stream>,
     pub(in crate::engine) unanswered: UnansweredStreams,
     opened: u64,
 }

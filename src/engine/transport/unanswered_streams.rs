@@ -2,7 +2,6 @@
 //!
 //! Without a stream, a newcomer is not admitted and two islands do not merge. Each side then runs all roles.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -11,6 +10,7 @@ use crate::engine::members::Members;
 use crate::engine::transport::foreign_clusters::FOREIGN_CLUSTER_EVENT_INTERVAL;
 use crate::engine::{Event, JoinObstacle};
 use crate::id::ReplicaId;
+use crate::sorted_map::SortedMap;
 use crate::time::{Instant, Throttle};
 
 /// Maximum number of nodes whose streams are counted.
@@ -26,7 +26,7 @@ const UNANSWERED_STREAMS_TTL: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Default)]
 pub(in crate::engine) struct UnansweredStreams {
-    peers: BTreeMap<ReplicaId, StreamAttempts>,
+    peers: SortedMap<ReplicaId, StreamAttempts>,
     event_throttle: Throttle<SocketAddr>,
 }
 

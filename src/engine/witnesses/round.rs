@@ -1,7 +1,5 @@
 //! The side of the asker: one question for several terms, and the answers to it.
 
-use std::collections::BTreeMap;
-
 use rand::seq::IndexedRandom;
 
 use super::knowledge::{absent_writes, first_pause, is_superseded, is_witness};
@@ -16,6 +14,7 @@ use crate::engine::{Quorum, Reply, RequestId, Term, Verdict, WitnessGoal};
 use crate::id::ReplicaId;
 use crate::replication::RepairKind;
 use crate::sabotage::{Rule, is_broken};
+use crate::sorted_map::SortedMap;
 use crate::time::Instant;
 use crate::wire::{self, MAX_DATAGRAM_BODY_BYTES};
 
@@ -45,7 +44,7 @@ pub(super) struct Round {
     term_bytes: usize,
     /// The request of each term, until it is answered or cancelled.
     requests: Vec<Option<RequestId>>,
-    answers: BTreeMap<ReplicaId, ReceivedAnswer>,
+    answers: SortedMap<ReplicaId, ReceivedAnswer>,
     asks: u32,
     first_asked_at: Instant,
 }
@@ -69,7 +68,7 @@ impl Round {
             terms: Vec::new(),
             term_bytes: 0,
             requests: Vec::new(),
-            answers: BTreeMap::new(),
+            answers: SortedMap::new(),
             asks: 0,
             first_asked_at: cx.now.instant,
         }

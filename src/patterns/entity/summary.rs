@@ -1,6 +1,5 @@
 //! [`EntityTypeSummary`]: an entity type in numbers, for the metrics and the inspector.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 use serde::Serialize;
@@ -9,6 +8,7 @@ use super::hosted::HostedEntityTypes;
 use super::saved::SavedTypes;
 use crate::cluster::handle::Cluster;
 use crate::roles::ShardName;
+use crate::sorted_map::SortedMap;
 use crate::typed::agenda::Lane;
 
 /// An entity type of the cluster, and its entities on this node.
@@ -62,7 +62,7 @@ pub(crate) fn entity_summaries(cluster: &Cluster) -> Vec<EntityTypeSummary> {
     let status = cluster.status();
     let saved_types = SavedTypes::of(&cluster.node);
     let is_queue = |entity: &str| saved_types.get(entity).is_some_and(|saved| saved.is_queue);
-    let mut types = BTreeMap::<&str, EntityTypeSummary>::new();
+    let mut types = SortedMap::<&str, EntityTypeSummary>::new();
     for role in &status.roles {
         let Some(ShardName { entity, .. }) = ShardName::parse(&role.spec.name) else { continue };
         if is_queue(entity) {

@@ -1,6 +1,5 @@
 //! Opens presences. All handles to one name share one [`OpenPresence`], which stays until the node ends.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use serde::Serialize;
@@ -13,13 +12,14 @@ use super::row::table_names;
 use super::typed::Presence;
 use crate::cluster::handle::Cluster;
 use crate::cluster::node::Extension;
+use crate::sorted_map::SortedMap;
 use crate::store::thread_holds_store_lock;
 use crate::sync::IgnorePoison as _;
 use crate::typed::{Lww, describe_schema};
 
 /// The open presences of a node, by name.
 #[derive(Default)]
-struct OpenPresences(Mutex<BTreeMap<String, Arc<OpenPresence>>>);
+struct OpenPresences(Mutex<SortedMap<String, Arc<OpenPresence>>>);
 
 impl Extension for OpenPresences {}
 

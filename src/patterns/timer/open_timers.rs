@@ -1,10 +1,10 @@
 //! The timers that roles have open on this node.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use crate::cluster::node::{Extension, Node};
+use crate::sorted_map::SortedMap;
 use crate::sync::IgnorePoison as _;
 use crate::time::WallTime;
 
@@ -15,7 +15,7 @@ type OwedSlots = [Option<WallTime>; 2];
 #[derive(Default)]
 pub(crate) struct OpenTimers {
     /// By role and name.
-    pub(crate) owed: Mutex<BTreeMap<(String, String), OwedSlots>>,
+    pub(crate) owed: Mutex<SortedMap<(String, String), OwedSlots>>,
     pub(crate) ticks: AtomicU64,
     pub(crate) missed: AtomicU64,
 }

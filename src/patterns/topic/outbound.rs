@@ -1,7 +1,5 @@
 //! From a publish to the packets of the links.
 
-use std::collections::BTreeMap;
-use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -10,7 +8,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::flow::{CREDIT_WINDOW, TopicFlow, credit_for};
 use super::log::{Creditor, TopicMessage};
 use super::record::TopicRecord;
-use super::state::{TopicEntry, TopicHubState};
+use super::state::TopicHubState;
 use crate::id::ReplicaId;
 
 /// How many bytes a link may have under way. The links share the total, within these limits. The queues of the engine
@@ -39,14 +37,6 @@ pub struct PublishOutcome {
 fn published_bit(topic: &str) -> (usize, u64) {
     let [bit, low, high, ..] = xxh3_64(topic.as_bytes()).to_le_bytes();
     (usize::from(u16::from_le_bytes([low, high])) % PUBLISHED_TOPICS_WORDS, 1 << (bit % 64))
-}
-
-/// The entry of a topic, with its shared name.
-fn find_entry<'a>(
-    topics: &'a mut BTreeMap<Arc<str>, TopicEntry>,
-    topic: &str,
-) -> Option<(&'a Arc<str>, &'a mut TopicEntry)> {
-    topics.range_mut::<str, _>((Bound::Included(topic), Bound::Included(topic))).next()
 }
 
 impl TopicHubState {
@@ -96,7 +86,7 @@ impl TopicHubState {
         self.published_topics[word] |= bit;
         self.counters.published += 1;
         let mut sent = PublishOutcome::default();
-        let Some((name, entry)) = find_entry(&mut self.topics, topic) else { return sent };
+        let Some((name, entry)) = self.topics.get_key_value_mut(topic) else { return sent };
         for (peer, flow) in &mut entry.flows {
             let is_taken = flow.offer(&message, takes_credit, &mut self.counters.backlog_bytes);
             *(if is_taken { &mut sent.taken } else { &mut sent.refused }) += 1;

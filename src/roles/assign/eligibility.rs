@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Candidate, ClaimState, ClaimWithHolder, PartitionPolicy, PlacementInput, RoleSpec};
 use crate::id::ReplicaId;
+use crate::sorted_map::SortedMap;
 use crate::time::WallTime;
 
 /// The index of a candidate in the sorted list.
@@ -77,7 +78,7 @@ pub(super) fn eligible_candidates<'a>(
     roles: &[&'a RoleSpec],
     candidates: &[&Candidate],
 ) -> Vec<(Vec<CandidateIndex>, u8)> {
-    let mut known: BTreeMap<RoleHostRequirements<'a>, (Vec<CandidateIndex>, u8)> = BTreeMap::new();
+    let mut known: SortedMap<RoleHostRequirements<'a>, (Vec<CandidateIndex>, u8)> = SortedMap::new();
     let one = |spec: &&'a RoleSpec| {
         let found = known.entry((&spec.kind, &spec.requires)).or_insert_with(|| {
             let candidate_indexes = (0..candidates.len())
@@ -133,7 +134,7 @@ impl AntiAffinity {
         if roles.iter().all(|spec| spec.apart_from.is_empty()) {
             return apart;
         }
-        let mut numbers: BTreeMap<&str, usize> =
+        let mut numbers: SortedMap<&str, usize> =
             roles.iter().enumerate().map(|(index, spec)| (spec.name.as_str(), index)).collect();
         for (index, spec) in roles.iter().enumerate() {
             for name in spec.apart_from.iter().filter(|name| **name != spec.name) {

@@ -68,7 +68,7 @@ mod role_plan;
 mod score;
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 pub(crate) use cache::RoleAssignmentCache;
 pub use eligibility::Obstacle;
@@ -84,12 +84,13 @@ use super::{
     RoleSpec,
 };
 use crate::id::ReplicaId;
+use crate::sorted_map::SortedMap;
 
 /// Which replicas should host which role.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Assignment {
-    hosts: BTreeMap<String, Vec<ReplicaId>>,
-    missing: BTreeMap<String, u32>,
+    hosts: SortedMap<String, Vec<ReplicaId>>,
+    missing: SortedMap<String, u32>,
     policy_block: BTreeSet<String>,
     cap: usize,
 }

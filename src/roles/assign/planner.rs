@@ -3,7 +3,7 @@
 
 use std::cell::Cell;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::eligibility::{self, AntiAffinity, CandidateIndex};
 use super::reasons::{PlacementReason, RemovalReason};
@@ -11,6 +11,7 @@ use super::role_plan::{PlacedInstance, RolePlacementPlan, count_distinct_nodes, 
 use super::score;
 use super::{Assignment, AssignmentComputationInfo, Balance, Candidate, InstanceId, PlacementInput, RoleSpec};
 use crate::id::{NodeId, ReplicaId};
+use crate::sorted_map::SortedMap;
 use crate::time::Stamp;
 
 /// The working state while an [`Assignment`] is computed. The sibling modules add the steps of the algorithm.
@@ -52,7 +53,7 @@ impl<'a> PlacementPlanner<'a> {
             node_of.push(last);
         }
         let nodes = node_of.last().map_or(0, |last| last + 1);
-        let seat_of: BTreeMap<ReplicaId, CandidateIndex> =
+        let seat_of: SortedMap<ReplicaId, CandidateIndex> =
             candidates.iter().enumerate().map(|(s, c)| (c.replica, s)).collect();
         let apart = AntiAffinity::new(roles, input, nodes, |holder| {
             seat_of.get(&holder).map(|candidate_index: &CandidateIndex| node_of[*candidate_index])

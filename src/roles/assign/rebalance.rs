@@ -2,13 +2,14 @@
 //! above the cap.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::eligibility::CandidateIndex;
 use super::planner::PlacementPlanner;
 use super::reasons::RemovalReason;
 use super::role_plan::PlacedInstance;
 use super::{Balance, PlacementReason};
+use crate::sorted_map::SortedMap;
 
 /// The order in which a node gives roles up: the role that suits it least comes first.
 type RoleSheddingSortKey = Reverse<Reverse<u64>>;
@@ -67,15 +68,14 @@ impl PlacementPlanner<'_> {
     ///
     /// Each move lowers the sum of the squares of the loads, so the moves end, whatever else changes.
     pub(super) fn rebalance_nodes(&mut self, calm: bool) {
-        let mut hosts = self.rows.iter().flat_map(|row| row.hosts.values());
-        if !hosts.all(PlacedInstance::is_running_or_handing_over)
+        if !self.rows.iter().flat_map(|row| row.hosts.values()).all(PlacedInstance::is_running_or_handing_over)
             || self.rows.iter().any(|row| !row.given_up.is_empty() || !row.waits.is_empty())
         {
             return;
         }
-        let on_the_way =
-            self.rows.iter().flat_map(|row| row.hosts.values()).filter(|host| host.why == PlacementReason::Reserved);
-        let at_once = Balance::at_once(self.instance_counts.iter().sum()).saturating_sub(on_the_way.count());
+        let hosts = self.rows.iter().flat_map(|row| row.hosts.values());
+        let on_the_way = hosts.filter(|host| host.why == PlacementReason::Reserved).count();
+        let at_once = Balance::at_once(self.instance_counts.iter().sum()).saturating_sub(on_the_way);
         if !calm {
             self.uneven = self.next_rebalance_move().is_some();
             return;
@@ -202,8 +202,8 @@ impl PlacementPlanner<'_> {
     }
 
     /// The instances that can be moved away from each node above the cap.
-    fn movable_instances_above_cap(&self) -> BTreeMap<usize, Vec<(RoleSheddingSortKey, usize, CandidateIndex)>> {
-        let mut hosted: BTreeMap<usize, Vec<_>> = BTreeMap::new();
+    fn movable_instances_above_cap(&self) -> SortedMap<usize, Vec<(RoleSheddingSortKey, usize, CandidateIndex)>> {
+        let mut hosted: SortedMap<usize, Vec<_>> = SortedMap::new();
         if self.instance_counts.iter().all(|count| *count <= self.cap) {
             return hosted;
         }

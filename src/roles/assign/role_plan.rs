@@ -1,11 +1,12 @@
 //! The placement of one role while an assignment is computed. It begins with the claims on that role.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::eligibility::{self, CandidateIndex};
 use super::reasons::{PlacementReason, RemovalReason};
 use super::{ClaimWithHolder, InstanceId, RoleSpec, has_successor_taken_over};
 use crate::id::ReplicaId;
+use crate::sorted_map::SortedMap;
 
 /// An instance that the planner has placed on a candidate.
 #[derive(Clone, Debug)]
@@ -45,11 +46,11 @@ pub(super) struct RolePlacementPlan<'a> {
     pub(super) excluded_nodes: usize,
     /// Whether the partition policy prevents it from running on this side.
     pub(super) policy_block: bool,
-    pub(super) hosts: BTreeMap<CandidateIndex, PlacedInstance>,
+    pub(super) hosts: SortedMap<CandidateIndex, PlacedInstance>,
     /// Candidates that get the role as soon as another role has left their node.
     pub(super) waits: BTreeSet<CandidateIndex>,
     /// Candidates that have the role and must give it up, each with the reason.
-    pub(super) given_up: BTreeMap<CandidateIndex, RemovalReason>,
+    pub(super) given_up: SortedMap<CandidateIndex, RemovalReason>,
     /// The index of its label in `PlacementPlanner::zones`, if the role is spread.
     pub(super) spread_label: Option<usize>,
 }
@@ -76,7 +77,7 @@ pub(super) fn role_plan_from_claims<'a>(
     spec: &'a RoleSpec,
     suited: Vec<CandidateIndex>,
     claims: &[ClaimWithHolder],
-    seat_of: &BTreeMap<ReplicaId, CandidateIndex>,
+    seat_of: &SortedMap<ReplicaId, CandidateIndex>,
     node_of: &[usize],
     policy_block: bool,
 ) -> RolePlacementPlan<'a> {
@@ -93,7 +94,7 @@ pub(super) fn role_plan_from_claims<'a>(
         seat_of.get(replica).copied().filter(|candidate_index| able.binary_search(candidate_index).is_ok())
     };
 
-    let mut hosts = BTreeMap::new();
+    let mut hosts = SortedMap::new();
     for holding in claims.iter().filter(|h| h.claim.intends_to_keep_role()) {
         if let Some(candidate_index) = candidate_index(&holding.holder) {
             let (started, pinned) = (holding.claim.started, holding.claim.pinned);
@@ -116,7 +117,7 @@ pub(super) fn role_plan_from_claims<'a>(
             reserved.started = reserved.started.min(started);
         }
     }
-    let (waits, given_up) = (BTreeSet::new(), BTreeMap::new());
+    let (waits, given_up) = (BTreeSet::new(), SortedMap::new());
     RolePlacementPlan {
         spec,
         eligible: able,

@@ -7,7 +7,7 @@ mod required_permit;
 mod token_issuing;
 mod types;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use token_issuing::HighestSeenRoleStamps;
@@ -25,6 +25,7 @@ use super::placement_input::has_successor_taken_over;
 use super::{FencingToken, Handover, InstanceId, RoleSpec};
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
+use crate::sorted_map::SortedMap;
 use crate::time::{Instant, Now, Stamp};
 
 /// The state machine for the roles of one node.
@@ -55,9 +56,9 @@ use crate::time::{Instant, Now, Stamp};
 #[derive(Clone, Debug)]
 pub struct RoleSupervisor {
     own: ReplicaId,
-    instances: BTreeMap<String, RoleInstance>,
+    instances: SortedMap<String, RoleInstance>,
     /// The highest stamps seen of each role, as long as the clock may be below them.
-    highest_stamps: BTreeMap<String, HighestSeenRoleStamps>,
+    highest_stamps: SortedMap<String, HighestSeenRoleStamps>,
     /// The size of `highest_stamps` at which old entries are removed.
     prune_threshold: usize,
     outputs: VecDeque<SupervisorOutput>,
@@ -73,8 +74,8 @@ impl RoleSupervisor {
     pub fn new(own: ReplicaId, seed: u64) -> Self {
         Self {
             own,
-            instances: BTreeMap::new(),
-            highest_stamps: BTreeMap::new(),
+            instances: SortedMap::new(),
+            highest_stamps: SortedMap::new(),
             prune_threshold: token_issuing::MIN_ROLES_BEFORE_STAMP_PRUNING,
             outputs: VecDeque::new(),
             leaving: false,

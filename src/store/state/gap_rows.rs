@@ -1,8 +1,8 @@
 //! The table `_clock`, decoded: one durable row for each gap of the [`Timeline`].
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use crate::sorted_map::SortedMap;
 use crate::sync::IgnorePoison as _;
 use crate::time::{TimeGap, Timeline};
 
@@ -20,7 +20,7 @@ pub(in crate::store) type SharedTimeline = Arc<Mutex<Arc<Timeline>>>;
 
 #[derive(Debug, Default)]
 pub(in crate::store) struct GapRows {
-    by_key: BTreeMap<Box<[u8]>, TimeGap>,
+    by_key: SortedMap<Box<[u8]>, TimeGap>,
     pub(in crate::store) timeline: Arc<Timeline>,
     pub(in crate::store) shared: SharedTimeline,
     /// The timeline by which the index of expiring rows is ordered.

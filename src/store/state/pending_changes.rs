@@ -1,6 +1,5 @@
 //! Changes that are reported when their batch ends, each key once.
 
-use std::collections::BTreeMap;
 use std::slice;
 use std::sync::Arc;
 
@@ -8,6 +7,7 @@ use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use crate::sorted_map::SortedMap;
 use crate::store::rows::changes::RowChange;
 use crate::store::rows::table::StoredTable;
 
@@ -38,7 +38,7 @@ impl PendingChangeNotifications {
 
     fn notify_sinks_in_batches(&mut self) {
         let mut steps: Vec<(Arc<StoredTable>, ChangeBatch)> = Vec::new();
-        let mut index_by_table = BTreeMap::new();
+        let mut index_by_table = SortedMap::new();
         for (table, change) in self.0.drain(..) {
             let at = *index_by_table.entry(Arc::as_ptr(&table)).or_insert_with(|| {
                 let step = ChangeBatch::new(&table);

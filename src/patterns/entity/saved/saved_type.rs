@@ -1,6 +1,5 @@
 //! [`SavedType`]: the tables and counters of a type of saved entities on this node.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 
@@ -14,6 +13,7 @@ use crate::cluster::messaging::MessageKey;
 use crate::cluster::node::{Extension, Node};
 use crate::cluster::table::{SavedTable, TableConfig, TableError};
 use crate::patterns::entity::EntitySpec;
+use crate::sorted_map::SortedMap;
 use crate::sync::IgnorePoison as _;
 use crate::time::WallTime;
 use crate::typed::agenda::Lane;
@@ -25,7 +25,7 @@ const MAX_CONCURRENT_CHORES: usize = 16;
 
 /// The types that a node has registered, by name.
 #[derive(Default)]
-pub(crate) struct SavedTypes(Mutex<BTreeMap<String, Arc<SavedType>>>);
+pub(crate) struct SavedTypes(Mutex<SortedMap<String, Arc<SavedType>>>);
 
 impl Extension for SavedTypes {}
 

@@ -88,7 +88,7 @@ proptest! {
             let moved = kept.update(&input, if matches!(step, RoleMutation::ReplaceSpecAndClaims | RoleMutation::LoseSpec) { &affected } else { &none }, &affected);
             prop_assert_eq!((kept.assignment(), kept.computation_info()), (&assign_roles_with_info(&input).0, assign_roles_with_info(&input).1));
             for spec in world.roles.iter().filter(|spec| before.hosts(&spec.name) != kept.assignment().hosts(&spec.name)) {
-                prop_assert!(moved.matching_keys(&[(spec.name.clone(), ())].into()).len() == 1);
+                prop_assert!(moved.matching_keys(&[(spec.name.clone(), ())].into_iter().collect()).len() == 1);
             }
         }
     }

@@ -10,6 +10,8 @@ mod properties;
 use proptest::prelude::*;
 use xxhash_rust::xxh3::xxh3_64;
 
+use std::collections::BTreeMap;
+
 use super::*;
 use crate::id::NodeId;
 use crate::roles::{AffectedRoles, Claim};

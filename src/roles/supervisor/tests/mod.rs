@@ -12,6 +12,8 @@ use super::super::{
     Candidate, Claim, ClaimState, ClaimWithHolder, IssuedFencingTokens, PlacementInput, Restarts, RoleSpec,
     assign_roles,
 };
+use std::collections::BTreeMap;
+
 use super::*;
 use crate::id::NodeId;
 use crate::roles::{AffectedRoles, Balance};
