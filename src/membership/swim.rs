@@ -4,7 +4,7 @@
 //! until [`Swim::poll_timeout`] and call [`Swim::on_deadline`]. A late call counts as a sign of bad health: everything
 //! that would have accused other members in the meantime is postponed by the delay.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -17,11 +17,13 @@ use super::member_list::MemberList;
 use super::observing_codec::ObservingSwimCodec;
 use super::{Identity, MemberRecord, SwimDatagram, SwimState, SwimTiming};
 use crate::id::ReplicaId;
+use crate::sorted_map::SortedMap;
 use crate::time::Instant;
 use crate::wire;
 
 mod address_conflict;
 mod capacity;
+mod death_proofs;
 mod dissemination;
 mod down_confirmation;
 mod failure_detection;
@@ -45,12 +47,13 @@ pub struct Swim {
     /// When this node next announces itself to a Down member, if there is one.
     announce_down_at: Option<Instant>,
     /// Members that this node accused and that did not answer since, and when they are notified again.
-    suspects_to_notify: BTreeMap<ReplicaId, (Identity, Instant)>,
+    suspects_to_notify: SortedMap<ReplicaId, (Identity, Instant)>,
     /// Members that answered their last probe in time, since the member list last changed.
     responsive: BTreeSet<ReplicaId>,
     has_left: bool,
     address_conflict: address_conflict::AddressConflict,
     down_confirmation: down_confirmation::DownReportVerifier,
+    death_proofs: SortedMap<ReplicaId, death_proofs::DeathProofCheck>,
     gossip_gate: dissemination::PendingGossipTracker,
     stats: SwimStats,
     #[cfg(test)]
@@ -75,11 +78,12 @@ impl Swim {
             outputs: VecDeque::new(),
             rng,
             announce_down_at: None,
-            suspects_to_notify: BTreeMap::new(),
+            suspects_to_notify: SortedMap::new(),
             responsive: BTreeSet::new(),
             has_left: false,
             address_conflict: address_conflict::AddressConflict::default(),
             down_confirmation: down_confirmation::DownReportVerifier::default(),
+            death_proofs: SortedMap::new(),
             gossip_gate: dissemination::PendingGossipTracker::default(),
             stats: SwimStats::default(),
             #[cfg(test)]
@@ -141,6 +145,7 @@ impl Swim {
         }
         if outcome.is_ok() {
             self.end_probe_if_answered(&datagram.header);
+            self.drop_death_proof_if_answered(&datagram.header);
         }
         outcome.map_err(|error| self.count_malformed(&error))
     }
@@ -177,6 +182,7 @@ impl Swim {
         self.renotify_suspects();
         self.ping_suspects();
         self.poll_down_report_checks();
+        self.poll_death_proof_checks(now);
         let outlasted = self.address_conflict.take_silent_rival(now);
         self.outputs.extend(outlasted.map(|rival| SwimOutput::AddressConflict { rival, keeps_address: true }));
     }
@@ -203,6 +209,7 @@ impl Swim {
             self.runtime.next_deadline(),
             self.announce_down_at,
             self.down_confirmation.next_deadline(),
+            self.next_death_proof_deadline(),
             self.all_members_silent_deadline(),
         ];
         due.into_iter().flatten().chain(told).min()
@@ -345,6 +352,7 @@ impl Swim {
         self.refresh_own_fingerprint();
         self.runtime.clear_timers();
         self.suspects_to_notify.clear();
+        self.death_proofs.clear();
         self.announce_down_at = None;
     }
 

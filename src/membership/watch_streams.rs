@@ -20,14 +20,15 @@
 //! One refusal proves little: a firewall that rejects packets between two nodes causes refusals, too. So a refusal
 //! counts only if there was a stream to that process at that address before, and Down needs two watchers. A watcher
 //! that is asked opens a new connection, because an open stream may survive a change of the firewall. Only a
-//! refusal of the new one confirms.
+//! refusal of the new one confirms. Two firewalls look the same, so the member gets a last ping before it is Down.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::watch_ring::LivenessWatchRing;
 use super::{DownCause, Identity};
 use crate::id::ReplicaId;
+use crate::sorted_map::SortedMap;
 use crate::time::{ExponentialBackoff, Instant};
 
 /// How long the refusal of another watcher counts.
@@ -66,7 +67,7 @@ pub enum LivenessWatchOutput {
         /// The target.
         about: ReplicaId,
     },
-    /// Declare this member Down, because it is proved to be gone, and push that to all members.
+    /// This member is proved to be gone. Unless it answers a ping, declare it Down and push that to all members.
     Down(ReplicaId),
 }
 
@@ -87,7 +88,7 @@ struct RingSuccessorWatch {
     /// When this node was last refused, since the stream was last open.
     refused: Option<Instant>,
     /// When other watchers were refused.
-    reported_refusals: BTreeMap<ReplicaId, Instant>,
+    reported_refusals: SortedMap<ReplicaId, Instant>,
     /// When this node last opened a connection because another watcher asked.
     checked: Option<Instant>,
     /// Down was reported, and nothing has disproved it yet.
@@ -112,8 +113,8 @@ struct FalseAccusationHistory {
 pub struct TcpLivenessWatcher {
     own: ReplicaId,
     ring: LivenessWatchRing,
-    watches: BTreeMap<ReplicaId, RingSuccessorWatch>,
-    records: BTreeMap<ReplicaId, FalseAccusationHistory>,
+    watches: SortedMap<ReplicaId, RingSuccessorWatch>,
+    records: SortedMap<ReplicaId, FalseAccusationHistory>,
     outputs: VecDeque<LivenessWatchOutput>,
 }
 
@@ -123,8 +124,8 @@ impl TcpLivenessWatcher {
         Self {
             own,
             ring: LivenessWatchRing::default(),
-            watches: BTreeMap::new(),
-            records: BTreeMap::new(),
+            watches: SortedMap::new(),
+            records: SortedMap::new(),
             outputs: VecDeque::new(),
         }
     }
@@ -132,7 +133,7 @@ impl TcpLivenessWatcher {
     /// Sets the members that are alive or suspect, including this node, in any order. Call this after every change.
     pub fn set_members(&mut self, now: Instant, live: &[Identity]) {
         self.ring = LivenessWatchRing::new(live);
-        let wanted: BTreeMap<ReplicaId, Identity> =
+        let wanted: SortedMap<ReplicaId, Identity> =
             self.ring.successors(self.own).map(|identity| (identity.replica, identity.clone())).collect();
         let gone: Vec<ReplicaId> = self
             .watches
@@ -368,7 +369,7 @@ impl RingSuccessorWatch {
             backoff: RECONNECT_BACKOFF,
             authenticated: false,
             refused: None,
-            reported_refusals: BTreeMap::new(),
+            reported_refusals: SortedMap::new(),
             checked: None,
             has_declared_down: false,
         }

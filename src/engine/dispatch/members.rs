@@ -1,12 +1,13 @@
 //! Handles the findings of foca and of the watchers.
 
+use crate::engine::admission::member_changes;
 use crate::engine::admission::name_succession::{FinishedNameHolderCheck, RivalRosterEntriesVerdict};
 use crate::engine::net_context::net;
 use crate::engine::protocol::message::{DatagramMessage, StreamPurpose};
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Engine, Event, EvictionReason};
 use crate::id::ReplicaId;
-use crate::membership::{DownCause, Identity, LivenessWatchOutput, MemberChange, SwimOutput, SwimState};
+use crate::membership::{DownCause, Identity, LivenessWatchOutput, MemberChange, MemberRecord, SwimOutput, SwimState};
 use crate::replication::RepairKind;
 use crate::sabotage::{Rule, is_broken};
 
@@ -23,6 +24,7 @@ impl Engine {
                 SwimOutput::AddressConflict { rival, keeps_address: keeps } => {
                     self.names.on_address_conflict(&mut self.cx, &rival, keeps);
                 }
+                SwimOutput::ProvedDead { down, reporter } => self.on_member_proved_dead(down, reporter),
                 SwimOutput::OwnIdAtOtherAddress { address } => {
                     self.names.probe_for_duplicate_id(net!(self), address);
                 }
@@ -174,6 +176,15 @@ impl Engine {
         }
     }
 
+    fn on_member_proved_dead(&mut self, down: MemberRecord, reporter: Option<ReplicaId>) {
+        let member = down.identity.replica;
+        if let Some(reporter) = reporter {
+            member_changes::on_member_joined_or_died_news(net!(self), reporter, vec![down], false);
+        } else if let Some(record) = self.members.swim.declare_down(self.cx.now.instant, member) {
+            net!(self).broadcast(&DatagramMessage::MemberNews(vec![record]), Some(member));
+        }
+    }
+
     fn on_watch_ring_output(&mut self, output: LivenessWatchOutput) {
         let now = self.cx.now.instant;
         match output {
@@ -188,11 +199,7 @@ impl Engine {
             LivenessWatchOutput::RequestCheck { to, about } => {
                 net!(self).send_to_member(to, &DatagramMessage::CheckMember(about));
             }
-            LivenessWatchOutput::Down(target) => {
-                if let Some(record) = self.members.swim.declare_down(now, target) {
-                    net!(self).broadcast(&DatagramMessage::MemberNews(vec![record]), Some(target));
-                }
-            }
+            LivenessWatchOutput::Down(target) => self.members.swim.check_own_death_proof(now, target),
         }
     }
 

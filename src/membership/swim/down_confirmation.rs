@@ -15,7 +15,7 @@
 //!                                 └─ otherwise ──▶ pinged ─┬─ it sends anything within the probe timeout ──▶ refuted
 //!                                                          └─ it is silent ──▶ suspected, as after a failed probe
 //!     from another member ─┬─ the subject was suspected, pinged for that, and silent ──▶ Down at once
-//!                          ├─ proved by watchers ──▶ Down at once
+//!                          ├─ proved by watchers ──▶ Down after a short check, see `death_proofs`
 //!                          └─ otherwise ──▶ pinged ─┬─ it sends anything within the probe timeout ──▶ refuted
 //!                                                   └─ it is silent ──▶ Down
 //! ```
@@ -26,14 +26,12 @@
 //!
 //! Crashes are still detected as fast as without these rules. If a host fails silently, all members learn of the
 //! suspicion before it is found Down, and each of them pings the suspect shortly before its time to refute is over.
-//! What watchers proved is pushed to all members, and applied at once. The rules only stop reports of members that hear
-//! neither the subject nor its refutation, when these reports reach members that do.
+//! The rules only stop reports of members that hear neither the subject nor its refutation, when these reports reach
+//! members that do.
 //!
 //! A member whose list contained such a report stays marked as away, because it may repeat the report in a datagram
 //! that is already queued. The mark is removed when that member has learned the subject's renewed identity. The next
 //! list exchange, or equal fingerprints of the lists, shows that.
-
-use std::collections::BTreeMap;
 
 use foca::Header;
 
@@ -41,17 +39,18 @@ use super::{Swim, SwimOutput};
 use crate::id::ReplicaId;
 use crate::membership::{Identity, MemberChange, MemberRecord, SwimDatagram, SwimState, SwimTiming, raw_datagrams};
 use crate::sabotage::{Rule, is_broken};
+use crate::sorted_map::SortedMap;
 use crate::time::Instant;
 
 /// When each member was heard, since when members were away, and which down reports are being checked.
 #[derive(Debug, Default)]
 pub(super) struct DownReportVerifier {
-    last_heard: BTreeMap<ReplicaId, Instant>,
-    away_since: BTreeMap<ReplicaId, Instant>,
+    last_heard: SortedMap<ReplicaId, Instant>,
+    away_since: SortedMap<ReplicaId, Instant>,
     /// Members that are suspected and were not heard since.
-    suspected: BTreeMap<ReplicaId, Suspicion>,
+    suspected: SortedMap<ReplicaId, Suspicion>,
     /// Members that were reported as Down and are being pinged.
-    checks: BTreeMap<ReplicaId, DownReportCheck>,
+    checks: SortedMap<ReplicaId, DownReportCheck>,
 }
 
 /// A suspected member, no matter which member suspects it.
@@ -323,7 +322,7 @@ impl Swim {
     }
 
     /// Whether a Down record about this identity would change a member that this node does not hold as Down.
-    fn is_considered_live(&self, identity: &Identity) -> bool {
+    pub(super) fn is_considered_live(&self, identity: &Identity) -> bool {
         let held = self.members.by_address(identity.address);
         held.is_some_and(|held| held.state != SwimState::Down && !held.identity.supersedes(identity))
     }

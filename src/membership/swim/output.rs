@@ -4,7 +4,8 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 
-use crate::membership::{Identity, MemberChange};
+use crate::id::ReplicaId;
+use crate::membership::{Identity, MemberChange, MemberRecord};
 
 /// An output of [`Swim`](super::Swim).
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -18,6 +19,13 @@ pub enum SwimOutput {
     },
     /// The member list changed.
     Change(MemberChange),
+    /// A member that was proved dead has answered no ping either. The caller makes it Down.
+    ProvedDead {
+        /// The record that says so.
+        down: MemberRecord,
+        /// The member that pushed the record; `None` if the proof is that of this node.
+        reporter: Option<ReplicaId>,
+    },
     /// Another process claims this node's address, and each raised its `boot` above the other's several times.
     AddressConflict {
         /// The other process.

@@ -54,6 +54,21 @@ fn refusals_that_one_watcher_sees_make_no_member_down() {
     }
 }
 
+/// One firewall refuses all new connections to a node, and another one rejects all packets between it and a second.
+#[test]
+fn a_member_that_answers_datagrams_is_not_down_after_refusals() {
+    for (seed, size) in [(0, 3), (1, 4), (2, 7)] {
+        let (mut simulation, nodes) = start(seed, size);
+        simulation.network().add(NetworkRule::streams_refused().to(&nodes[..1])).keep();
+        simulation.network().reject(&nodes[..1], &nodes[1..2]).keep();
+        simulation.run_for(20 * SECOND);
+        for node in &nodes[2..] {
+            let down = simulation.events(*node).iter().find(|event| matches!(event, Event::Down { .. }));
+            assert_eq!(down, None, "{size} nodes");
+        }
+    }
+}
+
 /// A tenth of all datagrams is lost. No node may be declared Down.
 #[test]
 fn suspects_refute_while_datagrams_are_lost() {
