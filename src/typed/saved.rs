@@ -37,6 +37,16 @@ pub(crate) struct Mandate {
     pub(crate) members: MemberSetId,
 }
 
+impl Mandate {
+    /// Whether a version was never acknowledged, given that this takeover did not find it. That is so if the takeover
+    /// has asked the members that could have confirmed it: those that its writer counted, with or without the writer.
+    pub(crate) fn rules_out(&self, version: &SavedVersion) -> bool {
+        let Some(Self { token, members }) = version.writer else { return false };
+        let has_asked_all = members == self.members || members == self.members.with(token.1);
+        token < self.token && (has_asked_all || is_broken(Rule::LowerTokensDropped))
+    }
+}
+
 /// One version. Data directories and backups have these fields in this order.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct SavedVersion {
@@ -113,20 +123,8 @@ impl SavedVersion {
     }
 
     /// Whether `other` has no acknowledged change that this version lacks.
-    ///
-    /// That is so for an ancestor. It is also so if a takeover has asked the members that could have confirmed `other`,
-    /// and did not find it. These are the members that its writer counted, with or without the writer.
     pub(crate) fn rules_out(&self, other: &Self) -> bool {
-        if self.descends_from(other) {
-            return true;
-        }
-        let Some(Mandate { token, members }) = other.writer else { return false };
-        let has_asked_all = |takeover: &Mandate| {
-            members == takeover.members
-                || members == takeover.members.with(token.1)
-                || is_broken(Rule::LowerTokensDropped)
-        };
-        self.takeovers.iter().any(|takeover| token < takeover.token && has_asked_all(takeover))
+        self.descends_from(other) || self.takeovers.iter().any(|takeover| takeover.rules_out(other))
     }
 
     fn descends_from(&self, other: &Self) -> bool {

@@ -4,7 +4,7 @@ use std::io::Cursor;
 
 use unisono::doctor::Check;
 use unisono::member::WallTime;
-use unisono::testkit::Skew;
+use unisono::testkit::{NetworkRule, Skew};
 
 use super::*;
 use crate::workloads::backups::export;
@@ -173,4 +173,19 @@ fn a_replaced_host_runs_no_alarm_that_was_cleared() {
     for seed in sample(0..5) {
         rules::alarm_is_cleared_while_its_host_is_frozen(seed).unwrap();
     }
+}
+
+#[test]
+fn the_late_save_of_a_crashed_host_repeats_no_alarm() {
+    TestCluster::run_seeds(0..3, |cluster| async move {
+        let third = open_office(&cluster, queue_spec(), reminder_spec()).await;
+        reminder(&third, 1).call(Wish::Remind(Work::new(1).taking(2 * SECOND), SECOND / 10)).await.unwrap();
+        let late = cluster.network().add(NetworkRule::reordering(1.0, SECOND).from(&[cluster.index("host")]));
+        let unconfirmed = Wish::Remind(Work::new(1).taking(2 * SECOND), Duration::from_millis(50));
+        reminder(&cluster.node("host"), 1).call_within(unconfirmed, Duration::from_millis(2)).await.unwrap_err();
+        cluster.crash("host");
+        drop(late);
+        cluster.advance(10 * SECOND).await;
+        assert_eq!(runs(1).len(), 1, "{:?}", runs(1));
+    });
 }

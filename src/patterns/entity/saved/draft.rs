@@ -12,7 +12,7 @@ use crate::store::MAX_VALUE;
 use crate::time::Stamp;
 use crate::typed::ReplicaShareRows;
 use crate::typed::agenda::{Chore, Due, Posting};
-use crate::typed::saved::{Mandate, SavedVersion};
+use crate::typed::saved::{Mandate, SavedVersion, ranked_versions};
 use crate::wire;
 
 /// Maximum size of an encoded state and its outbox. The rest of a row is for its header and the shortest log of calls.
@@ -42,6 +42,8 @@ pub(super) struct Draft {
 pub(super) struct DraftContent {
     /// The rows that this entity has read or written last. A save replaces these and no others.
     pub(super) rows: ReplicaShareRows,
+    /// The last takeover after which the key had these rows.
+    takeover: Mandate,
     /// Its `calls` and `writer` are set when it is written.
     pub(super) version: SavedVersion,
     pub(super) calls: CallLog,
@@ -74,7 +76,13 @@ impl Draft {
 
 impl DraftContent {
     /// Goes on from the first of the ranked versions in `rows`.
-    pub(super) fn new(rows: ReplicaShareRows, versions: Vec<SavedVersion>, is_only_copy: bool, now: Stamp) -> Self {
+    pub(super) fn new(
+        rows: ReplicaShareRows,
+        takeover: Mandate,
+        versions: Vec<SavedVersion>,
+        is_only_copy: bool,
+        now: Stamp,
+    ) -> Self {
         let version = SavedVersion::after(&versions);
         let mut losers = versions;
         if !losers.is_empty() {
@@ -86,11 +94,32 @@ impl DraftContent {
             is_changed: rows.len() > 1 || is_only_copy,
             is_only_copy,
             rows,
+            takeover,
             version,
             calls,
             losers,
             is_resolved: false,
         }
+    }
+
+    /// Whether this content may go on although the key has these rows now.
+    ///
+    /// The last save of a former host may arrive after the takeover. If that has ruled it out, it is replaced unread:
+    /// to begin again from it would repeat the call or the alarm that has just run.
+    pub(super) fn follow_rows(&mut self, rows: ReplicaShareRows, takeover: Mandate) -> bool {
+        if rows == self.rows {
+            self.takeover = takeover;
+            return true;
+        }
+        let mut arrived = rows.clone();
+        arrived.retain(|key, value| self.rows.get(key) != Some(value));
+        let arrived = ranked_versions(&arrived).unwrap_or_default();
+        let are_late_saves = !arrived.is_empty() && arrived.iter().all(|version| takeover.rules_out(version));
+        let goes_on = are_late_saves && self.is_changed && self.takeover == takeover;
+        if goes_on {
+            self.rows = rows;
+        }
+        goes_on
     }
 
     /// Takes the changes of a call or an alarm, unless they do not fit.

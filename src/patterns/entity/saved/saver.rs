@@ -195,8 +195,14 @@ impl Saver {
             content.calls.forget_expired(now);
         }
         content.seal(takeover, writer, now);
-        content.rows =
-            saved.states.replace(&self.key, &content.rows, &content.version)?.ok_or(SaveFailure::Replaced)?;
+        content.rows = loop {
+            if let Some(written) = saved.states.replace(&self.key, &content.rows, &content.version)? {
+                break written;
+            }
+            if !content.follow_rows(saved.states.read(&self.key), takeover) {
+                return Err(SaveFailure::Replaced);
+            }
+        };
         content.is_changed = false;
         content.is_only_copy = false;
         saved.counters.saves.fetch_add(1, Ordering::Relaxed);

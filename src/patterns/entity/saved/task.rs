@@ -164,11 +164,9 @@ impl<E: SavedEntity> EntityTask<'_, E> {
     /// Reads the rows, unless the draft has them. Returns the generation of the draft.
     fn refresh_draft(&self) -> Result<u64, Answer> {
         let Saver { shard, key, .. } = self.saver;
-        if shard.takeover().is_none() {
-            return Err(Answer::Repeat);
-        }
+        let takeover = shard.takeover().ok_or(Answer::Repeat)?;
         let mut draft = self.saver.draft();
-        if draft.content.as_ref().is_some_and(|content| !shard.saved.states.is_unchanged(key, &content.rows)) {
+        if draft.content.as_mut().is_some_and(|content| !content.follow_rows(shard.saved.states.read(key), takeover)) {
             draft.discard();
         }
         if draft.content.is_none() {
@@ -176,7 +174,7 @@ impl<E: SavedEntity> EntityTask<'_, E> {
             let versions = ranked_versions(&rows).map_err(|why| state_not_understood(&why))?;
             let is_by_operator = versions.first().is_some_and(|winner| winner.writer.is_none());
             let is_only_copy = versions.first().is_some_and(|winner| shard.may_have_only_copy(winner));
-            let mut content = DraftContent::new(rows, versions, is_only_copy, self.saver.now());
+            let mut content = DraftContent::new(rows, takeover, versions, is_only_copy, self.saver.now());
             if !content.losers.is_empty() && !is_by_operator {
                 resolve::<E>(&mut content, &shard.context().cluster().node.context.store.timeline());
             }
