@@ -1,6 +1,5 @@
 //! [`HostedQueue`]: what the shards of one queue share on this node.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 
@@ -12,11 +11,12 @@ use crate::cluster::node::{Extension, Node};
 use crate::engine::{Event, EvictionReason};
 use crate::patterns::entity::saved::{SavedType, SavedTypes};
 use crate::patterns::report_limit::ReportLimit;
+use crate::sorted_map::SortedMap;
 use crate::sync::IgnorePoison as _;
 
 /// The queues that a node has registered, by the name of their entity type.
 #[derive(Default)]
-pub(crate) struct HostedQueues(Mutex<BTreeMap<String, Arc<HostedQueue>>>);
+pub(crate) struct HostedQueues(Mutex<SortedMap<String, Arc<HostedQueue>>>);
 
 impl Extension for HostedQueues {}
 
@@ -38,7 +38,7 @@ pub(crate) struct HostedQueue {
     pub(super) spec: QueueSpec,
     pub(super) saved: Arc<SavedType>,
     /// Aborts each attempt that runs here, by its number.
-    pub(super) aborts: Mutex<BTreeMap<u64, Arc<Notify>>>,
+    pub(super) aborts: Mutex<SortedMap<u64, Arc<Notify>>>,
     /// Counted on this node since its start: the attempts that succeeded, failed, and followed one whose host ended.
     pub(crate) succeeded: AtomicU64,
     pub(crate) failed: AtomicU64,

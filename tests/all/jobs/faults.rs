@@ -53,6 +53,22 @@ fn a_leave_lets_short_jobs_finish_and_does_not_count_the_attempt_of_a_long_one()
 }
 
 #[test]
+fn a_node_that_leaves_begins_no_job() {
+    with_office(queue_spec(), async |cluster, third| {
+        queue(&third).enqueue_with(&Work::new(1).taking(20 * SECOND), keyed(1).delay(SECOND / 5)).await.unwrap();
+        // The shard cannot move before this member agrees.
+        cluster.pause("third");
+        let host = cluster.node("host");
+        let leave = tokio::spawn(async move { host.leave().await });
+        cluster.advance(SECOND / 2).await;
+        cluster.resume("third");
+        leave.await.unwrap().unwrap();
+        assert!(holds_within(LONG, || successes(1) == 1).await);
+        assert_eq!(attempts(1), [1]);
+    });
+}
+
+#[test]
 fn jobs_that_run_for_long_are_not_ended_for_balance() {
     // The hour needs the optimizer.
     let takes = sample([3 * LONG, HOUR]).last().unwrap();

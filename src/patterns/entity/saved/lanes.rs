@@ -108,6 +108,7 @@ impl<'a> ShardLane<'a> {
         loop {
             let wait = match self.first_key() {
                 NextDue::Now(_) if self.lane == Lane::Removal && !self.may_remove_rows() => Some(REST),
+                NextDue::Now(_) if self.leaves_jobs_to_successor() => Some(REST),
                 NextDue::Now(_) if self.has_rival() => Some(RIVAL_POLL_INTERVAL),
                 NextDue::Now(key) => {
                     if let Some(permit) = permit.take()
@@ -140,6 +141,11 @@ impl<'a> ShardLane<'a> {
         let waker = Waker::from(Arc::clone(&self.earlier_key));
         let place = (self.lane, self.shard.running.index);
         self.shard.saved.states.with_agenda(|agenda| agenda.next_due(place, now, &self.taken, &waker))
+    }
+
+    /// A node that leaves begins no job: it might have to abort it.
+    fn leaves_jobs_to_successor(&self) -> bool {
+        self.lane == Lane::Alarm && self.shard.saved.is_queue && self.shard.context().cluster().node.is_leaving.get()
     }
 
     /// After a pause or a split, another instance may still be at the same work.
