@@ -15,6 +15,10 @@ const MAX_UNREPLICATED_ROWS_LISTED: usize = 1_000;
 /// not live count too, because they exist only here. System rows do not count: a node's rows about itself leave
 /// with it, and its roles are in its configuration. Nor do the durable rows of the last node, if it has a disk.
 pub(super) fn find_unreplicated_rows(cx: &Context, members: &Members, held: u64, alone: bool) -> Unsaved {
+    // A newcomer has written nothing. The context lacks the rows that it has pulled so far.
+    if cx.store.has_deferred_dots() {
+        return Unsaved::default();
+    }
     let known = cx.store.context();
     let mut have = known.clone();
     have.remove_replica(cx.own_id);

@@ -36,6 +36,17 @@ fn a_node_joins_over_64_kilobits() {
 }
 
 #[test]
+fn a_node_that_leaves_during_its_first_pull_loses_no_row() {
+    TestCluster::run(1, |cluster| async move {
+        let (newcomer, _) = begin_join(&cluster, Preset::Wan, 400_000).await;
+        let _link = MODEM.attach(&cluster, "newcomer");
+        cluster.advance(Duration::from_secs(20)).await;
+        assert!(!newcomer.is_ready());
+        assert!(newcomer.leave().await.unwrap().is_empty());
+    });
+}
+
+#[test]
 fn a_first_pull_goes_on_although_it_starves_the_probes() {
     TestCluster::run(1, |cluster| async move {
         let (newcomer, rows) = begin_join(&cluster, Preset::Wan, 400_000).await;
