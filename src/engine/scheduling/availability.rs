@@ -10,7 +10,7 @@
 //! at which it is found Down. There is one exception. The two sides of a partition
 //! learn of their overlap only when they meet, and the claims show when it began.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::engine::Event;
@@ -19,6 +19,7 @@ use crate::engine::scheduling::RoleManager;
 use crate::engine::scheduling::assignment_input::RoleAssignmentInput;
 use crate::id::ReplicaId;
 use crate::roles::{AffectedRoles, Claim, ClaimState, ClaimWithHolder, InstanceId, RoleSpec};
+use crate::sorted_map::SortedMap;
 use crate::time::{Instant, Stamp};
 
 /// A gap or overlap that lasts this long is reported before it ends.
@@ -30,7 +31,7 @@ const ROLE_OVERLAP_END_DEBOUNCE: Duration = Duration::from_secs(1);
 /// The state of each role that has a spec.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct RoleAvailabilityTracker {
-    roles: BTreeMap<String, RoleAvailabilityState>,
+    roles: SortedMap<String, RoleAvailabilityState>,
     /// Roles with a gap or overlap that lasts or ended a moment ago.
     with_gap_or_overlap: BTreeSet<String>,
     /// Roles in a handover. Their state may change with time alone.
@@ -52,12 +53,18 @@ pub(in crate::engine) struct RoleObservation<'a> {
 
 impl<'a> RoleObservation<'a> {
     fn from_input(input: &'a RoleAssignmentInput, spec: &'a RoleSpec) -> Self {
+        let claims = input.claims_of(&spec.name);
+        let mut hosts = input.assignment().hosts(&spec.name).len();
+        // On every node, the instance of a newcomer does not replace that of a node that has just died.
+        if spec.is_on_every_node() {
+            hosts = hosts.min(claims.len().max(1));
+        }
         Self {
             role: &spec.name,
             count: spec.count as usize,
-            placed: input.assignment().hosts(&spec.name).len(),
+            placed: hosts,
             is_blocked_by_policy: input.is_blocked_by_partition_policy(spec),
-            claims: input.claims_of(&spec.name),
+            claims,
         }
     }
 }
@@ -70,7 +77,7 @@ struct RoleAvailabilityState {
     /// The peak number of assigned instances that ran at the same time. An instance that never ran is not missing.
     peak_running: usize,
     /// Holders that yield to a successor, which runs first.
-    handovers: BTreeMap<ReplicaId, TrackedRoleHandover>,
+    handovers: SortedMap<ReplicaId, TrackedRoleHandover>,
     overlap: Option<RoleGapOrOverlap>,
     gap: Option<RoleGapOrOverlap>,
 }

@@ -99,8 +99,12 @@ fn a_caller_that_waits_asks_no_member_before_they_agree() {
     simulation.run_until(SECOND, |all| all.status(nodes[0]).is_some_and(|status| !status.agreed)).unwrap();
     simulation.account();
     simulation.feed_engine(nodes[0].0, Input::Command(Command::AwaitConverged { request: RequestId(1) }));
-    simulation.run_for(SECOND / 50);
-    let asked = simulation.take_account().get("digest, asked").map_or(0, |(count, _)| *count);
+    let mut asked = 0;
+    while simulation.status(nodes[0]).is_some_and(|status| !status.agreed) {
+        asked += simulation.take_account().get("digest, asked").map_or(0, |(count, _)| *count);
+        simulation.account();
+        simulation.run_for(SECOND / 1_000);
+    }
     assert!(asked < MEMBERS / 2, "{asked}");
     let is_answered = |all: &Simulation| matches!(all.replies(nodes[0]).last(), Some((_, Reply::Converged)));
     simulation.run_until(2 * SECOND, is_answered).unwrap();
