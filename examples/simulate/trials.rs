@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::thread::ThreadId;
 use std::time::Duration;
 
-use unisono::testkit::{Trial, TrialReport};
+use unisono::testkit::{CheckTally, Trial, TrialReport};
 
 use crate::options::Options;
 use crate::progress::{Progress, ProgressTotals};
@@ -29,6 +29,7 @@ struct TrialTotals {
     losses_judged: u64,
     calm_judged: u64,
     steps: u64,
+    tally: CheckTally,
     slowest: Duration,
     /// Sum of the trace hashes of all trials. It does not depend on which thread ran which trial.
     hash: u64,
@@ -44,6 +45,7 @@ impl TrialTotals {
         self.losses_judged += report.losses_judged;
         self.calm_judged += report.calm_judged;
         self.steps += report.steps;
+        self.tally.add(&report.tally);
         self.slowest = self.slowest.max(report.healed_after);
         self.hash = self.hash.wrapping_add(report.trace_hash);
     }
@@ -88,6 +90,7 @@ pub(crate) fn run(options: &Options, threads: usize, failures: usize, trace: Opt
         }
     });
     progress.end();
+    println!("{}", sum.tally);
     println!("{}", progress.summary(sum.done));
     println!(
         "{} steps, {} writes, {} removed rows collected, {} came back where parts had evicted each other, \
@@ -167,7 +170,7 @@ fn trial(options: &Options, seed: u64) -> Trial {
 fn repro_command(options: &Options, seed: u64) -> String {
     let plan = options.plan.map(|plan| format!(" --plan {}", plan.name())).unwrap_or_default();
     let nodes = options.nodes;
-    format!("cargo run --release --example simulate -- --nodes {nodes}{plan} --first {seed} --seeds 1")
+    format!("cargo run --release -F testkit --example simulate -- --nodes {nodes}{plan} --first {seed} --seeds 1")
 }
 
 fn record(options: &Options, file: &str) -> Result<(), String> {

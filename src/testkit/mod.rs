@@ -59,6 +59,8 @@ pub use simulation::{Attacker, Captured};
 pub use simulation::{Sent, Simulation, Timeout};
 pub use skew::Skew;
 pub use trace::{Diverged, Trace, TraceEntry, TraceError, TraceStep, in_words};
+#[doc(hidden)]
+pub use trial::CheckTally;
 pub use trial::{Plan, Trial, TrialReport, Violation};
 
 // The types in the signatures above. Their parts that only the library can use are hidden.

@@ -8,7 +8,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-use unisono::testkit::{Plan, Trial};
+use unisono::testkit::{CheckTally, Plan, Trial};
 
 use crate::seeds::env_number;
 
@@ -19,11 +19,13 @@ fn sweep(usual: u64, trial: impl Fn(u64) -> (Trial, usize, Option<Plan>)) {
     let mut failed = Vec::new();
     let mut slowest = (Duration::ZERO, first);
     let (mut writes, mut collected) = (0, 0);
+    let mut tally = CheckTally::default();
     for seed in first..first + seeds {
         let (trial, nodes, plan) = trial(seed);
         match catch_unwind(AssertUnwindSafe(|| trial.run())) {
             Ok(Ok(report)) => {
                 slowest = slowest.max((report.healed_after, seed));
+                tally.add(&report.tally);
                 writes += report.writes;
                 collected += report.collected;
             }
@@ -32,13 +34,15 @@ fn sweep(usual: u64, trial: impl Fn(u64) -> (Trial, usize, Option<Plan>)) {
                 let plan = plan.map(|plan| format!(" --plan {}", plan.name())).unwrap_or_default();
                 println!(
                     "seed {seed}: {why}\n\
-                     cargo run --release --example simulate -- --nodes {nodes}{plan} --first {seed} --seeds 1"
+                     cargo run --release -F testkit --example simulate -- --nodes {nodes}{plan} \
+                     --first {seed} --seeds 1"
                 );
                 failed.push(seed);
             }
         }
     }
     println!("{seeds} seeds, {writes} writes, {collected} collected, healed at the latest after {slowest:?}");
+    crate::excuses::report(&tally);
     assert!(failed.is_empty(), "failing seeds: {failed:?}");
 }
 

@@ -4,10 +4,7 @@
 //! Constraints describe what a cluster cannot see: a disk that only some nodes have, or two roles that would harm each
 //! other. The number of instances has priority over the spread, so zones may differ if no move could correct that.
 
-use std::collections::BTreeSet;
-
 use super::{Invariant, InvariantResult, NodeIndex, ObservedCluster};
-use crate::roles::RoleSpec;
 use crate::testkit::oracle::PlacementOracle;
 
 /// See the module.
@@ -24,15 +21,16 @@ impl Invariant for PlacementConstraintsInvariant {
             .components
             .iter()
             .filter(|component| cluster.facts.is_placement_settled(component, cluster.now()));
-        calm.into_iter().try_for_each(|component| check_placement_constraints(cluster, &component.nodes))
+        calm.into_iter().try_for_each(|component| check_placement_constraints(cluster, &component.nodes, true))
     }
 
     fn on_quiescence(&mut self, cluster: ObservedCluster<'_>) -> InvariantResult {
-        check_placement_constraints(cluster, &cluster.simulation.alive())
+        check_placement_constraints(cluster, &cluster.simulation.alive(), false)
     }
 }
 
-fn check_placement_constraints(cluster: ObservedCluster<'_>, nodes: &[NodeIndex]) -> InvariantResult {
+/// The spread is corrected by moves, so it is checked only when these have had their time.
+fn check_placement_constraints(cluster: ObservedCluster<'_>, nodes: &[NodeIndex], is_settled: bool) -> InvariantResult {
     let Some(oracle) = PlacementOracle::new(cluster.simulation, nodes) else { return Ok(()) };
     let hosts = oracle.hosts_by_role(cluster.simulation);
     let (loads, cap) = (oracle.instances_per_node(&hosts), oracle.max_instances_per_node());
@@ -51,7 +49,7 @@ fn check_placement_constraints(cluster: ObservedCluster<'_>, nodes: &[NodeIndex]
                 return Err(format!("{:?} runs on {node:?} beside {other:?}, against its constraints", spec.name));
             }
         }
-        if !oracle.has_zone_imbalance(spec, running) || has_pending_role_move(cluster, nodes, spec, running) {
+        if !oracle.has_zone_imbalance(spec, running) || !is_settled {
             continue;
         }
         // Look for an instance in a full zone that could move to a node with capacity in an emptier one.
@@ -73,16 +71,4 @@ fn check_placement_constraints(cluster: ObservedCluster<'_>, nodes: &[NodeIndex]
         }
     }
     Ok(())
-}
-
-/// Whether the assignment differs from what runs, for example because an exclusion has just ended.
-fn has_pending_role_move(
-    cluster: ObservedCluster<'_>,
-    nodes: &[NodeIndex],
-    spec: &RoleSpec,
-    running: &BTreeSet<NodeIndex>,
-) -> bool {
-    let runs: BTreeSet<_> = running.iter().map(|node| cluster.simulation.store(*node).replica()).collect();
-    let mut engines = nodes.iter().filter_map(|node| cluster.simulation.engine(*node));
-    engines.any(|engine| engine.assignment().1.hosts(&spec.name).iter().copied().collect::<BTreeSet<_>>() != runs)
 }

@@ -4,7 +4,7 @@
 //! Only the plan `Deploy` keeps to such operations, so only its rows are checked. Some of them expire, long after the
 //! trial.
 
-use super::{Invariant, InvariantResult, ObservedCluster};
+use super::{Invariant, InvariantResult, ObservedCluster, TrialGroundTruth};
 use crate::testkit::NodeIndex;
 
 /// See the module.
@@ -13,6 +13,10 @@ pub(crate) struct DurableRowsInvariant;
 impl Invariant for DurableRowsInvariant {
     fn name(&self) -> &'static str {
         "safe operations lose no row"
+    }
+
+    fn was_on(&self, facts: &TrialGroundTruth) -> bool {
+        !facts.durable_keys.is_empty()
     }
 
     fn on_tick(&mut self, cluster: ObservedCluster<'_>) -> InvariantResult {

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::{Invariant, InvariantResult, NodeIndex, ObservedCluster};
+use super::{Invariant, InvariantResult, NodeIndex, ObservedCluster, TrialGroundTruth};
 use crate::roles::{Balance, RoleSpec};
 use crate::testkit::oracle::PlacementOracle;
 use crate::testkit::trial::settled::ConvergedNodeGroup;
@@ -16,11 +16,18 @@ use crate::testkit::trial::settled::ConvergedNodeGroup;
 const EVEN_BALANCE_TIMEOUT: Duration = Balance::CALM.saturating_add(Duration::from_secs(8));
 
 /// See the module.
-pub(crate) struct EvenBalanceInvariant;
+#[derive(Default)]
+pub(crate) struct EvenBalanceInvariant {
+    has_checked: bool,
+}
 
 impl Invariant for EvenBalanceInvariant {
     fn name(&self) -> &'static str {
         "calm brings evenness"
+    }
+
+    fn was_on(&self, _: &TrialGroundTruth) -> bool {
+        self.has_checked
     }
 
     fn on_tick(&mut self, cluster: ObservedCluster<'_>) -> InvariantResult {
@@ -29,12 +36,11 @@ impl Invariant for EvenBalanceInvariant {
                 && cluster.now() > component.view_since + EVEN_BALANCE_TIMEOUT
                 && !cluster.facts.has_paused_or_leaving_node(component, component.view_since)
         };
-        cluster
-            .facts
-            .components
-            .iter()
-            .filter(is_quiet)
-            .try_for_each(|component| check_even_balance(cluster, &component.nodes))
+        for component in cluster.facts.components.iter().filter(is_quiet) {
+            self.has_checked |= cluster.facts.balance == Balance::Even;
+            check_even_balance(cluster, &component.nodes)?;
+        }
+        Ok(())
     }
 }
 

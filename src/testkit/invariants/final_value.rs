@@ -19,7 +19,10 @@ impl Invariant for FinalValueInvariant {
         for node in cluster.simulation.alive() {
             let store = cluster.simulation.store(node);
             for key in cluster.history.keys() {
-                check_final_value(cluster, store, key).map_err(|why| format!("{node:?}: key {key:?} {why}"))?;
+                cluster
+                    .facts
+                    .check_with_removals(|are_final| check_final_value(cluster, store, key, are_final))
+                    .map_err(|why| format!("{node:?}: key {key:?} {why}"))?;
             }
         }
         Ok(())
@@ -28,9 +31,8 @@ impl Invariant for FinalValueInvariant {
 
 /// Tombstones may have been collected, so a missing row counts as a removal of sufficient rank. Where removals are not
 /// final, a put must survive only if no removal ranks above it.
-fn check_final_value(cluster: ObservedCluster<'_>, store: &Store, key: &str) -> InvariantResult {
+fn check_final_value(cluster: ObservedCluster<'_>, store: &Store, key: &str, removals_bind: bool) -> InvariantResult {
     let mut written = cluster.history.writes_to_key(key);
-    let removals_bind = cluster.facts.are_removals_final();
     let all = written.clone();
     let removed = |rank: Rank| all.clone().any(|other| other.entry.is_tombstone() && other.entry.rank() > rank);
     let binding = written.clone().filter(|written| written.survives).map(|written| written.entry.rank());

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{Invariant, InvariantResult, ObservedCluster};
-use crate::crdt::{CausalContext, Entry};
+use crate::crdt::CausalContext;
 use crate::id::ReplicaId;
 use crate::store::Store;
 use crate::testkit::NodeIndex;
@@ -71,31 +71,39 @@ fn check_known_writes_of_key(
     context: &CausalContext,
     key: &str,
 ) -> InvariantResult {
-    let known = || cluster.history.writes_to_key(key).filter(|written| context.contains(written.entry.dot));
-    let removals = cluster.facts.are_removals_final();
+    let writes = cluster.history.writes_to_key(key).map(|written| &written.entry);
+    let known = writes.clone().filter(|entry| context.contains(entry.dot));
+    let Some(highest) = known.max_by_key(|entry| (entry.rank(), entry.dot)) else { return Ok(()) };
+    if highest.is_tombstone() {
+        return Ok(());
+    }
+    let removals = writes.clone().filter(|entry| entry.is_tombstone() && entry.rank() > highest.rank());
     // Where removals are not final, a put below some removal need not be held. The replica that made the put known
-    // here may have collected the row and forgotten its author.
-    let removed =
-        |rank| cluster.history.writes_to_key(key).any(|other| other.entry.is_tombstone() && other.entry.rank() > rank);
-    let highest = known().map(|written| &written.entry).max_by_key(|entry| (entry.rank(), entry.dot));
-    let Some(highest) = highest else { return Ok(()) };
-    // A replica that forgets an author without rows also forgets the removals of that author.
-    let forgotten = |entry: &Entry| entry.is_tombstone() && !store.is_known_author(entry.dot.replica);
-    if cluster.history.writes_to_key(key).any(|other| other.entry.rank() > highest.rank() && forgotten(&other.entry)) {
-        return Ok(());
-    }
-    if highest.is_tombstone() || !removals && removed(highest.rank()) {
-        return Ok(());
-    }
-    let Some(value) = store.get(cluster.history.table(), key.as_bytes()) else {
-        return Err(format!("{node:?} knows {highest:?} of {key:?} and holds nothing"));
-    };
-    let held = cluster.history.writes_to_key(key).find(|written| written.entry.value.as_ref() == Some(&value));
-    match held {
-        None => Err(format!("{node:?} holds {value:?} under {key:?}, which was never written there")),
-        Some(held) if held.entry.rank() < highest.rank() => {
-            Err(format!("{node:?} holds {:?} under {key:?}, though it knows {highest:?}", held.entry))
+    // here may have collected the row.
+    cluster.facts.check_with_removals(|are_final| {
+        if !are_final && removals.clone().next().is_some() {
+            return Ok(());
         }
-        Some(_) => Ok(()),
-    }
+        let Some(value) = store.get(cluster.history.table(), key.as_bytes()) else {
+            if removals.clone().any(|removal| is_forgotten(cluster, store, removal.dot.replica)) {
+                cluster.facts.tally.borrow_mut().note_excuse("author-is-forgotten");
+                return Ok(());
+            }
+            return Err(format!("{node:?} knows {highest:?} of {key:?} and holds nothing"));
+        };
+        match writes.clone().find(|entry| entry.value.as_ref() == Some(&value)) {
+            None => Err(format!("{node:?} holds {value:?} under {key:?}, which was never written there")),
+            Some(held) if held.rank() < highest.rank() => {
+                Err(format!("{node:?} holds {held:?} under {key:?}, though it knows {highest:?}"))
+            }
+            Some(_) => Ok(()),
+        }
+    })
+}
+
+/// A replica that forgets a departed author also forgets which removals that author made.
+fn is_forgotten(cluster: ObservedCluster<'_>, store: &Store, author: ReplicaId) -> bool {
+    let is_author = |node: &NodeIndex| cluster.simulation.store(*node).replica() == author;
+    let has_departed = !cluster.simulation.alive().iter().any(is_author);
+    has_departed && !store.is_known_author(author)
 }

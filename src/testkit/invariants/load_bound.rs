@@ -9,7 +9,7 @@
 //! - Instances that are spread over zones, because the spread has priority.
 //! - Pinned instances, which moved less than a minute ago and stay for now.
 
-use super::{Invariant, InvariantResult, NodeIndex, ObservedCluster};
+use super::{Invariant, InvariantResult, NodeIndex, ObservedCluster, TrialGroundTruth};
 use crate::roles::{Balance, RoleSpec};
 use crate::testkit::oracle::PlacementOracle;
 
@@ -19,6 +19,10 @@ pub(crate) struct RolesPerNodeBoundInvariant;
 impl Invariant for RolesPerNodeBoundInvariant {
     fn name(&self) -> &'static str {
         "no node hosts more than its share, unless no other node can"
+    }
+
+    fn was_on(&self, facts: &TrialGroundTruth) -> bool {
+        facts.balance == Balance::Sticky
     }
 
     fn on_tick(&mut self, cluster: ObservedCluster<'_>) -> InvariantResult {

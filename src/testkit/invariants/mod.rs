@@ -66,6 +66,11 @@ pub(crate) trait Invariant {
     /// Its name, as reported.
     fn name(&self) -> &'static str;
 
+    /// Whether the trial has had what this invariant is about.
+    fn was_on(&self, _facts: &TrialGroundTruth) -> bool {
+        true
+    }
+
     /// An application wrote.
     fn on_write(&mut self, _scene: ObservedCluster<'_>, _written: &RecordedWrite) -> InvariantResult {
         Ok(())
@@ -110,7 +115,7 @@ pub(crate) fn all_invariants() -> Vec<Box<dyn Invariant>> {
         Box::<partition_policy::PartitionPolicyInvariant>::default(),
         Box::new(constraints::PlacementConstraintsInvariant),
         Box::new(load_bound::RolesPerNodeBoundInvariant),
-        Box::new(even_balance::EvenBalanceInvariant),
+        Box::<even_balance::EvenBalanceInvariant>::default(),
         Box::new(only_orphans_move::OnlyOrphanedRolesMove),
         Box::new(no_move_without_cause::NoRoleMoveWithoutCause),
         Box::new(same_assignment::SameAssignmentInvariant),

@@ -7,7 +7,7 @@
 //! [`Balance::Sticky`](crate::roles::Balance::Sticky) one node was above the bounds, see
 //! [`only_orphans_move`](super::only_orphans_move).
 
-use super::{Invariant, InvariantResult, ObservedCluster};
+use super::{Invariant, InvariantResult, ObservedCluster, TrialGroundTruth};
 
 /// See the module.
 pub(crate) struct NoRoleMoveWithoutCause;
@@ -15,6 +15,10 @@ pub(crate) struct NoRoleMoveWithoutCause;
 impl Invariant for NoRoleMoveWithoutCause {
     fn name(&self) -> &'static str {
         "nothing moves without a cause"
+    }
+
+    fn was_on(&self, facts: &TrialGroundTruth) -> bool {
+        facts.transition_counts.1 > 0
     }
 
     fn on_tick(&mut self, cluster: ObservedCluster<'_>) -> InvariantResult {

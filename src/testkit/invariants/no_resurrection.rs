@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::{Invariant, InvariantResult, ObservedCluster};
+use super::{Invariant, InvariantResult, ObservedCluster, TrialGroundTruth};
 
 /// See the module.
 #[derive(Default)]
@@ -19,6 +19,10 @@ impl Invariant for NoResurrection {
         "what was removed stays away"
     }
 
+    fn was_on(&self, facts: &TrialGroundTruth) -> bool {
+        facts.excuse_for_returned_row().is_none()
+    }
+
     fn on_tick(&mut self, cluster: ObservedCluster<'_>) -> InvariantResult {
         if cluster.now() < self.checked + Duration::from_secs(1) {
             return Ok(());
@@ -28,23 +32,24 @@ impl Invariant for NoResurrection {
     }
 
     fn on_quiescence(&mut self, cluster: ObservedCluster<'_>) -> InvariantResult {
-        if !cluster.facts.are_removals_final() {
-            return Ok(());
-        }
-        for node in cluster.simulation.alive() {
-            let store = cluster.simulation.store(node);
-            let context = store.context();
-            for key in cluster.history.keys() {
-                let known = cluster.history.writes_to_key(key).filter(|written| context.contains(written.entry.dot));
-                let highest = known.map(|written| written.entry.rank()).max();
-                let Some(rank) = highest.filter(|rank| rank.is_tombstone) else { continue };
-                // A put that outranks the removal stays after its author is forgotten.
-                let held = store.rank_of(cluster.history.table(), key.as_bytes()).filter(|held| *held < rank);
-                if let Some(value) = held.and_then(|_| store.get(cluster.history.table(), key.as_bytes())) {
-                    return Err(format!("{node:?} knows that {key:?} was removed ({rank:?}) and holds {value:?}"));
-                }
+        cluster.facts.check_with_removals(|are_final| if are_final { check_removed_rows(cluster) } else { Ok(()) })
+    }
+}
+
+fn check_removed_rows(cluster: ObservedCluster<'_>) -> InvariantResult {
+    for node in cluster.simulation.alive() {
+        let store = cluster.simulation.store(node);
+        let context = store.context();
+        for key in cluster.history.keys() {
+            let known = cluster.history.writes_to_key(key).filter(|written| context.contains(written.entry.dot));
+            let highest = known.map(|written| written.entry.rank()).max();
+            let Some(rank) = highest.filter(|rank| rank.is_tombstone) else { continue };
+            // A put that outranks the removal stays after its author is forgotten.
+            let held = store.rank_of(cluster.history.table(), key.as_bytes()).filter(|held| *held < rank);
+            if let Some(value) = held.and_then(|_| store.get(cluster.history.table(), key.as_bytes())) {
+                return Err(format!("{node:?} knows that {key:?} was removed ({rank:?}) and holds {value:?}"));
             }
         }
-        Ok(())
     }
+    Ok(())
 }

@@ -13,7 +13,7 @@
 //! - With [`Balance::Even`], instances that move for balance. Either the move was decided before the loss, or the
 //!   rebalance delay has passed again.
 
-use super::{Invariant, InvariantResult, ObservedCluster};
+use super::{Invariant, InvariantResult, ObservedCluster, TrialGroundTruth};
 use crate::roles::Balance;
 
 /// See the module.
@@ -22,6 +22,10 @@ pub(crate) struct OnlyOrphanedRolesMove;
 impl Invariant for OnlyOrphanedRolesMove {
     fn name(&self) -> &'static str {
         "the loss of one member moves only what ran there"
+    }
+
+    fn was_on(&self, facts: &TrialGroundTruth) -> bool {
+        facts.transition_counts.0 > 0
     }
 
     fn on_tick(&mut self, cluster: ObservedCluster<'_>) -> InvariantResult {

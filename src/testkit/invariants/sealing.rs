@@ -3,7 +3,7 @@
 //!
 //! A counter that repeats exposes both datagrams and allows forgeries (RFC 8439, 4).
 
-use super::{Invariant, InvariantResult, ObservedCluster};
+use super::{Invariant, InvariantResult, ObservedCluster, TrialGroundTruth};
 
 /// See the module.
 pub(crate) struct SealingInvariant;
@@ -11,6 +11,10 @@ pub(crate) struct SealingInvariant;
 impl Invariant for SealingInvariant {
     fn name(&self) -> &'static str {
         "keys keep forged, replayed and plain datagrams out"
+    }
+
+    fn was_on(&self, facts: &TrialGroundTruth) -> bool {
+        facts.has_keys
     }
 
     fn on_tick(&mut self, cluster: ObservedCluster<'_>) -> InvariantResult {

@@ -26,12 +26,13 @@ impl Invariant for WriteOutranksKnownWrites {
         let others =
             cluster.history.writes_to_key(&written.key).map(|other| &other.entry).filter(|other| other.dot != own.dot);
         let known = others.filter(|other| context.contains(other.dot));
-        // Where removals are not final, an older row may have come back.
-        let removal = known.clone().filter(|other| other.is_tombstone() && !cluster.facts.are_removals_final());
-        let removed = removal.map(Entry::rank).max();
-        match known.filter(|other| Some(other.rank()) > removed).find(|other| other.rank() >= own.rank()) {
-            Some(other) => Err(format!("{author:?} wrote {own:?} to {:?} and knew {other:?}", written.key)),
-            None => Ok(()),
-        }
+        cluster.facts.check_with_removals(|are_final| {
+            // Where removals are not final, an older row may have come back.
+            let removed = known.clone().filter(|other| other.is_tombstone() && !are_final).map(Entry::rank).max();
+            match known.clone().filter(|other| Some(other.rank()) > removed).find(|other| other.rank() >= own.rank()) {
+                Some(other) => Err(format!("{author:?} wrote {own:?} to {:?} and knew {other:?}", written.key)),
+                None => Ok(()),
+            }
+        })
     }
 }

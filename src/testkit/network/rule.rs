@@ -222,11 +222,6 @@ impl NetworkRule {
         self.from(one).to(other)
     }
 
-    /// Whether attempts to open a stream are refused.
-    pub(in crate::testkit) fn refuses_streams(&self) -> bool {
-        matches!(self.effect, NetworkEffect::Rejection | NetworkEffect::StreamsRefused)
-    }
-
     pub(in crate::testkit) fn applies(&self, from: NodeIndex, to: NodeIndex) -> bool {
         let NetworkRuleScope { from: senders, to: receivers, both_ways } = &self.links;
         let has = |nodes: &Option<BTreeSet<NodeIndex>>, node| nodes.as_ref().is_none_or(|nodes| nodes.contains(&node));

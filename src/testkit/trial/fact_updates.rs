@@ -70,28 +70,15 @@ impl TrialRun {
             let members = status.map(|status| status.members.as_slice()).unwrap_or_default();
             members.iter().any(|member| member.replica == replica && member.liveness == Liveness::Alive)
         };
-        let two_stay = self.running_nodes_not_leaving().len() <= 2;
-        let knows_no_third = |node: NodeIndex| {
-            let members = self.simulation.status(node).map(|status| status.members.as_slice()).unwrap_or_default();
-            members.iter().filter(|member| member.liveness != Liveness::Down).count() <= 2 || two_stay
-        };
         let mut whole = std::mem::take(&mut self.facts.healthy_pairs);
         let now = self.simulation.elapsed();
-        for one in &nodes {
-            let refused = nodes
-                .iter()
-                .filter(|other| self.active_fault_rules().any(|rules| rules.refuses_streams(**other, *one)));
-            let refused: Vec<_> = refused.map(|other| ((*one, *other), (now, knows_no_third(*other)))).collect();
-            self.facts.refused.extend(refused);
-        }
         let check = self.profile.timing.membership.probe_timeout;
         for (at, one) in nodes.iter().enumerate() {
             for other in &nodes[at + 1..] {
                 let (pair, ends) = ((*one, *other), [*one, *other]);
                 let still = ends.iter().any(|node| self.simulation.is_paused(*node));
-                let refused = ends.iter().any(|node| self.facts.may_look_dead_behind_firewall(*node, now));
                 let harsh = self.active_fault_rules().any(|rules| rules.has_severe_rule_between(*one, *other));
-                if still || refused || harsh {
+                if still || harsh {
                     whole.remove(&pair);
                     self.facts.undisturbed_since.remove(&pair);
                 } else if now.saturating_sub(*self.facts.undisturbed_since.entry(pair).or_insert(now)) >= check
@@ -123,14 +110,25 @@ impl TrialRun {
         }
     }
 
-    /// Detects islands: a node became ready while another one is ready, and neither knows the other. From now on, one
-    /// island may still hold rows that another has removed.
-    pub(super) fn detect_separate_clusters(&mut self, node: NodeIndex) {
+    pub(super) fn read_events(&mut self, node: NodeIndex) {
         let events = self.simulation.events(node);
         let from = self.events.insert(node, events.len()).unwrap_or_default();
-        if !events[from..].contains(&Event::Ready) {
-            return;
+        for event in &events[from..] {
+            if let Event::Evicted { replica, .. } = event
+                && self.facts.plan.can_evict_live_members()
+            {
+                let is_evicted = |other: &NodeIndex| self.simulation.store(*other).replica() == *replica;
+                self.facts.has_evicted_live_member |= self.running_nodes_not_leaving().iter().any(is_evicted);
+            }
         }
+        if events[from..].contains(&Event::Ready) {
+            self.detect_separate_clusters(node);
+        }
+    }
+
+    /// Detects islands: a node became ready while another one is ready, and neither knows the other. From now on, one
+    /// island may still hold rows that another has removed.
+    fn detect_separate_clusters(&mut self, node: NodeIndex) {
         let apart = |one: NodeIndex, other: NodeIndex| {
             let engine = self.simulation.engine(one).filter(|_| self.simulation.store(one).is_open());
             engine.is_some_and(|engine| !engine.roster().is_admitted(self.simulation.store(other).replica()))

@@ -1,19 +1,18 @@
 //! Facts about a trial that the simulation does not show.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::plan::Plan;
 use super::settled::{ConvergedNodeGroup, SettledPlacementChange};
-use crate::roles::RoleSpec;
+use super::tally::CheckTally;
+use crate::roles::{Balance, RoleSpec};
 use crate::store::TableName;
 use crate::testkit::NodeIndex;
 
 /// Time after which all nodes of a component know a requested role.
 const ROLE_PROPAGATION_DELAY: Duration = Duration::from_secs(3);
-
-/// How long the refusals of two watchers add up, including the time until they are reported.
-const CONNECT_REFUSAL_WINDOW: Duration = Duration::from_secs(4);
 
 /// Time without changes after which every role runs where it should.
 const PLACEMENT_SETTLE_DELAY: Duration = Duration::from_secs(5);
@@ -36,9 +35,6 @@ pub(crate) struct TrialGroundTruth {
     /// The pairs that have been in `healthy_pairs` since the last tick of the invariants. Events between the two nodes
     /// since then have no cause outside these nodes.
     pub(crate) pairs_healthy_since_tick: BTreeSet<(NodeIndex, NodeIndex)>,
-    /// For a node and another one: when a rule last refused the other's streams to the node, whether or not the node's
-    /// process ran, and whether the other knew no third live member.
-    pub(super) refused: BTreeMap<(NodeIndex, NodeIndex), (Duration, bool)>,
     /// Number of nodes at the start.
     pub(crate) initial_nodes: usize,
     /// All role specs that any node ever requested, with the time of the last request.
@@ -50,6 +46,8 @@ pub(crate) struct TrialGroundTruth {
     pub(crate) changes: u64,
     /// Maximum time that a role's task takes to end.
     pub(crate) stop_grace: Duration,
+    pub(crate) balance: Balance,
+    pub(crate) has_keys: bool,
     /// The converged components.
     pub(crate) components: Vec<ConvergedNodeGroup>,
     /// Components that settled at this tick, with their states before and now.
@@ -59,7 +57,9 @@ pub(crate) struct TrialGroundTruth {
     /// How many processes were started.
     pub(crate) processes: u64,
     /// At some time, parts of the cluster did not know each other.
-    pub(crate) islands: bool,
+    pub(super) islands: bool,
+    pub(super) has_evicted_live_member: bool,
+    pub(crate) tally: RefCell<CheckTally>,
     /// Nodes that founded their own cluster since the last tick of the invariants, and when.
     pub(crate) founded: Vec<(NodeIndex, Duration)>,
     /// The keys of rows that nothing replaces and that no operation may lose, and their table.
@@ -81,17 +81,20 @@ impl TrialGroundTruth {
             undisturbed_since: BTreeMap::new(),
             healthy_pairs: BTreeSet::new(),
             pairs_healthy_since_tick: BTreeSet::new(),
-            refused: BTreeMap::new(),
             initial_nodes: first_nodes,
             requested_specs: BTreeMap::new(),
             optional_roles: BTreeSet::new(),
             changes: 0,
             stop_grace: Duration::ZERO,
+            balance: Balance::default(),
+            has_keys: false,
             components: Vec::new(),
             settled_transitions: Vec::new(),
             transition_counts: (0, 0),
             processes: 0,
             islands: false,
+            has_evicted_live_member: false,
+            tally: RefCell::new(CheckTally::of_one_trial()),
             founded: Vec::new(),
             durable_keys: Vec::new(),
             durable_table: TableName::new("kept").expect("a table may have this name"),
@@ -106,26 +109,26 @@ impl TrialGroundTruth {
         self.pairs_healthy_since_tick.clone_from(&self.healthy_pairs);
     }
 
-    /// Whether other nodes may wrongly prove that a node is gone, because a firewall refuses their streams to it. No
-    /// other false proof exists. It takes two watchers, or one if no other member lives
-    /// ([`TcpLivenessWatcher`](crate::membership::TcpLivenessWatcher)).
-    pub(super) fn may_look_dead_behind_firewall(&self, node: NodeIndex, now: Duration) -> bool {
-        let refused = self
-            .refused
-            .iter()
-            .filter(|((refused, _), (at, _))| *refused == node && now < *at + CONNECT_REFUSAL_WINDOW);
-        refused.map(|(_, (_, alone))| if *alone { 2 } else { 1 }).sum::<usize>() > 1
-    }
-
     /// Whether a rule or a pause affected the two nodes at or after `since`, even between two ticks.
     pub(crate) fn had_fault_between_nodes_since(&self, one: NodeIndex, other: NodeIndex, since: Duration) -> bool {
         self.last_disturbed.get(&(one.min(other), one.max(other))).is_some_and(|at| *at >= since)
     }
 
-    /// Whether removals are final: no tombstone is forgotten before all nodes know it, and
-    /// none is stamped by a clock that is far off.
-    pub(crate) fn are_removals_final(&self) -> bool {
-        matches!(self.plan, Plan::Hurt | Plan::Lossy) && !self.islands
+    /// Why a node may hold a row that another one has removed and collected, if there is a reason.
+    pub(crate) fn excuse_for_returned_row(&self) -> Option<&'static str> {
+        if self.islands {
+            Some("islands-meet")
+        } else {
+            self.has_evicted_live_member.then_some("evicted-member-returns")
+        }
+    }
+
+    /// Runs a check that is told whether removals are final. They are not only if it fails otherwise, with an excuse.
+    pub(crate) fn check_with_removals(&self, check: impl Fn(bool) -> Result<(), String>) -> Result<(), String> {
+        let Err(why) = check(true) else { return Ok(()) };
+        let excuse = self.excuse_for_returned_row().ok_or(why)?;
+        self.tally.borrow_mut().note_excuse(excuse);
+        check(false)
     }
 
     /// Records the request for a role.

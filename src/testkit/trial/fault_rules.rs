@@ -39,11 +39,6 @@ impl ActiveFaultRules {
         self.severe_rules().any(|rule| rule.applies(one, other) || rule.applies(other, one))
     }
 
-    /// Whether a node that opens a stream to another is refused, whether or not a process listens there.
-    pub(super) fn refuses_streams(&self, from: NodeIndex, to: NodeIndex) -> bool {
-        self.severe_rules().any(|rule| rule.refuses_streams() && rule.applies(from, to))
-    }
-
     fn severe_rules(&self) -> impl Iterator<Item = &NetworkRule> {
         self.0.iter().filter_map(|(_, harsh)| harsh.as_ref())
     }

@@ -23,6 +23,7 @@ mod nemesis;
 mod plan;
 mod role_workload;
 pub(super) mod settled;
+mod tally;
 mod transport_faults;
 mod violation;
 pub(super) mod write_history;
@@ -31,6 +32,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub use plan::Plan;
+pub use tally::CheckTally;
 pub use violation::Violation;
 
 use self::churn::RoleChurn;
@@ -118,6 +120,8 @@ pub struct TrialReport {
     pub calm_judged: u64,
     /// Number of steps of the simulation: inputs, deadlines, beacons.
     pub steps: u64,
+    #[doc(hidden)]
+    pub tally: CheckTally,
 }
 
 impl Trial {
@@ -218,6 +222,8 @@ impl TrialRun {
         let wrong_clock_ms = if deployment.is_some() { deployment::INJECTED_CLOCK_SKEW_MS } else { 0 };
         let mut facts = TrialGroundTruth::new(profile.plan, trial.nodes, wrong_clock_ms.max(profile.skew_ms as u64));
         facts.stop_grace = actions.stop_grace();
+        facts.balance = actions.balance;
+        facts.has_keys = keys.is_some();
         let mut trial_run = Self {
             simulation,
             rng,
@@ -323,6 +329,10 @@ impl TrialRun {
         let (collected, resurrected) = stores.fold((0, 0), |(collected, resurrected), stats| {
             (collected + stats.collected, resurrected + stats.resurrected)
         });
+        let mut tally = self.facts.tally.take();
+        for invariant in &self.invariants {
+            tally.note_check(invariant.name(), invariant.was_on(&self.facts));
+        }
         self.attack_healed_cluster()?;
         Ok(TrialReport {
             plan: self.profile.plan,
@@ -335,6 +345,7 @@ impl TrialRun {
             losses_judged: self.facts.transition_counts.0,
             calm_judged: self.facts.transition_counts.1,
             steps: self.steps,
+            tally,
         })
     }
 
@@ -368,7 +379,7 @@ impl TrialRun {
         if self.simulation.engine(node).is_none() {
             return Ok(());
         }
-        self.detect_separate_clusters(node);
+        self.read_events(node);
         let store = self.simulation.store(node);
         let held = (store.replica().0, store.digest());
         if self.last_digests.get(&node) == Some(&held) {

@@ -109,13 +109,11 @@ impl SettledPlacement {
     /// Describes an instance that left a node without a reason, although the node is still there. The last argument
     /// says whether the rebalance delay passed in between, so that roles may have moved for balance.
     pub(crate) fn find_unjustified_move(&self, after: &Self, calm: bool) -> Option<String> {
-        // After a loss, the new placement of the lost member's instances may be uneven.
-        if self.balance == Balance::Even && calm && (self.uneven || self.nodes != after.nodes) {
-            let squares = |of: &Self| of.loads.values().map(|load| load * load).sum::<usize>();
-            let alike = self.nodes == after.nodes && self.movable_roles.is_empty() && after.movable_roles.is_empty();
-            let for_nothing = alike && self.hosts != after.hosts && squares(after) >= squares(self);
-            return for_nothing
-                .then(|| format!("roles moved from {:?} to {:?}, which is not more even", self.hosts, after.hosts));
+        let may_balance = self.balance == Balance::Even && calm;
+        let squares = |of: &Self| of.loads.values().map(|load| load * load).sum::<usize>();
+        let alike = self.nodes == after.nodes && self.movable_roles.is_empty() && after.movable_roles.is_empty();
+        if may_balance && alike && self.hosts != after.hosts && squares(after) >= squares(self) {
+            return Some(format!("roles moved from {:?} to {:?}, which is not more even", self.hosts, after.hosts));
         }
         let stays = |node: &&NodeIndex| after.nodes.contains(node);
         let restless = |role: &String| self.movable_roles.contains(role) || after.movable_roles.contains(role);
@@ -123,6 +121,9 @@ impl SettledPlacement {
         for (role, before) in self.hosts.iter().filter(|(role, _)| !restless(role)) {
             let now = &after.hosts[role];
             for node in before.iter().filter(stays).filter(|node| !now.contains(node)) {
+                if may_balance && self.may_have_moved_for_balance(after, role, *node) {
+                    continue;
+                }
                 let given = after.hosts.iter().filter(|(other, hosts)| {
                     hosts.contains(node) && !self.hosts[*other].contains(node) && had_to_move(other)
                 });
@@ -135,6 +136,18 @@ impl SettledPlacement {
             }
         }
         None
+    }
+
+    /// Whether a node can have had two instances more than one that has got this role, at some time in between.
+    fn may_have_moved_for_balance(&self, after: &Self, role: &str, from: NodeIndex) -> bool {
+        let roles_of = |node: NodeIndex, count: fn(bool, bool) -> bool| {
+            self.hosts
+                .iter()
+                .filter(|(role, hosts)| count(hosts.contains(&node), after.hosts[*role].contains(&node)))
+                .count()
+        };
+        let most = roles_of(from, |before, now| before || now);
+        after.hosts[role].difference(&self.hosts[role]).any(|to| most >= roles_of(*to, |before, now| before && now) + 2)
     }
 
     /// Whether this state differs from the one before in the lost member only.

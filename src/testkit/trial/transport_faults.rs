@@ -53,8 +53,7 @@ impl TransportFaults {
             1 => (NetworkRule::no_streams().from(one).to(other), false),
             2 => (NetworkRule::no_datagrams().between(one, other), true),
             3 | 4 => (NetworkRule::streams_unanswered().to(one), false),
-            // Severe, because two watchers are refused if the node's streams broke before, as if its process were gone.
-            5 => (NetworkRule::streams_refused().to(one), true),
+            5 => (NetworkRule::streams_refused().to(one), false),
             6 => (NetworkRule::resets(*self.rng.pick(&[0.01, 0.05, 0.3, 1.0])).from(one), false),
             _ => (NetworkRule::largest_datagram(*self.rng.pick(&[300, 600, 1_200, 1_399])).between(one, other), true),
         }
