@@ -106,10 +106,6 @@ rules! {
     ///
     /// Breaks rule 2 of `docs/replicated-map.md`.
     WallClockOnly = "wall-clock-only", "store/state/core.rs";
-    /// A restore does not write a row that has its value already.
-    ///
-    /// Breaks rule 29 of `docs/replicated-map.md`.
-    RestoreSkipsEqualRows = "restore-skips-equal-rows", "backup/restore_table.rs";
     /// A row of a disk is merged although the cluster has removed it.
     ///
     /// Breaks rule 25 of `docs/replicated-map.md`.
@@ -289,10 +285,6 @@ rules! {
     ///
     /// Breaks rule 18 of `docs/saved-entities.md`.
     OldGrantCounts = "old-grant-counts", "patterns/entity/saved/terms.rs";
-    /// A role that needs a majority stops while half of the nodes pull the rows.
-    NewcomersCostMajority = "newcomers-cost-majority", "engine/scheduling/assignment_input.rs";
-    /// A newcomer keeps such a role running although it has founded another cluster.
-    FounderCountsAsNewcomer = "founder-counts-as-newcomer", "engine/scheduling/assignment_input.rs";
     /// A node tries the addresses on its disk only at its start.
     StoredAddressesTriedOnce = "stored-addresses-tried-once", "engine/dispatch/restore.rs";
     /// The address of a new member reaches the disk only with the next housekeeping.
@@ -327,20 +319,14 @@ rules! {
     NoPolicy = "no-policy", "roles/sabotaged_assignment.rs";
     /// A role runs anywhere, whatever its constraints.
     NoConstraints = "no-constraints", "roles/sabotaged_assignment.rs";
-    /// Skipped time counts for ttls and graces.
-    SkipsCountForTtl = "skips-count-for-ttl", "time/timeline.rs";
     /// Stamp time stays behind the stamps of a disk or an island.
     StampsStayAhead = "stamps-stay-ahead", "store/corrections.rs";
     /// The clock at the boot is the time, also if it is before that of the disk.
     BootClockDecides = "boot-clock-decides", "store/disk/time.rs";
     /// The time in which all nodes were off counts for the grace.
     OutageCountsAsRunning = "outage-counts-as-running", "store/disk/time.rs";
-    /// An island takes the later time of another one as if the difference had passed.
-    IslandStepsWithoutGap = "island-steps-without-gap", "engine/sync/timekeeping.rs";
     /// The time of the cluster only slews towards the clocks of its members.
     TimeNeverCorrected = "time-never-corrected", "engine/sync/timekeeping.rs";
-    /// One clock is enough to correct the time of the cluster.
-    OneClockCorrects = "one-clock-corrects", "engine/sync/timekeeping.rs";
     /// A timer waits until the time has reached its last slot again.
     TimerStaysAhead = "timer-stays-ahead", "patterns/timer/ticks.rs";
     /// The writes of a forgotten author are remembered only for the grace.

@@ -7,7 +7,6 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::held_rows::HeldRows;
 use super::restore_report::RestoreCounts;
-use crate::sabotage::{Rule, is_broken};
 use crate::store::{Record, Row, Store, StoreTransaction, StoredTable};
 use crate::time::{Now, Stamp};
 use crate::typed::backup_shares::{entry_key, has_elements, has_lineage};
@@ -98,9 +97,6 @@ impl TableRestore {
         }
         for position in positions.clone() {
             self.is_replaced[position] |= self.held.records[position].key() == &*row.key;
-        }
-        if is_broken(Rule::RestoreSkipsEqualRows) && held_value == Some(value) {
-            return Ok(());
         }
         self.transact(target, positions, |table, writer, _| {
             writer.put_beyond_quota(table, &row.key, value, row.entry.expires)?;

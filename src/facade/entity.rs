@@ -99,9 +99,9 @@
 //! - **A saved entity has one alarm, which is as safe as its state.** It runs on whatever node hosts the entity then,
 //!   also after a crash, a move or a stop of all. It is never early by the [time of the cluster](crate::Cluster::now).
 //!   An entity that waits for its alarm has no task.
-//! - **It changes the state once, like a call.** Its code runs again if its host fails before that is safe, or if the
-//!   last save of a crashed host arrives while it runs on the successor. It runs on each side of a split, and again if
-//!   the sides meet meanwhile. After a call has cleared it, it runs only on a paused host that had just begun it.
+//! - **It changes the state once, like a call.** Its code runs again if its host fails before that is safe. It runs on
+//!   each side of a split, and again if the sides meet meanwhile. After a call has cleared it, it runs only on a paused
+//!   host that had just begun it.
 //! - **An alarm that fails is never given up.** It runs again after a second, and then ever later, up to five minutes.
 //!   The doctor shows its last error.
 //! - **Calls wait while it runs.** For slow work and for other servers, enqueue a [job](crate::job).

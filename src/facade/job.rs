@@ -46,7 +46,7 @@
 //! - **After [`cancel`](Jobs::cancel) has found a job, no attempt begins**, except after the faults below that name a
 //!   cancellation. One that has begun is aborted. It does not find a job that is still in the outbox of an entity.
 //! - **A node that leaves gives its jobs the [stop grace](QueueSpec::stop_grace).** Those that need longer begin anew
-//!   on another node, and that attempt does not count.
+//!   on another node, and that attempt does not count. It begins no further job.
 //!
 //! # When a job runs twice
 //!

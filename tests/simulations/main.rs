@@ -15,10 +15,9 @@ mod change_cost;
 mod churn;
 mod clocks;
 mod duplicate_replica_ids;
-#[cfg(feature = "storage")]
-mod durable;
 mod engines;
 mod entities;
+mod excuses;
 mod findings;
 mod folds;
 mod hostile_links;
@@ -29,8 +28,6 @@ mod placement;
 mod presence;
 mod role_cost;
 mod rules;
-#[cfg(feature = "storage")]
-mod saved;
 mod scenarios;
 mod schedule;
 #[allow(dead_code, reason = "other suites use the rest")]
@@ -47,3 +44,4 @@ mod trials;
 mod upstream_bugs;
 #[path = "../workloads/mod.rs"]
 mod workloads;
+mod world;

@@ -1,5 +1,6 @@
 //! Runs the seeds of a trial on all cores.
 
+use std::ops::Range;
 use std::panic::{RefUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -17,17 +18,22 @@ pub(crate) fn is_single_seed() -> bool {
 pub(crate) fn run_all<T: Send>(usual_count: u64, trial: impl Fn(u64) -> T + Sync + RefUnwindSafe) -> Vec<T> {
     let first = env_number("UNISONO_FIRST_SEED").unwrap_or(0);
     let end = first + env_number("UNISONO_SEEDS").unwrap_or(usual_count);
-    let next = AtomicU64::new(first);
-    let work = || -> Vec<_> {
-        let seeds = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed)).take_while(|seed| *seed < end);
-        seeds.map(|seed| (seed, catch_unwind(|| trial(seed)).ok())).collect()
-    };
-    let results: Vec<_> = std::thread::scope(|scope| {
-        let cores = std::thread::available_parallelism().unwrap().get();
-        let workers: Vec<_> = (0..cores).map(|_| scope.spawn(work)).collect();
-        workers.into_iter().flat_map(|worker| worker.join().unwrap()).collect()
-    });
+    let results = run_on_all_cores(first..end, |seed| (seed, catch_unwind(|| trial(seed)).ok()));
     let failed: Vec<_> = results.iter().filter(|(_, result)| result.is_none()).map(|(seed, _)| seed).collect();
     assert!(failed.is_empty(), "failing seeds: {failed:?}; repeat one with UNISONO_SEEDS=1 UNISONO_FIRST_SEED=SEED");
     results.into_iter().filter_map(|(_, result)| result).collect()
+}
+
+/// Returns the results in any order.
+pub(crate) fn run_on_all_cores<T: Send>(numbers: Range<u64>, run: impl Fn(u64) -> T + Sync) -> Vec<T> {
+    let next = AtomicU64::new(numbers.start);
+    let work = || -> Vec<_> {
+        let taken = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
+        taken.take_while(|number| *number < numbers.end).map(&run).collect()
+    };
+    std::thread::scope(|scope| {
+        let cores = std::thread::available_parallelism().unwrap().get();
+        let workers: Vec<_> = (0..cores).map(|_| scope.spawn(work)).collect();
+        workers.into_iter().flat_map(|worker| worker.join().unwrap()).collect()
+    })
 }

@@ -5,10 +5,13 @@
 //!     └────▶ the same workload with nothing broken ───▶ no invariant fails
 //! ```
 //!
-//! A workload is a random schedule, of the replicated map alone or of whole engines. Where schedules would take too
-//! long to find the error, it is a scenario written for the rule. To run the schedules of the map with a broken rule:
+//! A workload is a random schedule, of the replicated map alone or of whole engines. Where schedules take long to find
+//! the error, it is a scenario written for the rule. To run the schedules of the map with a broken rule:
 //! `UNISONO_VARIANT=dot-gc cargo test-long --test simulations schedule::variants::by_hand`.
 
+mod random;
+
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;
@@ -16,17 +19,21 @@ use std::time::Instant;
 use unisono::internal::sabotage::{Rule, break_rules};
 use unisono::testkit::{Plan, Trial};
 
+use self::Workload::Nodes;
 use crate::churn::handover_under_churn;
 use crate::duplicate_replica_ids::forged_dots;
 use crate::rules::{fault_free, placement, scenarios};
 use crate::schedule;
-use crate::workloads::backups;
 use crate::workloads::durable;
 use crate::workloads::jobs::rules as jobs;
 use crate::workloads::joining::silent_sponsor;
 use crate::workloads::roles::lower_revision_came_later;
-use crate::workloads::saved::{newcomers, rules as saved, starts};
+use crate::workloads::saved::{rules as saved, starts};
 use crate::workloads::{SECOND, returning_disks, wrong_clocks};
+use crate::world::Focus::{
+    self, ColdStart, CopiedDisk, Entities, Failover, LongFreeze, MajorityColdStart, OldDisk, Outbox, Tables, Wake,
+    WrongClocks,
+};
 
 /// What runs while a rule is broken.
 #[derive(Clone, Copy)]
@@ -37,6 +44,8 @@ enum Workload {
     Engines(Plan),
     /// A scenario, run with several seeds.
     Scenario(fn(u64) -> Result<(), String>),
+    /// The same. The random trials of whole nodes must find the rule too, which takes longer: see `random`.
+    Nodes(Focus, fn(u64) -> Result<(), String>),
 }
 
 /// A rule and the workload that shows that it is broken.
@@ -76,39 +85,35 @@ const CANARIES: &[Canary] = &[
     canary(Rule::StaleReports, Workload::Map(1_600), "came back"),
     canary(Rule::UnlockedPromise, Workload::Map(0), "came back"),
     canary(Rule::ArrivalWins, Workload::Map(0), ""),
-    canary(Rule::RestoreSkipsEqualRows, Workload::Scenario(backups::restore_beside_a_removal), "is gone again"),
-    canary(Rule::DiskRowsReturn, Workload::Scenario(durable::old_disk_joins), "came back"),
-    canary(Rule::DiskRemovalsLost, Workload::Scenario(durable::old_disk_founds), "came back"),
-    canary(Rule::KnownDiskIgnored, Workload::Scenario(durable::all_stop_while_islands_merge), "came back"),
-    canary(Rule::DiskRemovalsFirst, Workload::Scenario(durable::old_disk_hides_a_value), "came back"),
-    canary(Rule::DiskKeepsReplacedShares, Workload::Scenario(durable::only_a_disk_has_a_removed_share), "came back"),
-    canary(Rule::ForgottenWithRows, Workload::Scenario(durable::disk_brings_a_row_of_a_marked_author), "is lost"),
-    canary(Rule::DurableRowsReturn, Workload::Scenario(durable::disks_meet_as_islands), "came back"),
-    canary(Rule::ForgottenIsUnknown, Workload::Scenario(durable::author_is_forgotten), "came back"),
-    canary(Rule::MemoryTablesJudged, Workload::Scenario(durable::island_has_lost_its_memory), "is lost"),
+    canary(Rule::DiskRowsReturn, Nodes(OldDisk, durable::old_disk_joins), "came back"),
+    canary(Rule::DiskRemovalsLost, Nodes(OldDisk, durable::old_disk_founds), "came back"),
+    canary(Rule::KnownDiskIgnored, Nodes(OldDisk, durable::all_stop_while_islands_merge), "came back"),
+    canary(Rule::DiskRemovalsFirst, Nodes(OldDisk, durable::old_disk_hides_a_value), "came back"),
+    canary(Rule::DiskKeepsReplacedShares, Nodes(OldDisk, durable::only_a_disk_has_a_removed_share), "came back"),
+    canary(Rule::ForgottenWithRows, Nodes(OldDisk, durable::disk_brings_a_row_of_a_marked_author), "is lost"),
+    canary(Rule::DurableRowsReturn, Nodes(OldDisk, durable::disks_meet_as_islands), "came back"),
+    canary(Rule::ForgottenIsUnknown, Nodes(OldDisk, durable::author_is_forgotten), "came back"),
+    canary(Rule::MemoryTablesJudged, Nodes(Tables, durable::island_has_lost_its_memory), "is lost"),
     canary(Rule::RestlessRepair, Workload::Engines(Plan::Hurt), "still repairs at rest"),
-    canary(Rule::SkipsCountForTtl, Workload::Scenario(wrong_clocks::founder_boots_in_1970), "the ttl is wrong"),
-    canary(Rule::StampsStayAhead, Workload::Scenario(wrong_clocks::one_boot_nine_days_ahead), "the earlier write wins"),
-    canary(Rule::BootClockDecides, Workload::Scenario(wrong_clocks::device_without_a_battery), "the ttl is wrong"),
-    canary(Rule::IslandStepsWithoutGap, Workload::Scenario(wrong_clocks::island_has_another_time), "the ttl is wrong"),
-    canary(Rule::TimeNeverCorrected, Workload::Scenario(wrong_clocks::founder_is_an_hour_off), "the time is wrong"),
-    canary(Rule::OneClockCorrects, Workload::Scenario(wrong_clocks::wrong_clock_is_cut_off), "the time is wrong"),
-    canary(Rule::TimerStaysAhead, Workload::Scenario(wrong_clocks::founder_is_an_hour_off), "the timer is silent"),
-    canary(Rule::OutageCountsAsRunning, Workload::Scenario(returning_disks::all_are_off_for_a_month), "is lost"),
-    canary(Rule::ForgottenExpires, Workload::Scenario(returning_disks::stale_disk_founds_alone), "row came back"),
-    canary(Rule::StaleDiskFolds, Workload::Scenario(returning_disks::stale_disk_founds_alone), "counter came back"),
+    canary(Rule::StampsStayAhead, Nodes(WrongClocks, wrong_clocks::one_boot_nine_days_ahead), "the earlier write wins"),
+    canary(Rule::BootClockDecides, Nodes(WrongClocks, wrong_clocks::device_without_a_battery), "the ttl is wrong"),
+    canary(Rule::TimeNeverCorrected, Nodes(WrongClocks, wrong_clocks::founder_is_an_hour_off), "the time is wrong"),
+    canary(Rule::TimerStaysAhead, Nodes(WrongClocks, wrong_clocks::founder_is_an_hour_off), "the timer is silent"),
+    canary(Rule::OutageCountsAsRunning, Nodes(OldDisk, returning_disks::all_are_off_for_a_month), "is lost"),
+    canary(Rule::ForgottenExpires, Nodes(OldDisk, returning_disks::stale_disk_founds_alone), "row came back"),
+    canary(Rule::StaleDiskFolds, Nodes(OldDisk, returning_disks::stale_disk_founds_alone), "counter came back"),
     canary(
         Rule::ReadyBeforeDisksMerge,
-        Workload::Scenario(returning_disks::disks_start_with_min_nodes),
+        Nodes(Tables, returning_disks::disks_start_with_min_nodes),
         "without all disks",
     ),
     canary(
         Rule::AnyDiskMayHaveLost,
-        Workload::Scenario(returning_disks::unrelated_disk_joins_before_an_old_one),
+        Nodes(Tables, returning_disks::unrelated_disk_joins_before_an_old_one),
         "the row came back",
     ),
-    canary(Rule::StaleDiskMerges, Workload::Scenario(returning_disks::stale_disk_joins), "the stale disk is merged"),
-    canary(Rule::CopyJoins, Workload::Scenario(returning_disks::copy_starts_beside_its_original), "the copy joins"),
+    canary(Rule::StaleDiskMerges, Nodes(OldDisk, returning_disks::stale_disk_joins), "the stale disk is merged"),
+    canary(Rule::CopyJoins, Nodes(CopiedDisk, returning_disks::copy_starts_beside_its_original), "the copy joins"),
     canary(Rule::OwnStampRemoval, Workload::Map(0), "must be"),
     canary(Rule::OwnStampPut, Workload::Engines(Plan::Skewed), "and knew"),
     canary(Rule::WallClockOnly, Workload::Map(0), "does not come after"),
@@ -122,62 +127,56 @@ const CANARIES: &[Canary] = &[
         "agrees on a fingerprint that",
     ),
     canary(Rule::AllRolesWait, Workload::Scenario(handover_under_churn), "held up"),
-    canary(Rule::AnswerBeforeCopy, Workload::Scenario(saved::host_dies_before_its_row_has_left), "is lost"),
-    canary(Rule::WitnessNeverRefuses, Workload::Scenario(saved::host_is_frozen), "is lost"),
-    canary(Rule::TakeoverWithoutFetch, Workload::Scenario(saved::successor_lacks_the_last_row), "is lost"),
-    canary(Rule::EarlierPullCounts, Workload::Scenario(saved::successor_lacks_the_last_row), "is lost"),
-    canary(Rule::OwnSavesNotCopied, Workload::Scenario(saved::host_dies_after_a_read_in_its_next_term), "is lost"),
-    canary(Rule::TakeoverWithoutCopy, Workload::Scenario(saved::successor_dies_after_a_read), "is lost"),
-    canary(Rule::ReportBeforePromise, Workload::Scenario(saved::witness_misses_the_token), "is lost"),
-    canary(Rule::SaveReplacesUnread, Workload::Scenario(saved::host_is_frozen_within_a_call), "is lost"),
-    canary(Rule::LaterVersionWins, Workload::Scenario(saved::caller_of_the_frozen_host_gives_up), "is lost"),
+    canary(Rule::AnswerBeforeCopy, Nodes(Entities, saved::host_dies_before_its_row_has_left), "is lost"),
+    canary(Rule::WitnessNeverRefuses, Nodes(Entities, saved::host_is_frozen), "is lost"),
+    canary(Rule::TakeoverWithoutFetch, Nodes(Failover, saved::successor_lacks_the_last_row), "is lost"),
+    canary(Rule::EarlierPullCounts, Nodes(Failover, saved::successor_lacks_the_last_row), "is lost"),
+    canary(Rule::OwnSavesNotCopied, Nodes(Failover, saved::host_dies_after_a_read_in_its_next_term), "is lost"),
+    canary(Rule::TakeoverWithoutCopy, Nodes(Failover, saved::successor_dies_after_a_read), "is lost"),
+    canary(Rule::ReportBeforePromise, Nodes(Failover, saved::witness_misses_the_token), "is lost"),
+    canary(Rule::SaveReplacesUnread, Nodes(Entities, saved::host_is_frozen_within_a_call), "is lost"),
+    canary(Rule::LaterVersionWins, Nodes(Entities, saved::caller_of_the_frozen_host_gives_up), "is lost"),
+    canary(Rule::RepeatedCallRunsAgain, Nodes(Entities, saved::host_dies_before_its_answer_has_left), "counts twice"),
+    canary(Rule::NewWitnessConfirms, Nodes(Wake, saved::newcomer_joins_the_replaced_host), "is lost"),
+    canary(Rule::LowerTokensDropped, Nodes(Entities, saved::both_sides_answer), "is lost"),
+    canary(Rule::TakeoverBeforeDisks, Nodes(ColdStart, saved::oldest_disk_starts_first), "is lost"),
+    canary(Rule::ListsNotFetched, Nodes(ColdStart, starts::second_disk_names_a_third), "is lost"),
+    canary(Rule::MajorityBoundUsedUp, Nodes(MajorityColdStart, starts::last_disk_follows_the_majority), "is lost"),
+    canary(Rule::NewcomerSavesUnlisted, Nodes(ColdStart, starts::power_fails_just_after_a_join), "is lost"),
+    canary(Rule::WaitingNodeUnlists, Nodes(ColdStart, starts::waiting_nodes_restart), "is lost"),
     canary(
-        Rule::RepeatedCallRunsAgain,
-        Workload::Scenario(saved::host_dies_before_its_answer_has_left),
-        "counts twice",
+        Rule::MajorityIgnoresDisks,
+        Nodes(MajorityColdStart, starts::one_disk_returns_behind_a_cut),
+        "the minority runs",
     ),
-    canary(Rule::NewWitnessConfirms, Workload::Scenario(saved::newcomer_joins_the_replaced_host), "is lost"),
-    canary(Rule::LowerTokensDropped, Workload::Scenario(saved::both_sides_answer), "is lost"),
-    canary(Rule::TakeoverBeforeDisks, Workload::Scenario(saved::oldest_disk_starts_first), "is lost"),
-    canary(Rule::ListsNotFetched, Workload::Scenario(starts::second_disk_names_a_third), "is lost"),
-    canary(Rule::MajorityBoundUsedUp, Workload::Scenario(starts::last_disk_follows_the_majority), "is lost"),
-    canary(Rule::NewcomerSavesUnlisted, Workload::Scenario(starts::power_fails_just_after_a_join), "is lost"),
-    canary(Rule::WaitingNodeUnlists, Workload::Scenario(starts::waiting_nodes_restart), "is lost"),
-    canary(Rule::MajorityIgnoresDisks, Workload::Scenario(starts::one_disk_returns_behind_a_cut), "the minority runs"),
-    canary(Rule::MissingDisksNotCounted, Workload::Scenario(starts::majority_saves_and_splits), "is lost"),
-    canary(Rule::LeftDiskVotes, Workload::Scenario(starts::two_leave_together_and_return_first), "is lost"),
-    canary(Rule::EmptyDiskVotes, Workload::Scenario(starts::old_disk_meets_empty_ones), "is lost"),
-    canary(Rule::FreshVersionWins, Workload::Scenario(starts::newcomer_is_behind_a_firewall), "is lost"),
-    canary(Rule::RuledOutVersionRanks, Workload::Scenario(starts::founder_is_frozen_before_the_first_save), "is lost"),
-    canary(Rule::TakeoverBeforeIslandsCompared, Workload::Scenario(starts::old_disk_waits_behind_a_cut), "twice"),
-    canary(Rule::IdleShardStays, Workload::Scenario(starts::old_disk_arrives_during_jobs), "twice"),
-    canary(Rule::TakeoverBeforePastContext, Workload::Scenario(starts::old_disk_follows_the_last_one), "twice"),
-    canary(Rule::OldGrantCounts, Workload::Scenario(jobs::job_is_cancelled_while_its_host_is_evicted), "cancellation"),
-    canary(Rule::NewcomersCostMajority, Workload::Scenario(newcomers::pull_outlasts_the_agreement), "gate stopped"),
-    canary(Rule::FounderCountsAsNewcomer, Workload::Scenario(newcomers::newcomer_gives_up_and_founds), "a majority"),
-    canary(Rule::StoredAddressesTriedOnce, Workload::Scenario(starts::switch_is_up_after_the_hosts), "stay apart"),
-    canary(Rule::AddressesStoredLate, Workload::Scenario(starts::cluster_stops_just_after_a_join), "stay apart"),
+    canary(Rule::MissingDisksNotCounted, Nodes(MajorityColdStart, starts::majority_saves_and_splits), "is lost"),
+    canary(Rule::LeftDiskVotes, Nodes(MajorityColdStart, starts::two_leave_together_and_return_first), "is lost"),
+    canary(Rule::EmptyDiskVotes, Nodes(MajorityColdStart, starts::old_disk_meets_empty_ones), "is lost"),
+    canary(Rule::FreshVersionWins, Nodes(Entities, starts::newcomer_is_behind_a_firewall), "is lost"),
+    canary(Rule::RuledOutVersionRanks, Nodes(Entities, starts::founder_is_frozen_before_the_first_save), "is lost"),
+    canary(Rule::TakeoverBeforeIslandsCompared, Nodes(ColdStart, starts::old_disk_waits_behind_a_cut), "twice"),
+    canary(Rule::IdleShardStays, Nodes(ColdStart, starts::old_disk_arrives_during_jobs), "twice"),
+    canary(Rule::TakeoverBeforePastContext, Nodes(ColdStart, starts::old_disk_follows_the_last_one), "twice"),
+    canary(Rule::OldGrantCounts, Nodes(LongFreeze, jobs::job_is_cancelled_while_its_host_is_evicted), "cancellation"),
+    canary(Rule::StoredAddressesTriedOnce, Nodes(ColdStart, starts::switch_is_up_after_the_hosts), "stay apart"),
+    canary(Rule::AddressesStoredLate, Nodes(ColdStart, starts::cluster_stops_just_after_a_join), "stay apart"),
     canary(
         Rule::ReplacedHostRunsAlarm,
-        Workload::Scenario(jobs::alarm_is_cleared_while_its_host_is_frozen),
+        Nodes(LongFreeze, jobs::alarm_is_cleared_while_its_host_is_frozen),
         "after its cancellation",
     ),
-    canary(Rule::FailedAlarmDropped, Workload::Scenario(jobs::alarm_fails_once), "is lost"),
+    canary(Rule::FailedAlarmDropped, Nodes(Entities, jobs::alarm_fails_once), "is lost"),
     canary(
         Rule::JobRunsBeforeSafe,
-        Workload::Scenario(jobs::job_is_cancelled_while_its_host_is_frozen),
+        Nodes(Entities, jobs::job_is_cancelled_while_its_host_is_frozen),
         "after its cancellation",
     ),
-    canary(Rule::RunningJobNotDue, Workload::Scenario(jobs::host_dies_while_a_job_runs), "is lost"),
-    canary(Rule::RunningChoreTakenAgain, Workload::Scenario(jobs::job_runs_without_a_fault), "runs twice"),
-    canary(
-        Rule::PostingNotRecognized,
-        Workload::Scenario(jobs::host_dies_before_it_hears_of_its_delivery),
-        "runs twice",
-    ),
+    canary(Rule::RunningJobNotDue, Nodes(Entities, jobs::host_dies_while_a_job_runs), "is lost"),
+    canary(Rule::RunningChoreTakenAgain, Nodes(Entities, jobs::job_runs_without_a_fault), "runs twice"),
+    canary(Rule::PostingNotRecognized, Nodes(Outbox, jobs::host_dies_before_it_hears_of_its_delivery), "runs twice"),
     canary(
         Rule::NewShardForgetsCalls,
-        Workload::Scenario(|seed| jobs::all_stop_while_a_job_is_delivered(seed, 30 * SECOND)),
+        Nodes(ColdStart, |seed| jobs::all_stop_while_a_job_is_delivered(seed, 30 * SECOND)),
         "runs twice",
     ),
     canary(Rule::TokenNotAbove, Workload::Engines(Plan::Hurt), "was started with"),
@@ -202,12 +201,14 @@ fn run(workload: Workload, seed: u64, broken: &[Rule]) -> Result<(), String> {
     let outcome = catch_unwind(AssertUnwindSafe(|| match workload {
         Workload::Map(first) => schedule::variants::run(first + seed).map(drop),
         Workload::Engines(plan) => engines(plan),
-        Workload::Scenario(scenario) => scenario(seed),
+        Workload::Scenario(scenario) | Nodes(_, scenario) => scenario(seed),
     }));
-    outcome.unwrap_or_else(|panic| {
-        let text = panic.downcast_ref::<String>().cloned();
-        Err(text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned())).unwrap_or_default())
-    })
+    outcome.unwrap_or_else(|panic| Err(describe_panic(&*panic)))
+}
+
+fn describe_panic(panic: &(dyn Any + Send)) -> String {
+    let text = panic.downcast_ref::<String>().map(String::as_str);
+    text.or(panic.downcast_ref::<&str>().copied()).unwrap_or_default().to_owned()
 }
 
 /// Within how many random trials or schedules a check must report a broken rule.
@@ -219,7 +220,8 @@ const MAX_SCENARIO_SEEDS: u64 = 50;
 fn assert_caught(canary: &Canary) {
     let began = Instant::now();
     let broken = [&[canary.rule], canary.also_broken].concat();
-    let max_seeds = if let Workload::Scenario(_) = canary.workload { MAX_SCENARIO_SEEDS } else { MAX_RANDOM_SEEDS };
+    let is_scenario = matches!(canary.workload, Workload::Scenario(_) | Nodes(..));
+    let max_seeds = if is_scenario { MAX_SCENARIO_SEEDS } else { MAX_RANDOM_SEEDS };
     let mut seed = 0;
     let why = loop {
         match run(canary.workload, seed, &broken) {
@@ -231,7 +233,7 @@ fn assert_caught(canary: &Canary) {
     let why: String = why.lines().next().unwrap_or_default().chars().take(120).collect();
     println!("{:<24} seed {seed:>3} {:>7.2?} {why}", canary.rule.name(), began.elapsed());
     // For the schedules, other tests show that the rules hold.
-    if let Workload::Scenario(_) = canary.workload {
+    if is_scenario {
         assert_eq!(run(canary.workload, seed, &[]), Ok(()), "nothing was broken");
     }
 }

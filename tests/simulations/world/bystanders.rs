@@ -3,9 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use tokio::time::Instant;
 use unisono::timer::Every;
 use unisono::{Builder, Cluster, RoleContext, RoleSpec};
 
+use super::hosts::World;
+use crate::excuses;
 use crate::workloads::SECOND;
 
 /// The number of a process, and of its message.
@@ -19,6 +22,7 @@ pub(super) struct Bystanders(Arc<Mutex<Seen>>);
 struct Seen {
     faults: Vec<String>,
     ticks: u64,
+    wrong_ticks: Vec<(Instant, String)>,
     /// The number of messages that each process has published.
     published: BTreeMap<u32, u32>,
     /// By subscriber and publisher: the last message, and whether a loss was reported since.
@@ -26,7 +30,7 @@ struct Seen {
 }
 
 impl Bystanders {
-    pub(super) fn with_timer(&self, builder: Builder, has_wrong_clocks: bool) -> Builder {
+    pub(super) fn with_timer(&self, builder: Builder) -> Builder {
         let seen = Arc::clone(&self.0);
         let timer = move |context: RoleContext| {
             let seen = Arc::clone(&seen);
@@ -39,8 +43,8 @@ impl Bystanders {
                     // It fails while the node leaves.
                     let is_done = tick.done().is_ok();
                     let mut seen = seen.lock().unwrap();
-                    if (slot <= last || is_early) && !has_wrong_clocks {
-                        seen.faults.push(format!("the timer ticks {slot:?} after {last:?}"));
+                    if slot <= last || is_early {
+                        seen.wrong_ticks.push((Instant::now(), format!("the timer ticks {slot:?} after {last:?}")));
                     }
                     seen.ticks += 1;
                     if is_done {
@@ -73,19 +77,30 @@ impl Bystanders {
             self.0.lock().unwrap().published.insert(process, number);
         }
     }
+}
 
-    pub(super) fn ticks(&self) -> u64 {
-        self.0.lock().unwrap().ticks
-    }
-
-    /// Requires that these processes have the last messages of each other.
-    pub(super) fn check(&self, processes: &[u32]) {
-        let seen = self.0.lock().unwrap();
+impl World {
+    /// Requires that the timer ticks, and that all processes get the last messages of each other.
+    pub(super) async fn check_bystanders(&mut self) {
+        let ticks = self.bystanders.0.lock().unwrap().ticks;
+        for process in self.processes() {
+            self.bystanders.publish(&process.node, process.number);
+        }
+        self.cluster.advance(3 * SECOND).await;
+        self.observe();
+        self.faults.note_check("a timer and a topic go on, in order", true);
+        let seen = self.bystanders.0.lock().unwrap();
+        assert!(seen.ticks > ticks, "the timer is silent");
+        for (at, failure) in &seen.wrong_ticks {
+            let is_rewound =
+                self.faults.time_steps.iter().any(|step| *step <= *at + SECOND && *at <= *step + 3 * SECOND);
+            self.faults.require(is_rewound.then_some(excuses::TIMER_IS_REWOUND), || failure.clone());
+        }
         assert_eq!(seen.faults, [""; 0]);
-        for subscriber in processes {
-            for publisher in processes {
-                let last = seen.received.get(&(*subscriber, *publisher)).map(|(last, _)| last);
-                assert_eq!(last, seen.published.get(publisher), "the topic from {publisher} to {subscriber}");
+        for subscriber in self.processes().map(|process| process.number) {
+            for publisher in self.processes().map(|process| process.number) {
+                let last = seen.received.get(&(subscriber, publisher)).map(|(last, _)| last);
+                assert_eq!(last, seen.published.get(&publisher), "the topic from {publisher} to {subscriber}");
             }
         }
     }

@@ -4,8 +4,8 @@ use std::io::Cursor;
 
 use unisono::{Cluster, Lww, Table};
 
+use super::hosts::{Host, World};
 use super::tables::open_durable;
-use super::world::{Host, NAMES, Process, World};
 use crate::workloads::SECOND;
 use crate::workloads::backups::export;
 
@@ -19,43 +19,45 @@ pub(super) struct Archive {
 }
 
 fn table(node: &Cluster) -> Table<u32, Lww<u32>> {
-    open_durable(node, "archive")
+    open_durable(node, "restored")
 }
 
 impl World {
     pub(super) async fn fill_archive(&mut self) {
-        let node = self.cluster.node(NAMES[0]);
+        let Some(host) = self.pick_host(Host::is_ready).filter(|_| !self.setup.kinds.is_empty()) else { return };
+        let node = self.node(host);
         table(&node).insert_many(ROWS).unwrap();
-        self.archive.backup = export(&node).await;
+        self.tables.archive.backup = export(&node).await;
     }
 
     pub(super) async fn restore_archive(&mut self) {
         // On a side with an earlier time, a second restore may rank below the removal of the first.
-        if self.archive.backup.is_empty() || (self.archive.clears > 0 && self.has_wrong_clocks) {
+        if self.tables.archive.backup.is_empty() || (self.tables.archive.clears > 0 && self.setup.has_wrong_clocks) {
             return;
         }
-        let is_ready = |host: &Host| host.process.as_ref().is_some_and(Process::is_ready);
-        let Some(host) = self.pick_host(is_ready) else { return };
+        let Some(host) = self.pick_host(Host::is_ready) else { return };
         self.log(format_args!("n{host} clears the archive"));
-        table(&self.cluster.node(NAMES[host])).clear().unwrap();
-        self.archive.clears += 1;
-        self.pause().await;
+        table(&self.node(host)).clear().unwrap();
+        self.tables.archive.clears += 1;
+        self.wait().await;
         if self.rng.percent(40) {
-            self.stop(host).await;
+            self.stop_in_any_way(host).await;
         }
-        let Some(host) = self.pick_host(is_ready) else { return };
+        let is_well = |host: &Host| host.process.as_ref().is_some_and(|it| it.is_ready() && it.pause.is_none());
+        let Some(host) = self.pick_host(is_well) else { return };
         self.log(format_args!("n{host} restores the archive"));
-        let node = self.cluster.node(NAMES[host]);
-        node.restore(Cursor::new(self.archive.backup.clone()), &["archive"]).await.unwrap();
+        let node = self.node(host);
+        node.restore(Cursor::new(self.tables.archive.backup.clone()), &["restored"]).await.unwrap();
         if node.wait_durable(SECOND).await.is_ok() {
-            self.hosts[host].promises.restored_after = Some(self.archive.clears);
+            self.hosts[host].promises.restored_after = Some(self.tables.archive.clears);
         }
     }
 
     /// The nodes must have converged.
     pub(super) fn check_archive(&self) {
-        if self.hosts.iter().any(|host| host.promises.restored_after == Some(self.archive.clears)) {
-            let table = table(&self.cluster.node(NAMES[0]));
+        if self.hosts.iter().any(|host| host.promises.restored_after == Some(self.tables.archive.clears)) {
+            self.faults.note_check("a restore of a table holds", true);
+            let table = table(&self.node(0));
             assert!(ROWS.iter().all(|(key, value)| table.get(key) == Some(*value)), "a restore is undone");
         }
     }

@@ -65,7 +65,7 @@ pub(super) fn lifetime(item: Item) -> Duration {
 
 /// The tables of one process.
 pub(super) struct Tables {
-    pub(super) node: Cluster,
+    node: Cluster,
     lww: Table<u32, Lww<Item>>,
     counter: Table<u32, Counter>,
     set: Table<u32, Set<Item>>,

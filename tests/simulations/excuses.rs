@@ -1,0 +1,103 @@
+//! The one list of excuses: the cases in which a check of a trial may fail, because the manual admits them.
+//!
+//! A trial asks for an excuse only after a check has failed, and counts it. A case that no sentence admits is a fault.
+
+use unisono::testkit::CheckTally;
+
+/// A case that the manual admits.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Excuse {
+    pub(crate) name: &'static str,
+    page: &'static str,
+    sentence: &'static str,
+}
+
+const GUIDE: &str = "src/facade/guide.rs";
+const ENTITIES: &str = "src/facade/entity.rs";
+const JOBS: &str = "src/facade/job.rs";
+const LEAVE: &str = "src/cluster/handle/error.rs";
+const STORAGE: &str = "src/facade/storage.rs";
+const SAVED: &str = "docs/saved-entities.md";
+const MAP: &str = "docs/replicated-map.md";
+const TIME: &str = "docs/time.md";
+
+macro_rules! excuses {
+    ($($constant:ident = $name:literal, $page:expr, $sentence:literal;)+) => {
+        $(pub(crate) const $constant: Excuse = Excuse { name: $name, page: $page, sentence: $sentence };)+
+        const ALL: &[Excuse] = &[$($constant),+];
+    };
+}
+
+excuses! {
+    // The trials of engines, in `src/testkit`, know these by their names.
+    EVICTED_MEMBER_RETURNS = "evicted-member-returns", GUIDE,
+        "A removed row can come back with a node that kept running and returns after its eviction.";
+    ISLANDS_MEET = "islands-meet", MAP, "The higher rank wins, and a present row wins over an absent one.";
+    AUTHOR_IS_FORGOTTEN = "author-is-forgotten", MAP, "A departed author is forgotten when no entry carries its dots";
+
+    // Saved states.
+    SPLIT = "split", GUIDE, "has two versions after a split, unless its type needs a Majority.";
+    SEVERAL_FAIL = "several-fail", ENTITIES, "crash of several nodes at once | their last answers may be lost";
+    ALONE = "alone", ENTITIES, "A node that sees no other member answers with one copy";
+    ONLY_COPY_DIES = "only-copy-dies", ENTITIES, "each answered change is in some version, unless its only copy dies.";
+    POWER_CUT = "power-cut", ENTITIES, "power cut of all nodes | about 10 ms are lost";
+    LATE_DISK = "late-disk", ENTITIES, "The states of a disk that comes later are conflicts.";
+    TWO_MAJORITIES = "two-majorities", GUIDE, "two sides can both have a majority if you add nodes to a minority";
+    MEMBERS_CHANGE = "members-change", SAVED, "A conflict may be reported although nothing was lost";
+    FRESH_VERSION_LOSES = "fresh-version-loses", ENTITIES, "stays, unless a lone node has made it from Default.";
+    STALE_READ = "stale-read", ENTITIES, "It may show an old state, on a host that does not know of its successor yet.";
+
+    // Jobs and alarms.
+    HOST_FAILS = "host-fails", JOBS, "its node crashes, or pauses until it is Down | the attempts that had begun";
+    PAUSED_HOST_GOES_ON = "paused-host-goes-on", JOBS, "a paused one also goes on later";
+    SHARD_IS_TAKEN_BACK = "shard-is-taken-back", JOBS, "the attempts that others run for it: it takes its shards back";
+    HOST_LEAVES = "host-leaves", JOBS, "Those that need longer begin anew on another node";
+    CANCEL_ABORTS = "cancel-aborts", JOBS, "One that has begun is aborted.";
+    MAJORITY_IS_LOST = "majority-is-lost", JOBS, "with Majority, only begun attempts";
+    ISLANDS_MEET_DURING_ALARM = "islands-meet-during-alarm", ENTITIES, "and again if the sides meet meanwhile.";
+    EVICTED_MEMBER_HAS_JOBS = "evicted-member-has-jobs", JOBS,
+        "an evicted member returns | the jobs that it held, if they were finished or cancelled meanwhile";
+
+    // Tables and disks.
+    DISK_FAILS_IN_LEAVE = "disk-fails-in-leave", LEAVE, "The data directory lacks the last changes.";
+    NO_MEMBER_TAKES_ROWS = "no-member-takes-rows", LEAVE,
+        "Some rows that this node wrote reached no other member in time, although there are other members.";
+    DISK_JOINS = "disk-joins", STORAGE, "While a disk joins, a removed row may be visible for a moment.";
+    STALE_DISK = "stale-disk", GUIDE, "A disk is set aside if the cluster ran for ten days without it.";
+    CONCURRENT_SHARE = "concurrent-share", GUIDE, "The same holds for the other values that keep one share for each";
+    TABLE_BECAME_DURABLE = "table-became-durable", MAP, "such a row can come back from an old disk after its removal.";
+
+    // Wrong clocks.
+    FOUNDER_IS_AHEAD = "founder-is-ahead", TIME, "A founder that boots with its clock ahead expires rows early";
+    TTL_BEGINS_ANEW = "ttl-begins-anew", TIME, "It begins anew if its row was written in a span that is skipped later";
+    TTL_ROW_RETURNS = "ttl-row-returns", TIME, "A row with a ttl that was written before a step, and then removed, can";
+    SIDES_HAVE_OTHER_TIMES = "sides-have-other-times", TIME,
+        "Of two writes to one key on sides with different times, the higher stamp wins";
+    TIMER_IS_REWOUND = "timer-is-rewound", TIME, "After a step back it emits TimerRewound, and repeats them.";
+    TIME_STEPS_DURING_CALL = "time-steps-during-call", TIME, "A step during a call to a saved entity can interrupt it";
+}
+
+/// Prints the tally of a run, and the excuses that it has not used.
+pub(crate) fn report(tally: &CheckTally) {
+    println!("{tally}");
+    let used: Vec<_> = tally.excuses().collect();
+    let unused: Vec<_> = ALL.iter().map(|excuse| excuse.name).filter(|name| !used.contains(name)).collect();
+    println!("not used: {}", unused.join(", "));
+    for name in used {
+        assert!(ALL.iter().any(|excuse| excuse.name == name), "the excuse {name} is not in the list");
+    }
+}
+
+/// The words of a page, without comment signs and markup.
+fn plain_text(page: &str) -> String {
+    let text = std::fs::read_to_string(format!("{}/../{page}", env!("CARGO_MANIFEST_DIR"))).unwrap();
+    let text = text.replace("//!", " ").replace("///", " ").replace(['*', '`', '[', ']'], "");
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn the_manual_admits_each_excuse() {
+    for Excuse { name, page, sentence } in ALL {
+        assert!(plain_text(page).contains(sentence), "{page} does not say {sentence:?}, which {name} needs");
+    }
+}

@@ -1,0 +1,264 @@
+//! The jobs and alarms of a trial, what their callers were told, and what must follow from that.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+use unisono::Cluster;
+use unisono::job::{CancelOutcome, QueueStatus};
+use unisono::testkit::Rng;
+
+use super::fault_log::{Harm, Hurt, HurtKind};
+use super::hosts::{MS, NAMES, World};
+use crate::excuses::{self, Excuse};
+use crate::workloads::jobs::{Run, Wish, Work, all_runs, holds_within, keyed, queue, reminder};
+use crate::workloads::{LONG, SECOND};
+
+const CALL_TIMEOUT: Duration = Duration::from_secs(15);
+/// A node that returns has taken its shards back after this time.
+const RETURN_TIME: Duration = Duration::from_secs(5);
+/// A node that wakes has called the handlers of the attempts that had begun within this time.
+const WAKE_TIME: Duration = Duration::from_millis(100);
+/// How far the times of two members may differ.
+const CLOCK_SLACK: Duration = Duration::from_millis(600);
+
+#[derive(Default)]
+pub(super) struct Errands(JoinSet<Errand>);
+
+impl Errands {
+    /// Makes an errand by chance, and sometimes cancels it.
+    pub(super) fn begin(&mut self, node: &Cluster, id: u32, rng: &mut Rng) {
+        let kind = *rng.pick(&[Kind::Job, Kind::Job, Kind::Alarm, Kind::Posted]);
+        let delay = *rng.pick(&[Duration::ZERO, Duration::ZERO, 20 * MS, 3 * SECOND, 8 * SECOND]);
+        let takes = if kind == Kind::Alarm {
+            *rng.pick(&[Duration::ZERO, 20 * MS])
+        } else {
+            *rng.pick(&[Duration::ZERO, 20 * MS, 2 * SECOND, 6 * SECOND])
+        };
+        let work = Work::new(id).taking(takes).failing(usize::from(rng.percent(20)));
+        let cancel_after = rng.percent(25).then(|| *rng.pick(&[Duration::ZERO, 15 * MS, 2 * SECOND]));
+        self.0.spawn(run_errand(node.clone(), kind, work, delay, cancel_after));
+    }
+
+    pub(super) fn post(&mut self, node: &Cluster, id: u32) {
+        self.0.spawn(run_errand(node.clone(), Kind::Posted, Work::new(id), Duration::ZERO, None));
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Kind {
+    Job,
+    Alarm,
+    /// A job that an entity enqueues with its save.
+    Posted,
+}
+
+#[derive(Debug)]
+struct Errand {
+    id: u32,
+    kind: Kind,
+    asked: Instant,
+    answered: Instant,
+    delay: Duration,
+    is_acknowledged: bool,
+    was_cancel_tried: bool,
+    /// When a cancellation was acknowledged.
+    cancelled: Option<Instant>,
+}
+
+async fn run_errand(node: Cluster, kind: Kind, work: Work, delay: Duration, cancel_after: Option<Duration>) -> Errand {
+    let id = work.id;
+    let asked = Instant::now();
+    let entity = reminder(&node, id);
+    let is_acknowledged = match kind {
+        Kind::Job => queue(&node).enqueue_with(&work, keyed(id).delay(delay)).await.is_ok(),
+        Kind::Alarm => entity.call_within(Wish::Remind(work, delay), CALL_TIMEOUT).await.is_ok(),
+        Kind::Posted => entity.call_within(Wish::Post(work, delay), CALL_TIMEOUT).await.is_ok(),
+    };
+    let mut errand = Errand {
+        id,
+        kind,
+        asked,
+        answered: Instant::now(),
+        delay,
+        is_acknowledged,
+        was_cancel_tried: false,
+        cancelled: None,
+    };
+    let Some(pause) = cancel_after.filter(|_| is_acknowledged) else { return errand };
+    sleep(pause).await;
+    errand.was_cancel_tried = true;
+    let is_cancelled = match kind {
+        Kind::Alarm => entity.call_within(Wish::Clear, CALL_TIMEOUT).await.is_ok(),
+        _ => matches!(queue(&node).cancel(&id.to_string()).await, Ok(CancelOutcome::Removed | CancelOutcome::Aborted)),
+    };
+    errand.cancelled = is_cancelled.then(Instant::now);
+    errand
+}
+
+fn runs_by_id() -> BTreeMap<u32, Vec<Run>> {
+    let mut runs = BTreeMap::<_, Vec<_>>::new();
+    for run in all_runs() {
+        runs.entry(run.id).or_default().push(run);
+    }
+    runs
+}
+
+impl Errand {
+    fn is_owed(&self, runs: &BTreeMap<u32, Vec<Run>>) -> bool {
+        let has_succeeded = runs.get(&self.id).is_some_and(|runs| runs.iter().any(Run::has_succeeded));
+        self.is_acknowledged && !self.was_cancel_tried && !has_succeeded
+    }
+
+    fn due(&self) -> Instant {
+        self.asked + self.delay
+    }
+}
+
+impl World {
+    /// Asks for jobs and alarms that are due after the next fault. Another node cancels some of them during it.
+    pub(super) async fn plan_errands(&mut self, victim: usize) {
+        let Some(host) = self.ready_neighbours(victim).pop() else { return };
+        for kind in [Kind::Job, Kind::Job, Kind::Job, Kind::Alarm, Kind::Alarm] {
+            let work = Work::new(self.next_id());
+            let cancel_after = self.rng.percent(50).then_some(6 * SECOND);
+            let delay = *self.rng.pick(&[8 * SECOND, 25 * SECOND]);
+            self.errands.0.spawn(run_errand(self.node(host), kind, work, delay, cancel_after));
+        }
+        self.cluster.advance(100 * MS).await;
+    }
+
+    pub(super) async fn check_errands(&mut self) {
+        let errands = std::mem::take(&mut self.errands.0).join_all().await;
+        let node = self.node(0);
+        let risk = |errand: &Errand| self.faults.risk(Harm::Loss, errand.asked, errand.answered);
+        let last_due = errands.iter().map(Errand::due).max().unwrap_or_else(Instant::now);
+        let is_done = || {
+            let runs = runs_by_id();
+            let is_awaited = |errand: &Errand| risk(errand).is_none() || Instant::now() < last_due + RETURN_TIME;
+            let is_any_owed = errands.iter().any(|errand| errand.is_owed(&runs) && is_awaited(errand));
+            !is_any_owed && queue(&node).status().unwrap() == QueueStatus::default()
+        };
+        holds_within(3 * LONG, is_done).await;
+        self.observe();
+        let runs = runs_by_id();
+        for errand in &errands {
+            let risk = self.faults.risk(Harm::Loss, errand.asked, errand.answered);
+            self.faults.note_check("a job or an alarm runs", errand.is_acknowledged && risk.is_none());
+            let own_runs = runs.get(&errand.id).map_or(&[][..], Vec::as_slice);
+            if errand.is_owed(&runs) {
+                self.faults.require(risk, || format!("{} is lost", self.describe_errand(errand, own_runs)));
+            }
+            self.check_not_early(errand, own_runs);
+            self.check_not_too_often(errand, own_runs);
+            if errand.kind == Kind::Posted && !own_runs.is_empty() {
+                let (_, posted) = reminder(&node, errand.id).call_within(Wish::Read, LONG).await.unwrap();
+                if posted != [errand.id] {
+                    let risk = self.faults.risk(Harm::Conflict, errand.asked, errand.answered);
+                    self.faults.require(risk, || format!("{} lacks its save", self.describe_errand(errand, own_runs)));
+                }
+            }
+        }
+        // An outbox whose caller got no answer may deliver its job only now.
+        let is_empty = || queue(&node).status().unwrap() == QueueStatus::default();
+        assert!(holds_within(LONG, is_empty).await, "the queue is stuck: {:?}", queue(&node).status());
+    }
+
+    fn describe_errand(&self, errand: &Errand, runs: &[Run]) -> String {
+        let Errand { id, kind, delay, .. } = errand;
+        let cancelled = errand.cancelled.map(|at| self.time_of(at));
+        let mut text =
+            format!("{kind:?} {id} of {:.3} + {delay:?}, cancelled {cancelled:?}", self.time_of(errand.asked));
+        for run in runs {
+            let end = run.end.map(|(at, has_succeeded)| (self.time_of(at), has_succeeded));
+            text += &format!(", run on {} from {:.3} to {end:?}", run.node, self.time_of(run.began));
+        }
+        text
+    }
+
+    /// A delay is elapsed time, whatever steps the time of the cluster makes.
+    fn check_not_early(&self, errand: &Errand, runs: &[Run]) {
+        let has_had_wrong_time = self.tables.history.has_had_wrong_time();
+        for run in runs {
+            let failure = || format!("{} is early", self.describe_errand(errand, runs));
+            assert!(!run.is_early || has_had_wrong_time, "{}", failure());
+            let is_stop = |hurt: &Hurt| hurt.kind != HurtKind::Pause && hurt.ended.is_none_or(|at| at >= errand.asked);
+            let may_have_founded = self.faults.hurts.iter().any(|hurt| is_stop(hurt) && hurt.began <= run.began);
+            let excuse = (has_had_wrong_time && may_have_founded).then_some(excuses::FOUNDER_IS_AHEAD);
+            self.faults.note_check("no job or alarm is early", excuse.is_none());
+            if run.began + CLOCK_SLACK < errand.due() {
+                self.faults.require(excuse, failure);
+            }
+        }
+    }
+
+    /// Only a fault that the page names lets it run again, or after its cancellation.
+    fn check_not_too_often(&self, errand: &Errand, runs: &[Run]) {
+        let has_no_risk = self.faults.risk(Harm::Repetition, errand.asked, errand.due()).is_none();
+        self.faults.note_check("a job or an alarm runs once", !runs.is_empty() && has_no_risk);
+        for (place, later) in runs.iter().enumerate() {
+            if let Some(cancelled) = errand.cancelled.filter(|cancelled| later.began > *cancelled) {
+                let excuse = self.excuse_for_late_run(errand, later);
+                let excuse = excuse.or(self.excuse_for_old_version(errand, cancelled, later));
+                self.faults
+                    .require(excuse, || format!("{} runs after its cancellation", self.describe_errand(errand, runs)));
+            }
+            for earlier in runs[..place].iter().filter(|run| !run.has_failed()) {
+                let excuse = self.excuse_for_second_run(errand, earlier, later);
+                self.faults.require(excuse, || format!("{} runs twice", self.describe_errand(errand, runs)));
+            }
+        }
+    }
+
+    fn hurts_of<'a>(&'a self, run: &'a Run) -> impl Iterator<Item = &'a Hurt> {
+        self.faults.hurts.iter().filter(|hurt| NAMES[hurt.host] == run.node)
+    }
+
+    /// A host may pause when an attempt has begun, and its handler has not been called yet.
+    fn excuse_for_late_run(&self, errand: &Errand, run: &Run) -> Option<Excuse> {
+        let is_late = self.hurts_of(run).any(|hurt| {
+            let has_just_woken =
+                hurt.began <= run.began && hurt.ended.is_none_or(|ended| run.began <= ended + WAKE_TIME);
+            hurt.kind == HurtKind::Pause && hurt.began + CLOCK_SLACK >= errand.due() && has_just_woken
+        });
+        is_late.then_some(excuses::PAUSED_HOST_GOES_ON)
+    }
+
+    /// Why a host may not know that the errand has ended at this moment.
+    fn excuse_for_old_version(&self, errand: &Errand, ended: Instant, later: &Run) -> Option<Excuse> {
+        let is_warned = self.faults.job_warnings.iter().any(|at| *at >= ended);
+        let risk = self.faults.risk(Harm::Conflict, errand.asked, later.began);
+        risk.or(is_warned.then_some(excuses::EVICTED_MEMBER_HAS_JOBS))
+    }
+
+    fn excuse_for_second_run(&self, errand: &Errand, earlier: &Run, later: &Run) -> Option<Excuse> {
+        let ended = earlier.end.map_or(later.began, |(ended, _)| ended);
+        // Until then, the end of the earlier run may not have been safe.
+        let safe = self.faults.calm_after(ended).min(later.began);
+        let is_during_run = |hurt: &Hurt| hurt.began <= safe && hurt.ended.is_none_or(|ended| ended >= earlier.began);
+        for hurt in self.hurts_of(earlier).filter(|hurt| is_during_run(hurt)) {
+            if hurt.kind != HurtKind::Leave {
+                return Some(excuses::HOST_FAILS);
+            } else if earlier.end.is_none() {
+                return Some(excuses::HOST_LEAVES);
+            }
+        }
+        let is_taken_back = self.faults.hurts.iter().any(|hurt| {
+            let has_just_ended = hurt.ended.is_some_and(|ended| ended <= safe && ended + RETURN_TIME >= earlier.began);
+            hurt.kind == HurtKind::Pause && has_just_ended && NAMES[hurt.host] != earlier.node
+        });
+        let meets_island = self.faults.reunions.iter().any(|at| earlier.began <= *at + RETURN_TIME && ended >= *at);
+        let is_aborted = errand.was_cancel_tried && earlier.end.is_none();
+        let excuses = [
+            self.excuse_for_late_run(errand, later),
+            self.excuse_for_late_run(errand, earlier),
+            self.faults.risk(Harm::Repetition, earlier.began, ended),
+            self.excuse_for_old_version(errand, ended, later),
+            is_taken_back.then_some(excuses::SHARD_IS_TAKEN_BACK),
+            (errand.kind == Kind::Alarm && meets_island).then_some(excuses::ISLANDS_MEET_DURING_ALARM),
+            is_aborted.then_some(excuses::CANCEL_ABORTS),
+        ];
+        excuses.into_iter().flatten().next()
+    }
+}

@@ -1,0 +1,264 @@
+//! [`FaultLog`]: what the nemesis has done, and which calls the manual no longer protects because of that.
+//!
+//! The nemesis lets faults overlap freely. A *calm* is a moment at which the nodes that run have converged. Faults that
+//! go beyond the promise put only the calls of a certain time at *risk*: all others are still checked.
+
+use std::cell::RefCell;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use unisono::testkit::CheckTally;
+
+use super::setup::{Disks, Setup};
+use crate::excuses::{self, Excuse};
+
+/// Within this time, a disk that works has each row of its node.
+const WRITE_BEHIND: Duration = Duration::from_millis(50);
+
+/// A time in which a node was dead, paused, cut off or leaving.
+#[derive(Debug)]
+pub(super) struct Hurt {
+    pub(super) host: usize,
+    pub(super) began: Instant,
+    pub(super) ended: Option<Instant>,
+    pub(super) kind: HurtKind,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum HurtKind {
+    Crash,
+    /// The process goes on afterwards.
+    Pause,
+    Leave,
+}
+
+/// What may happen to the calls at risk. Each includes those before it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum Harm {
+    /// A job or an alarm that has begun runs again.
+    Repetition,
+    /// A change is only in a kept version.
+    Conflict,
+    Loss,
+}
+
+#[derive(Debug)]
+struct Risk {
+    excuse: Excuse,
+    harm: Harm,
+    from: Instant,
+    /// `None` until all nodes run and have converged.
+    until: Option<Instant>,
+}
+
+/// What has happened since the last calm.
+#[derive(Debug)]
+struct Period {
+    began: Instant,
+    /// The number of nodes that had converged.
+    members: usize,
+    /// When nodes were lost to the others, and whether they left.
+    losses: Vec<(Instant, bool)>,
+    has_new_member: bool,
+    /// Whether a node is back that was paused before the calm.
+    has_return: bool,
+    has_network_fault: bool,
+    /// Whether a node has taken a live one for Down.
+    is_split: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct FaultLog {
+    needs_majority: bool,
+    awaits_disk: bool,
+    pub(super) hurts: Vec<Hurt>,
+    risks: Vec<Risk>,
+    period: Period,
+    calms: Vec<Instant>,
+    /// No disk is older than this.
+    last_calm_of_all: Instant,
+    /// Whether members came or went while another one had just failed.
+    pub(super) has_churn_in_failover: bool,
+    /// When nodes that had started without a way to each other got one.
+    pub(super) reunions: Vec<Instant>,
+    /// When nodes reported a step of the time of the cluster.
+    pub(super) time_steps: Vec<Instant>,
+    /// When nodes reported that an evicted member may have brought finished jobs.
+    pub(super) job_warnings: Vec<Instant>,
+    pub(super) tally: RefCell<CheckTally>,
+}
+
+impl Period {
+    fn new(members: usize) -> Self {
+        let began = Instant::now();
+        Self {
+            began,
+            members,
+            losses: Vec::new(),
+            has_new_member: false,
+            has_return: false,
+            has_network_fault: false,
+            is_split: false,
+        }
+    }
+}
+
+impl FaultLog {
+    pub(super) fn new(setup: &Setup) -> Self {
+        Self {
+            needs_majority: setup.needs_majority,
+            awaits_disk: setup.disks == Disks::Awaited,
+            hurts: Vec::new(),
+            risks: Vec::new(),
+            period: Period::new(0),
+            calms: Vec::new(),
+            last_calm_of_all: Instant::now(),
+            has_churn_in_failover: false,
+            reunions: Vec::new(),
+            time_steps: Vec::new(),
+            job_warnings: Vec::new(),
+            tally: RefCell::new(CheckTally::of_one_trial()),
+        }
+    }
+
+    pub(super) fn note_check(&self, check: &'static str, is_on: bool) {
+        self.tally.borrow_mut().note_check(check, is_on);
+    }
+
+    /// A check has failed. Counts the excuse, or panics without one.
+    #[track_caller]
+    pub(super) fn require(&self, excuse: Option<Excuse>, failure: impl FnOnce() -> String) {
+        let Some(excuse) = excuse else { panic!("{}", failure()) };
+        self.tally.borrow_mut().note_excuse(excuse.name);
+    }
+
+    /// Why something that was under way at some moment of this time may come to this harm.
+    pub(super) fn risk(&self, harm: Harm, began: Instant, ended: Instant) -> Option<Excuse> {
+        let overlaps = |risk: &Risk| risk.from <= ended && risk.until.is_none_or(|until| began <= until);
+        self.risks.iter().find(|risk| risk.harm >= harm && overlaps(risk)).map(|risk| risk.excuse)
+    }
+
+    pub(super) fn any_risk(&self, harm: Harm) -> Option<Excuse> {
+        self.risks.iter().find(|risk| risk.harm >= harm).map(|risk| risk.excuse)
+    }
+
+    /// From then on, all that was written before this moment is on all nodes.
+    pub(super) fn calm_after(&self, moment: Instant) -> Instant {
+        self.calms.iter().copied().find(|calm| *calm > moment).unwrap_or_else(Instant::now)
+    }
+
+    pub(super) fn note_calm(&mut self, members: usize, is_of_all: bool) {
+        let now = Instant::now();
+        self.calms.push(now);
+        self.period = Period::new(members);
+        if is_of_all {
+            self.last_calm_of_all = now - WRITE_BEHIND;
+            for risk in &mut self.risks {
+                risk.until.get_or_insert(now);
+            }
+        }
+    }
+
+    /// The others notice nothing, or they have stopped too.
+    pub(super) fn note_hurt(&mut self, host: usize, kind: HurtKind) {
+        self.hurts.push(Hurt { host, began: Instant::now(), ended: None, kind });
+    }
+
+    /// The others go on without this node, and without the copies that it holds.
+    pub(super) fn note_loss(&mut self, host: usize, kind: HurtKind) {
+        self.note_hurt(host, kind);
+        self.period.losses.push((Instant::now(), kind == HurtKind::Leave));
+        if kind != HurtKind::Pause {
+            self.note_end_of_lone_copies();
+        }
+        self.assess();
+    }
+
+    pub(super) fn note_recovery(&mut self, host: usize) {
+        for hurt in self.hurts.iter_mut().filter(|hurt| hurt.host == host) {
+            hurt.ended.get_or_insert_with(Instant::now);
+        }
+    }
+
+    /// A process has started, or a side has stopped counting one.
+    pub(super) fn note_new_members(&mut self) {
+        self.period.has_new_member = true;
+        self.assess();
+    }
+
+    /// A frozen node goes on.
+    pub(super) fn note_wake(&mut self, host: usize) {
+        let is_earlier = |hurt: &Hurt| hurt.host == host && hurt.ended.is_none() && hurt.began < self.period.began;
+        self.period.has_return |= self.hurts.iter().any(is_earlier);
+        self.note_recovery(host);
+        self.assess();
+    }
+
+    pub(super) fn note_network_fault(&mut self) {
+        self.period.has_network_fault = true;
+    }
+
+    /// Without a fault of the network, that is no excuse.
+    pub(super) fn note_live_member_down(&mut self) {
+        self.period.is_split |= self.period.has_network_fault;
+        self.assess();
+    }
+
+    /// The last process has ended. A disk that is behind loses the writes since then.
+    pub(super) fn note_stop_of_all(&mut self, disks_are_behind: bool, is_power_cut: bool) {
+        let now = Instant::now();
+        if is_power_cut && !self.awaits_disk {
+            let from = if disks_are_behind { self.last_calm_of_all } else { now - WRITE_BEHIND };
+            self.risks.push(Risk { excuse: excuses::POWER_CUT, harm: Harm::Loss, from, until: Some(now) });
+        }
+        self.note_end_of_lone_copies();
+        self.period = Period::new(0);
+    }
+
+    /// A node may go on from an old state, without those that have a later one.
+    pub(super) fn note_old_state(&mut self, excuse: Excuse) {
+        self.open_risk(excuse, Harm::Conflict, self.last_calm_of_all);
+    }
+
+    pub(super) fn note_lost_majority(&mut self) {
+        self.open_risk(excuses::MAJORITY_IS_LOST, Harm::Repetition, self.period.began);
+    }
+
+    fn note_end_of_lone_copies(&mut self) {
+        let open = self.risks.iter().filter(|risk| risk.until.is_none() && risk.harm >= Harm::Conflict);
+        if let Some(from) = open.map(|risk| risk.from).min().filter(|_| !self.awaits_disk) {
+            self.open_risk(excuses::ONLY_COPY_DIES, Harm::Loss, from);
+        }
+    }
+
+    fn open_risk(&mut self, excuse: Excuse, harm: Harm, from: Instant) {
+        if !self.risks.iter().any(|risk| risk.excuse == excuse && risk.until.is_none() && risk.from <= from) {
+            self.risks.push(Risk { excuse, harm, from, until: None });
+        }
+    }
+
+    fn assess(&mut self) {
+        let Period { began, members, ref losses, has_new_member, has_return, is_split, .. } = self.period;
+        let has_failure = losses.iter().any(|(_, has_left)| !has_left);
+        self.has_churn_in_failover |= (has_failure || is_split) && (has_new_member || has_return || losses.len() > 1);
+        let keeps_majority = self.needs_majority && !has_new_member && 2 * losses.len() < members;
+        // A call that began after the last loss but one has a copy that outlasts the last.
+        if let [.., (last_but_one, _), _] = losses[..]
+            && has_failure
+            && !keeps_majority
+        {
+            let harm = if self.awaits_disk { Harm::Conflict } else { Harm::Loss };
+            self.risks.push(Risk { excuse: excuses::SEVERAL_FAIL, harm, from: began, until: Some(last_but_one) });
+        }
+        if is_split && !self.needs_majority {
+            self.open_risk(excuses::SPLIT, Harm::Conflict, began);
+        } else if is_split && has_new_member {
+            self.open_risk(excuses::TWO_MAJORITIES, Harm::Conflict, began);
+        } else if is_split {
+            self.note_lost_majority();
+        }
+        if is_split && !self.period.losses.is_empty() {
+            self.note_end_of_lone_copies();
+        }
+    }
+}

@@ -1,0 +1,224 @@
+//! The calls to saved entities, what their callers were told, and what must follow from that.
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+use std::io::Cursor;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+use unisono::error::MessageError;
+use unisono::member::ReplicateTo;
+
+use super::fault_log::{Harm, HurtKind};
+use super::hosts::{MS, World};
+use crate::excuses::{self, Excuse};
+use crate::workloads::backups::export;
+use crate::workloads::saved::{FIRST_MERGING_KEY, Order, kept_deposits, ledger, read};
+use crate::workloads::{LONG, SECOND};
+
+pub(super) const KEYS: [u32; 4] = [1, 2, 3, FIRST_MERGING_KEY];
+
+#[derive(Default)]
+pub(super) struct Ledgers {
+    pub(super) calls: JoinSet<Call>,
+    /// Counts the beginnings and ends of calls.
+    clock: Arc<AtomicU64>,
+    /// The acknowledged deposits that a restore has removed.
+    undone: BTreeSet<u32>,
+    /// The lines for `tests/histories`.
+    pub(super) histories: String,
+    was_restored: bool,
+}
+
+/// A call that has ended.
+#[derive(Debug)]
+pub(super) struct Call {
+    pub(super) key: u32,
+    /// `None` for a read.
+    deposit: Option<u32>,
+    began: Instant,
+    ended: Instant,
+    /// Its beginning and its end among those of all calls.
+    order: (u64, u64),
+    answer: Result<Vec<u32>, MessageError>,
+}
+
+impl World {
+    pub(super) fn call_ledger(&mut self, host: usize, id: u32) {
+        let key = *self.rng.pick(&KEYS);
+        let order = match self.rng.below(100) {
+            0..20 => Order::Read,
+            20..30 => Order::Slow(id, 20 * MS),
+            30 => Order::Slow(id, 6 * SECOND),
+            _ => Order::Deposit(id),
+        };
+        // A caller that gives up at once leaves a save that no one repeats.
+        let timeout = if self.rng.percent(15) { 2 * MS } else { 15 * SECOND };
+        self.call_ledger_with(host, key, order, timeout);
+    }
+
+    pub(super) fn call_ledger_with(&mut self, host: usize, key: u32, order: Order, timeout: Duration) {
+        self.log(format_args!("n{host} calls {key}: {order:?}"));
+        let Some(process) = &self.hosts[host].process else { return };
+        let ledger = ledger(&process.node, key);
+        let clock = Arc::clone(&self.ledgers.clock);
+        self.ledgers.calls.spawn(async move {
+            let began = Instant::now();
+            let first = clock.fetch_add(1, Ordering::Relaxed);
+            let answer = ledger.call_within(order, timeout).await;
+            let deposit = if let Order::Deposit(id) | Order::Slow(id, _) = order { Some(id) } else { None };
+            let order = (first, clock.fetch_add(1, Ordering::Relaxed));
+            Call { key, deposit, began, ended: Instant::now(), order, answer }
+        });
+    }
+
+    /// Checks all calls since the last check. Returns the deposits of each key. All nodes must have converged.
+    pub(super) async fn check_ledgers(&mut self) -> Vec<Vec<u32>> {
+        let calls = std::mem::take(&mut self.ledgers.calls).join_all().await;
+        let node = self.node(0);
+        let mut states = Vec::new();
+        for key in KEYS {
+            let held = read(&node, key).await;
+            node.wait_tables(LONG).await.unwrap();
+            let kept = kept_deposits(&node, key);
+            self.log(format_args!("{key} has {held:?}, and keeps {kept:?}"));
+            let calls: Vec<_> = calls.iter().filter(|call| call.key == key).collect();
+            for call in &calls {
+                self.check_nothing_vanished(call, &held, &kept);
+                self.check_answer(call, &held);
+                self.check_counts_once(call, &held);
+            }
+            assert!(!held.iter().any(|id| self.ledgers.undone.contains(id)), "a restore is undone: {held:?}");
+            let risk = self.faults.any_risk(Harm::Conflict);
+            let conflict = risk.or(self.faults.has_churn_in_failover.then_some(excuses::MEMBERS_CHANGE));
+            self.faults.note_check("no conflict is reported", conflict.is_none());
+            if !kept.is_empty() {
+                self.faults.require(conflict, || format!("{key} has a conflict: {held:?}, {kept:?}"));
+            }
+            let is_linearizable = risk.is_none() && !self.ledgers.was_restored && key < FIRST_MERGING_KEY;
+            self.faults.note_check("a whole history is linearizable", is_linearizable);
+            if is_linearizable {
+                self.ledgers.histories += &describe(&format!("{} {key}", self.cluster.seed()), &calls, &held);
+            }
+            states.push(held);
+        }
+        states
+    }
+
+    fn describe_call(&self, call: &Call) -> String {
+        let Call { key, deposit, answer, .. } = call;
+        let (began, ended) = (self.time_of(call.began), self.time_of(call.ended));
+        format!("the call {deposit:?} to {key} from {began:.3} to {ended:.3}, with {answer:?},")
+    }
+
+    /// Where a conflict is allowed, it must not be silent.
+    pub(super) fn check_nothing_vanished(&self, call: &Call, held: &[u32], kept: &BTreeSet<u32>) {
+        let Some(id) = call.deposit else { return };
+        let is_there = held.contains(&id) || kept.contains(&id);
+        let Err(error) = &call.answer else {
+            let risk = self.faults.risk(Harm::Loss, call.began, call.ended);
+            self.faults.note_check("an answered change is in some version", risk.is_none());
+            if !is_there {
+                self.faults.require(risk, || format!("{} is lost: {held:?}, {kept:?}", self.describe_call(call)));
+            }
+            return;
+        };
+        assert!(!(is_there && error.is_safe_to_retry()), "{} was carried out", self.describe_call(call));
+    }
+
+    /// `resolve` makes one state of versions that may both have a repeated call.
+    fn check_counts_once(&self, call: &Call, held: &[u32]) {
+        if held.iter().filter(|id| Some(**id) == call.deposit).count() > 1 {
+            let churn = self.faults.has_churn_in_failover.then_some(excuses::MEMBERS_CHANGE);
+            let excuse = self.faults.risk(Harm::Conflict, call.began, call.ended).or(churn);
+            let excuse = excuse.filter(|_| call.key >= FIRST_MERGING_KEY);
+            self.faults.require(excuse, || format!("{} counts twice: {held:?}", self.describe_call(call)));
+        }
+    }
+
+    /// Each answer shows a beginning of the final state. A state that resolves conflicts has them in another order.
+    fn check_answer(&self, call: &Call, held: &[u32]) {
+        let failure = || format!("{} is lost: {held:?}", self.describe_call(call));
+        match &call.answer {
+            Ok(answer) => {
+                assert!(call.deposit.is_none() || answer.last() == call.deposit.as_ref(), "{}", failure());
+                let risk = self.faults.risk(Harm::Conflict, call.began, call.ended);
+                self.faults.note_check("an answer shows a beginning of the final state", risk.is_none());
+                let is_there = if call.key < FIRST_MERGING_KEY {
+                    held.starts_with(answer)
+                } else {
+                    answer.iter().all(|id| held.contains(id))
+                };
+                if !is_there {
+                    // A node that was left alone without this entity has begun another history.
+                    let is_fresh = answer.first() != held.first() && self.faults.any_risk(Harm::Conflict).is_some();
+                    let excuse = risk.or(self.excuse_for_stale_read(call));
+                    self.faults.require(excuse.or(is_fresh.then_some(excuses::FRESH_VERSION_LOSES)), failure);
+                }
+            }
+            Err(MessageError::Interrupted { .. }) => {
+                let is_during_call = |step: &Instant| call.began <= *step + SECOND && *step <= call.ended + SECOND;
+                let excuse =
+                    self.faults.time_steps.iter().any(is_during_call).then_some(excuses::TIME_STEPS_DURING_CALL);
+                self.faults.require(excuse, || format!("{} is interrupted", self.describe_call(call)));
+            }
+            Err(_) => {}
+        }
+    }
+
+    /// A host that wakes may show a state that has lost a conflict.
+    fn excuse_for_stale_read(&self, call: &Call) -> Option<Excuse> {
+        let is_of_paused_host = self.faults.hurts.iter().any(|hurt| {
+            let is_known = hurt.ended.is_some_and(|ended| self.faults.calm_after(ended) < call.began);
+            hurt.kind == HurtKind::Pause && hurt.began <= call.ended && !is_known
+        });
+        let may_have_lost = self.faults.any_risk(Harm::Conflict).is_some();
+        (call.deposit.is_none() && is_of_paused_host && may_have_lost).then_some(excuses::STALE_READ)
+    }
+
+    /// Takes a backup, lets calls go on, and restores the ledgers. The next faults meet the restored versions.
+    pub(super) async fn restore_ledgers(&mut self) {
+        self.recover().await;
+        self.ledgers.was_restored = true;
+        let saved = self.check_ledgers().await;
+        let backup = export(&self.node(0)).await;
+        self.wait().await;
+        self.recover().await;
+        let later = self.check_ledgers().await.concat();
+        self.ledgers.undone.extend(later.into_iter().filter(|id| !saved.concat().contains(id)));
+        let host = self.rng.below(self.hosts.len());
+        self.log(format_args!("n{host} restores the ledgers"));
+        let node = self.node(host);
+        if saved.concat().is_empty() {
+            return self.ledgers.undone.clear();
+        }
+        node.restore(Cursor::new(backup), &["entity:ledger"]).await.unwrap();
+        node.wait_replicated(ReplicateTo::All, LONG).await.unwrap();
+        self.faults.note_check("a restore of entities holds", true);
+        for (key, deposits) in KEYS.into_iter().zip(saved) {
+            let now = Instant::now();
+            let call = Call { key, deposit: None, began: now, ended: now, order: (0, 0), answer: Ok(deposits) };
+            self.ledgers.calls.spawn(async { call });
+        }
+    }
+}
+
+/// The name of the history, then for each deposit its id, its times, and the number of deposits and the last one before
+/// it. A call that failed may take effect at any later time, or never.
+fn describe(name: &str, calls: &[&Call], held: &[u32]) -> String {
+    let mut text = format!("# {name}\n");
+    for call in calls {
+        let Some(id) = call.deposit else { continue };
+        let (seen, ended) = match &call.answer {
+            Ok(answer) => (answer.as_slice(), call.order.1),
+            Err(_) => (held, u64::from(u32::MAX)),
+        };
+        let Some(count) = seen.iter().position(|other| *other == id) else { continue };
+        let previous = seen[..count].last().copied().unwrap_or(0);
+        writeln!(text, "{id} {} {ended} {count} {previous}", call.order.0).unwrap();
+    }
+    text
+}

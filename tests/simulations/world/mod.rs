@@ -1,0 +1,85 @@
+//! Trials of whole nodes: durable tables, saved entities, alarms, jobs, messages and a timer, under one nemesis.
+//!
+//! ```text
+//!   seed ─▶ Setup: hosts, workloads, kinds of faults
+//!             nemesis ─▶ World ── what callers were told ─▶ checks ── if one fails ─▶ an excuse, or the end
+//!                └─────▶ FaultLog: which fault puts which calls at risk ──────────────────▲
+//! ```
+//!
+//! `UNISONO_SEEDS=20000 UNISONO_FIRST_SEED=5000 cargo test-long --test simulations world::nothing` runs more trials
+//! than usual, with other seeds. `UNISONO_SEEDS=1` prints each step. With `UNISONO_HISTORIES=FILE`, the histories that
+//! must be linearizable are written to that file, for `tests/histories`.
+
+mod archive;
+mod bystanders;
+mod clocks;
+mod disks;
+mod errands;
+mod failovers;
+mod fault_log;
+mod hosts;
+mod ledgers;
+mod named_calls;
+mod nemesis;
+mod setup;
+mod starts;
+mod table_history;
+mod table_workload;
+mod tables;
+
+use unisono::internal::sabotage::break_rules;
+use unisono::testkit::{CheckTally, Rng, TestCluster};
+
+use self::hosts::World;
+pub(crate) use self::setup::{Focus, Setup};
+
+/// What a trial leaves.
+pub(crate) struct Outcome {
+    tally: CheckTally,
+    /// Those of the entities that no fault has put at risk.
+    histories: String,
+    trace_hash: u64,
+}
+
+/// Panics if a check fails without an excuse.
+pub(crate) fn run_trial(seed: u64) -> Outcome {
+    TestCluster::run(seed, |cluster| async move {
+        let mut rng = Rng::new(seed);
+        let setup = Setup::draw(&mut rng);
+        let mut world = World::new(cluster, setup, rng);
+        world.run().await;
+        Outcome {
+            tally: world.faults.tally.take(),
+            histories: world.ledgers.histories,
+            trace_hash: world.cluster.trace_hash(),
+        }
+    })
+}
+
+#[test]
+fn nothing_acknowledged_is_lost_or_doubled() {
+    let outcomes = crate::seeds::run_all(200, |seed| {
+        let _broken = break_rules(&crate::workloads::broken_rules());
+        run_trial(seed)
+    });
+    let mut tally = CheckTally::default();
+    let mut histories = String::new();
+    for outcome in &outcomes {
+        tally.add(&outcome.tally);
+        histories += &outcome.histories;
+    }
+    if let Some(path) = std::env::var_os("UNISONO_HISTORIES") {
+        std::fs::write(path, histories).unwrap();
+    }
+    crate::excuses::report(&tally);
+    for (check, percent) in tally.checks() {
+        assert!(outcomes.len() < 200 || percent > 0, "the trials are too tame for this check: {check}");
+    }
+}
+
+#[test]
+fn a_seed_repeats_its_trial() {
+    for seed in 0..4 {
+        assert_eq!(run_trial(seed).trace_hash, run_trial(seed).trace_hash);
+    }
+}

@@ -1,0 +1,190 @@
+//! [`Setup`]: what a seed chooses before its first step, so that trials differ in kind (swarm testing).
+
+use std::time::Duration;
+
+use unisono::Builder;
+use unisono::config::{FoundingConfig, TimingConfig};
+use unisono::entity::EntitySpec;
+use unisono::role::PartitionPolicy;
+use unisono::testkit::Rng;
+
+use super::nemesis::Fault;
+use super::tables::Kind;
+use crate::workloads::jobs::{Reminder, queue_spec, reminder_spec, with_queue};
+use crate::workloads::saved::Ledger;
+use crate::workloads::saved::site::{FIVE_MINUTES, with_gate};
+
+pub(super) const EVICT_AFTER: Duration = Duration::from_secs(20);
+pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Disks {
+    None,
+    WrittenBehind,
+    Awaited,
+}
+
+/// What a trial is about. One with a focus is short, and most of its steps are of one kind.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Focus {
+    Entities,
+    Tables,
+    WrongClocks,
+    Failover,
+    Wake,
+    LongFreeze,
+    Outbox,
+    ColdStart,
+    MajorityColdStart,
+    OldDisk,
+    CopiedDisk,
+}
+
+impl Focus {
+    const WEIGHTS: [(Self, usize); 11] = [
+        (Self::Entities, 6),
+        (Self::Tables, 4),
+        (Self::WrongClocks, 1),
+        (Self::Failover, 2),
+        (Self::Wake, 1),
+        (Self::LongFreeze, 1),
+        (Self::Outbox, 1),
+        (Self::ColdStart, 2),
+        (Self::MajorityColdStart, 1),
+        (Self::OldDisk, 2),
+        (Self::CopiedDisk, 1),
+    ];
+
+    fn draw(rng: &mut Rng) -> Self {
+        let all: Vec<_> = Self::WEIGHTS.into_iter().flat_map(|(focus, weight)| vec![focus; weight]).collect();
+        *rng.pick(&all)
+    }
+
+    pub(super) fn fault(self) -> Option<Fault> {
+        match self {
+            Self::Entities | Self::Tables | Self::WrongClocks => None,
+            Self::Failover => Some(Fault::Failover),
+            Self::Wake => Some(Fault::WakeBesideNewcomer),
+            Self::LongFreeze => Some(Fault::Freeze),
+            Self::Outbox => Some(Fault::CrashDuringDeliveries),
+            Self::ColdStart | Self::MajorityColdStart => Some(Fault::StopAll),
+            Self::OldDisk => Some(Fault::KeepAway),
+            Self::CopiedDisk => Some(Fault::StartCopy),
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Setup {
+    pub(crate) focus: Focus,
+    pub(super) nodes: usize,
+    /// So many start first. The others join later.
+    pub(super) founders: usize,
+    /// So many of the last nodes have no disk, and host no entity.
+    pub(super) callers: usize,
+    pub(super) disks: Disks,
+    /// Whether saved entities, alarms and jobs run, beside messages and a timer.
+    pub(super) has_entities: bool,
+    pub(super) needs_majority: bool,
+    pub(super) ledger_shards: u32,
+    /// The tables that are written. With few of them, more authors are left without rows.
+    pub(super) kinds: Vec<Kind>,
+    pub(super) departed_authors: usize,
+    pub(super) has_token_role: bool,
+    pub(super) has_wrong_clocks: bool,
+    /// Whether n0 has the features of release 0.1.2.
+    pub(super) has_released_node: bool,
+    /// Whether `wait_for_disks` is longer than any start.
+    pub(super) is_patient: bool,
+    pub(super) evicts_soon: bool,
+    /// Each is as likely as often as it is listed.
+    pub(super) faults: Vec<Fault>,
+}
+
+impl Setup {
+    pub(crate) fn draw(rng: &mut Rng) -> Self {
+        let focus = Focus::draw(rng);
+        let has_entities = match focus {
+            Focus::Tables | Focus::OldDisk | Focus::CopiedDisk => false,
+            Focus::WrongClocks => rng.percent(50),
+            _ => true,
+        };
+        let starts_cold = matches!(focus, Focus::ColdStart | Focus::MajorityColdStart);
+        let needs_majority = focus == Focus::MajorityColdStart || (has_entities && !starts_cold && rng.percent(30));
+        let needs_three = needs_majority || matches!(focus, Focus::Failover | Focus::Wake);
+        let nodes = *rng.pick(if needs_three { &[3, 3, 4, 5] } else { &[2, 3, 3, 4] });
+        let mut disks = if starts_cold { Disks::Awaited } else { Disks::WrittenBehind };
+        if has_entities && !starts_cold {
+            disks = *rng.pick(&[Disks::None, Disks::None, Disks::WrittenBehind, Disks::Awaited]);
+        }
+        let callers = if rng.percent(if nodes == 5 { 50 } else { 15 }) { (nodes - 1) / 2 } else { 0 };
+        let has_tables = !has_entities || (focus == Focus::Entities && rng.percent(40));
+        let kinds = if has_tables { draw_kinds(rng) } else { Vec::new() };
+        let grows = rng.percent(if focus.fault().is_none() || focus == Focus::ColdStart { 35 } else { 0 });
+        let mut setup = Self {
+            focus,
+            nodes,
+            founders: if grows { rng.between(1, nodes - 1) } else { nodes },
+            callers,
+            disks,
+            has_entities,
+            needs_majority,
+            ledger_shards: *rng.pick(&[1, 3]),
+            kinds,
+            departed_authors: if has_entities { 64 } else { *rng.pick(&[0, 0, 0, 2, 64]) },
+            has_token_role: !has_entities && rng.percent(50),
+            has_wrong_clocks: focus == Focus::WrongClocks || rng.percent(if focus == Focus::Tables { 40 } else { 10 }),
+            has_released_node: rng.percent(10),
+            is_patient: rng.percent(if needs_majority { 30 } else { 75 }),
+            evicts_soon: rng.percent(if has_entities { 80 } else { 20 }),
+            faults: Vec::new(),
+        };
+        setup.faults = Fault::draw(&setup, rng);
+        setup
+    }
+
+    pub(super) fn is_caller(&self, host: usize) -> bool {
+        host + self.callers >= self.nodes
+    }
+
+    pub(super) fn has_disk(&self, host: usize) -> bool {
+        self.disks != Disks::None && !self.is_caller(host)
+    }
+
+    pub(super) fn configure(&self, mut builder: Builder, host: usize, mut founding: FoundingConfig) -> Builder {
+        if self.is_patient {
+            founding.wait_for_disks = FIVE_MINUTES;
+        }
+        if self.has_disk(host) {
+            builder = builder.data_dir("/data");
+        }
+        if self.has_entities && !self.is_caller(host) {
+            builder = self.with_entities(with_gate(builder));
+        }
+        let timing = TimingConfig { evict_after: self.evicts_soon.then_some(EVICT_AFTER), ..TimingConfig::default() };
+        builder.timing(timing).stall_timeout(STALL_TIMEOUT).founding(founding)
+    }
+
+    fn with_entities(&self, builder: Builder) -> Builder {
+        // Longer than the slowest deposits.
+        let ledgers = EntitySpec::new("ledger").shards(self.ledger_shards).stop_grace(Duration::from_secs(20));
+        let mut entities = [ledgers, reminder_spec().shards(2)];
+        let mut jobs = queue_spec().shards(2).concurrency(20);
+        if self.needs_majority {
+            entities = entities.map(|spec| spec.partition(PartitionPolicy::Majority));
+            jobs = jobs.partition(PartitionPolicy::Majority);
+        }
+        if self.disks == Disks::Awaited {
+            entities = entities.map(EntitySpec::wait_for_disk);
+            jobs = jobs.wait_for_disk();
+        }
+        let [ledgers, reminders] = entities;
+        with_queue(builder, jobs).saved_entity::<Ledger>(ledgers).saved_entity::<Reminder>(reminders)
+    }
+}
+
+fn draw_kinds(rng: &mut Rng) -> Vec<Kind> {
+    let percent = *rng.pick(&[0, 25, 100]);
+    let first = *rng.pick(&Kind::ALL[..8]);
+    Kind::ALL.into_iter().filter(|kind| *kind == first || rng.percent(percent)).collect()
+}

@@ -1,0 +1,331 @@
+//! Stops of all nodes, the starts after them, and a node that begins alone beside a cluster.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use unisono::config::FoundingConfig;
+use unisono::testkit::{DiskFault, NetworkRule};
+
+use super::fault_log::{Harm, HurtKind};
+use super::hosts::{Host, MS, World};
+use super::ledgers::KEYS;
+use super::setup::Disks;
+use crate::excuses;
+use crate::workloads::folds::UNTIL_FOLDED;
+use crate::workloads::jobs::holds_within;
+use crate::workloads::saved::site::FIVE_MINUTES;
+use crate::workloads::saved::{FIRST_MERGING_KEY, Order, kept_deposits, ledger, read};
+use crate::workloads::{LONG, SECOND};
+
+const STRANGER: &str = "stranger";
+const DEPOSIT_OF_STRANGER: u32 = u32::MAX;
+
+/// The default of `wait_for_disks`.
+const SHORT_WAIT: Duration = Duration::from_secs(10);
+
+/// The starts after a stop of all.
+#[derive(Default)]
+pub(super) struct ColdStart {
+    /// No wait for disks has begun before this.
+    first_start: Option<Instant>,
+    last_start: Option<Instant>,
+    /// The hosts whose disks count towards a majority, and when two of them were there.
+    voters: BTreeSet<usize>,
+    may_have_majority_since: Option<Instant>,
+}
+
+impl ColdStart {
+    pub(super) fn note_start(&mut self, number: usize, host: &Host) {
+        if host.knows_no_cluster {
+            return;
+        }
+        self.first_start.get_or_insert_with(Instant::now);
+        self.last_start = Some(Instant::now());
+        if !host.has_left {
+            self.voters.insert(number);
+        }
+        if self.voters.len() > 1 {
+            self.may_have_majority_since.get_or_insert_with(Instant::now);
+        }
+    }
+}
+
+impl World {
+    pub(super) async fn found_cluster(&mut self) {
+        let is_one_by_one = self.rng.percent(40);
+        for host in 0..self.setup.founders {
+            self.start_with_min_nodes(host, 1).await;
+            self.hosts[host].knows_no_cluster = !self.setup.has_disk(host);
+            if is_one_by_one {
+                self.node(host).wait_ready(LONG).await.unwrap();
+                self.is_calm_within(LONG).await;
+            }
+        }
+        while !self.is_calm_within(LONG).await {
+            assert!(self.cluster.elapsed() < 2 * LONG, "the cluster does not form");
+            self.cluster.advance(100 * MS).await;
+        }
+    }
+
+    pub(super) fn note_stop_of_all(&mut self, is_power_cut: bool) {
+        self.faults.note_stop_of_all(self.hosts.iter().any(|host| host.has_disk_fault), is_power_cut);
+        self.cold_start = Some(ColdStart::default());
+    }
+
+    /// Notes if the wait for a disk may have ended without it. Otherwise no two sides have a majority.
+    pub(super) fn observe_cold_start(&mut self) {
+        let Some(cold_start) = &self.cold_start else { return };
+        let is_apart = self.has_network_fault();
+        let lacks_disk = is_apart || self.hosts.iter().any(|host| !host.runs() && !host.knows_no_cluster);
+        let mut since = if is_apart { cold_start.first_start } else { cold_start.last_start };
+        let has_list = !self.setup.has_released_node;
+        if self.setup.needs_majority && has_list {
+            since = cold_start.may_have_majority_since.and_then(|majority| since.max(Some(majority)));
+        }
+        let bound = if self.setup.is_patient && has_list { FIVE_MINUTES } else { SHORT_WAIT };
+        if lacks_disk && since.is_some_and(|since| since.elapsed() + SECOND > bound) {
+            self.faults.note_old_state(excuses::LATE_DISK);
+        }
+    }
+
+    pub(super) async fn stop_and_start_all(&mut self) {
+        if self.checks_entities {
+            self.mend_network();
+            for host in 0..self.hosts.len() {
+                self.resume(host);
+            }
+            if !self.is_calm_within(LONG).await {
+                return;
+            }
+        }
+        let mut order = self.shuffled_hosts();
+        let older = self.stop_all(&order).await;
+        if !self.checks_entities && self.rng.percent(50) {
+            self.pass(UNTIL_FOLDED).await;
+        } else if self.rng.percent(20) {
+            self.pass(LONG).await;
+        }
+        let mut are_addresses_stored = self.checks_entities;
+        if let Some(host) = older.last().copied().filter(|host| self.setup.has_disk(*host) && self.rng.percent(30)) {
+            self.log(format_args!("n{host} loses its disk"));
+            self.wipe_disk(host);
+        }
+        for host in 0..self.hosts.len() {
+            if self.checks_entities && !self.setup.has_released_node && self.rng.percent(7) {
+                self.move_to_new_address(host);
+                are_addresses_stored = false;
+            }
+        }
+        // Otherwise they return in the order of their stops, which is the worst.
+        if self.rng.percent(40) {
+            order = self.shuffled_hosts();
+        }
+        if self.rng.percent(15) {
+            order.pop();
+        }
+        let lacks_discovery = are_addresses_stored && self.rng.percent(40);
+        self.start_all(&order, lacks_discovery).await;
+    }
+
+    /// Returns the nodes that have stopped so long before the last disk that it has all their saves.
+    pub(super) async fn stop_all(&mut self, order: &[usize]) -> Vec<usize> {
+        let mut rest: Vec<_> = order.iter().copied().filter(|host| self.hosts[*host].runs()).collect();
+        let mut older = Vec::new();
+        if !self.checks_entities {
+            for host in rest {
+                self.stop_in_any_way(host).await;
+            }
+            return older;
+        }
+        let leaves = self.rng.percent(50);
+        while rest.len() > 1 && self.rng.percent(70) {
+            let count = if leaves && rest.len() > 2 { self.rng.between(1, 2) } else { 1 };
+            let first: Vec<_> = rest.drain(..count).collect();
+            self.plan_errands(first[0]).await;
+            if leaves {
+                self.leave(&first).await;
+            } else {
+                self.kill(first[0]);
+            }
+            let is_calm = self.is_calm_within(10 * SECOND).await;
+            // The longest pause is beyond the eviction, and the rows of finished jobs.
+            let pause = *self.rng.pick(&[2 * SECOND, 2 * SECOND, 7 * SECOND, LONG]);
+            self.pass(pause).await;
+            let has_heir = rest.iter().any(|host| self.setup.has_disk(*host) && !self.hosts[*host].has_disk_fault);
+            if is_calm && has_heir && self.faults.any_risk(Harm::Conflict).is_none() {
+                older.extend(first);
+            }
+            if let Some(newcomer) = self.pick_host(|host| !host.has_run).filter(|_| self.rng.percent(60)) {
+                self.start(newcomer).await;
+                self.is_calm_within(10 * SECOND).await;
+                rest.push(newcomer);
+            }
+        }
+        if leaves && self.rng.percent(70) {
+            self.leave(&rest).await;
+        } else {
+            self.cut_all_power().await;
+        }
+        older
+    }
+
+    /// Sometimes only one disk has the last saves, or a node has just joined.
+    async fn cut_all_power(&mut self) {
+        let is_lagging = self.setup.disks == Disks::Awaited && self.rng.percent(40);
+        for host in self.hosts_where(Host::runs) {
+            if is_lagging && self.setup.has_disk(host) && self.rng.percent(60) {
+                self.set_disk_fault(host, DiskFault::Stuck);
+            }
+        }
+        let mut newcomer = self.pick_host(|host| !host.has_run).filter(|_| self.rng.percent(70));
+        if let Some(host) = newcomer {
+            self.start(host).await;
+            newcomer = self.node(host).wait_ready(5 * SECOND).await.ok().map(|()| host);
+        }
+        let span = *self.rng.pick(&[3 * MS, 60 * MS, 600 * MS]);
+        self.pass(span).await;
+        if let Some(host) = newcomer.filter(|_| !is_lagging && span > 50 * MS) {
+            self.hosts[host].knows_no_cluster = !self.setup.has_disk(host);
+        }
+        self.log(format_args!("all lose their power"));
+        for host in self.hosts_where(Host::runs) {
+            self.faults.note_hurt(host, HurtKind::Crash);
+            self.cluster.unplug(&self.hosts[host].machine);
+            self.hosts[host].process = None;
+        }
+        self.note_stop_of_all(true);
+    }
+
+    fn move_to_new_address(&mut self, host: usize) {
+        self.repair_disk(host);
+        let image = self.cluster.disk(&self.hosts[host].machine).copy();
+        self.hosts[host].machine.push('+');
+        self.log(format_args!("n{host} moves to another address"));
+        self.cluster.disk(&self.hosts[host].machine).put_back(&image);
+    }
+
+    pub(super) async fn start_all(&mut self, order: &[usize], lacks_discovery: bool) {
+        let no_discovery = lacks_discovery.then(|| self.cluster.network().add(NetworkRule::no_broadcast()));
+        if self.checks_entities && self.rng.percent(40) {
+            let size = self.rng.between(1, self.hosts.len() - 1);
+            let mut side = self.shuffled_hosts()[..size].to_vec();
+            if self.setup.callers > 0 && self.rng.percent(50) {
+                // These would be a majority of the members.
+                side = (self.hosts.len() - self.setup.callers - 1..self.hosts.len()).collect();
+            }
+            self.split(side);
+        }
+        let began = Instant::now();
+        let is_together = self.rng.percent(30);
+        for &host in order {
+            self.start(host).await;
+            if is_together {
+                continue;
+            }
+            self.watch_join(host).await;
+            if self.checks_entities && self.rng.percent(if lacks_discovery { 15 } else { 55 }) {
+                let pause = *self.rng.pick(&[15 * SECOND, 15 * SECOND, 30 * SECOND]);
+                self.pass(pause).await;
+                self.restart_waiting_nodes_sometimes().await;
+            }
+            self.wait().await;
+            self.write_some().await;
+            self.check_majority_role();
+        }
+        if !self.checks_entities {
+            return;
+        }
+        self.wait().await;
+        self.check_majority_role();
+        self.heal_split();
+        if no_discovery.is_some() && began.elapsed() < LONG - 10 * SECOND {
+            self.check_that_disks_meet().await;
+        }
+        if self.rng.percent(70) {
+            drop(no_discovery);
+            self.wait().await;
+            self.recover().await;
+        }
+    }
+
+    async fn restart_waiting_nodes_sometimes(&mut self) {
+        let waiting = self.hosts_where(Host::is_ready);
+        if self.cold_start.is_none() || !self.rng.percent(if waiting.len() > 1 { 35 } else { 5 }) {
+            return;
+        }
+        for host in &waiting {
+            self.leave(&[*host]).await;
+            self.pass(2 * SECOND).await;
+        }
+        for host in waiting {
+            self.start(host).await;
+            self.wait().await;
+        }
+    }
+
+    fn check_majority_role(&self) {
+        if self.checks_entities && self.cold_start.is_some() && !self.setup.has_released_node {
+            self.faults.note_check("a majority role runs once", true);
+            let gates = self.cluster.running("gate");
+            assert!(gates.len() <= 1, "a majority role runs on {gates:?}");
+        }
+    }
+
+    /// Each disk has the addresses of the others.
+    async fn check_that_disks_meet(&self) {
+        let hosts = self.hosts_where(|host| host.runs() && !host.knows_no_cluster);
+        if hosts.len() < self.hosts_where(|host| !host.knows_no_cluster).len() {
+            return;
+        }
+        self.faults.note_check("stored addresses lead to the members", true);
+        let have_met = || hosts.iter().all(|host| self.node(*host).active_nodes().len() >= hosts.len());
+        assert!(holds_within(10 * SECOND, have_met).await, "{hosts:?} stay apart");
+    }
+
+    /// A node with no history answers alone: behind a firewall, or as the first after a stop of all. Then it joins
+    /// under calls.
+    pub(super) async fn meet_stranger_sometimes(&mut self) {
+        let is_due = !self.tables.history.has_had_wrong_time() && self.rng.percent(20);
+        self.faults.note_check("a long history outranks that of a stranger", is_due);
+        if !is_due {
+            return;
+        }
+        let mut histories = Vec::new();
+        for key in KEYS.into_iter().filter(|key| *key < FIRST_MERGING_KEY) {
+            histories.push((key, read(&self.node(0), key).await));
+        }
+        histories.retain(|(_, deposits)| !deposits.is_empty());
+        self.recover().await;
+        if self.setup.disks == Disks::Awaited && !self.setup.has_released_node && self.rng.percent(50) {
+            self.cluster.advance(SECOND).await;
+            self.cut_all_power().await;
+        }
+        self.log(format_args!("a stranger starts"));
+        let builder = self.setup.configure(self.cluster.builder(STRANGER), 0, FoundingConfig::default());
+        let stranger = builder.start().await.unwrap();
+        self.follow_events(&stranger);
+        let firewall = self.cluster.partition(&[&[STRANGER]]);
+        for (key, _) in &histories {
+            ledger(&stranger, *key).call_within(Order::Deposit(DEPOSIT_OF_STRANGER), LONG).await.unwrap();
+        }
+        firewall.heal();
+        for host in self.shuffled_hosts() {
+            self.start(host).await;
+            self.wait().await;
+        }
+        self.recover().await;
+        let calls = std::mem::take(&mut self.ledgers.calls).join_all().await;
+        for (key, before) in histories {
+            let held = read(&stranger, key).await;
+            stranger.wait_tables(LONG).await.unwrap();
+            let kept = kept_deposits(&stranger, key);
+            assert!(held.starts_with(&before), "the long history of {key} is lost: {before:?}, {held:?}");
+            assert!(kept.contains(&DEPOSIT_OF_STRANGER), "the deposit of the stranger at {key} is lost");
+            for call in calls.iter().filter(|call| call.key == key) {
+                self.check_nothing_vanished(call, &held, &kept);
+            }
+        }
+        stranger.leave().await.unwrap();
+    }
+}

@@ -1,0 +1,195 @@
+//! The oracle: what the application wrote and was told, and what must follow from that. Of a store it knows only the
+//! causal context at each call.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use unisono::ReplicaId;
+use unisono::internal::crdt::CausalContext;
+use unisono::member::WallTime;
+use unisono::role::FencingToken;
+
+use super::fault_log::FaultLog;
+use super::tables::{Item, Kind, lifetime};
+use crate::excuses::{self, Excuse};
+
+/// The clocks of the nodes agree on an expiry within this time.
+const EXPIRY_MARGIN: Duration = Duration::from_secs(1);
+
+/// A call that has changed a table.
+#[derive(Debug)]
+pub(super) struct Write {
+    pub(super) kind: Kind,
+    pub(super) at: Duration,
+    /// By the time of the cluster, as its node had it.
+    pub(super) time: WallTime,
+    pub(super) added: Option<Item>,
+    /// The items that the caller saw, and has replaced or removed.
+    pub(super) removed: BTreeSet<Item>,
+    /// The causal context of the caller's node after the call.
+    pub(super) context: CausalContext,
+    pub(super) author: ReplicaId,
+}
+
+/// What `wait_durable` has promised about one disk. It is copied, moved and destroyed with that disk.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Promises {
+    /// Indexes into [`History::writes`].
+    pub(super) writes: BTreeSet<usize>,
+    /// After how many clears the archive was last restored.
+    pub(super) restored_after: Option<u32>,
+    /// The highest token that a task on the node had.
+    pub(super) token: Option<FencingToken>,
+    /// The values that the row of the local table may have; `None` if it may have any.
+    pub(super) local: Option<Vec<Option<Item>>>,
+    pub(super) age: DiskAge,
+}
+
+/// Whether a disk was in use while the cluster ran for more than ten days.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) enum DiskAge {
+    #[default]
+    Unknown,
+    Current,
+    Stale,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct History {
+    pub(super) writes: Vec<Write>,
+    /// The items of [`Kind::Late`] that were written before it was durable on all disks.
+    pub(super) early_items: BTreeSet<Item>,
+    /// The sum of the errors of the clocks that were set.
+    pub(super) clock_errors: Duration,
+    /// Since the time of a cluster was wrong: until when nodes may have had different times, at a founding or as
+    /// islands. It is `Duration::MAX` while they still may.
+    times_differed_until: Option<Duration>,
+}
+
+impl History {
+    fn of_kind(&self, kind: Kind) -> impl Iterator<Item = &Write> {
+        self.writes.iter().filter(move |write| write.kind == kind)
+    }
+
+    pub(super) fn has_had_wrong_time(&self) -> bool {
+        self.times_differed_until.is_some()
+    }
+
+    pub(super) fn note_wrong_time(&mut self) {
+        self.times_differed_until.get_or_insert_default();
+    }
+
+    pub(super) fn note_times_differ(&mut self) {
+        self.times_differed_until = Some(Duration::MAX);
+    }
+
+    pub(super) fn note_one_time(&mut self, now: Duration) {
+        self.times_differed_until = self.times_differed_until.map(|until| until.min(now));
+    }
+
+    /// Whether something that was written at this time has met a founder or an island with another time.
+    fn has_met_other_time(&self, write: &Write) -> bool {
+        self.times_differed_until.is_some_and(|until| write.at <= until)
+    }
+
+    /// Whether any call, acknowledged or not, may have removed an item.
+    pub(super) fn may_be_removed(&self, kind: Kind, item: Item) -> bool {
+        let covers = |write: &Write, seen: Item| match kind {
+            // A removal also wins over the earlier puts that it did not see.
+            Kind::Lww => write.added.is_none() && kind.key_of(seen) == kind.key_of(item) && seen >= item,
+            _ => seen == item,
+        };
+        self.of_kind(kind).any(|write| write.removed.iter().any(|seen| covers(write, *seen)))
+    }
+
+    /// Why a removal may not be final. A share that was written concurrently survives with all that it contains.
+    fn excuse_for_return(&self, removal: &Write, item: Item) -> Option<Excuse> {
+        let kind = removal.kind;
+        let mut of_key =
+            self.of_kind(kind).filter(|it| it.added.is_some_and(|it| kind.key_of(it) == kind.key_of(item)));
+        let was_seen = |write: &Write| write.added.is_some_and(|other| removal.removed.contains(&other));
+        // A merged value also contains the items of other shares. The caller may have seen an item only in that way.
+        let had_share = |write: &Write| {
+            let is_copied = self.of_kind(kind).any(|other| other.added > write.added && was_seen(other));
+            !is_copied || removal.context.includes(&write.context.of_replica(write.author))
+        };
+        match kind {
+            Kind::Counter => (!of_key.all(was_seen)).then_some(excuses::CONCURRENT_SHARE),
+            Kind::Merge => {
+                (!of_key.all(|write| was_seen(write) && had_share(write))).then_some(excuses::CONCURRENT_SHARE)
+            }
+            // An old disk cannot tell whether such a row was removed, or lost with the memory.
+            Kind::Late => self.early_items.contains(&item).then_some(excuses::TABLE_BECAME_DURABLE),
+            Kind::Leases => self.has_had_wrong_time().then_some(excuses::TTL_ROW_RETURNS),
+            _ => None,
+        }
+    }
+
+    /// A process shows an item again. That is wrong if the process has removed or replaced it itself.
+    pub(super) fn check_return(&self, faults: &FaultLog, kind: Kind, item: Item, process: ReplicaId) {
+        let is_own_removal = |write: &&Write| write.author == process && write.removed.contains(&item);
+        if let Some(removal) = self.of_kind(kind).find(is_own_removal).filter(|_| kind != Kind::Memory) {
+            faults.require(self.excuse_for_return(removal, item), || {
+                format!("{kind:?}: {item} came back after {removal:?}")
+            });
+        }
+    }
+
+    /// Why an item may be gone although no later call has removed or replaced it.
+    fn excuse_for_loss(&self, write: &Write, item: Item, now: Duration) -> Option<Excuse> {
+        let kind = write.kind;
+        let has_met_other_time = self.has_met_other_time(write);
+        let may_outrank = |other: &Write| {
+            let is_rival = other.added.is_some_and(|it| it != item && kind.key_of(it) == kind.key_of(item));
+            is_rival && (has_met_other_time || (other.at < write.at && other.time >= write.time))
+        };
+        let may_have_expired = now + EXPIRY_MARGIN + self.clock_errors > write.at + lifetime(item);
+        match kind {
+            Kind::Lww => self.of_kind(kind).any(may_outrank).then_some(excuses::SIDES_HAVE_OTHER_TIMES),
+            Kind::Leases => (has_met_other_time && may_have_expired).then_some(excuses::FOUNDER_IS_AHEAD),
+            _ => None,
+        }
+    }
+
+    /// Checks the items of a converged table against the writes that are on a disk.
+    pub(super) fn check(
+        &self,
+        faults: &FaultLog,
+        kind: Kind,
+        items: &[Item],
+        acknowledged: &BTreeSet<usize>,
+        now: Duration,
+    ) {
+        let expiry = |write: &Write| write.added.filter(|_| kind == Kind::Leases).map(|it| write.at + lifetime(it));
+        for (at, item) in items.iter().enumerate() {
+            assert!(!items[..at].contains(item), "{kind:?}: {item} counts twice");
+            let write = self.of_kind(kind).find(|write| write.added == Some(*item));
+            let write = write.unwrap_or_else(|| panic!("{kind:?}: {item} was never written"));
+            if expiry(write).is_some_and(|end| now >= end + EXPIRY_MARGIN) {
+                let renewed_end =
+                    self.times_differed_until.map(|until| until.saturating_add(lifetime(*item) + EXPIRY_MARGIN));
+                let excuse = renewed_end.filter(|end| now < *end).map(|_| excuses::TTL_BEGINS_ANEW);
+                faults.require(excuse, || format!("{kind:?}: {item} has not expired"));
+            }
+        }
+        for write in acknowledged.iter().map(|index| &self.writes[*index]).filter(|write| write.kind == kind) {
+            for item in &write.removed {
+                let excuse = self.excuse_for_return(write, *item);
+                faults.note_check("a removed row stays away", excuse.is_none());
+                if items.contains(item) {
+                    faults.require(excuse, || format!("{kind:?}: {item} came back after {write:?}"));
+                }
+            }
+            let Some(item) = write.added else { continue };
+            faults.note_check("a durable row stays", true);
+            faults.note_check("a ttl ends on time", kind == Kind::Leases && !self.has_met_other_time(write));
+            let replaces =
+                |other: &Item| kind == Kind::Lww && kind.key_of(*other) == kind.key_of(item) && *other > item;
+            let is_there = items.iter().any(|other| *other == item || replaces(other));
+            let has_expired = expiry(write).is_some_and(|end| now + EXPIRY_MARGIN > end);
+            if !is_there && !has_expired && !self.may_be_removed(kind, item) {
+                faults.require(self.excuse_for_loss(write, item, now), || format!("{kind:?}: {item} is lost"));
+            }
+        }
+    }
+}

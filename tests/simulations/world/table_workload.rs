@@ -1,0 +1,380 @@
+//! The application that writes tables, and the checks of them that hold all the time.
+
+use std::collections::BTreeSet;
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::time::Duration;
+
+use tokio::time::Instant;
+use unisono::internal::engine::SetAsideReason;
+use unisono::member::Ended;
+use unisono::role::FencingToken;
+use unisono::testkit::TableName;
+use unisono::{Builder, Cluster, Lww, RoleContext, RoleSpec};
+
+use super::archive::Archive;
+use super::hosts::{Host, MS, World};
+use super::setup::Setup;
+use super::table_history::{DiskAge, History, Promises, Write};
+use super::tables::{ITEMS_PER_COUNTER, Item, Kind, Tables, open_durable};
+use crate::excuses;
+use crate::workloads::SECOND;
+use crate::workloads::durable::store_of;
+
+/// By then all members have the context of a disk that has joined.
+const UNTIL_DISK_HAS_JOINED: Duration = Duration::from_secs(4);
+
+/// The index of a node, and the token with which a role has started there.
+type SeenToken = (usize, FencingToken);
+
+pub(super) struct TokenChannel(pub(super) Sender<SeenToken>, Receiver<SeenToken>);
+
+impl Default for TokenChannel {
+    fn default() -> Self {
+        let (sender, receiver) = channel();
+        Self(sender, receiver)
+    }
+}
+
+#[derive(Default)]
+pub(super) struct TableWorkload {
+    pub(super) history: History,
+    pub(super) archive: Archive,
+    pub(super) tokens: TokenChannel,
+    /// Whether two hosts may have the same directory.
+    pub(super) has_copied_disk: bool,
+    /// Whether a node has been off for days, and whether the others ran meanwhile.
+    pub(super) has_been_away: bool,
+    pub(super) has_stale_disks: bool,
+    last_item: Item,
+    /// Whether [`Kind::Late`] was durable on all disks, and no earlier copy exists.
+    is_late_durable: bool,
+}
+
+/// What one process has done with its tables.
+pub(super) struct TableUser {
+    tables: Tables,
+    /// Its writes for which `wait_durable` has not returned yet.
+    unacknowledged: Vec<usize>,
+    /// The highest token of its tasks.
+    token: Option<FencingToken>,
+    /// The items of tables in memory that it has held.
+    held: BTreeSet<(Kind, Item)>,
+    /// The items of durable tables that it has shown, and those that it has stopped showing.
+    shown: BTreeSet<(Kind, Item)>,
+    gone: BTreeSet<(Kind, Item)>,
+    /// When it was found ready, and its tables were compared with the promises of its disk.
+    first_look: Option<Instant>,
+    /// The processes that it can join, and the promised removals that all of them show.
+    sponsors: Vec<u32>,
+    known_removals: BTreeSet<usize>,
+    are_sponsors_current: bool,
+    /// Whether one of several sponsors has just brought its own disk.
+    follows_joining_disk: bool,
+}
+
+pub(super) fn with_roles(builder: Builder, setup: &Setup, host: usize, tokens: Sender<SeenToken>) -> Builder {
+    let report_token = move |context: RoleContext| {
+        let _ = tokens.send((host, context.token()));
+        run_until_stopped(context)
+    };
+    let builder = builder.role_kind("job", run_until_stopped).role_kind("token", report_token);
+    if setup.has_token_role { builder.role(RoleSpec::new("token")) } else { builder }
+}
+
+async fn run_until_stopped(context: RoleContext) -> unisono::role::RoleResult {
+    context.stopped().await;
+    Ok(())
+}
+
+impl World {
+    pub(super) fn open_tables(&self, host: usize, node: &Cluster) -> TableUser {
+        let tables = Tables::open(node.clone());
+        let local = tables.local.get(&0);
+        let allowed = &self.hosts[host].promises.local;
+        assert!(allowed.as_ref().is_none_or(|it| it.contains(&local)), "n{host} has {local:?}, none of {allowed:?}");
+        let neighbours = self.ready_neighbours(host).into_iter().map(|other| &self.hosts[other]);
+        let sponsors: Vec<_> = neighbours.clone().flat_map(|other| &other.process).collect();
+        let is_known_removal = |index: &usize| {
+            let Write { kind, added, removed, .. } = &self.tables.history.writes[*index];
+            added.is_none()
+                && sponsors.iter().all(|it| it.user.tables.read(*kind).iter().all(|item| !removed.contains(item)))
+        };
+        let promised = sponsors.first().and(neighbours.clone().next()).map(|sponsor| &sponsor.promises.writes);
+        let are_united = sponsors.iter().all(|sponsor| sponsor.holds_all) || sponsors.len() == 1;
+        let has_just_joined = |user: &TableUser| user.first_look.is_none_or(|at| at.elapsed() < UNTIL_DISK_HAS_JOINED);
+        TableUser {
+            follows_joining_disk: sponsors.len() > 1 && sponsors.iter().any(|sponsor| has_just_joined(&sponsor.user)),
+            known_removals: promised
+                .into_iter()
+                .flatten()
+                .copied()
+                .filter(|it| are_united && is_known_removal(it))
+                .collect(),
+            sponsors: sponsors.iter().map(|sponsor| sponsor.number).collect(),
+            are_sponsors_current: neighbours.clone().all(|other| other.promises.age == DiskAge::Current),
+            tables,
+            unacknowledged: Vec::new(),
+            token: None,
+            held: BTreeSet::new(),
+            shown: BTreeSet::new(),
+            gone: BTreeSet::new(),
+            first_look: None,
+        }
+    }
+
+    /// Sometimes looks at all tables as soon as a node is ready, and in the milliseconds after that.
+    pub(super) async fn watch_join(&mut self, host: usize) {
+        let is_new = self.hosts[host].process.as_ref().is_some_and(|process| process.user.first_look.is_none());
+        if self.setup.has_entities || !is_new || !self.rng.percent(70) {
+            return;
+        }
+        let _ = self.node(host).wait_ready(4 * SECOND).await;
+        for _ in 0..8 {
+            self.observe();
+            self.cluster.advance(MS).await;
+        }
+    }
+
+    /// Empties the directory of each node that was refused as a copy, as its operator would.
+    fn discard_refused_copies(&mut self) {
+        let is_refused =
+            |host: &Host| host.process.as_ref().is_some_and(|it| it.node.ended() == Some(Ended::DirectoryCopied));
+        for host in self.hosts_where(is_refused) {
+            assert!(self.tables.has_copied_disk, "n{host} is refused, and has no copy");
+            self.log(format_args!("n{host} is refused"));
+            self.cluster.crash(&self.hosts[host].machine);
+            self.hosts[host].process = None;
+            self.wipe_disk(host);
+        }
+    }
+
+    pub(super) fn observe_tables(&mut self) {
+        if self.setup.kinds.is_empty() {
+            return;
+        }
+        self.discard_refused_copies();
+        while let Ok((host, token)) = self.tables.tokens.1.try_recv() {
+            let Host { promises, process: Some(process), .. } = &mut self.hosts[host] else { continue };
+            self.faults.note_check("a token does not go back", promises.token.is_some());
+            assert!(Some(token) > promises.token, "the token of n{host} goes back: {token:?}, {:?}", promises.token);
+            process.user.token = process.user.token.max(Some(token));
+        }
+        for host in self.hosts_where(Host::runs) {
+            self.note_stale_disk(host);
+        }
+        for host in self.hosts_where(Host::is_ready) {
+            self.check_first_look(host);
+            let Host { machine, process: Some(process), .. } = &mut self.hosts[host] else { continue };
+            let read = |kind| process.user.tables.read(kind).into_iter().map(move |item| (kind, item));
+            let held: BTreeSet<_> = [Kind::Late, Kind::Memory].into_iter().flat_map(read).collect();
+            for (kind, item) in process.user.held.difference(&held) {
+                assert!(self.tables.history.may_be_removed(*kind, *item), "{kind:?}: n{host} has dropped {item}");
+            }
+            process.user.held = held;
+            let read =
+                |kind: &Kind| process.user.tables.read(*kind).into_iter().map(|item| (*kind, item)).collect::<Vec<_>>();
+            let shown: BTreeSet<_> = self.setup.kinds.iter().flat_map(read).collect();
+            for (kind, item) in shown.intersection(&process.user.gone) {
+                self.tables.history.check_return(&self.faults, *kind, *item, process.node.replica());
+            }
+            process.user.gone.extend(process.user.shown.difference(&shown));
+            process.user.shown = shown;
+            let gaps = store_of(&self.cluster, machine).table(&TableName::new("_clock").unwrap()).len();
+            assert!(gaps < 200, "the time does not come to rest");
+        }
+    }
+
+    /// A node that has found its disk stale drops the rows at once. The file is set aside a moment later.
+    fn note_stale_disk(&mut self, host: usize) {
+        let Host { machine, process: Some(process), promises, .. } = &mut self.hosts[host] else { return };
+        let set_aside = process.node.storage().and_then(|status| status.set_aside);
+        let is_stale = matches!(set_aside, Some((_, SetAsideReason::Stale { .. })))
+            || store_of(&self.cluster, machine).stale_disk_age().is_some();
+        if is_stale && process.user.first_look.is_none() {
+            let excuse = self.tables.has_stale_disks.then_some(excuses::STALE_DISK);
+            self.faults.require(excuse, || format!("the disk of n{host} is lost, although it is not stale"));
+            self.faults.note_check("a stale disk is set aside", true);
+            *promises = Promises { local: promises.local.take(), ..Promises::default() };
+        }
+    }
+
+    /// A node that has just become ready needs no other disk to keep the promises of its own.
+    fn check_first_look(&mut self, host: usize) {
+        let Some(process) = self.hosts[host].process.as_mut().filter(|process| process.user.first_look.is_none())
+        else {
+            return;
+        };
+        process.user.first_look = Some(Instant::now());
+        let follows_joining_disk = process.user.follows_joining_disk;
+        let sponsors = std::mem::take(&mut process.user.sponsors);
+        let are_sponsors_current = process.user.are_sponsors_current;
+        let known_removals = std::mem::take(&mut process.user.known_removals);
+        let is_there = |number: &u32| self.processes().any(|it| it.number == *number && it.is_ready());
+        let has_joined = !sponsors.is_empty() && sponsors.iter().all(is_there) && self.side.is_empty();
+        if follows_joining_disk && known_removals.iter().any(|removal| self.shows_removed_item(host, *removal)) {
+            self.faults.require(Some(excuses::DISK_JOINS), String::new);
+        } else if has_joined {
+            self.check_writes(host, &known_removals);
+        }
+        let promises = &mut self.hosts[host].promises;
+        if promises.age == DiskAge::Stale {
+            let is_merged = !promises.writes.is_empty() && has_joined && are_sponsors_current;
+            assert!(!is_merged, "the stale disk of n{host} is merged");
+            // It has founded a cluster, and is written anew.
+            promises.age = DiskAge::Unknown;
+        }
+        self.check_writes(host, &self.hosts[host].promises.writes);
+    }
+
+    fn shows_removed_item(&self, host: usize, removal: usize) -> bool {
+        let Write { kind, removed, .. } = &self.tables.history.writes[removal];
+        let mut items = self.hosts[host].process.iter().flat_map(|process| process.user.tables.read(*kind));
+        items.any(|item| removed.contains(&item))
+    }
+
+    /// Checks the tables of a node against the promises of these disks.
+    pub(super) fn check_tables_of(&self, host: usize, counts: impl Fn(&Promises) -> bool) {
+        let disks = self.hosts.iter().map(|host| &host.promises).filter(|promises| counts(promises));
+        self.check_writes(host, &disks.flat_map(|promises| &promises.writes).copied().collect());
+    }
+
+    fn check_writes(&self, host: usize, acknowledged: &BTreeSet<usize>) {
+        let Some(process) = &self.hosts[host].process else { return };
+        for kind in &self.setup.kinds {
+            let items = process.user.tables.read(*kind);
+            self.log(format_args!("n{host} has {kind:?} {items:?}"));
+            self.tables.history.check(&self.faults, *kind, &items, acknowledged, self.cluster.elapsed());
+        }
+    }
+
+    /// All nodes must have converged.
+    pub(super) async fn check_tables(&mut self) {
+        self.check_archive();
+        self.check_tables_of(0, |_| true);
+        let users: Vec<_> = self.processes().map(|process| &process.user).collect();
+        for kind in &self.setup.kinds {
+            let items = users[0].tables.read(*kind);
+            assert!(users.iter().all(|user| user.tables.read(*kind) == items), "{kind:?}: the nodes differ");
+        }
+        if !self.tables.is_late_durable && users.iter().all(|user| user.tables.late.is_durable()) {
+            self.cluster.advance(6 * SECOND).await;
+            self.tables.is_late_durable = true;
+            self.disk_copy = None;
+        }
+        for host in &mut self.hosts {
+            if host.promises.age == DiskAge::Stale {
+                host.promises.age = DiskAge::Unknown;
+            }
+        }
+    }
+
+    pub(super) async fn write_some(&mut self) {
+        if self.setup.kinds.is_empty() {
+            return;
+        }
+        for _ in 0..self.rng.between(1, 3) {
+            let Some(host) = self.pick_host(Host::is_ready) else { return };
+            for _ in 0..self.rng.between(1, 3) {
+                self.write(host).await;
+            }
+            if self.rng.percent(70) {
+                self.acknowledge(host).await;
+            }
+        }
+    }
+
+    /// Adds an item to a table, or removes one, at a node that is ready.
+    pub(super) async fn write(&mut self, host: usize) {
+        let kind = *self.rng.pick(&self.setup.kinds);
+        let Host { process: Some(process), promises, .. } = &mut self.hosts[host] else { return };
+        let tables = &process.user.tables;
+        let items = tables.read(kind);
+        if !items.is_empty() && self.rng.percent(35) {
+            let item = *self.rng.pick(&items);
+            return self.remove(host, kind, item).await;
+        }
+        self.tables.last_item += 1;
+        let item = self.tables.last_item;
+        if self.rng.percent(20) {
+            let value = self.rng.percent(70).then_some(item);
+            tables.local.update(&0, |_| value).unwrap();
+            if let Some(allowed) = &mut promises.local {
+                allowed.push(value);
+            }
+        }
+        if kind == Kind::Late && !self.tables.is_late_durable {
+            self.tables.history.early_items.insert(item);
+        }
+        let removed = tables.add(kind, item).await;
+        self.record(host, kind, Some(item), removed).await;
+    }
+
+    async fn remove(&mut self, host: usize, kind: Kind, item: Item) {
+        let Some(process) = &self.hosts[host].process else { return };
+        let removed = process.user.tables.remove(kind, item).await;
+        if matches!(kind, Kind::Counter | Kind::Merge) && self.rng.percent(70) {
+            // Later items go to another key, so this removal can be final.
+            self.tables.last_item = self.tables.last_item.next_multiple_of(ITEMS_PER_COUNTER);
+        }
+        self.record(host, kind, None, removed).await;
+    }
+
+    /// Removes all items that a node holds.
+    pub(super) async fn remove_all(&mut self, host: usize) {
+        for kind in self.setup.kinds.clone() {
+            let items = self.hosts[host].process.as_ref().map(|process| process.user.tables.read(kind));
+            for item in items.unwrap_or_default() {
+                self.remove(host, kind, item).await;
+            }
+        }
+    }
+
+    async fn record(&mut self, host: usize, kind: Kind, added: Option<Item>, removed: BTreeSet<Item>) {
+        self.log(format_args!("n{host} {kind:?} adds {added:?}, removes {removed:?}"));
+        let store = store_of(&self.cluster, &self.hosts[host].machine);
+        let at = self.cluster.elapsed();
+        if let Some(process) = &mut self.hosts[host].process {
+            process.user.unacknowledged.push(self.tables.history.writes.len());
+        }
+        let write = Write {
+            kind,
+            at,
+            time: self.node(host).now(),
+            added,
+            removed,
+            context: store.context(),
+            author: store.replica(),
+        };
+        self.tables.history.writes.push(write);
+        // So that the order of the stamps is that of the calls.
+        self.cluster.advance(2 * MS).await;
+    }
+
+    /// Calls `wait_durable`, and notes what it has promised.
+    pub(super) async fn acknowledge(&mut self, host: usize) {
+        self.observe();
+        let Host { process: Some(process), promises, .. } = &mut self.hosts[host] else { return };
+        let is_ready = process.is_ready();
+        let user = &mut process.user;
+        let is_durable = |index: &usize| match self.tables.history.writes[*index].kind {
+            Kind::Late => user.tables.late.is_durable(),
+            kind => kind != Kind::Memory,
+        };
+        let writes: Vec<_> = user.unacknowledged.iter().copied().filter(is_durable).collect();
+        if is_ready && process.node.wait_durable(SECOND).await.is_ok() {
+            user.unacknowledged.retain(|index| !writes.contains(index));
+            promises.writes.extend(writes);
+            promises.token = promises.token.max(user.token);
+            promises.local = Some(vec![user.tables.local.get(&0)]);
+            self.log(format_args!("n{host} is durable"));
+        }
+    }
+
+    /// Makes [`Kind::Late`] durable at one node.
+    pub(super) fn declare_late(&self, host: usize) {
+        if let Some(process) = &self.hosts[host].process {
+            self.log(format_args!("n{host} makes Late durable"));
+            open_durable::<Lww<Item>>(&process.node, "late");
+        }
+    }
+}
