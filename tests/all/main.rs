@@ -1,4 +1,4 @@
-//! The quick integration tests, which `cargo test` runs. They are one program, so that they are linked only once.
+//! The quick integration tests, which `cargo test --all-features` runs. They are one program, linked only once.
 //! A test that takes more than about two seconds here belongs in `tests/simulations` or `tests/realtime`.
 //!
 //! ```text
