@@ -68,7 +68,13 @@ impl World {
     pub(super) async fn unplug_during_commit(&mut self, host: usize) {
         let machine = self.hosts[host].machine.clone();
         if self.setup.has_disk(host) && self.rng.percent(10) {
-            leave_file_mostly_free(&self.node(host), 80, 20).await;
+            leave_file_mostly_free(&self.node(host), 200, 20).await;
+            for _ in 0..1_000 {
+                if is_compacting(&self.cluster, &machine) {
+                    break;
+                }
+                self.cluster.advance(MS).await;
+            }
         }
         self.write(host).await;
         self.observe();
