@@ -93,21 +93,24 @@ fn a_newcomer_in_a_burst_pulls_the_first_rows_that_it_missed() {
 
 #[test]
 fn a_caller_that_waits_asks_no_member_before_they_agree() {
-    let mut simulation = cluster_at_rest(|number| NodeOptions::named(&format!("n{number}")));
-    let nodes = simulation.nodes();
-    simulation.kill(nodes[1]);
-    simulation.run_until(SECOND, |all| all.status(nodes[0]).is_some_and(|status| !status.agreed)).unwrap();
-    simulation.account();
-    simulation.feed_engine(nodes[0].0, Input::Command(Command::AwaitConverged { request: RequestId(1) }));
-    let mut asked = 0;
-    while simulation.status(nodes[0]).is_some_and(|status| !status.agreed) {
-        asked += simulation.take_account().get("digest, asked").map_or(0, |(count, _)| *count);
+    let [periodic, with_caller] = [false, true].map(|has_caller| {
+        let mut simulation = cluster_at_rest(|number| NodeOptions::named(&format!("n{number}")));
+        let nodes = simulation.nodes();
+        simulation.kill(nodes[1]);
+        simulation.run_until(SECOND, |all| all.status(nodes[0]).is_some_and(|status| !status.agreed)).unwrap();
         simulation.account();
-        simulation.run_for(SECOND / 1_000);
-    }
-    assert!(asked < MEMBERS / 2, "{asked}");
-    let is_answered = |all: &Simulation| matches!(all.replies(nodes[0]).last(), Some((_, Reply::Converged)));
-    simulation.run_until(2 * SECOND, is_answered).unwrap();
+        if has_caller {
+            simulation.feed_engine(nodes[0].0, Input::Command(Command::AwaitConverged { request: RequestId(1) }));
+        }
+        simulation.run_for(SECOND / 50);
+        let asked = simulation.take_account().get("digest, asked").map_or(0, |(count, _)| *count);
+        if has_caller {
+            let is_answered = |all: &Simulation| matches!(all.replies(nodes[0]).last(), Some((_, Reply::Converged)));
+            simulation.run_until(2 * SECOND, is_answered).unwrap();
+        }
+        asked
+    });
+    assert_eq!(with_caller, periodic);
 }
 
 #[test]
