@@ -15,6 +15,8 @@ mod engine;
 
 #[path = "../../src/sync/poison.rs"]
 mod poison;
+#[path = "../../src/sorted_map.rs"]
+mod sorted_map;
 
 mod sync {
     pub(crate) use crate::poison::IgnorePoison;

@@ -49,6 +49,8 @@ pub(super) struct Process {
     pub(super) pause: Option<Pause>,
 }
 
+type TimedEvent = (Instant, Event);
+
 pub(super) enum Pause {
     /// With the numbers of the other processes that it knows.
     Frozen(Vec<u32>),
@@ -76,7 +78,7 @@ pub(super) struct World {
     /// Whether the entities are called, and their promise limits the nemesis.
     pub(super) checks_entities: bool,
     last_id: u32,
-    events: (Sender<(Instant, Event)>, Receiver<(Instant, Event)>),
+    events: (Sender<TimedEvent>, Receiver<TimedEvent>),
     /// For the log. Asking the cluster would run its due events, and so change the trial.
     began: Instant,
 }
@@ -253,15 +255,13 @@ impl World {
     fn read_events(&mut self) {
         while let Ok((at, event)) = self.events.1.try_recv() {
             match event {
-                Event::Down { replica, .. } => {
-                    if self.processes().any(|process| process.node.replica() == replica && !process.is_frozen()) {
-                        self.faults.note_live_member_down();
-                    }
+                Event::Down { replica, .. }
+                    if self.processes().any(|process| process.node.replica() == replica && !process.is_frozen()) =>
+                {
+                    self.faults.note_live_member_down();
                 }
-                Event::Evicted { replica, .. } => {
-                    if self.processes().any(|process| process.node.replica() == replica) {
-                        self.faults.note_new_members();
-                    }
+                Event::Evicted { replica, .. } if self.processes().any(|process| process.node.replica() == replica) => {
+                    self.faults.note_new_members();
                 }
                 Event::TimeCorrected { .. } | Event::TimerRewound { .. } => self.faults.time_steps.push(at),
                 Event::JobsMayRepeat { .. } => self.faults.job_warnings.push(at),
