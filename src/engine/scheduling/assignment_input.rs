@@ -18,7 +18,6 @@ use crate::roles::{
     self, AffectedRoles, Assignment, AssignmentComputationInfo, Balance, Candidate, Claim, ClaimWithHolder,
     PlacementInput, RoleAssignmentCache, RoleSpec,
 };
-use crate::sabotage::{Rule, is_broken};
 use crate::sorted_map::SortedMap;
 use crate::time::Instant;
 
@@ -127,6 +126,8 @@ fn sabotaged_assignment(
     own: ReplicaId,
     placement_fingerprints: &mut PlacementFingerprints,
 ) -> Option<(Assignment, AssignmentComputationInfo)> {
+    use crate::sabotage::{Rule, is_broken};
+
     let (assignment, notes) = roles::assign_roles_with_injected_bug(placement_input, own)?;
     let nothing = Assignment::default();
     placement_fingerprints.update_assignment(if is_broken(Rule::UnsortedOrphans) { &nothing } else { &assignment });

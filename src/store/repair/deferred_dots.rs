@@ -19,7 +19,6 @@ impl Store {
     }
 
     /// Whether rows are held whose dots are yet to be added.
-    #[cfg(feature = "testkit")]
     pub(crate) fn has_deferred_dots(&self) -> bool {
         self.lock().deferred_dots.count > 0
     }
