@@ -89,7 +89,9 @@ pub(super) struct PeerCiphers {
 
 impl PeerCiphers {
     pub(super) fn new(own: SealEndpointId, keys: KeySet) -> Self {
-        let (known, retired, listed) = (SortedMap::new(), SortedMap::new(), encode_key_ids(&keys));
+        let known = SortedMap::new();
+        let retired = SortedMap::new();
+        let listed = encode_key_ids(&keys);
         Self {
             own,
             keys,

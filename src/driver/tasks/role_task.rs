@@ -97,7 +97,8 @@ impl RoleTaskControlSenders {
 impl RoleTasks {
     pub(crate) fn new(runner: Box<dyn RoleRunner>, stop_grace: Duration) -> Self {
         let (sender, reports) = mpsc::channel(MAX_QUEUED_ROLE_TASK_REPORTS);
-        let (running, tasks) = (SortedMap::new(), JoinSet::new());
+        let running = SortedMap::new();
+        let tasks = JoinSet::new();
         Self { runner, stop_grace, running, tasks, reports, sender, runtime: None, hung: false }
     }
 

@@ -117,7 +117,8 @@ pub(super) fn role_plan_from_claims<'a>(
             reserved.started = reserved.started.min(started);
         }
     }
-    let (waits, given_up) = (BTreeSet::new(), SortedMap::new());
+    let waits = BTreeSet::new();
+    let given_up = SortedMap::new();
     RolePlacementPlan {
         spec,
         eligible: able,
