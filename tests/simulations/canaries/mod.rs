@@ -31,8 +31,8 @@ use crate::workloads::roles::lower_revision_came_later;
 use crate::workloads::saved::{rules as saved, starts};
 use crate::workloads::{SECOND, returning_disks, wrong_clocks};
 use crate::world::Focus::{
-    self, ColdStart, CopiedDisk, Entities, Failover, LongFreeze, MajorityColdStart, OldDisk, Outbox, Tables, Wake,
-    WrongClocks,
+    self, ColdStart, CopiedDisk, Entities, Failover, Growth, LongFreeze, MajorityColdStart, OldDisk, Outbox, Tables,
+    Wake, WrongClocks,
 };
 
 /// What runs while a rule is broken.
@@ -93,7 +93,7 @@ const CANARIES: &[Canary] = &[
     canary(Rule::ForgottenWithRows, Nodes(OldDisk, durable::disk_brings_a_row_of_a_marked_author), "is lost"),
     canary(Rule::DurableRowsReturn, Nodes(OldDisk, durable::disks_meet_as_islands), "came back"),
     canary(Rule::ForgottenIsUnknown, Nodes(OldDisk, durable::author_is_forgotten), "came back"),
-    canary(Rule::MemoryTablesJudged, Nodes(Tables, durable::island_has_lost_its_memory), "is lost"),
+    canary(Rule::MemoryTablesJudged, Nodes(OldDisk, durable::island_has_lost_its_memory), "is lost"),
     canary(Rule::RestlessRepair, Workload::Engines(Plan::Hurt), "still repairs at rest"),
     canary(Rule::StampsStayAhead, Nodes(WrongClocks, wrong_clocks::one_boot_nine_days_ahead), "the earlier write wins"),
     canary(Rule::BootClockDecides, Nodes(WrongClocks, wrong_clocks::device_without_a_battery), "the ttl is wrong"),
@@ -109,7 +109,7 @@ const CANARIES: &[Canary] = &[
     ),
     canary(
         Rule::AnyDiskMayHaveLost,
-        Nodes(Tables, returning_disks::unrelated_disk_joins_before_an_old_one),
+        Nodes(OldDisk, returning_disks::unrelated_disk_joins_before_an_old_one),
         "the row came back",
     ),
     canary(Rule::StaleDiskMerges, Nodes(OldDisk, returning_disks::stale_disk_joins), "the stale disk is merged"),
@@ -142,7 +142,7 @@ const CANARIES: &[Canary] = &[
     canary(Rule::TakeoverBeforeDisks, Nodes(ColdStart, saved::oldest_disk_starts_first), "is lost"),
     canary(Rule::ListsNotFetched, Nodes(ColdStart, starts::second_disk_names_a_third), "is lost"),
     canary(Rule::MajorityBoundUsedUp, Nodes(MajorityColdStart, starts::last_disk_follows_the_majority), "is lost"),
-    canary(Rule::NewcomerSavesUnlisted, Nodes(ColdStart, starts::power_fails_just_after_a_join), "is lost"),
+    canary(Rule::NewcomerSavesUnlisted, Nodes(Growth, starts::power_fails_just_after_a_join), "is lost"),
     canary(Rule::WaitingNodeUnlists, Nodes(ColdStart, starts::waiting_nodes_restart), "is lost"),
     canary(
         Rule::MajorityIgnoresDisks,
@@ -159,7 +159,7 @@ const CANARIES: &[Canary] = &[
     canary(Rule::TakeoverBeforePastContext, Nodes(ColdStart, starts::old_disk_follows_the_last_one), "twice"),
     canary(Rule::OldGrantCounts, Nodes(LongFreeze, jobs::job_is_cancelled_while_its_host_is_evicted), "cancellation"),
     canary(Rule::StoredAddressesTriedOnce, Nodes(ColdStart, starts::switch_is_up_after_the_hosts), "stay apart"),
-    canary(Rule::AddressesStoredLate, Nodes(ColdStart, starts::cluster_stops_just_after_a_join), "stay apart"),
+    canary(Rule::AddressesStoredLate, Nodes(Growth, starts::cluster_stops_just_after_a_join), "stay apart"),
     canary(
         Rule::ReplacedHostRunsAlarm,
         Nodes(LongFreeze, jobs::alarm_is_cleared_while_its_host_is_frozen),

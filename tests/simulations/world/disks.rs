@@ -1,4 +1,4 @@
-//! The faults of disks: they fail, are destroyed, copied and swapped, and stay away for long.
+//! The faults of disks: they fail, are destroyed, copied and swapped.
 
 use std::time::Duration;
 
@@ -7,13 +7,10 @@ use unisono::testkit::{DiskFault, SimulatedDisk};
 
 use super::fault_log::HurtKind;
 use super::hosts::{Host, MS, World};
-use super::nemesis::UNTIL_COLLECTED;
 use super::table_history::{DiskAge, Promises};
 use crate::workloads::SECOND;
 use crate::workloads::durable::{is_compacting, leave_file_mostly_free};
-use crate::workloads::folds::UNTIL_FOLDED;
 use crate::workloads::jobs::holds_within;
-use crate::workloads::wrong_clocks::DAY;
 
 /// The writer tries a disk again within this time.
 const UNTIL_DISK_IS_RETRIED: Duration = Duration::from_secs(5);
@@ -131,7 +128,7 @@ impl World {
         }
     }
 
-    async fn stop_for_sure(&mut self, host: usize) {
+    pub(super) async fn stop_for_sure(&mut self, host: usize) {
         self.stop_in_any_way(host).await;
         self.kill(host);
     }
@@ -174,90 +171,6 @@ impl World {
             }
         }
         panic!("no node becomes ready");
-    }
-
-    /// Keeps a node off, once for long, while the others remove its rows and forget their authors.
-    pub(super) async fn keep_away(&mut self, absent: usize) {
-        for _ in 0..2 {
-            self.write_some().await;
-        }
-        if self.rng.percent(70) {
-            self.is_calm_within(10 * SECOND).await;
-        }
-        if self.hosts[absent].is_ready() {
-            self.write(absent).await;
-            self.acknowledge(absent).await;
-        }
-        let mut order = self.shuffled_hosts();
-        self.stop_all(&order).await;
-        order.retain(|host| *host != absent);
-        let is_first = !std::mem::replace(&mut self.tables.has_been_away, true);
-        let runs_on = is_first && !self.setup.has_wrong_clocks && self.rng.percent(40);
-        if is_first && !runs_on {
-            let outage = *self.rng.pick(&[7 * DAY, 12 * DAY]);
-            self.pass(outage).await;
-        }
-        self.start_all(&order, false).await;
-        self.pass(UNTIL_COLLECTED).await;
-        if let Some(host) = self.pick_host(Host::is_ready) {
-            self.remove_all(host).await;
-            self.acknowledge(host).await;
-        }
-        if self.rng.percent(50) {
-            self.forget_stopped_nodes().await;
-        }
-        for host in order {
-            self.stop_for_sure(host).await;
-            self.start(host).await;
-            self.pass(SECOND).await;
-        }
-        self.pass(2 * UNTIL_COLLECTED).await;
-        if runs_on {
-            self.run_for_eleven_days().await;
-        }
-        self.bring_back(absent).await;
-    }
-
-    /// An old disk joins, founds the cluster anew, or begins as an island.
-    async fn bring_back(&mut self, absent: usize) {
-        let way = self.rng.below(3);
-        if way == 0 {
-            let order = self.shuffled_hosts();
-            self.stop_all(&order).await;
-        } else if way == 1 && self.side.is_empty() {
-            self.split(vec![absent]);
-        }
-        self.start(absent).await;
-        self.watch_join(absent).await;
-        if way < 2 {
-            self.write_some().await;
-            let span = *self.rng.pick(&[SECOND, 2 * UNTIL_COLLECTED, UNTIL_FOLDED]);
-            self.pass(span).await;
-        }
-    }
-
-    /// The engines pause meanwhile, so that the seconds need no simulation.
-    async fn run_for_eleven_days(&mut self) {
-        if !self.is_calm_within(10 * SECOND).await {
-            return;
-        }
-        self.log(format_args!("the cluster runs for eleven days"));
-        let running = self.hosts_where(Host::runs);
-        for host in &running {
-            self.cluster.pause(&self.hosts[*host].machine);
-        }
-        self.cluster.advance(11 * DAY).await;
-        for host in &running {
-            self.cluster.resume(&self.hosts[*host].machine);
-        }
-        self.tables.has_stale_disks = true;
-        for host in &mut self.hosts {
-            host.promises.age = if host.runs() { DiskAge::Current } else { DiskAge::Stale };
-        }
-        if let Some((_, promises)) = &mut self.disk_copy {
-            promises.age = DiskAge::Stale;
-        }
-        self.pass(10 * SECOND).await;
     }
 
     /// What the nodes have merged is on their disks too.

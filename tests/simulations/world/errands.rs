@@ -40,10 +40,6 @@ impl Errands {
         let cancel_after = rng.percent(25).then(|| *rng.pick(&[Duration::ZERO, 15 * MS, 2 * SECOND]));
         self.0.spawn(run_errand(node.clone(), kind, work, delay, cancel_after));
     }
-
-    pub(super) fn post(&mut self, node: &Cluster, id: u32) {
-        self.0.spawn(run_errand(node.clone(), Kind::Posted, Work::new(id), Duration::ZERO, None));
-    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -127,6 +123,16 @@ impl World {
             self.errands.0.spawn(run_errand(self.node(host), kind, work, delay, cancel_after));
         }
         self.cluster.advance(100 * MS).await;
+    }
+
+    /// Lets entities hand jobs to their queue. The last ones are under way when it returns.
+    pub(super) async fn post_jobs(&mut self, host: usize) {
+        let delay = *self.rng.pick(&[Duration::ZERO, 8 * SECOND]);
+        for _ in 0..8 {
+            let work = Work::new(self.next_id());
+            self.errands.0.spawn(run_errand(self.node(host), Kind::Posted, work, delay, None));
+            self.cluster.advance(MS).await;
+        }
     }
 
     pub(super) async fn check_errands(&mut self) {

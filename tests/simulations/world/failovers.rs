@@ -19,7 +19,8 @@ impl World {
         let Some(host) = self.healthy_shard_host().filter(|host| self.may_lose(*host, false)) else { return };
         let others: Vec<_> = self.hosts_where(Host::is_ready).into_iter().filter(|other| *other != host).collect();
         let no_repair = self.rng.pick(&[NetworkRule::no_streams(), NetworkRule::streams_unanswered()]).clone();
-        let is_lossy = self.rng.percent(25);
+        let way = self.rng.below(5);
+        let is_lossy = self.rng.percent(if way == 1 { 70 } else { 20 });
         for &from in &others {
             for to in self.hosts_where(Host::is_ready).into_iter().filter(|to| *to != from) {
                 if self.rng.percent(75) {
@@ -30,7 +31,7 @@ impl World {
                 }
             }
         }
-        match self.rng.below(5) {
+        match way {
             0 => self.begin_next_term(host, &others).await,
             1 => self.wake_beside_successor(host, &others).await,
             _ => self.crash_with_last_save(host, &others).await,
@@ -97,6 +98,9 @@ impl World {
         }
         let deaf_to = *self.rng.pick(others);
         self.add_bad_link(NetworkRule::cut(), deaf_to, host);
+        if self.rng.percent(50) {
+            self.add_bad_link(NetworkRule::cut(), host, deaf_to);
+        }
         if let Some(successor) = self.await_successor().await {
             self.deposit_at_each_key(successor, 15 * SECOND);
         }
@@ -135,11 +139,7 @@ impl World {
         if !self.may_lose(host, false) {
             return;
         }
-        for _ in 0..8 {
-            let id = self.next_id();
-            self.errands.post(&self.node(host), id);
-            self.cluster.advance(MS).await;
-        }
+        self.post_jobs(host).await;
         self.kill(host);
     }
 

@@ -42,7 +42,7 @@ pub(super) enum Harm {
     Loss,
 }
 
-#[derive(Debug)]
+#[derive(PartialEq, Eq, Debug)]
 struct Risk {
     excuse: Excuse,
     harm: Harm,
@@ -186,6 +186,12 @@ impl FaultLog {
         self.assess();
     }
 
+    /// A node is back that the others have still counted.
+    pub(super) fn note_return(&mut self) {
+        self.period.has_return = true;
+        self.assess();
+    }
+
     /// A frozen node goes on.
     pub(super) fn note_wake(&mut self, host: usize) {
         let is_earlier = |hurt: &Hurt| hurt.host == host && hurt.ended.is_none() && hurt.began < self.period.began;
@@ -218,6 +224,19 @@ impl FaultLog {
     /// A node may go on from an old state, without those that have a later one.
     pub(super) fn note_old_state(&mut self, excuse: Excuse) {
         self.open_risk(excuse, Harm::Conflict, self.last_calm_of_all);
+    }
+
+    /// A majority may go on without the disk that has the last saves from before a stop of all.
+    pub(super) fn note_late_minority(&mut self, stopped: Instant) {
+        let risk = Risk {
+            excuse: excuses::LATE_DISK,
+            harm: Harm::Conflict,
+            from: self.last_calm_of_all,
+            until: Some(stopped),
+        };
+        if !self.risks.contains(&risk) {
+            self.risks.push(risk);
+        }
     }
 
     pub(super) fn note_lost_majority(&mut self) {

@@ -34,6 +34,8 @@ pub(super) struct Host {
     pub(super) promises: Promises,
     /// Whether it has no disk, or an empty one. Beside entities it then only joins, as the guide says.
     pub(super) knows_no_cluster: bool,
+    /// Whether its last process had a disk, and hosted no entity.
+    is_witness_only: bool,
     pub(super) has_run: bool,
     pub(super) has_left: bool,
     pub(super) has_disk_fault: bool,
@@ -211,13 +213,19 @@ impl World {
         let mut founding = FoundingConfig::default();
         founding.min_nodes = min_nodes;
         founding.join_only = self.checks_entities && self.hosts[host].knows_no_cluster;
+        self.hosts[host].is_witness_only = false;
+        let is_witness_only = self.setup.may_have_witness_only()
+            && self.setup.has_disk(host)
+            && !self.hosts.iter().any(|other| other.is_witness_only)
+            && self.rng.percent(30);
+        self.hosts[host].is_witness_only = is_witness_only;
         let number = self.next_id();
         let setup = self.setup.clone();
         let tokens = self.tables.tokens.0.clone();
         let bystanders = self.bystanders.clone();
         let named_calls = self.named_calls.clone();
         let configure = move |builder| {
-            let builder = setup.configure(builder, host, founding.clone());
+            let builder = setup.configure(builder, host, is_witness_only, founding.clone());
             let builder = super::table_workload::with_roles(builder, &setup, host, tokens.clone());
             if setup.has_entities { named_calls.with_desk(bystanders.with_timer(builder), number) } else { builder }
         };
@@ -236,7 +244,13 @@ impl World {
 
     fn note_start(&mut self, host: usize) {
         self.faults.note_recovery(host);
-        self.faults.note_new_members();
+        // A disk that is missing since a stop of all counts like a member that is Down.
+        let is_awaited = self.cold_start.as_ref().is_some_and(|it| it.awaits(host, &self.hosts[host]));
+        if is_awaited && self.setup.needs_majority && !self.setup.has_released_node {
+            self.faults.note_return();
+        } else {
+            self.faults.note_new_members();
+        }
         let may_found = self.ready_neighbours(host).is_empty() || !self.bad_links.is_empty();
         if may_found {
             self.note_founder(host);

@@ -36,12 +36,14 @@ pub(crate) enum Focus {
     Outbox,
     ColdStart,
     MajorityColdStart,
+    /// A cold start just after a node has joined.
+    Growth,
     OldDisk,
     CopiedDisk,
 }
 
 impl Focus {
-    const WEIGHTS: [(Self, usize); 11] = [
+    const WEIGHTS: [(Self, usize); 12] = [
         (Self::Entities, 6),
         (Self::Tables, 4),
         (Self::WrongClocks, 1),
@@ -51,6 +53,7 @@ impl Focus {
         (Self::Outbox, 1),
         (Self::ColdStart, 2),
         (Self::MajorityColdStart, 1),
+        (Self::Growth, 1),
         (Self::OldDisk, 2),
         (Self::CopiedDisk, 1),
     ];
@@ -67,7 +70,7 @@ impl Focus {
             Self::Wake => Some(Fault::WakeBesideNewcomer),
             Self::LongFreeze => Some(Fault::Freeze),
             Self::Outbox => Some(Fault::CrashDuringDeliveries),
-            Self::ColdStart | Self::MajorityColdStart => Some(Fault::StopAll),
+            Self::ColdStart | Self::MajorityColdStart | Self::Growth => Some(Fault::StopAll),
             Self::OldDisk => Some(Fault::KeepAway),
             Self::CopiedDisk => Some(Fault::StartCopy),
         }
@@ -109,22 +112,29 @@ impl Setup {
             Focus::WrongClocks => rng.percent(50),
             _ => true,
         };
-        let starts_cold = matches!(focus, Focus::ColdStart | Focus::MajorityColdStart);
+        let starts_cold = matches!(focus, Focus::ColdStart | Focus::MajorityColdStart | Focus::Growth);
         let needs_majority = focus == Focus::MajorityColdStart || (has_entities && !starts_cold && rng.percent(30));
         let needs_three = needs_majority || matches!(focus, Focus::Failover | Focus::Wake);
-        let nodes = *rng.pick(if needs_three { &[3, 3, 4, 5] } else { &[2, 3, 3, 4] });
+        let nodes = *rng.pick(match focus {
+            Focus::Growth => &[2, 2, 3, 4],
+            Focus::MajorityColdStart => &[3, 3, 4, 5, 5],
+            _ if needs_three => &[3, 3, 4, 5],
+            _ => [2, 3, 3, 4].as_slice(),
+        });
         let mut disks = if starts_cold { Disks::Awaited } else { Disks::WrittenBehind };
         if has_entities && !starts_cold {
             disks = *rng.pick(&[Disks::None, Disks::None, Disks::WrittenBehind, Disks::Awaited]);
         }
-        let callers = if rng.percent(if nodes == 5 { 50 } else { 15 }) { (nodes - 1) / 2 } else { 0 };
+        let has_callers = rng.percent(if nodes == 5 || focus == Focus::Growth { 35 } else { 15 });
+        let callers = if has_callers { (nodes - usize::from(focus != Focus::Growth)) / 2 } else { 0 };
         let has_tables = !has_entities || (focus == Focus::Entities && rng.percent(40));
         let kinds = if has_tables { draw_kinds(rng) } else { Vec::new() };
         let grows = rng.percent(if focus.fault().is_none() || focus == Focus::ColdStart { 35 } else { 0 });
+        let newcomers = if grows { rng.between(1, nodes - 1) } else { usize::from(focus == Focus::Growth) };
         let mut setup = Self {
             focus,
             nodes,
-            founders: if grows { rng.between(1, nodes - 1) } else { nodes },
+            founders: nodes - newcomers,
             callers,
             disks,
             has_entities,
@@ -135,7 +145,7 @@ impl Setup {
             has_token_role: !has_entities && rng.percent(50),
             has_wrong_clocks: focus == Focus::WrongClocks || rng.percent(if focus == Focus::Tables { 40 } else { 10 }),
             has_released_node: rng.percent(10),
-            is_patient: rng.percent(if needs_majority { 30 } else { 75 }),
+            is_patient: rng.percent(if needs_majority { 20 } else { 75 }),
             evicts_soon: rng.percent(if has_entities { 80 } else { 20 }),
             faults: Vec::new(),
         };
@@ -151,14 +161,25 @@ impl Setup {
         self.disks != Disks::None && !self.is_caller(host)
     }
 
-    pub(super) fn configure(&self, mut builder: Builder, host: usize, mut founding: FoundingConfig) -> Builder {
+    /// Whether one of the nodes with a disk may start without the entities.
+    pub(super) fn may_have_witness_only(&self) -> bool {
+        matches!(self.focus, Focus::ColdStart | Focus::Growth) && self.nodes - self.callers > 1
+    }
+
+    pub(super) fn configure(
+        &self,
+        mut builder: Builder,
+        host: usize,
+        is_witness_only: bool,
+        mut founding: FoundingConfig,
+    ) -> Builder {
         if self.is_patient {
             founding.wait_for_disks = FIVE_MINUTES;
         }
         if self.has_disk(host) {
             builder = builder.data_dir("/data");
         }
-        if self.has_entities && !self.is_caller(host) {
+        if self.has_entities && !self.is_caller(host) && !is_witness_only {
             builder = self.with_entities(with_gate(builder));
         }
         let timing = TimingConfig { evict_after: self.evicts_soon.then_some(EVICT_AFTER), ..TimingConfig::default() };

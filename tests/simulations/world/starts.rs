@@ -10,7 +10,7 @@ use unisono::testkit::{DiskFault, NetworkRule};
 use super::fault_log::{Harm, HurtKind};
 use super::hosts::{Host, MS, World};
 use super::ledgers::KEYS;
-use super::setup::Disks;
+use super::setup::{Disks, Focus};
 use crate::excuses;
 use crate::workloads::folds::UNTIL_FOLDED;
 use crate::workloads::jobs::holds_within;
@@ -25,8 +25,10 @@ const DEPOSIT_OF_STRANGER: u32 = u32::MAX;
 const SHORT_WAIT: Duration = Duration::from_secs(10);
 
 /// The starts after a stop of all.
-#[derive(Default)]
 pub(super) struct ColdStart {
+    stopped: Instant,
+    /// The hosts without a disk whose addresses are on the disks of the others.
+    known_callers: Vec<usize>,
     /// No wait for disks has begun before this.
     first_start: Option<Instant>,
     last_start: Option<Instant>,
@@ -36,6 +38,22 @@ pub(super) struct ColdStart {
 }
 
 impl ColdStart {
+    fn new() -> Self {
+        Self {
+            stopped: Instant::now(),
+            known_callers: Vec::new(),
+            first_start: None,
+            last_start: None,
+            voters: BTreeSet::new(),
+            may_have_majority_since: None,
+        }
+    }
+
+    /// Whether the list of disks has this host, which has not started since the stop.
+    pub(super) fn awaits(&self, number: usize, host: &Host) -> bool {
+        !host.knows_no_cluster && !host.has_left && !self.voters.contains(&number)
+    }
+
     pub(super) fn note_start(&mut self, number: usize, host: &Host) {
         if host.knows_no_cluster {
             return;
@@ -70,7 +88,7 @@ impl World {
 
     pub(super) fn note_stop_of_all(&mut self, is_power_cut: bool) {
         self.faults.note_stop_of_all(self.hosts.iter().any(|host| host.has_disk_fault), is_power_cut);
-        self.cold_start = Some(ColdStart::default());
+        self.cold_start = Some(ColdStart::new());
     }
 
     /// Notes if the wait for a disk may have ended without it. Otherwise no two sides have a majority.
@@ -84,7 +102,12 @@ impl World {
             since = cold_start.may_have_majority_since.and_then(|majority| since.max(Some(majority)));
         }
         let bound = if self.setup.is_patient && has_list { FIVE_MINUTES } else { SHORT_WAIT };
-        if lacks_disk && since.is_some_and(|since| since.elapsed() + SECOND > bound) {
+        if !lacks_disk || since.is_none_or(|since| since.elapsed() + SECOND <= bound) {
+            return;
+        }
+        if self.setup.needs_majority && has_list {
+            self.faults.note_late_minority(cold_start.stopped);
+        } else {
             self.faults.note_old_state(excuses::LATE_DISK);
         }
     }
@@ -100,14 +123,18 @@ impl World {
             }
         }
         let mut order = self.shuffled_hosts();
+        if self.rng.percent(30) {
+            // The founder often hosts most shards.
+            order.sort_by_key(|host| *host == 0);
+        }
         let older = self.stop_all(&order).await;
         if !self.checks_entities && self.rng.percent(50) {
             self.pass(UNTIL_FOLDED).await;
-        } else if self.rng.percent(20) {
+        } else if self.rng.percent(40) {
             self.pass(LONG).await;
         }
         let mut are_addresses_stored = self.checks_entities;
-        if let Some(host) = older.last().copied().filter(|host| self.setup.has_disk(*host) && self.rng.percent(30)) {
+        if let Some(host) = older.last().copied().filter(|host| self.setup.has_disk(*host) && self.rng.percent(40)) {
             self.log(format_args!("n{host} loses its disk"));
             self.wipe_disk(host);
         }
@@ -117,8 +144,10 @@ impl World {
                 are_addresses_stored = false;
             }
         }
-        // Otherwise they return in the order of their stops, which is the worst.
-        if self.rng.percent(40) {
+        // The disks with the least saves return first, which is the worst.
+        order
+            .sort_by_key(|host| (!self.hosts[*host].has_run, !older.contains(host), !self.hosts[*host].has_disk_fault));
+        if self.rng.percent(25) {
             order = self.shuffled_hosts();
         }
         if self.rng.percent(15) {
@@ -138,8 +167,10 @@ impl World {
             }
             return older;
         }
-        let leaves = self.rng.percent(50);
-        while rest.len() > 1 && self.rng.percent(70) {
+        let grows = self.setup.focus == Focus::Growth && self.hosts.iter().any(|host| !host.has_run);
+        let leaves = !grows && self.rng.percent(50);
+        let is_staged = !grows && self.rng.percent(65);
+        while is_staged && rest.len() > 1 && (older.is_empty() || self.rng.percent(80)) {
             let count = if leaves && rest.len() > 2 { self.rng.between(1, 2) } else { 1 };
             let first: Vec<_> = rest.drain(..count).collect();
             self.plan_errands(first[0]).await;
@@ -150,7 +181,8 @@ impl World {
             }
             let is_calm = self.is_calm_within(10 * SECOND).await;
             // The longest pause is beyond the eviction, and the rows of finished jobs.
-            let pause = *self.rng.pick(&[2 * SECOND, 2 * SECOND, 7 * SECOND, LONG]);
+            let pause =
+                *self.rng.pick(&[2 * SECOND, 7 * SECOND, if rest.len() == 1 { LONG } else { 2 * SECOND }, LONG]);
             self.pass(pause).await;
             let has_heir = rest.iter().any(|host| self.setup.has_disk(*host) && !self.hosts[*host].has_disk_fault);
             if is_calm && has_heir && self.faults.any_risk(Harm::Conflict).is_none() {
@@ -172,21 +204,30 @@ impl World {
 
     /// Sometimes only one disk has the last saves, or a node has just joined.
     async fn cut_all_power(&mut self) {
-        let is_lagging = self.setup.disks == Disks::Awaited && self.rng.percent(40);
+        if let Some(host) = self.pick_host(Host::is_ready).filter(|_| self.rng.percent(40)) {
+            self.post_jobs(host).await;
+        }
+        let is_lagging = self.setup.disks == Disks::Awaited && self.rng.percent(50);
+        let spared = self.healthy_shard_host().filter(|_| self.rng.percent(70));
         for host in self.hosts_where(Host::runs) {
-            if is_lagging && self.setup.has_disk(host) && self.rng.percent(60) {
+            if is_lagging && self.setup.has_disk(host) && Some(host) != spared && self.rng.percent(85) {
                 self.set_disk_fault(host, DiskFault::Stuck);
             }
         }
-        let mut newcomer = self.pick_host(|host| !host.has_run).filter(|_| self.rng.percent(70));
+        let mut newcomer = self.pick_host(|host| !host.has_run).filter(|_| self.rng.percent(90));
         if let Some(host) = newcomer {
             self.start(host).await;
             newcomer = self.node(host).wait_ready(5 * SECOND).await.ok().map(|()| host);
         }
         let span = *self.rng.pick(&[3 * MS, 60 * MS, 600 * MS]);
         self.pass(span).await;
-        if let Some(host) = newcomer.filter(|_| !is_lagging && span > 50 * MS) {
-            self.hosts[host].knows_no_cluster = !self.setup.has_disk(host);
+        let mut known_callers = Vec::new();
+        if !is_lagging && span > 50 * MS {
+            if let Some(host) = newcomer {
+                self.hosts[host].knows_no_cluster = !self.setup.has_disk(host);
+            }
+            known_callers = self.hosts_where(Host::is_ready);
+            known_callers.retain(|host| self.setup.is_caller(*host));
         }
         self.log(format_args!("all lose their power"));
         for host in self.hosts_where(Host::runs) {
@@ -195,6 +236,7 @@ impl World {
             self.hosts[host].process = None;
         }
         self.note_stop_of_all(true);
+        self.cold_start = Some(ColdStart { known_callers, ..ColdStart::new() });
     }
 
     fn move_to_new_address(&mut self, host: usize) {
@@ -207,19 +249,23 @@ impl World {
 
     pub(super) async fn start_all(&mut self, order: &[usize], lacks_discovery: bool) {
         let no_discovery = lacks_discovery.then(|| self.cluster.network().add(NetworkRule::no_broadcast()));
-        if self.checks_entities && self.rng.percent(40) {
-            let size = self.rng.between(1, self.hosts.len() - 1);
-            let mut side = self.shuffled_hosts()[..size].to_vec();
-            if self.setup.callers > 0 && self.rng.percent(50) {
-                // These would be a majority of the members.
-                side = (self.hosts.len() - self.setup.callers - 1..self.hosts.len()).collect();
-            }
-            self.split(side);
-        }
+        let known_callers = self.cold_start.as_ref().map(|it| it.known_callers.clone()).unwrap_or_default();
+        let splits = self.checks_entities && self.rng.percent(45);
+        // A split begins before the first start, or just after a bare majority has started.
+        let split_at = if self.setup.needs_majority && self.rng.percent(60) { self.hosts.len() / 2 + 1 } else { 0 };
         let began = Instant::now();
-        let is_together = self.rng.percent(30);
-        for &host in order {
+        let is_together = self.rng.percent(20);
+        for (place, &host) in order.iter().enumerate() {
+            if splits && place == split_at {
+                self.split_during_start(&order[..place]);
+            }
             self.start(host).await;
+            if splits && place + 1 == order.len() && self.rng.percent(40) {
+                let delay = 100 * MS * u32::try_from(self.rng.below(6)).unwrap();
+                let _ = self.node(host).wait_ready(4 * SECOND).await;
+                self.cluster.advance(delay).await;
+                self.heal_split();
+            }
             if is_together {
                 continue;
             }
@@ -240,13 +286,27 @@ impl World {
         self.check_majority_role();
         self.heal_split();
         if no_discovery.is_some() && began.elapsed() < LONG - 10 * SECOND {
-            self.check_that_disks_meet().await;
+            self.check_that_members_meet(known_callers).await;
         }
         if self.rng.percent(70) {
             drop(no_discovery);
             self.wait().await;
             self.recover().await;
         }
+    }
+
+    fn split_during_start(&mut self, started: &[usize]) {
+        let size = *self.rng.pick(&[1, self.hosts.len() / 2]);
+        let mut side = self.shuffled_hosts()[..size].to_vec();
+        if started.len() > 1 {
+            // One of them stays with those that start later.
+            side = started.to_vec();
+            side.remove(self.rng.below(side.len()));
+        } else if self.setup.callers > 0 && self.rng.percent(50) {
+            // These would be a majority of the members.
+            side = (self.hosts.len() - self.setup.callers - 1..self.hosts.len()).collect();
+        }
+        self.split(side);
     }
 
     async fn restart_waiting_nodes_sometimes(&mut self) {
@@ -273,9 +333,9 @@ impl World {
     }
 
     /// Each disk has the addresses of the others.
-    async fn check_that_disks_meet(&self) {
-        let hosts = self.hosts_where(|host| host.runs() && !host.knows_no_cluster);
-        if hosts.len() < self.hosts_where(|host| !host.knows_no_cluster).len() {
+    async fn check_that_members_meet(&self, known_callers: Vec<usize>) {
+        let hosts = [self.hosts_where(|host| !host.knows_no_cluster), known_callers].concat();
+        if !hosts.iter().all(|host| self.hosts[*host].runs()) {
             return;
         }
         self.faults.note_check("stored addresses lead to the members", true);
@@ -302,7 +362,7 @@ impl World {
             self.cut_all_power().await;
         }
         self.log(format_args!("a stranger starts"));
-        let builder = self.setup.configure(self.cluster.builder(STRANGER), 0, FoundingConfig::default());
+        let builder = self.setup.configure(self.cluster.builder(STRANGER), 0, false, FoundingConfig::default());
         let stranger = builder.start().await.unwrap();
         self.follow_events(&stranger);
         let firewall = self.cluster.partition(&[&[STRANGER]]);

@@ -125,13 +125,21 @@ impl History {
         }
     }
 
-    /// A process shows an item again. That is wrong if the process has removed or replaced it itself.
-    pub(super) fn check_return(&self, faults: &FaultLog, kind: Kind, item: Item, process: ReplicaId) {
-        let is_own_removal = |write: &&Write| write.author == process && write.removed.contains(&item);
-        if let Some(removal) = self.of_kind(kind).find(is_own_removal).filter(|_| kind != Kind::Memory) {
-            faults.require(self.excuse_for_return(removal, item), || {
-                format!("{kind:?}: {item} came back after {removal:?}")
-            });
+    /// A process begins to show an item. That is wrong if it was removed or replaced by this process, or on its disk.
+    pub(super) fn check_new_item(
+        &self,
+        faults: &FaultLog,
+        kind: Kind,
+        item: Item,
+        process: ReplicaId,
+        disk: &Promises,
+    ) {
+        for (index, write) in self.writes.iter().enumerate() {
+            let is_own = write.author == process || disk.writes.contains(&index);
+            if is_own && write.kind == kind && kind != Kind::Memory && write.removed.contains(&item) {
+                let excuse = self.excuse_for_return(write, item);
+                faults.require(excuse, || format!("{kind:?}: {item} came back after {write:?}"));
+            }
         }
     }
 

@@ -15,7 +15,7 @@ use super::archive::Archive;
 use super::hosts::{Host, MS, World};
 use super::setup::Setup;
 use super::table_history::{DiskAge, History, Promises, Write};
-use super::tables::{ITEMS_PER_COUNTER, Item, Kind, Tables, open_durable};
+use super::tables::{ITEMS_PER_COUNTER, Item, Kind, SHARED_KEYS, Tables, open_durable};
 use crate::excuses;
 use crate::workloads::SECOND;
 use crate::workloads::durable::store_of;
@@ -59,9 +59,8 @@ pub(super) struct TableUser {
     token: Option<FencingToken>,
     /// The items of tables in memory that it has held.
     held: BTreeSet<(Kind, Item)>,
-    /// The items of durable tables that it has shown, and those that it has stopped showing.
+    /// The items of durable tables that it showed at the last look.
     shown: BTreeSet<(Kind, Item)>,
-    gone: BTreeSet<(Kind, Item)>,
     /// When it was found ready, and its tables were compared with the promises of its disk.
     first_look: Option<Instant>,
     /// The processes that it can join, and the promised removals that all of them show.
@@ -117,7 +116,6 @@ impl World {
             token: None,
             held: BTreeSet::new(),
             shown: BTreeSet::new(),
-            gone: BTreeSet::new(),
             first_look: None,
         }
     }
@@ -164,7 +162,7 @@ impl World {
         }
         for host in self.hosts_where(Host::is_ready) {
             self.check_first_look(host);
-            let Host { machine, process: Some(process), .. } = &mut self.hosts[host] else { continue };
+            let Host { machine, process: Some(process), promises, .. } = &mut self.hosts[host] else { continue };
             let read = |kind| process.user.tables.read(kind).into_iter().map(move |item| (kind, item));
             let held: BTreeSet<_> = [Kind::Late, Kind::Memory].into_iter().flat_map(read).collect();
             for (kind, item) in process.user.held.difference(&held) {
@@ -174,10 +172,9 @@ impl World {
             let read =
                 |kind: &Kind| process.user.tables.read(*kind).into_iter().map(|item| (*kind, item)).collect::<Vec<_>>();
             let shown: BTreeSet<_> = self.setup.kinds.iter().flat_map(read).collect();
-            for (kind, item) in shown.intersection(&process.user.gone) {
-                self.tables.history.check_return(&self.faults, *kind, *item, process.node.replica());
+            for (kind, item) in shown.difference(&process.user.shown) {
+                self.tables.history.check_new_item(&self.faults, *kind, *item, process.node.replica(), promises);
             }
-            process.user.gone.extend(process.user.shown.difference(&shown));
             process.user.shown = shown;
             let gaps = store_of(&self.cluster, machine).table(&TableName::new("_clock").unwrap()).len();
             assert!(gaps < 200, "the time does not come to rest");
@@ -286,13 +283,30 @@ impl World {
     /// Adds an item to a table, or removes one, at a node that is ready.
     pub(super) async fn write(&mut self, host: usize) {
         let kind = *self.rng.pick(&self.setup.kinds);
-        let Host { process: Some(process), promises, .. } = &mut self.hosts[host] else { return };
-        let tables = &process.user.tables;
-        let items = tables.read(kind);
+        let Some(process) = &self.hosts[host].process else { return };
+        let items = process.user.tables.read(kind);
         if !items.is_empty() && self.rng.percent(35) {
             let item = *self.rng.pick(&items);
             return self.remove(host, kind, item).await;
         }
+        self.add(host, kind).await;
+    }
+
+    /// Adds an item to each table, and one to each key where an item replaces others.
+    pub(super) async fn overwrite_all(&mut self, host: usize) {
+        for kind in self.setup.kinds.clone() {
+            let keys = if kind.replaces() { SHARED_KEYS } else { 1 };
+            for _ in 0..keys {
+                if self.hosts[host].is_ready() {
+                    self.add(host, kind).await;
+                }
+            }
+        }
+    }
+
+    async fn add(&mut self, host: usize, kind: Kind) {
+        let Host { process: Some(process), promises, .. } = &mut self.hosts[host] else { return };
+        let tables = &process.user.tables;
         self.tables.last_item += 1;
         let item = self.tables.last_item;
         if self.rng.percent(20) {

@@ -10,6 +10,9 @@ use unisono::{Cluster, Counter, Lww, RoleSpec, Set, Table, TableConfig};
 /// The number of a write. Later writes have higher numbers.
 pub(super) type Item = u32;
 
+/// In most tables, successive items go to so many keys in turn.
+pub(super) const SHARED_KEYS: u32 = 3;
+
 /// An addition to a counter is one digit of its sum, so the sum shows how often each addition counts.
 const BITS_PER_ADDITION: u32 = 2;
 
@@ -48,10 +51,15 @@ impl Kind {
         Self::Memory,
     ];
 
+    /// Whether a new item replaces those of its key.
+    pub(super) fn replaces(self) -> bool {
+        matches!(self, Self::Lww | Self::MultiValue)
+    }
+
     /// The key to which an item is written.
     pub(super) fn key_of(self, item: Item) -> u32 {
         match self {
-            Self::Lww | Self::MultiValue | Self::Set | Self::Bag => item % 3,
+            Self::Lww | Self::MultiValue | Self::Set | Self::Bag => item % SHARED_KEYS,
             Self::Counter | Self::Merge => item / ITEMS_PER_COUNTER,
             Self::Leases | Self::Roles | Self::Late | Self::Memory => item,
         }
@@ -130,8 +138,7 @@ impl Tables {
     /// Adds an item, and returns those that it replaces.
     pub(super) async fn add(&self, kind: Kind, item: Item) -> BTreeSet<Item> {
         let key = kind.key_of(item);
-        let replaces = matches!(kind, Kind::Lww | Kind::MultiValue);
-        let replaced = if replaces { self.read_key(kind, key) } else { BTreeSet::new() };
+        let replaced = if kind.replaces() { self.read_key(kind, key) } else { BTreeSet::new() };
         match kind {
             Kind::Lww => self.lww.insert(&key, &item).unwrap(),
             Kind::Counter => _ = self.counter.add(&key, 1 << (item % ITEMS_PER_COUNTER * BITS_PER_ADDITION)).unwrap(),
