@@ -143,7 +143,7 @@ impl World {
         self.kill(host);
     }
 
-    fn deposit_at_each_key(&mut self, host: usize, timeout: std::time::Duration) {
+    pub(super) fn deposit_at_each_key(&mut self, host: usize, timeout: std::time::Duration) {
         for key in KEYS {
             let id = self.next_id();
             self.call_ledger_with(host, key, Order::Deposit(id), timeout);

@@ -130,7 +130,8 @@ impl World {
             if self.rng.percent(50) {
                 self.write_some().await;
             }
-            let span = *self.rng.pick(&[SECOND, 2 * UNTIL_COLLECTED, UNTIL_FOLDED]);
+            let longest = if self.setup.has_counters() { UNTIL_FOLDED } else { SECOND };
+            let span = *self.rng.pick(&[SECOND, 2 * UNTIL_COLLECTED, longest]);
             self.pass(span).await;
         }
         if way > 0 && self.rng.percent(50) {

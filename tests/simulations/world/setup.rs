@@ -161,6 +161,10 @@ impl Setup {
         self.disks != Disks::None && !self.is_caller(host)
     }
 
+    pub(super) fn has_counters(&self) -> bool {
+        self.kinds.contains(&Kind::Counter)
+    }
+
     /// Whether one of the nodes with a disk may start without the entities.
     pub(super) fn may_have_witness_only(&self) -> bool {
         matches!(self.focus, Focus::ColdStart | Focus::Growth) && self.nodes - self.callers > 1

@@ -128,7 +128,7 @@ impl World {
             order.sort_by_key(|host| *host == 0);
         }
         let older = self.stop_all(&order).await;
-        if !self.checks_entities && self.rng.percent(50) {
+        if !self.checks_entities && self.setup.has_counters() && self.rng.percent(50) {
             self.pass(UNTIL_FOLDED).await;
         } else if self.rng.percent(40) {
             self.pass(LONG).await;
@@ -207,10 +207,11 @@ impl World {
         if let Some(host) = self.pick_host(Host::is_ready).filter(|_| self.rng.percent(40)) {
             self.post_jobs(host).await;
         }
-        let is_lagging = self.setup.disks == Disks::Awaited && self.rng.percent(50);
-        let spared = self.healthy_shard_host().filter(|_| self.rng.percent(70));
+        let is_lagging =
+            self.setup.disks == Disks::Awaited && self.rng.percent(if self.setup.needs_majority { 80 } else { 50 });
+        let spared = self.healthy_shard_host().filter(|_| self.rng.percent(80));
         for host in self.hosts_where(Host::runs) {
-            if is_lagging && self.setup.has_disk(host) && Some(host) != spared && self.rng.percent(85) {
+            if is_lagging && self.setup.has_disk(host) && Some(host) != spared && self.rng.percent(95) {
                 self.set_disk_fault(host, DiskFault::Stuck);
             }
         }
@@ -219,7 +220,10 @@ impl World {
             self.start(host).await;
             newcomer = self.node(host).wait_ready(5 * SECOND).await.ok().map(|()| host);
         }
-        let span = *self.rng.pick(&[3 * MS, 60 * MS, 600 * MS]);
+        if let Some(host) = spared {
+            self.deposit_at_each_key(host, SECOND);
+        }
+        let span = *self.rng.pick(&[3 * MS, 60 * MS, 60 * MS, 600 * MS]);
         self.pass(span).await;
         let mut known_callers = Vec::new();
         if !is_lagging && span > 50 * MS {
@@ -253,8 +257,12 @@ impl World {
         let splits = self.checks_entities && self.rng.percent(45);
         // A split begins before the first start, or just after a bare majority has started.
         let split_at = if self.setup.needs_majority && self.rng.percent(60) { self.hosts.len() / 2 + 1 } else { 0 };
-        let began = Instant::now();
         let is_together = self.rng.percent(20);
+        // One pause outlasts the wait for disks, and sometimes further ones do.
+        let pause_after = if splits && split_at > 0 { split_at - 1 } else { self.rng.below(self.hosts.len() - 1) };
+        let pause_percent = *self.rng.pick(&[0, 0, 60]);
+        let has_pause = self.rng.percent(if lacks_discovery { 40 } else { 90 });
+        let began = Instant::now();
         for (place, &host) in order.iter().enumerate() {
             if splits && place == split_at {
                 self.split_during_start(&order[..place]);
@@ -270,7 +278,7 @@ impl World {
                 continue;
             }
             self.watch_join(host).await;
-            if self.checks_entities && self.rng.percent(if lacks_discovery { 15 } else { 55 }) {
+            if self.checks_entities && has_pause && (place == pause_after || self.rng.percent(pause_percent)) {
                 let pause = *self.rng.pick(&[15 * SECOND, 15 * SECOND, 30 * SECOND]);
                 self.pass(pause).await;
                 self.restart_waiting_nodes_sometimes().await;
