@@ -22,10 +22,11 @@ fn search(rule: Rule, focus: Focus) -> Option<(u64, String)> {
         let broken = break_rules(&[rule]);
         let Err(panic) = catch_unwind(|| run_trial(seed)) else { continue };
         drop(broken);
-        // A seed that fails anyway is reported by the trials themselves.
-        if catch_unwind(|| run_trial(seed)).is_ok() {
-            return Some((trials, format!("seed {seed}: {:.80}", describe_panic(&*panic))));
+        if catch_unwind(|| run_trial(seed)).is_err() {
+            println!("the seed {seed} fails also if nothing is broken");
+            return None;
         }
+        return Some((trials, format!("seed {seed}: {:.80}", describe_panic(&*panic))));
     }
     None
 }

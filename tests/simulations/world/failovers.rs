@@ -19,11 +19,11 @@ impl World {
         let Some(host) = self.healthy_shard_host().filter(|host| self.may_lose(*host, false)) else { return };
         let others: Vec<_> = self.hosts_where(Host::is_ready).into_iter().filter(|other| *other != host).collect();
         let no_repair = self.rng.pick(&[NetworkRule::no_streams(), NetworkRule::streams_unanswered()]).clone();
-        let way = self.rng.below(5);
+        let way = self.rng.below(4);
         let is_lossy = self.rng.percent(if way == 1 { 70 } else { 20 });
         for &from in &others {
             for to in self.hosts_where(Host::is_ready).into_iter().filter(|to| *to != from) {
-                if self.rng.percent(75) {
+                if self.rng.percent(90) {
                     self.add_bad_link(no_repair.clone(), from, to);
                 }
                 if is_lossy && to != host {
@@ -91,15 +91,15 @@ impl World {
         }
     }
 
-    /// The host wakes just after the takeover, and does not hear its successor.
+    /// The host wakes just after the takeover, and has a way to only one member.
     async fn wake_beside_successor(&mut self, host: usize, others: &[usize]) {
         if !self.freeze(host) {
             return;
         }
-        let deaf_to = *self.rng.pick(others);
-        self.add_bad_link(NetworkRule::cut(), deaf_to, host);
-        if self.rng.percent(50) {
-            self.add_bad_link(NetworkRule::cut(), host, deaf_to);
+        let witness = *self.rng.pick(others);
+        for other in others.iter().filter(|other| **other != witness) {
+            self.add_bad_link(NetworkRule::cut(), *other, host);
+            self.add_bad_link(NetworkRule::cut(), host, *other);
         }
         if let Some(successor) = self.await_successor().await {
             self.deposit_at_each_key(successor, 15 * SECOND);

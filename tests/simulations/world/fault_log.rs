@@ -57,8 +57,8 @@ struct Period {
     began: Instant,
     /// The number of nodes that had converged.
     members: usize,
-    /// When nodes were lost to the others, and whether they left.
-    losses: Vec<(Instant, bool)>,
+    /// When nodes were lost to the others, and how.
+    losses: Vec<(Instant, HurtKind)>,
     has_new_member: bool,
     /// Whether a node is back that was paused before the calm.
     has_return: bool,
@@ -167,7 +167,7 @@ impl FaultLog {
     /// The others go on without this node, and without the copies that it holds.
     pub(super) fn note_loss(&mut self, host: usize, kind: HurtKind) {
         self.note_hurt(host, kind);
-        self.period.losses.push((Instant::now(), kind == HurtKind::Leave));
+        self.period.losses.push((Instant::now(), kind));
         if kind != HurtKind::Pause {
             self.note_end_of_lone_copies();
         }
@@ -258,7 +258,8 @@ impl FaultLog {
 
     fn assess(&mut self) {
         let Period { began, members, ref losses, has_new_member, has_return, is_split, .. } = self.period;
-        let has_failure = losses.iter().any(|(_, has_left)| !has_left);
+        let has_failure = losses.iter().any(|(_, kind)| *kind != HurtKind::Leave);
+        let has_end = losses.iter().any(|(_, kind)| *kind != HurtKind::Pause);
         self.has_churn_in_failover |= (has_failure || is_split) && (has_new_member || has_return || losses.len() > 1);
         let keeps_majority = self.needs_majority && !has_new_member && 2 * losses.len() < members;
         // A call that began after the last loss but one has a copy that outlasts the last.
@@ -276,7 +277,7 @@ impl FaultLog {
         } else if is_split {
             self.note_lost_majority();
         }
-        if is_split && !self.period.losses.is_empty() {
+        if is_split && has_end {
             self.note_end_of_lone_copies();
         }
     }

@@ -245,7 +245,7 @@ impl World {
     fn note_start(&mut self, host: usize) {
         self.faults.note_recovery(host);
         // A disk that is missing since a stop of all counts like a member that is Down.
-        let is_awaited = self.cold_start.as_ref().is_some_and(|it| it.awaits(host, &self.hosts[host]));
+        let is_awaited = self.cold_start.as_ref().is_some_and(|it| it.awaits(&self.setup, host, &self.hosts[host]));
         if is_awaited && self.setup.needs_majority && !self.setup.has_released_node {
             self.faults.note_return();
         } else {

@@ -146,7 +146,7 @@ impl Setup {
             has_wrong_clocks: focus == Focus::WrongClocks || rng.percent(if focus == Focus::Tables { 40 } else { 10 }),
             has_released_node: rng.percent(10),
             is_patient: rng.percent(if needs_majority { 20 } else { 75 }),
-            evicts_soon: rng.percent(if has_entities { 80 } else { 20 }),
+            evicts_soon: rng.percent(if has_entities { 65 } else { 20 }),
             faults: Vec::new(),
         };
         setup.faults = Fault::draw(&setup, rng);

@@ -10,7 +10,7 @@ use unisono::testkit::{DiskFault, NetworkRule};
 use super::fault_log::{Harm, HurtKind};
 use super::hosts::{Host, MS, World};
 use super::ledgers::KEYS;
-use super::setup::{Disks, Focus};
+use super::setup::{Disks, EVICT_AFTER, Focus, Setup};
 use crate::excuses;
 use crate::workloads::folds::UNTIL_FOLDED;
 use crate::workloads::jobs::holds_within;
@@ -32,8 +32,9 @@ pub(super) struct ColdStart {
     /// No wait for disks has begun before this.
     first_start: Option<Instant>,
     last_start: Option<Instant>,
-    /// The hosts whose disks count towards a majority, and when two of them were there.
+    /// The hosts whose disks count towards a majority, how many may be enough, and when so many were there.
     voters: BTreeSet<usize>,
+    min_majority: usize,
     may_have_majority_since: Option<Instant>,
 }
 
@@ -45,13 +46,19 @@ impl ColdStart {
             first_start: None,
             last_start: None,
             voters: BTreeSet::new(),
+            min_majority: 2,
             may_have_majority_since: None,
         }
     }
 
     /// Whether the list of disks has this host, which has not started since the stop.
-    pub(super) fn awaits(&self, number: usize, host: &Host) -> bool {
-        !host.knows_no_cluster && !host.has_left && !self.voters.contains(&number)
+    pub(super) fn awaits(&self, setup: &Setup, number: usize, host: &Host) -> bool {
+        !host.knows_no_cluster && !host.has_left && !self.voters.contains(&number) && !self.may_have_evicted(setup)
+    }
+
+    /// A missing disk that returns after that is an added node.
+    fn may_have_evicted(&self, setup: &Setup) -> bool {
+        setup.evicts_soon && self.may_have_majority_since.is_some_and(|since| since.elapsed() >= EVICT_AFTER)
     }
 
     pub(super) fn note_start(&mut self, number: usize, host: &Host) {
@@ -63,7 +70,7 @@ impl ColdStart {
         if !host.has_left {
             self.voters.insert(number);
         }
-        if self.voters.len() > 1 {
+        if self.voters.len() >= self.min_majority {
             self.may_have_majority_since.get_or_insert_with(Instant::now);
         }
     }
@@ -168,8 +175,8 @@ impl World {
             return older;
         }
         let grows = self.setup.focus == Focus::Growth && self.hosts.iter().any(|host| !host.has_run);
-        let leaves = !grows && self.rng.percent(50);
-        let is_staged = !grows && self.rng.percent(65);
+        let leaves = !grows && self.rng.percent(40);
+        let is_staged = !grows && self.rng.percent(if leaves { 80 } else { 50 });
         while is_staged && rest.len() > 1 && (older.is_empty() || self.rng.percent(80)) {
             let count = if leaves && rest.len() > 2 { self.rng.between(1, 2) } else { 1 };
             let first: Vec<_> = rest.drain(..count).collect();
@@ -233,6 +240,7 @@ impl World {
             known_callers = self.hosts_where(Host::is_ready);
             known_callers.retain(|host| self.setup.is_caller(*host));
         }
+        let min_majority = 2.max(self.hosts_where(|host| host.runs() && !host.knows_no_cluster).len() / 2 + 1);
         self.log(format_args!("all lose their power"));
         for host in self.hosts_where(Host::runs) {
             self.faults.note_hurt(host, HurtKind::Crash);
@@ -240,7 +248,7 @@ impl World {
             self.hosts[host].process = None;
         }
         self.note_stop_of_all(true);
-        self.cold_start = Some(ColdStart { known_callers, ..ColdStart::new() });
+        self.cold_start = Some(ColdStart { known_callers, min_majority, ..ColdStart::new() });
     }
 
     fn move_to_new_address(&mut self, host: usize) {
@@ -254,9 +262,9 @@ impl World {
     pub(super) async fn start_all(&mut self, order: &[usize], lacks_discovery: bool) {
         let no_discovery = lacks_discovery.then(|| self.cluster.network().add(NetworkRule::no_broadcast()));
         let known_callers = self.cold_start.as_ref().map(|it| it.known_callers.clone()).unwrap_or_default();
-        let splits = self.checks_entities && self.rng.percent(45);
+        let splits = self.checks_entities && self.rng.percent(if self.hosts.len() == 5 { 70 } else { 40 });
         // A split begins before the first start, or just after a bare majority has started.
-        let split_at = if self.setup.needs_majority && self.rng.percent(60) { self.hosts.len() / 2 + 1 } else { 0 };
+        let split_at = if self.setup.needs_majority && self.rng.percent(70) { self.hosts.len() / 2 + 1 } else { 0 };
         let is_together = self.rng.percent(20);
         // One pause outlasts the wait for disks, and sometimes further ones do.
         let pause_after = if splits && split_at > 0 { split_at - 1 } else { self.rng.below(self.hosts.len() - 1) };
@@ -268,7 +276,7 @@ impl World {
                 self.split_during_start(&order[..place]);
             }
             self.start(host).await;
-            if splits && place + 1 == order.len() && self.rng.percent(40) {
+            if splits && split_at == 0 && place + 1 == order.len() && self.rng.percent(40) {
                 let delay = 100 * MS * u32::try_from(self.rng.below(6)).unwrap();
                 let _ = self.node(host).wait_ready(4 * SECOND).await;
                 self.cluster.advance(delay).await;
@@ -333,10 +341,14 @@ impl World {
     }
 
     fn check_majority_role(&self) {
-        if self.checks_entities && self.cold_start.is_some() && !self.setup.has_released_node {
-            self.faults.note_check("a majority role runs once", true);
-            let gates = self.cluster.running("gate");
-            assert!(gates.len() <= 1, "a majority role runs on {gates:?}");
+        let is_promised = self.checks_entities && !self.setup.has_released_node;
+        let Some(cold_start) = self.cold_start.as_ref().filter(|_| is_promised) else { return };
+        let has_added_nodes = cold_start.may_have_evicted(&self.setup) && self.has_network_fault();
+        self.faults.note_check("a majority role runs once", !has_added_nodes);
+        let gates = self.cluster.running("gate");
+        if gates.len() > 1 {
+            let excuse = has_added_nodes.then_some(excuses::TWO_MAJORITIES);
+            self.faults.require(excuse, || format!("a majority role runs on {gates:?}"));
         }
     }
 

@@ -102,6 +102,12 @@ impl History {
         self.of_kind(kind).any(|write| write.removed.iter().any(|seen| covers(write, *seen)))
     }
 
+    /// Whether any call has removed a key.
+    pub(super) fn is_key_removed(&self, kind: Kind, key: u32) -> bool {
+        let mut removed = self.of_kind(kind).filter(|write| write.added.is_none()).flat_map(|write| &write.removed);
+        removed.any(|item| kind.key_of(*item) == key)
+    }
+
     /// Why a removal may not be final. A share that was written concurrently survives with all that it contains.
     fn excuse_for_return(&self, removal: &Write, item: Item) -> Option<Excuse> {
         let kind = removal.kind;

@@ -175,6 +175,14 @@ impl World {
             for (kind, item) in shown.difference(&process.user.shown) {
                 self.tables.history.check_new_item(&self.faults, *kind, *item, process.node.replica(), promises);
             }
+            for (kind, item) in process.user.shown.difference(&shown).filter(|(kind, _)| kind.replaces()) {
+                let key = kind.key_of(*item);
+                let has_value = shown.iter().any(|(other, item)| other == kind && kind.key_of(*item) == key);
+                assert!(
+                    has_value || self.tables.history.is_key_removed(*kind, key),
+                    "{kind:?}: n{host} lacks key {key}"
+                );
+            }
             process.user.shown = shown;
             let gaps = store_of(&self.cluster, machine).table(&TableName::new("_clock").unwrap()).len();
             assert!(gaps < 200, "the time does not come to rest");
