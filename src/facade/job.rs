@@ -45,8 +45,9 @@
 //!   process fails for good too. With one attempt, a job whose node dies just then has failed without running.
 //! - **After [`cancel`](Jobs::cancel) has found a job, no attempt begins**, except after the faults below that name a
 //!   cancellation. One that has begun is aborted. It does not find a job that is still in the outbox of an entity.
-//! - **A node that leaves gives its jobs the [stop grace](QueueSpec::stop_grace).** Those that need longer begin anew
-//!   on another node, and that attempt does not count. It begins no further job.
+//! - **A node that leaves gives its jobs the [stop grace](QueueSpec::stop_grace).** So does a node that gives away its
+//!   shards because its [disk fails](QueueSpec::wait_for_disk). Those that need longer begin anew on another node, and
+//!   that attempt does not count. A node that leaves begins no further job.
 //!
 //! # When a job runs twice
 //!

@@ -52,6 +52,7 @@ excuses! {
     PAUSED_HOST_GOES_ON = "paused-host-goes-on", JOBS, "a paused one also goes on later";
     SHARD_IS_TAKEN_BACK = "shard-is-taken-back", JOBS, "the attempts that others run for it: it takes its shards back";
     HOST_LEAVES = "host-leaves", JOBS, "Those that need longer begin anew on another node";
+    HOST_DISK_FAILS = "host-disk-fails", JOBS, "So does a node that gives away its shards because its disk fails";
     CANCEL_ABORTS = "cancel-aborts", JOBS, "One that has begun is aborted.";
     MAJORITY_IS_LOST = "majority-is-lost", JOBS, "with Majority, only begun attempts";
     ISLANDS_MEET_DURING_ALARM = "islands-meet-during-alarm", ENTITIES, "and again if the sides meet meanwhile.";

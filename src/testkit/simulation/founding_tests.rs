@@ -87,3 +87,16 @@ fn a_silent_address_is_asked_three_times_before_new_nodes_found_a_cluster() {
     let took = simulation.run_until(SECOND, |all| nodes.iter().any(|node| is_confirmed(all, *node))).unwrap();
     assert!(took >= 3 * simulation.hosts[0].options.timing.alone_after.0, "{took:?}");
 }
+
+/// The node that only joins has the lower id in about half of the seeds.
+#[test]
+fn lost_packets_do_not_prolong_the_wait_for_a_node_that_only_joins() {
+    for seed in 0..12 {
+        let mut simulation = Simulation::new(seed);
+        let _loss = simulation.network().add(NetworkRule::loss(0.1));
+        let founding = FoundingConfig { join_only: true, ..FoundingConfig::default() };
+        simulation.add(NodeOptions { founding, ..NodeOptions::named("gary") });
+        let larry = simulation.add(NodeOptions::named("larry"));
+        simulation.run_until(8 * SECOND, |all| is_confirmed(all, larry)).unwrap();
+    }
+}

@@ -35,6 +35,9 @@ impl World {
         self.log(format_args!("the clock of n{host} has {skew:?}"));
         self.hosts[host].has_wrong_clock = skew != Skew::default();
         self.cluster.set_skew(&self.hosts[host].machine, skew);
+        if self.hosts[host].runs() && !self.hosts[host].is_ready() {
+            self.note_founder(host);
+        }
     }
 
     /// This host may found a cluster, whose time then begins as its clock.

@@ -256,7 +256,10 @@ impl World {
         });
         let meets_island = self.faults.reunions.iter().any(|at| earlier.began <= *at + RETURN_TIME && ended >= *at);
         let is_aborted = errand.was_cancel_tried && earlier.end.is_none();
+        let has_given_away = earlier.end.is_none()
+            && self.faults.disk_failures.iter().any(|(at, node)| *at <= later.began && node.as_str() == earlier.node);
         let excuses = [
+            has_given_away.then_some(excuses::HOST_DISK_FAILS),
             self.excuse_for_late_run(errand, later),
             self.excuse_for_late_run(errand, earlier),
             self.faults.risk(Harm::Repetition, earlier.began, ended),

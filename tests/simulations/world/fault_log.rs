@@ -7,6 +7,7 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use tokio::time::Instant;
+use unisono::NodeId;
 use unisono::testkit::CheckTally;
 
 use super::setup::{Disks, Setup};
@@ -85,6 +86,8 @@ pub(super) struct FaultLog {
     pub(super) time_steps: Vec<Instant>,
     /// When nodes reported that an evicted member may have brought finished jobs.
     pub(super) job_warnings: Vec<Instant>,
+    /// When nodes reported that they give away their shards, because their disks fail.
+    pub(super) disk_failures: Vec<(Instant, NodeId)>,
     pub(super) tally: RefCell<CheckTally>,
 }
 
@@ -117,6 +120,7 @@ impl FaultLog {
             reunions: Vec::new(),
             time_steps: Vec::new(),
             job_warnings: Vec::new(),
+            disk_failures: Vec::new(),
             tally: RefCell::new(CheckTally::of_one_trial()),
         }
     }
@@ -140,6 +144,10 @@ impl FaultLog {
 
     pub(super) fn any_risk(&self, harm: Harm) -> Option<Excuse> {
         self.risks.iter().find(|risk| risk.harm >= harm).map(|risk| risk.excuse)
+    }
+
+    pub(super) fn has_new_member_in_split(&self) -> bool {
+        self.period.is_split && self.period.has_new_member
     }
 
     /// From then on, all that was written before this moment is on all nodes.

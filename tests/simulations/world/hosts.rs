@@ -279,6 +279,7 @@ impl World {
                 }
                 Event::TimeCorrected { .. } | Event::TimerRewound { .. } => self.faults.time_steps.push(at),
                 Event::JobsMayRepeat { .. } => self.faults.job_warnings.push(at),
+                Event::HostDiskFails { node, .. } => self.faults.disk_failures.push((at, node)),
                 _ => {}
             }
         }

@@ -134,6 +134,8 @@ impl World {
             // The founder often hosts most shards.
             order.sort_by_key(|host| *host == 0);
         }
+        // Otherwise the disk that is lost may be the only one that names the last disk.
+        let may_lose_disk = self.hosts.iter().all(Host::runs) && self.rng.percent(40);
         let older = self.stop_all(&order).await;
         if !self.checks_entities && self.setup.has_counters() && self.rng.percent(50) {
             self.pass(UNTIL_FOLDED).await;
@@ -141,7 +143,7 @@ impl World {
             self.pass(LONG).await;
         }
         let mut are_addresses_stored = self.checks_entities;
-        if let Some(host) = older.last().copied().filter(|host| self.setup.has_disk(*host) && self.rng.percent(40)) {
+        if let Some(host) = older.last().copied().filter(|host| self.setup.has_disk(*host) && may_lose_disk) {
             self.log(format_args!("n{host} loses its disk"));
             self.wipe_disk(host);
         }
@@ -342,8 +344,10 @@ impl World {
 
     fn check_majority_role(&self) {
         let is_promised = self.checks_entities && !self.setup.has_released_node;
-        let Some(cold_start) = self.cold_start.as_ref().filter(|_| is_promised) else { return };
-        let has_added_nodes = cold_start.may_have_evicted(&self.setup) && self.has_network_fault();
+        if !is_promised || self.cold_start.is_none() {
+            return;
+        }
+        let has_added_nodes = self.faults.has_new_member_in_split();
         self.faults.note_check("a majority role runs once", !has_added_nodes);
         let gates = self.cluster.running("gate");
         if gates.len() > 1 {

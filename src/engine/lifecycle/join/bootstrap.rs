@@ -78,9 +78,12 @@ impl JoinState {
         if now >= alone_at && there.iter().all(|(replica, _)| *replica > cx.own_id && is_new(*replica)) {
             return true;
         }
+        // Lost packets look like an overload. It hides no cluster if each member has just answered.
+        let has_all_answers = !is_large && there.iter().all(|(replica, _)| is_new(*replica));
+        let delay = if has_all_answers { Duration::ZERO } else { self.backoff.founding_delay() };
         // A node that was already admitted must not found a cluster: its sponsors would meet it
         // as an island without rows.
-        if now < self.forced_founding_at + self.backoff.founding_delay() || !members.live_roster_peers().is_empty() {
+        if now < self.forced_founding_at + delay || !members.live_roster_peers().is_empty() {
             return false;
         }
         let has_none = |replica| {
