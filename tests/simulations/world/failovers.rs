@@ -18,30 +18,33 @@ impl World {
         self.is_calm_within(10 * SECOND).await;
         let Some(host) = self.healthy_shard_host().filter(|host| self.may_lose(*host, false)) else { return };
         let others: Vec<_> = self.hosts_where(Host::is_ready).into_iter().filter(|other| *other != host).collect();
+        if others.is_empty() {
+            return;
+        }
         let no_repair = self.rng.pick(&[NetworkRule::no_streams(), NetworkRule::streams_unanswered()]).clone();
         let way = self.rng.below(4);
-        let is_lossy = self.rng.percent(if way == 1 { 70 } else { 20 });
+        let witness = *self.rng.pick(&others);
+        let is_lossy = self.rng.percent(if way == 1 { 80 } else { 20 });
         for &from in &others {
             for to in self.hosts_where(Host::is_ready).into_iter().filter(|to| *to != from) {
                 if self.rng.percent(90) {
                     self.add_bad_link(no_repair.clone(), from, to);
                 }
-                if is_lossy && to != host {
+                if is_lossy && to == witness {
                     self.add_bad_link(NetworkRule::loss(0.4), from, to);
                 }
             }
         }
         match way {
             0 => self.begin_next_term(host, &others).await,
-            1 => self.wake_beside_successor(host, &others).await,
-            _ => self.crash_with_last_save(host, &others).await,
+            1 => self.wake_beside_successor(host, witness, &others).await,
+            _ => self.crash_with_last_save(host, witness, &others).await,
         }
         self.mend_network();
         self.pass(SECOND).await;
     }
 
-    async fn crash_with_last_save(&mut self, host: usize, others: &[usize]) {
-        let witness = *self.rng.pick(others);
+    async fn crash_with_last_save(&mut self, host: usize, witness: usize, others: &[usize]) {
         for other in others.iter().filter(|other| **other != witness) {
             self.add_bad_link(NetworkRule::cut(), host, *other);
         }
@@ -92,11 +95,10 @@ impl World {
     }
 
     /// The host wakes just after the takeover, and has a way to only one member.
-    async fn wake_beside_successor(&mut self, host: usize, others: &[usize]) {
+    async fn wake_beside_successor(&mut self, host: usize, witness: usize, others: &[usize]) {
         if !self.freeze(host) {
             return;
         }
-        let witness = *self.rng.pick(others);
         for other in others.iter().filter(|other| **other != witness) {
             self.add_bad_link(NetworkRule::cut(), *other, host);
             self.add_bad_link(NetworkRule::cut(), host, *other);

@@ -35,7 +35,7 @@ impl World {
         }
         self.pass(UNTIL_COLLECTED).await;
         if let Some(host) = Some(writer).filter(|it| self.hosts[*it].is_ready()).or(self.pick_host(Host::is_ready)) {
-            if self.rng.percent(60) {
+            if self.rng.percent(50) {
                 self.remove_all(host).await;
             } else {
                 self.overwrite_all(host).await;

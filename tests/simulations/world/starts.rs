@@ -265,11 +265,12 @@ impl World {
         let no_discovery = lacks_discovery.then(|| self.cluster.network().add(NetworkRule::no_broadcast()));
         let known_callers = self.cold_start.as_ref().map(|it| it.known_callers.clone()).unwrap_or_default();
         let splits = self.checks_entities && self.rng.percent(if self.hosts.len() == 5 { 70 } else { 40 });
-        // A split begins before the first start, or just after a bare majority has started.
-        let split_at = if self.setup.needs_majority && self.rng.percent(70) { self.hosts.len() / 2 + 1 } else { 0 };
         let is_together = self.rng.percent(20);
+        // A split begins before the first start, or just after a bare majority has started.
+        let splits_late = splits && !is_together && self.setup.needs_majority && self.rng.percent(70);
+        let split_at = if splits_late { self.hosts.len() / 2 + 1 } else { 0 };
         // One pause outlasts the wait for disks, and sometimes further ones do.
-        let pause_after = if splits && split_at > 0 { split_at - 1 } else { self.rng.below(self.hosts.len() - 1) };
+        let pause_after = if splits_late { split_at - 1 } else { self.rng.below(self.hosts.len() - 1) };
         let pause_percent = *self.rng.pick(&[0, 0, 60]);
         let has_pause = self.rng.percent(if lacks_discovery { 40 } else { 90 });
         let began = Instant::now();
@@ -278,7 +279,7 @@ impl World {
                 self.split_during_start(&order[..place]);
             }
             self.start(host).await;
-            if splits && split_at == 0 && place + 1 == order.len() && self.rng.percent(40) {
+            if splits && !splits_late && place + 1 == order.len() && self.rng.percent(40) {
                 let delay = 100 * MS * u32::try_from(self.rng.below(6)).unwrap();
                 let _ = self.node(host).wait_ready(4 * SECOND).await;
                 self.cluster.advance(delay).await;
@@ -289,7 +290,7 @@ impl World {
             }
             self.watch_join(host).await;
             if self.checks_entities && has_pause && (place == pause_after || self.rng.percent(pause_percent)) {
-                let pause = *self.rng.pick(&[15 * SECOND, 15 * SECOND, 30 * SECOND]);
+                let pause = *self.rng.pick(&[12 * SECOND, 12 * SECOND, 12 * SECOND, 30 * SECOND]);
                 self.pass(pause).await;
                 self.restart_waiting_nodes_sometimes().await;
             }
@@ -299,6 +300,9 @@ impl World {
         }
         if !self.checks_entities {
             return;
+        }
+        if splits_late {
+            self.pass(4 * SECOND).await;
         }
         self.wait().await;
         self.check_majority_role();
@@ -325,6 +329,9 @@ impl World {
             side = (self.hosts.len() - self.setup.callers - 1..self.hosts.len()).collect();
         }
         self.split(side);
+        if let Some(host) = self.healthy_shard_host() {
+            self.deposit_at_each_key(host, 15 * SECOND);
+        }
     }
 
     async fn restart_waiting_nodes_sometimes(&mut self) {

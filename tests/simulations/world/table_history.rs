@@ -102,10 +102,11 @@ impl History {
         self.of_kind(kind).any(|write| write.removed.iter().any(|seen| covers(write, *seen)))
     }
 
-    /// Whether any call has removed a key.
-    pub(super) fn is_key_removed(&self, kind: Kind, key: u32) -> bool {
+    /// Whether any call may have removed the key of an item, with that item or one that has replaced it.
+    pub(super) fn is_key_removed(&self, kind: Kind, item: Item) -> bool {
         let mut removed = self.of_kind(kind).filter(|write| write.added.is_none()).flat_map(|write| &write.removed);
-        removed.any(|item| kind.key_of(*item) == key)
+        // A removal with a wrong clock also wins over later puts.
+        removed.any(|seen| kind.key_of(*seen) == kind.key_of(item) && (*seen >= item || kind == Kind::Lww))
     }
 
     /// Why a removal may not be final. A share that was written concurrently survives with all that it contains.

@@ -179,7 +179,7 @@ impl World {
                 let key = kind.key_of(*item);
                 let has_value = shown.iter().any(|(other, item)| other == kind && kind.key_of(*item) == key);
                 assert!(
-                    has_value || self.tables.history.is_key_removed(*kind, key),
+                    has_value || self.tables.history.is_key_removed(*kind, *item),
                     "{kind:?}: n{host} lacks key {key}"
                 );
             }
