@@ -56,6 +56,8 @@ excuses! {
     CANCEL_ABORTS = "cancel-aborts", JOBS, "One that has begun is aborted.";
     MAJORITY_IS_LOST = "majority-is-lost", JOBS, "with Majority, only begun attempts";
     ISLANDS_MEET_DURING_ALARM = "islands-meet-during-alarm", ENTITIES, "and again if the sides meet meanwhile.";
+    DELIVERY_IS_LATE = "delivery-is-late", JOBS,
+        "a job passes from an entity to a queue, and one of them is away for 25 s longer than the other";
     EVICTED_MEMBER_HAS_JOBS = "evicted-member-has-jobs", JOBS,
         "an evicted member returns | the jobs that it held, if they were finished or cancelled meanwhile";
 

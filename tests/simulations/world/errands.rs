@@ -20,6 +20,8 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 const RETURN_TIME: Duration = Duration::from_secs(5);
 /// A node that wakes has called the handlers of the attempts that had begun within this time.
 const WAKE_TIME: Duration = Duration::from_millis(100);
+/// For so long, a queue recognizes a job that an outbox delivers again.
+const CALL_RETENTION: Duration = Duration::from_secs(25);
 /// How far the times of two members may differ.
 const CLOCK_SLACK: Duration = Duration::from_millis(600);
 
@@ -235,7 +237,15 @@ impl World {
     fn excuse_for_old_version(&self, errand: &Errand, ended: Instant, later: &Run) -> Option<Excuse> {
         let is_warned = self.faults.job_warnings.iter().any(|at| *at >= ended);
         let risk = self.faults.risk(Harm::Conflict, errand.asked, later.began);
-        risk.or(is_warned.then_some(excuses::EVICTED_MEMBER_HAS_JOBS))
+        let holds_delivery = |hurt: &Hurt| {
+            let is_long = hurt.ended.is_some_and(|woke| woke >= hurt.began + CALL_RETENTION && woke <= later.began);
+            let is_during_delivery =
+                errand.asked <= hurt.began && hurt.began <= self.faults.calm_after(errand.answered);
+            hurt.kind == HurtKind::Pause && is_long && is_during_delivery
+        };
+        let is_delivered_late = errand.kind == Kind::Posted && self.faults.hurts.iter().any(holds_delivery);
+        let excuse = risk.or(is_warned.then_some(excuses::EVICTED_MEMBER_HAS_JOBS));
+        excuse.or(is_delivered_late.then_some(excuses::DELIVERY_IS_LATE))
     }
 
     fn excuse_for_second_run(&self, errand: &Errand, earlier: &Run, later: &Run) -> Option<Excuse> {

@@ -188,6 +188,10 @@ impl World {
         others
     }
 
+    pub(super) fn hosts_entities(&self, host: usize) -> bool {
+        self.hosts[host].runs() && !self.hosts[host].is_witness_only && !self.setup.is_caller(host)
+    }
+
     pub(super) fn has_network_fault(&self) -> bool {
         !self.side.is_empty() || !self.bad_links.is_empty()
     }
