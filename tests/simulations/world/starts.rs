@@ -226,6 +226,8 @@ impl World {
         }
         let mut newcomer = self.pick_host(|host| !host.has_run).filter(|_| self.rng.percent(90));
         if let Some(host) = newcomer {
+            // Only its disk may get the saves that wait for the others.
+            self.faults.has_churn_in_failover |= is_lagging;
             self.start(host).await;
             newcomer = self.node(host).wait_ready(5 * SECOND).await.ok().map(|()| host);
         }

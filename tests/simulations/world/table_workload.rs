@@ -12,7 +12,7 @@ use unisono::testkit::TableName;
 use unisono::{Builder, Cluster, Lww, RoleContext, RoleSpec};
 
 use super::archive::Archive;
-use super::hosts::{Host, MS, World};
+use super::hosts::{Host, MS, Process, World};
 use super::setup::Setup;
 use super::table_history::{DiskAge, History, Promises, Write};
 use super::tables::{ITEMS_PER_COUNTER, Item, Kind, SHARED_KEYS, Tables, open_durable};
@@ -99,7 +99,9 @@ impl World {
                 && sponsors.iter().all(|it| it.user.tables.read(*kind).iter().all(|item| !removed.contains(item)))
         };
         let promised = sponsors.first().and(neighbours.clone().next()).map(|sponsor| &sponsor.promises.writes);
-        let are_united = sponsors.iter().all(|sponsor| sponsor.holds_all) || sponsors.len() == 1;
+        // A frozen node may wake in time to be the sponsor.
+        let is_any_frozen = self.processes().any(Process::is_frozen);
+        let are_united = !is_any_frozen && (sponsors.iter().all(|sponsor| sponsor.holds_all) || sponsors.len() == 1);
         let has_just_joined = |user: &TableUser| user.first_look.is_none_or(|at| at.elapsed() < UNTIL_DISK_HAS_JOINED);
         TableUser {
             follows_joining_disk: sponsors.len() > 1 && sponsors.iter().any(|sponsor| has_just_joined(&sponsor.user)),
