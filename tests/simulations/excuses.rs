@@ -42,6 +42,8 @@ excuses! {
     ONLY_COPY_DIES = "only-copy-dies", ENTITIES, "each answered change is in some version, unless its only copy dies.";
     POWER_CUT = "power-cut", ENTITIES, "power cut of all nodes | about 10 ms are lost";
     LATE_DISK = "late-disk", ENTITIES, "The states of a disk that comes later are conflicts.";
+    NEWCOMER_IS_UNLISTED = "newcomer-is-unlisted", SAVED,
+        "If all other disks stop before that, no later start waits for it.";
     TWO_MAJORITIES = "two-majorities", GUIDE, "two sides can both have a majority if you add nodes to a minority";
     MEMBERS_CHANGE = "members-change", SAVED, "A conflict may be reported although nothing was lost";
     FRESH_VERSION_LOSES = "fresh-version-loses", ENTITIES, "stays, unless a lone node has made it from Default.";

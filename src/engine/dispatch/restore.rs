@@ -140,7 +140,9 @@ impl Engine {
             return;
         }
         cx.store.refresh_checkpoint(cx.now, || {
-            let live = members.live_roster_peers().iter().filter_map(|peer| members.address_of(*peer));
+            // The address of a member that leaves becomes a known one only when it is Down. This node may end before.
+            let peers = members.live_roster_peers().iter().chain(members.leavers.keys());
+            let live = peers.filter_map(|peer| members.address_of(*peer));
             let mut addresses: Vec<_> = live.chain(transport.known_addresses.iter()).collect();
             addresses.retain(|address| *address != members.swim.identity().address);
             addresses.truncate(MAX_STORED_ADDRESSES);

@@ -251,7 +251,7 @@ impl World {
     fn excuse_for_second_run(&self, errand: &Errand, earlier: &Run, later: &Run) -> Option<Excuse> {
         let ended = earlier.end.map_or(later.began, |(ended, _)| ended);
         // Until then, the end of the earlier run may not have been safe.
-        let safe = self.faults.calm_after(ended).min(later.began);
+        let safe = self.faults.safe_after(ended).min(later.began);
         let is_during_run = |hurt: &Hurt| hurt.began <= safe && hurt.ended.is_none_or(|ended| ended >= earlier.began);
         for hurt in self.hurts_of(earlier).filter(|hurt| is_during_run(hurt)) {
             if hurt.kind != HurtKind::Leave {

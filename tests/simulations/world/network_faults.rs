@@ -16,6 +16,7 @@ impl World {
         let rules = [NetworkRule::loss(0.05), NetworkRule::reordering(0.2, 50 * MS), NetworkRule::duplication(0.1)];
         for rule in rules {
             if self.setup.has_entities && self.rng.percent(30) {
+                self.log(format_args!("noise: {}", effect_of(&rule)));
                 guards.push(self.cluster.network().add(rule));
             }
         }

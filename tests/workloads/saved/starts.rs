@@ -372,6 +372,20 @@ pub(crate) fn switch_is_up_after_the_hosts(seed: u64) -> Result<(), String> {
     })
 }
 
+/// Each ends when it has the goodbye of the other, and before it has found that one Down.
+pub(crate) fn all_leave_at_once(seed: u64) -> Result<(), String> {
+    at_site(seed, std::convert::identity, async |site| {
+        let with_disk = |builder: unisono::Builder| builder.data_dir("/data");
+        let [a, b] = site.cluster.start_all(["a", "b"], with_disk).await.unwrap();
+        site.cluster.settle().await.unwrap();
+        let (of_a, of_b) = tokio::join!(a.leave(), b.leave());
+        assert!(of_a.is_ok() && of_b.is_ok());
+        let _no_discovery = site.cluster.network().add(NetworkRule::no_broadcast());
+        site.cluster.start_all(["a", "b"], with_disk).await.unwrap();
+        site.assert_meet(&["a", "b"], 5 * SECOND).await;
+    })
+}
+
 /// The node without a disk is in no list. Only its address leads to it.
 pub(crate) fn cluster_stops_just_after_a_join(seed: u64) -> Result<(), String> {
     at_site(seed, std::convert::identity, async |site| {
