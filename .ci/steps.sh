@@ -6,6 +6,10 @@ export CARGO_TERM_COLOR=${CARGO_TERM_COLOR:-always}
 export CARGO_INCREMENTAL=0
 
 step_times=$(mktemp)
+# By the id of the process.
+background_logs=()
+# Whether the other steps still run after one has failed.
+keep_going=false
 
 # Each takes a minute or more, and only .ci/long runs it. All are in the suites `simulations` and `operations`.
 # shellcheck disable=SC2034 # the scripts use it
@@ -20,7 +24,7 @@ slow_tests=(
 
 # `run STEP...` runs steps one after the other.
 run() {
-    local step began processor usage=$step_times.$BASHPID
+    local step began status processor usage=$step_times.$BASHPID
     for step in "$@"; do
         if ! declare -F "$step" >/dev/null; then
             echo "$0 has no step $step" >&2
@@ -29,16 +33,58 @@ run() {
         printf '\n== %s ==\n' "$step"
         began=$SECONDS
         # In a subshell, `times` counts only the programs of this step.
+        set +e
         (
+            set -e
             "$step"
             times >"$usage"
         )
+        status=$?
+        set -e
+        if ((status != 0)); then
+            printf '%-16s %7d %7d %9s\n' "$step" "$began" $((SECONDS - began)) FAILED >>"$step_times"
+            if $keep_going; then continue; else exit "$status"; fi
+        fi
         processor=$(awk -F '[ms ]+' 'NR == 2 { printf "%d", ($1 + $3) * 60 + $2 + $4 }' "$usage")
         printf '%-16s %7d %7d %9d\n' "$step" "$began" $((SECONDS - began)) "$processor" >>"$step_times"
     done
 }
 
-# Prints the steps that have passed, and the result. For a trap on EXIT.
+# `start_background LOG STEP...` runs steps at the lowest priority. They get a process group, so that a failure of
+# another step can end all of them.
+start_background() {
+    local log=$1
+    shift
+    set -m
+    (
+        renice --priority 19 --pid "$BASHPID" >/dev/null
+        run "$@"
+    ) >"$log" 2>&1 &
+    set +m
+    background_logs[$!]=$log
+}
+
+wait_for_background() {
+    local process status
+    for process in "${!background_logs[@]}"; do
+        status=0
+        wait "$process" || status=$?
+        cat "${background_logs[process]}"
+        unset 'background_logs[process]'
+        ((status == 0))
+    done
+}
+
+# For a trap on EXIT.
+finish() {
+    local status=$? process
+    for process in "${!background_logs[@]}"; do
+        kill -- "-$process" 2>/dev/null || true
+    done
+    report "$status"
+}
+
+# Prints the steps that have run, and the result.
 report() {
     local status=$1
     printf '\n%-16s %7s %7s %9s\n' 'step, in seconds' began took processor
