@@ -25,6 +25,8 @@ scenarios! {
     the_long_history_outranks_that_of_an_empty_disk: starts::empty_disk_starts_first,
     a_fresh_version_that_was_ruled_out_does_not_win: starts::founder_is_frozen_before_the_first_save,
     nodes_that_left_at_once_find_each_other_by_their_disks: starts::all_leave_at_once,
+    a_newcomer_does_not_wait_for_the_disk_of_a_dead_member: starts::node_joins_beside_a_dead_one,
+    an_island_does_not_wait_for_the_disk_of_a_dead_member: starts::waiting_node_meets_a_cluster_with_a_dead_member,
     a_majority_waits_beyond_the_bound: starts::old_disk_starts_long_before_the_others,
     a_majority_role_runs_on_the_side_with_most_disks: starts::one_disk_returns_behind_a_cut,
     missing_disks_still_count_when_a_majority_has_started: starts::majority_splits_again,

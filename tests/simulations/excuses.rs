@@ -42,8 +42,6 @@ excuses! {
     ONLY_COPY_DIES = "only-copy-dies", ENTITIES, "each answered change is in some version, unless its only copy dies.";
     POWER_CUT = "power-cut", ENTITIES, "power cut of all nodes | about 10 ms are lost";
     LATE_DISK = "late-disk", ENTITIES, "The states of a disk that comes later are conflicts.";
-    NEWCOMER_IS_UNLISTED = "newcomer-is-unlisted", SAVED,
-        "If all other disks stop before that, no later start waits for it.";
     TWO_MAJORITIES = "two-majorities", GUIDE, "two sides can both have a majority if you add nodes to a minority";
     MEMBERS_CHANGE = "members-change", SAVED, "A conflict may be reported although nothing was lost";
     FRESH_VERSION_LOSES = "fresh-version-loses", ENTITIES, "stays, unless a lone node has made it from Default.";
@@ -74,6 +72,7 @@ excuses! {
 
     // Wrong clocks.
     FOUNDER_IS_AHEAD = "founder-is-ahead", TIME, "A founder that boots with its clock ahead expires rows early";
+    SIDE_IS_AHEAD = "side-is-ahead", TIME, "can run the jobs and alarms of the other side early";
     TTL_BEGINS_ANEW = "ttl-begins-anew", TIME, "It begins anew if its row was written in a span that is skipped later";
     TTL_ROW_RETURNS = "ttl-row-returns", TIME, "A row with a ttl that was written before a step, and then removed, can";
     SIDES_HAVE_OTHER_TIMES = "sides-have-other-times", TIME,

@@ -9,6 +9,7 @@ use crate::engine::protocol::message::{DIRECTORY_ROW_KEY, DatagramMessage};
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Engine, Event, Features};
 use crate::id::ReplicaId;
+use crate::membership::SwimState;
 use crate::sabotage::{Rule, is_broken};
 use crate::typed::backup_shares::replaced_shares;
 
@@ -140,9 +141,9 @@ impl Engine {
             return;
         }
         cx.store.refresh_checkpoint(cx.now, || {
-            // The address of a member that leaves becomes a known one only when it is Down. This node may end before.
-            let peers = members.live_roster_peers().iter().chain(members.leavers.keys());
-            let live = peers.filter_map(|peer| members.address_of(*peer));
+            // A member that leaves is out of the roster before it is Down, and so before its address is a known one.
+            let live = members.swim.members().filter(|(_, liveness)| *liveness != SwimState::Down);
+            let live = live.map(|(identity, _)| identity.address);
             let mut addresses: Vec<_> = live.chain(transport.known_addresses.iter()).collect();
             addresses.retain(|address| *address != members.swim.identity().address);
             addresses.truncate(MAX_STORED_ADDRESSES);

@@ -15,7 +15,7 @@ use super::disk_census::{DiskCensus, Whereabouts};
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::scheduling::RoleManager;
-use crate::engine::{AwaitedDisks, Event, Features};
+use crate::engine::{AwaitedDisks, Event, Features, HOUSEKEEPING_INTERVAL};
 use crate::id::ReplicaId;
 use crate::roles::{ClaimWithHolder, PartitionPolicy};
 use crate::sabotage::{Rule, is_broken};
@@ -44,11 +44,12 @@ pub(in crate::engine) struct DiskWait {
     /// The roles of this node whose first takeover has had to wait, and is not granted yet.
     pub(in crate::engine) idle_roles: BTreeSet<String>,
     pub(super) census: DiskCensus,
+    has_taken_census: bool,
     pub(super) stage: WaitStage,
     /// Whether this node holds the lists that the members of the present view have brought.
     pub(super) has_fetched_lists: bool,
     deadline: Option<Instant>,
-    /// The deadline, while it is ahead.
+    /// When to look again, while the deadline is ahead.
     pub(super) wake_at: Option<Instant>,
     /// Each extends the wait once, so that a node which keeps restarting cannot hold it up.
     arrived: BTreeSet<u64>,
@@ -92,10 +93,9 @@ impl DiskWait {
     }
 
     /// The rows of another island may arrive before its members are in the view, where a takeover would ask them.
-    fn is_disk_on_its_way(&self, members: &Members, view: &BTreeSet<ReplicaId>) -> bool {
-        self.census.current_rows().map(|row| row.writer).any(|writer| {
-            members.roster.is_admitted(writer) && !view.contains(&writer) && !members.down_since.contains_key(&writer)
-        })
+    fn is_disk_on_its_way(&self, cx: &Context, members: &Members, view: &BTreeSet<ReplicaId>) -> bool {
+        let mut writers = self.census.current_rows().map(|row| row.writer);
+        writers.any(|writer| !view.contains(&writer) && members.proof_of_departure(cx, writer).is_none())
     }
 }
 
@@ -111,6 +111,7 @@ impl RoleManager {
         if self.disks.is_majority_waiting() {
             self.advance_disk_wait(cx, members, view);
         }
+        self.disks.has_taken_census = true;
     }
 
     fn advance_disk_wait(&mut self, cx: &mut Context, members: &Members, view: &BTreeSet<ReplicaId>) {
@@ -126,8 +127,10 @@ impl RoleManager {
         let deadline = *disks.deadline.get_or_insert(now + bound);
         // Members of earlier releases store no list. If they alone have brought it, their cluster has not stopped.
         let has_no_list = disks.census.entries.is_empty() || (!self.input.has_disk_list && disks.arrived.is_empty());
-        let is_view_complete = !disks.is_disk_on_its_way(members, view);
-        let mut stage = if is_view_complete { disks.stage.max(disks.stage_of_others(members)) } else { disks.stage };
+        let is_view_complete = !disks.is_disk_on_its_way(cx, members, view);
+        // A newcomer has the rows of its sponsor, and has not been an island.
+        let follows_others = is_view_complete || !disks.has_taken_census;
+        let mut stage = if follows_others { disks.stage.max(disks.stage_of_others(members)) } else { disks.stage };
         if has_no_list || (is_view_complete && disks.has_all_disks()) || is_broken(Rule::TakeoverBeforeDisks) {
             stage = WaitStage::Over;
         } else if deadline <= now && stage < stage_at_bound {
@@ -138,7 +141,9 @@ impl RoleManager {
         }
         disks.has_held_takeover &= stage == disks.stage;
         disks.stage = stage;
-        disks.wake_at = (stage < WaitStage::Over && now < deadline).then_some(deadline);
+        // No event says that a member has stayed silent which this node has never seen.
+        let next_look = if is_view_complete { deadline } else { now + HOUSEKEEPING_INTERVAL };
+        disks.wake_at = (stage < WaitStage::Over && now < deadline).then_some(deadline.min(next_look));
     }
 
     /// This node holds all that the members of the present view have brought from their disks.

@@ -193,7 +193,11 @@ impl World {
             assert!(!run.is_early || has_had_wrong_time, "{}", failure());
             let is_stop = |hurt: &Hurt| hurt.kind != HurtKind::Pause && hurt.ended.is_none_or(|at| at >= errand.asked);
             let may_have_founded = self.faults.hurts.iter().any(|hurt| is_stop(hurt) && hurt.began <= run.began);
+            let steps_soon = |step: &Instant| run.began <= *step && *step <= run.began + RETURN_TIME;
+            let has_met = self.faults.reunions.iter().any(|at| *at <= run.began && run.began <= *at + RETURN_TIME);
+            let is_ahead = has_met && self.faults.time_steps.iter().any(steps_soon);
             let excuse = (has_had_wrong_time && may_have_founded).then_some(excuses::FOUNDER_IS_AHEAD);
+            let excuse = excuse.or(is_ahead.then_some(excuses::SIDE_IS_AHEAD));
             self.faults.note_check("no job or alarm is early", excuse.is_none());
             if run.began + CLOCK_SLACK < errand.due() {
                 self.faults.require(excuse, failure);
@@ -251,7 +255,7 @@ impl World {
     fn excuse_for_second_run(&self, errand: &Errand, earlier: &Run, later: &Run) -> Option<Excuse> {
         let ended = earlier.end.map_or(later.began, |(ended, _)| ended);
         // Until then, the end of the earlier run may not have been safe.
-        let safe = self.faults.safe_after(ended).min(later.began);
+        let safe = self.faults.calm_after(ended).min(later.began);
         let is_during_run = |hurt: &Hurt| hurt.began <= safe && hurt.ended.is_none_or(|ended| ended >= earlier.began);
         for hurt in self.hurts_of(earlier).filter(|hurt| is_during_run(hurt)) {
             if hurt.kind != HurtKind::Leave {

@@ -16,9 +16,6 @@ use crate::excuses::{self, Excuse};
 /// Within this time, a disk that works has each row of its node.
 const WRITE_BEHIND: Duration = Duration::from_millis(50);
 
-/// Within this time, a newcomer knows which members are Down. Then it lists its disk, and confirms saves.
-pub(super) const UNTIL_NEWCOMER_IS_LISTED: Duration = Duration::from_millis(1_200);
-
 /// A time in which a node was dead, paused, cut off or leaving.
 #[derive(Debug)]
 pub(super) struct Hurt {
@@ -83,8 +80,6 @@ pub(super) struct FaultLog {
     last_calm_of_all: Instant,
     /// Whether members came or went while another one had just failed.
     pub(super) has_churn_in_failover: bool,
-    /// When processes started.
-    pub(super) starts: Vec<Instant>,
     /// When nodes that had started without a way to each other got one.
     pub(super) reunions: Vec<Instant>,
     /// When nodes reported a step of the time of the cluster.
@@ -122,7 +117,6 @@ impl FaultLog {
             calms: Vec::new(),
             last_calm_of_all: Instant::now(),
             has_churn_in_failover: false,
-            starts: Vec::new(),
             reunions: Vec::new(),
             time_steps: Vec::new(),
             job_warnings: Vec::new(),
@@ -159,12 +153,6 @@ impl FaultLog {
     /// From then on, all that was written before this moment is on all nodes.
     pub(super) fn calm_after(&self, moment: Instant) -> Instant {
         self.calms.iter().copied().find(|calm| *calm > moment).unwrap_or_else(Instant::now)
-    }
-
-    /// From then on, what an entity has changed at this moment is on all nodes. Its save may wait for a newcomer.
-    pub(super) fn safe_after(&self, moment: Instant) -> Instant {
-        let last_start = self.starts.iter().rfind(|start| **start <= moment);
-        self.calm_after(last_start.map_or(moment, |start| moment.max(*start + UNTIL_NEWCOMER_IS_LISTED)))
     }
 
     pub(super) fn note_calm(&mut self, members: usize, is_of_all: bool) {

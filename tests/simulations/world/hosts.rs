@@ -45,7 +45,6 @@ pub(super) struct Host {
 pub(super) struct Process {
     pub(super) node: Cluster,
     pub(super) number: u32,
-    pub(super) started: Instant,
     pub(super) user: TableUser,
     /// Whether it has taken part in the last calm, and has not been hurt since.
     pub(super) holds_all: bool,
@@ -241,8 +240,7 @@ impl World {
             self.bystanders.subscribe(&node, number);
         }
         let user = self.open_tables(host, &node);
-        self.hosts[host].process =
-            Some(Process { node, number, started: Instant::now(), user, holds_all: false, pause: None });
+        self.hosts[host].process = Some(Process { node, number, user, holds_all: false, pause: None });
         self.hosts[host].has_run = true;
         self.hosts[host].has_left = false;
         self.cut_off_side();
@@ -250,7 +248,6 @@ impl World {
 
     fn note_start(&mut self, host: usize) {
         self.faults.note_recovery(host);
-        self.faults.starts.push(Instant::now());
         // A disk that is missing since a stop of all counts like a member that is Down.
         let is_awaited = self.cold_start.as_ref().is_some_and(|it| it.awaits(&self.setup, host, &self.hosts[host]));
         if is_awaited && self.setup.needs_majority && !self.setup.has_released_node {

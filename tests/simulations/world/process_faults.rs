@@ -3,7 +3,7 @@
 use unisono::error::LeaveError;
 use unisono::testkit::NetworkRule;
 
-use super::fault_log::{HurtKind, UNTIL_NEWCOMER_IS_LISTED};
+use super::fault_log::HurtKind;
 use super::hosts::{Host, MS, Pause, World};
 use super::setup::{Disks, EVICT_AFTER, Focus, STALL_TIMEOUT};
 use crate::excuses;
@@ -54,25 +54,11 @@ impl World {
         self.hosts[host].process = None;
         if self.hosts.iter().any(Host::runs) {
             self.faults.note_loss(host, HurtKind::Crash);
-            self.note_unlisted_heirs();
             // Then only a new member can take over.
             self.faults.has_churn_in_failover |= !(0..self.hosts.len()).any(|other| self.hosts_entities(other));
         } else {
             self.faults.note_hurt(host, HurtKind::Crash);
             self.note_stop_of_all(true);
-        }
-    }
-
-    /// The disks that are left may be in none of the lists of those that have stopped.
-    fn note_unlisted_heirs(&mut self) {
-        let mut heirs = self.hosts_where(Host::runs);
-        heirs.retain(|host| self.setup.has_disk(*host));
-        let is_new = |host: &usize| {
-            self.hosts[*host].process.as_ref().is_some_and(|it| it.started.elapsed() < UNTIL_NEWCOMER_IS_LISTED)
-        };
-        let is_another_one_down = self.hosts_where(|host| host.has_run && !host.runs() && !host.has_left).len() > 1;
-        if is_another_one_down && !heirs.is_empty() && heirs.iter().all(is_new) {
-            self.faults.note_old_state(excuses::NEWCOMER_IS_UNLISTED);
         }
     }
 

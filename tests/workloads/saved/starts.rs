@@ -372,6 +372,49 @@ pub(crate) fn switch_is_up_after_the_hosts(seed: u64) -> Result<(), String> {
     })
 }
 
+/// The newcomer is the only witness, and has never seen the dead member alive.
+pub(crate) fn node_joins_beside_a_dead_one(seed: u64) -> Result<(), String> {
+    at_site(seed, Site::patient, async |site| {
+        site.open(&["a", "b"]).await;
+        site.unplug(&["b"]);
+        site.cluster.advance(7 * SECOND).await;
+        site.start("c").await;
+        site.cluster.advance(200 * MS).await;
+        let began = site.cluster.elapsed();
+        site.deposit("a").await;
+        let took = site.cluster.elapsed() - began;
+        assert!(took < 50 * MS, "the newcomer holds up a save for {took:?}");
+        site.unplug(&["a"]);
+        site.cluster.advance(5 * SECOND).await;
+        site.deposit("c").await;
+        site.unplug(&["c"]);
+        site.start("b").await;
+        site.start_and_tempt("a", 15 * SECOND).await;
+        site.start("c").await;
+        site.audit("a").await;
+    })
+}
+
+/// The others have gone on without its disk, and one of them has died since.
+pub(crate) fn waiting_node_meets_a_cluster_with_a_dead_member(seed: u64) -> Result<(), String> {
+    at_site(seed, Site::patient, async |site| {
+        site.open(&NAMES).await;
+        site.unplug(&["c"]);
+        site.cluster.advance(7 * SECOND).await;
+        site.unplug(&["b"]);
+        site.start("b").await;
+        site.cluster.settle().await.unwrap();
+        site.unplug(&["b"]);
+        let cut = site.cluster.partition(&[&["c"]]);
+        site.start("c").await;
+        site.cluster.advance(15 * SECOND).await;
+        cut.heal();
+        site.cluster.advance(10 * SECOND).await;
+        site.deposit("c").await;
+        site.audit("a").await;
+    })
+}
+
 /// Each ends when it has the goodbye of the other, and before it has found that one Down.
 pub(crate) fn all_leave_at_once(seed: u64) -> Result<(), String> {
     at_site(seed, std::convert::identity, async |site| {
