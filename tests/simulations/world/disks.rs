@@ -135,16 +135,19 @@ impl World {
 
     pub(super) async fn start_a_copy(&mut self) {
         let host = self.pick_disk();
-        let original = self.pick_disk();
+        let Some(original) = self.shuffled_hosts().into_iter().find(|it| *it != host && self.setup.has_disk(*it))
+        else {
+            return;
+        };
         self.stop_for_sure(host).await;
         self.acknowledge(original).await;
         let is_known =
-            self.hosts[original].is_ready() && self.rng.percent(50) && self.is_calm_within(10 * SECOND).await;
+            self.hosts[original].is_ready() && self.rng.percent(70) && self.is_calm_within(10 * SECOND).await;
         let must_be_refused = is_known && self.hosts[original].promises.local.is_some();
         self.log(format_args!("n{host} gets a copy of the disk of n{original}"));
         self.disk(host).put_back(&self.disk(original).copy());
         self.hosts[host].promises = self.hosts[original].promises.clone();
-        self.tables.has_copied_disk |= host != original;
+        self.tables.has_copied_disk = true;
         self.start(host).await;
         self.faults.note_check("a copy is refused beside its original", must_be_refused);
         if must_be_refused {
