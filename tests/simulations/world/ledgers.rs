@@ -13,13 +13,19 @@ use unisono::error::MessageError;
 use unisono::member::ReplicateTo;
 
 use super::fault_log::{Harm, HurtKind};
-use super::hosts::{MS, World};
+use super::hosts::{Host, MS, World};
 use crate::excuses::{self, Excuse};
 use crate::workloads::backups::export;
 use crate::workloads::saved::{FIRST_MERGING_KEY, Order, kept_deposits, ledger, read};
 use crate::workloads::{LONG, SECOND};
 
 pub(super) const KEYS: [u32; 4] = [1, 2, 3, FIRST_MERGING_KEY];
+
+/// No slow call holds it up.
+const PROBED_KEY: u32 = 4;
+
+/// A shard that moves waits for its slow calls.
+const MAX_TIME_TO_ANSWER: Duration = Duration::from_secs(25);
 
 #[derive(Default)]
 pub(super) struct Ledgers {
@@ -73,6 +79,23 @@ impl World {
             let order = (first, clock.fetch_add(1, Ordering::Relaxed));
             Call { key, deposit, began, ended: Instant::now(), order, answer }
         });
+    }
+
+    /// Nodes that have converged take calls, also while others are dead.
+    pub(super) async fn check_that_calls_are_answered(&mut self) {
+        if !self.checks_entities || !self.is_calm_within(10 * SECOND).await {
+            return;
+        }
+        let running = self.hosts_where(Host::runs);
+        let is_sick = |host: &Host| host.has_disk_fault || host.process.as_ref().is_some_and(|it| it.pause.is_some());
+        let lacks_majority = self.setup.needs_majority && 2 * running.len() <= self.hosts.len();
+        let host = running.into_iter().find(|host| self.hosts_entities(*host));
+        let Some(host) = host.filter(|_| !lacks_majority && !self.hosts.iter().any(is_sick)) else { return };
+        self.faults.note_check("a calm cluster answers", true);
+        let id = self.next_id();
+        let answer = ledger(&self.node(host), PROBED_KEY).call_within(Order::Deposit(id), MAX_TIME_TO_ANSWER).await;
+        let is_late = answer.as_ref().is_err_and(|error| !matches!(error, MessageError::Interrupted { .. }));
+        assert!(!is_late, "a calm cluster does not answer: {answer:?}");
     }
 
     /// Checks all calls since the last check. Returns the deposits of each key. All nodes must have converged.

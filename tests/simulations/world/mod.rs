@@ -26,6 +26,7 @@ mod old_disks;
 mod process_faults;
 mod setup;
 mod starts;
+mod stranger;
 mod table_history;
 mod table_workload;
 mod tables;

@@ -115,6 +115,9 @@ impl World {
                 if let Some(host) = self.pick_host(|host| !host.runs()) {
                     self.start(host).await;
                     self.watch_join(host).await;
+                    if self.rng.percent(40) {
+                        self.check_that_calls_are_answered().await;
+                    }
                 }
             }
             Fault::Freeze => self.freeze_for_a_while(host).await,
@@ -126,7 +129,10 @@ impl World {
             Fault::WakeBesideNewcomer => self.wake_beside_newcomer().await,
             Fault::CrashDuringDeliveries => self.crash_during_deliveries(host).await,
             Fault::Mend => self.mend_some(),
-            Fault::Calm => _ = self.is_calm_within(10 * SECOND).await,
+            Fault::Calm => {
+                self.is_calm_within(10 * SECOND).await;
+                self.check_that_calls_are_answered().await;
+            }
             Fault::Recover => self.recover().await,
             Fault::Forget => self.forget_stopped_nodes().await,
             Fault::StopAll => self.stop_and_start_all().await,

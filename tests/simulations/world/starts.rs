@@ -1,25 +1,19 @@
-//! Stops of all nodes, the starts after them, and a node that begins alone beside a cluster.
+//! Stops of all nodes, and the starts after them.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use unisono::config::FoundingConfig;
 use unisono::testkit::{DiskFault, NetworkRule};
 
 use super::fault_log::{Harm, HurtKind};
 use super::hosts::{Host, MS, World};
-use super::ledgers::KEYS;
 use super::setup::{Disks, EVICT_AFTER, Focus, Setup};
 use crate::excuses;
 use crate::workloads::folds::UNTIL_FOLDED;
 use crate::workloads::jobs::holds_within;
 use crate::workloads::saved::site::FIVE_MINUTES;
-use crate::workloads::saved::{FIRST_MERGING_KEY, Order, kept_deposits, ledger, read};
 use crate::workloads::{LONG, SECOND};
-
-const STRANGER: &str = "stranger";
-const DEPOSIT_OF_STRANGER: u32 = u32::MAX;
 
 /// The default of `wait_for_disks`.
 const SHORT_WAIT: Duration = Duration::from_secs(10);
@@ -154,8 +148,10 @@ impl World {
             }
         }
         // The disks with the least saves return first, which is the worst.
-        order
-            .sort_by_key(|host| (!self.hosts[*host].has_run, !older.contains(host), !self.hosts[*host].has_disk_fault));
+        order.sort_by_key(|host| {
+            let Host { has_run, has_disk_fault, .. } = self.hosts[*host];
+            (!has_run, !older.contains(host), !has_disk_fault)
+        });
         if self.rng.percent(25) {
             order = self.shuffled_hosts();
         }
@@ -190,8 +186,8 @@ impl World {
             }
             let is_calm = self.is_calm_within(10 * SECOND).await;
             // The longest pause is beyond the eviction, and the rows of finished jobs.
-            let pause =
-                *self.rng.pick(&[2 * SECOND, 7 * SECOND, if rest.len() == 1 { LONG } else { 2 * SECOND }, LONG]);
+            let usual = if rest.len() == 1 { LONG } else { 2 * SECOND };
+            let pause = *self.rng.pick(&[2 * SECOND, 7 * SECOND, usual, LONG]);
             self.pass(pause).await;
             let has_heir = rest.iter().any(|host| self.setup.has_disk(*host) && !self.hosts[*host].has_disk_fault);
             if is_calm && has_heir && self.faults.any_risk(Harm::Conflict).is_none() {
@@ -199,7 +195,7 @@ impl World {
             }
             if let Some(newcomer) = self.pick_host(|host| !host.has_run).filter(|_| self.rng.percent(60)) {
                 self.start(newcomer).await;
-                self.is_calm_within(10 * SECOND).await;
+                self.check_that_calls_are_answered().await;
                 rest.push(newcomer);
             }
         }
@@ -212,7 +208,7 @@ impl World {
     }
 
     /// Sometimes only one disk has the last saves, or a node has just joined.
-    async fn cut_all_power(&mut self) {
+    pub(super) async fn cut_all_power(&mut self) {
         if let Some(host) = self.pick_host(Host::is_ready).filter(|_| self.rng.percent(40)) {
             self.post_jobs(host).await;
         }
@@ -374,51 +370,5 @@ impl World {
         self.faults.note_check("stored addresses lead to the members", true);
         let have_met = || hosts.iter().all(|host| self.node(*host).active_nodes().len() >= hosts.len());
         assert!(holds_within(10 * SECOND, have_met).await, "{hosts:?} stay apart");
-    }
-
-    /// A node with no history answers alone: behind a firewall, or as the first after a stop of all. Then it joins
-    /// under calls.
-    pub(super) async fn meet_stranger_sometimes(&mut self) {
-        let is_due = !self.tables.history.has_had_wrong_time() && self.rng.percent(20);
-        self.faults.note_check("a long history outranks that of a stranger", is_due);
-        if !is_due {
-            return;
-        }
-        let mut histories = Vec::new();
-        for key in KEYS.into_iter().filter(|key| *key < FIRST_MERGING_KEY) {
-            histories.push((key, read(&self.node(0), key).await));
-        }
-        histories.retain(|(_, deposits)| !deposits.is_empty());
-        self.recover().await;
-        if self.setup.disks == Disks::Awaited && !self.setup.has_released_node && self.rng.percent(50) {
-            self.cluster.advance(SECOND).await;
-            self.cut_all_power().await;
-        }
-        self.log(format_args!("a stranger starts"));
-        let builder = self.setup.configure(self.cluster.builder(STRANGER), 0, false, FoundingConfig::default());
-        let stranger = builder.start().await.unwrap();
-        self.follow_events(&stranger);
-        let firewall = self.cluster.partition(&[&[STRANGER]]);
-        for (key, _) in &histories {
-            ledger(&stranger, *key).call_within(Order::Deposit(DEPOSIT_OF_STRANGER), LONG).await.unwrap();
-        }
-        firewall.heal();
-        for host in self.shuffled_hosts() {
-            self.start(host).await;
-            self.wait().await;
-        }
-        self.recover().await;
-        let calls = std::mem::take(&mut self.ledgers.calls).join_all().await;
-        for (key, before) in histories {
-            let held = read(&stranger, key).await;
-            stranger.wait_tables(LONG).await.unwrap();
-            let kept = kept_deposits(&stranger, key);
-            assert!(held.starts_with(&before), "the long history of {key} is lost: {before:?}, {held:?}");
-            assert!(kept.contains(&DEPOSIT_OF_STRANGER), "the deposit of the stranger at {key} is lost");
-            for call in calls.iter().filter(|call| call.key == key) {
-                self.check_nothing_vanished(call, &held, &kept);
-            }
-        }
-        stranger.leave().await.unwrap();
     }
 }
