@@ -26,9 +26,11 @@ pub(super) struct ColdStart {
     /// No wait for disks has begun before this.
     first_start: Option<Instant>,
     last_start: Option<Instant>,
-    /// The hosts whose disks count towards a majority, how many may be enough, and when so many were there.
+    /// The hosts that have started with a disk that counts towards a majority.
     voters: BTreeSet<usize>,
+    /// Fewer voters than this cannot be a majority of the listed disks.
     min_majority: usize,
+    /// When the number of voters reached `min_majority`.
     may_have_majority_since: Option<Instant>,
 }
 

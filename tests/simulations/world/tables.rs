@@ -10,7 +10,7 @@ use unisono::{Cluster, Counter, Lww, RoleSpec, Set, Table, TableConfig};
 /// The number of a write. Later writes have higher numbers.
 pub(super) type Item = u32;
 
-/// In most tables, successive items go to so many keys in turn.
+/// The number of keys in the tables whose items share keys. Successive items go to these keys in turn.
 pub(super) const SHARED_KEYS: u32 = 3;
 
 /// An addition to a counter is one digit of its sum, so the sum shows how often each addition counts.
