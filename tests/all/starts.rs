@@ -6,7 +6,7 @@ use unisono::role::PartitionPolicy;
 use unisono::testkit::TestCluster;
 
 use crate::workloads::saved::site::{NAMES, Site};
-use crate::workloads::saved::{Order, ledger, newcomers, starts};
+use crate::workloads::saved::{Order, addresses, finished_jobs, ledger, newcomers, starts};
 use crate::workloads::{SECOND, sample};
 
 macro_rules! scenarios {
@@ -24,7 +24,7 @@ scenarios! {
     the_long_history_outranks_that_of_a_newcomer: starts::newcomer_is_behind_a_firewall,
     the_long_history_outranks_that_of_an_empty_disk: starts::empty_disk_starts_first,
     a_fresh_version_that_was_ruled_out_does_not_win: starts::founder_is_frozen_before_the_first_save,
-    nodes_that_left_at_once_find_each_other_by_their_disks: starts::all_leave_at_once,
+    nodes_that_left_at_once_find_each_other_by_their_disks: addresses::all_leave_at_once,
     a_newcomer_does_not_wait_for_the_disk_of_a_dead_member: starts::node_joins_beside_a_dead_one,
     an_island_does_not_wait_for_the_disk_of_a_dead_member: starts::waiting_node_meets_a_cluster_with_a_dead_member,
     a_majority_waits_beyond_the_bound: starts::old_disk_starts_long_before_the_others,
@@ -32,17 +32,17 @@ scenarios! {
     missing_disks_still_count_when_a_majority_has_started: starts::majority_splits_again,
     a_majority_waits_for_the_last_disk: starts::last_disk_follows_the_majority,
     a_save_needs_most_of_all_disks: starts::majority_saves_and_splits,
-    an_old_disk_that_waited_apart_repeats_no_job: starts::old_disk_waits_behind_a_cut,
-    an_old_disk_that_follows_the_last_one_repeats_no_job: starts::old_disk_follows_the_last_one,
-    an_old_disk_that_waited_apart_interrupts_no_job: starts::old_disk_arrives_during_jobs,
-    no_job_finishes_twice_after_a_slow_start: starts::nodes_return_in_the_order_of_their_leaves,
+    an_old_disk_that_waited_apart_repeats_no_job: finished_jobs::old_disk_waits_behind_a_cut,
+    an_old_disk_that_follows_the_last_one_repeats_no_job: finished_jobs::old_disk_follows_the_last_one,
+    an_old_disk_that_waited_apart_interrupts_no_job: finished_jobs::old_disk_arrives_during_jobs,
+    no_job_finishes_twice_after_a_slow_start: finished_jobs::nodes_return_in_the_order_of_their_leaves,
     a_start_waits_for_the_disks_that_other_disks_name: starts::second_disk_names_a_third,
     a_newcomer_is_on_the_other_disks_before_it_saves: starts::power_fails_just_after_a_join,
     a_second_restart_waits_for_the_same_disks: starts::waiting_nodes_restart,
     disks_that_have_left_are_no_majority: starts::two_leave_together_and_return_first,
     empty_disks_are_no_majority: starts::old_disk_meets_empty_ones,
-    stored_addresses_are_tried_until_they_answer: starts::switch_is_up_after_the_hosts,
-    an_address_is_stored_at_once: starts::cluster_stops_just_after_a_join,
+    stored_addresses_are_tried_until_they_answer: addresses::switch_is_up_after_the_hosts,
+    an_address_is_stored_at_once: addresses::cluster_stops_just_after_a_join,
     a_majority_role_keeps_running_while_a_newcomer_pulls: newcomers::pull_outlasts_the_agreement,
     a_majority_role_keeps_running_while_an_island_arrives: newcomers::island_arrives_from_afar,
     a_majority_role_stops_when_the_newcomer_is_down: newcomers::newcomer_freezes,

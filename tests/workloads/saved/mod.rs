@@ -1,5 +1,7 @@
 //! A saved entity that lists its deposits, so that each loss and each repetition shows.
 
+pub(crate) mod addresses;
+pub(crate) mod finished_jobs;
 pub(crate) mod newcomers;
 pub(crate) mod rules;
 pub(crate) mod site;

@@ -3,12 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use unisono::job::JobOptions;
-use unisono::testkit::{DiskFault, NetworkRule, TestCluster};
+use unisono::testkit::{DiskFault, TestCluster};
 
-use super::site::{FIVE_MINUTES, KEY, NAMES, Site};
+use super::site::{KEY, NAMES, Site};
 use super::{Ledger, Order, ledger};
-use crate::workloads::jobs::{Work, holds_within, queue, runs, successes};
 use crate::workloads::{LONG, SECOND};
 
 const MS: Duration = Duration::from_millis(1);
@@ -167,99 +165,6 @@ pub(crate) fn majority_saves_and_splits(seed: u64) -> Result<(), String> {
     })
 }
 
-/// The node that left last has finished the jobs, and has long removed their rows.
-pub(crate) fn old_disk_waits_behind_a_cut(seed: u64) -> Result<(), String> {
-    const JOBS: u32 = 10;
-    at_site(seed, Site::patient, async |site| {
-        site.open(&["a", "b"]).await;
-        for id in 0..JOBS {
-            let options = JobOptions::new().delay(5 * SECOND);
-            queue(&site.cluster.node("a")).enqueue_with(&Work::new(id), options).await.unwrap();
-        }
-        site.cluster.node("a").leave().await.unwrap();
-        site.cluster.advance(LONG).await;
-        site.cluster.node("b").leave().await.unwrap();
-        let _cut = site.cluster.partition(&[&["a"]]);
-        site.start("a").await;
-        // In every other seed it hosts nothing now, so the shards that have waited stay.
-        let builder = if seed.is_multiple_of(2) { site.caller("b").data_dir("/data") } else { site.host("b") };
-        builder.start().await.unwrap().wait_ready(LONG).await.unwrap();
-        site.audit("a").await;
-        assert!((0..JOBS).all(|id| successes(id) == 1), "jobs finish twice");
-    })
-}
-
-/// Only the disk of c knows that the jobs on that of b have been finished. The host a has never seen them.
-pub(crate) fn old_disk_follows_the_last_one(seed: u64) -> Result<(), String> {
-    const JOBS: u32 = 10;
-    at_site(seed, Site::patient, async |site| {
-        site.open(&NAMES).await;
-        site.cluster.node("a").leave().await.unwrap();
-        for id in 0..JOBS {
-            let options = JobOptions::new().delay(5 * SECOND);
-            queue(&site.cluster.node("c")).enqueue_with(&Work::new(id), options).await.unwrap();
-        }
-        site.cluster.node("b").leave().await.unwrap();
-        site.cluster.advance(LONG).await;
-        site.cluster.node("c").leave().await.unwrap();
-        let cut = site.cluster.partition(&[&["b"]]);
-        site.start("b").await;
-        site.start("a").await;
-        site.start("c").await;
-        site.cluster.advance(u32::try_from(seed % 6).unwrap() * 100 * MS).await;
-        cut.heal();
-        site.audit("a").await;
-        assert!((0..JOBS).all(|id| successes(id) == 1), "jobs finish twice");
-    })
-}
-
-/// The node that left last runs the jobs. The shards of the other one are older, or have the higher tokens.
-pub(crate) fn old_disk_arrives_during_jobs(seed: u64) -> Result<(), String> {
-    const JOBS: u32 = 2;
-    at_site(seed, Site::patient, async |site| {
-        site.open(&["a", "b"]).await;
-        site.cluster.node("a").leave().await.unwrap();
-        site.cluster.advance(SECOND).await;
-        site.cluster.node("b").leave().await.unwrap();
-        let cut = site.cluster.partition(&[&["a"]]);
-        for name in if seed.is_multiple_of(2) { ["a", "b"] } else { ["b", "a"] } {
-            site.start(name).await;
-            site.cluster.advance(SECOND).await;
-        }
-        for id in 0..JOBS {
-            queue(&site.cluster.node("b")).enqueue(&Work::new(id).taking(20 * SECOND)).await.unwrap();
-        }
-        cut.heal();
-        site.assert_meet(&["a", "b"], 5 * SECOND).await;
-        site.cluster.advance(LONG).await;
-        for id in 0..JOBS {
-            assert_eq!((runs(id).len(), successes(id)), (1, 1), "a job runs twice");
-        }
-    })
-}
-
-pub(crate) fn nodes_return_in_the_order_of_their_leaves(seed: u64) -> Result<(), String> {
-    const JOBS: u32 = 90;
-    at_site(seed, Site::patient, async |site| {
-        site.open(&NAMES).await;
-        for id in 0..JOBS {
-            queue(&site.cluster.node("a")).enqueue(&Work::new(id).taking(2 * SECOND)).await.unwrap();
-        }
-        for name in NAMES {
-            site.cluster.advance(10 * SECOND).await;
-            site.deposit(name).await;
-            site.cluster.node(name).leave().await.unwrap();
-        }
-        for name in NAMES {
-            site.start_and_tempt(name, 30 * SECOND).await;
-        }
-        assert!(holds_within(LONG, || (0..JOBS).all(|id| successes(id) > 0)).await, "a job is lost");
-        let repeated = (0..JOBS).filter(|id| successes(*id) > 1).count();
-        assert_eq!(repeated, 0, "jobs finish twice");
-        site.audit("a").await;
-    })
-}
-
 /// The disk of a names only a and b. That of b also names c, which has the last deposit.
 pub(crate) fn second_disk_names_a_third(seed: u64) -> Result<(), String> {
     at_site(seed, Site::patient, async |site| {
@@ -357,21 +262,6 @@ pub(crate) fn old_disk_meets_empty_ones(seed: u64) -> Result<(), String> {
     })
 }
 
-/// No node finds another one, except at a stored address.
-pub(crate) fn switch_is_up_after_the_hosts(seed: u64) -> Result<(), String> {
-    at_site(seed, std::convert::identity, async |site| {
-        site.open(&NAMES).await;
-        site.unplug(&NAMES);
-        let _no_discovery = site.cluster.network().add(NetworkRule::no_broadcast());
-        let switch = site.cluster.network().add(NetworkRule::cut());
-        site.host("b").start().await.unwrap();
-        site.host("c").start().await.unwrap();
-        site.cluster.advance([2 * SECOND, 8 * SECOND, FIVE_MINUTES][usize::try_from(seed % 3).unwrap()]).await;
-        switch.heal();
-        site.assert_meet(&["b", "c"], 3 * SECOND).await;
-    })
-}
-
 /// The newcomer is the only witness, and has never seen the dead member alive.
 pub(crate) fn node_joins_beside_a_dead_one(seed: u64) -> Result<(), String> {
     at_site(seed, Site::patient, async |site| {
@@ -412,33 +302,5 @@ pub(crate) fn waiting_node_meets_a_cluster_with_a_dead_member(seed: u64) -> Resu
         site.cluster.advance(10 * SECOND).await;
         site.deposit("c").await;
         site.audit("a").await;
-    })
-}
-
-/// Each ends when it has the goodbye of the other, and before it has found that one Down.
-pub(crate) fn all_leave_at_once(seed: u64) -> Result<(), String> {
-    at_site(seed, std::convert::identity, async |site| {
-        let with_disk = |builder: unisono::Builder| builder.data_dir("/data");
-        let [a, b] = site.cluster.start_all(["a", "b"], with_disk).await.unwrap();
-        site.cluster.settle().await.unwrap();
-        let (of_a, of_b) = tokio::join!(a.leave(), b.leave());
-        assert!(of_a.is_ok() && of_b.is_ok());
-        let _no_discovery = site.cluster.network().add(NetworkRule::no_broadcast());
-        site.cluster.start_all(["a", "b"], with_disk).await.unwrap();
-        site.assert_meet(&["a", "b"], 5 * SECOND).await;
-    })
-}
-
-/// The node without a disk is in no list. Only its address leads to it.
-pub(crate) fn cluster_stops_just_after_a_join(seed: u64) -> Result<(), String> {
-    at_site(seed, std::convert::identity, async |site| {
-        site.open(&["a"]).await;
-        site.caller("web").start().await.unwrap().wait_ready(LONG).await.unwrap();
-        site.cluster.advance(50 * MS).await;
-        site.unplug(&["a", "web"]);
-        let _no_discovery = site.cluster.network().add(NetworkRule::no_broadcast());
-        site.start("a").await;
-        site.caller("web").start().await.unwrap();
-        site.assert_meet(&["a", "web"], 5 * SECOND).await;
     })
 }
