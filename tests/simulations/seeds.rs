@@ -13,15 +13,40 @@ pub(crate) fn is_single_seed() -> bool {
     env_number("UNISONO_SEEDS") == Some(1)
 }
 
-/// Runs `UNISONO_SEEDS` seeds from `UNISONO_FIRST_SEED` on, and returns their results. Fails after the last one if any
-/// has failed.
+pub(crate) struct SeedResults<T> {
+    /// Those of the seeds that have passed.
+    pub(crate) results: Vec<T>,
+    failed: Vec<u64>,
+}
+
+impl<T: Send> SeedResults<T> {
+    /// Runs `UNISONO_SEEDS` seeds from `UNISONO_FIRST_SEED` on.
+    pub(crate) fn collect(usual_count: u64, trial: impl Fn(u64) -> T + Sync + RefUnwindSafe) -> Self {
+        let first = env_number("UNISONO_FIRST_SEED").unwrap_or(0);
+        let end = first + env_number("UNISONO_SEEDS").unwrap_or(usual_count);
+        let mut all = Self { results: Vec::new(), failed: Vec::new() };
+        for (seed, result) in run_on_all_cores(first..end, |seed| (seed, catch_unwind(|| trial(seed)))) {
+            match result {
+                Ok(result) => all.results.push(result),
+                Err(_) => all.failed.push(seed),
+            }
+        }
+        all
+    }
+
+    pub(crate) fn expect_no_failure(self) -> Vec<T> {
+        let Self { results, failed } = self;
+        assert!(
+            failed.is_empty(),
+            "failing seeds: {failed:?}; repeat one with UNISONO_SEEDS=1 UNISONO_FIRST_SEED=SEED"
+        );
+        results
+    }
+}
+
+/// Returns the results of all seeds. Fails after the last one if any has failed.
 pub(crate) fn run_all<T: Send>(usual_count: u64, trial: impl Fn(u64) -> T + Sync + RefUnwindSafe) -> Vec<T> {
-    let first = env_number("UNISONO_FIRST_SEED").unwrap_or(0);
-    let end = first + env_number("UNISONO_SEEDS").unwrap_or(usual_count);
-    let results = run_on_all_cores(first..end, |seed| (seed, catch_unwind(|| trial(seed)).ok()));
-    let failed: Vec<_> = results.iter().filter(|(_, result)| result.is_none()).map(|(seed, _)| seed).collect();
-    assert!(failed.is_empty(), "failing seeds: {failed:?}; repeat one with UNISONO_SEEDS=1 UNISONO_FIRST_SEED=SEED");
-    results.into_iter().filter_map(|(_, result)| result).collect()
+    SeedResults::collect(usual_count, trial).expect_no_failure()
 }
 
 /// Returns the results in any order.

@@ -28,11 +28,11 @@ use crate::workloads::durable;
 use crate::workloads::jobs::rules as jobs;
 use crate::workloads::joining::silent_sponsor;
 use crate::workloads::roles::lower_revision_came_later;
-use crate::workloads::saved::{rules as saved, starts};
+use crate::workloads::saved::{addresses, finished_jobs, rules as saved, starts};
 use crate::workloads::{SECOND, returning_disks, wrong_clocks};
 use crate::world::Focus::{
-    self, ColdStart, CopiedDisk, Entities, Failover, Growth, LongFreeze, MajorityColdStart, OldDisk, Outbox, Tables,
-    Wake, WrongClocks,
+    self, ColdStart, CopiedDisk, Entities, Failover, Growth, LongFreeze, MajorityColdStart, OldDisk, Outbox, Shutdown,
+    Tables, Wake, WrongClocks,
 };
 
 /// What runs while a rule is broken.
@@ -154,12 +154,12 @@ const CANARIES: &[Canary] = &[
     canary(Rule::EmptyDiskVotes, Nodes(MajorityColdStart, starts::old_disk_meets_empty_ones), "is lost"),
     canary(Rule::FreshVersionWins, Nodes(Entities, starts::newcomer_is_behind_a_firewall), "is lost"),
     canary(Rule::RuledOutVersionRanks, Nodes(Entities, starts::founder_is_frozen_before_the_first_save), "is lost"),
-    canary(Rule::TakeoverBeforeIslandsCompared, Nodes(ColdStart, starts::old_disk_waits_behind_a_cut), "twice"),
-    canary(Rule::IdleShardStays, Nodes(ColdStart, starts::old_disk_arrives_during_jobs), "twice"),
-    canary(Rule::TakeoverBeforePastContext, Nodes(ColdStart, starts::old_disk_follows_the_last_one), "twice"),
+    canary(Rule::TakeoverBeforeIslandsCompared, Nodes(ColdStart, finished_jobs::old_disk_waits_behind_a_cut), "twice"),
+    canary(Rule::IdleShardStays, Nodes(ColdStart, finished_jobs::old_disk_arrives_during_jobs), "twice"),
+    canary(Rule::TakeoverBeforePastContext, Nodes(Shutdown, finished_jobs::old_disk_follows_the_last_one), "twice"),
     canary(Rule::OldGrantCounts, Nodes(LongFreeze, jobs::job_is_cancelled_while_its_host_is_evicted), "cancellation"),
-    canary(Rule::StoredAddressesTriedOnce, Nodes(ColdStart, starts::switch_is_up_after_the_hosts), "stay apart"),
-    canary(Rule::AddressesStoredLate, Nodes(Growth, starts::cluster_stops_just_after_a_join), "stay apart"),
+    canary(Rule::StoredAddressesTriedOnce, Nodes(ColdStart, addresses::switch_is_up_after_the_hosts), "stay apart"),
+    canary(Rule::AddressesStoredLate, Nodes(Growth, addresses::cluster_stops_just_after_a_join), "stay apart"),
     canary(
         Rule::ReplacedHostRunsAlarm,
         Nodes(LongFreeze, jobs::alarm_is_cleared_while_its_host_is_frozen),

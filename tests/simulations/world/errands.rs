@@ -271,7 +271,9 @@ impl World {
         let meets_island = self.faults.reunions.iter().any(|at| earlier.began <= *at + RETURN_TIME && ended >= *at);
         let is_aborted = errand.was_cancel_tried && earlier.end.is_none();
         let has_given_away = earlier.end.is_none()
-            && self.faults.disk_failures.iter().any(|(at, node)| *at <= later.began && node.as_str() == earlier.node);
+            && self.faults.disk_failures.iter().any(|(at, node)| {
+                node.as_str() == earlier.node && earlier.began <= *at + RETURN_TIME && *at <= later.began
+            });
         let excuses = [
             has_given_away.then_some(excuses::HOST_DISK_FAILS),
             self.excuse_for_late_run(errand, later),

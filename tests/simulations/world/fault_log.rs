@@ -33,14 +33,22 @@ pub(super) enum HurtKind {
     Leave,
 }
 
-/// What may happen to the calls at risk. Each includes those before it.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+/// What may happen to the calls at risk.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Harm {
+    /// A conflict is reported, although no answered change is lost.
+    FalseConflict,
     /// A job or an alarm that has begun runs again.
     Repetition,
     /// A change is only in a kept version.
     Conflict,
     Loss,
+}
+
+impl Harm {
+    fn includes(self, other: Self) -> bool {
+        self == other || self == Self::Loss || (self == Self::Conflict && other != Self::Loss)
+    }
 }
 
 #[derive(PartialEq, Eq, Debug)]
@@ -78,8 +86,6 @@ pub(super) struct FaultLog {
     calms: Vec<Instant>,
     /// No disk is older than this.
     last_calm_of_all: Instant,
-    /// Whether members came or went while another one had just failed.
-    pub(super) has_churn_in_failover: bool,
     /// When nodes that had started without a way to each other got one.
     pub(super) reunions: Vec<Instant>,
     /// When nodes reported a step of the time of the cluster.
@@ -116,7 +122,6 @@ impl FaultLog {
             period: Period::new(0),
             calms: Vec::new(),
             last_calm_of_all: Instant::now(),
-            has_churn_in_failover: false,
             reunions: Vec::new(),
             time_steps: Vec::new(),
             job_warnings: Vec::new(),
@@ -139,11 +144,11 @@ impl FaultLog {
     /// Why something that was under way at some moment of this time may come to this harm.
     pub(super) fn risk(&self, harm: Harm, began: Instant, ended: Instant) -> Option<Excuse> {
         let overlaps = |risk: &Risk| risk.from <= ended && risk.until.is_none_or(|until| began <= until);
-        self.risks.iter().find(|risk| risk.harm >= harm && overlaps(risk)).map(|risk| risk.excuse)
+        self.risks.iter().find(|risk| risk.harm.includes(harm) && overlaps(risk)).map(|risk| risk.excuse)
     }
 
     pub(super) fn any_risk(&self, harm: Harm) -> Option<Excuse> {
-        self.risks.iter().find(|risk| risk.harm >= harm).map(|risk| risk.excuse)
+        self.risks.iter().find(|risk| risk.harm.includes(harm)).map(|risk| risk.excuse)
     }
 
     pub(super) fn has_new_member_in_split(&self) -> bool {
@@ -247,12 +252,17 @@ impl FaultLog {
         }
     }
 
+    /// Members came or went while another one had just failed.
+    pub(super) fn note_churn_in_failover(&mut self) {
+        self.open_risk(excuses::MEMBERS_CHANGE, Harm::FalseConflict, self.last_calm_of_all);
+    }
+
     pub(super) fn note_lost_majority(&mut self) {
         self.open_risk(excuses::MAJORITY_IS_LOST, Harm::Repetition, self.period.began);
     }
 
     fn note_end_of_lone_copies(&mut self) {
-        let open = self.risks.iter().filter(|risk| risk.until.is_none() && risk.harm >= Harm::Conflict);
+        let open = self.risks.iter().filter(|risk| risk.until.is_none() && risk.harm.includes(Harm::Conflict));
         if let Some(from) = open.map(|risk| risk.from).min().filter(|_| !self.awaits_disk) {
             self.open_risk(excuses::ONLY_COPY_DIES, Harm::Loss, from);
         }
@@ -268,7 +278,7 @@ impl FaultLog {
         let Period { began, members, ref losses, has_new_member, has_return, is_split, .. } = self.period;
         let has_failure = losses.iter().any(|(_, kind)| *kind != HurtKind::Leave);
         let has_end = losses.iter().any(|(_, kind)| *kind != HurtKind::Pause);
-        self.has_churn_in_failover |= (has_failure || is_split) && (has_new_member || has_return || losses.len() > 1);
+        let has_churn = has_new_member || has_return || losses.len() > 1;
         let keeps_majority = self.needs_majority && !has_new_member && 2 * losses.len() < members;
         // A call that began after the last loss but one has a copy that outlasts the last.
         if let [.., (last_but_one, _), _] = losses[..]
@@ -287,6 +297,9 @@ impl FaultLog {
         }
         if is_split && has_end {
             self.note_end_of_lone_copies();
+        }
+        if has_churn && (has_failure || is_split) {
+            self.note_churn_in_failover();
         }
     }
 }

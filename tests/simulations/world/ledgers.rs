@@ -116,10 +116,16 @@ impl World {
             }
             assert!(!held.iter().any(|id| self.ledgers.undone.contains(id)), "a restore is undone: {held:?}");
             let risk = self.faults.any_risk(Harm::Conflict);
-            let conflict = risk.or(self.faults.has_churn_in_failover.then_some(excuses::MEMBERS_CHANGE));
+            let conflict = risk.or(self.faults.any_risk(Harm::FalseConflict));
             self.faults.note_check("no conflict is reported", conflict.is_none());
+            let failure = || format!("{key} has a conflict: {held:?}, {kept:?}");
             if !kept.is_empty() {
-                self.faults.require(conflict, || format!("{key} has a conflict: {held:?}, {kept:?}"));
+                self.faults.require(conflict, failure);
+            }
+            for call in &calls {
+                if risk.is_none() && call.deposit.is_some_and(|id| kept.contains(&id) && !held.contains(&id)) {
+                    self.faults.require(self.faults.risk(Harm::FalseConflict, call.began, call.ended), failure);
+                }
             }
             let is_linearizable = risk.is_none() && !self.ledgers.was_restored && key < FIRST_MERGING_KEY;
             self.faults.note_check("a whole history is linearizable", is_linearizable);
@@ -155,8 +161,7 @@ impl World {
     /// `resolve` makes one state of versions that may both have a repeated call.
     fn check_counts_once(&self, call: &Call, held: &[u32]) {
         if held.iter().filter(|id| Some(**id) == call.deposit).count() > 1 {
-            let churn = self.faults.has_churn_in_failover.then_some(excuses::MEMBERS_CHANGE);
-            let excuse = self.faults.risk(Harm::Conflict, call.began, call.ended).or(churn);
+            let excuse = self.faults.risk(Harm::FalseConflict, call.began, call.ended);
             let excuse = excuse.filter(|_| call.key >= FIRST_MERGING_KEY);
             self.faults.require(excuse, || format!("{} counts twice: {held:?}", self.describe_call(call)));
         }

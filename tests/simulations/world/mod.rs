@@ -36,6 +36,7 @@ use unisono::testkit::{CheckTally, Rng, TestCluster};
 
 use self::hosts::World;
 pub(crate) use self::setup::{Focus, Setup};
+use crate::seeds::SeedResults;
 
 /// What a trial leaves.
 pub(crate) struct Outcome {
@@ -62,13 +63,13 @@ pub(crate) fn run_trial(seed: u64) -> Outcome {
 
 #[test]
 fn nothing_acknowledged_is_lost_or_doubled() {
-    let outcomes = crate::seeds::run_all(200, |seed| {
+    let run = SeedResults::collect(200, |seed| {
         let _broken = break_rules(&crate::workloads::broken_rules());
         run_trial(seed)
     });
     let mut tally = CheckTally::default();
     let mut histories = String::new();
-    for outcome in &outcomes {
+    for outcome in &run.results {
         tally.add(&outcome.tally);
         histories += &outcome.histories;
     }
@@ -76,6 +77,7 @@ fn nothing_acknowledged_is_lost_or_doubled() {
         std::fs::write(path, histories).unwrap();
     }
     crate::excuses::report(&tally);
+    let outcomes = run.expect_no_failure();
     for (check, percent) in tally.checks() {
         assert!(outcomes.len() < 200 || percent > 0, "the trials are too tame for this check: {check}");
     }

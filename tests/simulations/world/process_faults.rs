@@ -55,7 +55,9 @@ impl World {
         if self.hosts.iter().any(Host::runs) {
             self.faults.note_loss(host, HurtKind::Crash);
             // Then only a new member can take over.
-            self.faults.has_churn_in_failover |= !(0..self.hosts.len()).any(|other| self.hosts_entities(other));
+            if !(0..self.hosts.len()).any(|other| self.hosts_entities(other)) {
+                self.faults.note_churn_in_failover();
+            }
         } else {
             self.faults.note_hurt(host, HurtKind::Crash);
             self.note_stop_of_all(true);

@@ -38,14 +38,17 @@ pub(crate) enum Focus {
     MajorityColdStart,
     /// A cold start just after a node has joined.
     Growth,
+    /// Three nodes leave one by one, and start again during a split.
+    Shutdown,
     OldDisk,
     CopiedDisk,
 }
 
 impl Focus {
-    const WEIGHTS: [(Self, usize); 12] = [
+    const WEIGHTS: [(Self, usize); 13] = [
         (Self::Entities, 6),
-        (Self::Tables, 4),
+        (Self::Tables, 3),
+        (Self::Shutdown, 1),
         (Self::WrongClocks, 1),
         (Self::Failover, 2),
         (Self::Wake, 1),
@@ -70,7 +73,7 @@ impl Focus {
             Self::Wake => Some(Fault::WakeBesideNewcomer),
             Self::LongFreeze => Some(Fault::Freeze),
             Self::Outbox => Some(Fault::CrashDuringDeliveries),
-            Self::ColdStart | Self::MajorityColdStart | Self::Growth => Some(Fault::StopAll),
+            Self::ColdStart | Self::MajorityColdStart | Self::Growth | Self::Shutdown => Some(Fault::StopAll),
             Self::OldDisk => Some(Fault::KeepAway),
             Self::CopiedDisk => Some(Fault::StartCopy),
         }
@@ -112,12 +115,13 @@ impl Setup {
             Focus::WrongClocks => rng.percent(50),
             _ => true,
         };
-        let starts_cold = matches!(focus, Focus::ColdStart | Focus::MajorityColdStart | Focus::Growth);
+        let starts_cold = focus.fault() == Some(Fault::StopAll);
         let needs_majority = focus == Focus::MajorityColdStart || (has_entities && !starts_cold && rng.percent(30));
         let needs_three = needs_majority || matches!(focus, Focus::Failover | Focus::Wake);
         let nodes = *rng.pick(match focus {
             Focus::Growth => &[2, 2, 3, 4],
             Focus::MajorityColdStart => &[3, 3, 4, 5, 5],
+            Focus::Shutdown => &[3],
             _ if needs_three => &[3, 3, 4, 5],
             _ => [2, 3, 3, 4].as_slice(),
         });

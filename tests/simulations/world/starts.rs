@@ -89,9 +89,9 @@ impl World {
         }
     }
 
-    pub(super) fn note_stop_of_all(&mut self, is_power_cut: bool) {
+    pub(super) fn note_stop_of_all(&mut self, is_power_cut: bool) -> &mut ColdStart {
         self.faults.note_stop_of_all(self.hosts.iter().any(|host| host.has_disk_fault), is_power_cut);
-        self.cold_start = Some(ColdStart::new());
+        self.cold_start.insert(ColdStart::new())
     }
 
     /// Notes if the wait for a disk may have ended without it. Otherwise no two sides have a majority.
@@ -175,10 +175,11 @@ impl World {
             return older;
         }
         let grows = self.setup.focus == Focus::Growth && self.hosts.iter().any(|host| !host.has_run);
-        let leaves = !grows && self.rng.percent(40);
-        let is_staged = !grows && self.rng.percent(if leaves { 80 } else { 50 });
-        while is_staged && rest.len() > 1 && (older.is_empty() || self.rng.percent(80)) {
-            let count = if leaves && rest.len() > 2 { self.rng.between(1, 2) } else { 1 };
+        let is_shutdown = self.setup.focus == Focus::Shutdown;
+        let leaves = is_shutdown || (!grows && self.rng.percent(40));
+        let is_staged = is_shutdown || (!grows && self.rng.percent(if leaves { 80 } else { 50 }));
+        while is_staged && rest.len() > 1 && (older.is_empty() || is_shutdown || self.rng.percent(80)) {
+            let count = if leaves && !is_shutdown && rest.len() > 2 { self.rng.between(1, 2) } else { 1 };
             let first: Vec<_> = rest.drain(..count).collect();
             self.plan_errands(first[0]).await;
             if leaves {
@@ -224,8 +225,10 @@ impl World {
         }
         let mut newcomer = self.pick_host(|host| !host.has_run).filter(|_| self.rng.percent(90));
         if let Some(host) = newcomer {
-            // Only its disk may get the saves that wait for the others.
-            self.faults.has_churn_in_failover |= is_lagging;
+            if is_lagging {
+                // Only its disk may get the saves that wait for the others.
+                self.faults.note_churn_in_failover();
+            }
             self.start(host).await;
             newcomer = self.node(host).wait_ready(5 * SECOND).await.ok().map(|()| host);
         }
@@ -249,8 +252,9 @@ impl World {
             self.cluster.unplug(&self.hosts[host].machine);
             self.hosts[host].process = None;
         }
-        self.note_stop_of_all(true);
-        self.cold_start = Some(ColdStart { known_callers, min_majority, ..ColdStart::new() });
+        let cold_start = self.note_stop_of_all(true);
+        cold_start.known_callers = known_callers;
+        cold_start.min_majority = min_majority;
     }
 
     fn move_to_new_address(&mut self, host: usize) {
@@ -264,7 +268,9 @@ impl World {
     pub(super) async fn start_all(&mut self, order: &[usize], lacks_discovery: bool) {
         let no_discovery = lacks_discovery.then(|| self.cluster.network().add(NetworkRule::no_broadcast()));
         let known_callers = self.cold_start.as_ref().map(|it| it.known_callers.clone()).unwrap_or_default();
-        let splits = self.checks_entities && self.rng.percent(if self.hosts.len() == 5 { 70 } else { 40 });
+        let is_shutdown = self.setup.focus == Focus::Shutdown;
+        let splits =
+            self.checks_entities && (is_shutdown || self.rng.percent(if self.hosts.len() == 5 { 70 } else { 40 }));
         let is_together = self.rng.percent(20);
         // A split begins before the first start, or just after a bare majority has started.
         let splits_late = splits && !is_together && self.setup.needs_majority && self.rng.percent(70);
@@ -279,7 +285,7 @@ impl World {
                 self.split_during_start(&order[..place]);
             }
             self.start(host).await;
-            if splits && !splits_late && place + 1 == order.len() && self.rng.percent(40) {
+            if splits && !splits_late && place + 1 == order.len() && (is_shutdown || self.rng.percent(40)) {
                 let delay = 100 * MS * u32::try_from(self.rng.below(6)).unwrap();
                 let _ = self.node(host).wait_ready(4 * SECOND).await;
                 self.cluster.advance(delay).await;
