@@ -200,7 +200,6 @@ impl World {
         if is_stale && process.user.first_look.is_none() {
             let excuse = self.tables.has_stale_disks.then_some(excuses::STALE_DISK);
             self.faults.require(excuse, || format!("the disk of n{host} is lost, although it is not stale"));
-            self.faults.note_check("a stale disk is set aside", true);
             *promises = Promises { local: promises.local.take(), ..Promises::default() };
         }
     }
