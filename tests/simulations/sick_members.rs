@@ -137,6 +137,12 @@ fn run_trial(seed: u64) -> [f64; 2] {
     })
 }
 
+/// In this seed, a pull that began too early to count is under way when the fetch needs one.
+#[test]
+fn a_fetch_pulls_as_soon_as_an_earlier_pull_has_ended() {
+    run_trial(204);
+}
+
 #[test]
 fn a_sick_member_costs_a_failover_a_few_of_its_round_trips() {
     let costs = crate::seeds::run_all(24, run_trial);

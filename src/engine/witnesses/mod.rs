@@ -296,6 +296,7 @@ impl Witnesses {
                 has_sent_rows |= replication.drain_outbox(net, roles);
                 round.ask(net, roles, replication, self.quickest);
             }
+            round.begin_postponed_pulls(net, roles, replication);
             net.cx.timers.set_if_earlier(EngineTimer::Witnesses, round.ask_at);
         }
         has_sent_rows

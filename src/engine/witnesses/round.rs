@@ -45,6 +45,8 @@ pub(super) struct Round {
     /// The request of each term, until it is answered or cancelled.
     requests: Vec<Option<RequestId>>,
     answers: SortedMap<ReplicaId, ReceivedAnswer>,
+    /// The witnesses from which a pull was due while no session could start.
+    postponed_pulls: Vec<ReplicaId>,
     asks: u32,
     first_asked_at: Instant,
 }
@@ -69,6 +71,7 @@ impl Round {
             term_bytes: 0,
             requests: Vec::new(),
             answers: SortedMap::new(),
+            postponed_pulls: Vec::new(),
             asks: 0,
             first_asked_at: cx.now.instant,
         }
@@ -236,6 +239,7 @@ impl Round {
         if !self.was_asked() {
             self.first_asked_at = net.cx.now.instant;
         }
+        self.postponed_pulls.clear();
         let waited = net.cx.now.instant.since(self.first_asked_at);
         for &witness in &witnesses {
             let round_trip = replication.peers.get(witness).and_then(|peer| peer.clock.round_trip());
@@ -247,6 +251,9 @@ impl Round {
                     continue;
                 }
                 if !holds_writes && answer.absent.is_some_and(|theirs| theirs.view == ours.view) {
+                    if !replication.scheduler.can_pull_from(witness) {
+                        self.postponed_pulls.push(witness);
+                    }
                     replication.pull_from(net, witness, RepairKind::Rows);
                 }
             } else if may_be_on_its_way || only.is_some_and(|only| only != witness) {
@@ -265,6 +272,22 @@ impl Round {
         }
         self.ask_at = net.cx.now.instant + first_pause(net.cx).saturating_mul(1 << self.asks.min(MAX_PAUSE_DOUBLINGS));
         self.asks = self.asks.saturating_add(1);
+    }
+
+    /// A session that was under way may be too early to count. The next one does not wait for the next query.
+    pub(super) fn begin_postponed_pulls(
+        &mut self,
+        net: &mut NetContext<'_>,
+        roles: &RoleManager,
+        replication: &mut Replication,
+    ) {
+        for witness in std::mem::take(&mut self.postponed_pulls) {
+            if !replication.scheduler.can_pull_from(witness) {
+                self.postponed_pulls.push(witness);
+            } else if !self.holds_writes_of(net.cx, roles, &replication.peers, witness, absent_writes(net.cx, roles)) {
+                replication.pull_from(net, witness, RepairKind::Rows);
+            }
+        }
     }
 
     /// This node is a witness of its own terms.
