@@ -49,6 +49,13 @@ impl Due {
             Self::Never => None,
         }
     }
+
+    /// Whether it is due at this stamp time. For a delay, [`time`](Self::time) may say so too early: a node that has
+    /// met another island can know of a step back that its stamp time has not reached.
+    pub(crate) fn has_come(self, timeline: &Timeline, now: Stamp) -> bool {
+        let is_delay_running = matches!(self, Self::After { until, .. } if now < until);
+        !is_delay_running && self.time(timeline).is_some_and(|time| time <= timeline.time_of_day(now))
+    }
 }
 
 /// Work that is tried until it succeeds. Data directories and backups have these fields in this order.
@@ -153,5 +160,15 @@ mod tests {
             |delay| Due::after(Stamp::from_millis(NOW_MS), delay).time(&Timeline::default()).unwrap().as_millis();
         assert_eq!(end_ms(Duration::from_micros(1_001)), NOW_MS + 2);
         assert_eq!(end_ms(Duration::MAX), MAX_ACCEPTED_PEER_TIME_MS - 1);
+    }
+
+    #[test]
+    fn a_step_back_that_lies_ahead_makes_no_delay_early() {
+        let step =
+            TimeGap { start_ms: NOW_MS + 7_000, end_ms: NOW_MS + 7_000, is_outage: false, lead_ms: Some(60_000) };
+        let timeline = Timeline::new(vec![step]);
+        let due = Due::after(Stamp::from_millis(NOW_MS), Duration::from_secs(8));
+        let has_come = |elapsed_ms| due.has_come(&timeline, Stamp::from_millis(NOW_MS + elapsed_ms));
+        assert_eq!([0, 7_999, 8_000].map(has_come), [false, false, true]);
     }
 }

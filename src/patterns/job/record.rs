@@ -175,7 +175,7 @@ impl JobRecord {
         };
         let is_rescue = self.run.is_some_and(|other| other != run);
         if self.run != Some(run) {
-            if context.alarm().is_none_or(|due| due > context.cluster().now()) {
+            if !context.is_alarm_due() {
                 return JobReply::Unchanged;
             }
             if is_rescue && self.attempts >= max_attempts {

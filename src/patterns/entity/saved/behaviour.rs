@@ -140,6 +140,12 @@ impl<E: SavedEntity> SavedContext<E> {
         self.replace_alarm(None);
     }
 
+    pub(crate) fn is_alarm_due(&self) -> bool {
+        let node = &self.cluster.node;
+        let timeline = node.context.store.timeline();
+        self.changes.alarm.as_ref().is_some_and(|alarm| alarm.due.has_come(&timeline, node.stamp_time()))
+    }
+
     pub(crate) fn replace_alarm(&mut self, alarm: Option<Chore>) {
         self.changes.alarm = alarm;
         self.changes.must_save = true;

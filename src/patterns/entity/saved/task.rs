@@ -146,10 +146,8 @@ impl<E: SavedEntity> EntityTask<'_, E> {
         let node = &shard.context().cluster().node;
         let timeline = node.context.store.timeline();
         self.refresh_draft()?;
-        let due = self
-            .saver
-            .with_content(generation, |content| content.version.agenda.alarm.as_ref()?.due.time(&timeline))?;
-        if due.is_none_or(|due| due > node.cluster_time()) {
+        let due = self.saver.with_content(generation, |content| Some(content.version.agenda.alarm.as_ref()?.due))?;
+        if !due.is_some_and(|due| due.has_come(&timeline, node.stamp_time())) {
             return Ok(());
         }
         let answer = self.turns.take(self.saver, generation, Turn::Alarm, None).await?;
