@@ -136,7 +136,7 @@ impl EntitySpec {
     /// Lets a saved entity answer only when its state is also on the disk of its host, so that a power cut of all nodes
     /// loses nothing. That costs one sync of the disk, which concurrent calls share. The node needs a
     /// [data directory](crate::storage). If its disk fails for 2 s or hangs for 6 s, members whose disks work take its
-    /// shards, see [`Event::HostDiskFails`](crate::Event::HostDiskFails).
+    /// shards until it has worked for 10 s, see [`Event::HostDiskFails`](crate::Event::HostDiskFails).
     #[doc(alias("durable", "fsync"))]
     pub fn wait_for_disk(mut self) -> Self {
         self.waits_for_disk = true;

@@ -9,7 +9,7 @@ use unisono::Cluster;
 use unisono::job::{CancelOutcome, QueueStatus};
 use unisono::testkit::Rng;
 
-use super::fault_log::{Harm, Hurt, HurtKind};
+use super::fault_log::{FaultLog, Harm, Hurt, HurtKind};
 use super::hosts::{MS, NAMES, World};
 use crate::excuses::{self, Excuse};
 use crate::workloads::jobs::{Run, Wish, Work, all_runs, holds_within, keyed, queue, reminder};
@@ -22,6 +22,8 @@ const RETURN_TIME: Duration = Duration::from_secs(5);
 const WAKE_TIME: Duration = Duration::from_millis(100);
 /// For so long, a queue recognizes a job that an outbox delivers again.
 const CALL_RETENTION: Duration = Duration::from_secs(25);
+/// A disk counts as failing until it has worked for ten rounds of a second.
+const DISK_RECOVERY_TIME: Duration = Duration::from_secs(12);
 /// How far the times of two members may differ.
 const CLOCK_SLACK: Duration = Duration::from_millis(600);
 
@@ -252,6 +254,13 @@ impl World {
         excuse.or(is_delivered_late.then_some(excuses::DELIVERY_IS_LATE))
     }
 
+    /// Whether the node of this run has reported its disk by then, and the report may still have held at its beginning.
+    fn has_failing_disk(&self, run: &Run, until: Instant) -> bool {
+        let FaultLog { disk_failures, disk_repairs, .. } = &self.faults;
+        disk_failures.iter().any(|(at, node)| node.as_str() == run.node && *at <= until)
+            && disk_repairs.iter().any(|(at, host)| NAMES[*host] == run.node && run.began <= *at + DISK_RECOVERY_TIME)
+    }
+
     fn excuse_for_second_run(&self, errand: &Errand, earlier: &Run, later: &Run) -> Option<Excuse> {
         let ended = earlier.end.map_or(later.began, |(ended, _)| ended);
         // Until then, the end of the earlier run may not have been safe.
@@ -270,10 +279,7 @@ impl World {
         });
         let meets_island = self.faults.reunions.iter().any(|at| earlier.began <= *at + RETURN_TIME && ended >= *at);
         let is_aborted = errand.was_cancel_tried && earlier.end.is_none();
-        let has_given_away = earlier.end.is_none()
-            && self.faults.disk_failures.iter().any(|(at, node)| {
-                node.as_str() == earlier.node && earlier.began <= *at + RETURN_TIME && *at <= later.began
-            });
+        let has_given_away = earlier.end.is_none() && self.has_failing_disk(earlier, later.began);
         let excuses = [
             has_given_away.then_some(excuses::HOST_DISK_FAILS),
             self.excuse_for_late_run(errand, later),

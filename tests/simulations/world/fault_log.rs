@@ -94,6 +94,7 @@ pub(super) struct FaultLog {
     pub(super) job_warnings: Vec<Instant>,
     /// When nodes reported that they give away their shards, because their disks fail.
     pub(super) disk_failures: Vec<(Instant, NodeId)>,
+    pub(super) disk_repairs: Vec<(Instant, usize)>,
     pub(super) tally: RefCell<CheckTally>,
 }
 
@@ -126,6 +127,7 @@ impl FaultLog {
             time_steps: Vec::new(),
             job_warnings: Vec::new(),
             disk_failures: Vec::new(),
+            disk_repairs: Vec::new(),
             tally: RefCell::new(CheckTally::of_one_trial()),
         }
     }
