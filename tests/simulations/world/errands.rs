@@ -278,6 +278,8 @@ impl World {
             hurt.kind == HurtKind::Pause && has_just_ended && NAMES[hurt.host] != earlier.node
         });
         let meets_island = self.faults.reunions.iter().any(|at| earlier.began <= *at + RETURN_TIME && ended >= *at);
+        // A node of release 0.1.2 does not give up a shard that has only waited for the disks of another island.
+        let is_released_island = meets_island && self.setup.has_released_node && later.node == NAMES[0];
         let is_aborted = errand.was_cancel_tried && earlier.end.is_none();
         let has_given_away = earlier.end.is_none() && self.has_failing_disk(earlier, later.began);
         let excuses = [
@@ -286,7 +288,7 @@ impl World {
             self.excuse_for_late_run(errand, earlier),
             self.faults.risk(Harm::Repetition, earlier.began, ended),
             self.excuse_for_old_version(errand, ended, later),
-            is_taken_back.then_some(excuses::SHARD_IS_TAKEN_BACK),
+            (is_taken_back || is_released_island).then_some(excuses::SHARD_IS_TAKEN_BACK),
             (errand.kind == Kind::Alarm && meets_island).then_some(excuses::ISLANDS_MEET_DURING_ALARM),
             is_aborted.then_some(excuses::CANCEL_ABORTS),
         ];
