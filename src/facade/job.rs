@@ -56,7 +56,7 @@
 //! | Fault | What runs again |
 //! |---|---|
 //! | its node crashes, or pauses until it is Down | the attempts that had begun; a paused one also goes on later |
-//! | a node returns from a pause or a split | the attempts that others run for it: it takes its shards back |
+//! | a node returns from a pause or a split | its shards have two hosts, and one gives up its attempts: mostly the one that took over |
 //! | a split | each job that is due, on each side, also if the other side cancels it; with `Majority`, only begun attempts |
 //! | after a stop of all, a disk returns later than [`wait_for_disks`](crate::guide#one-history) | the jobs that only that disk knows to be finished |
 //! | an evicted member returns | the jobs that it held, if they were finished or cancelled meanwhile: [`JobsMayRepeat`] reports it |
@@ -64,7 +64,7 @@
 //! | a [restore](crate::Cluster::restore) | all jobs of the backup, also those in outboxes; later jobs are removed |
 //! | the last nodes leave, and none is left to confirm | with `require_copy` or `Majority`, the attempts that had begun |
 //! | a job passes from an entity to a queue, and one of them is away for 25 s longer than the other | that job, if it was finished or cancelled by then |
-//! | members change while its node crashes | a job with a key, also if it was finished or cancelled on the next node |
+//! | members change while its node crashes or is Down | a job with a key, also if it was finished or cancelled on the next node |
 //!
 //! In the repository, `docs/jobs.md` says how to operate a queue, and how the promise is kept.
 //!

@@ -50,7 +50,7 @@ excuses! {
     // Jobs and alarms.
     HOST_FAILS = "host-fails", JOBS, "its node crashes, or pauses until it is Down | the attempts that had begun";
     PAUSED_HOST_GOES_ON = "paused-host-goes-on", JOBS, "a paused one also goes on later";
-    SHARD_IS_TAKEN_BACK = "shard-is-taken-back", JOBS, "the attempts that others run for it: it takes its shards back";
+    SHARD_IS_TAKEN_BACK = "shard-is-taken-back", JOBS, "its shards have two hosts, and one gives up its attempts";
     HOST_LEAVES = "host-leaves", JOBS, "Those that need longer begin anew on another node";
     HOST_DISK_FAILS = "host-disk-fails", JOBS, "So does a node that gives away its shards because its disk fails";
     CANCEL_ABORTS = "cancel-aborts", JOBS, "One that has begun is aborted.";

@@ -250,7 +250,10 @@ impl World {
             hurt.kind == HurtKind::Pause && is_long && is_during_delivery
         };
         let is_delivered_late = errand.kind == Kind::Posted && self.faults.hurts.iter().any(holds_delivery);
-        let excuse = risk.or(is_warned.then_some(excuses::EVICTED_MEMBER_HAS_JOBS));
+        // The former host has saved the job too, and no takeover could rule that version out.
+        let churn = self.faults.risk(Harm::FalseConflict, errand.asked, errand.answered);
+        let churn = churn.filter(|_| errand.kind != Kind::Alarm && self.hurts_of(later).any(|it| it.began <= ended));
+        let excuse = risk.or(is_warned.then_some(excuses::EVICTED_MEMBER_HAS_JOBS)).or(churn);
         excuse.or(is_delivered_late.then_some(excuses::DELIVERY_IS_LATE))
     }
 
@@ -275,7 +278,9 @@ impl World {
         }
         let is_taken_back = self.faults.hurts.iter().any(|hurt| {
             let has_just_ended = hurt.ended.is_some_and(|ended| ended <= safe && ended + RETURN_TIME >= earlier.began);
-            hurt.kind == HurtKind::Pause && has_just_ended && NAMES[hurt.host] != earlier.node
+            hurt.kind == HurtKind::Pause
+                && has_just_ended
+                && (NAMES[hurt.host] != earlier.node || earlier.end.is_none())
         });
         let meets_island = self.faults.reunions.iter().any(|at| earlier.began <= *at + RETURN_TIME && ended >= *at);
         // A node of release 0.1.2 does not give up a shard that has only waited for the disks of another island.

@@ -27,6 +27,8 @@ const PROBED_KEY: u32 = 4;
 /// A shard that moves waits for its slow calls.
 const MAX_TIME_TO_ANSWER: Duration = Duration::from_secs(25);
 
+const TIME_TO_FOLLOW_STEP: Duration = Duration::from_secs(5);
+
 #[derive(Default)]
 pub(super) struct Ledgers {
     pub(super) calls: JoinSet<Call>,
@@ -189,12 +191,21 @@ impl World {
             }
             Err(MessageError::Interrupted { .. }) => {
                 let is_during_call = |step: &Instant| call.began <= *step + SECOND && *step <= call.ended + SECOND;
-                let excuse =
-                    self.faults.time_steps.iter().any(is_during_call).then_some(excuses::TIME_STEPS_DURING_CALL);
+                let has_stepped =
+                    self.faults.time_steps.iter().any(|it| is_during_call(it) || self.has_missed(*it, call));
+                let excuse = has_stepped.then_some(excuses::TIME_STEPS_DURING_CALL);
                 self.faults.require(excuse, || format!("{} is interrupted", self.describe_call(call)));
             }
             Err(_) => {}
         }
+    }
+
+    /// Whether a node was paused at this step, and may not have followed it yet when the call began.
+    fn has_missed(&self, step: Instant, call: &Call) -> bool {
+        self.faults.hurts.iter().any(|hurt| {
+            let is_behind = hurt.ended.is_none_or(|woke| step <= woke && call.began <= woke + TIME_TO_FOLLOW_STEP);
+            hurt.kind == HurtKind::Pause && hurt.began <= step && step <= call.ended && is_behind
+        })
     }
 
     /// A host that wakes may show a state that has lost a conflict.

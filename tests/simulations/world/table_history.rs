@@ -43,6 +43,8 @@ pub(super) struct Promises {
     /// The values that the row of the local table may have; `None` if it may have any.
     pub(super) local: Option<Vec<Option<Item>>>,
     pub(super) age: DiskAge,
+    /// The disk of a node that has never known another one is never stale.
+    pub(super) knows_other_node: bool,
 }
 
 /// Whether a disk was in use while the cluster ran for more than ten days.

@@ -165,6 +165,7 @@ impl World {
         for host in self.hosts_where(Host::is_ready) {
             self.check_first_look(host);
             let Host { machine, process: Some(process), promises, .. } = &mut self.hosts[host] else { continue };
+            promises.knows_other_node |= process.node.active_nodes().len() > 1;
             let read = |kind| process.user.tables.read(kind).into_iter().map(move |item| (kind, item));
             let held: BTreeSet<_> = [Kind::Late, Kind::Memory].into_iter().flat_map(read).collect();
             for (kind, item) in process.user.held.difference(&held) {
@@ -224,7 +225,8 @@ impl World {
         }
         let promises = &mut self.hosts[host].promises;
         if promises.age == DiskAge::Stale {
-            let is_merged = !promises.writes.is_empty() && has_joined && are_sponsors_current;
+            let is_merged =
+                promises.knows_other_node && !promises.writes.is_empty() && has_joined && are_sponsors_current;
             assert!(!is_merged, "the stale disk of n{host} is merged");
             // It has founded a cluster, and is written anew.
             promises.age = DiskAge::Unknown;
