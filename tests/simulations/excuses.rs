@@ -16,7 +16,6 @@ const GUIDE: &str = "src/facade/guide.rs";
 const ENTITIES: &str = "src/facade/entity.rs";
 const JOBS: &str = "src/facade/job.rs";
 const LEAVE: &str = "src/cluster/handle/error.rs";
-const STORAGE: &str = "src/facade/storage.rs";
 const SAVED: &str = "docs/saved-entities.md";
 const MAP: &str = "docs/replicated-map.md";
 const TIME: &str = "docs/time.md";
@@ -44,8 +43,6 @@ excuses! {
     LATE_DISK = "late-disk", ENTITIES, "The states of a disk that comes later are conflicts.";
     TWO_MAJORITIES = "two-majorities", GUIDE, "two sides can both have a majority if you add nodes to a minority";
     MEMBERS_CHANGE = "members-change", SAVED, "A conflict may be reported although nothing was lost";
-    FRESH_VERSION_LOSES = "fresh-version-loses", ENTITIES, "stays, unless a lone node has made it from Default.";
-    STALE_READ = "stale-read", ENTITIES, "It may show an old state, on a host that does not know of its successor yet.";
 
     // Jobs and alarms.
     HOST_FAILS = "host-fails", JOBS, "its node crashes, or pauses until it is Down | the attempts that had begun";
@@ -53,7 +50,6 @@ excuses! {
     SHARD_IS_TAKEN_BACK = "shard-is-taken-back", JOBS, "its shards have two hosts, and one gives up its attempts";
     HOST_LEAVES = "host-leaves", JOBS, "Those that need longer begin anew on another node";
     HOST_DISK_FAILS = "host-disk-fails", JOBS, "So does a node that gives away its shards because its disk fails";
-    CANCEL_ABORTS = "cancel-aborts", JOBS, "One that has begun is aborted.";
     MAJORITY_IS_LOST = "majority-is-lost", JOBS, "with Majority, only begun attempts";
     ISLANDS_MEET_DURING_ALARM = "islands-meet-during-alarm", ENTITIES, "and again if the sides meet meanwhile.";
     DELIVERY_IS_LATE = "delivery-is-late", JOBS,
@@ -65,10 +61,8 @@ excuses! {
     DISK_FAILS_IN_LEAVE = "disk-fails-in-leave", LEAVE, "The data directory lacks the last changes.";
     NO_MEMBER_TAKES_ROWS = "no-member-takes-rows", LEAVE,
         "Some rows that this node wrote reached no other member in time, although there are other members.";
-    DISK_JOINS = "disk-joins", STORAGE, "While a disk joins, a removed row may be visible for a moment.";
     STALE_DISK = "stale-disk", GUIDE, "A disk is set aside if the cluster ran for ten days without it.";
     CONCURRENT_SHARE = "concurrent-share", GUIDE, "The same holds for the other values that keep one share for each";
-    TABLE_BECAME_DURABLE = "table-became-durable", MAP, "such a row can come back from an old disk after its removal.";
 
     // Wrong clocks.
     FOUNDER_IS_AHEAD = "founder-is-ahead", TIME, "A founder that boots with its clock ahead expires rows early";

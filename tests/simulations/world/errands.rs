@@ -285,7 +285,6 @@ impl World {
         let meets_island = self.faults.reunions.iter().any(|at| earlier.began <= *at + RETURN_TIME && ended >= *at);
         // A node of release 0.1.2 does not give up a shard that has only waited for the disks of another island.
         let is_released_island = meets_island && self.setup.has_released_node && later.node == NAMES[0];
-        let is_aborted = errand.was_cancel_tried && earlier.end.is_none();
         let has_given_away = earlier.end.is_none() && self.has_failing_disk(earlier, later.began);
         let excuses = [
             has_given_away.then_some(excuses::HOST_DISK_FAILS),
@@ -295,7 +294,6 @@ impl World {
             self.excuse_for_old_version(errand, ended, later),
             (is_taken_back || is_released_island).then_some(excuses::SHARD_IS_TAKEN_BACK),
             (errand.kind == Kind::Alarm && meets_island).then_some(excuses::ISLANDS_MEET_DURING_ALARM),
-            is_aborted.then_some(excuses::CANCEL_ABORTS),
         ];
         excuses.into_iter().flatten().next()
     }

@@ -14,7 +14,7 @@ use unisono::member::ReplicateTo;
 
 use super::fault_log::{Harm, HurtKind};
 use super::hosts::{Host, MS, World};
-use crate::excuses::{self, Excuse};
+use crate::excuses;
 use crate::workloads::backups::export;
 use crate::workloads::saved::{FIRST_MERGING_KEY, Order, kept_deposits, ledger, read};
 use crate::workloads::{LONG, SECOND};
@@ -183,10 +183,7 @@ impl World {
                     answer.iter().all(|id| held.contains(id))
                 };
                 if !is_there {
-                    // A node that was left alone without this entity has begun another history.
-                    let is_fresh = answer.first() != held.first() && self.faults.any_risk(Harm::Conflict).is_some();
-                    let excuse = risk.or(self.excuse_for_stale_read(call));
-                    self.faults.require(excuse.or(is_fresh.then_some(excuses::FRESH_VERSION_LOSES)), failure);
+                    self.faults.require(risk, failure);
                 }
             }
             Err(MessageError::Interrupted { .. }) => {
@@ -206,16 +203,6 @@ impl World {
             let is_behind = hurt.ended.is_none_or(|woke| step <= woke && call.began <= woke + TIME_TO_FOLLOW_STEP);
             hurt.kind == HurtKind::Pause && hurt.began <= step && step <= call.ended && is_behind
         })
-    }
-
-    /// A host that wakes may show a state that has lost a conflict.
-    fn excuse_for_stale_read(&self, call: &Call) -> Option<Excuse> {
-        let is_of_paused_host = self.faults.hurts.iter().any(|hurt| {
-            let is_known = hurt.ended.is_some_and(|ended| self.faults.calm_after(ended) < call.began);
-            hurt.kind == HurtKind::Pause && hurt.began <= call.ended && !is_known
-        });
-        let may_have_lost = self.faults.any_risk(Harm::Conflict).is_some();
-        (call.deposit.is_none() && is_of_paused_host && may_have_lost).then_some(excuses::STALE_READ)
     }
 
     /// Takes a backup, lets calls go on, and restores the ledgers. The next faults meet the restored versions.

@@ -59,8 +59,6 @@ pub(super) enum DiskAge {
 #[derive(Debug, Default)]
 pub(super) struct History {
     pub(super) writes: Vec<Write>,
-    /// The items of [`Kind::Late`] that were written before it was durable on all disks.
-    pub(super) early_items: BTreeSet<Item>,
     /// The sum of the errors of the clocks that were set.
     pub(super) clock_errors: Duration,
     /// Since the time of a cluster was wrong: until when nodes may have had different times, at a founding or as
@@ -127,8 +125,6 @@ impl History {
             Kind::Merge => {
                 (!of_key.all(|write| was_seen(write) && had_share(write))).then_some(excuses::CONCURRENT_SHARE)
             }
-            // An old disk cannot tell whether such a row was removed, or lost with the memory.
-            Kind::Late => self.early_items.contains(&item).then_some(excuses::TABLE_BECAME_DURABLE),
             Kind::Leases => self.has_had_wrong_time().then_some(excuses::TTL_ROW_RETURNS),
             _ => None,
         }

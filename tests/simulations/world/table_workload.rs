@@ -2,9 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::time::Duration;
 
-use tokio::time::Instant;
 use unisono::internal::engine::SetAsideReason;
 use unisono::member::Ended;
 use unisono::role::FencingToken;
@@ -19,9 +17,6 @@ use super::tables::{ITEMS_PER_COUNTER, Item, Kind, SHARED_KEYS, Tables, open_dur
 use crate::excuses;
 use crate::workloads::SECOND;
 use crate::workloads::durable::store_of;
-
-/// By then all members have the context of a disk that has joined.
-const UNTIL_DISK_HAS_JOINED: Duration = Duration::from_secs(4);
 
 /// The index of a node, and the token with which a role has started there.
 type SeenToken = (usize, FencingToken);
@@ -61,14 +56,12 @@ pub(super) struct TableUser {
     held: BTreeSet<(Kind, Item)>,
     /// The items of durable tables that it showed at the last look.
     shown: BTreeSet<(Kind, Item)>,
-    /// When it was found ready, and its tables were compared with the promises of its disk.
-    first_look: Option<Instant>,
+    /// Whether it was found ready, and its tables were compared with the promises of its disk.
+    is_checked: bool,
     /// The processes that it can join, and the promised removals that all of them show.
     sponsors: Vec<u32>,
     known_removals: BTreeSet<usize>,
     are_sponsors_current: bool,
-    /// Whether one of several sponsors has just brought its own disk.
-    follows_joining_disk: bool,
 }
 
 pub(super) fn with_roles(builder: Builder, setup: &Setup, host: usize, tokens: Sender<SeenToken>) -> Builder {
@@ -102,9 +95,7 @@ impl World {
         // A frozen node may wake in time to be the sponsor.
         let is_any_frozen = self.processes().any(Process::is_frozen);
         let are_united = !is_any_frozen && (sponsors.iter().all(|sponsor| sponsor.holds_all) || sponsors.len() == 1);
-        let has_just_joined = |user: &TableUser| user.first_look.is_none_or(|at| at.elapsed() < UNTIL_DISK_HAS_JOINED);
         TableUser {
-            follows_joining_disk: sponsors.len() > 1 && sponsors.iter().any(|sponsor| has_just_joined(&sponsor.user)),
             known_removals: promised
                 .into_iter()
                 .flatten()
@@ -118,13 +109,13 @@ impl World {
             token: None,
             held: BTreeSet::new(),
             shown: BTreeSet::new(),
-            first_look: None,
+            is_checked: false,
         }
     }
 
     /// Sometimes looks at all tables as soon as a node is ready, and in the milliseconds after that.
     pub(super) async fn watch_join(&mut self, host: usize) {
-        let is_new = self.hosts[host].process.as_ref().is_some_and(|process| process.user.first_look.is_none());
+        let is_new = self.hosts[host].process.as_ref().is_some_and(|process| !process.user.is_checked);
         if self.setup.has_entities || !is_new || !self.rng.percent(70) {
             return;
         }
@@ -198,7 +189,7 @@ impl World {
         let set_aside = process.node.storage().and_then(|status| status.set_aside);
         let is_stale = matches!(set_aside, Some((_, SetAsideReason::Stale { .. })))
             || store_of(&self.cluster, machine).stale_disk_age().is_some();
-        if is_stale && process.user.first_look.is_none() {
+        if is_stale && !process.user.is_checked {
             let excuse = self.tables.has_stale_disks.then_some(excuses::STALE_DISK);
             self.faults.require(excuse, || format!("the disk of n{host} is lost, although it is not stale"));
             *promises = Promises { local: promises.local.take(), ..Promises::default() };
@@ -207,20 +198,16 @@ impl World {
 
     /// A node that has just become ready needs no other disk to keep the promises of its own.
     fn check_first_look(&mut self, host: usize) {
-        let Some(process) = self.hosts[host].process.as_mut().filter(|process| process.user.first_look.is_none())
-        else {
+        let Some(process) = self.hosts[host].process.as_mut().filter(|process| !process.user.is_checked) else {
             return;
         };
-        process.user.first_look = Some(Instant::now());
-        let follows_joining_disk = process.user.follows_joining_disk;
+        process.user.is_checked = true;
         let sponsors = std::mem::take(&mut process.user.sponsors);
         let are_sponsors_current = process.user.are_sponsors_current;
         let known_removals = std::mem::take(&mut process.user.known_removals);
         let is_there = |number: &u32| self.processes().any(|it| it.number == *number && it.is_ready());
         let has_joined = !sponsors.is_empty() && sponsors.iter().all(is_there) && self.side.is_empty();
-        if follows_joining_disk && known_removals.iter().any(|removal| self.shows_removed_item(host, *removal)) {
-            self.faults.require(Some(excuses::DISK_JOINS), String::new);
-        } else if has_joined {
+        if has_joined {
             self.check_writes(host, &known_removals);
         }
         let promises = &mut self.hosts[host].promises;
@@ -232,12 +219,6 @@ impl World {
             promises.age = DiskAge::Unknown;
         }
         self.check_writes(host, &self.hosts[host].promises.writes);
-    }
-
-    fn shows_removed_item(&self, host: usize, removal: usize) -> bool {
-        let Write { kind, removed, .. } = &self.tables.history.writes[removal];
-        let mut items = self.hosts[host].process.iter().flat_map(|process| process.user.tables.read(*kind));
-        items.any(|item| removed.contains(&item))
     }
 
     /// Checks the tables of a node against the promises of these disks.
@@ -326,9 +307,6 @@ impl World {
             if let Some(allowed) = &mut promises.local {
                 allowed.push(value);
             }
-        }
-        if kind == Kind::Late && !self.tables.is_late_durable {
-            self.tables.history.early_items.insert(item);
         }
         let removed = tables.add(kind, item).await;
         self.record(host, kind, Some(item), removed).await;
