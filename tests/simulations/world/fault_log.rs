@@ -280,7 +280,9 @@ impl FaultLog {
         let Period { began, members, ref losses, has_new_member, has_return, is_split, .. } = self.period;
         let has_failure = losses.iter().any(|(_, kind)| *kind != HurtKind::Leave);
         let has_end = losses.iter().any(|(_, kind)| *kind != HurtKind::Pause);
-        let has_churn = has_new_member || has_return || losses.len() > 1;
+        // Its last save arrives only when it goes on.
+        let is_still_paused = |hurt: &Hurt| hurt.kind == HurtKind::Pause && hurt.began < began && hurt.ended.is_none();
+        let has_churn = has_new_member || has_return || losses.len() > 1 || self.hurts.iter().any(is_still_paused);
         let keeps_majority = self.needs_majority && !has_new_member && 2 * losses.len() < members;
         // A call that began after the last loss but one has a copy that outlasts the last.
         if let [.., (last_but_one, _), _] = losses[..]
