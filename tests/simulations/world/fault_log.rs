@@ -36,7 +36,7 @@ pub(super) enum HurtKind {
 /// What may happen to the calls at risk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Harm {
-    /// A conflict is reported, although no answered change is lost.
+    /// A conflict is reported, although no answered change is lost. A type that resolves it may count a call twice.
     FalseConflict,
     /// A job or an alarm that has begun runs again.
     Repetition,
@@ -46,6 +46,7 @@ pub(super) enum Harm {
 }
 
 impl Harm {
+    /// A loss includes all harms, and a conflict all but a loss.
     fn includes(self, other: Self) -> bool {
         self == other || self == Self::Loss || (self == Self::Conflict && other != Self::Loss)
     }
