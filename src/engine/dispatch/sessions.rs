@@ -88,7 +88,7 @@ impl Engine {
                 || coalescer.are_many_joining(now) && roster.members().any(|member| own.is_admitted(member));
             let is_island = !own.is_admitted(peer) && roster.is_admitted(peer) && !coalescer.are_many_joining(now);
             if is_island && self.cx.has_joined_or_founded_cluster() {
-                self.replication.uncompared_islands.insert(peer, now);
+                self.replication.uncompared_members.insert(peer, now);
             }
             let is_known_to_others = cluster_size::is_large(roster.member_count()) && is_same_cluster;
             self.merge_roster_if_new(is_known_to_others.then_some(peer), &roster);

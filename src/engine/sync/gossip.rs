@@ -236,7 +236,7 @@ impl Replication {
         let own = self.own_digest_summary(net.cx, net.members);
         self.gossip.has_equal_answer |= is_answer && own == theirs;
         if own == theirs {
-            self.uncompared_islands.remove(&sender);
+            self.uncompared_members.remove(&sender);
         }
         if own != theirs && net.cx.coalescer.join_burst_end(net.cx.now.instant).is_none() {
             // In a large cluster, enough other members ask it, too.

@@ -42,9 +42,9 @@ pub(in crate::engine) struct Replication {
     /// Members that were evicted from the roster and are back. Each side may hold rows whose tombstones the
     /// other has collected meanwhile. So causal contexts prove nothing until the buckets were compared.
     pub(in crate::engine) needs_bucket_repair: BTreeSet<ReplicaId>,
-    /// Members of former islands and when they were met, until their rows were equal or compared bucket by bucket. They
-    /// may hold durable rows that were removed here, which no causal context shows.
-    pub(in crate::engine) uncompared_islands: SortedMap<ReplicaId, Instant>,
+    /// Members of former islands, or with news on their disks, and when they were met, until their rows were equal or
+    /// compared bucket by bucket. They may hold durable rows that were removed here, which no causal context shows.
+    pub(in crate::engine) uncompared_members: SortedMap<ReplicaId, Instant>,
 }
 
 impl Replication {
@@ -62,7 +62,7 @@ impl Replication {
             timekeeping: timekeeping::Timekeeping::default(),
             roster_pruner: roster_pruning::RosterPruner::default(),
             needs_bucket_repair: BTreeSet::new(),
-            uncompared_islands: SortedMap::new(),
+            uncompared_members: SortedMap::new(),
         }
     }
 
@@ -77,7 +77,7 @@ impl Replication {
         for replica in &news.evicted {
             self.peers.forget(*replica);
             self.needs_bucket_repair.remove(replica);
-            self.uncompared_islands.remove(replica);
+            self.uncompared_members.remove(replica);
         }
     }
 

@@ -27,8 +27,8 @@ use crate::store::{MergeOutcome, Restore, Row};
 use crate::time::{Instant, Stamp};
 use crate::wire::Malformed;
 
-/// For how long after islands have met a takeover waits for their comparison. The link to a member may be broken.
-const MAX_ISLAND_COMPARISON_TIME: Duration = Duration::from_secs(60);
+/// For how long a takeover waits for the comparison with a member. The link to it may be broken.
+const MAX_COMPARISON_TIME: Duration = Duration::from_secs(60);
 
 /// The result of a session that this node requested.
 #[derive(Debug)]
@@ -68,11 +68,23 @@ impl Replication {
         }
     }
 
-    /// Starts bucket repairs with the live members of former islands. Returns whether there are any.
-    pub(in crate::engine) fn compare_with_islands(&mut self, net: &mut NetContext<'_>) -> bool {
+    /// Notes the members whose disks had writes that their sponsors did not know. This node may have known them.
+    fn note_restored_disks(&mut self, cx: &Context, rows: &[Row]) {
+        if !cx.has_joined_or_founded_cluster() {
+            return;
+        }
+        for row in rows {
+            if row.announces_restored_disk() {
+                self.uncompared_members.insert(row.entry.dot.replica, cx.now.instant);
+            }
+        }
+    }
+
+    /// Starts bucket repairs with the live members that are not compared yet. Returns whether there are any.
+    pub(in crate::engine) fn compare_rows_with_members(&mut self, net: &mut NetContext<'_>) -> bool {
         let now = net.cx.now.instant;
-        self.uncompared_islands.retain(|_, met| now.since(*met) < MAX_ISLAND_COMPARISON_TIME);
-        let mut live: Vec<_> = self.uncompared_islands.keys().copied().collect();
+        self.uncompared_members.retain(|_, met| now.since(*met) < MAX_COMPARISON_TIME);
+        let mut live: Vec<_> = self.uncompared_members.keys().copied().collect();
         live.retain(|member| net.members.live_roster_peers().contains(member));
         for member in &live {
             self.pull_from(net, *member, RepairKind::Buckets);
@@ -187,6 +199,7 @@ impl Replication {
             return;
         }
         self.speed_up_digests_if_rows_changed(cx, &merged.new_rows);
+        self.note_restored_disks(cx, &merged.new_rows);
         roles.on_rows_changed(cx, &merged.new_rows);
         if merged.resurrected > 0 {
             roles.invalidate_system_tables();
@@ -360,7 +373,7 @@ impl Replication {
         if pull.refused == 0 || is_broken(Rule::CommitPastRefused) {
             cx.store.raise_gc_floor(floor);
             if pull.bucket_repair_guard.is_some() {
-                self.uncompared_islands.remove(&peer);
+                self.uncompared_members.remove(&peer);
             }
             if pull.bucket_repair_guard.is_none() {
                 cx.store.join_context(context);

@@ -174,10 +174,12 @@ impl Witnesses {
         self.restart_rounds_without_listing(net.cx, roles);
         self.note_held_takeovers(roles);
         let has_takeover = self.rounds.iter().any(Round::is_takeover) || self.held.has_query_for_takeover();
-        let awaits_islands =
-            has_takeover && !is_broken(Rule::TakeoverBeforeIslandsCompared) && replication.compare_with_islands(net);
+        let awaits_comparison = has_takeover
+            && !is_broken(Rule::TakeoverBeforeIslandsCompared)
+            && replication.compare_rows_with_members(net);
         let awaits_context = has_takeover && self.past_context.poll(net.cx);
-        let awaits_disks = self.awaited_addresses.poll(net, roles) || awaits_list || awaits_islands || awaits_context;
+        let awaits_disks =
+            self.awaited_addresses.poll(net, roles) || awaits_list || awaits_comparison || awaits_context;
         let has_fetched = self.decide_rounds(net.cx, roles, &replication.peers, awaits_disks);
         let lacks_listing = self.held.has_query_for_report() && self.listing.poll(net.cx);
         self.has_caught_up = self.has_caught_up || (self.held.has_query_for_copy() && self.has_fetched_view(roles));

@@ -104,6 +104,11 @@ impl Row {
         [DURABLE_TABLES, FORGOTTEN_AUTHORS, RESTORED_CONTEXTS].contains(&self.table.as_str())
     }
 
+    /// Whether the author of this row has merged a disk with writes that its sponsor did not know.
+    pub(crate) fn announces_restored_disk(&self) -> bool {
+        self.table.as_str() == RESTORED_CONTEXTS && !self.entry.is_tombstone()
+    }
+
     /// The [`optional_table`] that a disk with this row is known to store.
     pub(in crate::store) fn shows_stored_table(&self) -> Option<&[u8]> {
         match self.table.as_str() {

@@ -33,19 +33,39 @@ pub(crate) fn old_disk_waits_behind_a_cut(seed: u64) -> Result<(), String> {
     })
 }
 
-/// Only the disk of c knows that the jobs on that of b have been finished. The host a has never seen them.
+/// Afterwards, only the disk of c knows that the jobs on that of b have been finished. The host a has never seen them.
+async fn leave_one_by_one_during_jobs(site: &Site, jobs: u32) {
+    site.open(&NAMES).await;
+    site.cluster.node("a").leave().await.unwrap();
+    for id in 0..jobs {
+        let options = JobOptions::new().delay(5 * SECOND);
+        queue(&site.cluster.node("c")).enqueue_with(&Work::new(id), options).await.unwrap();
+    }
+    site.cluster.node("b").leave().await.unwrap();
+    site.cluster.advance(LONG).await;
+    site.cluster.node("c").leave().await.unwrap();
+}
+
+/// The old disk is merged beside a sponsor that may not have the context of the last disk yet.
+pub(crate) fn old_disk_joins_just_after_the_last_one(seed: u64) -> Result<(), String> {
+    const JOBS: u32 = 10;
+    at_site(seed, Site::patient, async |site| {
+        leave_one_by_one_during_jobs(site, JOBS).await;
+        site.start("a").await;
+        site.cluster.advance(5 * SECOND).await;
+        site.start("c").await;
+        site.cluster.advance(5 * MS).await;
+        site.start("b").await;
+        site.audit("a").await;
+        assert!((0..JOBS).all(|id| successes(id) == 1), "jobs finish twice");
+    })
+}
+
+/// The old disk has founded a cluster of its own.
 pub(crate) fn old_disk_follows_the_last_one(seed: u64) -> Result<(), String> {
     const JOBS: u32 = 10;
     at_site(seed, Site::patient, async |site| {
-        site.open(&NAMES).await;
-        site.cluster.node("a").leave().await.unwrap();
-        for id in 0..JOBS {
-            let options = JobOptions::new().delay(5 * SECOND);
-            queue(&site.cluster.node("c")).enqueue_with(&Work::new(id), options).await.unwrap();
-        }
-        site.cluster.node("b").leave().await.unwrap();
-        site.cluster.advance(LONG).await;
-        site.cluster.node("c").leave().await.unwrap();
+        leave_one_by_one_during_jobs(site, JOBS).await;
         let cut = site.cluster.partition(&[&["b"]]);
         site.start("b").await;
         site.start("a").await;
