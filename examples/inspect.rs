@@ -22,7 +22,7 @@ use tokio::time::Instant;
 use unisono::config::Settings;
 use unisono::entity::{EntitySpec, SavedContext, SavedEntity};
 use unisono::inspector::Inspector;
-use unisono::job::{JobContext, QueueSpec};
+use unisono::job::{JobContext, JobOptions, QueueSpec};
 use unisono::role::RoleError;
 use unisono::{Cluster, Config, Counter, Lww, RoleContext, RoleSpec, Set, TableConfig};
 
@@ -81,7 +81,8 @@ fn settings() -> Result<Settings, Box<dyn Error>> {
 async fn take_orders(cluster: &Cluster) -> Result<(), Box<dyn Error>> {
     cluster.wait_ready(Duration::from_secs(60)).await?;
     if let Some(articles) = env::args().nth(2) {
-        cluster.jobs::<String>("mails")?.enqueue(&"ann@example.org".to_owned()).await?;
+        let options = JobOptions::new().key(" ann ");
+        cluster.jobs::<String>("mails")?.enqueue_with(&"ann@example.org".to_owned(), options).await?;
         fill_tables(cluster, articles.parse()?).await?;
     }
     if let Some(carts) = env::args().nth(3) {

@@ -154,6 +154,43 @@ pub fn is_control_or_direction(letter: char) -> bool {
         || matches!(letter, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
+/// The character of an escape at the start of the text, as JSON or as Rust writes it, and the length of the escape.
+fn escaped_control(text: &str) -> Option<(char, usize)> {
+    let rest = text.strip_prefix("\\u")?;
+    let (digits, length) = match rest.strip_prefix('{') {
+        Some(rest) => {
+            let end = rest.bytes().take(5).position(|byte| byte == b'}')?;
+            (&rest[..end], end + 4)
+        }
+        None => (rest.get(..4)?, 6),
+    };
+    let letter = char::from_u32(u32::from_str_radix(digits, 16).ok()?)?;
+    is_control_or_direction(letter).then_some((letter, length))
+}
+
+pub(crate) fn has_escaped_control(text: &str) -> bool {
+    text.match_indices('\\').any(|(offset, _)| escaped_control(&text[offset..]).is_some())
+}
+
+/// Pages, logs and commands show a control character as `\u{202e}`, also within JSON, which needs `\u202e`.
+pub(crate) fn with_json_escapes(text: &str) -> String {
+    let mut json = String::with_capacity(text.len());
+    let mut rest = text;
+    while let Some(offset) = rest.find('\\') {
+        json += &rest[..offset];
+        rest = &rest[offset..];
+        let mut length = if rest.starts_with("\\\\") { 2 } else { 1 };
+        if let Some((letter, escape_length)) = escaped_control(rest) {
+            json += &format!("\\u{:04x}", u32::from(letter));
+            length = escape_length;
+        } else {
+            json += &rest[..length];
+        }
+        rest = &rest[length..];
+    }
+    json + rest
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

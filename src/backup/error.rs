@@ -9,6 +9,12 @@ pub enum BackupError {
     /// It does not begin as a backup does.
     #[error("this is no backup of unisono; give a file that an export wrote, and unpack it if it is compressed")]
     NotABackup,
+    /// A program has taken it for text, and has written it in another encoding. That cannot be undone.
+    #[error(
+        "the backup was converted to text, as `>` and `|` do in Windows PowerShell, and cannot be repaired; export it \
+         again with the name of a file in place of `-`"
+    )]
+    ConvertedToText,
     /// It ends before its end marker.
     #[error("the backup is incomplete: it ends after {bytes} bytes; copy it again, or use an earlier one")]
     #[non_exhaustive]

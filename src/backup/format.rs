@@ -139,6 +139,12 @@ impl<W: Write> BackupWriter<W> {
     }
 }
 
+/// Whether these first bytes are those of the magic in UTF-16, or after a byte order mark.
+fn is_converted_to_text(start: &[u8]) -> bool {
+    let letters: Vec<u8> = start.iter().copied().filter(u8::is_ascii_alphabetic).collect();
+    letters.starts_with(&MAGIC[..6]) && !start.starts_with(&MAGIC[..6])
+}
+
 /// Reads a backup, and checks each block.
 pub(super) struct BackupReader<R> {
     from: R,
@@ -149,7 +155,9 @@ impl<R: Read> BackupReader<R> {
     pub(super) fn open(from: R) -> Result<Self, BackupError> {
         let mut reader = Self { from, progress: BackupProgress::new(String::new(), WallTime::default()) };
         let magic = reader.read_up_to(MAGIC.len())?;
-        if !MAGIC.starts_with(&magic) {
+        if is_converted_to_text(&magic) {
+            return Err(BackupError::ConvertedToText);
+        } else if !MAGIC.starts_with(&magic) {
             return Err(BackupError::NotABackup);
         } else if magic.len() < MAGIC.len() {
             return Err(BackupError::Truncated { bytes: magic.len() as u64 });

@@ -13,9 +13,31 @@
 //! | rows | [`Lww<T, Named>`](Named), in a new table |
 //! | saved entities and jobs | nothing: their states, calls and replies always have names |
 //!
-//! Keys of entities and groups of a presence never have names. A value with names is MessagePack. It may use
-//! `#[serde(tag)]`, `flatten` and `serde_json::Value`, and is larger: a `Vec<u8>` takes up to twice its length, and
-//! `Bytes` does not. `Some(None)` and `Some(())` are refused, because they would arrive as `None`.
+//! Keys, and the groups of a presence, never have names. A value with names is MessagePack, and is larger: a `Vec<u8>`
+//! takes up to twice its length, and `Bytes` does not.
+//!
+//! # What comes back
+//!
+//! With names, a value may use `#[serde(tag)]`, `untagged`, `flatten` and `serde_json::Value`, also around ids,
+//! addresses and times. These shapes do not come back equal:
+//!
+//! | Shape | By position | With names |
+//! |---|---|---|
+//! | `tag`, `untagged`, `flatten`, `serde_json::Value`, a field that `skip_serializing_if` leaves out | refused | equal |
+//! | a `u128` or `i128` under `tag`, `untagged` or `flatten` | refused | refused |
+//! | more than 256 levels of structs, enums, lists, maps and options | refused | refused |
+//! | a value that its own `Deserialize` rejects | refused | refused |
+//! | `Some(None)`, `Some(())` | equal | refused in a message; in a row, a state or a job it becomes `None`, with a warning |
+//! | `Some(Value::Null)` | refused | becomes `None`, with a warning |
+//! | variants of an untagged enum that look alike, such as `Name(String)` before `Ip(IpAddr)` | refused | becomes the first that fits, or is refused |
+//! | a field with `#[serde(skip)]` | becomes its default | becomes its default |
+//!
+//! The writer gets the error, with the path in the value and the remedy, and the former value stays. A warning is logged
+//! once for each type and path.
+//!
+//! To find this out, the writer decodes the value. For calls, replies and topics it does so only the first time that a
+//! thread sends a combination of variants and options. A handler's call and answer, and a topic without names, need no
+//! `Deserialize` on the sending side, so there it is [the reader that reports](#when-it-goes-wrong) a failure.
 //!
 //! # Safe changes
 //!
@@ -27,6 +49,9 @@
 //! | remove a field | give it `#[serde(default)]` | remove it |
 //! | rename a field or variant | add the new name as `alias` | rename it, with the old name as `alias` |
 //! | add a variant | add it | send it |
+//!
+//! A rename in one step does not outlast a rollback. The former program finds its field missing. If it takes a default
+//! and changes that, the stored value has both names, and the new program no longer reads it. The doctor reports that.
 //!
 //! The elements of a tuple have no names, and `deny_unknown_fields` forbids new fields. A variant without braces can
 //! get no field, so write `Ping {}`. A presence has the name of its type in its schema, so a new name is reported until

@@ -1,47 +1,110 @@
 //! Decodes a value of the application, with bounds that its encoding does not have. Without them, a deeply nested value
 //! overflows the stack of its reader, and a list of items that take no bytes keeps the reader busy without an end.
 
-use std::cell::Cell;
-use std::fmt;
+use std::cell::{Cell, RefCell};
+use std::{fmt, io};
 
 use serde::de::{
     DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess, Visitor,
 };
 
-/// The deepest nesting. Each struct, enum, list, map and option is one level.
-pub(super) const MAX_DECODE_NESTING_DEPTH: usize = 256;
+use super::form::Form;
+use super::value_error::{MAX_DECODE_NESTING_DEPTH, ValueCause, too_deep_message};
 
 /// A value may always contain this many items that take no bytes, such as `()`.
 const ZERO_SIZED_ITEM_BUDGET: usize = 65_536;
 
-/// Decodes a value from postcard. The error says why that failed.
-#[inline]
-pub(super) fn decode_postcard<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    let mut decoder = postcard::Deserializer::from_bytes(bytes);
-    let value = decode_with_budget(&mut decoder, bytes.len())?;
-    reject_trailing_bytes(value, decoder.finalize().unwrap_or_default())
+/// Why bytes do not decode.
+pub(super) struct ValueDecodeError {
+    /// Of a byte of the part that fails; `usize::MAX` if that is not known.
+    pub(super) offset: usize,
+    pub(super) cause: ValueCause,
 }
 
-/// Decodes a value from MessagePack. The error says why that failed.
-pub(super) fn decode_msgpack<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    let mut rest = bytes;
-    let value = decode_with_budget(&mut rmp_serde::Deserializer::new(&mut rest), bytes.len())?;
-    reject_trailing_bytes(value, rest)
+impl ValueDecodeError {
+    /// The reason alone, for a reader.
+    #[cold]
+    pub(super) fn into_text(self) -> String {
+        match self.cause {
+            ValueCause::NotDecoded(why) => why,
+            ValueCause::TooDeep => too_deep_message(),
+            _ => "its type needs field names".to_owned(),
+        }
+    }
 }
 
-#[inline]
-fn decode_with_budget<'de, T: DeserializeOwned>(decoder: impl Deserializer<'de>, bytes: usize) -> Result<T, String> {
-    // A byte belongs to one part on each level.
-    let parts = Cell::new(bytes.saturating_mul(MAX_DECODE_NESTING_DEPTH).saturating_add(ZERO_SIZED_ITEM_BUDGET));
-    let decoded =
-        T::deserialize(WithDecodeBudget(decoder, DecodeBudget { levels: MAX_DECODE_NESTING_DEPTH, parts: &parts }));
-    // postcard drops the text of an error, so the spent budget tells the cause.
-    decoded.map_err(|error| describe_failure(&error, parts.get()))
+/// The state of one decoding. The offsets stay zero unless the format uses [`Self::reader`].
+pub(super) struct DecodeState {
+    form: Form,
+    parts_left: Cell<usize>,
+    offset: Cell<usize>,
+    offset_of_last_part: Cell<usize>,
+    /// Of the innermost part that has failed.
+    offset_of_failure: Cell<Option<usize>>,
+    /// Of the parts that have asked for the form, if that is readable.
+    offsets_that_asked: RefCell<Vec<usize>>,
 }
 
-#[cold]
-fn describe_failure(error: &dyn fmt::Display, parts_left: usize) -> String {
-    if parts_left == 0 { too_deep_message() } else { error.to_string() }
+impl DecodeState {
+    #[inline]
+    pub(super) fn new(bytes: &[u8], form: Form) -> Self {
+        // A byte belongs to one part on each level.
+        let parts = bytes.len().saturating_mul(MAX_DECODE_NESTING_DEPTH).saturating_add(ZERO_SIZED_ITEM_BUDGET);
+        Self {
+            form,
+            parts_left: Cell::new(parts),
+            offset: Cell::new(0),
+            offset_of_last_part: Cell::new(0),
+            offset_of_failure: Cell::new(None),
+            offsets_that_asked: RefCell::default(),
+        }
+    }
+
+    #[inline]
+    pub(super) fn decode<'de, T: DeserializeOwned, D: Deserializer<'de>>(&self, decoder: D) -> Result<T, D::Error> {
+        T::deserialize(WithDecodeBudget(decoder, DecodeBudget { levels: MAX_DECODE_NESTING_DEPTH, state: self }))
+    }
+
+    pub(super) fn reader<'a>(&'a self, bytes: &'a [u8]) -> CountingReader<'a> {
+        CountingReader { rest: bytes, offset: &self.offset }
+    }
+
+    pub(super) fn offset(&self) -> usize {
+        self.offset.get()
+    }
+
+    /// postcard drops the text of an error, so the spent budget tells the cause.
+    #[cold]
+    pub(super) fn failure(&self, error: &dyn fmt::Display) -> ValueDecodeError {
+        let is_spent = self.parts_left.get() == 0;
+        let cause = if is_spent { ValueCause::TooDeep } else { ValueCause::NotDecoded(error.to_string()) };
+        ValueDecodeError { offset: self.offset_of_failure.get().unwrap_or(usize::MAX), cause }
+    }
+
+    pub(super) fn into_offsets_that_asked(self) -> Vec<usize> {
+        self.offsets_that_asked.into_inner()
+    }
+}
+
+pub(super) struct CountingReader<'a> {
+    rest: &'a [u8],
+    offset: &'a Cell<usize>,
+}
+
+impl io::Read for CountingReader<'_> {
+    #[inline]
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.rest.read(buffer)?;
+        self.offset.update(|offset| offset + count);
+        Ok(count)
+    }
+
+    #[inline]
+    fn read_exact(&mut self, buffer: &mut [u8]) -> io::Result<()> {
+        self.rest.read_exact(buffer)?;
+        self.offset.update(|offset| offset + buffer.len());
+        Ok(())
+    }
 }
 
 /// Whether a type consists only of standard types that can always be decoded. A name that is not known here gives
@@ -62,29 +125,19 @@ pub(crate) fn is_always_decodable<K>() -> bool {
     is_bounded && name.split(['<', '>', '(', ')', '[', ']', ',', ';', ' ']).all(is_known)
 }
 
-/// Why a value beyond the bounds is refused.
-pub(super) fn too_deep_message() -> String {
-    format!("it is nested more than {MAX_DECODE_NESTING_DEPTH} levels deep, or has too many empty parts")
-}
-
-#[inline]
-fn reject_trailing_bytes<T>(value: T, rest: &[u8]) -> Result<T, String> {
-    if rest.is_empty() { Ok(value) } else { Err(format!("{} bytes are left over", rest.len())) }
-}
-
 /// How many more levels and parts may be decoded.
 #[derive(Clone, Copy)]
 struct DecodeBudget<'a> {
     levels: usize,
-    parts: &'a Cell<usize>,
+    state: &'a DecodeState,
 }
 
 impl DecodeBudget<'_> {
     /// Accounts for one part, and returns what is left inside it.
     fn enter_level<E: Error>(self) -> Result<Self, E> {
-        let left = self.levels.checked_sub(1).zip(self.parts.take().checked_sub(1));
+        let left = self.levels.checked_sub(1).zip(self.state.parts_left.take().checked_sub(1));
         let (levels, parts) = left.ok_or_else(|| E::custom("out of bounds"))?;
-        self.parts.set(parts);
+        self.state.parts_left.set(parts);
         Ok(Self { levels, ..self })
     }
 }
@@ -141,7 +194,11 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for WithDecodeBudget<'_, D> {
     }
 
     fn is_human_readable(&self) -> bool {
-        self.0.is_human_readable()
+        let state = self.1.state;
+        if state.form == Form::Readable {
+            state.offsets_that_asked.borrow_mut().push(state.offset_of_last_part.get());
+        }
+        state.form == Form::Readable
     }
 }
 
@@ -192,7 +249,14 @@ impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for WithDecodeBudget<'_,
     type Value = S::Value;
 
     fn deserialize<D: Deserializer<'de>>(self, inner: D) -> Result<S::Value, D::Error> {
-        self.0.deserialize(WithDecodeBudget(inner, self.1.enter_level()?))
+        let state = self.1.state;
+        let offset = state.offset();
+        state.offset_of_last_part.set(offset);
+        let result = self.0.deserialize(WithDecodeBudget(inner, self.1.enter_level()?));
+        if result.is_err() {
+            state.offset_of_failure.update(|innermost| innermost.or(Some(offset)));
+        }
+        result
     }
 }
 
@@ -291,7 +355,8 @@ mod tests {
 
     #[test]
     fn forged_nesting_is_refused_in_message_pack() {
-        assert!(decode_msgpack::<NestedChain>(&b"\x81\xa4Link".repeat(10_000)).unwrap_err().contains("256 levels"));
-        assert!(decode_msgpack::<serde_json::Value>(&[0x91; 60_000]).unwrap_err().contains("256 levels"));
+        let chain = Named::value::<NestedChain>(&b"\x81\xa4Link".repeat(10_000)).unwrap_err();
+        assert!(chain.to_string().contains("256 levels"));
+        assert!(Named::value::<serde_json::Value>(&[0x91; 60_000]).unwrap_err().to_string().contains("256 levels"));
     }
 }

@@ -9,84 +9,148 @@ use serde::ser::{
     SerializeTupleStruct, SerializeTupleVariant, Serializer,
 };
 
-use super::bounded_decode::{MAX_DECODE_NESTING_DEPTH, too_deep_message};
+use super::form::Form;
+use super::shapes::{CollectionShape, ShapeToken, Shapes};
+use super::to_json::{plain_text, to_json};
+use super::value_error::{MAX_DECODE_NESTING_DEPTH, ValueCause, ValueError};
+use super::value_path::{PathLink, PathStep, ValuePath};
 
 /// The deepest nesting that is serialized. It only protects the stack: the decoder has the exact bound, and does not
 /// count the levels that an encoding leaves out, such as an option within an untagged enum.
 const MAX_ENCODE_NESTING_DEPTH: usize = 2 * MAX_DECODE_NESTING_DEPTH;
 
-/// Why a value is not serialized.
-#[derive(Clone, Copy)]
-enum EncodeRefusal {
-    SkippedField(&'static str),
-    TooDeep,
-    NullInOption,
-}
-
-/// Checks one value while it is serialized, and keeps the reason of a refusal: postcard drops the text of an error.
+/// Watches one value while it is serialized. It keeps the reason of a refusal: postcard drops the text of an error.
 pub(super) struct EncodeGuard {
-    allows_skipped_fields: bool,
-    /// MessagePack writes `Some(None)` and `Some(())` as it writes `None`.
-    refuses_null_in_option: bool,
-    refusal: Cell<Option<EncodeRefusal>>,
+    type_name: &'static str,
+    has_names: bool,
+    form: Form,
+    /// MessagePack writes `Some(None)` and `Some(())` as it writes `None`. Unless that is refused, it is logged.
+    pub(super) refuses_null_in_option: bool,
+    pub(super) shapes: Shapes,
+    /// How often a part has asked for the form, and how often it has then written a string of bytes.
+    form_requests: Cell<usize>,
+    byte_forms: Cell<usize>,
+    shape_at_form_request: Cell<Option<u64>>,
+    has_wide_integer: Cell<bool>,
+    refusal: Cell<Option<ValueCause>>,
+    /// Of the innermost part that has failed.
+    failed_path: Cell<Option<String>>,
 }
 
 impl EncodeGuard {
-    /// For an encoding without field names.
     #[inline]
-    pub(super) fn positional() -> Self {
-        Self { allows_skipped_fields: false, refuses_null_in_option: false, refusal: Cell::new(None) }
+    pub(super) fn new(type_name: &'static str, has_names: bool, form: Form) -> Self {
+        Self {
+            type_name,
+            has_names,
+            form,
+            refuses_null_in_option: false,
+            shapes: Shapes::default(),
+            form_requests: Cell::new(0),
+            byte_forms: Cell::new(0),
+            shape_at_form_request: Cell::new(None),
+            has_wide_integer: Cell::new(false),
+            refusal: Cell::new(None),
+            failed_path: Cell::new(None),
+        }
     }
 
-    /// For an encoding with field names.
-    pub(super) fn named() -> Self {
-        Self { allows_skipped_fields: true, refuses_null_in_option: false, refusal: Cell::new(None) }
-    }
-
-    /// For a message with field names. Its type may have had positions, which keep such options apart.
-    pub(super) fn named_message() -> Self {
-        Self { refuses_null_in_option: true, ..Self::named() }
+    #[inline]
+    pub(super) fn track_shapes(&mut self) {
+        self.shapes = Shapes::tracked(self.type_name);
+        if self.has_names {
+            self.shapes.add(ShapeToken::WithNames);
+        }
     }
 
     /// The value, to pass to the serializer.
     pub(super) fn wrap<'a, T: Serialize + ?Sized>(&'a self, value: &'a T) -> impl Serialize {
-        EncodeBudget { levels: MAX_ENCODE_NESTING_DEPTH, refused: Null::Neither, guard: self }.wrap(value)
+        let path = ValuePath::default();
+        let budget = EncodeBudget { levels: MAX_ENCODE_NESTING_DEPTH, in_option: InOption::No, path, guard: self };
+        GuardedValue { value, budget }
     }
 
-    /// Why the value could not be read again, if this guard has refused it.
-    pub(super) fn refusal(&self) -> Option<String> {
-        self.refusal.get().map(|refusal| match refusal {
-            EncodeRefusal::SkippedField(field) => format!("`skip_serializing_if` leaves out its field `{field}`"),
-            EncodeRefusal::TooDeep => too_deep_message(),
-            EncodeRefusal::NullInOption => "`Some(None)` or `Some(())` would arrive as `None`; use an enum".to_owned(),
-        })
+    /// Makes an attempt that may fail at no cost, and leaves no trace then.
+    #[inline]
+    pub(super) fn attempt(&self, serialize: impl FnOnce() -> bool) -> bool {
+        let first_shape = self.shapes.current();
+        self.failed_path.set(Some(String::new()));
+        let has_succeeded = serialize();
+        if !has_succeeded {
+            self.shapes.rewind(first_shape);
+            self.failed_path.take();
+        }
+        has_succeeded
     }
 
-    fn refuse<E: Error>(&self, refusal: EncodeRefusal) -> E {
-        self.refusal.set(Some(refusal));
+    /// The error of a serializer that has failed with this text.
+    pub(super) fn error(&self, text: String) -> ValueError {
+        let cause = self.refusal.take().unwrap_or(ValueCause::NotEncoded(text));
+        ValueError { path: self.failed_path.take().unwrap_or_default(), cause }
+    }
+
+    pub(super) fn has_two_forms(&self) -> bool {
+        self.form_requests.get() > 0
+    }
+
+    pub(super) fn has_structured_compact_form(&self) -> bool {
+        self.form_requests.get() > self.byte_forms.get()
+    }
+
+    pub(super) fn has_wide_integer(&self) -> bool {
+        self.has_wide_integer.get()
+    }
+
+    fn note_wide_integer(&self) {
+        self.shapes.add(ShapeToken::WideInteger);
+        self.has_wide_integer.set(true);
+    }
+
+    #[cold]
+    fn note_failure(&self, path: ValuePath<'_>) {
+        let innermost = self.failed_path.take().unwrap_or_else(|| path.describe());
+        self.failed_path.set(Some(innermost));
+    }
+
+    #[cold]
+    fn refuse<E: Error>(&self, cause: ValueCause) -> E {
+        self.refusal.set(Some(cause));
         E::custom("the value is refused")
     }
 }
 
-/// How many more levels may be serialized.
+/// Where a part is, and how many more levels may be serialized.
 #[derive(Clone, Copy)]
 struct EncodeBudget<'a> {
     levels: usize,
-    /// What the value must not be, because it is right inside a `Some`.
-    refused: Null,
+    in_option: InOption,
+    path: ValuePath<'a>,
     guard: &'a EncodeGuard,
 }
 
+/// Whether a part is right inside a `Some`, in an encoding with names.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Null {
-    Neither,
-    None,
-    NoneOrUnit,
+enum InOption {
+    No,
+    /// A unit that has a size is the `null` of a `serde_json::Value`, or a variant of an untagged enum.
+    WithSize,
+    WithoutSize,
 }
 
 impl<'a> EncodeBudget<'a> {
-    fn wrap<T: ?Sized>(self, value: &'a T) -> GuardedValue<'a, T> {
-        GuardedValue { value, budget: Self { refused: Null::Neither, ..self } }
+    #[inline]
+    fn wrap<T: ?Sized>(self, link: &'a PathLink<'a>, value: &'a T) -> GuardedValue<'a, T> {
+        GuardedValue { value, budget: Self { in_option: InOption::No, path: link.path(), ..self } }
+    }
+
+    /// Refuses or logs a null right inside a `Some`.
+    #[cold]
+    fn check_null_in_option<E: Error>(self, may_refuse: bool) -> Result<(), E> {
+        if may_refuse && self.guard.refuses_null_in_option {
+            return Err(self.guard.refuse(ValueCause::NullInOption));
+        }
+        ValueError { path: self.path.describe(), cause: ValueCause::NullInOption }.warn_once(self.guard.type_name);
+        Ok(())
     }
 }
 
@@ -100,9 +164,14 @@ impl<T: Serialize + ?Sized> Serialize for GuardedValue<'_, T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let budget = self.budget;
         let Some(levels) = budget.levels.checked_sub(1) else {
-            return Err(budget.guard.refuse(EncodeRefusal::TooDeep));
+            return Err(budget.guard.refuse(ValueCause::TooDeep));
         };
-        self.value.serialize(GuardedSerializer { inner: serializer, budget: EncodeBudget { levels, ..budget } })
+        let result =
+            self.value.serialize(GuardedSerializer { inner: serializer, budget: EncodeBudget { levels, ..budget } });
+        if result.is_err() {
+            budget.guard.note_failure(budget.path);
+        }
+        result
     }
 }
 
@@ -110,6 +179,14 @@ impl<T: Serialize + ?Sized> Serialize for GuardedValue<'_, T> {
 struct GuardedSerializer<'a, S> {
     inner: S,
     budget: EncodeBudget<'a>,
+}
+
+/// The same for a list or a map.
+struct GuardedCollection<'a, S> {
+    inner: S,
+    budget: EncodeBudget<'a>,
+    shape: CollectionShape,
+    is_flattened_struct: bool,
 }
 
 macro_rules! plain {
@@ -124,11 +201,11 @@ macro_rules! plain {
 impl<'a, S: Serializer> Serializer for GuardedSerializer<'a, S> {
     type Ok = S::Ok;
     type Error = S::Error;
-    type SerializeSeq = GuardedSerializer<'a, S::SerializeSeq>;
+    type SerializeSeq = GuardedCollection<'a, S::SerializeSeq>;
     type SerializeTuple = GuardedSerializer<'a, S::SerializeTuple>;
     type SerializeTupleStruct = GuardedSerializer<'a, S::SerializeTupleStruct>;
     type SerializeTupleVariant = GuardedSerializer<'a, S::SerializeTupleVariant>;
-    type SerializeMap = GuardedSerializer<'a, S::SerializeMap>;
+    type SerializeMap = GuardedCollection<'a, S::SerializeMap>;
     type SerializeStruct = GuardedSerializer<'a, S::SerializeStruct>;
     type SerializeStructVariant = GuardedSerializer<'a, S::SerializeStructVariant>;
 
@@ -138,44 +215,63 @@ impl<'a, S: Serializer> Serializer for GuardedSerializer<'a, S> {
         serialize_i16: i16,
         serialize_i32: i32,
         serialize_i64: i64,
-        serialize_i128: i128,
         serialize_u8: u8,
         serialize_u16: u16,
         serialize_u32: u32,
         serialize_u64: u64,
-        serialize_u128: u128,
         serialize_f32: f32,
         serialize_f64: f64,
         serialize_char: char,
         serialize_str: &str,
-        serialize_bytes: &[u8],
         serialize_unit_struct: &'static str,
     }
 
-    fn serialize_none(self) -> Result<S::Ok, S::Error> {
-        if self.budget.refused != Null::Neither {
-            return Err(self.budget.guard.refuse(EncodeRefusal::NullInOption));
+    fn serialize_i128(self, value: i128) -> Result<S::Ok, S::Error> {
+        self.budget.guard.note_wide_integer();
+        self.inner.serialize_i128(value)
+    }
+
+    fn serialize_u128(self, value: u128) -> Result<S::Ok, S::Error> {
+        self.budget.guard.note_wide_integer();
+        self.inner.serialize_u128(value)
+    }
+
+    #[inline]
+    fn serialize_bytes(self, value: &[u8]) -> Result<S::Ok, S::Error> {
+        let guard = self.budget.guard;
+        if guard.shape_at_form_request.take() == Some(guard.shapes.current()) {
+            guard.byte_forms.update(|count| count + 1);
         }
+        guard.shapes.add(ShapeToken::Bytes);
+        self.inner.serialize_bytes(value)
+    }
+
+    fn serialize_none(self) -> Result<S::Ok, S::Error> {
+        if self.budget.in_option != InOption::No {
+            self.budget.check_null_in_option(true)?;
+        }
+        self.budget.guard.shapes.add(ShapeToken::None);
         self.inner.serialize_none()
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<S::Ok, S::Error> {
         let mut budget = self.budget;
-        if budget.guard.refuses_null_in_option {
-            // A unit that has a size is the `null` of a `serde_json::Value`. That becomes `None` in JSON too.
-            budget.refused = if size_of_val(value) == 0 { Null::NoneOrUnit } else { Null::None };
+        if budget.guard.has_names && budget.guard.form == Form::Compact {
+            budget.in_option = if size_of_val(value) == 0 { InOption::WithoutSize } else { InOption::WithSize };
         }
+        budget.guard.shapes.add(ShapeToken::Some);
         self.inner.serialize_some(&GuardedValue { value, budget })
     }
 
     fn serialize_unit(self) -> Result<S::Ok, S::Error> {
-        if self.budget.refused == Null::NoneOrUnit {
-            return Err(self.budget.guard.refuse(EncodeRefusal::NullInOption));
+        if self.budget.in_option != InOption::No {
+            self.budget.check_null_in_option(self.budget.in_option == InOption::WithoutSize)?;
         }
         self.inner.serialize_unit()
     }
 
     fn serialize_unit_variant(self, name: &'static str, at: u32, variant: &'static str) -> Result<S::Ok, S::Error> {
+        self.budget.guard.shapes.add_name(variant);
         self.inner.serialize_unit_variant(name, at, variant)
     }
 
@@ -190,13 +286,15 @@ impl<'a, S: Serializer> Serializer for GuardedSerializer<'a, S> {
         variant: &'static str,
         value: &T,
     ) -> Result<S::Ok, S::Error> {
-        let value = self.budget.wrap(value);
-        self.inner.serialize_newtype_variant(name, at, variant, &value)
+        self.budget.guard.shapes.add_name(variant);
+        let link = self.budget.path.join(PathStep::Name(variant));
+        self.inner.serialize_newtype_variant(name, at, variant, &self.budget.wrap(&link, value))
     }
 
     fn serialize_seq(self, len: Option<usize>) -> Result<Self::SerializeSeq, S::Error> {
         let Self { inner, budget } = self;
-        Ok(GuardedSerializer { inner: inner.serialize_seq(len)?, budget })
+        let shape = budget.guard.shapes.begin_collection();
+        Ok(GuardedCollection { inner: inner.serialize_seq(len)?, budget, shape, is_flattened_struct: false })
     }
 
     fn serialize_tuple(self, len: usize) -> Result<Self::SerializeTuple, S::Error> {
@@ -217,12 +315,21 @@ impl<'a, S: Serializer> Serializer for GuardedSerializer<'a, S> {
         len: usize,
     ) -> Result<Self::SerializeTupleVariant, S::Error> {
         let Self { inner, budget } = self;
+        budget.guard.shapes.add_name(variant);
         Ok(GuardedSerializer { inner: inner.serialize_tuple_variant(name, at, variant, len)?, budget })
     }
 
     fn serialize_map(self, len: Option<usize>) -> Result<Self::SerializeMap, S::Error> {
         let Self { inner, budget } = self;
-        Ok(GuardedSerializer { inner: inner.serialize_map(len)?, budget })
+        let is_flattened_struct = len.is_none();
+        if is_flattened_struct && !budget.guard.has_names {
+            return Err(budget.guard.refuse(ValueCause::NeedsNames));
+        } else if is_flattened_struct {
+            // Only its keys tell which of its fields serde buffers.
+            budget.guard.shapes.mark_incomplete();
+        }
+        let shape = budget.guard.shapes.begin_collection();
+        Ok(GuardedCollection { inner: inner.serialize_map(len)?, budget, shape, is_flattened_struct })
     }
 
     fn serialize_struct(self, name: &'static str, len: usize) -> Result<Self::SerializeStruct, S::Error> {
@@ -238,6 +345,7 @@ impl<'a, S: Serializer> Serializer for GuardedSerializer<'a, S> {
         len: usize,
     ) -> Result<Self::SerializeStructVariant, S::Error> {
         let Self { inner, budget } = self;
+        budget.guard.shapes.add_name(variant);
         Ok(GuardedSerializer { inner: inner.serialize_struct_variant(name, at, variant, len)?, budget })
     }
 
@@ -246,7 +354,11 @@ impl<'a, S: Serializer> Serializer for GuardedSerializer<'a, S> {
     }
 
     fn is_human_readable(&self) -> bool {
-        self.inner.is_human_readable()
+        let guard = self.budget.guard;
+        guard.shapes.add(ShapeToken::TwoForms);
+        guard.form_requests.update(|count| count + 1);
+        guard.shape_at_form_request.set(Some(guard.shapes.current()));
+        guard.form == Form::Readable
     }
 }
 
@@ -257,8 +369,8 @@ macro_rules! elements {
             type Error = S::Error;
 
             fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), S::Error> {
-                let value = self.budget.wrap(value);
-                self.inner.$method(&value)
+                let link = self.budget.path.join(PathStep::Element);
+                self.inner.$method(&self.budget.wrap(&link, value))
             }
 
             fn end(self) -> Result<S::Ok, S::Error> {
@@ -269,24 +381,62 @@ macro_rules! elements {
 }
 
 elements! {
-    SerializeSeq::serialize_element,
     SerializeTuple::serialize_element,
     SerializeTupleStruct::serialize_field,
     SerializeTupleVariant::serialize_field,
 }
 
-impl<S: SerializeMap> SerializeMap for GuardedSerializer<'_, S> {
+impl<S: SerializeSeq> SerializeSeq for GuardedCollection<'_, S> {
+    type Ok = S::Ok;
+    type Error = S::Error;
+
+    #[inline]
+    fn serialize_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), S::Error> {
+        let shapes = &self.budget.guard.shapes;
+        shapes.begin_element(self.shape);
+        let link = self.budget.path.join(PathStep::Element);
+        self.inner.serialize_element(&self.budget.wrap(&link, value))?;
+        shapes.end_element(&mut self.shape);
+        Ok(())
+    }
+
+    fn end(self) -> Result<S::Ok, S::Error> {
+        self.inner.end()
+    }
+}
+
+impl<S: SerializeMap> GuardedCollection<'_, S> {
+    fn serialize_value_at<T: Serialize + ?Sized>(&mut self, step: PathStep<'_>, value: &T) -> Result<(), S::Error> {
+        let link = self.budget.path.join(step);
+        self.inner.serialize_value(&self.budget.wrap(&link, value))?;
+        self.budget.guard.shapes.end_element(&mut self.shape);
+        Ok(())
+    }
+}
+
+impl<S: SerializeMap> SerializeMap for GuardedCollection<'_, S> {
     type Ok = S::Ok;
     type Error = S::Error;
 
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), S::Error> {
-        let key = self.budget.wrap(key);
-        self.inner.serialize_key(&key)
+        self.budget.guard.shapes.begin_element(self.shape);
+        let link = self.budget.path.join(PathStep::MapEntry);
+        self.inner.serialize_key(&self.budget.wrap(&link, key))
     }
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), S::Error> {
-        let value = self.budget.wrap(value);
-        self.inner.serialize_value(&value)
+        self.serialize_value_at(PathStep::MapEntry, value)
+    }
+
+    fn serialize_entry<K, V>(&mut self, key: &K, value: &V) -> Result<(), S::Error>
+    where
+        K: Serialize + ?Sized,
+        V: Serialize + ?Sized,
+    {
+        self.serialize_key(key)?;
+        let name = || to_json(key).map(plain_text).unwrap_or_default();
+        let step = if self.is_flattened_struct { PathStep::FlattenedField(&name) } else { PathStep::MapEntry };
+        self.serialize_value_at(step, value)
     }
 
     fn end(self) -> Result<S::Ok, S::Error> {
@@ -301,15 +451,16 @@ macro_rules! fields {
             type Error = S::Error;
 
             fn serialize_field<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Result<(), S::Error> {
-                let value = self.budget.wrap(value);
-                self.inner.serialize_field(name, &value)
+                self.budget.guard.shapes.add_name(name);
+                let link = self.budget.path.join(PathStep::Name(name));
+                self.inner.serialize_field(name, &self.budget.wrap(&link, value))
             }
 
             fn skip_field(&mut self, name: &'static str) -> Result<(), S::Error> {
-                if self.budget.guard.allows_skipped_fields {
+                if self.budget.guard.has_names {
                     return self.inner.skip_field(name);
                 }
-                Err(self.budget.guard.refuse(EncodeRefusal::SkippedField(name)))
+                Err(self.budget.guard.refuse(ValueCause::SkippedField(name)))
             }
 
             fn end(self) -> Result<S::Ok, S::Error> {

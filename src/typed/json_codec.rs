@@ -3,16 +3,21 @@
 use std::any::type_name;
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value as Json;
 
-use super::encoding::{check_key_round_trip, decode_untyped_msgpack};
+use super::encoding::check_key_round_trip;
 use super::from_json::parse_key;
-use super::row_codec::{RowError, decode_key, encode_key, encode_postcard};
+use super::message::encode_by_position;
+use super::msgpack::is_byte_permutation;
+use super::row_codec::{RowError, decode_key, encode_key};
+use super::saved::ranked_versions;
 use super::share::{ReplicaShareLayout, ReplicaShareRows, user_key_of_row_key};
 use super::share_index::{ReplicaShareIndex, merge_replica_shares};
 use super::to_json::{msgpack_to_json, to_json};
+use super::unknown_fields::decode_untyped_msgpack;
 use super::value::TableValue;
 use crate::crdt::Value;
 use crate::store::{ChangeSink, Origin, RowChange, RowsSnapshot};
@@ -46,7 +51,7 @@ impl KeyCodec {
 
     /// The key of an entity may be empty, as `()` is.
     pub(crate) fn of_entity<K: Serialize + DeserializeOwned>() -> Self {
-        Self { encode: |text| encode_postcard(&parse_key::<K>(text)?), ..Self::of::<K>() }
+        Self { encode: |text| encode_by_position(&parse_key::<K>(text)?), ..Self::of::<K>() }
     }
 
     /// The codec for the type with this [`type_name`], if that is `String` or a usual integer.
@@ -68,31 +73,52 @@ type ValueEncoder = fn(&str) -> Result<EncodedParts, String>;
 pub(crate) struct ValueCodec {
     pub(crate) layout: Option<ReplicaShareLayout>,
     pub(crate) to_json: fn(&EncodedValue) -> Result<Json, String>,
+    /// Whether `encode` takes the JSON of this value, and makes another value of it.
+    pub(crate) is_changed_by_json: fn(&EncodedValue) -> bool,
     /// `None` if the type is not known.
     pub(crate) encode: Option<ValueEncoder>,
 }
 
 impl ValueCodec {
-    /// For `Named` values of any type.
+    /// For `Named` values and saved states of any type.
     pub(crate) const UNTYPED_NAMED: Self = Self {
         layout: None,
-        to_json: |value| match value {
-            EncodedValue::Row(row) => msgpack_to_json(&decode_untyped_msgpack(row).map_err(decode_error_text)?),
-            EncodedValue::Shares(_) => Err("it is made of shares".to_owned()),
+        to_json: |value| {
+            let bytes = match value {
+                EncodedValue::Row(row) => Bytes::copy_from_slice(row),
+                EncodedValue::Shares(rows) => {
+                    let winner = ranked_versions(rows).map_err(decode_error_text)?.into_iter().next();
+                    winner.and_then(|winner| winner.state).ok_or("it has no state")?
+                }
+            };
+            msgpack_to_json(&decode_untyped_msgpack(&bytes).map_err(decode_error_text)?)
         },
+        is_changed_by_json: |_| false,
         encode: None,
     };
 
     pub(crate) fn of<T: TableValue>() -> Self {
-        let to_json = |value: &EncodedValue| {
-            let decoded = match value {
-                EncodedValue::Row(row) => T::read_row(row).map(Some),
-                EncodedValue::Shares(rows) => merge_replica_shares::<T>(rows),
-            };
-            decoded.map_err(decode_error_text)?.as_ref().map_or(Ok(Json::Null), T::value_to_json)
-        };
-        Self { layout: T::SHARES, to_json, encode: Some(T::encode_json) }
+        Self {
+            layout: T::SHARES,
+            to_json: |value| decode::<T>(value)?.as_ref().map_or(Ok(Json::Null), T::value_to_json),
+            is_changed_by_json: |value| is_changed_by_json::<T>(value) == Ok(true),
+            encode: Some(T::encode_json),
+        }
     }
+}
+
+fn decode<T: TableValue>(value: &EncodedValue) -> Result<Option<T::Value>, String> {
+    let decoded = match value {
+        EncodedValue::Row(row) => T::read_row(row).map(Some),
+        EncodedValue::Shares(rows) => merge_replica_shares::<T>(rows),
+    };
+    decoded.map_err(decode_error_text)
+}
+
+fn is_changed_by_json<T: TableValue>(value: &EncodedValue) -> Result<bool, String> {
+    let Some(value) = decode::<T>(value)? else { return Ok(false) };
+    let from_json = T::encode_json(&T::value_to_json(&value)?.to_string())?;
+    Ok(!is_byte_permutation(&from_json.concat(), &T::encode_value(&value)?.concat()))
 }
 
 /// Without the advice of the error, which is too long for each row of a list.

@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
 use super::field_names::{Step, field_names_at};
-use super::to_json::to_json;
+use super::to_json::{LEFT_OUT, MAX_JSON_DEPTH, to_json};
 use crate::suggest::closest_name;
 use crate::text::excerpt;
 
@@ -19,6 +19,9 @@ const MAX_PROBES: usize = 256;
 
 /// Objects count as alike if this many of their fields have the same names.
 const MAX_COMPARED_SIBLINGS: usize = 64;
+
+/// Options and newtypes count towards [`MAX_JSON_DEPTH`], and add no level to the JSON.
+const MIN_DEPTH_OF_CUT: usize = MAX_JSON_DEPTH / 4;
 
 /// The error names the first part of `text` that `value` lacks.
 pub(super) fn check_nothing_is_lost<T: Serialize + DeserializeOwned>(text: &str, value: &T) -> Result<(), String> {
@@ -47,6 +50,9 @@ impl<'a> Comparison<'a> {
         match (given, read) {
             (Value::Number(number), Value::String(name)) if name == "inf" || name == "-inf" => {
                 Err(format!("{}{number} is too large for its type", self.place()))
+            }
+            (Value::String(text), _) if text == LEFT_OUT && self.path.len() >= MIN_DEPTH_OF_CUT => {
+                Err(format!("it is nested too deep for JSON, and has {LEFT_OUT} in place of its innermost parts"))
             }
             (Value::Array(items), _) => {
                 for (index, given) in items.iter().enumerate() {

@@ -14,9 +14,13 @@ use std::fmt;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::bounded_decode::{decode_msgpack, decode_postcard};
-use super::bounded_encode::EncodeGuard;
-use super::row_codec::{EncodedBytes, RowError, encode_postcard};
+use super::bounded_decode::{DecodeState, ValueDecodeError};
+use super::encoded_bytes::EncodedBytes;
+use super::form::Form;
+use super::format::{Format, MessagePack, Postcard};
+use super::round_trip::{ValueUsage, encode_checked, encode_unchecked};
+use super::row_codec::RowError;
+use super::value_error::{ValueCause, ValueError};
 
 /// It begins with a varint that postcard never writes. Only raw bytes or a float can begin alike, and such a value is
 /// marked too, so that no one can choose a value that is read as another.
@@ -25,11 +29,16 @@ const MARK: [u8; 7] = *b"\x80\x00\xd7uNi\xb5";
 const POSITION_LIMITS: &str = "without field names, a message cannot use `#[serde(tag)]`, `untagged`, `flatten`, \
                                `skip_serializing_if` or types such as `serde_json::Value`";
 
+const HOW_TO_GET_NAMES: &str = "use `.named()`, or `const NAMED: bool = true` in the protocol";
+
 /// How the fields and variants of a value are told apart. The numbers are those on the wire.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum MessageEncoding {
     Positions = 0,
     Names = 1,
+    /// With names, and all parts in their readable form. Only for the calls and answers of handlers: their senders
+    /// cannot decode them, and so cannot mix the forms as `round_trip.rs` does.
+    ReadableNames = 2,
 }
 
 /// The parts of an encoded message.
@@ -66,51 +75,72 @@ impl MessageEncoding {
     }
 
     /// Encodes a value without a mark, for a reader that knows the encoding. The error says why that is not possible.
-    pub(crate) fn encode_unmarked<T: Serialize + ?Sized>(self, value: &T) -> Result<Vec<u8>, String> {
-        match self {
-            Self::Positions => encode_postcard(value)
-                .map_err(|why| format!("a {} cannot be encoded ({why}); {POSITION_LIMITS}", type_name::<T>())),
-            Self::Names => append_with_names(Vec::with_capacity(128), value),
-        }
+    #[inline]
+    pub(crate) fn encode_unmarked<T>(self, value: &T, usage: ValueUsage) -> Result<EncodedBytes, String>
+    where
+        T: Serialize + DeserializeOwned,
+    {
+        let mut bytes = EncodedBytes::new();
+        let result = match self {
+            Self::Positions => encode_checked::<T, Postcard>(value, usage, &mut bytes),
+            Self::Names | Self::ReadableNames => encode_checked::<T, MessagePack>(value, usage, &mut bytes),
+        };
+        result.map_err(|error| describe_refusal(type_name::<T>(), &error))?;
+        Ok(bytes)
     }
 
     pub(crate) fn decode_unmarked<T: DeserializeOwned>(self, bytes: &[u8]) -> Result<T, DecodeError> {
-        match self {
-            Self::Positions => decode_postcard(bytes).map_err(|why| {
-                let needs_names = why == postcard::Error::WontImplement.to_string();
-                let cause =
-                    if needs_names { DecodeCause::NeedsNames } else { DecodeCause::OtherPositions(bytes.len()) };
-                DecodeError::of::<T>(cause)
-            }),
-            Self::Names => decode_msgpack(bytes).map_err(|why| DecodeError::of::<T>(DecodeCause::OtherNames(why))),
+        let form = if self == Self::ReadableNames { Form::Readable } else { Form::Compact };
+        let state = DecodeState::new(bytes, form);
+        let result =
+            if self == Self::Positions { Postcard::read(bytes, &state) } else { MessagePack::read(bytes, &state) };
+        result.map_err(|failure| DecodeError::of::<T>(self.decode_cause(failure, bytes.len())))
+    }
+
+    fn decode_cause(self, failure: ValueDecodeError, bytes: usize) -> DecodeCause {
+        if failure.cause == ValueCause::NeedsNames {
+            DecodeCause::NeedsNames
+        } else if self == Self::Positions {
+            DecodeCause::OtherPositions(bytes)
+        } else {
+            DecodeCause::OtherNames(failure.into_text())
         }
     }
 
-    /// Encodes a value for [`decode_message`].
-    pub(crate) fn encode<T: Serialize + ?Sized>(self, value: &T) -> Result<Vec<u8>, String> {
-        match self {
-            Self::Positions => self.encode_unmarked(value).map(mark_if_ambiguous),
-            Self::Names => append_with_names(self.begin_marked(&[], 256), value),
-        }
-    }
-
-    /// As [`encode`](Self::encode), without an allocation for a short value by positions.
+    /// Encodes a value for [`decode_message`]. A short value by positions needs no allocation.
     #[inline]
-    pub(crate) fn encode_inline<T: Serialize + ?Sized>(self, value: &T) -> Result<EncodedBytes, String> {
+    pub(crate) fn encode<T: Serialize + DeserializeOwned>(
+        self,
+        value: &T,
+        usage: ValueUsage,
+    ) -> Result<EncodedBytes, String> {
+        let mut bytes = self.encode_unmarked(value, usage)?;
+        Self::names_if(self != Self::Positions).mark(&mut bytes);
+        Ok(bytes)
+    }
+
+    /// As [`encode`](Self::encode), for a type that may have no `Deserialize`. `ReadableNames` only says that the reader
+    /// knows this encoding: a value that does not need it gets `Names`.
+    pub(crate) fn encode_unchecked<T: Serialize + ?Sized>(self, value: &T) -> Result<Vec<u8>, String> {
+        if self == Self::Positions {
+            return encode_by_position(value).map(mark_if_ambiguous);
+        }
+        let describe = |error| describe_refusal(type_name::<T>(), &error);
         let mut bytes = EncodedBytes::new();
-        if self == Self::Names || !bytes.try_set_inline(value) || bytes.starts_with(&MARK) {
-            bytes.set_heap(self.encode(value)?);
+        let needs_readable = encode_unchecked::<T, MessagePack>(value, Form::Compact, &mut bytes).map_err(describe)?;
+        let encoding = if needs_readable { self } else { Self::Names };
+        if encoding == Self::ReadableNames {
+            encode_unchecked::<T, MessagePack>(value, Form::Readable, &mut bytes).map_err(describe)?;
         }
-        Ok(bytes)
+        encoding.mark(&mut bytes);
+        Ok(bytes.into_vec())
     }
 
-    /// As [`encode_inline`](Self::encode_inline), and checks that the bytes can be decoded. For a reader that cannot
-    /// report that, and for a value that stays on its node.
     #[inline]
-    pub(crate) fn encode_checked<T: Serialize + DeserializeOwned>(self, value: &T) -> Result<EncodedBytes, String> {
-        let bytes = self.encode_inline(value)?;
-        decode_message::<T>(&bytes).map_err(|why| why.to_string())?;
-        Ok(bytes)
+    fn mark(self, bytes: &mut EncodedBytes) {
+        if self != Self::Positions || bytes.starts_with(&MARK) {
+            bytes.set_heap(MessageParts { encoding: self, trace_context: &[], value: bytes }.join());
+        }
     }
 
     fn begin_marked(self, trace_context: &[u8], value_bytes: usize) -> Vec<u8> {
@@ -126,14 +156,27 @@ impl MessageEncoding {
 
 /// Encodes a named value for readers that may not all take names. A value that needs names gets them in any case: those
 /// readers could not decode it in any form.
-pub(crate) fn encode_for_all<T>(value: &T, all_take_names: bool) -> Result<Vec<u8>, String>
+pub(crate) fn encode_for_all<T>(value: &T, all_take_names: bool, usage: ValueUsage) -> Result<Vec<u8>, String>
 where
     T: Serialize + DeserializeOwned,
 {
-    if !all_take_names && let Ok(bytes) = MessageEncoding::Positions.encode_checked(value) {
-        return Ok(bytes.to_vec());
+    if !all_take_names && let Ok(bytes) = MessageEncoding::Positions.encode(value, ValueUsage::DecodedMessage) {
+        return Ok(bytes.into_vec());
     }
-    MessageEncoding::Names.encode(value)
+    MessageEncoding::Names.encode(value, usage).map(EncodedBytes::into_vec)
+}
+
+/// Encodes a value by positions, without a mark and without a check.
+pub(crate) fn encode_by_position<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, String> {
+    let mut bytes = EncodedBytes::new();
+    let result = encode_unchecked::<T, Postcard>(value, Form::Compact, &mut bytes);
+    result.map_err(|error| describe_refusal(type_name::<T>(), &error))?;
+    Ok(bytes.into_vec())
+}
+
+#[cold]
+fn describe_refusal(type_name: &str, error: &ValueError) -> String {
+    format!("a {type_name} cannot be sent: {}", error.describe(HOW_TO_GET_NAMES))
 }
 
 /// Decodes a value in either encoding.
@@ -155,15 +198,6 @@ pub(crate) fn mark_if_ambiguous(value: Vec<u8>) -> Vec<u8> {
     MessageParts { encoding: MessageEncoding::Positions, trace_context: &[], value: &value }.join()
 }
 
-fn append_with_names<T: Serialize + ?Sized>(mut bytes: Vec<u8>, value: &T) -> Result<Vec<u8>, String> {
-    let guard = EncodeGuard::named_message();
-    if let Err(error) = rmp_serde::encode::write_named(&mut bytes, &guard.wrap(value)) {
-        let why = guard.refusal().unwrap_or_else(|| error.to_string());
-        return Err(format!("a {} cannot be encoded ({why})", type_name::<T>()));
-    }
-    Ok(bytes)
-}
-
 impl<'a> MessageParts<'a> {
     pub(crate) fn split(bytes: &'a [u8]) -> Self {
         let plain = Self { encoding: MessageEncoding::Positions, trace_context: &[], value: bytes };
@@ -172,7 +206,8 @@ impl<'a> MessageParts<'a> {
 
     fn split_marked(bytes: &'a [u8]) -> Option<Self> {
         let (&[encoding, low, high], rest) = bytes.strip_prefix(&MARK)?.split_first_chunk()?;
-        let encoding = *[MessageEncoding::Positions, MessageEncoding::Names].get(usize::from(encoding))?;
+        let encodings = [MessageEncoding::Positions, MessageEncoding::Names, MessageEncoding::ReadableNames];
+        let encoding = *encodings.get(usize::from(encoding))?;
         let (trace_context, value) = rest.split_at_checked(u16::from_le_bytes([low, high]).into())?;
         Some(Self { encoding, trace_context, value })
     }
@@ -224,8 +259,8 @@ mod tests {
 
     #[test]
     fn the_bytes_between_nodes_stay() {
-        assert_eq!(Positions.encode(&300_u32).unwrap(), [0xac, 2]);
-        let named = Names.encode(&Ok::<_, ()>(7_u32)).unwrap();
+        assert_eq!(Positions.encode_unchecked(&300_u32).unwrap(), [0xac, 2]);
+        let named = Names.encode_unchecked(&Ok::<_, ()>(7_u32)).unwrap();
         assert_eq!(named, b"\x80\x00\xd7uNi\xb5\x01\x00\x00\x81\xa2Ok\x07");
         let traced = MessageParts { encoding: Positions, trace_context: b"abc", value: &[7] };
         assert_eq!(traced.join(), b"\x80\x00\xd7uNi\xb5\x00\x03\x00abc\x07");
@@ -243,28 +278,32 @@ mod tests {
         id[..7].copy_from_slice(&MARK);
         id[7] = Names as u8;
         let upload = Upload { id, size: 1 };
-        assert_eq!(decode_message::<Upload>(&Positions.encode(&upload).unwrap()), Ok(upload));
+        assert_eq!(decode_message::<Upload>(&Positions.encode_unchecked(&upload).unwrap()), Ok(upload));
     }
 
     #[test]
     fn an_option_that_would_arrive_as_none_is_refused() {
         #[derive(Serialize)]
         struct Inner(Option<u8>);
-        for refused in [Names.encode(&Some(None::<u8>)), Names.encode(&Some(())), Names.encode(&Some(Inner(None)))] {
+        for refused in [
+            Names.encode_unchecked(&Some(None::<u8>)),
+            Names.encode_unchecked(&Some(())),
+            Names.encode_unchecked(&Some(Inner(None))),
+        ] {
             assert!(refused.unwrap_err().contains("would arrive as `None`"));
         }
         let kept = (Some(Some(1_u8)), Some(vec![None::<u8>]), Some(Ok::<_, ()>(None::<u8>)), None::<()>);
-        assert_eq!(decode_message(&Names.encode(&kept).unwrap()), Ok(kept));
-        assert!(Names.encode(&Some(serde_json::Value::Null)).is_ok());
+        assert_eq!(decode_message(&Names.encode_unchecked(&kept).unwrap()), Ok(kept));
+        assert!(Names.encode_unchecked(&Some(serde_json::Value::Null)).is_ok());
     }
 
     #[test]
     fn positions_are_used_for_all_only_if_they_can_be_read() {
         let encoding = |bytes: Result<Vec<u8>, String>| MessageParts::split(&bytes.unwrap()).encoding;
         let grant = Grant { id: [0; 25], is_admin: false };
-        assert_eq!(encoding(encode_for_all(&grant, true)), Names);
-        assert_eq!(encoding(encode_for_all(&grant, false)), Positions);
-        assert_eq!(encoding(encode_for_all(&serde_json::json!({ "a": 1 }), false)), Names);
+        assert_eq!(encoding(encode_for_all(&grant, true, ValueUsage::Message)), Names);
+        assert_eq!(encoding(encode_for_all(&grant, false, ValueUsage::Message)), Positions);
+        assert_eq!(encoding(encode_for_all(&serde_json::json!({ "a": 1 }), false, ValueUsage::Message)), Names);
     }
 
     proptest! {

@@ -20,11 +20,14 @@ mod element_compaction;
 mod element_index;
 mod element_log;
 mod elements_of_key;
+mod encoded_bytes;
 mod encoding;
 mod field_names;
 mod fold;
 mod folding;
 mod folds_of_key;
+mod form;
+mod format;
 mod from_json;
 #[cfg_attr(not(feature = "inspector"), allow(dead_code, reason = "only the inspector encodes JSON"))]
 mod json_codec;
@@ -32,29 +35,37 @@ mod json_losses;
 mod key;
 mod lineage;
 pub(crate) mod message;
+mod msgpack;
 mod removal_record;
 pub(crate) mod restored_shares;
+mod round_trip;
 mod row_codec;
 pub(crate) mod saved;
 mod schema;
+mod shapes;
 mod share;
 mod share_index;
 mod shares_snapshot;
 mod sorted_view;
 mod to_json;
+mod unknown_fields;
 mod value;
+mod value_error;
+mod value_path;
 
 pub(crate) use bounded_decode::is_always_decodable;
 pub use cow_sorted_map::CowSortedMap;
 pub(crate) use element_index::{ElementIndex, ElementSnapshot, WatchedElements};
 pub(crate) use element_log::ElementsVersion;
+pub use encoded_bytes::EncodedBytes;
+pub(crate) use encoding::check_key_round_trip;
 pub use encoding::{Compact, Encoding, Named, encode_compact_checked};
-pub(crate) use encoding::{check_key_round_trip, check_value_round_trip};
 pub(crate) use json_codec::{EncodedParts, EncodedValue, KeyCodec, ValueCodec, group_shares};
 pub use key::BorrowKey;
 pub use lineage::ReplicaSharesOfKey;
+pub(crate) use round_trip::ValueUsage;
 pub use row_codec::{
-    EncodedBytes, RowError, decode_key, decode_value, encode_key, encode_key_inline, encode_value, encode_value_inline,
+    RowError, decode_key, decode_value, encode_key, encode_key_inline, encode_value, encode_value_inline,
 };
 pub use schema::describe_schema;
 pub(crate) use share::part_of_row_key;

@@ -3,14 +3,14 @@
 //! The encoding is postcard. It contains no names and no types, so bytes of another schema may decode to a wrong value
 //! by chance. This is rare, because decoding must use all bytes. Postcard itself does not require that.
 
-use std::fmt::Display;
-use std::ops::Deref;
-
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::bounded_decode::too_deep_message;
-use super::bounded_encode::EncodeGuard;
+use super::encoded_bytes::EncodedBytes;
+use super::form::Form;
+use super::format::{Format, Postcard};
+use super::round_trip::encode_unchecked;
+use super::value_error::{ValueCause, ValueError};
 use crate::store::{MAX_KEY, MAX_VALUE};
 use crate::text::Escaped;
 
@@ -36,23 +36,20 @@ pub enum RowError {
         bytes: usize,
     },
     /// The `Serialize` of the key or value failed.
-    #[error(
-        "the {what} cannot be encoded ({why}); use types that serde can write without knowing their names",
-        why = Escaped(.why)
-    )]
+    #[error("the {what} cannot be encoded ({why}); change the value, or its `Serialize`", why = Escaped(.why))]
     Encode {
         /// `key` or `value`.
         what: &'static str,
         /// The message of serde or postcard.
         why: String,
     },
-    /// The encoded bytes do not decode to the same key or value, see [`Compact`](crate::table::Compact).
-    #[error("the {what} could not be read again ({why}); {}", round_trip_error_hint(what, why), why = Escaped(.why))]
+    /// The encoded bytes [do not decode to the same](crate::versions#what-comes-back) key or value.
+    #[error("the {what} could not be read again: {why}", why = Escaped(.why))]
     #[doc(alias = "NoRoundTrip")]
     OneWay {
         /// `key` or `value`.
         what: &'static str,
-        /// The message of serde or postcard.
+        /// The place in the value, the reason and the remedy.
         why: String,
     },
     /// An update would drop fields that a newer program has put into the row.
@@ -76,19 +73,20 @@ pub enum RowError {
     },
 }
 
-/// What to do about [`RowError::OneWay`]. Only values have a choice of encodings.
-fn round_trip_error_hint(what: &str, why: &str) -> String {
-    if why == too_deep_message() {
-        return "make it flatter, or split it over several rows".to_owned();
+impl RowError {
+    /// `what` is `key` or `value`. Only values have a choice of encodings.
+    #[cold]
+    pub(super) fn not_written(what: &'static str, error: &ValueError) -> Self {
+        let why = error.describe(match what {
+            "key" => "keys never have names, so use a key type without these, such as a tuple or a `String`",
+            _ => "make the table one of `Lww<_, Named>`",
+        });
+        if matches!(error.cause, ValueCause::NotEncoded(_)) {
+            Self::Encode { what, why }
+        } else {
+            Self::OneWay { what, why }
+        }
     }
-    let remedy = match what {
-        "key" => "keys never have names, so use a key type without these, such as a tuple or a `String`",
-        _ => "make the table one of `Lww<_, Named>`",
-    };
-    format!(
-        "`#[serde(tag)]`, `untagged`, `flatten`, `skip_serializing_if` and types such as `serde_json::Value` need \
-         names in the row: {remedy}"
-    )
 }
 
 /// Encodes a key into 1 to [`MAX_KEY`] bytes.
@@ -96,19 +94,12 @@ fn round_trip_error_hint(what: &str, why: &str) -> String {
 /// Equal keys must have equal encodings. So a type with a random order of iteration, such as
 /// `HashMap`, cannot be a key.
 pub fn encode_key<K: Serialize + ?Sized>(key: &K) -> Result<Vec<u8>, RowError> {
-    match encode_key_or_value("key", key)? {
-        bytes if bytes.is_empty() => Err(RowError::KeyEmpty),
-        bytes if bytes.len() > MAX_KEY => Err(RowError::KeyTooLong { bytes: bytes.len(), most: MAX_KEY }),
-        bytes => Ok(bytes),
-    }
+    encode_key_inline(key).map(EncodedBytes::into_vec)
 }
 
 /// Encodes a value into at most [`MAX_VALUE`] bytes.
 pub fn encode_value<V: Serialize + ?Sized>(value: &V) -> Result<Vec<u8>, RowError> {
-    match encode_key_or_value("value", value)? {
-        bytes if bytes.len() > MAX_VALUE => Err(RowError::ValueTooLong { bytes: bytes.len() }),
-        bytes => Ok(bytes),
-    }
+    encode_value_inline(value).map(EncodedBytes::into_vec)
 }
 
 /// Decodes a key.
@@ -123,62 +114,29 @@ pub fn decode_value<V: DeserializeOwned>(bytes: &[u8]) -> Result<V, RowError> {
     decode_key_or_value("value", bytes)
 }
 
-/// The bytes of a key or a value. Short ones are on the stack.
-#[derive(Clone, Debug)]
-pub struct EncodedBytes {
-    inline: [u8; Self::INLINE_BYTES],
-    /// `None` if the bytes are on the heap.
-    inline_len: Option<usize>,
-    heap: Vec<u8>,
-}
-
-// These methods write in place: moving the whole value costs as much as encoding a short one.
 impl EncodedBytes {
-    const INLINE_BYTES: usize = 128;
-
-    /// No bytes.
-    #[inline]
-    pub(crate) fn new() -> Self {
-        Self { inline: [0; Self::INLINE_BYTES], inline_len: None, heap: Vec::new() }
-    }
-
     /// Replaces the bytes by those of [`encode_key`].
     #[inline]
     pub(crate) fn set_key<K: Serialize + ?Sized>(&mut self, key: &K) -> Result<(), RowError> {
-        if !self.try_set_inline(key) || self.is_empty() {
-            self.set_heap(encode_key(key)?);
+        self.set_by_position("key", key)?;
+        match self.len() {
+            0 => Err(RowError::KeyEmpty),
+            bytes if bytes > MAX_KEY => Err(RowError::KeyTooLong { bytes, most: MAX_KEY }),
+            _ => Ok(()),
         }
-        Ok(())
     }
 
-    /// Replaces the bytes by those of [`encode_value`].
+    /// Checks neither the length, nor that the bytes can be decoded.
     #[inline]
-    pub(super) fn set_value<V: Serialize + ?Sized>(&mut self, value: &V) -> Result<(), RowError> {
-        if !self.try_set_inline(value) {
-            self.set_heap(encode_value(value)?);
+    pub(super) fn set_by_position<T: Serialize + ?Sized>(
+        &mut self,
+        what: &'static str,
+        item: &T,
+    ) -> Result<(), RowError> {
+        match encode_unchecked::<T, Postcard>(item, Form::Compact, self) {
+            Ok(_) => Ok(()),
+            Err(error) => Err(RowError::not_written(what, &error)),
         }
-        Ok(())
-    }
-
-    pub(crate) fn set_heap(&mut self, bytes: Vec<u8>) {
-        (self.inline_len, self.heap) = (None, bytes);
-    }
-
-    /// Returns false if the item is too long or cannot be encoded. The attempt on the heap then tells which.
-    #[inline]
-    pub(super) fn try_set_inline<T: Serialize + ?Sized>(&mut self, item: &T) -> bool {
-        let guard = EncodeGuard::positional();
-        self.inline_len = postcard::to_slice(&guard.wrap(item), &mut self.inline).ok().map(|bytes| bytes.len());
-        self.inline_len.is_some()
-    }
-}
-
-impl Deref for EncodedBytes {
-    type Target = [u8];
-
-    #[inline]
-    fn deref(&self) -> &[u8] {
-        self.inline_len.map_or(&self.heap, |length| &self.inline[..length])
     }
 }
 
@@ -194,34 +152,19 @@ pub fn encode_key_inline<K: Serialize + ?Sized>(key: &K) -> Result<EncodedBytes,
 #[inline]
 pub fn encode_value_inline<V: Serialize + ?Sized>(value: &V) -> Result<EncodedBytes, RowError> {
     let mut bytes = EncodedBytes::new();
-    bytes.set_value(value)?;
+    bytes.set_by_position("value", value)?;
+    check_value_len(&bytes)?;
     Ok(bytes)
 }
 
-/// As [`encode_value`], without a maximum length. The error says why the value cannot be encoded.
-pub(super) fn encode_postcard<V: Serialize + ?Sized>(value: &V) -> Result<Vec<u8>, String> {
-    encode_key_or_value("value", value).map_err(|error| match error {
-        RowError::OneWay { why, .. } | RowError::Encode { why, .. } => why,
-        other => other.to_string(),
-    })
-}
-
-fn encode_key_or_value<T: Serialize + ?Sized>(what: &'static str, item: &T) -> Result<Vec<u8>, RowError> {
-    let guard = EncodeGuard::positional();
-    postcard::to_stdvec(&guard.wrap(item)).map_err(|error| guarded_encode_error(what, &guard, &error))
-}
-
-/// The error for an item whose serializer failed under this guard.
-pub(super) fn guarded_encode_error(what: &'static str, guard: &EncodeGuard, error: &dyn Display) -> RowError {
-    match guard.refusal() {
-        Some(why) => RowError::OneWay { what, why },
-        None => RowError::Encode { what, why: error.to_string() },
-    }
+#[inline]
+pub(super) fn check_value_len(bytes: &[u8]) -> Result<(), RowError> {
+    if bytes.len() > MAX_VALUE { Err(RowError::ValueTooLong { bytes: bytes.len() }) } else { Ok(()) }
 }
 
 #[inline]
 fn decode_key_or_value<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T, RowError> {
-    super::bounded_decode::decode_postcard(bytes).map_err(|why| RowError::Decode { what, why })
+    Postcard::decode(bytes).map_err(|failure| RowError::Decode { what, why: failure.into_text() })
 }
 
 #[cfg(test)]
@@ -255,12 +198,10 @@ mod tests {
 
     #[test]
     fn bytes_are_the_same_on_the_stack_and_on_the_heap() {
-        for length in [0, 1, 126, 127, 128, 129, MAX_KEY - 2, MAX_KEY, MAX_VALUE - 3, MAX_VALUE] {
+        for length in [0, 1, 126, 127, 128, 129, MAX_VALUE - 3] {
             let text = "x".repeat(length);
-            assert_eq!(encode_key_inline(&text).map(|bytes| bytes.to_vec()), encode_key(&text), "{length}");
-            assert_eq!(encode_value_inline(&text).map(|bytes| bytes.to_vec()), encode_value(&text), "{length}");
+            assert_eq!(encode_value(&text).unwrap(), postcard::to_stdvec(&text).unwrap(), "{length}");
         }
-        assert_eq!(encode_key_inline(&()).err(), Some(RowError::KeyEmpty));
         assert!(matches!(encode_value_inline(&FailsToSerialize), Err(RowError::Encode { what: "value", .. })));
     }
 

@@ -220,8 +220,12 @@ impl<V: Serialize + DeserializeOwned + 'static> TableValue for Saved<V> {
     }
 
     fn encode_json(text: &str) -> Result<Vec<Vec<u8>>, String> {
-        let state = parse_value::<V>(text)?;
-        Named::bytes(&state, true).map(|bytes| vec![bytes.to_vec()]).map_err(|why| why.to_string())
+        Self::encode_value(&Some(parse_value(text)?))
+    }
+
+    fn encode_value(value: &Option<V>) -> Result<Vec<Vec<u8>>, String> {
+        let state = value.as_ref().ok_or("the entity is deleted")?;
+        Named::bytes(state, true).map(|bytes| vec![bytes.to_vec()]).map_err(|why| why.to_string())
     }
 
     fn fold(shares: &[DecodedReplicaShare<'_>]) -> Result<Option<V>, RowError> {

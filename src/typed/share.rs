@@ -18,7 +18,8 @@ use crate::id::{NodeId, ReplicaId};
 use crate::store::{MAX_KEY, RowKey};
 use crate::time::Stamp;
 
-use super::row_codec::{EncodedBytes, RowError, encode_key_inline};
+use super::encoded_bytes::EncodedBytes;
+use super::row_codec::{RowError, encode_key_inline};
 
 const KEY_LENGTH_PREFIX_BYTES: usize = 2;
 const REPLICA_ID_BYTES: usize = 8;

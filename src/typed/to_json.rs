@@ -13,9 +13,9 @@ use serde::ser::{self, Serialize, Serializer};
 use serde_json::{Error, Map, Value, json};
 
 /// The deepest nesting that is shown. `serde_json` refuses to parse a whole answer that has more than 128 levels.
-const MAX_JSON_DEPTH: usize = 100;
+pub(super) const MAX_JSON_DEPTH: usize = 100;
 
-const LEFT_OUT: &str = "…";
+pub(super) const LEFT_OUT: &str = "…";
 
 /// The JSON of a value. The error is that of its `Serialize`.
 pub(crate) fn to_json<T: Serialize + ?Sized>(value: &T) -> Result<Value, String> {

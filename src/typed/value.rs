@@ -208,6 +208,10 @@ pub trait TableValue: sealed::SealedValue + 'static {
     /// Encodes a value that is given as JSON: each element of a set or a bag, and one part for the other forms.
     #[doc(hidden)]
     fn encode_json(text: &str) -> Result<Vec<Vec<u8>>, String>;
+
+    /// The same parts of a value that was read.
+    #[doc(hidden)]
+    fn encode_value(value: &Self::Value) -> Result<Vec<Vec<u8>>, String>;
 }
 
 impl<V: Serialize + DeserializeOwned + 'static, E: Encoding> TableValue for Lww<V, E> {
@@ -224,8 +228,11 @@ impl<V: Serialize + DeserializeOwned + 'static, E: Encoding> TableValue for Lww<
     }
 
     fn encode_json(text: &str) -> Result<Vec<Vec<u8>>, String> {
-        let value = parse_value::<V>(text)?;
-        E::bytes(&value, true).map(|bytes| vec![bytes.to_vec()]).map_err(|why| why.to_string())
+        Self::encode_value(&parse_value(text)?)
+    }
+
+    fn encode_value(value: &V) -> Result<Vec<Vec<u8>>, String> {
+        E::bytes(value, true).map(|bytes| vec![bytes.to_vec()]).map_err(|why| why.to_string())
     }
 
     fn read_row(row: &[u8]) -> Result<V, RowError> {
@@ -246,6 +253,10 @@ impl<T: Serialize + DeserializeOwned + Ord + 'static> TableValue for Set<T> {
         encode_parts(&parse_value::<Vec<T>>(text)?)
     }
 
+    fn encode_value(value: &BTreeSet<T>) -> Result<Vec<Vec<u8>>, String> {
+        encode_parts(value)
+    }
+
     fn fold(shares: &[DecodedReplicaShare<'_>]) -> Result<BTreeSet<T>, RowError> {
         shares.chunk_by(|one, next| one.part == next.part).map(|same| decode_value(same[0].part)).collect()
     }
@@ -264,6 +275,10 @@ impl<V: Serialize + DeserializeOwned + 'static> TableValue for Bag<V> {
         encode_parts(&parse_value::<Vec<V>>(text)?)
     }
 
+    fn encode_value(value: &Vec<V>) -> Result<Vec<Vec<u8>>, String> {
+        encode_parts(value)
+    }
+
     fn fold(shares: &[DecodedReplicaShare<'_>]) -> Result<Vec<V>, RowError> {
         decode_distinct_payloads(shares.iter().map(|share| share.payload))
     }
@@ -280,6 +295,10 @@ impl TableValue for Counter {
 
     fn encode_json(text: &str) -> Result<Vec<Vec<u8>>, String> {
         encode_parts(&[parse_value::<i64>(text)?])
+    }
+
+    fn encode_value(value: &i64) -> Result<Vec<Vec<u8>>, String> {
+        encode_parts([value])
     }
 
     fn fold(shares: &[DecodedReplicaShare<'_>]) -> Result<i64, RowError> {
@@ -301,6 +320,10 @@ impl<V: Serialize + DeserializeOwned + 'static> TableValue for MultiValue<V> {
         encode_parts(&parse_value(text).map(|value| [value]).or_else(|why| parse_value::<[V; 1]>(text).or(Err(why)))?)
     }
 
+    fn encode_value(value: &Vec<V>) -> Result<Vec<Vec<u8>>, String> {
+        encode_parts(value)
+    }
+
     fn fold(shares: &[DecodedReplicaShare<'_>]) -> Result<Vec<V>, RowError> {
         decode_distinct_payloads(shares.iter().map(|share| share.payload))
     }
@@ -319,6 +342,10 @@ impl<C: CvRDT + Serialize + DeserializeOwned + 'static> TableValue for Merge<C> 
         encode_parts(&[parse_value::<C>(text)?])
     }
 
+    fn encode_value(value: &C) -> Result<Vec<Vec<u8>>, String> {
+        encode_parts([value])
+    }
+
     fn fold(shares: &[DecodedReplicaShare<'_>]) -> Result<C, RowError> {
         let mut values = shares.iter().map(|share| decode_value::<C>(share.payload));
         let nothing = || RowError::Decode { what: "value", why: "it has no share".to_owned() };
@@ -330,8 +357,11 @@ impl<C: CvRDT + Serialize + DeserializeOwned + 'static> TableValue for Merge<C> 
     }
 }
 
-fn encode_parts<V: Serialize + DeserializeOwned>(parts: &[V]) -> Result<Vec<Vec<u8>>, String> {
-    parts.iter().map(|part| encode_compact_checked(part).map_err(|why| why.to_string())).collect()
+fn encode_parts<'a, V>(parts: impl IntoIterator<Item = &'a V>) -> Result<Vec<Vec<u8>>, String>
+where
+    V: Serialize + DeserializeOwned + 'a,
+{
+    parts.into_iter().map(|part| encode_compact_checked(part).map_err(|why| why.to_string())).collect()
 }
 
 /// Decodes the distinct payloads, in the order of their bytes.

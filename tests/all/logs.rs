@@ -215,3 +215,30 @@ fn members_that_leave_together_log_a_leave_for_each_other() {
         assert!(left.len() == distinct.len() && left.len() >= count * (5 - count), "seed {seed}: {lines:#?}");
     }
 }
+
+#[test]
+fn an_option_that_is_stored_as_none_has_one_warning_with_its_path() {
+    #[derive(serde::Serialize, serde::Deserialize)]
+    struct Patch {
+        limit: Option<Option<u8>>,
+        note: Option<serde_json::Value>,
+    }
+    let file = std::env::temp_dir().join(format!("unisono-{}-null-in-option", std::process::id()));
+    let subscriber = tracing_subscriber::fmt().with_writer(Arc::new(std::fs::File::create(&file).unwrap())).finish();
+    // With one subscriber only, tracing takes the interest of the thread that reaches a line first.
+    let _second = Dispatch::new(NoSubscriber::default());
+    let _default = tracing::subscriber::set_default(subscriber);
+    TestCluster::run(1, |cluster| async move {
+        let node = cluster.start("larry", |builder| builder).await.unwrap();
+        cluster.settle().await.unwrap();
+        let patches = node.table::<u8, unisono::Lww<Vec<Patch>, unisono::table::Named>>("patches").unwrap();
+        for key in 0..3 {
+            patches.insert(&key, &vec![Patch { limit: Some(None), note: Some(serde_json::Value::Null) }]).unwrap();
+        }
+        assert!(matches!(patches.get(&2).unwrap()[..], [Patch { limit: None, note: None }]));
+    });
+    let log = std::fs::read_to_string(&file).unwrap();
+    std::fs::remove_file(file).unwrap();
+    let warnings: Vec<_> = log.lines().filter(|line| line.contains("does not come back equal")).collect();
+    assert!(matches!(warnings[..], [one, other] if one.contains("`[].limit`") && other.contains("`[].note`")), "{log}");
+}

@@ -71,6 +71,7 @@ test('a queue shows its failed jobs, with their errors as text', async (t) => {
     await press(page, 'List');
     await see(page, '[aria-label="failed jobs"] tr', /1<u>ann@example.org has no mailbox"ann@example.org"/);
     assert.equal(await page.locator('u').count(), 0);
+    assert.equal(await page.locator('[aria-label="failed jobs"] code').first().innerText(), '" ann "');
     await checkLook(page, 'failed-jobs');
   });
 });

@@ -1,6 +1,10 @@
 //! `set` damages no row, and what `set` and `remove` print undoes them.
 
+use unisono::job::{JobContext, JobOptions, QueueSpec};
+use unisono::table::Named;
+
 use super::command::{assert_output, command, json};
+use super::shape::Shape;
 use super::*;
 
 #[derive(Clone, PartialEq, Debug, serde::Serialize, serde::Deserialize)]
@@ -53,4 +57,78 @@ async fn floats_keep_their_bits_from_get_to_set() {
     assert_output(server.at(), &format!("set floats 2 {value}"), 0, "").await;
     let as_bits = |floats: Vec<(f64, f32)>| Vec::from_iter(floats.iter().map(|it| (it.0.to_bits(), it.1.to_bits())));
     assert_eq!(as_bits(table.get(&2).unwrap()), as_bits(floats));
+}
+
+/// Returns the value as `get` prints it.
+async fn printed_value(at: &str, table_and_key: &str) -> String {
+    let printed =
+        String::from_utf8(command(at, &format!("get {table_and_key}")).output().await.unwrap().stdout).unwrap();
+    printed.lines().find_map(|line| line.strip_prefix("value")).unwrap().trim().to_owned()
+}
+
+/// Returns whether `set` has taken the value.
+async fn set(at: &str, table_and_key: &str, value: &str) -> bool {
+    command(at, &format!("set {table_and_key}")).arg(value).output().await.unwrap().status.success()
+}
+
+#[tokio::test]
+async fn what_get_prints_changes_no_row_and_no_job() {
+    let (sender, mut received) = tokio::sync::mpsc::unbounded_channel();
+    let run = move |value: Shape, _: JobContext| {
+        sender.send(value.text()).unwrap();
+        async { Err("it fails, so that it stays".into()) }
+    };
+    let spec = QueueSpec::new("shapes").shards(1).max_attempts(1);
+    let node = Cluster::builder().port(0).job_queue(spec, run).start().await.unwrap();
+    node.wait_ready(TIMEOUT).await.unwrap();
+    let server = serve(Inspector::new(&node).token(TOKEN).show_rows().allow_changes());
+    let rows = node.table::<u8, Lww<Shape, Named>>("shapes").unwrap().readable();
+    let jobs = node.jobs::<Shape>("shapes").unwrap();
+    let deep = (0..60).fold(Shape::Unit, |inner, _| Shape::List(vec![inner]));
+    let drawn = (0..100).map(Shape::draw).filter(|drawn| !drawn.is_unreadable).map(|drawn| drawn.value);
+    let mut taken = 0;
+    for (number, value) in drawn.chain([deep]).enumerate() {
+        rows.insert(&1, &value).unwrap();
+        taken += usize::from(set(server.at(), "shapes 1", &printed_value(server.at(), "shapes 1").await).await);
+        assert_eq!(rows.get(&1).unwrap().text(), value.text());
+
+        jobs.enqueue_with(&value, JobOptions::new().key(number.to_string())).await.unwrap();
+        assert_eq!(received.recv().await.unwrap(), value.text());
+        let has_failed = async {
+            while jobs.status().unwrap().failed == 0 {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+        };
+        tokio::time::timeout(TIMEOUT, has_failed).await.unwrap();
+        let job = format!("entity:jobs:shapes {number}");
+        assert!(set(server.at(), &job, &printed_value(server.at(), &job).await).await, "{value:?}");
+        assert_eq!(jobs.failed(1).unwrap().remove(0).job.unwrap().text(), value.text());
+        jobs.cancel(&number.to_string()).await.unwrap();
+    }
+    assert!(taken >= 50, "`set` has taken only {taken} values");
+    assert!(!set(server.at(), "shapes 2", &printed_value(server.at(), "shapes 1").await).await, "it is cut off");
+}
+
+#[tokio::test]
+async fn an_edit_of_a_value_that_json_cannot_hold_is_refused() {
+    let node = Cluster::builder().port(0).start().await.unwrap();
+    node.wait_ready(TIMEOUT).await.unwrap();
+    let server = serve(Inspector::new(&node).token(TOKEN).show_rows().allow_changes());
+    let limits = node.table::<u8, Lww<(u8, Option<Option<u8>>)>>("limits").unwrap().readable();
+    limits.insert(&1, &(1, Some(None))).unwrap();
+    assert_output(server.at(), "get limits 1", 0, "`set` cannot restore it").await;
+    assert_output(server.at(), "set limits 1 [1,null]", 0, "").await;
+    assert_output(server.at(), "set limits 1 [2,null]", 1, "remove it and then set a new one").await;
+    assert_eq!(limits.get(&1), Some((1, Some(None))));
+    assert_output(server.at(), "remove limits 1", 0, "`set` cannot restore it").await;
+    assert_output(server.at(), "set limits 1 [2,null]", 0, "").await;
+
+    let tags = node.table::<u8, unisono::Set<u32>>("tags").unwrap().readable();
+    for member in 0..10_001 {
+        tags.insert(&1, &member).unwrap();
+    }
+    let shown = printed_value(server.at(), "tags 1").await;
+    assert!(set(server.at(), "tags 1", &shown).await);
+    assert!(!set(server.at(), "tags 1", &shown.replace(']', ",20000]")).await);
+    assert_eq!(tags.get(&1).unwrap().len(), 10_001);
 }

@@ -5,7 +5,7 @@ use unisono::entity::{EntityContext, EntitySpec, SavedContext, SavedEntity};
 use unisono::error::MessageError;
 use unisono::role::{Message, RoleError, RoleProtocol, RoleResult};
 
-use super::command::{assert_output, json};
+use super::command::{assert_output, command, json};
 use super::*;
 
 #[derive(Default, serde::Serialize, serde::Deserialize)]
@@ -136,6 +136,16 @@ async fn a_plain_entity_is_ended_when_it_is_idle_stuck_or_deaf() {
     wait_for(&server, "entity clerk deaf", |it| it["activity"]["state"] == "idle").await;
     assert_output(server.at(), "end-entity clerk deaf", 0, "is asked to end").await;
     assert_eq!(clerk("deaf").call_within(false, TIMEOUT).await, Ok(1), "after the stop grace");
+}
+
+#[tokio::test]
+async fn a_key_with_a_control_can_be_given_as_the_list_prints_it() {
+    let (larry, _gary, server) = office().await;
+    larry.entity::<Clerk>("clerk", "a\u{202e}nn").unwrap().call(false).await.unwrap();
+    let list = String::from_utf8(command(server.at(), "entity clerk").output().await.unwrap().stdout).unwrap();
+    let printed = list.split_whitespace().find(|word| word.contains("202e")).unwrap();
+    assert_output(server.at(), &format!("entity clerk {printed}"), 0, "state idle").await;
+    assert_output(server.at(), &format!("entity clerk {}", printed.trim_matches('"')), 1, "no double quotes").await;
 }
 
 #[tokio::test]

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use unisono::job::{JobContext, JobOptions, QueueSpec, QueueStatus};
 
-use super::command::{assert_output, json};
+use super::command::{assert_output, command, json};
 use super::*;
 
 #[derive(serde::Serialize, serde::Deserialize)]
@@ -58,4 +58,28 @@ async fn failed_jobs_are_listed_retried_and_discarded() {
     assert_output(server.at(), "remove entity:jobs:mail cy", 0, "is removed").await;
     reaches([0, 0, 0]).await;
     assert_eq!(larry.metrics().await.unwrap().get("unisono_job_successes_total", &["mail"]), Some(1.0));
+}
+
+#[tokio::test]
+async fn an_unusual_id_can_be_given_as_the_list_prints_it() {
+    let fail = |(): (), _: JobContext| async { Err("no".into()) };
+    let spec = QueueSpec::new("odd").shards(1).max_attempts(1);
+    let larry = Cluster::builder().port(0).job_queue(spec, fail).start().await.unwrap();
+    larry.wait_ready(TIMEOUT).await.unwrap();
+    let server = serve(Inspector::new(&larry).show_rows().allow_changes());
+    let jobs = larry.jobs::<()>("odd").unwrap();
+    jobs.enqueue_with(&(), JobOptions::new().key("ann").delay(Duration::from_secs(3_600))).await.unwrap();
+    for (id, printed) in [(" ann ", r#"" ann ""#), ("a\u{202e}nn", r#""a\u202enn""#), ("\"ann\"", r#""\"ann\"""#)] {
+        jobs.enqueue_with(&(), JobOptions::new().key(id)).await.unwrap();
+        let has_failed = async {
+            while jobs.status().unwrap().failed == 0 {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        };
+        tokio::time::timeout(TIMEOUT, has_failed).await.unwrap();
+        assert_output(server.at(), "jobs odd", 0, printed).await;
+        assert!(command(server.at(), "discard odd").arg(printed).output().await.unwrap().status.success());
+        let status = jobs.status().unwrap();
+        assert_eq!((status.failed, status.waiting), (0, 1), "{printed}");
+    }
 }

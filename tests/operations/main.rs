@@ -16,6 +16,8 @@ mod rows;
 #[allow(dead_code, clippy::disallowed_methods, reason = "a part of it is not used here")]
 #[path = "../support/scratch.rs"]
 mod scratch;
+#[path = "../all/versions/shape.rs"]
+mod shape;
 mod storage;
 
 use std::time::Duration;

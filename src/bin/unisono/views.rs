@@ -7,7 +7,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use ratatui::text::Span;
 use serde_json::Value;
 
-use super::output::sanitize_for_terminal;
+use super::output::{json_for_terminal, sanitize_for_terminal};
 
 /// A heading, and rows with as many cells.
 pub(crate) struct TextTable {
@@ -156,15 +156,23 @@ pub(crate) fn queues_table(list: &Value) -> TextTable {
     })
 }
 
+/// As JSON, if the bare text would hide something. `page/lists.js` of the inspector has the same rule.
+fn format_job_id(id: &Value) -> String {
+    let text = id.as_str().unwrap_or_default();
+    let json = json_for_terminal(id);
+    let is_plain = !text.is_empty() && json.len() == text.len() + 2 && !text.contains(char::is_whitespace);
+    if is_plain { text.to_owned() } else { json }
+}
+
 pub(crate) fn failed_jobs_table(list: &Value) -> TextTable {
     TextTable::new(["id", "failed", "attempts", "error", "job"], list, |it| {
         let field = |name: &str| format_cell(&it[name]);
         [
-            field("id"),
+            format_job_id(&it["id"]),
             format_timestamp(it),
             field("attempts"),
             field("error"),
-            sanitize_for_terminal(&it["job"].to_string()),
+            json_for_terminal(&it["job"]),
         ]
     })
 }

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::typed::EncodedBytes;
 use crate::typed::message::{DecodeCause, DecodeError, MessageEncoding, MessageParts, decode_message};
+use crate::typed::{EncodedBytes, ValueUsage};
 
 const VALUE_TAKEN: &str = "the value is in an inbox";
 
@@ -45,7 +45,7 @@ impl MessageBody {
         T: Serialize + DeserializeOwned + 'static,
     {
         let Self::Value(value) = self else { return Ok(()) };
-        value.downcast_ref::<T>().map_or(Ok(()), |value| encoding.encode_checked(value).map(drop))
+        value.downcast_ref::<T>().map_or(Ok(()), |value| encoding.encode(value, ValueUsage::DecodedMessage).map(drop))
     }
 
     /// The value that a sender has put in.
@@ -69,12 +69,12 @@ pub(super) trait CallValue: Send {
 
 impl<T: Serialize + DeserializeOwned + Send + 'static> CallValue for Option<T> {
     fn encode(&self, encoding: MessageEncoding) -> Result<EncodedBytes, String> {
-        encoding.encode_inline(self.as_ref().ok_or(VALUE_TAKEN)?)
+        encoding.encode(self.as_ref().ok_or(VALUE_TAKEN)?, ValueUsage::Message)
     }
 
     fn take_checked(&mut self, encoding: MessageEncoding) -> Result<MessageBody, String> {
         let value = self.take().ok_or(VALUE_TAKEN)?;
-        encoding.encode_checked(&value)?;
+        encoding.encode(&value, ValueUsage::DecodedMessage)?;
         Ok(MessageBody::Value(Box::new(value)))
     }
 

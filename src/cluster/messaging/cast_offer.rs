@@ -12,7 +12,7 @@ use super::inbox::{Inbox, InboxItem};
 use super::packet::{MessageTarget, UndeliveredReason};
 use crate::crdt::codec;
 use crate::id::ReplicaId;
-use crate::typed::message::{MessageEncoding, MessageParts};
+use crate::typed::message::{MessageEncoding, MessageParts, encode_by_position};
 
 /// The target of the call that carries a [`CastHandoverBatch`].
 pub(super) const CAST_HANDOVER_CALL_TARGET: MessageTarget<'static> = MessageTarget::Role("");
@@ -33,7 +33,7 @@ pub(super) struct CastHandoverBatch {
 
 impl CastHandoverBatch {
     pub(super) fn encode(&self) -> Result<Bytes, UndeliveredReason> {
-        MessageEncoding::Positions.encode_unmarked(self).map(Bytes::from).map_err(UndeliveredReason::NotUnderstood)
+        encode_by_position(self).map(Bytes::from).map_err(UndeliveredReason::NotUnderstood)
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, UndeliveredReason> {

@@ -19,15 +19,17 @@ use super::span::MessageSpan;
 use crate::configuration::MAX_HANDLER_NAME;
 use crate::driver::panic_guard::catch_future_panic;
 use crate::id::ReplicaId;
-use crate::typed::message::{DecodeError, MessageParts};
+use crate::typed::message::{DecodeError, MessageEncoding, MessageParts};
 
 /// Maximum number of concurrent calls of one handler. Further calls wait.
 const MAX_CONCURRENT_HANDLER_CALLS: usize = 256;
 
 type HandlerFuture = Pin<Box<dyn Future<Output = Result<Bytes, String>> + Send>>;
 
-/// A handler of the application, with its types erased.
-pub(crate) type ErasedHandler = Arc<dyn Fn(Bytes, ReplicaId) -> Result<HandlerFuture, DecodeError> + Send + Sync>;
+/// A handler of the application, with its types erased. It gets a request, its sender, and the encoding of an answer
+/// with names.
+pub(crate) type ErasedHandler =
+    Arc<dyn Fn(Bytes, ReplicaId, MessageEncoding) -> Result<HandlerFuture, DecodeError> + Send + Sync>;
 
 /// Erases the types of a handler.
 pub(crate) fn erase_handler_types<Q, R, F, Fut>(handler: F) -> ErasedHandler
@@ -37,10 +39,11 @@ where
     F: Fn(Q, ReplicaId) -> Fut + Send + Sync + 'static,
     Fut: Future<Output = R> + Send + 'static,
 {
-    Arc::new(move |request: Bytes, from| {
+    Arc::new(move |request: Bytes, from, with_names| {
         let MessageParts { encoding, value, .. } = MessageParts::split(&request);
         let answer = handler(encoding.decode_unmarked(value)?, from);
-        Ok(Box::pin(async move { encoding.encode(&answer.await).map(Bytes::from) }))
+        let encoding = if encoding == MessageEncoding::Positions { encoding } else { with_names };
+        Ok(Box::pin(async move { encoding.encode_unchecked(&answer.await).map(Bytes::from) }))
     })
 }
 
@@ -107,9 +110,11 @@ async fn handle_call(item: InboxItem, handler: Arc<NamedHandler>) {
     let InboxItem { body: MessageBody::Bytes(request), caller: Some(caller), from, trace, .. } = item else { return };
     let endpoint = EndpointKind::Handler.named(&handler.name);
     let span = trace.map(|trace| MessageSpan::receive(&trace, true, endpoint)).unwrap_or_default();
+    let reads_readable = handler.router.local_node.statuses.get().reads_readable_forms(from);
+    let with_names = if reads_readable { MessageEncoding::ReadableNames } else { MessageEncoding::Names };
     // The handler is called within the guard, so that its panic affects only this call.
     let handled = catch_future_panic(async {
-        match (handler.function)(request, from) {
+        match (handler.function)(request, from, with_names) {
             Ok(answer) => Ok(answer.await),
             Err(error) => Err(error),
         }

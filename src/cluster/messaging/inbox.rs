@@ -13,7 +13,6 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::task::Poll;
 
 use bytes::Bytes;
-use serde::Serialize;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
@@ -24,7 +23,7 @@ use super::span::{MessageSpan, WaitingTrace};
 use crate::driver::panic_guard::catch_panic;
 use crate::id::ReplicaId;
 use crate::sync::IgnorePoison as _;
-use crate::typed::message::MessageEncoding;
+use crate::typed::EncodedBytes;
 
 /// Maximum number of messages in an inbox, unless its role sets another one.
 pub(super) const DEFAULT_INBOX_CAPACITY: usize = 1_024;
@@ -120,7 +119,12 @@ impl CallReplyGuard {
         matches!(&self.0, Some(CallerLocation::Remote { to, call, .. }) if (*to, *call) == (from, wanted))
     }
 
-    pub(super) fn reply<R: Serialize + Send + 'static>(mut self, reply: R, encoding: MessageEncoding) {
+    /// Only a reply to another node is encoded.
+    pub(super) fn reply<R: Send + 'static>(
+        mut self,
+        reply: R,
+        encode: impl FnOnce(&R) -> Result<EncodedBytes, String>,
+    ) {
         match self.0.take() {
             // An error means that the caller no longer waits.
             Some(CallerLocation::Local(sender)) => {
@@ -128,7 +132,7 @@ impl CallReplyGuard {
             }
             Some(CallerLocation::Remote { router, to, call }) => {
                 if let Some(router) = router.upgrade() {
-                    match encoding.encode_inline(&reply) {
+                    match encode(&reply) {
                         Ok(body) => router.reply(to, call, &body),
                         Err(why) => router.refuse(to, call, &why),
                     }

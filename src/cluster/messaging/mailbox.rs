@@ -19,6 +19,7 @@ use crate::driver::panic_guard::catch_panic;
 use crate::engine::CastDropReason;
 use crate::id::ReplicaId;
 use crate::typed::message::MessageEncoding;
+use crate::typed::{EncodedBytes, ValueUsage};
 
 /// The messages to a role, one after the other; from [`RoleContext::mailbox`](crate::RoleContext::mailbox).
 ///
@@ -51,7 +52,8 @@ pub struct Responder<R> {
     caller: CallReplyGuard,
     receipt: Receipt,
     encoding: MessageEncoding,
-    reply: PhantomData<fn(R)>,
+    /// The bounds of [`Responder::reply`] do not let it decode a reply.
+    encode: fn(MessageEncoding, &R, ValueUsage) -> Result<EncodedBytes, String>,
 }
 
 /// What is known of a message besides its value.
@@ -141,7 +143,8 @@ impl<P: RoleProtocol> Message<P> {
         match caller {
             Some(caller) => match body.into_value() {
                 Ok(call) => {
-                    let responder = Responder { caller, receipt: receipt.clone(), encoding, reply: PhantomData };
+                    let responder =
+                        Responder { caller, receipt: receipt.clone(), encoding, encode: MessageEncoding::encode };
                     return Some((Self::Call(call, responder), receipt));
                 }
                 Err(error) => {
@@ -165,7 +168,7 @@ impl<P: RoleProtocol> Message<P> {
 impl<R: Serialize + Send + 'static> Responder<R> {
     /// Sends the answer.
     pub fn reply(self, reply: R) {
-        self.caller.reply(reply, self.encoding);
+        self.caller.reply(reply, |reply| (self.encode)(self.encoding, reply, ValueUsage::Message));
     }
 
     /// Refuses to answer. The caller gets the reason in [`MessageError::Refused`](super::MessageError::Refused).

@@ -14,6 +14,7 @@ use crate::driver::panic_guard::catch_panic;
 use crate::text::excerpt;
 use crate::typed::agenda_index::shard_of_hash;
 use crate::typed::message::MessageEncoding::Positions;
+use crate::typed::message::encode_by_position;
 use crate::typed::to_json;
 
 /// Maximum length of an encoded key, in bytes.
@@ -28,7 +29,7 @@ pub(crate) struct MessageKey {
 
 impl MessageKey {
     pub(crate) fn encode<K: Serialize + ?Sized>(key: &K) -> Result<Self, MessageError> {
-        let bytes = Positions.encode_unmarked(key).map_err(|why| MessageError::NotUnderstood { why })?;
+        let bytes = encode_by_position(key).map_err(|why| MessageError::NotUnderstood { why })?;
         if bytes.len() > MAX_ENTITY_KEY_BYTES.into() {
             return Err(MessageError::TooLarge { bytes: bytes.len(), limit: MAX_ENTITY_KEY_BYTES.into() });
         }
@@ -46,7 +47,7 @@ impl MessageKey {
     /// The value. Other bytes than those that the value encodes to are refused: they would give it a second entity.
     pub(crate) fn decode<K: Serialize + DeserializeOwned>(&self) -> Result<K, String> {
         let key = Positions.decode_unmarked(&self.bytes).map_err(|why| format!("the key has {why}"))?;
-        if Positions.encode_unmarked(&key)? != self.bytes {
+        if encode_by_position(&key)? != self.bytes {
             return Err(format!("the key is not encoded as a {} is", std::any::type_name::<K>()));
         }
         Ok(key)

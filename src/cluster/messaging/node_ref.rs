@@ -46,16 +46,18 @@ pub(super) struct HandlerCall {
 /// A request, encoded at most once in each encoding.
 pub(super) struct EncodedRequest<'a, Q: ?Sized> {
     request: &'a Q,
-    encoded: [Option<Result<Bytes, String>>; 2],
+    encoded: [Option<Result<Bytes, String>>; 3],
 }
 
 impl<'a, Q: Serialize + ?Sized> EncodedRequest<'a, Q> {
     pub(super) fn new(request: &'a Q) -> Self {
-        Self { request, encoded: [None, None] }
+        Self { request, encoded: [None, None, None] }
     }
 
     fn bytes(&mut self, encoding: MessageEncoding) -> Result<Bytes, String> {
-        self.encoded[encoding as usize].get_or_insert_with(|| encoding.encode(self.request).map(Bytes::from)).clone()
+        self.encoded[encoding as usize]
+            .get_or_insert_with(|| encoding.encode_unchecked(self.request).map(Bytes::from))
+            .clone()
     }
 }
 
@@ -119,7 +121,10 @@ impl NodeRef {
             let status = self.router.local_node.status().ok_or_else(|| self.router.local_node.node_stopped_error())?;
             let peer = self.live_member(&status)?;
             let is_marked = status.reads_marked_messages(peer.replica);
-            let encoding = if is_marked { self.encoding } else { MessageEncoding::Positions };
+            let mut encoding = if is_marked { self.encoding } else { MessageEncoding::Positions };
+            if encoding == MessageEncoding::Names && status.reads_readable_forms(peer.replica) {
+                encoding = MessageEncoding::ReadableNames;
+            }
             let mut bytes = request.bytes(encoding).map_err(|why| MessageError::NotUnderstood { why })?;
             is_guess = !peer.in_view && encoding == MessageEncoding::Names;
             if is_marked && peer.in_view && span.context().is_some() {

@@ -7,7 +7,8 @@ use serde::de::DeserializeOwned;
 use super::packet::MAX_TRACED_BODY_BYTES;
 use super::span::MessageSpan;
 use crate::engine::Status;
-use crate::typed::message::{MessageEncoding, decode_message, encode_for_all};
+use crate::typed::ValueUsage;
+use crate::typed::message::{MessageEncoding, encode_for_all};
 
 /// The types of the messages to a role, and of its answers.
 ///
@@ -17,14 +18,13 @@ use crate::typed::message::{MessageEncoding, decode_message, encode_for_all};
 /// # Limits
 ///
 /// Without [`NAMED`](Self::NAMED), fields and variants are sent by position, in the format of postcard, and all nodes
-/// need the same types. Such a message cannot use `#[serde(tag)]`, `untagged`, `flatten`, a field that
-/// `skip_serializing_if` leaves out, or a type such as `serde_json::Value`. With names, it cannot hold `Some(None)` or
-/// `Some(())`. In both, a value may be nested 256 levels deep.
+/// need the same types.
 ///
-/// The sender of such a call or cast gets [`MessageError::NotUnderstood`](super::MessageError::NotUnderstood). For such
-/// an answer, the caller gets [`MessageError::Refused`](super::MessageError::Refused). This also holds if the role runs
-/// on the sender's node, so that a program does not begin to fail when the role moves. For this check, the sender
-/// encodes and decodes each cast once, and also each call and answer that stays on its node.
+/// The sender of a call or cast that [could not be read again](crate::versions#what-comes-back) gets
+/// [`MessageError::NotUnderstood`](super::MessageError::NotUnderstood). For such an answer, the caller gets
+/// [`MessageError::Refused`](super::MessageError::Refused). This also holds if the role runs on the sender's node, so
+/// that a program does not begin to fail when the role moves. For this check, the sender encodes and decodes each cast
+/// once, and also each call and answer that stays on its node.
 pub trait RoleProtocol: 'static {
     /// Whether messages have the names of their fields and variants, so that their types can [change in a rolling
     /// update](crate::versions).
@@ -45,7 +45,10 @@ pub(super) fn encode_cast<P: RoleProtocol>(
     span: &MessageSpan,
 ) -> Result<Bytes, String> {
     let is_marked = status.all_read_marked_messages();
-    let bytes = if P::NAMED { encode_for_all(cast, is_marked)? } else { MessageEncoding::Positions.encode(cast)? };
-    decode_message::<P::Cast>(&bytes).map_err(|why| why.to_string())?;
+    let bytes = if P::NAMED {
+        encode_for_all(cast, is_marked, ValueUsage::DecodedMessage)?
+    } else {
+        MessageEncoding::Positions.encode(cast, ValueUsage::DecodedMessage)?.into_vec()
+    };
     Ok(if is_marked { span.inject(bytes, MAX_TRACED_BODY_BYTES) } else { bytes }.into())
 }

@@ -15,6 +15,7 @@ use crate::cluster::messaging::{Inbox, KeyedInbox, Mailbox, MessageError, RolePr
 use crate::driver::{RoleNotReadyGuard, RoleTaskControl};
 use crate::roles::{FencingToken, RoleSpec};
 use crate::text::Escaped;
+use crate::typed::ValueUsage;
 use crate::typed::message::{decode_message, encode_for_all};
 
 /// Why a role's task failed. Any error and any text converts to it with `?` or `.into()`.
@@ -260,7 +261,8 @@ impl RoleContext {
     /// [`MessageError::TooLarge`], and [`MessageError::NotUnderstood`] if the value cannot be encoded.
     pub fn hand_over_named<T: Serialize + DeserializeOwned>(&self, state: &T) -> Result<(), MessageError> {
         let all_take_names = self.cluster.status().all_read_marked_messages();
-        let state = encode_for_all(state, all_take_names).map_err(|why| MessageError::NotUnderstood { why })?;
+        let state = encode_for_all(state, all_take_names, ValueUsage::DecodedMessage)
+            .map_err(|why| MessageError::NotUnderstood { why })?;
         self.hand_over(state)
             .map_err(|error| MessageError::TooLarge { bytes: error.bytes, limit: Self::MAX_HANDED_OVER })
     }

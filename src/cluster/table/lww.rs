@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use super::{Table, WriteError};
 use crate::crdt::Value;
 use crate::store::RowUpdate;
-use crate::typed::{BorrowKey, EncodedBytes, Encoding, Lww, RowError, check_value_round_trip, encode_key_inline};
+use crate::typed::{BorrowKey, EncodedBytes, Encoding, Lww, RowError, ValueUsage, encode_key_inline};
 
 impl<K, V, E> Table<K, Lww<V, E>>
 where
@@ -118,8 +118,8 @@ where
         key_bytes.set_key(key)?;
         let checked = (self.checks_keys || self.checks_values) && self.shared.should_verify_serde_round_trip();
         self.check_key(key_bytes, checked)?;
-        E::encode_into(value, value_bytes)?;
-        if self.checks_values { check_value_round_trip::<V, E>(value_bytes, checked) } else { Ok(()) }
+        let usage = if self.checks_values { ValueUsage::stored(checked) } else { ValueUsage::StandardRow };
+        E::encode_into(value, usage, value_bytes)
     }
 
     /// Puts many rows in one step, and returns their number.

@@ -8,7 +8,7 @@ use crate::store::StoreTransaction;
 use crate::typed::agenda::Lane;
 use crate::typed::agenda_index::AgendaIndex;
 use crate::typed::saved::{Saved, SavedVersion, ranked_versions};
-use crate::typed::{ReplicaShareRows, ReplicaSharesOfKey, replica_share_row_key, replica_share_row_value};
+use crate::typed::{ReplicaShareRows, ReplicaSharesOfKey, RowError, replica_share_row_key, replica_share_row_value};
 
 /// A table of saved states, without its types.
 #[derive(Clone)]
@@ -30,6 +30,11 @@ impl SavedTable {
     /// Whether the key still has the rows that were read.
     pub(crate) fn is_unchanged(&self, key: &[u8], read: &ReplicaShareRows) -> bool {
         self.read(key) == *read
+    }
+
+    /// Logs the first state that does not decode. The doctor then looks at all states, and not only at some.
+    pub(crate) fn note_undecodable(&self, why: &str) {
+        self.0.skipped.ok_or_count_decode_error::<()>(Err(RowError::Decode { what: "value", why: why.to_owned() }));
     }
 
     /// The winning version of a key.

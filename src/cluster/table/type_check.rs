@@ -1,12 +1,14 @@
-//! For the doctor: whether the rows of durable tables fit the types that the application uses.
+//! For the doctor: whether the rows of durable tables and saved entities fit the types that the application uses.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::open_tables::{OpenTable, OpenTables};
+use super::open_tables::{OpenTable, OpenTables, split_table_name_and_crdt_suffix};
 use crate::driver::panic_guard::catch_panic;
 use crate::store::TypeChange;
+use crate::typed::RowError;
+use crate::typed::saved::SAVED_LAYOUT;
 
 /// How many keys of a table are decoded, unless a reader has skipped a row of it.
 const SAMPLE_KEYS: usize = 1_000;
@@ -20,6 +22,7 @@ const MAX_DECODE_TIME: Duration = Duration::from_secs(2);
 /// The result of decoding the rows of a table.
 pub(crate) struct DecodedSample {
     pub(crate) table: String,
+    pub(crate) has_saved_states: bool,
     pub(crate) checked: usize,
     pub(crate) failed: usize,
     pub(crate) first_error: Option<String>,
@@ -32,10 +35,12 @@ impl OpenTables {
     }
 
     /// Decodes rows of each durable table. Cancel safe.
-    pub(crate) async fn decode_durable_rows(&self) -> Vec<DecodedSample> {
+    pub(crate) async fn decode_stored_rows(&self) -> Vec<DecodedSample> {
         let deadline = Instant::now() + MAX_DECODE_TIME;
         let mut tables = self.all();
-        tables.retain(|table| !table.stored.is_empty() && table.store.is_durable(&table.name));
+        tables.retain(|table| {
+            !table.stored.is_empty() && (table.store.is_durable(&table.name) || has_saved_states(table))
+        });
         let mut samples = Vec::new();
         for table in tables {
             samples.push(decode_rows(&table, deadline).await);
@@ -44,14 +49,25 @@ impl OpenTables {
     }
 }
 
+fn has_saved_states(table: &OpenTable) -> bool {
+    split_table_name_and_crdt_suffix(table.stored.name().as_str()).1 == SAVED_LAYOUT.table_suffix
+}
+
 async fn decode_rows(table: &OpenTable, deadline: Instant) -> DecodedSample {
     let limit = if table.skipped.undecodable_row_count() == 0 { SAMPLE_KEYS } else { usize::MAX };
     let check_key = table.check_key.get().copied().unwrap_or(|_| Ok(()));
     let mut results = (table.check_rows)(&table.stored, table.groups.as_deref(), table.elements.as_deref(), check_key);
-    let mut sample = DecodedSample { table: table.name.to_string(), checked: 0, failed: 0, first_error: None };
+    let mut sample = DecodedSample {
+        table: table.name.to_string(),
+        has_saved_states: has_saved_states(table),
+        checked: 0,
+        failed: 0,
+        first_error: None,
+    };
     while sample.checked < limit {
         let error = match catch_panic(|| results.next()) {
             Ok(None) => break,
+            Ok(Some(Err(RowError::Decode { why, .. }))) if sample.has_saved_states => Some(why),
             Ok(Some(result)) => result.err().map(|error| error.to_string()),
             Err(panic) => {
                 sample.checked += 1;

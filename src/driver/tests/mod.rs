@@ -147,6 +147,7 @@ fn joining_status(replica: ReplicaId) -> Arc<Status> {
         aliases: Vec::new(),
         member_sets: Default::default(),
         plain_readers: Default::default(),
+        readable_form_readers: Default::default(),
         awaited_disks: Default::default(),
     })
 }

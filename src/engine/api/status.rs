@@ -248,6 +248,9 @@ pub struct Status {
     /// The members of the view that read neither field names nor a trace context in a message, in order.
     #[serde(skip)]
     pub(crate) plain_readers: Uncompared<Vec<ReplicaId>>,
+    /// Those that read the readable forms of values, in order.
+    #[serde(skip)]
+    pub(crate) readable_form_readers: Uncompared<Vec<ReplicaId>>,
     #[serde(skip)]
     pub(crate) awaited_disks: Uncompared<AwaitedDisks>,
 }
@@ -314,6 +317,11 @@ impl Status {
         self.plain_readers.0.is_empty()
     }
 
+    /// Whether this member is known to read the readable forms of values.
+    pub(crate) fn reads_readable_forms(&self, member: ReplicaId) -> bool {
+        self.readable_form_readers.0.binary_search(&member).is_ok()
+    }
+
     /// The name of a member, or else its replica id.
     pub(crate) fn name_of(&self, replica: ReplicaId) -> String {
         let member = self.members.iter().find(|member| member.replica == replica);
@@ -324,6 +332,7 @@ impl Status {
         self == other
             && self.member_sets.0 == other.member_sets.0
             && self.plain_readers.0 == other.plain_readers.0
+            && self.readable_form_readers.0 == other.readable_form_readers.0
             && self.awaited_disks.0 == other.awaited_disks.0
     }
 

@@ -54,6 +54,9 @@ impl Features {
     /// The member keeps the list of disks, waits for them after a stop of all, and counts them for a majority.
     pub const DISK_LIST: Self = Self(2_048);
 
+    /// The member reads calls and answers of handlers that have the readable forms of addresses and times.
+    pub const READABLE_FORMS: Self = Self(4_096);
+
     /// The features of a node of release 0.1.1.
     pub const RELEASE_0_1_1: Self = Self(63);
 
@@ -73,7 +76,8 @@ impl Features {
             | Self::WITNESS.0
             | Self::MARKED_MESSAGES.0
             | Self::ADMISSION_TOKENS.0
-            | Self::DISK_LIST.0,
+            | Self::DISK_LIST.0
+            | Self::READABLE_FORMS.0,
     );
 
     /// Whether this set has all features of the other one.

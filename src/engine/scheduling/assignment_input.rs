@@ -41,6 +41,8 @@ pub(in crate::engine) struct RoleAssignmentInput {
     pub(in crate::engine) member_sets: MemberSets,
     /// The members of the view that lack [`Features::MARKED_MESSAGES`], in order.
     pub(in crate::engine) plain_readers: Vec<ReplicaId>,
+    /// Those that have [`Features::READABLE_FORMS`], in order.
+    pub(in crate::engine) readable_form_readers: Vec<ReplicaId>,
     pub(in crate::engine) balance: Balance,
     pub(in crate::engine) allows_rebalance: bool,
     /// Whether all members of the view have [`Features::ROLE_AGREEMENT`].
@@ -239,6 +241,9 @@ impl RoleManager {
         }
         self.input.member_sets = self.member_sets(members, &in_view);
         self.input.plain_readers = self.system.members_without(Features::MARKED_MESSAGES, &in_view);
+        let reads_both_forms =
+            |member: &ReplicaId| self.system.protocol_features_of(*member).contains(Features::READABLE_FORMS);
+        self.input.readable_form_readers = in_view.iter().copied().filter(reads_both_forms).collect();
         let input = &mut self.input;
         let is_same = (input.roster_size, input.balance, input.allows_rebalance) == (roster, balance, calm)
             && input.live_outside_view == outside

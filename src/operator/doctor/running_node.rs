@@ -87,10 +87,8 @@ impl Cluster {
     async fn diagnose_table_types(&self) -> Vec<Finding> {
         let tables = &self.node.context.tables;
         let mut findings: Vec<_> = tables.type_changes().into_iter().map(doctor::type_change_finding).collect();
-        for sample in tables.decode_durable_rows().await {
-            if let Some(why) = &sample.first_error {
-                findings.push(doctor::undecodable_rows_finding(&sample.table, sample.failed, sample.checked, why));
-            }
+        for sample in tables.decode_stored_rows().await {
+            findings.extend(doctor::undecodable_rows_finding(&sample));
         }
         findings
     }

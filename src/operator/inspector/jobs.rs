@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::state::{InspectorApiError, InspectorState, InspectorStateExtractor};
 use crate::patterns::job::{CancelOutcome, FailedJob, Jobs};
+use crate::text::with_json_escapes;
 
 /// The default and the maximum of the parameter `limit`.
 const DEFAULT_JOB_LIMIT: usize = 100;
@@ -34,8 +35,11 @@ impl JobParameters {
         Ok(jobs)
     }
 
-    fn id(&self) -> JobResult<&str> {
-        self.id.as_deref().ok_or_else(|| InspectorApiError::missing_parameter("id"))
+    /// Lists show an unusual id as JSON. That is taken too, unless a job has this very text as its id.
+    fn id(&self, queue: &Jobs<()>) -> JobResult<String> {
+        let text = self.id.as_deref().ok_or_else(|| InspectorApiError::missing_parameter("id"))?;
+        let unquoted = serde_json::from_str(&with_json_escapes(text)).ok().filter(|_| !queue.contains(text));
+        Ok(unquoted.unwrap_or_else(|| text.to_owned()))
     }
 }
 
@@ -53,8 +57,9 @@ fn failed_job_json(FailedJob { id, job, attempts, error, failed_at }: FailedJob<
 
 pub(super) async fn post_retry_job(shared: InspectorStateExtractor, query: JobQuery) -> JobResult {
     let Query(parameters) = query.map_err(InspectorApiError::bad_request)?;
-    let id = parameters.id()?;
-    if !parameters.queue(&shared)?.retry(id).await.map_err(InspectorApiError::unavailable)? {
+    let queue = parameters.queue(&shared)?;
+    let id = parameters.id(&queue)?;
+    if !queue.retry(&id).await.map_err(InspectorApiError::unavailable)? {
         return Err(InspectorApiError(StatusCode::NOT_FOUND, format!("the queue has no failed job {id:?}")));
     }
     Ok(Json(json!({ "text": format!("the job {id:?} is due again") })))
@@ -62,8 +67,9 @@ pub(super) async fn post_retry_job(shared: InspectorStateExtractor, query: JobQu
 
 pub(super) async fn post_discard_job(shared: InspectorStateExtractor, query: JobQuery) -> JobResult {
     let Query(parameters) = query.map_err(InspectorApiError::bad_request)?;
-    let id = parameters.id()?;
-    let text = match parameters.queue(&shared)?.cancel(id).await.map_err(InspectorApiError::unavailable)? {
+    let queue = parameters.queue(&shared)?;
+    let id = parameters.id(&queue)?;
+    let text = match queue.cancel(&id).await.map_err(InspectorApiError::unavailable)? {
         CancelOutcome::Removed => format!("the job {id:?} is discarded"),
         CancelOutcome::Aborted => format!("the job {id:?} was running, and is aborted and discarded"),
         CancelOutcome::NotFound => {

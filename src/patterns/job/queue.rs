@@ -16,6 +16,7 @@ use super::status::{FailedJob, JobTable, QueueStatus};
 use crate::cluster::handle::Cluster;
 use crate::cluster::messaging::{EndpointKind, MessageError, MessageSpan};
 use crate::patterns::entity::saved::{SavedContext, SavedEntity};
+use crate::typed::ValueUsage;
 use crate::typed::agenda::Posting;
 use crate::typed::encode_key_for_layout;
 use crate::typed::message::MessageEncoding::Names;
@@ -150,6 +151,12 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
         self.cluster.status().shard_count(&self.entity).is_some()
     }
 
+    /// Whether this node knows a job with this id.
+    #[cfg(feature = "inspector")]
+    pub(crate) fn contains(&self, id: &str) -> bool {
+        JobTable::open(&self.cluster, &self.entity).is_ok_and(|table| table.contains(id))
+    }
+
     async fn call(&self, id: &str, call: JobCall) -> Result<JobReply, JobError> {
         Ok(self.cluster.saved_entity::<JobRecord>(&self.entity, id)?.call(call).await?)
     }
@@ -179,8 +186,8 @@ impl<E: SavedEntity> SavedContext<E> {
         let entity = checked_entity_type(queue)?;
         let span = MessageSpan::send(|| EndpointKind::Queue.named(queue));
         let (id, new) = span.finish(new_job(self.cluster(), &entity, job, options, &span))?;
-        let call =
-            Names.encode_unmarked(&JobCall::Post(new)).map_err(|why| MessageError::NotUnderstood { why })?.into();
+        let call = Names.encode_unmarked(&JobCall::Post(new), ValueUsage::Message);
+        let call = call.map_err(|why| MessageError::NotUnderstood { why })?.into_vec().into();
         let posting = Posting { id: new_number(&self.cluster().node), entity, key: id.clone(), call };
         self.changes.postings.push(posting);
         Ok(id)

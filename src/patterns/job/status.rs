@@ -75,6 +75,12 @@ impl<'a> JobTable<'a> {
         })
     }
 
+    #[cfg(feature = "inspector")]
+    pub(super) fn contains(&self, id: &str) -> bool {
+        let version = crate::typed::encode_key(id).ok().and_then(|key| self.states.version(&key));
+        version.is_some_and(|version| version.state.is_some())
+    }
+
     pub(super) fn failed_jobs<J>(&self, most: usize, decode: fn(&Payload) -> Result<J, RowError>) -> Vec<FailedJob<J>> {
         let keys = self.states.with_agenda(|agenda| agenda.first_keys(Lane::Failed, WallTime::default(), most));
         let read = |(failed_at, key): (WallTime, Arc<[u8]>)| {

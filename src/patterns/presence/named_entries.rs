@@ -9,8 +9,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::store::MAX_VALUE;
-use crate::typed::RowError;
 use crate::typed::message::MessageEncoding;
+use crate::typed::{RowError, ValueUsage};
 
 /// A value in both encodings.
 pub(super) struct NamedValue {
@@ -35,13 +35,16 @@ pub(super) struct NamedEntries {
 
 impl NamedValue {
     pub(super) fn encode<V: Serialize + DeserializeOwned>(value: &V) -> Result<Self, RowError> {
-        let by_name =
-            MessageEncoding::Names.encode_checked(value).map_err(|why| RowError::Encode { what: "value", why })?;
+        let by_name = MessageEncoding::Names
+            .encode(value, ValueUsage::DecodedMessage)
+            .map_err(|why| RowError::Encode { what: "value", why })?;
         if by_name.len() > MAX_VALUE {
             return Err(RowError::ValueTooLong { bytes: by_name.len() });
         }
-        let by_position =
-            MessageEncoding::Positions.encode_checked(value).ok().filter(|bytes| bytes.len() <= MAX_VALUE);
+        let by_position = MessageEncoding::Positions
+            .encode(value, ValueUsage::DecodedMessage)
+            .ok()
+            .filter(|bytes| bytes.len() <= MAX_VALUE);
         Ok(Self { by_name: by_name.to_vec(), by_position: by_position.map(|bytes| bytes.to_vec()) })
     }
 

@@ -19,6 +19,7 @@ use super::subscription::Subscription;
 use crate::cluster::handle::Cluster;
 use crate::cluster::messaging::{EndpointKind, MessageSpan};
 use crate::patterns::presence::OpenPresence;
+use crate::typed::ValueUsage;
 use crate::typed::message::{MessageEncoding, encode_for_all};
 
 /// Messages of type `T` under one name; see the [module](crate::topic).
@@ -76,7 +77,10 @@ impl<T> Topic<T> {
     where
         T: Serialize + DeserializeOwned,
     {
-        Self { encode_named: Some(encode_for_all::<T>), ..self }
+        Self {
+            encode_named: Some(|message, all_take_names| encode_for_all(message, all_take_names, ValueUsage::Message)),
+            ..self
+        }
     }
 
     /// Subscribes to the messages from now on. Those of this node arrive at once, and those of all nodes after
@@ -123,7 +127,7 @@ impl<T: Serialize> Topic<T> {
         let may_mark = || self.hub.statuses.get().all_read_marked_messages();
         let encoded = match self.encode_named {
             Some(encode) => encode(message, may_mark()),
-            None => MessageEncoding::Positions.encode(message),
+            None => MessageEncoding::Positions.encode_unchecked(message),
         };
         let bytes = encoded.map_err(|why| TopicError::Encode { why })?;
         if bytes.len() > MAX_TOPIC_MESSAGE_BYTES {

@@ -3,6 +3,11 @@
 use serde::Deserialize;
 
 use super::*;
+use crate::typed::unknown_fields::decode_untyped_msgpack;
+
+fn encode_msgpack<V: Serialize>(value: &V) -> Result<Vec<u8>, rmp_serde::encode::Error> {
+    rmp_serde::to_vec_named(value)
+}
 
 #[derive(Serialize, Deserialize, PartialEq, Debug, Clone)]
 struct CarV1 {

@@ -52,6 +52,16 @@ fn every_cut_and_every_flipped_bit_is_noticed() {
 }
 
 #[test]
+fn a_backup_that_a_shell_has_made_text_is_named_as_that() {
+    let text = String::from_utf8_lossy(&backup_of(3)).into_owned();
+    let utf16: Vec<_> = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for converted in [utf16, format!("\u{feff}{text}").into_bytes()] {
+        let why = check_backup(&converted[..]).unwrap_err().to_string();
+        assert!(why.contains("PowerShell") && !why.contains("unpack"), "{why}");
+    }
+}
+
+#[test]
 fn a_file_that_is_damaged_near_its_end_imports_no_row() {
     let backup = backup_of(4_000);
     let mut blocks = blocks(&backup);

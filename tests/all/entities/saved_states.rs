@@ -75,6 +75,24 @@ note!(
     |note, text, _| *note = OneWayNote { text, extra: Some(None) }
 );
 
+// An update renames a field in one step. A call that begins with `+` changes that field, and any other one the count.
+note!(
+    CountedNote {
+        #[serde(default)]
+        text: String,
+        count: usize
+    },
+    |note, text, _| if text.starts_with('+') { note.text += &text } else { note.count += text.len() }
+);
+note!(
+    RenamedNote {
+        #[serde(alias = "text")]
+        words: String,
+        count: usize
+    },
+    |note, text, _| note.words += &text
+);
+
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct Line {
     text: String,
@@ -173,6 +191,62 @@ fn a_state_that_does_not_decode_refuses_its_calls_and_stays() {
         assert_eq!(node.doctor().await.unwrap()[0].check, unisono::doctor::Check::UndecodableRows);
         let node = deploy::<Note>(&cluster, Some(node)).await;
         assert_eq!(write::<Note>(&node, "").await.unwrap().text, "tea");
+    });
+}
+
+#[test]
+fn a_renamed_field_outlasts_a_rollback_that_does_not_change_it() {
+    TestCluster::run(1, |cluster| async move {
+        let node = deploy::<CountedNote>(&cluster, None).await;
+        write::<CountedNote>(&node, "+tea").await.unwrap();
+        let node = deploy::<RenamedNote>(&cluster, Some(node)).await;
+        write::<RenamedNote>(&node, "+milk").await.unwrap();
+        let node = deploy::<CountedNote>(&cluster, Some(node)).await;
+        write::<CountedNote>(&node, "two").await.unwrap();
+        let node = deploy::<RenamedNote>(&cluster, Some(node)).await;
+        let expected = RenamedNote { words: "+tea+milk".to_owned(), count: 3 };
+        assert_eq!(write::<RenamedNote>(&node, "").await, Ok(expected));
+    });
+}
+
+/// Neither name has the whole text, so no node may choose one. The cluster has no disk.
+#[test]
+fn a_field_that_has_changed_under_both_names_is_a_finding() {
+    async fn replace<E: SavedEntity>(cluster: &TestCluster, name: &str, former: Option<Cluster>) -> Cluster {
+        let set_up = |builder: Builder| builder.saved_entity::<E>(EntitySpec::new("note").shards(2));
+        let node = cluster.start(name, set_up).await.unwrap();
+        cluster.settle().await.unwrap();
+        if let Some(former) = former {
+            former.leave().await.unwrap();
+        }
+        cluster.settle().await.unwrap();
+        node
+    }
+    note!(
+        JoinedNote {
+            #[serde(default)]
+            words: String,
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            text: Option<String>,
+            count: usize
+        },
+        |note, _text, _| note.words += &note.text.take().unwrap_or_default()
+    );
+    TestCluster::run(1, |cluster| async move {
+        let node = replace::<RenamedNote>(&cluster, "a", None).await;
+        write::<RenamedNote>(&node, "+tea").await.unwrap();
+        let node = replace::<CountedNote>(&cluster, "b", Some(node)).await;
+        write::<CountedNote>(&node, "+milk").await.unwrap();
+        let node = replace::<RenamedNote>(&cluster, "c", Some(node)).await;
+        let findings = node.doctor().await.unwrap();
+        let finding = findings.iter().find(|it| it.check == unisono::doctor::Check::UndecodableRows).unwrap();
+        assert!(finding.problem.contains("type note do not decode: duplicate field `words`"), "{finding}");
+        assert!(finding.remedy.contains("joins the two"), "{finding}");
+
+        let node = replace::<JoinedNote>(&cluster, "d", Some(node)).await;
+        write::<JoinedNote>(&node, "").await.unwrap();
+        let node = replace::<RenamedNote>(&cluster, "e", Some(node)).await;
+        assert_eq!(write::<RenamedNote>(&node, "").await.unwrap().words, "+tea+milk");
     });
 }
 

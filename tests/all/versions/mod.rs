@@ -2,6 +2,8 @@
 
 mod app;
 mod findings;
+mod round_trips;
+mod shape;
 mod updates;
 mod values;
 

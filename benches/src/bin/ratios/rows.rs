@@ -1,7 +1,11 @@
 //! Many rows in a table of `Lww` values.
 
+use std::collections::HashMap;
+
+use serde::{Deserialize, Serialize};
 use unisono::Lww;
 use unisono::member::ReplicateTo;
+use unisono::table::{Encoding, Named};
 
 use crate::lab::{LONG, SECOND, many};
 use crate::meter::{awaited, each, each_awaited, once};
@@ -11,6 +15,29 @@ pub fn cases(suite: &mut Suite) {
     writes(suite);
     reads(suite);
     replication(suite);
+    named_values(suite);
+}
+
+#[derive(Serialize, Deserialize)]
+struct Stock {
+    counts: HashMap<u32, u8>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct LaterStock {
+    counts: HashMap<u32, u8>,
+    shelf: u8,
+}
+
+/// The first change of a saved state after a start takes the same path.
+fn named_values(suite: &mut Suite) {
+    suite.case("update of a named HashMap beside an unknown field", 1_000).run(async |_, n| {
+        let later = LaterStock { counts: (0..n).map(|i| (i, 1)).collect(), shelf: 7 };
+        let stored = Named::bytes(&later, true).unwrap().to_vec();
+        let mut stock: Stock = Named::value(&stored).unwrap();
+        stock.counts.insert(0, 2);
+        once(|| Named::update(&stored, &stock).unwrap());
+    });
 }
 
 fn writes(suite: &mut Suite) {

@@ -16,6 +16,7 @@ use crate::driver::IncomingMessageHandler;
 use crate::engine::{AppMessage, Arrived, CastDropReason, MessageEvent, Unsent};
 use crate::id::ReplicaId;
 use crate::sync::IgnorePoison as _;
+use crate::typed::ValueUsage;
 use crate::typed::message::MessageEncoding;
 
 impl IncomingMessageHandler for MessageRouter {
@@ -156,7 +157,7 @@ impl MessageRouter {
         match offer
             .and_then(|offer| offer.push_into_inbox(self.inbox(MessageTarget::Role(&offer.role)).as_deref(), from))
         {
-            Ok(taken) => caller.reply(taken, MessageEncoding::Positions),
+            Ok(taken) => caller.reply(taken, |taken| MessageEncoding::Positions.encode(taken, ValueUsage::Message)),
             Err(why) => caller.reply_undelivered(why, None),
         }
     }

@@ -6,12 +6,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::ser::{Serialize, SerializeTuple, Serializer};
+use serde_json::Value as Json;
 
+use super::pages::MAX_MEMBERS_OF_ONE_KEY;
 use super::view::{JsonTable, guarded};
 use crate::cluster::table::elements::multiset_element_hash;
 use crate::cluster::table::open_tables::OpenTable;
 use crate::cluster::table::{Table, WriteError};
 use crate::store::RowUpdate;
+use crate::text::with_json_escapes;
 use crate::typed::saved::{Saved, SavedVersion};
 use crate::typed::{
     Counter, EncodedParts, MultiValue, Set, TableValue, decode_value, merge_replica_shares, part_of_row_key,
@@ -45,6 +48,9 @@ impl JsonTable {
         let (Some(open), Some(encode)) = (&self.open, self.values.and_then(|values| values.encode)) else {
             return Err(JsonEditError::Types(self.types_are_unknown()));
         };
+        if self.is_inexact_copy(key, text)? {
+            return Ok(());
+        }
         let wrong = |why| JsonEditError::Types(format!("the value does not fit the table: {why}"));
         let parts = guarded(|| encode(text)).map_err(wrong)?;
         match self.form() {
@@ -60,6 +66,27 @@ impl JsonTable {
             _ => self.update_row(open, key, RowUpdate::Put(parts.concat()))?,
         }
         Ok(())
+    }
+
+    /// Whether the text is what `get` shows of a value that it cannot show exactly.
+    ///
+    /// # Errors
+    /// If the text may be an edit of that. It would also change the parts that its writer has left alone.
+    fn is_inexact_copy(&self, key: &[u8], text: &str) -> Result<bool, JsonEditError> {
+        let Some(present) = self.entry(key, MAX_MEMBERS_OF_ONE_KEY) else { return Ok(false) };
+        let given = || serde_json::from_str::<Json>(&with_json_escapes(text)).unwrap_or_default();
+        let is_long_list = || given().as_array().is_some_and(|members| 2 * members.len() > MAX_MEMBERS_OF_ONE_KEY);
+        let why = if present.left_out > 0 && is_long_list() {
+            "`get` shows only some members of the present value, and `set` would remove the others"
+        } else if self.is_changed_by_json(&present.value) {
+            "JSON cannot hold all of the present value, and `set` would change parts that look unchanged"
+        } else {
+            return Ok(false);
+        };
+        if given() == self.decode(&present).value {
+            return Ok(true);
+        }
+        Err(JsonEditError::Types(format!("{why}; change it in the program, or remove it and then set a new one")))
     }
 
     /// Removes a key, also if its value does not decode. Returns whether it had a value.

@@ -13,7 +13,7 @@ use crate::typed::{ElementsVersion, EncodedValue, plain_text};
 
 /// How many members of a set or a bag are shown in a list or a change, and how many for a single key.
 pub(super) const MAX_MEMBERS_IN_LIST: usize = 100;
-const MAX_MEMBERS_OF_ONE_KEY: usize = 10_000;
+pub(super) const MAX_MEMBERS_OF_ONE_KEY: usize = 10_000;
 
 /// A page ends early when it has looked at this many keys, or holds this many bytes of encoded keys and values.
 const MAX_KEYS_SEARCHED_PER_PAGE: usize = 50_000;
@@ -120,7 +120,13 @@ impl JsonTable {
 
     /// The row of an encoded key.
     pub(crate) fn get(&self, key: &[u8]) -> Option<ReadableRow> {
-        Some(self.decode(&self.entry(key, MAX_MEMBERS_OF_ONE_KEY)?))
+        let entry = self.entry(key, MAX_MEMBERS_OF_ONE_KEY)?;
+        let mut row = self.decode(&entry);
+        if self.is_changed_by_json(&entry.value) {
+            row.problem
+                .get_or_insert_with(|| "JSON cannot hold all of this value, so `set` cannot restore it".to_owned());
+        }
+        Some(row)
     }
 
     pub(super) fn entry(&self, key: &[u8], max_members: usize) -> Option<UndecodedEntry> {

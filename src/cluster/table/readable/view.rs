@@ -139,7 +139,7 @@ impl JsonTable {
         let value = self.values.and_then(|values| {
             let typed = guarded(|| (values.to_json)(&entry.value)).inspect_err(|why| note("value", why)).ok();
             let untyped = || (ValueCodec::UNTYPED_NAMED.to_json)(&entry.value).ok();
-            typed.or_else(|| (self.form() == "named").then(untyped)?)
+            typed.or_else(|| matches!(self.form(), "named" | "saved").then(untyped)?)
         });
         let metas: Vec<_> = match &entry.value {
             EncodedValue::Row(_) => entry.meta.into_iter().collect(),
@@ -161,6 +161,11 @@ impl JsonTable {
             expires_at: metas.iter().filter_map(|meta| meta.expiry(&timeline)).min().map(wall_time),
             durable: self.store.is_durable(self.name()),
         }
+    }
+
+    /// Whether `set` would make another value of the JSON that shows this one.
+    pub(super) fn is_changed_by_json(&self, value: &EncodedValue) -> bool {
+        self.values.is_some_and(|values| catch_panic(|| (values.is_changed_by_json)(value)) == Ok(true))
     }
 
     fn name_of(&self, author: ReplicaId) -> String {

@@ -1,6 +1,6 @@
 //! The views that are lists: members, tables, the application, discovery, events, the doctor and the recorder.
 
-import { h } from './dom.js';
+import { escaped, h } from './dom.js';
 import { drawEntities, openEntities } from './entities.js';
 import {
   answer, badge, bar, button, bytes, card, clock, condition, count, disk, empty, filter, matching, number, paged, span,
@@ -59,13 +59,16 @@ function askFailedJobs(queue) {
   ask('failed', 'failed-jobs', { queue });
 }
 
+/** As JSON, if the bare text would hide something. The command `unisono jobs` has the same rule. */
+const jobId = (id) => (/^[^\s"\\]+$/u.test(id) && escaped(id) === id ? id : JSON.stringify(id));
+
 const failedJobs = (queue) =>
   card(`Failed jobs of ${queue}`, button('Refresh', () => askFailedJobs(queue)),
     h('p.muted', 'Up to 100, oldest first. To run one again: ', h('code', 'unisono retry QUEUE ID'),
       '. To remove it: ', h('code', 'unisono discard QUEUE ID'), '.'),
     answer('failed', (all) => `${count(all.length, 'job')}.`, (all) =>
       table('failed jobs', all, (it) => it.id, {
-        Id: (it) => it.id,
+        Id: (it) => h('code', jobId(it.id)),
         Failed: (it) => clock(it.at_ms),
         Attempts: (it) => number(it.attempts),
         Error: (it) => it.error,

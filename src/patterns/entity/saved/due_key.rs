@@ -13,6 +13,7 @@ use super::terms::SavedShard;
 use crate::cluster::messaging::{MessageKey, OwnCallError, OwnWork};
 use crate::cluster::role::RoleContext;
 use crate::time::ExponentialBackoff;
+use crate::typed::ValueUsage;
 use crate::typed::message::MessageEncoding::Names;
 
 /// Makes the future of a worker.
@@ -38,7 +39,7 @@ impl DueKey {
 
     /// Makes a call that may be carried out several times. `None` if it has failed, or if the shard ends first.
     pub(crate) async fn call<E: SavedEntity>(&self, call: E::Call) -> Option<E::Reply> {
-        let call = Bytes::from(Names.encode_unmarked(&call).ok()?);
+        let call = Bytes::from(Names.encode_unmarked(&call, ValueUsage::Message).ok()?.into_vec());
         Names.decode_unmarked(&self.request(|| Request::Idempotent(call.clone())).await?).ok()
     }
 

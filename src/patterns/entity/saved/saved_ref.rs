@@ -26,6 +26,7 @@ use crate::sabotage::{Rule, is_broken};
 use crate::sync::IgnorePoison as _;
 use crate::time::Stamp;
 use crate::time::span::saturating_millis;
+use crate::typed::ValueUsage;
 use crate::typed::agenda::Posting;
 use crate::typed::message::MessageEncoding::Names;
 use crate::typed::saved::SAVED_LAYOUT;
@@ -150,9 +151,10 @@ impl<E: SavedEntity> SavedRef<E> {
     /// [`SavedRef::call`] with this timeout, or one hour if that is shorter.
     pub async fn call_within(&self, call: E::Call, timeout: Duration) -> Result<E::Reply, MessageError> {
         let shard = &self.target.entity.shard;
-        let call = Names.encode_unmarked(&call).map_err(|why| MessageError::NotUnderstood { why })?;
+        let call =
+            Names.encode_unmarked(&call, ValueUsage::Message).map_err(|why| MessageError::NotUnderstood { why })?;
         let span = MessageSpan::call(|| shard.endpoint());
-        let answer = self.target.call(call.into(), timeout.min(MAX_REPEAT_TIME), &span).await;
+        let answer = self.target.call(call.into_vec().into(), timeout.min(MAX_REPEAT_TIME), &span).await;
         let (reply, host) = span.finish(answer.map_err(|error| self.target.explain(error)))?;
         span.finish(Names.decode_unmarked(&reply).map_err(|error| shard.report_undecoded_reply(host, error)))
     }
@@ -164,8 +166,10 @@ impl<E: SavedEntity> SavedRef<E> {
     ///
     /// [`MessageError`] if the message certainly does not arrive.
     pub fn cast(&self, call: E::Call) -> Result<(), MessageError> {
-        let call = Names.encode_unmarked(&call).map_err(|why| MessageError::NotUnderstood { why })?;
-        self.target.entity.cast(call.into())
+        let call = Names
+            .encode_unmarked(&call, ValueUsage::DecodedMessage)
+            .map_err(|why| MessageError::NotUnderstood { why })?;
+        self.target.entity.cast(call.into_vec().into())
     }
 
     /// As [`EntityRef::shard`].

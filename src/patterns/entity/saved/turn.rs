@@ -17,6 +17,7 @@ use crate::driver::panic_guard::catch_future_panic;
 use crate::engine::MAX_APP_MESSAGE;
 use crate::id::ReplicaId;
 use crate::time::Stamp;
+use crate::typed::ValueUsage;
 use crate::typed::message::MessageEncoding::Names;
 
 /// Leaves room for the headers of a message.
@@ -63,6 +64,9 @@ impl<E: SavedEntity> TurnRunner<E> {
         self.context.changes = TurnChanges { alarm, ..TurnChanges::default() };
         let outcome = catch_future_panic(self.run_application(generation, stored, turn)).await;
         let outcome = outcome.unwrap_or_else(|panic| Err(Answer::Failed(panic)));
+        if let Err(Answer::StateNotUnderstood(why)) = &outcome {
+            saver.shard.saved.states.note_undecodable(why);
+        }
         let changes = std::mem::take(&mut self.context.changes);
         // The clock takes the lock of the store.
         let now = if changes.postings.is_empty() { Stamp::default() } else { saver.now() };
@@ -155,10 +159,9 @@ fn record(
 
 /// A reply that cannot reach its caller must fail its call before the state is saved.
 fn encode_reply<R: Serialize + DeserializeOwned>(reply: &R) -> Result<Bytes, String> {
-    let bytes = Names.encode_unmarked(reply)?;
+    let bytes = Names.encode_unmarked(reply, ValueUsage::DecodedMessage)?;
     if bytes.len() > MAX_REPLY_BYTES {
         return Err(format!("the answer has {} bytes, and {MAX_REPLY_BYTES} fit", bytes.len()));
     }
-    Names.decode_unmarked::<R>(&bytes).map_err(|why| why.to_string())?;
-    Ok(bytes.into())
+    Ok(bytes.into_vec().into())
 }

@@ -1,0 +1,81 @@
+//! Compares and combines two encodings of a value in MessagePack, without its type.
+
+/// The header of an array or a map, and its parts: the elements, or each key and value.
+struct Container<'a> {
+    header: &'a [u8],
+    parts: Vec<&'a [u8]>,
+}
+
+impl<'a> Container<'a> {
+    /// `bytes` are one whole value.
+    fn split(bytes: &'a [u8]) -> Option<Self> {
+        let header_len = match bytes.first()? {
+            0x80..=0x9f => 1,
+            0xdc | 0xde => 3,
+            0xdd | 0xdf => 5,
+            _ => return None,
+        };
+        let (header, mut rest) = bytes.split_at_checked(header_len)?;
+        let mut parts = Vec::new();
+        while !rest.is_empty() {
+            let start = rest;
+            rmpv::decode::read_value_ref(&mut rest).ok()?;
+            parts.push(&start[..start.len() - rest.len()]);
+        }
+        Some(Self { header, parts })
+    }
+
+    /// Both, if they are containers of the same kind and length.
+    fn split_alike(one: &'a [u8], other: &'a [u8]) -> Option<(Self, Self)> {
+        Self::split(one).zip(Self::split(other)).filter(|(one, other)| one.header == other.header)
+    }
+}
+
+/// Takes the parts that begin at the `compact_offsets` of `readable` from `compact`, and all others from `readable`.
+/// The offsets are in order.
+pub(super) fn mix_forms(compact: &[u8], readable: &[u8], compact_offsets: &[usize]) -> Vec<u8> {
+    let mut mixed = Vec::with_capacity(readable.len());
+    append_mixed(&mut mixed, compact, readable, 0, compact_offsets);
+    mixed
+}
+
+fn append_mixed(mixed: &mut Vec<u8>, compact: &[u8], readable: &[u8], mut offset: usize, compact_offsets: &[usize]) {
+    if compact == readable || compact_offsets.binary_search(&offset).is_ok() {
+        return mixed.extend_from_slice(compact);
+    }
+    let Some((compact, readable)) = Container::split_alike(compact, readable) else {
+        return mixed.extend_from_slice(readable);
+    };
+    mixed.extend_from_slice(readable.header);
+    offset += readable.header.len();
+    for (compact, readable) in compact.parts.into_iter().zip(readable.parts) {
+        append_mixed(mixed, compact, readable, offset, compact_offsets);
+        offset += readable.len();
+    }
+}
+
+/// The offset in `one` of the smallest part that has the first difference.
+pub(super) fn offset_of_difference(one: &[u8], other: &[u8]) -> usize {
+    let Some((one, other)) = Container::split_alike(one, other) else { return 0 };
+    let mut offset = one.header.len();
+    for (one, other) in one.parts.into_iter().zip(other.parts) {
+        if !is_byte_permutation(one, other) {
+            return offset + offset_of_difference(one, other);
+        }
+        offset += one.len();
+    }
+    0
+}
+
+/// Whether two encodings can stand for the same value. Only the order of their bytes may differ, because a `HashMap`
+/// has no fixed order.
+pub(super) fn is_byte_permutation(one: &[u8], other: &[u8]) -> bool {
+    let histogram = |bytes: &[u8]| {
+        let mut counts = [0_usize; 256];
+        for byte in bytes {
+            counts[usize::from(*byte)] += 1;
+        }
+        counts
+    };
+    one == other || (one.len() == other.len() && histogram(one) == histogram(other))
+}

@@ -1,0 +1,204 @@
+//! Encodes a value of the application so that it comes back equal, or says why it would not. All paths use this.
+//!
+//! ```text
+//!   encode ─▶ known shape? ─ yes ─▶ done; some usages decode it once
+//!                 └─ no ─▶ decode, encode again ─┬─ equal ─▶ done, and the shape is known
+//!                                                └─ mix the two forms ─┬─ equal ─▶ done
+//!                                                                      └─ refuse, or warn if it decodes
+//! ```
+//!
+//! # The two forms
+//!
+//! Some types have a *compact* and a *readable* form: an `IpAddr` is `{"V4": [1, 2, 3, 4]}` or `"1.2.3.4"`. They ask the
+//! serializer or deserializer which one applies, and ours say compact. But under `tag`, `untagged` and `flatten`, serde
+//! reads from a buffer of its own, which always says readable (serde 2172). A serializer cannot see these attributes.
+//! So the value is written in the readable form, and decoded. Each part that asks *our* deserializer meanwhile is not
+//! buffered, and gets its compact form back. Readers need to know nothing of this, so those of all releases can read it.
+
+use std::any::type_name;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::bounded_decode::{DecodeState, ValueDecodeError};
+use super::bounded_encode::EncodeGuard;
+use super::encoded_bytes::EncodedBytes;
+use super::form::Form;
+use super::format::{Format, Postcard};
+use super::msgpack::{is_byte_permutation, mix_forms, offset_of_difference};
+use super::value_error::{ValueCause, ValueError};
+
+/// Where a value goes. That decides how much its check may cost, and what is refused.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ValueUsage {
+    /// A row whose type can always be decoded. It is not checked.
+    StandardRow,
+    /// A row, a state or a job. Each is decoded, since a `Deserialize` may refuse single values, as `try_from` does.
+    Stored,
+    /// The same, but each is also compared, and refused if it differs.
+    Compared,
+    /// A message whose reader reports a failure. Only new shapes are decoded.
+    Message,
+    /// A message whose reader cannot do that, or that stays on its node. Each is decoded.
+    DecodedMessage,
+}
+
+impl ValueUsage {
+    pub(crate) fn stored(is_compared: bool) -> Self {
+        if is_compared { Self::Compared } else { Self::Stored }
+    }
+
+    /// The type of a message may have had positions, which keep `Some(None)` and `None` apart.
+    fn refuses_null_in_option(self) -> bool {
+        matches!(self, Self::Message | Self::DecodedMessage)
+    }
+}
+
+/// Replaces `bytes` by the encoding of a value.
+#[inline]
+pub(super) fn encode_checked<T, F>(value: &T, usage: ValueUsage, bytes: &mut EncodedBytes) -> Result<(), ValueError>
+where
+    T: Serialize + DeserializeOwned,
+    F: Format,
+{
+    let mut guard = F::guard::<T>(Form::Compact);
+    guard.refuses_null_in_option = usage.refuses_null_in_option();
+    if usage == ValueUsage::StandardRow {
+        return F::write(value, &guard, bytes);
+    }
+    guard.track_shapes();
+    F::write(value, &guard, bytes)?;
+    let is_known = guard.shapes.are_all_known() && usage != ValueUsage::Compared;
+    if is_known && (usage == ValueUsage::Message || F::decode::<T>(bytes).is_ok()) {
+        return Ok(());
+    }
+    if let Some(mixed) = examine::<T, F>(value, usage, bytes, &guard)? {
+        bytes.set_heap(mixed);
+    }
+    Ok(())
+}
+
+/// Encodes a value whose type may have no `Deserialize`, and says whether serde might fail to read it from its buffer.
+/// A compact form that is a string of bytes does not count: a `Uuid` reads that in any case.
+pub(super) fn encode_unchecked<T, F>(value: &T, form: Form, bytes: &mut EncodedBytes) -> Result<bool, ValueError>
+where
+    T: Serialize + ?Sized,
+    F: Format,
+{
+    let mut guard = F::guard::<T>(form);
+    guard.refuses_null_in_option = true;
+    F::write(value, &guard, bytes)?;
+    Ok(guard.has_structured_compact_form())
+}
+
+/// Whether a key by positions decodes to one that has the same bytes.
+#[inline(never)]
+pub(super) fn compare_key<K: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<(), ValueError> {
+    compare::<K, Postcard>(bytes, bytes, None).map_err(|mismatch| {
+        let (_, _, cause) = mismatch.into_cause(false);
+        ValueError { path: String::new(), cause }
+    })
+}
+
+fn write<T: Serialize, F: Format>(value: &T, form: Form) -> Option<EncodedBytes> {
+    let mut bytes = EncodedBytes::new();
+    F::write(value, &F::guard::<T>(form), &mut bytes).ok()?;
+    Some(bytes)
+}
+
+/// How an encoding fails to come back.
+enum Mismatch {
+    /// With the form in which the offset counts.
+    NotDecoded(Form, ValueDecodeError),
+    Differs(Form, usize),
+}
+
+/// Returns other bytes, if the value needs both forms.
+#[inline(never)]
+fn examine<T, F>(
+    value: &T,
+    usage: ValueUsage,
+    compact: &[u8],
+    guard: &EncodeGuard,
+) -> Result<Option<Vec<u8>>, ValueError>
+where
+    T: Serialize + DeserializeOwned,
+    F: Format,
+{
+    let readable = if F::HAS_NAMES && guard.has_two_forms() { write::<T, F>(value, Form::Readable) } else { None };
+    let readable = readable.as_deref();
+    let Err(mut mismatch) = compare::<T, F>(compact, compact, readable) else {
+        guard.shapes.remember();
+        return Ok(None);
+    };
+    let is_decodable = matches!(mismatch, Mismatch::Differs(..));
+    if let Some(readable) = readable {
+        match mix_and_compare::<T, F>(compact, readable) {
+            Ok(mixed) => return Ok(Some(mixed)),
+            // The first failure may be one that mixing has removed.
+            Err(remaining) if !is_decodable => mismatch = remaining,
+            Err(_) => {}
+        }
+    }
+    let (form, offset, cause) = mismatch.into_cause(guard.has_wide_integer());
+    let error = ValueError { path: F::path_at(value, form, offset), cause };
+    if !is_decodable || usage == ValueUsage::Compared {
+        return Err(error);
+    }
+    error.warn_once(type_name::<T>());
+    Ok(None)
+}
+
+/// Whether `bytes` decode to the value that has these forms. One form is not enough: the variants of an untagged enum
+/// may look alike in it.
+fn compare<T, F>(bytes: &[u8], compact: &[u8], readable: Option<&[u8]>) -> Result<(), Mismatch>
+where
+    T: Serialize + DeserializeOwned,
+    F: Format,
+{
+    let value = F::decode::<T>(bytes).map_err(|failure| Mismatch::NotDecoded(Form::Compact, failure))?;
+    for (form, expected) in [(Form::Compact, Some(compact)), (Form::Readable, readable)] {
+        let Some(expected) = expected else { continue };
+        let found = write::<T, F>(&value, form).unwrap_or_else(EncodedBytes::new);
+        if !is_byte_permutation(expected, &found) {
+            let offset = if F::HAS_NAMES { offset_of_difference(expected, &found) } else { usize::MAX };
+            return Err(Mismatch::Differs(form, offset));
+        }
+    }
+    Ok(())
+}
+
+fn mix_and_compare<T, F>(compact: &[u8], readable: &[u8]) -> Result<Vec<u8>, Mismatch>
+where
+    T: Serialize + DeserializeOwned,
+    F: Format,
+{
+    let state = DecodeState::new(readable, Form::Readable);
+    F::read::<T>(readable, &state).map_err(|failure| Mismatch::NotDecoded(Form::Readable, failure))?;
+    let mixed = mix_forms(compact, readable, &state.into_offsets_that_asked());
+    match compare::<T, F>(&mixed, compact, Some(readable)) {
+        Ok(()) => Ok(mixed),
+        // No serialization has the offsets of mixed bytes.
+        Err(Mismatch::NotDecoded(form, failure)) if mixed != compact => {
+            Err(Mismatch::NotDecoded(form, ValueDecodeError { offset: usize::MAX, ..failure }))
+        }
+        Err(mismatch) => Err(mismatch),
+    }
+}
+
+impl Mismatch {
+    fn into_cause(self, has_wide_integer: bool) -> (Form, usize, ValueCause) {
+        match self {
+            Self::Differs(form, offset) => (form, offset, ValueCause::Differs),
+            Self::NotDecoded(form, ValueDecodeError { offset, cause: ValueCause::NotDecoded(why) })
+                if has_wide_integer && (why.contains("128") || why.contains("untagged")) =>
+            {
+                (form, offset, ValueCause::WideInteger(why))
+            }
+            Self::NotDecoded(form, ValueDecodeError { offset, cause }) => (form, offset, cause),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,145 @@
+//! Which values come back, in which bytes, and at what cost.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::net::IpAddr;
+
+use serde::{Deserialize, Deserializer};
+use serde_json::{Value, json};
+
+use super::*;
+use crate::typed::format::MessagePack;
+
+const IP: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 7));
+
+#[derive(Serialize, Deserialize, PartialEq, Debug)]
+#[serde(untagged)]
+enum Host {
+    Ip(IpAddr),
+    Other(Value),
+}
+
+#[derive(Serialize, Deserialize, PartialEq, Debug)]
+#[serde(tag = "kind")]
+enum Event {
+    Login { from: IpAddr },
+    Payment { amount: u128, from: IpAddr },
+    Logout,
+}
+
+#[derive(Serialize, Deserialize, PartialEq, Debug)]
+struct Session {
+    gateway: Option<IpAddr>,
+    host: Host,
+    events: Vec<Event>,
+}
+
+fn session(events: Vec<Event>) -> Session {
+    Session { gateway: Some(IP), host: Host::Ip(IP), events }
+}
+
+fn encode<T: Serialize + DeserializeOwned, F: Format>(value: &T, usage: ValueUsage) -> Result<Vec<u8>, String> {
+    let mut bytes = EncodedBytes::new();
+    encode_checked::<T, F>(value, usage, &mut bytes).map_err(|error| error.describe("use names"))?;
+    Ok(bytes.into_vec())
+}
+
+/// Release 0.1.2 reads with the defaults of `rmp_serde`.
+fn assert_released_node_reads<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: &T) {
+    for usage in [ValueUsage::Message, ValueUsage::Message, ValueUsage::Stored, ValueUsage::Compared] {
+        assert_eq!(rmp_serde::from_slice::<T>(&encode::<T, MessagePack>(value, usage).unwrap()).unwrap(), *value);
+    }
+}
+
+#[test]
+fn each_part_gets_the_form_that_its_reader_expects() {
+    assert_released_node_reads(&Host::Ip(IP));
+    assert_released_node_reads(&Some(Host::Ip(IP)));
+    assert_released_node_reads(&Host::Other(json!({ "V4": [1, 2, 3, 4] })));
+    assert_released_node_reads(&session(vec![Event::Logout]));
+    assert_released_node_reads(&session(vec![Event::Logout, Event::Login { from: IP }]));
+    assert_released_node_reads(&BTreeMap::from([(IP, (Host::Ip(IP), [IP]))]));
+}
+
+#[test]
+fn a_known_shape_does_not_hide_a_flattened_field() {
+    #[derive(Serialize, Deserialize, PartialEq, Debug)]
+    struct Inner {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        buffered: Option<IpAddr>,
+    }
+    #[derive(Serialize, Deserialize, PartialEq, Debug)]
+    struct Outer {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        direct: Option<IpAddr>,
+        #[serde(flatten)]
+        inner: Inner,
+    }
+    for (direct, buffered) in [(Some(IP), None), (None, Some(IP)), (Some(IP), Some(IP))] {
+        assert_released_node_reads(&Outer { direct, inner: Inner { buffered } });
+    }
+}
+
+#[test]
+fn a_value_that_came_back_before_keeps_its_bytes() {
+    let value = (IP, u128::MAX, vec![Event::Logout], Host::Other(json!([1, "a"])));
+    assert_eq!(encode::<_, MessagePack>(&value, ValueUsage::Stored).unwrap(), rmp_serde::to_vec_named(&value).unwrap());
+}
+
+#[test]
+fn a_refusal_has_the_path_and_the_remedy() {
+    #[derive(Serialize, Deserialize)]
+    #[serde(untagged)]
+    enum NameFirst {
+        Name(String),
+        Ip(IpAddr),
+    }
+    let payment = session(vec![Event::Login { from: IP }, Event::Payment { amount: 1, from: IP }]);
+    let cases = [
+        (encode::<_, MessagePack>(&payment, ValueUsage::Message), "at `events[]`: ", "write it as a string"),
+        (encode::<_, Postcard>(&payment, ValueUsage::Message), "at `host`: ", "use names"),
+        (
+            encode::<_, MessagePack>(&Ok::<_, ()>([NameFirst::Ip(IP)]), ValueUsage::Stored),
+            "at `Ok[]`: ",
+            "specific variant",
+        ),
+        (encode::<_, MessagePack>(&BTreeMap::from([(1, Some(()))]), ValueUsage::Message), "at `*`: ", "use an enum"),
+    ];
+    for (result, path, remedy) in cases {
+        let why = result.unwrap_err();
+        assert!(why.starts_with(path) && why.contains(remedy), "{why}");
+    }
+}
+
+thread_local! {
+    static DECODINGS: Cell<usize> = const { Cell::new(0) };
+}
+
+/// Counts how often it is decoded.
+#[derive(Serialize)]
+struct Counted;
+
+impl<'de> Deserialize<'de> for Counted {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        DECODINGS.set(DECODINGS.get() + 1);
+        deserializer.deserialize_unit_struct("Counted", serde::de::IgnoredAny).map(|_| Self)
+    }
+}
+
+#[test]
+fn a_message_is_decoded_only_when_its_shape_is_new() {
+    fn check<F: Format>() {
+        let decodings = |addresses: usize, limit: Option<u8>, usage| {
+            DECODINGS.set(0);
+            encode::<_, F>(&(Counted, vec![IP; addresses], limit), usage).unwrap();
+            DECODINGS.get()
+        };
+        assert_eq!(decodings(1, Some(1), ValueUsage::Message), 1);
+        assert_eq!(decodings(500, Some(2), ValueUsage::Message), 0);
+        assert_eq!(decodings(1, None, ValueUsage::Message), 1);
+        assert_eq!(decodings(1, None, ValueUsage::Stored), 1);
+    }
+    check::<Postcard>();
+    check::<MessagePack>();
+}

@@ -1,0 +1,85 @@
+//! [`ValueError`]: why a value would not come back as it was written, and the remedy.
+
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+
+use crate::sync::IgnorePoison as _;
+use crate::text::{Escaped, excerpt};
+
+/// The deepest nesting. Each struct, enum, list, map and option is one level.
+pub(super) const MAX_DECODE_NESTING_DEPTH: usize = 256;
+
+/// A process logs no more warnings about values.
+const MAX_WARNINGS: usize = 256;
+
+/// The types and paths that have had their warning.
+static WARNED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct ValueError {
+    /// Empty for the whole value.
+    pub(super) path: String,
+    pub(super) cause: ValueCause,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) enum ValueCause {
+    /// With the text of the serializer.
+    NotEncoded(String),
+    /// With the text of the deserializer.
+    NotDecoded(String),
+    /// The same for a value that has a 128-bit integer.
+    WideInteger(String),
+    TooDeep,
+    NeedsNames,
+    SkippedField(&'static str),
+    NullInOption,
+    Differs,
+}
+
+impl ValueError {
+    /// The place, the reason and the remedy. `how_to_get_names` depends on where the value goes.
+    pub(crate) fn describe(&self, how_to_get_names: &str) -> String {
+        let text = match &self.cause {
+            ValueCause::NotEncoded(why) => excerpt(why),
+            ValueCause::NotDecoded(why) => {
+                format!("{}; let its `Deserialize` accept what its `Serialize` writes", excerpt(why))
+            }
+            ValueCause::WideInteger(why) => format!(
+                "{}; serde reads no 128-bit integer under `tag`, `untagged` or `flatten`: write it as a string, or \
+                 leave out the attribute",
+                excerpt(why)
+            ),
+            ValueCause::TooDeep => return format!("{}; make it flatter, or split it", too_deep_message()),
+            ValueCause::NeedsNames => format!(
+                "`#[serde(tag)]`, `untagged`, `flatten` and types such as `serde_json::Value` need field names: \
+                 {how_to_get_names}"
+            ),
+            ValueCause::SkippedField(field) => {
+                format!("`skip_serializing_if` leaves out its field `{field}`, which needs names: {how_to_get_names}")
+            }
+            ValueCause::NullInOption => {
+                "`Some(None)`, `Some(())` or `Some(Value::Null)` would arrive as `None`; use an enum".to_owned()
+            }
+            ValueCause::Differs => "it comes back as another value; put the most specific variant of an untagged enum \
+                                    first, and a variant with `#[serde(skip)]` last"
+                .to_owned(),
+        };
+        if self.path.is_empty() { text } else { format!("at `{}`: {text}", excerpt(&self.path)) }
+    }
+
+    /// For a value that is accepted although it changes, because programs of earlier releases may write it.
+    pub(super) fn warn_once(&self, type_name: &str) {
+        let mut warned = WARNED.lock().ignore_poison();
+        let is_first = warned.len() < MAX_WARNINGS && warned.insert(format!("{type_name} {}", self.path));
+        drop(warned);
+        if is_first {
+            let why = self.describe("");
+            tracing::warn!(parent: None, r#type = type_name, why = %Escaped(why), "a value does not come back equal");
+        }
+    }
+}
+
+pub(super) fn too_deep_message() -> String {
+    format!("it is nested more than {MAX_DECODE_NESTING_DEPTH} levels deep, or has too many empty parts")
+}
