@@ -87,7 +87,7 @@ async fn what_get_prints_changes_no_row_and_no_job() {
     let deep = (0..60).fold(Shape::Unit, |inner, _| Shape::List(vec![inner]));
     let drawn = (0..100).map(Shape::draw).filter(|drawn| !drawn.is_unreadable).map(|drawn| drawn.value);
     let mut taken = 0;
-    for (number, value) in drawn.chain([deep]).enumerate() {
+    for (number, value) in drawn.chain([deep.clone()]).enumerate() {
         rows.insert(&1, &value).unwrap();
         taken += usize::from(set(server.at(), "shapes 1", &printed_value(server.at(), "shapes 1").await).await);
         assert_eq!(rows.get(&1).unwrap().text(), value.text());
@@ -101,7 +101,8 @@ async fn what_get_prints_changes_no_row_and_no_job() {
         };
         tokio::time::timeout(TIMEOUT, has_failed).await.unwrap();
         let job = format!("entity:jobs:shapes {number}");
-        assert!(set(server.at(), &job, &printed_value(server.at(), &job).await).await, "{value:?}");
+        let is_taken = set(server.at(), &job, &printed_value(server.at(), &job).await).await;
+        assert_eq!(is_taken, value.text() != deep.text(), "only the job that is cut off is refused: {value:?}");
         assert_eq!(jobs.failed(1).unwrap().remove(0).job.unwrap().text(), value.text());
         jobs.cancel(&number.to_string()).await.unwrap();
     }

@@ -7,6 +7,7 @@ mod command;
 mod edits;
 mod entities;
 mod entity_inspection;
+mod foreign;
 mod guide;
 mod hostile_text;
 mod jobs;

@@ -26,6 +26,15 @@ impl Payload {
         }
     }
 
+    fn from_json(json: &serde_json::Value) -> Result<Self, String> {
+        let Self(bytes) = Self::encode(json).map_err(|why| why.to_string())?;
+        let mut value = rmpv::decode::read_value(&mut &*bytes).map_err(|why| why.to_string())?;
+        put_tags_first(&mut value);
+        let mut ordered = Vec::with_capacity(bytes.len());
+        rmpv::encode::write_value(&mut ordered, &value).map_err(|why| why.to_string())?;
+        Ok(Self(ordered.into()))
+    }
+
     pub(super) fn decode<J: DeserializeOwned>(&self) -> Result<J, RowError> {
         Named::value(&self.0)
     }
@@ -36,6 +45,25 @@ impl Payload {
         let not_understood = |why| RowError::Decode { what: "value", why };
         let value = rmpv::decode::read_value(&mut &*self.0).map_err(|why| not_understood(why.to_string()))?;
         msgpack_to_json(&value).map_err(not_understood)
+    }
+}
+
+/// JSON has sorted the fields. If the content of an enum precedes its tag, serde reads it from a buffer, which expects
+/// other forms of addresses and times. Each tag is a string.
+fn put_tags_first(value: &mut rmpv::Value) {
+    match value {
+        rmpv::Value::Map(fields) => {
+            fields.sort_by_key(|(_, field)| !field.is_str());
+            for (_, field) in fields {
+                put_tags_first(field);
+            }
+        }
+        rmpv::Value::Array(elements) => {
+            for element in elements {
+                put_tags_first(element);
+            }
+        }
+        _ => {}
     }
 }
 
@@ -51,7 +79,7 @@ impl Serialize for Payload {
 impl<'de> Deserialize<'de> for Payload {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         if deserializer.is_human_readable() {
-            return Self::encode(&serde_json::Value::deserialize(deserializer)?).map_err(D::Error::custom);
+            return Self::from_json(&serde_json::Value::deserialize(deserializer)?).map_err(D::Error::custom);
         }
         Bytes::deserialize(deserializer).map(Self)
     }

@@ -2,6 +2,7 @@
 
 mod app;
 mod findings;
+mod foreign;
 mod round_trips;
 mod shape;
 mod updates;

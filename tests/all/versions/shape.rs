@@ -7,7 +7,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use unisono::testkit::Rng;
-use uuid::Uuid;
+
+use super::foreign::{self, Id, Time};
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) enum Shape {
@@ -18,10 +19,9 @@ pub(crate) enum Shape {
     Wide(u128),
     Address(IpAddr),
     Socket(SocketAddr),
-    Id(Uuid),
+    Id(Id),
     Elapsed(Duration),
-    Chrono(chrono::DateTime<chrono::Utc>),
-    Time(time::OffsetDateTime),
+    Time(Time),
     Maybe(Option<Box<Shape>>),
     List(Vec<Shape>),
     ByNumber(BTreeMap<u16, Shape>),
@@ -49,7 +49,7 @@ pub(crate) enum Tagged {
 #[serde(untagged)]
 pub(crate) enum Untagged {
     Ip(IpAddr),
-    Id(Uuid),
+    Id(Id),
     Float(f64),
     Inner { inner: Shape },
     Other(Value),
@@ -110,7 +110,7 @@ impl Generator {
     fn leaf(&mut self, is_buffered: bool) -> Shape {
         let number = self.rng.next();
         let nanos = i64::try_from(number >> 2).unwrap();
-        let id = Uuid::from_u64_pair(number, self.rng.next());
+        let id = foreign::id(number);
         let float = *self.rng.pick(&[0.1, -0.0, f64::NAN, f64::INFINITY]);
         match self.rng.below(14) {
             0 => Shape::Unit,
@@ -124,8 +124,7 @@ impl Generator {
             5 => Shape::Socket(SocketAddr::new(self.address(), 7_946)),
             6 => Shape::Id(id),
             7 => Shape::Elapsed(Duration::from_nanos(number)),
-            8 => Shape::Chrono(chrono::DateTime::from_timestamp_nanos(nanos)),
-            9 => Shape::Time(time::OffsetDateTime::from_unix_timestamp_nanos(nanos.into()).unwrap()),
+            8 | 9 => Shape::Time(foreign::time(nanos)),
             10 => Shape::Untagged(Box::new(Untagged::Ip(self.address()))),
             11 => Shape::Untagged(Box::new(Untagged::Id(id))),
             12 => Shape::Untagged(Box::new(Untagged::Float(float))),
