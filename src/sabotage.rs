@@ -357,10 +357,10 @@ rules! {
     ///
     /// Breaks rule 4 of `docs/jobs.md`.
     RunningJobNotDue = "running-job-not-due", "patterns/job/record.rs";
-    /// A key that has a worker gets another one.
+    /// The keeper of a job that runs gives it to another worker.
     ///
     /// Breaks rule 5 of `docs/jobs.md`.
-    RunningChoreTakenAgain = "running-chore-taken-again", "patterns/entity/saved/lanes.rs";
+    SecondWorkerAccepted = "second-worker-accepted", "patterns/job/record.rs";
     /// A queue takes a job from an outbox again, if another node delivers it.
     ///
     /// Breaks rule 6 of `docs/jobs.md`.

@@ -38,6 +38,8 @@
 //! | `POST /api/set?table=NAME&key=KEY`, `POST /api/remove?table=NAME&key=KEY` | [if allowed](Inspector::allow_changes); the value is the body; with `Content-Type: application/json` |
 //! | `POST /api/drain`, `POST /api/forget?node=NODE` | [if allowed](Inspector::allow_changes); with `Content-Type: application/json` |
 //! | `/api/failed-jobs?queue=NAME&limit=100` | the jobs that have failed for good, [if allowed](Inspector::show_rows) |
+//! | `/api/job?queue=NAME&id=ID` | whether it waits, runs or has failed, [if allowed](Inspector::show_rows) |
+//! | `POST /api/retry-failed-jobs?queue=NAME`, `POST /api/discard-failed-jobs?queue=NAME`, `POST /api/pause-queue?queue=NAME`, `POST /api/resume-queue?queue=NAME` | like `drain` |
 //! | `/api/entity-type?type=NAME` | its ten busiest entities, and ten that are stuck, [if allowed](Inspector::show_rows) |
 //! | `/api/entity?type=NAME&key=KEY` | the shard, host, activity, alarm and conflicts of one; [if allowed](Inspector::show_rows), its state |
 //! | `POST /api/end-entity?type=NAME&key=KEY` | ends it, also if it hangs; like `drain` |

@@ -70,4 +70,6 @@
 //!
 //! [`JobsMayRepeat`]: crate::Event::JobsMayRepeat
 
-pub use crate::patterns::{CancelOutcome, Enqueued, FailedJob, JobContext, JobOptions, Jobs, QueueSpec, QueueStatus};
+pub use crate::patterns::{
+    CancelOutcome, Enqueued, FailedJob, JobContext, JobOptions, JobState, Jobs, QueueSpec, QueueStatus,
+};

@@ -23,7 +23,9 @@ pub(crate) mod topic;
 
 pub use entity::saved::{EntityKey, KeptVersion, SavedContext, SavedEntity, SavedRef, merge_versions};
 pub use entity::{EntityContext, EntityMailbox, EntityRef, EntitySpec};
-pub use job::{CancelOutcome, Enqueued, FailedJob, JobContext, JobError, JobOptions, Jobs, QueueSpec, QueueStatus};
+pub use job::{
+    CancelOutcome, Enqueued, FailedJob, JobContext, JobError, JobOptions, JobState, Jobs, QueueSpec, QueueStatus,
+};
 pub use presence::{Presence, PresenceConfig, PresenceError, PresenceId, Tracked};
 pub use server::{
     CallError, CastError, DistrServer, LocalServer, Refusal, ServeError, ServerConfig, ServerContext, ServerError,

@@ -48,7 +48,8 @@ pub use placement_input::{Candidate, ClaimWithHolder, PlacementInput};
 #[cfg(feature = "sabotage")]
 pub(crate) use sabotaged_assignment::assign_roles_with_injected_bug;
 pub(crate) use shard_names::{
-    ShardName, entity_role_kind, first_shard_role_name, has_shards, shard_count_of, shard_role_name,
+    QUEUE_PREFIX, ShardName, entity_role_kind, first_shard_role_name, has_shards, is_worker_kind, queue_of_shard,
+    shard_count_of, shard_role_name, worker_kind,
 };
 pub(crate) use spec::format_role_count;
 #[cfg(feature = "inspector")]

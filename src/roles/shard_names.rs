@@ -6,6 +6,24 @@
 use super::RoleSpec;
 
 const ENTITY_KIND_PREFIX: &str = "entity:";
+const WORKER_KIND_PREFIX: &str = "worker:";
+
+/// Begins the name of the entity type of a job queue.
+pub(crate) const QUEUE_PREFIX: &str = "jobs:";
+
+/// No role has this kind. A node registers it to tell the others that it runs the jobs of this type.
+pub(crate) fn worker_kind(entity: &str) -> String {
+    [WORKER_KIND_PREFIX, entity].concat()
+}
+
+pub(crate) fn is_worker_kind(kind: &str) -> bool {
+    kind.strip_prefix(WORKER_KIND_PREFIX).is_some_and(|entity| entity.starts_with(QUEUE_PREFIX))
+}
+
+/// The job queue of a shard, from the name or the kind of its role.
+pub(crate) fn queue_of_shard(role: &str) -> Option<&str> {
+    role.strip_prefix(ENTITY_KIND_PREFIX)?.strip_prefix(QUEUE_PREFIX)?.split('/').next()
+}
 
 /// The kind of the shards of an entity type.
 pub(crate) fn entity_role_kind(entity: &str) -> String {

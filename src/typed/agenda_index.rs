@@ -29,6 +29,10 @@ pub(crate) struct AgendaIndex {
     timeline: Arc<Timeline>,
     queues: BTreeMap<(Lane, u32), LaneQueue>,
     lengths: [usize; Lane::ALL.len()],
+    /// Woken once, by any alarm that is set for a time.
+    alarm_waiter: Option<Waker>,
+    /// Woken by each change of their keys.
+    key_watchers: BTreeMap<Arc<[u8]>, Waker>,
     /// To be woken when the lock of this index is released.
     woken: Vec<Waker>,
 }
@@ -71,6 +75,7 @@ impl AgendaIndex {
     }
 
     pub(super) fn update(&mut self, key: &Arc<[u8]>, old: LaneTimes, new: LaneTimes) {
+        self.woken.extend(self.key_watchers.get(key).cloned());
         if old == new {
             return;
         }
@@ -83,6 +88,7 @@ impl AgendaIndex {
             if let Some(time) = new[lane as usize] {
                 self.lengths[lane as usize] += usize::from(queue.keys.insert((time, Arc::clone(key))));
                 self.woken.extend(queue.waiter.take_if(|(until, _)| time < *until).map(|(_, waker)| waker));
+                self.woken.extend(self.alarm_waiter.take_if(|_| lane == Lane::Alarm && time > WallTime::default()));
             }
         }
     }
@@ -92,7 +98,9 @@ impl AgendaIndex {
         if self.shards == shards && self.timeline.gaps_after(0) == timeline.gaps_after(0) {
             return;
         }
-        let former = std::mem::replace(self, Self { shards, timeline, ..Self::default() });
+        let key_watchers = std::mem::take(&mut self.key_watchers);
+        let former = std::mem::replace(self, Self { shards, timeline, key_watchers, ..Self::default() });
+        self.woken.extend(former.alarm_waiter);
         for queue in former.queues.into_values() {
             self.woken.extend(queue.waiter.map(|(_, waker)| waker));
             for (_, key) in queue.keys {
@@ -138,9 +146,31 @@ impl AgendaIndex {
         keys
     }
 
-    /// The number of keys that are due before a time. It counts them one by one.
-    pub(crate) fn count_before(&self, lane: Lane, time: WallTime) -> usize {
-        self.queues_of(lane).map(|queue| queue.keys.range(..(time, Arc::default())).count()).sum()
+    /// The keys of all shards that are due before a time.
+    pub(crate) fn keys_before(&self, lane: Lane, time: WallTime) -> impl Iterator<Item = &Arc<[u8]>> {
+        self.queues_of(lane).flat_map(move |queue| queue.keys.range(..(time, Arc::default()))).map(|(_, key)| key)
+    }
+
+    /// The keys of one shard that are due at `from` or later, in order.
+    pub(crate) fn keys_from(&self, place: (Lane, u32), from: WallTime) -> impl Iterator<Item = &(WallTime, Arc<[u8]>)> {
+        self.queues.get(&place).into_iter().flat_map(move |queue| queue.keys.range((from, Arc::default())..))
+    }
+
+    pub(crate) fn contains(&self, place: (Lane, u32), entry: &(WallTime, Arc<[u8]>)) -> bool {
+        self.queues.get(&place).is_some_and(|queue| queue.keys.contains(entry))
+    }
+
+    pub(crate) fn wake_at_next_alarm(&mut self, waker: Waker) {
+        self.alarm_waiter = Some(waker);
+    }
+
+    /// A key has one watcher at most.
+    pub(crate) fn watch_key(&mut self, key: Arc<[u8]>, waker: Waker) {
+        self.key_watchers.insert(key, waker);
+    }
+
+    pub(crate) fn unwatch_key(&mut self, key: &[u8]) {
+        self.key_watchers.remove(key);
     }
 
     fn queues_of(&self, lane: Lane) -> impl Iterator<Item = &LaneQueue> {

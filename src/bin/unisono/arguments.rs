@@ -119,6 +119,24 @@ pub(crate) enum InspectorCliCommand {
         #[arg(long, default_value_t = 100, requires = "queue")]
         limit: usize,
     },
+    /// Show whether a job waits, runs or has failed; the inspector must allow showing rows
+    Job {
+        /// The name of the queue
+        queue: String,
+        /// The id of the job
+        #[arg(allow_negative_numbers = true)]
+        id: String,
+    },
+    /// Let no worker begin a job of a queue; the inspector must allow changes
+    Pause {
+        /// The name of the queue
+        queue: String,
+    },
+    /// End the pause of a queue; the inspector must allow changes
+    Resume {
+        /// The name of the queue
+        queue: String,
+    },
     /// Give a failed job all its attempts again; the inspector must allow changes
     Retry(JobArgs),
     /// Remove a job, and abort it if it runs; the inspector must allow changes
@@ -265,13 +283,22 @@ pub(crate) struct JobArgs {
     /// The name of the queue
     queue: String,
     /// The id of the job
-    #[arg(allow_negative_numbers = true)]
-    id: String,
+    #[arg(allow_negative_numbers = true, required_unless_present = "all_failed")]
+    id: Option<String>,
+    /// All jobs that have failed for good
+    #[arg(long, conflicts_with = "id")]
+    all_failed: bool,
 }
 
 impl JobArgs {
-    pub(crate) fn query(&self) -> [(&str, &str); 2] {
-        [("queue", &self.queue), ("id", &self.id)]
+    /// The route for one job, or that for all failed ones.
+    pub(crate) fn route(&self, one: &'static str, all: &'static str) -> &'static str {
+        if self.all_failed { all } else { one }
+    }
+
+    pub(crate) fn query(&self) -> Vec<(&str, &str)> {
+        let id = self.id.as_deref().map(|id| ("id", id));
+        [("queue", self.queue.as_str())].into_iter().chain(id).collect()
     }
 }
 

@@ -49,8 +49,15 @@ pub(crate) async fn run_inspector_command(
             let failed = client.get("failed-jobs", &[("queue", &queue), ("limit", &limit.to_string())]).await?;
             out.print(&failed, views::failed_jobs_table)
         }
-        InspectorCliCommand::Retry(job) => change("retry-job", &job.query()).await,
-        InspectorCliCommand::Discard(job) => change("discard-job", &job.query()).await,
+        InspectorCliCommand::Job { queue, id } => {
+            out.print(&client.get("job", &[("queue", &queue), ("id", &id)]).await?, views::format_job_state)
+        }
+        InspectorCliCommand::Pause { queue } => change("pause-queue", &[("queue", &queue)]).await,
+        InspectorCliCommand::Resume { queue } => change("resume-queue", &[("queue", &queue)]).await,
+        InspectorCliCommand::Retry(job) => change(job.route("retry-job", "retry-failed-jobs"), &job.query()).await,
+        InspectorCliCommand::Discard(job) => {
+            change(job.route("discard-job", "discard-failed-jobs"), &job.query()).await
+        }
         InspectorCliCommand::RemoveEntityType { name } => change("remove-entity-type", &[("type", &name)]).await,
         InspectorCliCommand::Events { follow: false } => list("events", views::events_table).await,
         InspectorCliCommand::Events { .. } => {

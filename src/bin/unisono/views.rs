@@ -143,7 +143,7 @@ pub(crate) fn table_summaries_table(list: &Value) -> TextTable {
 }
 
 pub(crate) fn queues_table(list: &Value) -> TextTable {
-    TextTable::new(["queue", "waiting", "running", "failed", "oldest due for"], list, |it| {
+    TextTable::new(["queue", "waiting", "running", "failed", "oldest due for", "workers"], list, |it| {
         let field = |name: &str| format_cell(&it[name]);
         let wait = Duration::from_secs(it["longest_wait_ms"].as_u64().unwrap_or(0) / 1_000);
         [
@@ -152,8 +152,19 @@ pub(crate) fn queues_table(list: &Value) -> TextTable {
             field("running"),
             field("failed"),
             humantime::format_duration(wait).to_string(),
+            field("workers") + if it["is_paused"] == true { ", paused" } else { "" },
         ]
     })
+}
+
+pub(crate) fn format_job_state(job: &Value) -> String {
+    let field = |name: &str| format_cell(&job[name]);
+    match job["state"].as_str() {
+        Some("waiting") => format!("waits; due at {}; attempts so far: {}", format_timestamp(job), field("attempts")),
+        Some("running") => format!("runs on {}, in attempt {}", field("node"), field("attempts")),
+        Some("failed") => format!("has failed for good, in attempt {}: {}", field("attempts"), field("error")),
+        _ => "unknown: it has finished, was discarded, or is not in the queue yet".to_owned(),
+    }
 }
 
 /// As JSON, if the bare text would hide something. `page/lists.js` of the inspector has the same rule.

@@ -177,6 +177,7 @@ mod tests {
             member_sets: Default::default(),
             plain_readers: Default::default(),
             readable_form_readers: Default::default(),
+            queue_hosts: Default::default(),
             awaited_disks: Default::default(),
         };
         let (mut port, _orders, parts) = EngineChannels::new("parking", Arc::new(status), clock.clone());

@@ -7,6 +7,7 @@ use crate::configuration::MAX_HANDLER_NAME;
 use crate::driver::Ended;
 use crate::engine::{AWAITED_DISKS_REMEDY, AwaitedDisks, format_node_name_list};
 use crate::id::NodeId;
+use crate::roles::queue_of_shard;
 use crate::text::Escaped;
 
 /// Why a message was not answered, or not sent.
@@ -17,13 +18,13 @@ use crate::text::Escaped;
 #[non_exhaustive]
 pub enum MessageError {
     /// The cluster has no role with this name. Not begun.
-    #[error("the cluster has no role {role:?}; `Cluster::roles` has the names")]
+    #[error("{}", describe_missing_role(.role))]
     NoSuchRole {
         /// The name.
         role: String,
     },
     /// No instance of the role could take it in time. Not begun.
-    #[error("no instance of the role {role:?} took this within {after:?}; `Cluster::roles` tells what it waits for")]
+    #[error("{}", describe_missing_instance(.role, *.after))]
     NoInstance {
         /// The role.
         role: String,
@@ -226,6 +227,27 @@ pub(super) fn undelivered_message_error(
 }
 
 /// The error of a call whose answer has another type.
+const HOW_TO_KEEP_JOBS: &str = "start a worker, or register the queue here with `job_queue_without_handler`";
+
+fn describe_missing_role(role: &str) -> String {
+    match queue_of_shard(role) {
+        Some(queue) => format!("no node has registered the queue {queue:?}; {HOW_TO_KEEP_JOBS}"),
+        None => format!("the cluster has no role {role:?}; `Cluster::roles` has the names"),
+    }
+}
+
+fn describe_missing_instance(role: &str, after: Duration) -> String {
+    let text = format!(
+        "no instance of the role {role:?} took this within {after:?}; `Cluster::roles` tells what it waits for"
+    );
+    match queue_of_shard(role) {
+        Some(queue) => {
+            format!("no node keeps the queue {queue:?} now; if none has registered it, {HOW_TO_KEEP_JOBS} ({text})")
+        }
+        None => text,
+    }
+}
+
 pub(super) fn answer_not_understood(why: &str) -> MessageError {
     MessageError::Refused { why: format!("the answer is not understood: {why}") }
 }

@@ -1,6 +1,8 @@
 //! [`SavedTable`]: the versions of saved entities, by encoded key. A write replaces only what its caller has read.
 
 use std::marker::PhantomData;
+use std::sync::Arc;
+use std::task::Waker;
 
 use super::{Table, WriteError};
 use crate::sabotage::{Rule, is_broken};
@@ -18,6 +20,15 @@ impl<K, V> From<Table<K, Saved<V>>> for SavedTable {
     fn from(table: Table<K, Saved<V>>) -> Self {
         let Table { context, shared, skipped, .. } = table;
         Self(Table { context, shared, skipped, checks_keys: false, checks_values: false, types: PhantomData })
+    }
+}
+
+/// The key is watched until this is dropped.
+struct KeyWatch<'a>(&'a SavedTable, Arc<[u8]>);
+
+impl Drop for KeyWatch<'_> {
+    fn drop(&mut self) {
+        self.0.with_agenda(|agenda| agenda.unwatch_key(&self.1));
     }
 }
 
@@ -48,6 +59,12 @@ impl SavedTable {
             Some(groups) => groups.with_agenda(use_agenda),
             None => use_agenda(&mut AgendaIndex::default()),
         }
+    }
+
+    /// Wakes at each change of a key, until the result is dropped. A key has one watcher at most.
+    pub(crate) fn watch_key(&self, key: Arc<[u8]>, waker: Waker) -> impl Send {
+        self.with_agenda(|agenda| agenda.watch_key(Arc::clone(&key), waker));
+        KeyWatch(self, key)
     }
 
     /// Lets the agenda follow the number of shards, and the corrections of the time.

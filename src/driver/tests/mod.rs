@@ -148,6 +148,7 @@ fn joining_status(replica: ReplicaId) -> Arc<Status> {
         member_sets: Default::default(),
         plain_readers: Default::default(),
         readable_form_readers: Default::default(),
+        queue_hosts: Default::default(),
         awaited_disks: Default::default(),
     })
 }

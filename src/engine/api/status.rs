@@ -1,6 +1,6 @@
 //! The state of the cluster as this node sees it, published when it changes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -253,6 +253,20 @@ pub struct Status {
     pub(crate) readable_form_readers: Uncompared<Vec<ReplicaId>>,
     #[serde(skip)]
     pub(crate) awaited_disks: Uncompared<AwaitedDisks>,
+    /// In the order of `members`.
+    #[serde(skip)]
+    pub(crate) queue_hosts: Uncompared<Arc<[QueueHost]>>,
+}
+
+/// A member of the view that has registered a job queue.
+#[derive(PartialEq, Eq, Debug)]
+pub(crate) struct QueueHost {
+    pub(crate) replica: ReplicaId,
+    /// Whether it has [`Features::JOB_WORKERS`](crate::engine::Features::JOB_WORKERS).
+    pub(crate) serves_workers: bool,
+    /// Those of the shards of its queues, and those that mark it as a worker.
+    pub(crate) kinds: BTreeSet<String>,
+    pub(crate) labels: BTreeMap<String, String>,
 }
 
 /// The disks that are missing since a stop of all, and what waits for them.
@@ -334,6 +348,7 @@ impl Status {
             && self.plain_readers.0 == other.plain_readers.0
             && self.readable_form_readers.0 == other.readable_form_readers.0
             && self.awaited_disks.0 == other.awaited_disks.0
+            && self.queue_hosts.0 == other.queue_hosts.0
     }
 
     /// Whether all other known members are Down.

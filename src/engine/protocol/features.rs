@@ -57,6 +57,9 @@ impl Features {
     /// The member reads calls and answers of handlers that have the readable forms of addresses and times.
     pub const READABLE_FORMS: Self = Self(4_096);
 
+    /// The member lets workers on other nodes take the jobs of its shards, and leaves them those that they run.
+    pub const JOB_WORKERS: Self = Self(8_192);
+
     /// The features of a node of release 0.1.1.
     pub const RELEASE_0_1_1: Self = Self(63);
 
@@ -77,7 +80,8 @@ impl Features {
             | Self::MARKED_MESSAGES.0
             | Self::ADMISSION_TOKENS.0
             | Self::DISK_LIST.0
-            | Self::READABLE_FORMS.0,
+            | Self::READABLE_FORMS.0
+            | Self::JOB_WORKERS.0,
     );
 
     /// Whether this set has all features of the other one.

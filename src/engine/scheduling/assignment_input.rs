@@ -2,8 +2,10 @@
 //! rows, its fingerprint, and the assignment that follows from it.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use crate::convergence::Fingerprint;
+use crate::engine::QueueHost;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::protocol::features::Features;
@@ -16,7 +18,7 @@ use crate::id::{MemberSetId, ReplicaId};
 use crate::membership::SwimState;
 use crate::roles::{
     self, AffectedRoles, Assignment, AssignmentComputationInfo, Balance, Candidate, Claim, ClaimWithHolder,
-    PlacementInput, RoleAssignmentCache, RoleSpec,
+    PlacementInput, RoleAssignmentCache, RoleSpec, is_worker_kind, queue_of_shard,
 };
 use crate::sorted_map::SortedMap;
 use crate::time::Instant;
@@ -43,6 +45,7 @@ pub(in crate::engine) struct RoleAssignmentInput {
     pub(in crate::engine) plain_readers: Vec<ReplicaId>,
     /// Those that have [`Features::READABLE_FORMS`], in order.
     pub(in crate::engine) readable_form_readers: Vec<ReplicaId>,
+    pub(in crate::engine) queue_hosts: Arc<[QueueHost]>,
     pub(in crate::engine) balance: Balance,
     pub(in crate::engine) allows_rebalance: bool,
     /// Whether all members of the view have [`Features::ROLE_AGREEMENT`].
@@ -194,6 +197,18 @@ impl RoleManager {
         2 * in_view <= roster && 2 * (in_view + newcomers) > roster && !self.lacks_disk_quorum()
     }
 
+    /// A member that leaves or is unready may still keep jobs, but is no candidate for running them.
+    fn queue_host(&self, candidate: &Candidate) -> Option<QueueHost> {
+        let registered = &self.system.members().get(&candidate.replica)?.kinds;
+        let mut kinds: BTreeSet<_> = registered.iter().filter(|kind| queue_of_shard(kind).is_some()).cloned().collect();
+        if kinds.is_empty() {
+            return None;
+        }
+        kinds.extend(candidate.kinds.iter().filter(|kind| is_worker_kind(kind)).cloned());
+        let serves_workers = self.system.protocol_features_of(candidate.replica).contains(Features::JOB_WORKERS);
+        Some(QueueHost { replica: candidate.replica, serves_workers, kinds, labels: candidate.labels.clone() })
+    }
+
     /// Builds the list of candidates from membership and from what the
     /// members declare. Returns whether a change concerns every role.
     fn update_candidates(&mut self, cx: &mut Context, members: &mut Members) -> bool {
@@ -244,6 +259,7 @@ impl RoleManager {
         let reads_both_forms =
             |member: &ReplicaId| self.system.protocol_features_of(*member).contains(Features::READABLE_FORMS);
         self.input.readable_form_readers = in_view.iter().copied().filter(reads_both_forms).collect();
+        self.input.queue_hosts = candidates.iter().filter_map(|candidate| self.queue_host(candidate)).collect();
         let input = &mut self.input;
         let is_same = (input.roster_size, input.balance, input.allows_rebalance) == (roster, balance, calm)
             && input.live_outside_view == outside

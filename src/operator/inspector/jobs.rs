@@ -1,4 +1,4 @@
-//! The routes that list, retry and discard the jobs of a queue.
+//! The routes that list, retry and discard the jobs of a queue, and pause it.
 
 use axum::Json;
 use axum::extract::Query;
@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::state::{InspectorApiError, InspectorState, InspectorStateExtractor};
-use crate::patterns::job::{CancelOutcome, FailedJob, Jobs};
+use crate::patterns::job::{CancelOutcome, FailedJob, JobState, Jobs};
 use crate::text::with_json_escapes;
 
 /// The default and the maximum of the parameter `limit`.
@@ -77,4 +77,40 @@ pub(super) async fn post_discard_job(shared: InspectorStateExtractor, query: Job
         }
     };
     Ok(Json(json!({ "text": text })))
+}
+
+pub(super) async fn get_job(shared: InspectorStateExtractor, query: JobQuery) -> JobResult {
+    shared.check_shows_rows()?;
+    let Query(parameters) = query.map_err(InspectorApiError::bad_request)?;
+    let queue = parameters.queue(&shared)?;
+    Ok(Json(match queue.state(&parameters.id(&queue)?).await.map_err(InspectorApiError::unavailable)? {
+        JobState::Waiting { due, attempts } => json!({ "state": "waiting", "at_ms": due, "attempts": attempts }),
+        JobState::Running { node, attempt } => json!({ "state": "running", "node": node, "attempts": attempt }),
+        JobState::Failed { error, attempts } => json!({ "state": "failed", "error": error, "attempts": attempts }),
+        JobState::Unknown => json!({ "state": "unknown" }),
+    }))
+}
+
+pub(super) async fn post_retry_failed_jobs(shared: InspectorStateExtractor, query: JobQuery) -> JobResult {
+    let Query(parameters) = query.map_err(InspectorApiError::bad_request)?;
+    let jobs = parameters.queue(&shared)?.retry_failed().await.map_err(InspectorApiError::unavailable)?;
+    Ok(Json(json!({ "text": format!("failed jobs that are due again: {jobs}"), "jobs": jobs })))
+}
+
+pub(super) async fn post_discard_failed_jobs(shared: InspectorStateExtractor, query: JobQuery) -> JobResult {
+    let Query(parameters) = query.map_err(InspectorApiError::bad_request)?;
+    let jobs = parameters.queue(&shared)?.discard_failed().await.map_err(InspectorApiError::unavailable)?;
+    Ok(Json(json!({ "text": format!("failed jobs that are discarded: {jobs}"), "jobs": jobs })))
+}
+
+pub(super) async fn post_pause_queue(shared: InspectorStateExtractor, query: JobQuery) -> JobResult {
+    let Query(parameters) = query.map_err(InspectorApiError::bad_request)?;
+    parameters.queue(&shared)?.pause().map_err(InspectorApiError::unavailable)?;
+    Ok(Json(json!({ "text": "the queue is paused; jobs that run go on" })))
+}
+
+pub(super) async fn post_resume_queue(shared: InspectorStateExtractor, query: JobQuery) -> JobResult {
+    let Query(parameters) = query.map_err(InspectorApiError::bad_request)?;
+    parameters.queue(&shared)?.resume().map_err(InspectorApiError::unavailable)?;
+    Ok(Json(json!({ "text": "the queue is resumed" })))
 }

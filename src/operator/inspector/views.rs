@@ -48,6 +48,7 @@ impl InspectorState {
             "keys": keyring.ids(),
             "key_mode": keyring.mode(),
             "shows_rows": self.options.shows_rows,
+            "allows_changes": self.options.allows_changes,
             "links": self.options.links,
             "recording": cluster.recording().map(recording_json),
             "storage": cluster.storage().map(storage_json),

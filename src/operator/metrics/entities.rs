@@ -49,6 +49,9 @@ impl Metrics {
         add("unisono_jobs_longest_wait_seconds", "For how long the oldest waiting job has been due.", |it| {
             it.longest_wait_ms as f64 / 1_000.0
         });
+        add("unisono_job_workers", "Nodes in the cluster that run the jobs.", |it| it.workers as f64);
+        add("unisono_jobs_paused", "1 while the queue is paused.", |it| it.is_paused.into());
+        add("unisono_job_refusals_total", "Jobs that this node asked for in vain.", |it| it.refusals as f64);
         add("unisono_job_successes_total", "Attempts that succeeded on this node.", |it| it.successes as f64);
         add("unisono_job_failures_total", "Attempts that failed on this node.", |it| it.failures as f64);
         add("unisono_job_rescues_total", "Attempts on this node after one whose host ended.", |it| it.rescues as f64);

@@ -29,8 +29,8 @@ pub struct EntitySpec {
     pub(super) start_deadline: Option<Duration>,
     /// Set when the type is registered.
     pub(crate) is_saved: bool,
-    /// Set if the entities are jobs: how many may run at once on a node.
-    pub(crate) job_concurrency: Option<usize>,
+    /// Whether the entities are jobs.
+    pub(crate) is_queue: bool,
     pub(super) requires_copy: bool,
     pub(crate) waits_for_disk: bool,
     /// What the specs of all shards have in common.
@@ -51,7 +51,7 @@ impl EntitySpec {
             mailbox_capacity: 1_024,
             start_deadline: None,
             is_saved: false,
-            job_concurrency: None,
+            is_queue: false,
             requires_copy: false,
             waits_for_disk: false,
         }

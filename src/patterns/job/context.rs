@@ -1,9 +1,10 @@
 //! [`JobContext`]: what the handler of a job knows and can use.
 
 use std::fmt;
+use std::time::Duration;
 
 use crate::cluster::handle::Cluster;
-use crate::cluster::role::RoleContext;
+use crate::cluster::role::{RoleError, format_error_chain};
 
 /// What one attempt of a job knows and can use.
 #[derive(Clone)]
@@ -11,7 +12,16 @@ use crate::cluster::role::RoleContext;
 pub struct JobContext {
     pub(super) id: String,
     pub(super) attempt: u32,
-    pub(super) shard: RoleContext,
+    pub(super) cluster: Cluster,
+}
+
+/// An error with which a handler decides what follows.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum HandlerRequest {
+    #[error("{0}")]
+    GiveUp(String),
+    #[error("the job is to run again after {0:?}")]
+    Snooze(Duration),
 }
 
 impl JobContext {
@@ -27,15 +37,28 @@ impl JobContext {
 
     /// The node that this attempt runs on. This handle and its clones do not keep the node alive.
     pub fn cluster(&self) -> &Cluster {
-        self.shard.cluster()
+        &self.cluster
     }
 
-    /// Waits until the job should end, because its node leaves or has lost the shard. Cancel safe.
+    /// Waits until the job should end, because its node leaves. Cancel safe.
     ///
     /// The job may still finish within its [stop grace](crate::job::QueueSpec::stop_grace). If it returns an error, or
     /// is aborted, it runs again on another node, and this attempt does not count.
     pub async fn stopped(&self) {
-        self.shard.stopped().await;
+        self.cluster.node.is_leaving.subscribe().wait_for(|is_leaving| *is_leaving).await;
+    }
+
+    /// An error for the handler to return as it is: the job fails for good, whatever attempts it has left.
+    #[doc(alias("discard", "permanent"))]
+    pub fn give_up(&self, why: impl Into<RoleError>) -> RoleError {
+        Box::new(HandlerRequest::GiveUp(format_error_chain(why.into().as_ref())))
+    }
+
+    /// An error for the handler to return as it is: the job runs again after this time, with all its attempts. That is
+    /// no failure, so it also makes a job that repeats.
+    #[doc(alias("reschedule", "retry_after", "periodic"))]
+    pub fn snooze(&self, delay: Duration) -> RoleError {
+        Box::new(HandlerRequest::Snooze(delay))
     }
 }
 

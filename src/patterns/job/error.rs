@@ -2,7 +2,7 @@
 
 use super::spec::MAX_QUEUE_NAME_BYTES;
 use crate::cluster::messaging::MessageError;
-use crate::cluster::table::TableError;
+use crate::cluster::table::{TableError, WriteError};
 use crate::typed::RowError;
 
 /// Why a [job](crate::job) was not enqueued, changed or read.
@@ -34,11 +34,20 @@ pub enum JobError {
     /// The job cannot be encoded, or its key is too long. It was not enqueued.
     #[error(transparent)]
     Encoding(#[from] RowError),
-    /// The call to the job's host has failed. It may have taken effect, unless [`MessageError::is_safe_to_retry`].
+    /// The call to the node that keeps the job has failed. It may have taken effect, unless [`MessageError::is_safe_to_retry`].
     /// [`MessageError::NoSuchRole`] means that no node has registered the queue.
     #[error(transparent)]
     Message(#[from] MessageError),
     /// The table of the queue cannot be opened.
     #[error(transparent)]
     Table(#[from] TableError),
+    /// The queue was not paused or resumed.
+    #[error(transparent)]
+    Write(#[from] WriteError),
+    /// A node of release 0.1.2 has registered the queue, and would go on with its jobs. The queue was not paused.
+    #[error("a node of an earlier release has the queue {queue:?}, and cannot pause it; finish the upgrade first")]
+    CannotPause {
+        /// The queue.
+        queue: String,
+    },
 }

@@ -1,24 +1,61 @@
-//! [`HostedQueue`]: what the shards of one queue share on this node.
+//! [`HostedQueue`]: what the shards and the worker of one queue share on this node.
 
+use std::pin::Pin;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
-use tokio::sync::Notify;
+use serde::de::DeserializeOwned;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout};
 
+use super::calls::JobReply;
+use super::context::JobContext;
+use super::pause::PausedQueues;
+use super::payload::Payload;
 use super::spec::{QueueSpec, entity_type_of};
 use crate::cluster::handle::{Cluster, Events};
-use crate::cluster::node::{Extension, Node};
+use crate::cluster::node::{Extension, LeaveFuture, LeaveLimits, Node};
+use crate::cluster::role::RoleResult;
+use crate::driver::WatchSender;
 use crate::engine::{Event, EvictionReason};
-use crate::patterns::entity::saved::{SavedType, SavedTypes};
+use crate::patterns::entity::saved::{SavedType, SavedTypes, Wakeup};
 use crate::patterns::report_limit::ReportLimit;
 use crate::sorted_map::SortedMap;
 use crate::sync::IgnorePoison as _;
+use crate::text::Escaped;
+use crate::typed::RowError;
+
+/// The part of a stop grace that is kept for saving that an attempt was interrupted.
+const TIME_TO_SAVE_END: Duration = Duration::from_millis(1_500);
 
 /// The queues that a node has registered, by the name of their entity type.
 #[derive(Default)]
 pub(crate) struct HostedQueues(Mutex<SortedMap<String, Arc<HostedQueue>>>);
 
-impl Extension for HostedQueues {}
+/// Jobs end before any role moves. So their ends can be saved also if no other node stays to keep the queue.
+impl Extension for HostedQueues {
+    fn before_leave(self: Arc<Self>, limits: LeaveLimits) -> Option<LeaveFuture> {
+        let for_roles = (limits.deadline / 2).min(limits.stop_grace.saturating_mul(2));
+        let grace_of = move |queue: &HostedQueue| {
+            queue.spec.stop_grace.unwrap_or(limits.stop_grace).min(limits.deadline.saturating_sub(for_roles))
+        };
+        let mut queues = self.all();
+        queues.sort_by_key(|queue| grace_of(queue));
+        Some(Box::pin(async move {
+            let began = Instant::now();
+            for queue in &queues {
+                let for_handlers = grace_of(queue).saturating_sub(TIME_TO_SAVE_END).max(grace_of(queue) / 2);
+                queue.wait_for_worker(for_handlers.saturating_sub(began.elapsed())).await;
+                queue.is_grace_over.set(true);
+            }
+            for queue in &queues {
+                queue.wait_for_worker(grace_of(queue).saturating_sub(began.elapsed())).await;
+            }
+            Vec::new()
+        }))
+    }
+}
 
 impl HostedQueues {
     pub(crate) fn of(node: &Node) -> Arc<Self> {
@@ -37,41 +74,110 @@ impl HostedQueues {
 pub(crate) struct HostedQueue {
     pub(super) spec: QueueSpec,
     pub(super) saved: Arc<SavedType>,
-    /// Aborts each attempt that runs here, by its number.
-    pub(super) aborts: Mutex<SortedMap<u64, Arc<Notify>>>,
+    paused: PausedQueues,
+    /// Whether the task of the worker runs.
+    pub(super) is_working: WatchSender<bool>,
+    /// Aborts the attempts of a node that leaves.
+    pub(super) is_grace_over: WatchSender<bool>,
+    /// The key of the suspect that was last seen to run. It saves a search.
+    pub(super) running_suspect: Mutex<Option<Arc<[u8]>>>,
     /// Counted on this node since its start: the attempts that succeeded, failed, and followed one whose host ended.
     pub(crate) succeeded: AtomicU64,
     pub(crate) failed: AtomicU64,
     pub(crate) rescued: AtomicU64,
-    pub(super) failure_reports: ReportLimit,
+    /// How often the worker has asked for a job in vain.
+    pub(crate) refused: AtomicU64,
+    failure_reports: ReportLimit,
+    pub(super) refusal_reports: ReportLimit,
 }
 
 impl HostedQueue {
     pub(crate) fn name(&self) -> &str {
         &self.spec.name
     }
+
+    pub(super) fn is_paused(&self) -> bool {
+        self.paused.contains(self.name())
+    }
+
+    pub(super) fn report_if_given_up(&self, cluster: &Cluster, reply: &JobReply) {
+        if let JobReply::GaveUp(why) = reply
+            && self.failure_reports.is_due()
+        {
+            cluster.node.emit_event(Event::JobFailed { queue: self.spec.name.clone(), why: why.clone() });
+        }
+    }
+
+    async fn wait_for_worker(&self, limit: Duration) {
+        let _ = timeout(limit, self.is_working.subscribe().wait_for(|is_working| !is_working)).await;
+    }
 }
 
-/// Adds a queue to a node that has just started, and has opened the table of its jobs.
-pub(crate) fn host_queue(cluster: &Cluster, spec: &QueueSpec) {
+/// Decodes a job, and calls the handler of the application.
+pub(crate) type JobHandler =
+    dyn Fn(&Payload, JobContext) -> Result<Pin<Box<dyn Future<Output = RoleResult> + Send>>, RowError> + Send + Sync;
+
+pub(crate) fn job_handler<J, F, R>(handler: F) -> Arc<JobHandler>
+where
+    J: DeserializeOwned,
+    F: Fn(J, JobContext) -> R + Send + Sync + 'static,
+    R: Future<Output = RoleResult> + Send + 'static,
+{
+    Arc::new(move |job, context| Ok(Box::pin(handler(job.decode()?, context))))
+}
+
+/// What the attempts of one queue share on this node.
+pub(super) struct Worker {
+    pub(super) cluster: Cluster,
+    pub(super) queue: Arc<HostedQueue>,
+    pub(super) handler: Arc<JobHandler>,
+    pub(super) permits: Arc<Semaphore>,
+    /// The shard of each job whose keeper has not answered for long.
+    pub(super) slow_shards: Mutex<Vec<u32>>,
+    /// There may be a job to take.
+    pub(super) wakeup: Arc<Wakeup>,
+}
+
+impl Worker {
+    pub(super) fn new(cluster: &Cluster, queue: Arc<HostedQueue>, handler: Arc<JobHandler>) -> Self {
+        Self {
+            cluster: cluster.clone_non_owning(),
+            permits: Arc::new(Semaphore::new(queue.spec.concurrency)),
+            queue,
+            handler,
+            slow_shards: Mutex::default(),
+            wakeup: Arc::default(),
+        }
+    }
+}
+
+pub(super) fn host_queue(cluster: &Cluster, spec: &QueueSpec, is_durable: bool) -> Option<Arc<HostedQueue>> {
     let entity = entity_type_of(&spec.name);
-    let Some(saved) = SavedTypes::of(&cluster.node).get(&entity) else { return };
-    let queue = HostedQueue {
+    let saved = SavedTypes::of(&cluster.node).get(&entity)?;
+    let paused = PausedQueues::open(cluster, is_durable)
+        .inspect_err(|why| tracing::error!("the queue {} cannot run here: {}", Escaped(&spec.name), Escaped(why)));
+    let queue = Arc::new(HostedQueue {
         spec: spec.clone(),
         saved: Arc::clone(&saved),
-        aborts: Mutex::default(),
+        paused: paused.ok()?,
+        is_working: WatchSender::new(false),
+        is_grace_over: WatchSender::new(false),
+        running_suspect: Mutex::default(),
         succeeded: AtomicU64::new(0),
         failed: AtomicU64::new(0),
         rescued: AtomicU64::new(0),
+        refused: AtomicU64::new(0),
         failure_reports: ReportLimit::default(),
-    };
-    HostedQueues::of(&cluster.node).0.lock().ignore_poison().insert(entity, Arc::new(queue));
+        refusal_reports: ReportLimit::default(),
+    });
+    HostedQueues::of(&cluster.node).0.lock().ignore_poison().insert(entity, Arc::clone(&queue));
     cluster.node.spawner.spawn(report_returning_members(
         cluster.clone_non_owning(),
         cluster.events(),
         spec.name.clone(),
         saved,
     ));
+    Some(queue)
 }
 
 /// No row waits for an evicted member, so nothing tells it which of its jobs are finished.

@@ -19,8 +19,7 @@ fn next_count(node: &Node) -> u64 {
     node.extensions.get_or_default::<IdCounter>().0.fetch_add(1, Ordering::Relaxed)
 }
 
-/// Prefers an id whose shard runs, on a host that is not stalled. One that drains takes no job until its long ones have
-/// ended.
+/// Prefers an id whose shard runs, on a host that is not stalled.
 pub(super) fn new_job_id(node: &Node, entity: &str) -> String {
     let status = node.status();
     let is_shard_running = |id: &str| {

@@ -1,22 +1,29 @@
 //! Job queues: a job is a saved entity whose key is its id, and whose alarm is its next attempt.
 //!
 //! ```text
-//!   Jobs ─ Enqueue ─▶ JobRecord ─ its alarm is due ─▶ worker ─ Begin ─▶ handler ─ End ─▶ deleted, due later, or failed
-//!   SavedContext ─ outbox ─┘
+//!   Jobs ─ Enqueue ───────▶ JobRecord, in a shard ◀─ Take, End ─ worker, on any node ─▶ handler
+//!   SavedContext ─ outbox ─┘        └─ its row says what is due ──▶┘
 //! ```
 //!
-//! The handler runs in the worker, outside the entity, so a job answers calls while it runs. `docs/jobs.md` has the
+//! The shard is the *keeper*: it runs no code of the application, and moves while its jobs run. `docs/jobs.md` has the
 //! rules.
 
+mod attempt;
+mod backlog;
+mod calls;
 mod context;
 mod error;
 mod hosted;
 mod ids;
+mod members;
 mod options;
+mod pause;
 mod payload;
 mod queue;
 mod record;
+mod rescue;
 mod spec;
+mod state;
 mod status;
 #[cfg(feature = "metrics-data")]
 mod summary;
@@ -24,12 +31,14 @@ mod worker;
 
 pub use context::JobContext;
 pub use error::JobError;
-pub(crate) use hosted::{HostedQueues, host_queue};
+pub(crate) use hosted::{HostedQueues, JobHandler, job_handler};
 pub use options::JobOptions;
 pub use queue::{CancelOutcome, Enqueued, Jobs};
 pub(crate) use record::JobRecord;
+pub(crate) use rescue::rescue_jobs;
 pub use spec::QueueSpec;
+pub use state::JobState;
 pub use status::{FailedJob, QueueStatus};
 #[cfg(feature = "metrics-data")]
 pub(crate) use summary::{QueueSummary, queue_summaries};
-pub(crate) use worker::job_worker;
+pub(crate) use worker::open_queue;

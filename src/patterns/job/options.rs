@@ -31,6 +31,7 @@ impl JobOptions {
     }
 
     /// Makes this the id of the job. While a job with this id waits, runs or is kept as failed, no other is enqueued.
+    /// So a job cannot enqueue its own key: let it [snooze](super::JobContext::snooze) to repeat.
     #[doc(alias("unique", "id"))]
     pub fn key(mut self, key: impl Into<String>) -> Self {
         self.key = Some(key.into());

@@ -5,13 +5,18 @@ use std::marker::PhantomData;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::task::JoinSet;
 
+use super::calls::{JobCall, JobReply, NewJob};
 use super::error::JobError;
 use super::ids::{new_job_id, new_number};
+use super::members::QueueMembers;
 use super::options::JobOptions;
+use super::pause::PausedQueues;
 use super::payload::Payload;
-use super::record::{JobCall, JobRecord, JobReply, NewJob};
+use super::record::JobRecord;
 use super::spec::{entity_type_of, is_valid_queue_name};
+use super::state::JobState;
 use super::status::{FailedJob, JobTable, QueueStatus};
 use crate::cluster::handle::Cluster;
 use crate::cluster::messaging::{EndpointKind, MessageError, MessageSpan};
@@ -22,9 +27,12 @@ use crate::typed::encode_key_for_layout;
 use crate::typed::message::MessageEncoding::Names;
 use crate::typed::saved::SAVED_LAYOUT;
 
+/// How many failed jobs are retried or discarded at once.
+const MAX_CONCURRENT_CHANGES: usize = 64;
+
 /// A handle to a [job queue](crate::job); from [`Cluster::jobs`]. It does not keep the node alive.
 ///
-/// Its asynchronous methods are calls to saved entities: they wait for at most 5 s, and are cancel safe.
+/// Its asynchronous methods are calls to saved entities: each call waits for at most 5 s, and is cancel safe.
 #[non_exhaustive]
 pub struct Jobs<J> {
     cluster: Cluster,
@@ -51,7 +59,7 @@ pub enum CancelOutcome {
     NotFound,
     /// The job waited, or had failed for good.
     Removed,
-    /// An attempt had begun, and is aborted. It may have done any part of its work.
+    /// An attempt had begun, and is aborted when its node hears of this. It may do any part of its work.
     Aborted,
 }
 
@@ -123,6 +131,60 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
         Ok(matches!(self.call(id, JobCall::Retry).await?, JobReply::Done))
     }
 
+    /// [Retries](Self::retry) all jobs that have failed for good, as far as this node knows. Returns their number.
+    ///
+    /// # Errors
+    ///
+    /// [`JobError`]. Some of the jobs may have been retried.
+    pub async fn retry_failed(&self) -> Result<usize, JobError> {
+        call_failed_jobs(&self.cluster, &self.entity, || JobCall::Retry).await
+    }
+
+    /// As [`retry_failed`](Self::retry_failed), but removes the jobs.
+    pub async fn discard_failed(&self) -> Result<usize, JobError> {
+        call_failed_jobs(&self.cluster, &self.entity, || JobCall::Cancel).await
+    }
+
+    /// Asks the node that keeps a job for its state. While a node of release 0.1.2 has the queue, it reads the rows
+    /// of this node instead, which may be a moment behind.
+    ///
+    /// # Errors
+    ///
+    /// [`JobError`].
+    pub async fn state(&self, id: &str) -> Result<JobState, JobError> {
+        if self.has_released_keeper() {
+            return Ok(JobTable::open(&self.cluster, &self.entity)?.state(id));
+        }
+        let keeper = self.cluster.saved_entity::<JobRecord>(&self.entity, id)?;
+        Ok(match keeper.call_idempotent(&JobCall::ReadState).await? {
+            JobReply::State(state) => state,
+            _ => JobState::Unknown,
+        })
+    }
+
+    /// Lets no worker begin a job until [`resume`](Self::resume). Jobs that run go on, and new ones are taken in.
+    ///
+    /// This writes a row, which reaches the workers like any other. It is durable if the jobs are.
+    ///
+    /// # Errors
+    ///
+    /// [`JobError`].
+    pub fn pause(&self) -> Result<(), JobError> {
+        if self.has_released_keeper() {
+            return Err(JobError::CannotPause { queue: self.queue.clone() });
+        }
+        Ok(PausedQueues::open(&self.cluster, false)?.set(&self.queue, true)?)
+    }
+
+    /// Ends a [`pause`](Self::pause).
+    ///
+    /// # Errors
+    ///
+    /// [`JobError`].
+    pub fn resume(&self) -> Result<(), JobError> {
+        Ok(PausedQueues::open(&self.cluster, false)?.set(&self.queue, false)?)
+    }
+
     /// The numbers of jobs in the cluster, as far as this node knows.
     ///
     /// # Errors
@@ -154,7 +216,11 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
     /// Whether this node knows a job with this id.
     #[cfg(feature = "inspector")]
     pub(crate) fn contains(&self, id: &str) -> bool {
-        JobTable::open(&self.cluster, &self.entity).is_ok_and(|table| table.contains(id))
+        JobTable::open(&self.cluster, &self.entity).is_ok_and(|table| table.state(id) != JobState::Unknown)
+    }
+
+    fn has_released_keeper(&self) -> bool {
+        QueueMembers { status: &self.cluster.status(), entity: &self.entity }.has_released_keeper()
     }
 
     async fn call(&self, id: &str, call: JobCall) -> Result<JobReply, JobError> {
@@ -191,6 +257,27 @@ impl<E: SavedEntity> SavedContext<E> {
         let posting = Posting { id: new_number(&self.cluster().node), entity, key: id.clone(), call };
         self.changes.postings.push(posting);
         Ok(id)
+    }
+}
+
+/// Returns the number of jobs that the call has changed.
+async fn call_failed_jobs(cluster: &Cluster, entity: &str, call: fn() -> JobCall) -> Result<usize, JobError> {
+    let table = JobTable::open(cluster, entity)?;
+    let mut ids = table.failed_ids().into_iter();
+    let mut calls = JoinSet::new();
+    let mut changed = 0;
+    loop {
+        while calls.len() < MAX_CONCURRENT_CHANGES
+            && let Some(id) = ids.next()
+        {
+            // It may have been retried meanwhile.
+            if matches!(table.state(&id), JobState::Failed { .. }) {
+                let keeper = cluster.saved_entity::<JobRecord>(entity, &id)?;
+                calls.spawn(cluster.node.spawner.attach(async move { keeper.call(call()).await }));
+            }
+        }
+        let Some(Ok(reply)) = calls.join_next().await else { return Ok(changed) };
+        changed += usize::from(!matches!(reply?, JobReply::Unchanged));
     }
 }
 

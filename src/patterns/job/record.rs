@@ -1,24 +1,44 @@
-//! [`JobRecord`]: the saved entity of one job. Its alarm says in which state the job is.
+//! [`JobRecord`]: the saved entity of one job, in the shard that keeps it. Its alarm says in which state the job is.
 //!
 //! | Alarm | The job |
 //! |---|---|
 //! | at a time | waits |
-//! | at once | runs; so it is the first that a successor takes |
+//! | at once | runs |
 //! | never | has failed for good |
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::calls::{Assignment, AttemptEnd, JobCall, JobReply, NewJob, is_default};
 use super::hosted::{HostedQueue, HostedQueues};
+use super::ids::new_number;
+use super::members::QueueMembers;
 use super::options::JobStart;
 use super::payload::Payload;
+use super::state::JobState;
+use crate::cluster::handle::Cluster;
 use crate::cluster::role::RoleError;
+use crate::cluster::table::SavedTable;
+use crate::id::ReplicaId;
 use crate::patterns::entity::saved::{SavedContext, SavedEntity};
 use crate::sabotage::{Rule, is_broken};
 use crate::sync::IgnorePoison as _;
+use crate::time::WallTime;
 use crate::typed::agenda::{Chore, Due, Lane};
+use crate::typed::{Encoding, Named};
+
+/// The alarm of a job that runs is before this time, and that of any other job is not.
+pub(super) const FIRST_WAITING_TIME: WallTime = WallTime::from_millis(1);
+
+/// After so many deaths of its workers in a row, a job may be their cause. Such suspects run one at a time.
+const DEATHS_UNTIL_SUSPECT: u32 = 2;
+const DEATHS_UNTIL_FAILURE: u32 = 4;
+/// The shortest and the longest wait of a suspect: after a death, and while another suspect runs.
+const SUSPECT_WAIT_MS: (u64, u64) = (60_000, 90_000);
+const SUSPECT_TURN_WAIT_MS: (u64, u64) = (1_000, 10_000);
 
 /// Data directories and backups have these names.
 #[derive(Default, Serialize, Deserialize)]
@@ -37,90 +57,49 @@ pub(crate) struct JobRecord {
     /// Of the span that has enqueued the job.
     #[serde(skip_serializing_if = "Option::is_none")]
     trace_context: Option<Bytes>,
+    /// Of the last attempt that has not reported its end. Release 0.1.2 leaves this as it is, so it may be outdated.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    assignment: Option<Assignment>,
+    /// In how many attempts in a row its worker has ended.
+    #[serde(skip_serializing_if = "is_default")]
+    deaths: u32,
+    /// The workers that could not decode it since its last failure.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    declined_by: Vec<ReplicaId>,
 }
 
-/// Nodes of all releases, and the outboxes in data directories, have these names.
-#[derive(Serialize, Deserialize)]
-pub(crate) enum JobCall {
-    Enqueue(NewJob),
-    /// The same from an outbox, which keeps its job if the call fails.
-    Post(NewJob),
-    Cancel,
-    Retry,
-    /// This and the next one come from the worker, with the number of its attempt.
-    Begin(u64),
-    End(u64, AttemptEnd),
-}
-
-/// Defaults are left out, since an outbox counts against the size of its state.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct NewJob {
-    pub(super) job: Payload,
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(super) start: JobStart,
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(super) has_key: bool,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) trace_context: Option<Bytes>,
-}
-
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
-    *value == T::default()
-}
-
-#[derive(Clone, Serialize, Deserialize)]
-pub(crate) enum AttemptEnd {
-    Succeeded,
-    /// It does not count.
-    Interrupted,
-    /// With the pause before the next attempt, if there is one.
-    Failed(String, Option<Duration>),
-}
-
-#[derive(Serialize, Deserialize)]
-pub(crate) enum JobReply {
-    Done,
-    /// There was nothing to do.
-    Unchanged,
-    Full {
-        capacity: u64,
-    },
-    /// The job was cancelled while it ran.
-    Aborted,
-    Begun {
-        job: Payload,
-        attempt: u32,
-        is_rescue: bool,
-        trace_context: Option<Bytes>,
-    },
-    /// The job has no attempt left, with this error.
-    GaveUp(String),
-}
+type Context = SavedContext<JobRecord>;
 
 impl SavedEntity for JobRecord {
     type Key = String;
     type Call = JobCall;
     type Reply = JobReply;
 
-    async fn call(&mut self, call: JobCall, context: &mut SavedContext<Self>) -> Result<JobReply, RoleError> {
+    async fn call(&mut self, call: JobCall, context: &mut Context) -> Result<JobReply, RoleError> {
         let queue = HostedQueues::of(&context.cluster().node).get(&context.entity).ok_or("this queue is not open")?;
+        let status = context.cluster().status();
+        let members = QueueMembers { status: &status, entity: &queue.saved.name };
         Ok(match call {
             JobCall::Enqueue(new) => self.enqueue(new, &queue, context),
             JobCall::Post(new) => match self.enqueue(new, &queue, context) {
                 JobReply::Full { capacity } => return Err(format!("the queue holds {capacity} jobs").into()),
                 reply => reply,
             },
-            JobCall::Cancel => self.cancel(&queue, context),
+            JobCall::Cancel => self.cancel(context),
             JobCall::Retry => self.retry(context),
-            JobCall::Begin(run) => self.begin(run, queue.spec.max_attempts, context),
-            JobCall::End(run, end) => self.end(run, end, context),
+            JobCall::ReadState => JobReply::State(self.state(context.alarm(), status.replica, context.cluster())),
+            JobCall::Take(assignment) => self.take(assignment, &queue, members, context),
+            JobCall::Confirm(run) => self.confirm(run, members, context),
+            JobCall::End(run, end) => self.end(run, end, &queue, members, context),
+            JobCall::Rescue => self.rescue(&queue, members, context),
         })
     }
 
-    /// A job that was finished or cancelled anywhere stays so, unless the other version may be a later job. Of two
-    /// different jobs with one key, one is kept for an operator.
-    fn resolve(versions: Vec<Self>) -> Option<Self> {
+    /// A job that was finished or cancelled anywhere stays so, unless the other version may be a later job. One that
+    /// runs goes on. Of two different jobs with one key, one is kept for an operator.
+    fn resolve(mut versions: Vec<Self>) -> Option<Self> {
         let has_ended = versions.iter().any(|version| version.job.is_none());
+        versions.sort_by_key(|version| version.run.is_none());
         let mut live = versions.into_iter().filter(|version| version.job.is_some() && (version.has_key || !has_ended));
         let first = live.next().unwrap_or_default();
         live.all(|other| other.job == first.job).then_some(first)
@@ -128,7 +107,32 @@ impl SavedEntity for JobRecord {
 }
 
 impl JobRecord {
-    fn enqueue(&mut self, new: NewJob, queue: &HostedQueue, context: &mut SavedContext<Self>) -> JobReply {
+    /// The job with this key, as far as this node knows.
+    pub(super) fn read(states: &SavedTable, key: &[u8]) -> Option<Self> {
+        Named::value(&states.version(key)?.state?).ok()
+    }
+
+    /// `None` also if a keeper of release 0.1.2 has begun the attempt.
+    pub(super) fn running(&self) -> Option<Assignment> {
+        self.assignment.filter(|assignment| self.run == Some(assignment.run))
+    }
+
+    pub(super) fn state(&self, alarm: Option<WallTime>, keeper: ReplicaId, cluster: &Cluster) -> JobState {
+        let attempts = self.attempts;
+        let due = match alarm {
+            _ if self.job.is_none() => return JobState::Unknown,
+            None => return JobState::Failed { error: self.error.clone().unwrap_or_default(), attempts },
+            Some(due) if due >= FIRST_WAITING_TIME => return JobState::Waiting { due, attempts },
+            Some(_) => cluster.now(),
+        };
+        let worker = self.running().map_or(keeper, |running| running.worker);
+        match cluster.status().members.iter().find(|member| member.replica == worker) {
+            Some(member) => JobState::Running { node: member.node.clone(), attempt: attempts },
+            None => JobState::Waiting { due, attempts },
+        }
+    }
+
+    fn enqueue(&mut self, new: NewJob, queue: &HostedQueue, context: &mut Context) -> JobReply {
         if self.job.is_some() {
             context.changes.must_save = true;
             return JobReply::Unchanged;
@@ -146,80 +150,210 @@ impl JobRecord {
         JobReply::Done
     }
 
-    fn cancel(&self, queue: &HostedQueue, context: &mut SavedContext<Self>) -> JobReply {
+    fn cancel(&self, context: &mut Context) -> JobReply {
         context.delete();
         context.changes.must_save = true;
-        let Some(run) = self.run else {
-            return if self.job.is_some() { JobReply::Done } else { JobReply::Unchanged };
-        };
-        if let Some(abort) = queue.aborts.lock().ignore_poison().get(&run) {
-            abort.notify_one();
+        match (&self.job, self.run) {
+            (_, Some(_)) => JobReply::Aborted,
+            (Some(_), None) => JobReply::Done,
+            (None, None) => JobReply::Unchanged,
         }
-        JobReply::Aborted
     }
 
-    fn retry(&mut self, context: &mut SavedContext<Self>) -> JobReply {
+    fn retry(&mut self, context: &mut Context) -> JobReply {
         if self.job.is_none() || context.alarm().is_some() {
             return JobReply::Unchanged;
         }
         self.attempts = 0;
+        self.deaths = 0;
+        self.assignment = None;
         context.set_alarm(Duration::ZERO);
         JobReply::Done
     }
 
     /// An attempt counts before it runs, so a job that ends its process is not run for ever.
-    fn begin(&mut self, run: u64, max_attempts: u32, context: &mut SavedContext<Self>) -> JobReply {
+    fn take(
+        &mut self,
+        taker: Assignment,
+        queue: &HostedQueue,
+        members: QueueMembers<'_>,
+        context: &mut Context,
+    ) -> JobReply {
         let Some(job) = self.job.clone() else {
             context.delete();
             return JobReply::Unchanged;
         };
-        let is_rescue = self.run.is_some_and(|other| other != run);
-        if self.run != Some(run) {
-            if !context.is_alarm_due() {
+        if self.run != Some(taker.run) {
+            let is_taken = is_running(context) && !is_broken(Rule::SecondWorkerAccepted);
+            if is_taken || !context.is_alarm_due() || members.is_gone(taker.worker) {
                 return JobReply::Unchanged;
             }
-            if is_rescue && self.attempts >= max_attempts {
-                return self.fail("its host ended during its last attempt".to_owned(), None, context);
+            if self.declined_by.contains(&taker.worker) && self.has_untried_worker(members) {
+                return JobReply::LeftToOthers;
+            }
+            if self.deaths >= DEATHS_UNTIL_SUSPECT && is_any_suspect_running(queue) {
+                wait_between(SUSPECT_TURN_WAIT_MS, context);
+                return JobReply::Unchanged;
             }
             self.attempts = self.attempts.saturating_add(1);
-            self.run = Some(run);
+            self.assignment = Some(taker);
         }
-        context.replace_alarm((!is_broken(Rule::RunningJobNotDue)).then(|| Chore::new(Due::AT_ONCE)));
-        JobReply::Begun { job, attempt: self.attempts, is_rescue, trace_context: self.trace_context.clone() }
+        self.mark_running(taker.run, context);
+        let trace_context = self.trace_context.clone();
+        JobReply::Begun { job, attempt: self.attempts, is_rescue: self.deaths > 0, trace_context }
     }
 
-    fn end(&mut self, run: u64, end: AttemptEnd, context: &mut SavedContext<Self>) -> JobReply {
-        if self.run != Some(run) {
-            return JobReply::Unchanged;
-        }
-        match end {
-            AttemptEnd::Succeeded => context.delete(),
-            AttemptEnd::Interrupted => {
-                self.run = None;
-                self.attempts = self.attempts.saturating_sub(1);
-                context.set_alarm(Duration::ZERO);
-            }
-            AttemptEnd::Failed(error, pause) => return self.fail(error, pause, context),
+    fn mark_running(&mut self, run: u64, context: &mut Context) {
+        self.run = Some(run);
+        context.replace_alarm((!is_broken(Rule::RunningJobNotDue)).then(|| Chore::new(Due::AT_ONCE)));
+    }
+
+    /// The assignment of this attempt, unless the job has had a later one. The job may have been rescued from it.
+    fn latest_assignment(&self, run: u64) -> Option<Assignment> {
+        self.assignment.filter(|assignment| assignment.run == run && self.run.is_none_or(|running| running == run))
+    }
+
+    /// A worker that was taken for gone keeps a job that no other one has taken.
+    fn confirm(&mut self, run: u64, members: QueueMembers<'_>, context: &mut Context) -> JobReply {
+        let Some(assignment) = self.latest_assignment(run) else { return JobReply::Unchanged };
+        if self.run.is_none() && !members.is_gone(assignment.worker) {
+            self.deaths = self.deaths.saturating_sub(1);
+            self.mark_running(run, context);
         }
         JobReply::Done
     }
 
-    fn fail(&mut self, error: String, pause: Option<Duration>, context: &mut SavedContext<Self>) -> JobReply {
-        self.run = None;
-        self.error = Some(error.clone());
-        if let Some(pause) = pause {
-            context.set_alarm(pause);
+    fn end(
+        &mut self,
+        run: u64,
+        end: AttemptEnd,
+        queue: &HostedQueue,
+        members: QueueMembers<'_>,
+        context: &mut Context,
+    ) -> JobReply {
+        let Some(assignment) = self.latest_assignment(run) else { return JobReply::Unchanged };
+        if self.run.take().is_none() {
+            self.deaths = self.deaths.saturating_sub(1);
+        }
+        self.assignment = None;
+        match end {
+            AttemptEnd::Succeeded => context.delete(),
+            AttemptEnd::Interrupted => {
+                self.attempts = self.attempts.saturating_sub(1);
+                put_first(queue, context);
+            }
+            AttemptEnd::Failed(error, pause) => return self.fail(error, pause, context),
+            AttemptEnd::NotUnderstood(error, pause) => {
+                self.declined_by.retain(|worker| !members.is_gone(*worker));
+                self.declined_by.push(assignment.worker);
+                if !self.has_untried_worker(members) {
+                    return self.fail(error, pause, context);
+                }
+                self.attempts = self.attempts.saturating_sub(1);
+                put_first(queue, context);
+                return JobReply::LeftToOthers;
+            }
+            AttemptEnd::Snoozed(delay) => {
+                self.attempts = 0;
+                self.deaths = 0;
+                self.error = None;
+                context.set_alarm(delay);
+            }
+        }
+        JobReply::Done
+    }
+
+    fn has_untried_worker(&self, members: QueueMembers<'_>) -> bool {
+        !members.has_released_keeper() && members.workers().iter().any(|worker| !self.declined_by.contains(worker))
+    }
+
+    fn rescue(&mut self, queue: &HostedQueue, members: QueueMembers<'_>, context: &mut Context) -> JobReply {
+        if self.job.is_none() {
+            context.delete();
+            return JobReply::Unchanged;
+        }
+        if !is_running(context) || self.running().is_some_and(|running| !members.is_gone(running.worker)) {
+            return JobReply::Unchanged;
+        }
+        self.assignment = self.running();
+        if self.run.take().is_none() {
+            // A conflict or an operator has left only the alarm of an attempt.
+            put_first(queue, context);
             return JobReply::Done;
         }
+        self.deaths += 1;
+        if self.attempts >= queue.spec.max_attempts {
+            return self.give_up("its host ended during its last attempt".to_owned(), context);
+        } else if self.deaths >= DEATHS_UNTIL_FAILURE {
+            return self.give_up(format!("its host ended during {} attempts in a row", self.deaths), context);
+        } else if self.deaths >= DEATHS_UNTIL_SUSPECT {
+            wait_between(SUSPECT_WAIT_MS, context);
+        } else {
+            put_first(queue, context);
+        }
+        JobReply::Done
+    }
+
+    fn fail(&mut self, error: String, pause: Option<Duration>, context: &mut Context) -> JobReply {
+        self.deaths = 0;
+        self.declined_by.clear();
+        let Some(pause) = pause else { return self.give_up(error, context) };
+        self.error = Some(error);
+        context.set_alarm(pause);
+        JobReply::Done
+    }
+
+    fn give_up(&mut self, error: String, context: &mut Context) -> JobReply {
+        self.error = Some(error.clone());
         context.replace_alarm(Some(Chore { failures: 1, ..Chore::new(Due::Never) }));
         JobReply::GaveUp(error)
     }
 }
 
+fn is_running(context: &Context) -> bool {
+    context.alarm().is_some_and(|due| due < FIRST_WAITING_TIME)
+}
+
+/// Makes the job as old as the oldest one that waits.
+fn put_first(queue: &HostedQueue, context: &mut Context) {
+    let states = &queue.saved.states;
+    let oldest = states.with_agenda(|agenda| agenda.first_keys(Lane::Alarm, FIRST_WAITING_TIME, 1)).pop();
+    let oldest = oldest.filter(|(due, _)| *due < context.cluster().now());
+    let alarm = oldest.and_then(|(_, key)| states.version(&key)?.agenda.alarm);
+    match alarm.filter(|alarm| ![Due::AT_ONCE, Due::Never].contains(&alarm.due)) {
+        Some(alarm) => context.replace_alarm(Some(Chore::new(alarm.due))),
+        None => context.set_alarm(Duration::ZERO),
+    }
+    // The oldest job may have been given a later time just now.
+    if !context.is_alarm_due() {
+        context.set_alarm(Duration::ZERO);
+    }
+}
+
+fn wait_between((shortest_ms, longest_ms): (u64, u64), context: &mut Context) {
+    let delay_ms = shortest_ms + new_number(&context.cluster().node) % (longest_ms - shortest_ms);
+    context.set_alarm(Duration::from_millis(delay_ms));
+}
+
+/// As far as this node knows. Suspects wait for random times, so two rarely begin within one round trip.
+fn is_any_suspect_running(queue: &HostedQueue) -> bool {
+    let states = &queue.saved.states;
+    let is_suspect = |key: &Arc<[u8]>| {
+        JobRecord::read(states, key).is_some_and(|job| job.run.is_some() && job.deaths >= DEATHS_UNTIL_SUSPECT)
+    };
+    let mut suspect = queue.running_suspect.lock().ignore_poison();
+    if !suspect.as_ref().is_some_and(is_suspect) {
+        let running: Vec<_> =
+            states.with_agenda(|it| it.keys_before(Lane::Alarm, FIRST_WAITING_TIME).cloned().collect());
+        *suspect = running.into_iter().find(is_suspect);
+    }
+    suspect.is_some()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::typed::{Encoding, Named, to_json};
+    use crate::typed::to_json;
 
     #[test]
     fn the_stored_forms_stay() {
@@ -229,6 +363,10 @@ mod tests {
         let stored = b"\x85\xa3job\xc4\x01\x07\xa7has_key\xc3\xa8attempts\x02\xa3run\x03\xa5error\xc0";
         assert_eq!(*Named::bytes(&record, true).unwrap(), *stored);
         assert_eq!(to_json(&record).unwrap()["job"], 7);
+        let assignment = Some(Assignment { run: 3, worker: ReplicaId(4) });
+        let rescued = JobRecord { assignment, deaths: 1, declined_by: vec![ReplicaId(5)], ..record };
+        let added = b"\xaaassignment\x82\xa3run\x03\xa6worker\x04\xa6deaths\x01\xabdeclined_by\x91\x05";
+        assert_eq!(Named::bytes(&rescued, true).unwrap()[stored.len()..], *added);
         let start = JobStart::After(Duration::from_secs(5));
         let new = NewJob { job, start, has_key: true, trace_context: None };
         let posted =

@@ -4,28 +4,28 @@ use std::time::Duration;
 
 use crate::configuration::ConfigError;
 use crate::patterns::entity::EntitySpec;
-use crate::roles::PartitionPolicy;
+use crate::roles::{PartitionPolicy, QUEUE_PREFIX};
 
 /// With its prefix, the name is that of an entity type.
 pub(super) const MAX_QUEUE_NAME_BYTES: usize = 95;
-const QUEUE_PREFIX: &str = "jobs:";
 const MAX_CONCURRENCY: usize = 100_000;
 
 /// A job queue, for [`Builder::job_queue`](crate::Builder::job_queue).
 ///
-/// Give all nodes the same settings. One that is out of range fails the start of the node with
+/// Give all nodes the same settings, except for the concurrency. One that is out of range fails the start of the node with
 /// [`ConfigError::Entity`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[must_use]
 #[non_exhaustive]
 pub struct QueueSpec {
     pub(super) name: String,
-    concurrency: usize,
+    pub(super) concurrency: usize,
     pub(super) max_attempts: u32,
     pub(super) first_backoff: Duration,
     pub(super) max_backoff: Duration,
     pub(super) timeout: Duration,
     pub(super) capacity: usize,
+    pub(super) stop_grace: Option<Duration>,
     entities: EntitySpec,
 }
 
@@ -51,6 +51,7 @@ impl QueueSpec {
             max_backoff: Duration::from_secs(3_600),
             timeout: Duration::MAX,
             capacity: 100_000,
+            stop_grace: None,
         }
     }
 
@@ -94,23 +95,25 @@ impl QueueSpec {
         self
     }
 
-    /// As [`EntitySpec::only_on`].
+    /// Restricts the workers, and the nodes that keep the jobs, to those that have this label with this value. To
+    /// restrict only the workers, register the handler only on them.
     pub fn only_on(mut self, label: impl Into<String>, value: impl Into<String>) -> Self {
         self.entities = self.entities.only_on(label, value);
         self
     }
 
-    /// As [`EntitySpec::partition`].
+    /// As [`EntitySpec::partition`]. A worker on a side without the queue aborts its attempts.
     pub fn partition(mut self, policy: PartitionPolicy) -> Self {
         self.entities = self.entities.partition(policy);
         self
     }
 
-    /// As [`EntitySpec::stop_grace`]. Jobs may use all but its last 1.5 s, and at least half of it.
-    ///
-    /// Meanwhile their shards start no other job, and calls for the ids in these shards wait, or time out. A new job
-    /// without a key goes to another shard.
+    /// Sets how long a node that leaves waits for its jobs: by default
+    /// [`Config::stop_grace`](crate::Config::stop_grace). They may use all but its last 1.5 s, and at least half of it.
+    /// Meanwhile the node begins no job. Its roles, and the shards of the queue, stay and move afterwards.
     pub fn stop_grace(mut self, grace: Duration) -> Self {
+        self.stop_grace = Some(grace);
+        // A node of release 0.1.2 runs the jobs within the shards.
         self.entities = self.entities.stop_grace(grace);
         self
     }
@@ -139,7 +142,7 @@ impl QueueSpec {
             "the first backoff is longer than its limit".to_owned()
         } else {
             let mut entities = self.entities.clone();
-            entities.job_concurrency = Some(self.concurrency);
+            entities.is_queue = true;
             return Ok(entities);
         };
         Err(self.entities.error(why))

@@ -3,18 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::pause::PausedQueues;
 use super::payload::Payload;
-use super::record::JobRecord;
+use super::record::{FIRST_WAITING_TIME, JobRecord};
+use super::state::JobState;
 use crate::cluster::handle::Cluster;
 use crate::cluster::table::{SavedTable, TableError};
 use crate::patterns::entity::saved::states_table;
+use crate::roles::QUEUE_PREFIX;
 use crate::time::WallTime;
 use crate::typed::agenda::Lane;
 use crate::typed::saved::Saved;
-use crate::typed::{Encoding, Named, RowError, decode_key};
-
-/// The alarm of a job that runs is before this time, and that of any other job is not.
-const FIRST_WAITING_TIME: WallTime = WallTime::from_millis(1);
+use crate::typed::{RowError, decode_key, encode_key};
 
 /// A queue in numbers; from [`Jobs::status`](super::Jobs::status).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -28,6 +28,8 @@ pub struct QueueStatus {
     pub failed: usize,
     /// For how long the oldest waiting job has been due; zero if none is.
     pub longest_wait: Duration,
+    /// Whether the queue is [paused](super::Jobs::pause).
+    pub is_paused: bool,
 }
 
 /// A job that has failed for good; from [`Jobs::failed`](super::Jobs::failed).
@@ -50,6 +52,7 @@ pub struct FailedJob<J> {
 pub(super) struct JobTable<'a> {
     cluster: &'a Cluster,
     states: SavedTable,
+    is_paused: bool,
 }
 
 impl<'a> JobTable<'a> {
@@ -58,33 +61,45 @@ impl<'a> JobTable<'a> {
         if let Some(shards) = cluster.status().shard_count(entity) {
             states.configure_agenda(shards);
         }
-        Ok(Self { cluster, states })
+        let is_paused =
+            PausedQueues::open(cluster, false)?.contains(entity.strip_prefix(QUEUE_PREFIX).unwrap_or(entity));
+        Ok(Self { cluster, states, is_paused })
     }
 
     pub(super) fn status(&self) -> QueueStatus {
         let now = self.cluster.now();
         self.states.with_agenda(|agenda| {
-            let running = agenda.count_before(Lane::Alarm, FIRST_WAITING_TIME);
+            let running = agenda.keys_before(Lane::Alarm, FIRST_WAITING_TIME).count();
             let oldest = agenda.first_keys(Lane::Alarm, FIRST_WAITING_TIME, 1).pop();
             QueueStatus {
                 waiting: agenda.len(Lane::Alarm) - running,
                 running,
                 failed: agenda.len(Lane::Failed),
                 longest_wait: oldest.map_or(Duration::ZERO, |(due, _)| now.since(due)),
+                is_paused: self.is_paused,
             }
         })
     }
 
-    #[cfg(feature = "inspector")]
-    pub(super) fn contains(&self, id: &str) -> bool {
-        let version = crate::typed::encode_key(id).ok().and_then(|key| self.states.version(&key));
-        version.is_some_and(|version| version.state.is_some())
+    pub(super) fn state(&self, id: &str) -> JobState {
+        let read = || {
+            let key = encode_key(id).ok()?;
+            let version = self.states.version(&key)?;
+            let alarm = version.agenda.alarm?.due.time(&self.cluster.node.context.store.timeline());
+            Some(JobRecord::read(&self.states, &key)?.state(alarm, version.id?.0, self.cluster))
+        };
+        read().unwrap_or(JobState::Unknown)
+    }
+
+    pub(super) fn failed_ids(&self) -> Vec<String> {
+        let keys = self.states.with_agenda(|agenda| agenda.first_keys(Lane::Failed, WallTime::default(), usize::MAX));
+        keys.into_iter().filter_map(|(_, key)| decode_key(&key).ok()).collect()
     }
 
     pub(super) fn failed_jobs<J>(&self, most: usize, decode: fn(&Payload) -> Result<J, RowError>) -> Vec<FailedJob<J>> {
         let keys = self.states.with_agenda(|agenda| agenda.first_keys(Lane::Failed, WallTime::default(), most));
         let read = |(failed_at, key): (WallTime, Arc<[u8]>)| {
-            let JobRecord { job, attempts, error, .. } = Named::value(&self.states.version(&key)?.state?).ok()?;
+            let JobRecord { job, attempts, error, .. } = JobRecord::read(&self.states, &key)?;
             Some(FailedJob { id: decode_key(&key).ok()?, job: decode(&job?), attempts, error: error?, failed_at })
         };
         keys.into_iter().filter_map(read).collect()

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use serde::Serialize;
 
 use super::hosted::HostedQueues;
+use super::members::QueueMembers;
 use super::status::JobTable;
 use crate::cluster::handle::Cluster;
 use crate::time::span::saturating_millis;
@@ -14,6 +15,8 @@ use crate::time::span::saturating_millis;
 pub(crate) struct QueueSummary {
     pub(crate) name: String,
     pub(crate) capacity: usize,
+    pub(crate) workers: usize,
+    pub(crate) is_paused: bool,
     pub(crate) waiting: usize,
     pub(crate) running: usize,
     pub(crate) failed: usize,
@@ -21,6 +24,7 @@ pub(crate) struct QueueSummary {
     pub(crate) successes: u64,
     pub(crate) failures: u64,
     pub(crate) rescues: u64,
+    pub(crate) refusals: u64,
 }
 
 /// One entry for each queue that this node has registered, ordered by name.
@@ -32,6 +36,8 @@ pub(crate) fn queue_summaries(cluster: &Cluster) -> Vec<QueueSummary> {
         summaries.push(QueueSummary {
             name: queue.spec.name.clone(),
             capacity: queue.spec.capacity,
+            workers: QueueMembers { status: &cluster.status(), entity: &queue.saved.name }.workers().len(),
+            is_paused: status.is_paused,
             waiting: status.waiting,
             running: status.running,
             failed: status.failed,
@@ -39,6 +45,7 @@ pub(crate) fn queue_summaries(cluster: &Cluster) -> Vec<QueueSummary> {
             successes: queue.succeeded.load(Ordering::Relaxed),
             failures: queue.failed.load(Ordering::Relaxed),
             rescues: queue.rescued.load(Ordering::Relaxed),
+            refusals: queue.refused.load(Ordering::Relaxed),
         });
     }
     summaries

@@ -1,148 +1,92 @@
-//! The worker of a job that is due: it saves the beginning of an attempt, runs the handler, and saves the result.
+//! The task of a node that has the handler of a queue: it makes an attempt for each free permit.
 
-use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use serde::de::DeserializeOwned;
-use tokio::sync::Notify;
-use tokio::time::{sleep, timeout};
+use tokio::task::JoinSet;
+use tokio::time::{MissedTickBehavior, interval, sleep};
 
-use super::context::JobContext;
-use super::hosted::{HostedQueue, HostedQueues};
-use super::ids::new_number;
-use super::payload::Payload;
-use super::record::{AttemptEnd, JobCall, JobRecord, JobReply};
-use super::spec::{QueueSpec, entity_type_of};
-use crate::cluster::messaging::{EndpointKind, MessageSpan};
-use crate::cluster::role::{RoleContext, RoleResult, format_error_chain};
-use crate::driver::panic_guard::catch_future_panic;
-use crate::engine::Event;
-use crate::patterns::entity::saved::{DueKey, KeyWork, LAST_SAVE_TIMEOUT};
-use crate::sync::IgnorePoison as _;
-use crate::text::elide_middle;
-use crate::time::exponential_backoff;
-use crate::typed::RowError;
+use super::attempt::{release_job, run_attempt};
+use super::backlog::Backlog;
+use super::hosted::{JobHandler, Worker, host_queue};
+use super::record::{FIRST_WAITING_TIME, JobRecord};
+use super::spec::QueueSpec;
+use crate::cluster::handle::Cluster;
+use crate::typed::agenda::Lane;
 
-/// The part of a stop grace that is kept for saving that an attempt was interrupted.
-const TIME_TO_SAVE_END: Duration = LAST_SAVE_TIMEOUT.saturating_add(Duration::from_millis(500));
-const MAX_JOB_ERROR_BYTES: usize = 1_024;
+/// How often a worker looks for jobs that run here only by their rows.
+const STRAY_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// While so many keys rest, the worker takes no job: its rows are far behind, or it understands too few jobs.
+const MAX_RESTING_JOBS: usize = 1_024;
 
-/// Decodes a job, and calls the handler of the application.
-type JobHandler =
-    dyn Fn(&Payload, JobContext) -> Result<Pin<Box<dyn Future<Output = RoleResult> + Send>>, RowError> + Send + Sync;
-
-/// The work of the shards of a queue on the keys whose alarm is due.
-pub(crate) fn job_worker<J, F, R>(spec: &QueueSpec, handler: F) -> Arc<KeyWork>
-where
-    J: DeserializeOwned,
-    F: Fn(J, JobContext) -> R + Send + Sync + 'static,
-    R: Future<Output = RoleResult> + Send + 'static,
-{
-    let handler: Arc<JobHandler> = Arc::new(move |job, context| Ok(Box::pin(handler(job.decode()?, context))));
-    let entity = entity_type_of(&spec.name);
-    Arc::new(move |due| {
-        let queue = HostedQueues::of(&due.context().cluster().node).get(&entity);
-        let handler = Arc::clone(&handler);
-        Box::pin(async move {
-            if let Some(queue) = queue {
-                Attempt::new(&queue, due).run(&*handler).await;
-            }
-        })
-    })
-}
-
-struct Attempt<'a> {
-    queue: &'a HostedQueue,
-    due: DueKey,
-    number: u64,
-    abort: Arc<Notify>,
-}
-
-impl Drop for Attempt<'_> {
-    fn drop(&mut self) {
-        self.queue.aborts.lock().ignore_poison().remove(&self.number);
-    }
-}
-
-impl<'a> Attempt<'a> {
-    fn new(queue: &'a HostedQueue, due: DueKey) -> Self {
-        let number = new_number(&due.context().cluster().node);
-        let abort = Arc::new(Notify::new());
-        queue.aborts.lock().ignore_poison().insert(number, Arc::clone(&abort));
-        Self { queue, due, number, abort }
-    }
-
-    async fn run(mut self, handler: &JobHandler) {
-        let Ok(id) = self.due.key.decode::<String>() else { return };
-        let mut reply = self.due.call::<JobRecord>(JobCall::Begin(self.number)).await;
-        if let Some(JobReply::Begun { job, attempt, is_rescue, trace_context }) = reply {
-            self.queue.rescued.fetch_add(is_rescue.into(), Ordering::Relaxed);
-            let endpoint = EndpointKind::Queue.named(&self.queue.spec.name);
-            let span = trace_context.map(|context| MessageSpan::process(&context, endpoint)).unwrap_or_default();
-            span.set_message_id(&id);
-            let context = JobContext { id, attempt, shard: self.due.context().clone() };
-            let end = span.instrument(self.run_handler(handler, &job, context)).await;
-            match end {
-                AttemptEnd::Succeeded => {}
-                AttemptEnd::Interrupted => span.fail("Interrupted"),
-                AttemptEnd::Failed(..) => span.fail("Failed"),
-            }
-            drop(span);
-            self.due.permit = None;
-            reply = self.due.call::<JobRecord>(JobCall::End(self.number, end)).await;
-        }
-        if let Some(JobReply::GaveUp(why)) = reply
-            && self.queue.failure_reports.is_due()
-        {
-            self.due.context().cluster().node.emit_event(Event::JobFailed { queue: self.queue.spec.name.clone(), why });
-        }
-    }
-
-    async fn run_handler(&self, handler: &JobHandler, job: &Payload, context: JobContext) -> AttemptEnd {
-        let shard = self.due.context();
-        if shard.is_stopped() {
-            return AttemptEnd::Interrupted;
-        }
-        let spec = &self.queue.spec;
-        let attempt = context.attempt;
-        let handled = async {
-            let handled = handler(job, context).map_err(|why| job_not_understood(&why))?;
-            handled.await.map_err(|error| format_error_chain(error.as_ref()))
-        };
-        let outcome = tokio::select! {
+/// Adds a queue to a node that has just started, and has opened the table of its jobs.
+pub(crate) fn open_queue(cluster: &Cluster, spec: &QueueSpec, is_durable: bool, handler: Option<Arc<JobHandler>>) {
+    let Some(queue) = host_queue(cluster, spec, is_durable) else { return };
+    let Some(handler) = handler else { return };
+    queue.is_working.set(true);
+    let worker = Arc::new(Worker::new(cluster, queue, handler));
+    cluster.node.spawner.spawn(async move {
+        let gone = worker.cluster.node.context.node_gone_signal();
+        tokio::select! {
             biased;
-            () = self.abort.notified() => return AttemptEnd::Interrupted,
-            outcome = timeout(spec.timeout, catch_future_panic(handled)) => outcome,
-            () = end_of_stop_grace(shard) => return AttemptEnd::Interrupted,
-        };
-        let error = match outcome {
-            Ok(Ok(Ok(()))) => {
-                self.queue.succeeded.fetch_add(1, Ordering::Relaxed);
-                return AttemptEnd::Succeeded;
+            _ = gone.wait_for(|gone| *gone) => {}
+            () = work_until_leave(&worker) => {}
+        }
+        worker.queue.is_working.set(false);
+    });
+}
+
+async fn work_until_leave(worker: &Arc<Worker>) {
+    let node = &worker.cluster.node;
+    let is_leaving = node.is_leaving.subscribe();
+    let mut backlog = Backlog::new(worker);
+    // Each task returns its key, and for how long that rests.
+    let mut attempts = JoinSet::<(Arc<[u8]>, Duration)>::new();
+    let mut resting = JoinSet::new();
+    let mut stray_checks = interval(STRAY_CHECK_INTERVAL);
+    stray_checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        tokio::select! {
+            biased;
+            _ = is_leaving.wait_for(|is_leaving| *is_leaving) => break,
+            Some(Ok((key, rest))) = attempts.join_next() => {
+                if rest.is_zero() {
+                    backlog.taken.remove(&key);
+                } else {
+                    resting.spawn(async move { sleep(rest).await; key });
+                }
             }
-            _ if shard.is_stopped() => return AttemptEnd::Interrupted,
-            Ok(Ok(Err(error)) | Err(error)) => error,
-            Err(_) => format!("it did not finish within {:?}", spec.timeout),
-        };
-        self.queue.failed.fetch_add(1, Ordering::Relaxed);
-        let pause = exponential_backoff(spec.first_backoff, spec.max_backoff, attempt as usize);
-        // Jobs that failed together do not return together.
-        let pause = pause - pause / 1_024 * u32::from(self.number.to_le_bytes()[0]);
-        AttemptEnd::Failed(elide_middle(&error, MAX_JOB_ERROR_BYTES), (attempt < spec.max_attempts).then_some(pause))
+            Some(Ok(key)) = resting.join_next() => _ = backlog.taken.remove(&key),
+            _ = stray_checks.tick() => {
+                for (key, run) in stray_jobs(worker, &backlog) {
+                    backlog.taken.insert(Arc::clone(&key));
+                    attempts.spawn(node.spawner.attach(release_job(Arc::clone(worker), key, run)));
+                }
+            }
+            Some((job, permit)) = backlog.next(), if resting.len() < MAX_RESTING_JOBS => {
+                backlog.taken.insert(Arc::clone(&job.key));
+                attempts.spawn(node.spawner.attach(run_attempt(Arc::clone(worker), job, permit)));
+            }
+        }
     }
+    while attempts.join_next().await.is_some() {}
 }
 
-async fn end_of_stop_grace(shard: &RoleContext) {
-    shard.stopped().await;
-    let grace = shard.stop_grace();
-    sleep(grace.saturating_sub(TIME_TO_SAVE_END).max(grace / 2)).await;
-}
-
-fn job_not_understood(why: &RowError) -> String {
-    match why {
-        RowError::Decode { why, .. } => format!("the job is not of the handler's type: {why}"),
-        other => other.to_string(),
+/// The jobs whose rows name this worker, although it has no attempt: the answer was lost, or a backup was restored.
+fn stray_jobs(worker: &Worker, backlog: &Backlog<'_>) -> Vec<(Arc<[u8]>, u64)> {
+    let states = &worker.queue.saved.states;
+    let own = worker.cluster.replica();
+    let mut strays = Vec::new();
+    for key in
+        states.with_agenda(|agenda| agenda.keys_before(Lane::Alarm, FIRST_WAITING_TIME).cloned().collect::<Vec<_>>())
+    {
+        if backlog.taken.contains(&key) {
+            continue;
+        }
+        let running = JobRecord::read(states, &key).and_then(|record| record.running());
+        if let Some(assignment) = running.filter(|assignment| assignment.worker == own) {
+            strays.push((key, assignment.run));
+        }
     }
+    strays
 }

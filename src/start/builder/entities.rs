@@ -9,10 +9,10 @@ use super::Builder;
 use crate::cluster::role::RoleResult;
 use crate::configuration::ConfigError;
 use crate::patterns::entity::inspection::{INSPECT_ENTITY_HANDLER, INSPECT_TYPE_HANDLER, inspect_entity, inspect_type};
-use crate::patterns::entity::saved::{KeyWork, SavedEntity, host_type, run_alarm, run_saved_shard};
+use crate::patterns::entity::saved::{AlarmWork, SavedEntity, host_type, run_alarms, run_saved_shard};
 use crate::patterns::entity::{EntityContext, EntitySpec, LIVE_KEYS_HANDLER, list_live_keys, run_plain_shard};
-use crate::patterns::job::{JobContext, JobRecord, QueueSpec, host_queue, job_worker};
-use crate::roles::RoleSpec;
+use crate::patterns::job::{JobContext, JobHandler, JobRecord, QueueSpec, job_handler, open_queue, rescue_jobs};
+use crate::roles::{RoleSpec, worker_kind};
 
 impl Builder {
     /// Registers a type of [entities](crate::entity), and declares its shards. This node can then host them. A node
@@ -45,31 +45,50 @@ impl Builder {
     /// The states are the table `entity:NAME`. It is [durable](crate::storage) if a node that hosts the type has a data
     /// directory.
     pub fn saved_entity<E: SavedEntity>(self, spec: EntitySpec) -> Self {
-        self.saved_type::<E>(spec, Arc::new(|due| Box::pin(run_alarm(due))))
+        self.saved_type::<E>(spec, run_alarms)
     }
 
-    /// Registers a [job queue](crate::job), and declares its shards. This node then runs its jobs. A node that only
-    /// enqueues them does not need this.
+    /// Registers a [job queue](crate::job), and declares its shards. This node then runs its jobs, and keeps a share of
+    /// them. A node that only enqueues them does not need this.
     ///
     /// The handler is called for each attempt, and its future runs as a task. After an error or a panic, the job is
-    /// tried again. So is a job that does not decode as `J`.
-    pub fn job_queue<J, F, R>(mut self, spec: QueueSpec, handler: F) -> Self
+    /// tried again. A job that does not decode as `J` is left to the other workers; if none can decode it, that
+    /// counts as an error.
+    pub fn job_queue<J, F, R>(self, spec: QueueSpec, handler: F) -> Self
     where
         J: DeserializeOwned,
         F: Fn(J, JobContext) -> R + Send + Sync + 'static,
         R: Future<Output = RoleResult> + Send + 'static,
     {
-        match spec.entity_spec() {
-            Ok(entities) => {
-                self = self.saved_type::<JobRecord>(entities, job_worker(&spec, handler));
-                self.factories.on_start.push(Arc::new(move |cluster, _| host_queue(cluster, &spec)));
+        self.queue(spec, Some(job_handler(handler)))
+    }
+
+    /// Registers a [job queue](crate::job) whose jobs this node keeps, but does not run. So it can enqueue them while
+    /// no worker is there: they are safe, and run when one comes.
+    #[doc(alias = "producer")]
+    pub fn job_queue_without_handler(self, spec: QueueSpec) -> Self {
+        self.queue(spec, None)
+    }
+
+    fn queue(mut self, spec: QueueSpec, handler: Option<Arc<JobHandler>>) -> Self {
+        let entities = match spec.entity_spec() {
+            Ok(entities) => entities,
+            Err(error) => {
+                self.factories.entity_error.get_or_insert(error);
+                return self;
             }
-            Err(error) => _ = self.factories.entity_error.get_or_insert(error),
+        };
+        if handler.is_some() {
+            self =
+                self.role_kind(worker_kind(&entities.name), |_| async { Err("this kind only marks a worker".into()) });
         }
+        self = self.saved_type::<JobRecord>(entities, rescue_jobs);
+        let open = move |cluster: &_, is_durable| open_queue(cluster, &spec, is_durable, handler.clone());
+        self.factories.on_start.push(Arc::new(open));
         self
     }
 
-    fn saved_type<E: SavedEntity>(mut self, mut spec: EntitySpec, on_alarm: Arc<KeyWork>) -> Self {
+    fn saved_type<E: SavedEntity>(mut self, mut spec: EntitySpec, alarm_work: AlarmWork) -> Self {
         if !self.declare_shards(spec.saved_shard_specs()) {
             return self;
         }
@@ -80,9 +99,7 @@ impl Builder {
         let spec = Arc::new(spec);
         let hosted = Arc::clone(&spec);
         self.factories.on_start.push(Arc::new(move |cluster, is_durable| host_type::<E>(cluster, &hosted, is_durable)));
-        self.role_kind(spec.role_kind(), move |context| {
-            run_saved_shard::<E>(Arc::clone(&spec), Arc::clone(&on_alarm), context)
-        })
+        self.role_kind(spec.role_kind(), move |context| run_saved_shard::<E>(Arc::clone(&spec), alarm_work, context))
     }
 
     /// Returns whether the shards are valid. If not, the start of the node returns the error.

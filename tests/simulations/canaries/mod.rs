@@ -172,7 +172,7 @@ const CANARIES: &[Canary] = &[
         "after its cancellation",
     ),
     canary(Rule::RunningJobNotDue, Nodes(Entities, jobs::host_dies_while_a_job_runs), "is lost"),
-    canary(Rule::RunningChoreTakenAgain, Nodes(Entities, jobs::job_runs_without_a_fault), "runs twice"),
+    canary(Rule::SecondWorkerAccepted, Nodes(Entities, jobs::two_workers_ask_for_one_job), "runs twice"),
     canary(Rule::PostingNotRecognized, Nodes(Outbox, jobs::host_dies_before_it_hears_of_its_delivery), "runs twice"),
     canary(
         Rule::NewShardForgetsCalls,

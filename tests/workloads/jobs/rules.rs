@@ -101,9 +101,14 @@ pub(crate) fn host_dies_while_a_job_runs(seed: u64) -> Result<(), String> {
     })
 }
 
-pub(crate) fn job_runs_without_a_fault(seed: u64) -> Result<(), String> {
+/// The keeper pauses until the turn of the other worker has come.
+pub(crate) fn two_workers_ask_for_one_job(seed: u64) -> Result<(), String> {
     in_office(seed, async |cluster, third| {
-        queue(&third).enqueue(&Work::new(1).taking(SECOND)).await.unwrap();
+        queue(&third).enqueue_with(&Work::new(1).taking(SECOND), keyed(1).delay(SECOND / 10)).await.unwrap();
+        cluster.advance(SECOND / 20).await;
+        cluster.freeze("host");
+        cluster.advance(SECOND / 5).await;
+        cluster.resume("host");
         cluster.advance(5 * SECOND).await;
         assert!(runs(1).len() == 1 && successes(1) == 1, "it runs twice: {:?}", runs(1));
     })

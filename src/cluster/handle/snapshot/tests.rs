@@ -54,6 +54,7 @@ fn example_snapshot() -> ClusterSnapshot {
         member_sets: Default::default(),
         plain_readers: Default::default(),
         readable_form_readers: Default::default(),
+        queue_hosts: Default::default(),
         awaited_disks: Default::default(),
     };
     let content = Some(BTreeMap::from([("0a".into(), "ff".into())]));

@@ -59,6 +59,17 @@ function askFailedJobs(queue) {
   ask('failed', 'failed-jobs', { queue });
 }
 
+async function changeQueue(path, queue) {
+  await ask('change', path, { queue }, 'POST');
+  if (store.local.queue === queue) askFailedJobs(queue);
+}
+
+function discardFailedJobs({ name, failed }) {
+  if (confirm(`Discard ${count(failed, 'failed job')} of ${name}? This cannot be undone.`)) {
+    changeQueue('discard-failed-jobs', name);
+  }
+}
+
 /** As JSON, if the bare text would hide something. The command `unisono jobs` has the same rule. */
 const jobId = (id) => (/^[^\s"\\]+$/u.test(id) && escaped(id) === id ? id : JSON.stringify(id));
 
@@ -78,11 +89,11 @@ const failedJobs = (queue) =>
 export const application = {
   title: 'Application',
   open: () => store.route.type && openEntities(),
-  draw({ presences, topics, entities, queues, timers, shows_rows: showsRows }) {
+  draw({ presences, topics, entities, queues, timers, shows_rows: showsRows, allows_changes: allowsChanges }) {
     if (store.route.type) return drawEntities();
-    const list = (title, items, note, columns) =>
+    const list = (title, items, note, columns, footer = []) =>
       items.length > 0 && card(title, null, h('p.muted', note),
-        table(title.toLowerCase(), items, (it) => JSON.stringify([it.name, it.role, it.node]), columns));
+        table(title.toLowerCase(), items, (it) => JSON.stringify([it.name, it.role, it.node]), columns), footer);
     const cards = [
       list('Presences', presences, 'Those that this node has opened. Entries are hidden while their node is down.', {
         Presence: (it) => it.name,
@@ -118,12 +129,21 @@ export const application = {
         Waiting: (it) => number(it.waiting),
         'Oldest due for': (it) => (it.longest_wait_ms > 0 ? span(it.longest_wait_ms) : null),
         Running: (it) => number(it.running),
+        Workers: ({ name, workers, is_paused: isPaused }) => [
+          badge(isPaused ? `${number(workers)}, paused` : number(workers), isPaused || workers === 0 ? 'warn' : 'good'),
+          allowsChanges &&
+            [' ', button(isPaused ? 'Resume' : 'Pause', () => changeQueue(isPaused ? 'resume-queue' : 'pause-queue', name))],
+        ],
         Attempts: (it) => [`${number(it.successes)} succeeded`, h('p.muted', `${number(it.failures)} failed`)],
         'Failed for good': ({ name, failed }) => [
           badge(number(failed), failed > 0 ? 'warn' : 'good'),
           failed > 0 && showsRows && [' ', button('List', () => askFailedJobs(name))],
+          failed > 0 && allowsChanges && [
+            ' ', button('Retry all', () => changeQueue('retry-failed-jobs', name)),
+            ' ', button('Discard all', () => discardFailedJobs({ name, failed })),
+          ],
         ],
-      }),
+      }, allowsChanges ? answer('change', ({ text }) => `${text[0].toUpperCase()}${text.slice(1)}.`, () => null) : []),
       store.local.queue != null && failedJobs(store.local.queue),
       list('Timers', timers, 'Up to 200 that the cluster remembers.', {
         Timer: (it) => [it.name, it.node && h('p.muted', `on ${it.node}`)],

@@ -45,20 +45,23 @@ export function useToken(token) {
   connect();
 }
 
-async function request(path, signal) {
-  const headers = store.token ? { Authorization: `Bearer ${store.token}` } : {};
-  const response = await fetch(`api/${path}`, { headers, signal, cache: 'no-store' });
+async function request(path, signal, method = 'GET') {
+  const headers = new Headers(store.token ? { Authorization: `Bearer ${store.token}` } : {});
+  if (method === 'POST') headers.set('Content-Type', 'application/json');
+  const response = await fetch(`api/${path}`, { method, headers, signal, cache: 'no-store' });
   if (response.ok) return response;
   const { error = `the server answered with status ${response.status}` } = await response.json().catch(() => ({}));
   throw Object.assign(new Error(error), { status: response.status });
 }
 
 /** Keeps the answer to the latest request in `store.local[name]`, as `{ busy, data, error }`. */
-export async function ask(name, path, parameters = {}) {
+export async function ask(name, path, parameters = {}, method = 'GET') {
   const answer = { busy: true, data: store.local[name]?.data };
   set(store.local, { [name]: answer });
   try {
-    const response = await request(`${path}?${new URLSearchParams(parameters)}`, AbortSignal.timeout(ANSWER_MS));
+    // A change of many jobs may take long, and would end with its request.
+    const signal = method === 'GET' ? AbortSignal.timeout(ANSWER_MS) : undefined;
+    const response = await request(`${path}?${new URLSearchParams(parameters)}`, signal, method);
     set(answer, { busy: false, data: await response.json() });
   } catch (error) {
     set(answer, { busy: false, data: null, error: error.status ? error.message : 'the node does not answer' });

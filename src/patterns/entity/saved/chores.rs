@@ -14,7 +14,7 @@ use crate::typed::agenda::Posting;
 use crate::typed::saved::{SavedVersion, ranked_versions};
 use crate::wire;
 
-pub(crate) async fn run_alarm(mut due: DueKey) {
+pub(super) async fn run_alarm(mut due: DueKey) {
     ask(&mut due, || Request::Alarm).await;
 }
 
@@ -78,7 +78,7 @@ async fn deliver(mut due: DueKey, outbox: Vec<Posting>) {
 async fn ask(due: &mut DueKey, request: impl Fn() -> Request) -> Option<Bytes> {
     let mut permit = due.permit.take();
     let reply = {
-        let mut reply = pin!(due.request(request));
+        let mut reply = pin!(due.shard.request(&due.key, request));
         if let Ok(reply) = timeout(SLOW_START, &mut reply).await {
             reply
         } else {

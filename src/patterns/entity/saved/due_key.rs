@@ -1,6 +1,5 @@
 //! [`DueKey`]: what the worker of a key can use. It calls its entity as any caller does, so it holds up no call.
 
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,15 +15,12 @@ use crate::time::ExponentialBackoff;
 use crate::typed::ValueUsage;
 use crate::typed::message::MessageEncoding::Names;
 
-/// Makes the future of a worker.
-pub(crate) type KeyWork = dyn Fn(DueKey) -> Pin<Box<dyn Future<Output = ()> + Send>> + Send + Sync;
-
 /// A key that is due in a lane. Its shard does not move for balance while this exists.
-pub(crate) struct DueKey {
+pub(super) struct DueKey {
     pub(super) shard: Arc<SavedShard>,
-    pub(crate) key: MessageKey,
+    pub(super) key: MessageKey,
     /// Counts against the limit of the lane until it is dropped.
-    pub(crate) permit: Option<OwnedSemaphorePermit>,
+    pub(super) permit: Option<OwnedSemaphorePermit>,
     _work: OwnWork,
 }
 
@@ -33,38 +29,41 @@ impl DueKey {
         Self { shard, key: MessageKey::from_encoded(Bytes::copy_from_slice(key)), permit: Some(permit), _work: work }
     }
 
-    pub(crate) fn context(&self) -> &RoleContext {
+    pub(super) fn context(&self) -> &RoleContext {
         self.shard.context()
     }
+}
 
+impl SavedShard {
     /// Makes a call that may be carried out several times. `None` if it has failed, or if the shard ends first.
-    pub(crate) async fn call<E: SavedEntity>(&self, call: E::Call) -> Option<E::Reply> {
+    pub(crate) async fn call<E: SavedEntity>(&self, key: &[u8], call: E::Call) -> Option<E::Reply> {
+        let key = MessageKey::from_encoded(Bytes::copy_from_slice(key));
         let call = Bytes::from(Names.encode_unmarked(&call, ValueUsage::Message).ok()?.into_vec());
-        Names.decode_unmarked(&self.request(|| Request::Idempotent(call.clone())).await?).ok()
+        Names.decode_unmarked(&self.request(&key, || Request::Idempotent(call.clone())).await?).ok()
     }
 
     /// The number of shards may change when two clusters merge.
-    fn is_own_key(&self) -> bool {
-        let shards = self.context().cluster().status().shard_count(&self.shard.saved.name);
-        shards.is_some_and(|shards| self.key.shard(shards) == self.shard.running.index)
+    fn has_key(&self, key: &MessageKey) -> bool {
+        let shards = self.context().cluster().status().shard_count(self.entity());
+        shards.is_some_and(|shards| key.shard(shards) == self.index())
     }
 
     /// Repeats a request until it has a safe answer. `None` if that is no reply, or if the shard ends first.
-    pub(super) async fn request(&self, request: impl Fn() -> Request) -> Option<Bytes> {
+    pub(super) async fn request(&self, key: &MessageKey, request: impl Fn() -> Request) -> Option<Bytes> {
         let answered = async {
             let mut backoff = ExponentialBackoff::new(Duration::from_millis(2), Duration::from_secs(1));
             loop {
-                let failure = match self.shard.running.inbox.call_own(&self.key, request()).await {
+                let failure = match self.running.inbox.call_own(key, request()).await {
                     Ok(Answer::Reply(reply)) => return Some(reply),
                     Ok(Answer::Repeat) | Err(OwnCallError::NotBegun) => None,
                     Ok(answer) => answer.describe_failure(),
                     Err(OwnCallError::Refused) => Some("its key is not of this type".to_owned()),
                 };
                 if let Some(why) = failure {
-                    self.shard.report_retry(why);
+                    self.report_retry(why);
                     return None;
                 }
-                if !self.is_own_key() {
+                if !self.has_key(key) {
                     return None;
                 }
                 tokio::time::sleep(backoff.next_pause()).await;
@@ -73,7 +72,7 @@ impl DueKey {
         tokio::select! {
             biased;
             reply = answered => reply,
-            () = self.shard.last_save_timeout() => None,
+            () = self.last_save_timeout() => None,
         }
     }
 }

@@ -3,20 +3,19 @@
 //! A key stays in the agenda until a version without its chore is written. So a successor finds all that is not done.
 
 use std::collections::BTreeSet;
+use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Wake, Waker};
 use std::time::Duration;
 
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::chores::{deliver_outbox, remove_row, settle_conflict};
-use super::due_key::{DueKey, KeyWork};
+use super::chores::{deliver_outbox, remove_row, run_alarm, settle_conflict};
+use super::due_key::DueKey;
 use super::terms::SavedShard;
+use super::wakeup::Wakeup;
 use crate::engine::Liveness;
-use crate::patterns::entity::staleness::has_rival;
-use crate::sabotage::{Rule, is_broken};
 use crate::typed::agenda::Lane;
 use crate::typed::agenda_index::NextDue;
 
@@ -29,12 +28,25 @@ const RIVAL_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Beyond this number, the rows of deleted entities do not wait for a member that is Down.
 const MAX_WAITING_REMOVALS: usize = 100_000;
 
+/// Makes the future of a worker.
+type KeyWork = dyn Fn(DueKey) -> Pin<Box<dyn Future<Output = ()> + Send>> + Send + Sync;
+
+/// What a shard does about the alarms of its keys, until it is asked to end.
+pub(crate) type AlarmWork = fn(Arc<SavedShard>) -> Pin<Box<dyn Future<Output = ()> + Send>>;
+
+/// The [`AlarmWork`] of all types but jobs.
+pub(crate) fn run_alarms(shard: Arc<SavedShard>) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+    Box::pin(async move {
+        ShardLane::new(&shard, Lane::Alarm, &shard.saved.alarm_permits).serve(&|due| Box::pin(run_alarm(due))).await;
+    })
+}
+
 /// Returns when the shard was asked to end, and all workers have ended.
-pub(super) async fn serve_lanes(shard: &Arc<SavedShard>, on_alarm: &KeyWork) {
+pub(super) async fn serve_lanes(shard: &Arc<SavedShard>, alarm_work: AlarmWork) {
     let saved = &shard.saved;
     tokio::join!(
         biased;
-        ShardLane::new(shard, Lane::Alarm, &saved.alarm_permits).serve(on_alarm),
+        alarm_work(Arc::clone(shard)),
         ShardLane::new(shard, Lane::Delivery, &saved.delivery_permits).serve(&|due| Box::pin(deliver_outbox(due))),
         ShardLane::new(shard, Lane::Conflict, &saved.settle_permits).serve(&|due| Box::pin(settle_conflict(due))),
         ShardLane::new(shard, Lane::Removal, &saved.settle_permits).serve(&|due| Box::pin(remove_row(due))),
@@ -48,17 +60,8 @@ struct ShardLane<'a> {
     permits: &'a Arc<Semaphore>,
     /// The keys that have a worker, or rest.
     taken: BTreeSet<Arc<[u8]>>,
-    earlier_key: Arc<EarlierKey>,
-}
-
-/// The agenda has a key that is due before the one that was awaited.
-#[derive(Default)]
-struct EarlierKey(Notify);
-
-impl Wake for EarlierKey {
-    fn wake(self: Arc<Self>) {
-        self.0.notify_one();
-    }
+    /// The agenda has a key that is due before the one that was awaited.
+    earlier_key: Arc<Wakeup>,
 }
 
 impl<'a> ShardLane<'a> {
@@ -84,9 +87,7 @@ impl<'a> ShardLane<'a> {
                     self.taken.remove(&key);
                 }
                 (key, due) = self.next_key(), if resting.len() < MAX_RESTING_KEYS => {
-                    if !is_broken(Rule::RunningChoreTakenAgain) {
-                        self.taken.insert(Arc::clone(&key));
-                    }
+                    self.taken.insert(Arc::clone(&key));
                     let states = self.shard.saved.states.clone();
                     let before = states.read(&key);
                     let work = work(due);
@@ -108,8 +109,9 @@ impl<'a> ShardLane<'a> {
         loop {
             let wait = match self.first_key() {
                 NextDue::Now(_) if self.lane == Lane::Removal && !self.may_remove_rows() => Some(REST),
-                NextDue::Now(_) if self.leaves_jobs_to_successor() => Some(REST),
-                NextDue::Now(_) if self.has_rival() => Some(RIVAL_POLL_INTERVAL),
+                NextDue::Now(_) if self.shard.has_rival(&self.shard.context().cluster().status()) => {
+                    Some(RIVAL_POLL_INTERVAL)
+                }
                 NextDue::Now(key) => {
                     if let Some(permit) = permit.take()
                         && let Some(work) = inbox.begin_own_work()
@@ -126,8 +128,8 @@ impl<'a> ShardLane<'a> {
             };
             permit = None;
             match wait {
-                Some(wait) => _ = timeout(wait, self.earlier_key.0.notified()).await,
-                None => self.earlier_key.0.notified().await,
+                Some(wait) => _ = timeout(wait, self.earlier_key.wait()).await,
+                None => self.earlier_key.wait().await,
             }
             // After a split, the rows of the other side may arrive before its claim.
             if self.lane == Lane::Conflict {
@@ -138,19 +140,9 @@ impl<'a> ShardLane<'a> {
 
     fn first_key(&self) -> NextDue {
         let now = self.shard.context().cluster().now();
-        let waker = Waker::from(Arc::clone(&self.earlier_key));
+        let waker = self.earlier_key.waker();
         let place = (self.lane, self.shard.running.index);
         self.shard.saved.states.with_agenda(|agenda| agenda.next_due(place, now, &self.taken, &waker))
-    }
-
-    /// A node that leaves begins no job: it might have to abort it.
-    fn leaves_jobs_to_successor(&self) -> bool {
-        self.lane == Lane::Alarm && self.shard.saved.is_queue && self.shard.context().cluster().node.is_leaving.get()
-    }
-
-    /// After a pause or a split, another instance may still be at the same work.
-    fn has_rival(&self) -> bool {
-        has_rival(&self.shard.context().cluster().status(), self.shard.context().role())
     }
 
     /// A member that is Down may bring a version that only the row of a deleted entity can rule out. The row also

@@ -28,13 +28,14 @@ mod state;
 mod task;
 mod terms;
 mod turn;
+mod wakeup;
 
 pub use behaviour::{SavedContext, SavedEntity, merge_versions};
 pub(crate) use caretaker::host_type;
-pub(crate) use chores::run_alarm;
-pub(crate) use due_key::{DueKey, KeyWork};
 pub use kept::KeptVersion;
+pub(crate) use lanes::{AlarmWork, run_alarms};
 pub use saved_ref::{EntityKey, SavedRef};
 pub(crate) use saved_type::{SavedReport, SavedType, SavedTypes, states_table};
 pub(crate) use task::run_saved_shard;
-pub(crate) use terms::LAST_SAVE_TIMEOUT;
+pub(crate) use terms::SavedShard;
+pub(crate) use wakeup::Wakeup;

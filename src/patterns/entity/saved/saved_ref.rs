@@ -159,6 +159,30 @@ impl<E: SavedEntity> SavedRef<E> {
         span.finish(Names.decode_unmarked(&reply).map_err(|error| shard.report_undecoded_reply(host, error)))
     }
 
+    /// Makes a call that may be carried out several times, so the entity does not remember it. Its reply is current.
+    pub(crate) async fn call_idempotent(&self, call: &E::Call) -> Result<E::Reply, MessageError> {
+        let not_understood = |why| MessageError::NotUnderstood { why };
+        let call = Bytes::from(Names.encode_unmarked(call, ValueUsage::Message).map_err(not_understood)?.into_vec());
+        let shard = &self.target.entity.shard;
+        let timeout = RoleRef::<SavedProtocol>::CALL_TIMEOUT;
+        let until = Instant::now() + timeout;
+        loop {
+            let left = until.saturating_duration_since(Instant::now());
+            match shard.call_in_span(Request::Idempotent(call.clone()), left, &MessageSpan::default()).await {
+                Ok((Answer::Reply(reply), host)) => {
+                    return Names.decode_unmarked(&reply).map_err(|error| shard.report_undecoded_reply(host, error));
+                }
+                Ok((Answer::Repeat, _)) | Err(MessageError::Interrupted { .. }) => {}
+                Ok((Answer::CallNotUnderstood(why), _)) => return Err(not_understood(why)),
+                Ok((answer, _)) => {
+                    return Err(MessageError::Refused { why: answer.describe_failure().unwrap_or_default() });
+                }
+                Err(error) => return Err(self.target.explain(error)),
+            }
+            pause_before_repeat(until, timeout).await?;
+        }
+    }
+
     /// Sends a call without waiting for it, as [`EntityRef::cast`] does. It is carried out once or not at all. Its
     /// change is saved like any other, but the sender does not learn when that is safe, or that the call has failed.
     ///

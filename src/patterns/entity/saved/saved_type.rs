@@ -88,7 +88,7 @@ impl SavedType {
     ) -> Result<Self, TableError> {
         let name = spec.name.as_str();
         // Half of the starts are left for calls.
-        let max_alarms = spec.job_concurrency.unwrap_or(spec.max_starting.div_ceil(2));
+        let max_alarms = spec.max_starting.div_ceil(2);
         let config = states_table(name);
         let states = cluster.table::<E::Key, Saved<E>>(if is_durable { config.durable() } else { config })?;
         Ok(Self {
@@ -99,14 +99,14 @@ impl SavedType {
             describe_key: MessageKey::describe::<E::Key>,
             key_with_names: |key| Some(Named::bytes(&key.decode::<E::Key>().ok()?, false).ok()?.to_vec()),
             state_as_json: |state| Ok(to_json(&Named::value::<E>(state).map_err(|why| why.to_string())?)?.to_string()),
-            is_queue: spec.job_concurrency.is_some(),
+            is_queue: spec.is_queue,
             alarm_permits: Arc::new(Semaphore::new(max_alarms)),
             delivery_permits: Arc::new(Semaphore::new(MAX_CONCURRENT_CHORES)),
             settle_permits: Arc::new(Semaphore::new(MAX_CONCURRENT_CHORES)),
         })
     }
 
-    pub(super) fn configure_agenda(&self, cluster: &Cluster) {
+    pub(crate) fn configure_agenda(&self, cluster: &Cluster) {
         if let Some(shards) = cluster.status().shard_count(&self.name) {
             self.states.configure_agenda(shards);
         }

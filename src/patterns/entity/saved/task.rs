@@ -8,8 +8,7 @@ use bytes::Bytes;
 use super::behaviour::{SavedContext, SavedEntity, TurnChanges};
 use super::call_log::Recall;
 use super::draft::DraftContent;
-use super::due_key::KeyWork;
-use super::lanes::serve_lanes;
+use super::lanes::{AlarmWork, serve_lanes};
 use super::protocol::{Answer, CallId, Caller, Request, SavedProtocol};
 use super::saved_type::SavedTypes;
 use super::saver::Saver;
@@ -26,10 +25,10 @@ use crate::typed::saved::{SAVED_LAYOUT, ranked_versions};
 use crate::typed::{Encoding, Named, encode_key_for_layout};
 use crate::wire;
 
-/// Runs a shard of saved entities until it is asked to end. `on_alarm` is the worker of a key whose alarm is due.
+/// Runs a shard of saved entities until it is asked to end. `alarm_work` looks after the alarms.
 pub(crate) async fn run_saved_shard<E: SavedEntity>(
     spec: Arc<EntitySpec>,
-    on_alarm: Arc<KeyWork>,
+    alarm_work: AlarmWork,
     context: RoleContext,
 ) -> RoleResult {
     let saved =
@@ -39,7 +38,7 @@ pub(crate) async fn run_saved_shard<E: SavedEntity>(
     let shard = Arc::new(SavedShard::new(&spec, saved, Arc::clone(&running)));
     let of_entities = Arc::clone(&shard);
     let factory = move |entity| run_entity::<E>(Arc::clone(&of_entities), entity);
-    running.run(Arc::new(factory), shard.hold_terms(), serve_lanes(&shard, &*on_alarm)).await
+    running.run(Arc::new(factory), shard.hold_terms(), serve_lanes(&shard, alarm_work)).await
 }
 
 async fn run_entity<E: SavedEntity>(shard: Arc<SavedShard>, entity: EntityContext<E::Key>) -> RoleResult {
@@ -68,8 +67,14 @@ impl<E: SavedEntity> EntityTask<'_, E> {
                 Message::Call(request, responder) => (request, Some(responder)),
                 Message::Cast(call) => (Request::Idempotent(call), None),
             };
+            let needs_current_reply = responder.is_some() && matches!(request, Request::Idempotent(_));
             let caller = Caller::new(responder, span.clone());
-            let served = span.instrument(self.serve(request, from)).await;
+            let mut served = span.instrument(self.serve(request, from)).await;
+            // A save would confirm the term too.
+            let is_unconfirmed = needs_current_reply && served.is_ok() && !self.saver.draft().is_changed();
+            if is_unconfirmed && !self.saver.shard.confirm_term().await {
+                served = Err(Answer::Repeat);
+            }
             drop(span);
             match served {
                 Ok(answer) => self.saver.answer_when_safe(caller, answer),

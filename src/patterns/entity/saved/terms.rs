@@ -9,10 +9,11 @@ use tokio::time::Instant;
 
 use super::saved_type::SavedType;
 use crate::cluster::role::RoleContext;
-use crate::engine::{Event, Quorum, Verdict, WitnessGoal};
+use crate::engine::{Event, Quorum, Status, Verdict, WitnessGoal};
 use crate::id::MemberSetId;
 use crate::patterns::entity::EntitySpec;
 use crate::patterns::entity::shard::RunningShard;
+use crate::patterns::entity::staleness::has_rival;
 use crate::roles::{FencingToken, PartitionPolicy};
 use crate::sabotage::{Rule, is_broken};
 use crate::sync::IgnorePoison as _;
@@ -20,7 +21,7 @@ use crate::typed::agenda_index::DELETED_ROW_RETENTION;
 use crate::typed::saved::{Mandate, SavedVersion};
 
 /// How long a save may still take after its shard was asked to end.
-pub(crate) const LAST_SAVE_TIMEOUT: Duration = Duration::from_secs(1);
+const LAST_SAVE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// After this time, a successor may have deleted an entity and removed its row. Nothing would then outrank a version of
 /// the old term, so the host asks the witnesses before it writes one.
@@ -30,7 +31,7 @@ const MAX_GRANT_AGE: Duration = Duration::from_secs(20);
 const INHERITANCE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// What the entities of one shard share.
-pub(super) struct SavedShard {
+pub(crate) struct SavedShard {
     pub(super) saved: Arc<SavedType>,
     pub(super) running: Arc<RunningShard>,
     pub(super) waits_for_disk: bool,
@@ -67,8 +68,26 @@ impl SavedShard {
         }
     }
 
-    pub(super) fn context(&self) -> &RoleContext {
+    pub(crate) fn context(&self) -> &RoleContext {
         &self.running.context
+    }
+
+    pub(crate) fn entity(&self) -> &str {
+        &self.saved.name
+    }
+
+    pub(crate) fn index(&self) -> u32 {
+        self.running.index
+    }
+
+    /// Waits until the shard has a term, and does not drain. Cancel safe.
+    pub(crate) async fn wait_until_open(&self) {
+        self.running.inbox.wait_until_open().await;
+    }
+
+    /// After a pause or a split, another instance may still be at the same work.
+    pub(crate) fn has_rival(&self, status: &Status) -> bool {
+        has_rival(status, self.context().role())
     }
 
     /// Returns a while after the shard was asked to end. What is not safe by then is left to the successor.

@@ -1,0 +1,270 @@
+//! One attempt of a worker: it takes a job from its keeper, runs the handler, and reports the end.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::{sleep, timeout};
+
+use super::backlog::DueJob;
+use super::calls::{Assignment, AttemptEnd, JobCall, JobReply};
+use super::context::{HandlerRequest, JobContext};
+use super::hosted::Worker;
+use super::ids::new_number;
+use super::members::QueueMembers;
+use super::payload::Payload;
+use super::record::JobRecord;
+use crate::cluster::messaging::{EndpointKind, MessageError, MessageSpan};
+use crate::cluster::role::{RoleError, format_error_chain};
+use crate::driver::panic_guard::catch_future_panic;
+use crate::engine::Event;
+use crate::patterns::entity::HostedEntityTypes;
+use crate::patterns::entity::saved::{SavedRef, Wakeup};
+use crate::sync::IgnorePoison as _;
+use crate::text::elide_middle;
+use crate::time::exponential_backoff;
+use crate::typed::agenda::Lane;
+use crate::typed::{RowError, decode_key};
+
+const MAX_JOB_ERROR_BYTES: usize = 1_024;
+/// A keeper that has not answered within this time holds no permit, and is asked for no further job.
+const SLOW_ANSWER: Duration = Duration::from_secs(1);
+/// The row of a job may be this much behind the answers of its keeper, and often is.
+const ROW_DELAY: Duration = Duration::from_millis(250);
+/// The pause before a worker asks again for a job that it has not understood.
+const NOT_UNDERSTOOD_REST: Duration = Duration::from_secs(5);
+/// The pause before a call that has failed is made again.
+const CALL_RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// For so long, a node that leaves tries to report the end of an attempt. That outlasts the failover of a keeper.
+const MAX_REPORT_TIME_IN_LEAVE: Duration = Duration::from_secs(15);
+
+/// Returns the key of the job, and for how long the worker should not ask for it.
+pub(super) async fn run_attempt(
+    worker: Arc<Worker>,
+    job: DueJob,
+    permit: OwnedSemaphorePermit,
+) -> (Arc<[u8]>, Duration) {
+    let mut reply = None;
+    if let Some(attempt) = Attempt::new(&worker, &job.key, new_number(&worker.cluster.node)) {
+        reply = attempt.run(job.shard, permit).await;
+    }
+    let is_row_unchanged = worker
+        .queue
+        .saved
+        .states
+        .with_agenda(|agenda| agenda.contains((Lane::Alarm, job.shard), &(job.due, Arc::clone(&job.key))));
+    let rest = match reply {
+        Some(JobReply::LeftToOthers) => NOT_UNDERSTOOD_REST,
+        _ if is_row_unchanged => ROW_DELAY,
+        _ => Duration::ZERO,
+    };
+    (job.key, rest)
+}
+
+/// Gives back a job that does not run.
+pub(super) async fn release_job(worker: Arc<Worker>, key: Arc<[u8]>, run: u64) -> (Arc<[u8]>, Duration) {
+    if let Some(attempt) = Attempt::new(&worker, &key, run) {
+        attempt.report(AttemptEnd::Interrupted).await;
+    }
+    (key, Duration::ZERO)
+}
+
+struct Attempt<'a> {
+    worker: &'a Worker,
+    key: &'a Arc<[u8]>,
+    id: String,
+    keeper: SavedRef<JobRecord>,
+    run: u64,
+}
+
+impl<'a> Attempt<'a> {
+    fn new(worker: &'a Worker, key: &'a Arc<[u8]>, run: u64) -> Option<Self> {
+        let id: String = decode_key(key).ok()?;
+        let keeper = worker.cluster.saved_entity(&worker.queue.saved.name, &id).ok()?;
+        Some(Self { worker, key, id, keeper, run })
+    }
+
+    /// Returns the last reply of the keeper.
+    async fn run(&self, shard: u32, permit: OwnedSemaphorePermit) -> Option<JobReply> {
+        let Worker { cluster, queue, .. } = self.worker;
+        let entity = &queue.saved.name;
+        // A keeper of release 0.1.2 would begin the job again, so the shard must not move for balance.
+        let is_mixed = QueueMembers { status: &cluster.status(), entity }.has_released_keeper();
+        let _busy = is_mixed.then(|| HostedEntityTypes::of(&cluster.node).begin_own_work(entity, shard));
+        let mut permit = Some(permit);
+        let reply = self.take(shard, &mut permit).await?;
+        let JobReply::Begun { job, attempt, is_rescue, trace_context } = reply else {
+            queue.refused.fetch_add(1, Ordering::Relaxed);
+            return Some(reply);
+        };
+        let mut end = AttemptEnd::Interrupted;
+        if permit.is_some() && !cluster.node.is_leaving.get() {
+            queue.rescued.fetch_add(is_rescue.into(), Ordering::Relaxed);
+            end = self.run_in_span(shard, &job, attempt, trace_context).await?;
+        }
+        drop(permit);
+        let is_not_understood = matches!(end, AttemptEnd::NotUnderstood(..));
+        let reply = self.report(end).await?;
+        if is_not_understood && !matches!(reply, JobReply::LeftToOthers) {
+            queue.failed.fetch_add(1, Ordering::Relaxed);
+        }
+        queue.report_if_given_up(cluster, &reply);
+        Some(reply)
+    }
+
+    /// While the keeper is slow, other jobs may use the permit. It may be gone afterwards.
+    async fn take(&self, shard: u32, permit: &mut Option<OwnedSemaphorePermit>) -> Option<JobReply> {
+        let Worker { cluster, permits, slow_shards, wakeup, .. } = self.worker;
+        let call = JobCall::Take(Assignment { run: self.run, worker: cluster.replica() });
+        let mut reply = pin!(self.call(&call));
+        if let Ok(reply) = timeout(SLOW_ANSWER, &mut reply).await {
+            return reply.ok();
+        }
+        slow_shards.lock().ignore_poison().push(shard);
+        *permit = None;
+        let reply = reply.await;
+        *permit = Arc::clone(permits).try_acquire_owned().ok();
+        let mut slow_shards = slow_shards.lock().ignore_poison();
+        if let Some(place) = slow_shards.iter().position(|slow| *slow == shard) {
+            slow_shards.swap_remove(place);
+        }
+        wakeup.notify();
+        reply.ok()
+    }
+
+    /// `None` if the job was cancelled, or has another attempt.
+    async fn run_in_span(&self, shard: u32, job: &Payload, attempt: u32, trace: Option<Bytes>) -> Option<AttemptEnd> {
+        let endpoint = EndpointKind::Queue.named(self.worker.queue.name());
+        let span = trace.map(|context| MessageSpan::process(&context, endpoint)).unwrap_or_default();
+        span.set_message_id(&self.id);
+        let end = tokio::select! {
+            biased;
+            end = span.instrument(self.run_handler(job, attempt)) => Some(end),
+            () = self.wait_until_interrupted(shard) => Some(AttemptEnd::Interrupted),
+            () = self.wait_until_replaced() => None,
+        };
+        match end {
+            Some(AttemptEnd::Succeeded | AttemptEnd::Snoozed(_)) => {}
+            Some(AttemptEnd::Failed(..) | AttemptEnd::NotUnderstood(..)) => span.fail("Failed"),
+            Some(AttemptEnd::Interrupted) | None => span.fail("Interrupted"),
+        }
+        end
+    }
+
+    async fn run_handler(&self, job: &Payload, attempt: u32) -> AttemptEnd {
+        let Worker { cluster, queue, handler, .. } = self.worker;
+        let context = JobContext { id: self.id.clone(), attempt, cluster: cluster.clone() };
+        let handled = catch_future_panic(async { Ok::<_, RowError>(handler(job, context)?.await) });
+        let error: RoleError = match timeout(queue.spec.timeout, handled).await {
+            Ok(Ok(Ok(Ok(())))) => {
+                queue.succeeded.fetch_add(1, Ordering::Relaxed);
+                return AttemptEnd::Succeeded;
+            }
+            Ok(Ok(Ok(Err(error)))) => error,
+            Ok(Ok(Err(why))) => return AttemptEnd::NotUnderstood(job_not_understood(&why), self.next_pause(attempt)),
+            Ok(Err(panic)) => panic.into(),
+            Err(_) => format!("it did not finish within {:?}", queue.spec.timeout).into(),
+        };
+        let pause = match error.downcast_ref() {
+            Some(HandlerRequest::Snooze(delay)) => return AttemptEnd::Snoozed(*delay),
+            Some(HandlerRequest::GiveUp(_)) => None,
+            None if cluster.node.is_leaving.get() => return AttemptEnd::Interrupted,
+            None => self.next_pause(attempt),
+        };
+        queue.failed.fetch_add(1, Ordering::Relaxed);
+        AttemptEnd::Failed(elide_middle(&format_error_chain(error.as_ref()), MAX_JOB_ERROR_BYTES), pause)
+    }
+
+    /// `None` after the last attempt.
+    fn next_pause(&self, attempt: u32) -> Option<Duration> {
+        let spec = &self.worker.queue.spec;
+        let pause = exponential_backoff(spec.first_backoff, spec.max_backoff, attempt as usize);
+        // Jobs that failed together do not return together.
+        (attempt < spec.max_attempts).then(|| pause - pause / 1_024 * u32::from(self.run.to_le_bytes()[0]))
+    }
+
+    /// Returns at the end of the stop grace, or in a minority.
+    async fn wait_until_interrupted(&self, shard: u32) {
+        let Worker { cluster, queue, .. } = self.worker;
+        let is_grace_over = queue.is_grace_over.subscribe();
+        let statuses = cluster.node.status_receiver();
+        tokio::select! {
+            biased;
+            _ = is_grace_over.wait_for(|is_over| *is_over) => {}
+            _ = statuses.wait_for(|status| QueueMembers { status, entity: &queue.saved.name }.is_cut_off(shard)) => {}
+        }
+    }
+
+    /// The row only gives the reason to ask. It may be old, or be the late save of a former keeper.
+    async fn wait_until_replaced(&self) {
+        let states = &self.worker.queue.saved.states;
+        let changed = Arc::new(Wakeup::default());
+        let _watch = states.watch_key(Arc::clone(self.key), changed.waker());
+        let is_shown =
+            || JobRecord::read(states, self.key).and_then(|it| it.running()).is_some_and(|it| it.run == self.run);
+        let first_shown = async {
+            while !is_shown() {
+                changed.wait().await;
+            }
+        };
+        let _ = timeout(ROW_DELAY, first_shown).await;
+        loop {
+            while is_shown() {
+                changed.wait().await;
+            }
+            match self.call(&JobCall::Confirm(self.run)).await {
+                Ok(JobReply::Unchanged) | Err(MessageError::NotUnderstood { .. }) => return,
+                _ => _ = timeout(SLOW_ANSWER, changed.wait()).await,
+            }
+        }
+    }
+
+    /// Repeats the call until it has an answer. Without it, the job would run again.
+    async fn report(&self, end: AttemptEnd) -> Option<JobReply> {
+        let call = JobCall::End(self.run, end);
+        let answered = async {
+            loop {
+                match self.call(&call).await {
+                    Ok(reply) => return Some(reply),
+                    Err(
+                        MessageError::NoSuchRole { .. }
+                        | MessageError::NotUnderstood { .. }
+                        | MessageError::Refused { .. },
+                    ) => return None,
+                    Err(_) => sleep(CALL_RETRY_PAUSE).await,
+                }
+            }
+        };
+        let given_up = async {
+            self.worker.cluster.node.is_leaving.subscribe().wait_for(|is_leaving| *is_leaving).await;
+            sleep(MAX_REPORT_TIME_IN_LEAVE).await;
+        };
+        tokio::select! {
+            biased;
+            reply = answered => reply,
+            () = given_up => None,
+        }
+    }
+
+    async fn call(&self, call: &JobCall) -> Result<JobReply, MessageError> {
+        let Worker { cluster, queue, .. } = self.worker;
+        let reply = self.keeper.call_idempotent(call).await;
+        if let Err(MessageError::Refused { why }) = &reply
+            && queue.refusal_reports.is_due()
+        {
+            cluster.node.emit_event(Event::EntityRetries { entity: queue.saved.name.to_string(), why: why.clone() });
+        }
+        reply
+    }
+}
+
+fn job_not_understood(why: &RowError) -> String {
+    let text = match why {
+        RowError::Decode { why, .. } => format!("the job is not of the handler's type: {why}"),
+        other => other.to_string(),
+    };
+    elide_middle(&text, MAX_JOB_ERROR_BYTES)
+}
