@@ -47,15 +47,14 @@ excuses! {
     // Jobs and alarms.
     HOST_FAILS = "host-fails", JOBS, "its node crashes, or pauses until it is Down | the attempts that had begun";
     PAUSED_HOST_GOES_ON = "paused-host-goes-on", JOBS, "a paused one also goes on later";
-    SHARD_IS_TAKEN_BACK = "shard-is-taken-back", JOBS, "its shards have two hosts, and one gives up its attempts";
-    HOST_LEAVES = "host-leaves", JOBS, "Those that need longer begin anew on another node";
-    HOST_DISK_FAILS = "host-disk-fails", JOBS, "So does a node that gives away its shards because its disk fails";
+    HOST_LEAVES = "host-leaves", JOBS, "its node leaves | the attempts that outlast the stop grace";
+    ABORT_IS_LATE = "abort-is-late", JOBS, "One that has begun is aborted when its node hears of that";
     MAJORITY_IS_LOST = "majority-is-lost", JOBS, "with Majority, only begun attempts";
     ISLANDS_MEET_DURING_ALARM = "islands-meet-during-alarm", ENTITIES, "and again if the sides meet meanwhile.";
     DELIVERY_IS_LATE = "delivery-is-late", JOBS,
         "a job passes from an entity to a queue, and one of them is away for 25 s longer than the other";
     EVICTED_MEMBER_HAS_JOBS = "evicted-member-has-jobs", JOBS,
-        "an evicted member returns | the jobs that it held, if they were finished or cancelled meanwhile";
+        "an evicted member returns, or a disk later than wait_for_disks(crate::guide#one-history) | the jobs that it holds";
 
     // Tables and disks.
     DISK_FAILS_IN_LEAVE = "disk-fails-in-leave", LEAVE, "The data directory lacks the last changes.";

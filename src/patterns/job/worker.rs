@@ -56,7 +56,9 @@ async fn work_until_leave(worker: &Arc<Worker>) {
                     resting.spawn(async move { sleep(rest).await; key });
                 }
             }
-            Some(Ok(key)) = resting.join_next() => _ = backlog.taken.remove(&key),
+            Some(Ok(key)) = resting.join_next() => {
+                backlog.taken.remove(&key);
+            }
             _ = stray_checks.tick() => {
                 for (key, run) in stray_jobs(worker, &backlog) {
                     backlog.taken.insert(Arc::clone(&key));

@@ -16,6 +16,7 @@ fn each_rule_holds_in_its_history() {
         rules::host_dies_while_a_job_runs(seed).unwrap();
         rules::job_is_cancelled_while_its_host_is_frozen(seed).unwrap();
         rules::job_is_cancelled_while_its_host_is_evicted(seed).unwrap();
+        rules::two_workers_ask_for_one_job(seed).unwrap();
         rules::host_dies_before_it_hears_of_its_delivery(seed).unwrap();
         rules::all_stop_while_a_job_is_delivered(seed, Duration::ZERO).unwrap();
         rules::all_stop_while_a_job_is_delivered(seed, 30 * SECOND).unwrap();
@@ -69,7 +70,7 @@ fn a_node_that_leaves_begins_no_job() {
 }
 
 #[test]
-fn jobs_that_run_for_long_are_not_ended_for_balance() {
+fn jobs_that_run_for_long_go_on_while_their_shards_move() {
     // The hour needs the optimizer.
     let takes = sample([3 * LONG, HOUR]).last().unwrap();
     TestCluster::run(1, |cluster| async move {
@@ -81,10 +82,10 @@ fn jobs_that_run_for_long_are_not_ended_for_balance() {
         }
         let gary = cluster.start("gary", setup).await.unwrap();
         cluster.advance(takes - SECOND).await;
-        assert!(larry.story().to_string().contains("stays on this node"));
         let has_a_shard =
             |status: &unisono::Status| status.roles.iter().flat_map(|it| it.running()).any(|it| it.node == status.node);
-        gary.wait_until(has_a_shard, 2 * LONG).await.unwrap();
+        assert!(has_a_shard(&gary.status()));
+        cluster.advance(2 * SECOND).await;
         assert!(all_runs().len() == 8 && all_runs().iter().all(Run::has_succeeded), "{:?}", all_runs());
     });
 }
@@ -209,22 +210,6 @@ fn of_two_different_jobs_with_one_key_one_runs_and_one_is_kept() {
         cluster.advance(30 * SECOND).await;
         assert_eq!(all_runs().len(), 1);
         assert_eq!(cluster.node("next").doctor().await.unwrap()[0].check, Check::KeptVersions);
-    });
-}
-
-#[test]
-fn new_jobs_avoid_a_shard_that_waits_for_a_long_job_to_end() {
-    with_office(queue_spec().shards(4).stop_grace(LONG), async |cluster, third| {
-        queue(&third).enqueue(&Work::new(0).taking(30 * SECOND)).await.unwrap();
-        let enqueue = async {
-            cluster.advance(SECOND).await;
-            for id in 1..20 {
-                queue(&third).enqueue(&Work::new(id)).await.unwrap();
-            }
-        };
-        let host = cluster.node("host");
-        tokio::join!(enqueue, host.leave()).1.unwrap();
-        assert!(all_runs().len() == 20 && all_runs().iter().all(Run::has_succeeded));
     });
 }
 

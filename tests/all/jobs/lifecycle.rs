@@ -102,8 +102,9 @@ fn a_cancelled_job_does_not_begin_and_one_that_runs_is_aborted() {
 }
 
 #[test]
-fn the_shards_of_a_node_share_its_concurrency_and_a_long_job_holds_up_no_other() {
+fn a_worker_runs_as_many_jobs_as_its_concurrency_and_a_long_job_holds_up_no_other() {
     with_office(queue_spec().shards(4).concurrency(3), async |cluster, third| {
+        cluster.node("next").leave().await.unwrap();
         for id in 0..21 {
             queue(&third).enqueue(&Work::new(id).taking(if id == 0 { HOUR } else { SECOND })).await.unwrap();
         }
@@ -112,26 +113,6 @@ fn the_shards_of_a_node_share_its_concurrency_and_a_long_job_holds_up_no_other()
         assert_eq!(queue(&third).status().unwrap().longest_wait.as_secs(), 5);
         cluster.advance(5 * SECOND).await;
         assert_eq!(counts(&third), [0, 1, 0]);
-    });
-}
-
-/// `docs/jobs.md` states these numbers.
-#[test]
-fn jobs_spread_by_their_hash_and_no_node_takes_work_from_another() {
-    TestCluster::run(1, |cluster| async move {
-        forget_runs();
-        let setup = |builder| with_queue(builder, QueueSpec::new("work").concurrency(1));
-        let nodes = cluster.start_all(["larry", "gary", "mary"], setup).await.unwrap();
-        cluster.advance(20 * SECOND).await;
-        let began = cluster.elapsed();
-        for id in 0..300 {
-            queue(&nodes[0]).enqueue_with(&Work::new(id).taking(SECOND / 10), keyed(id)).await.unwrap();
-        }
-        assert!(holds_within(LONG, || counts(&nodes[0]) == [0, 0, 0]).await);
-        let mut shares = nodes.map(|node| all_runs().iter().filter(|run| run.node == node.node().as_str()).count());
-        shares.sort_unstable();
-        println!("{shares:?} in {:?}", cluster.elapsed() - began);
-        assert!(shares[0] >= 75 && shares[2] <= 125, "{shares:?}");
     });
 }
 

@@ -1,8 +1,11 @@
 //! Job queues, on simulated networks. The suite `simulations` has them in its trials.
 
+mod control;
 mod faults;
 mod lifecycle;
 mod outbox;
+mod sharing;
+mod workers;
 
 use std::time::Duration;
 

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use tokio::time::Instant;
 use unisono::member::Ended;
 use unisono::testkit::{DiskFault, SimulatedDisk};
 
@@ -37,7 +36,6 @@ impl World {
             self.log(format_args!("the disk of n{host} is repaired"));
             self.disk(host).repair();
             self.faults.note_recovery(host);
-            self.faults.disk_repairs.push((Instant::now(), host));
         }
     }
 

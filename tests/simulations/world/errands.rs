@@ -9,21 +9,21 @@ use unisono::Cluster;
 use unisono::job::{CancelOutcome, QueueStatus};
 use unisono::testkit::Rng;
 
-use super::fault_log::{FaultLog, Harm, Hurt, HurtKind};
-use super::hosts::{MS, NAMES, World};
+use super::fault_log::{Harm, Hurt, HurtKind};
+use super::hosts::{Host, MS, NAMES, World};
 use crate::excuses::{self, Excuse};
 use crate::workloads::jobs::{Run, Wish, Work, all_runs, holds_within, keyed, queue, reminder};
 use crate::workloads::{LONG, SECOND};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
-/// A node that returns has taken its shards back after this time.
+/// The others have noticed a node that returns after this time.
 const RETURN_TIME: Duration = Duration::from_secs(5);
 /// A node that wakes has called the handlers of the attempts that had begun within this time.
 const WAKE_TIME: Duration = Duration::from_millis(100);
 /// For so long, a queue recognizes a job that an outbox delivers again.
 const CALL_RETENTION: Duration = Duration::from_secs(25);
-/// A disk counts as failing until it has worked for ten rounds of a second.
-const DISK_RECOVERY_TIME: Duration = Duration::from_secs(12);
+/// A call to a keeper that was lost has timed out after this time.
+const MAX_IDLE_TIME: Duration = Duration::from_secs(7);
 /// How far the times of two members may differ.
 const CLOCK_SLACK: Duration = Duration::from_millis(600);
 
@@ -65,6 +65,8 @@ struct Errand {
     was_cancel_tried: bool,
     /// When a cancellation was acknowledged.
     cancelled: Option<Instant>,
+    /// Whether the cancellation has found an attempt.
+    is_aborted: bool,
 }
 
 async fn run_errand(node: Cluster, kind: Kind, work: Work, delay: Duration, cancel_after: Option<Duration>) -> Errand {
@@ -85,13 +87,18 @@ async fn run_errand(node: Cluster, kind: Kind, work: Work, delay: Duration, canc
         is_acknowledged,
         was_cancel_tried: false,
         cancelled: None,
+        is_aborted: false,
     };
     let Some(pause) = cancel_after.filter(|_| is_acknowledged) else { return errand };
     sleep(pause).await;
     errand.was_cancel_tried = true;
     let is_cancelled = match kind {
         Kind::Alarm => entity.call_within(Wish::Clear, CALL_TIMEOUT).await.is_ok(),
-        _ => matches!(queue(&node).cancel(&id.to_string()).await, Ok(CancelOutcome::Removed | CancelOutcome::Aborted)),
+        _ => {
+            let outcome = queue(&node).cancel(&id.to_string()).await;
+            errand.is_aborted = outcome == Ok(CancelOutcome::Aborted);
+            errand.is_aborted || outcome == Ok(CancelOutcome::Removed)
+        }
     };
     errand.cancelled = is_cancelled.then(Instant::now);
     errand
@@ -137,6 +144,25 @@ impl World {
             self.errands.0.spawn(run_errand(self.node(host), Kind::Posted, work, delay, None));
             self.cluster.advance(MS).await;
         }
+    }
+
+    /// In a calm, each worker reaches each keeper. Beside a released node, a worker takes only some jobs.
+    pub(super) async fn check_no_worker_idles(&mut self) {
+        let is_sick = |host: &Host| host.has_disk_fault || host.process.as_ref().is_some_and(|it| it.pause.is_some());
+        let Some(node) = self.processes().map(|process| process.node.clone()).next() else { return };
+        if !self.checks_entities || self.setup.has_released_node || self.hosts.iter().any(is_sick) {
+            return;
+        }
+        let places = self.job_workers() * self.setup.job_concurrency;
+        let is_idle = || {
+            let status = queue(&node).status().unwrap();
+            let is_kept = |shard| node.status().role(shard).is_some_and(|role| role.running().count() > 0);
+            let is_open = is_kept("entity:jobs:work/0") && is_kept("entity:jobs:work/1");
+            is_open && status.longest_wait > SECOND && status.running < places
+        };
+        self.faults.note_check("no job waits beside a free worker", true);
+        let has_ended = holds_within(MAX_IDLE_TIME, || !is_idle()).await;
+        assert!(has_ended, "a job waits beside a free worker: {:?}", queue(&node).status());
     }
 
     pub(super) async fn check_errands(&mut self) {
@@ -213,7 +239,9 @@ impl World {
         self.faults.note_check("a job or an alarm runs once", !runs.is_empty() && has_no_risk);
         for (place, later) in runs.iter().enumerate() {
             if let Some(cancelled) = errand.cancelled.filter(|cancelled| later.began > *cancelled) {
-                let excuse = self.excuse_for_late_run(errand, later);
+                // The answer of the keeper was on its way to the worker.
+                let had_begun = errand.is_aborted && runs[..place].iter().all(|run| run.began <= cancelled);
+                let excuse = had_begun.then_some(excuses::ABORT_IS_LATE).or(self.excuse_for_late_run(errand, later));
                 let excuse = excuse.or(self.excuse_for_old_version(errand, cancelled, later));
                 self.faults
                     .require(excuse, || format!("{} runs after its cancellation", self.describe_errand(errand, runs)));
@@ -257,13 +285,6 @@ impl World {
         excuse.or(is_delivered_late.then_some(excuses::DELIVERY_IS_LATE))
     }
 
-    /// Whether the node of this run has reported its disk by then, and the report may still have held at its beginning.
-    fn has_failing_disk(&self, run: &Run, until: Instant) -> bool {
-        let FaultLog { disk_failures, disk_repairs, .. } = &self.faults;
-        disk_failures.iter().any(|(at, node)| node.as_str() == run.node && *at <= until)
-            && disk_repairs.iter().any(|(at, host)| NAMES[*host] == run.node && run.began <= *at + DISK_RECOVERY_TIME)
-    }
-
     fn excuse_for_second_run(&self, errand: &Errand, earlier: &Run, later: &Run) -> Option<Excuse> {
         let ended = earlier.end.map_or(later.began, |(ended, _)| ended);
         // Until then, the end of the earlier run may not have been safe.
@@ -276,23 +297,12 @@ impl World {
                 return Some(excuses::HOST_LEAVES);
             }
         }
-        let is_taken_back = self.faults.hurts.iter().any(|hurt| {
-            let has_just_ended = hurt.ended.is_some_and(|ended| ended <= safe && ended + RETURN_TIME >= earlier.began);
-            hurt.kind == HurtKind::Pause
-                && has_just_ended
-                && (NAMES[hurt.host] != earlier.node || earlier.end.is_none())
-        });
         let meets_island = self.faults.reunions.iter().any(|at| earlier.began <= *at + RETURN_TIME && ended >= *at);
-        // A node of release 0.1.2 does not give up a shard that has only waited for the disks of another island.
-        let is_released_island = meets_island && self.setup.has_released_node && later.node == NAMES[0];
-        let has_given_away = earlier.end.is_none() && self.has_failing_disk(earlier, later.began);
         let excuses = [
-            has_given_away.then_some(excuses::HOST_DISK_FAILS),
             self.excuse_for_late_run(errand, later),
             self.excuse_for_late_run(errand, earlier),
             self.faults.risk(Harm::Repetition, earlier.began, ended),
             self.excuse_for_old_version(errand, ended, later),
-            (is_taken_back || is_released_island).then_some(excuses::SHARD_IS_TAKEN_BACK),
             (errand.kind == Kind::Alarm && meets_island).then_some(excuses::ISLANDS_MEET_DURING_ALARM),
         ];
         excuses.into_iter().flatten().next()

@@ -7,7 +7,6 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use unisono::NodeId;
 use unisono::testkit::CheckTally;
 
 use super::setup::{Disks, Setup};
@@ -93,9 +92,6 @@ pub(super) struct FaultLog {
     pub(super) time_steps: Vec<Instant>,
     /// When nodes reported that an evicted member may have brought finished jobs.
     pub(super) job_warnings: Vec<Instant>,
-    /// When nodes reported that they give away their shards, because their disks fail.
-    pub(super) disk_failures: Vec<(Instant, NodeId)>,
-    pub(super) disk_repairs: Vec<(Instant, usize)>,
     pub(super) tally: RefCell<CheckTally>,
 }
 
@@ -127,8 +123,6 @@ impl FaultLog {
             reunions: Vec::new(),
             time_steps: Vec::new(),
             job_warnings: Vec::new(),
-            disk_failures: Vec::new(),
-            disk_repairs: Vec::new(),
             tally: RefCell::new(CheckTally::of_one_trial()),
         }
     }

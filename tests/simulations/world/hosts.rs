@@ -15,7 +15,7 @@ use super::errands::Errands;
 use super::fault_log::FaultLog;
 use super::ledgers::Ledgers;
 use super::named_calls::NamedCalls;
-use super::setup::Setup;
+use super::setup::{Program, Setup};
 use super::starts::ColdStart;
 use super::table_history::Promises;
 use super::table_workload::{TableUser, TableWorkload};
@@ -34,8 +34,8 @@ pub(super) struct Host {
     pub(super) promises: Promises,
     /// Whether it has no disk, or an empty one. Beside entities it then only joins, as the guide says.
     pub(super) knows_no_cluster: bool,
-    /// Whether its last process had a disk, and hosted no entity.
-    is_witness_only: bool,
+    /// Of its last process.
+    program: Program,
     pub(super) has_run: bool,
     pub(super) has_left: bool,
     pub(super) has_disk_fault: bool,
@@ -189,7 +189,27 @@ impl World {
     }
 
     pub(super) fn hosts_entities(&self, host: usize) -> bool {
-        self.hosts[host].runs() && !self.hosts[host].is_witness_only && !self.setup.is_caller(host)
+        self.hosts[host].runs() && self.hosts[host].program != Program::WitnessOnly && !self.setup.is_caller(host)
+    }
+
+    pub(super) fn job_workers(&self) -> usize {
+        (0..self.hosts.len())
+            .filter(|host| self.hosts_entities(*host) && self.hosts[*host].program == Program::Whole)
+            .count()
+    }
+
+    /// When all run, one is a worker.
+    fn draw_program(&mut self, host: usize) -> Program {
+        self.hosts[host].program = Program::Whole;
+        let are_all_whole = self.hosts.iter().all(|other| other.program == Program::Whole);
+        let is_released = host == 0 && self.setup.has_released_node;
+        if self.setup.may_have_witness_only() && self.setup.has_disk(host) && are_all_whole && self.rng.percent(30) {
+            Program::WitnessOnly
+        } else if self.job_workers() > 0 && !is_released && self.rng.percent(25) {
+            Program::WithoutJobHandler
+        } else {
+            Program::Whole
+        }
     }
 
     pub(super) fn has_network_fault(&self) -> bool {
@@ -217,19 +237,15 @@ impl World {
         let mut founding = FoundingConfig::default();
         founding.min_nodes = min_nodes;
         founding.join_only = self.checks_entities && self.hosts[host].knows_no_cluster;
-        self.hosts[host].is_witness_only = false;
-        let is_witness_only = self.setup.may_have_witness_only()
-            && self.setup.has_disk(host)
-            && !self.hosts.iter().any(|other| other.is_witness_only)
-            && self.rng.percent(30);
-        self.hosts[host].is_witness_only = is_witness_only;
+        let program = self.draw_program(host);
+        self.hosts[host].program = program;
         let number = self.next_id();
         let setup = self.setup.clone();
         let tokens = self.tables.tokens.0.clone();
         let bystanders = self.bystanders.clone();
         let named_calls = self.named_calls.clone();
         let configure = move |builder| {
-            let builder = setup.configure(builder, host, is_witness_only, founding.clone());
+            let builder = setup.configure(builder, host, program, founding.clone());
             let builder = super::table_workload::with_roles(builder, &setup, host, tokens.clone());
             if setup.has_entities { named_calls.with_desk(bystanders.with_timer(builder), number) } else { builder }
         };
@@ -283,7 +299,6 @@ impl World {
                 }
                 Event::TimeCorrected { .. } | Event::TimerRewound { .. } => self.faults.time_steps.push(at),
                 Event::JobsMayRepeat { .. } => self.faults.job_warnings.push(at),
-                Event::HostDiskFails { node, .. } => self.faults.disk_failures.push((at, node)),
                 _ => {}
             }
         }
@@ -362,6 +377,7 @@ impl World {
         if are_all_there {
             self.note_one_time();
         }
+        self.check_no_worker_idles().await;
         true
     }
 

@@ -80,6 +80,17 @@ impl Focus {
     }
 }
 
+/// What a process on a host of entities has registered.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) enum Program {
+    #[default]
+    Whole,
+    /// It keeps jobs, and runs none.
+    WithoutJobHandler,
+    /// It has a disk, and hosts no entity.
+    WitnessOnly,
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct Setup {
     pub(crate) focus: Focus,
@@ -93,6 +104,7 @@ pub(crate) struct Setup {
     pub(super) has_entities: bool,
     pub(super) needs_majority: bool,
     pub(super) ledger_shards: u32,
+    pub(super) job_concurrency: usize,
     /// The tables that are written. With few of them, more authors are left without rows.
     pub(super) kinds: Vec<Kind>,
     pub(super) departed_authors: usize,
@@ -144,6 +156,7 @@ impl Setup {
             has_entities,
             needs_majority,
             ledger_shards: *rng.pick(&[1, 3]),
+            job_concurrency: *rng.pick(&[2, 20]),
             kinds,
             departed_authors: if has_entities { 64 } else { *rng.pick(&[0, 0, 0, 2, 64]) },
             has_token_role: !has_entities && rng.percent(50),
@@ -178,7 +191,7 @@ impl Setup {
         &self,
         mut builder: Builder,
         host: usize,
-        is_witness_only: bool,
+        program: Program,
         mut founding: FoundingConfig,
     ) -> Builder {
         if self.is_patient {
@@ -187,18 +200,18 @@ impl Setup {
         if self.has_disk(host) {
             builder = builder.data_dir("/data");
         }
-        if self.has_entities && !self.is_caller(host) && !is_witness_only {
-            builder = self.with_entities(with_gate(builder));
+        if self.has_entities && !self.is_caller(host) && program != Program::WitnessOnly {
+            builder = self.with_entities(with_gate(builder), program);
         }
         let timing = TimingConfig { evict_after: self.evicts_soon.then_some(EVICT_AFTER), ..TimingConfig::default() };
         builder.timing(timing).stall_timeout(STALL_TIMEOUT).founding(founding)
     }
 
-    fn with_entities(&self, builder: Builder) -> Builder {
+    fn with_entities(&self, builder: Builder, program: Program) -> Builder {
         // Longer than the slowest deposits.
         let ledgers = EntitySpec::new("ledger").shards(self.ledger_shards).stop_grace(Duration::from_secs(20));
         let mut entities = [ledgers, reminder_spec().shards(2)];
-        let mut jobs = queue_spec().shards(2).concurrency(20);
+        let mut jobs = queue_spec().shards(2).concurrency(self.job_concurrency);
         if self.needs_majority {
             entities = entities.map(|spec| spec.partition(PartitionPolicy::Majority));
             jobs = jobs.partition(PartitionPolicy::Majority);
@@ -208,7 +221,9 @@ impl Setup {
             jobs = jobs.wait_for_disk();
         }
         let [ledgers, reminders] = entities;
-        with_queue(builder, jobs).saved_entity::<Ledger>(ledgers).saved_entity::<Reminder>(reminders)
+        let builder =
+            if program == Program::Whole { with_queue(builder, jobs) } else { builder.job_queue_without_handler(jobs) };
+        builder.saved_entity::<Ledger>(ledgers).saved_entity::<Reminder>(reminders)
     }
 }
 

@@ -5,6 +5,7 @@ use unisono::config::FoundingConfig;
 use super::hosts::World;
 use super::ledgers::KEYS;
 use super::setup::Disks;
+use super::setup::Program;
 use crate::workloads::saved::{FIRST_MERGING_KEY, Order, kept_deposits, ledger, read};
 use crate::workloads::{LONG, SECOND};
 
@@ -31,7 +32,8 @@ impl World {
             self.cut_all_power().await;
         }
         self.log(format_args!("a stranger starts"));
-        let builder = self.setup.configure(self.cluster.builder(STRANGER), 0, false, FoundingConfig::default());
+        let builder =
+            self.setup.configure(self.cluster.builder(STRANGER), 0, Program::Whole, FoundingConfig::default());
         let stranger = builder.start().await.unwrap();
         self.follow_events(&stranger);
         let firewall = self.cluster.partition(&[&[STRANGER]]);

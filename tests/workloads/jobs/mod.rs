@@ -93,7 +93,7 @@ impl Work {
         Self { failures, ..self }
     }
 
-    async fn run(self, cluster: &Cluster, attempt: u32) -> RoleResult {
+    pub(crate) async fn run(self, cluster: &Cluster, attempt: u32) -> RoleResult {
         let failures = if self.failures == 0 { 0 } else { runs(self.id).iter().filter(|run| run.has_failed()).count() };
         let is_early = cluster.now() < self.not_before;
         let run =
