@@ -8,8 +8,8 @@
 //! With `UNISONO_STORAGE_DATA_DIR` and the feature `storage`, the table is durable.
 //! With `UNISONO_TOKEN`, the inspector requires that token. An argument such as `127.0.0.1:4869` is the address of the
 //! inspector; the default is a free port on loopback. A second argument such as `1000000` adds a table with that many
-//! articles, small tables of other forms, and a queue with a job that fails. A third one adds that many carts, which
-//! are entities, besides a busy one and one that hangs.
+//! articles, small tables of other forms, and a queue with a job that fails; the inspector then allows changes. A third
+//! one adds that many carts, which are entities, besides a busy one and one that hangs.
 
 #![allow(clippy::print_stdout, reason = "a program for a terminal")]
 
@@ -56,6 +56,9 @@ async fn main() -> Result<(), Box<dyn Error>> {
         // A browser does not send this part of a link to the server.
         fragment = format!("#token={token}");
         inspector = inspector.token(token);
+    }
+    if env::args().nth(2).is_some() {
+        inspector = inspector.allow_changes();
     }
     let inspector = inspector.serve(env::args().nth(1).as_deref().unwrap_or("127.0.0.1:0").parse()?)?;
     println!("open {}/{fragment}", inspector.at());

@@ -195,11 +195,11 @@ rules! {
     EarlierPullCounts = "earlier-pull-counts", "engine/witnesses/round.rs";
     /// A takeover is granted although no witness holds the versions that this node holds.
     ///
-    /// Breaks rule 19 of `docs/saved-entities.md`.
+    /// Breaks rule 18 of `docs/saved-entities.md`.
     TakeoverWithoutCopy = "takeover-without-copy", "engine/witnesses/round.rs";
     /// A term begins although no witness holds the last save of the previous term on this node.
     ///
-    /// Breaks rule 19 of `docs/saved-entities.md`.
+    /// Breaks rule 18 of `docs/saved-entities.md`.
     OwnSavesNotCopied = "own-saves-not-copied", "patterns/entity/saved/terms.rs";
     /// A witness says what it holds before it has the token of the successor.
     ///
@@ -273,17 +273,13 @@ rules! {
     ///
     /// Breaks rule 15 of `docs/saved-entities.md`.
     TakeoverBeforeIslandsCompared = "takeover-before-islands-compared", "engine/witnesses/mod.rs";
-    /// A shard that has only waited for disks stays when it meets one that works.
-    ///
-    /// Breaks rule 16 of `docs/saved-entities.md`.
-    IdleShardStays = "idle-shard-stays", "engine/scheduling/disk_wait.rs";
     /// A takeover does not wait for the writes that only the disk of a witness knows.
     ///
-    /// Breaks rule 17 of `docs/saved-entities.md`.
+    /// Breaks rule 16 of `docs/saved-entities.md`.
     TakeoverBeforePastContext = "takeover-before-past-context", "engine/witnesses/own_disk.rs";
     /// A host writes a version although its term was last confirmed long ago.
     ///
-    /// Breaks rule 18 of `docs/saved-entities.md`.
+    /// Breaks rule 17 of `docs/saved-entities.md`.
     OldGrantCounts = "old-grant-counts", "patterns/entity/saved/terms.rs";
     /// A node tries the addresses on its disk only at its start.
     StoredAddressesTriedOnce = "stored-addresses-tried-once", "engine/dispatch/restore.rs";

@@ -26,7 +26,7 @@
 //! - **Role, server or entity?** A role is a task that you name in advance, such as a consumer of a queue. A
 //!   [`DistrServer`](crate::DistrServer) adds the loop over calls, and a table for its state. Entities are for many
 //!   keys that come and go.
-//! - **Job or `allocate`?** A job runs where its id hashes to, and is retried. For a session that should go
+//! - **Job or `allocate`?** A job runs on a worker that is free, and is retried. For a session that should go
 //!   to an idle node, ask [`allocate_spread`](crate::Cluster::allocate_spread), and send it there yourself.
 //! - **Topic or table?** A topic has no history. If a late reader needs the data, write it to a table and
 //!   [watch](crate::Table::watch) that. A chat room uses a topic for new lines, and a presence for its users.

@@ -27,7 +27,8 @@
 //!
 //! Each data directory lists the disks of the cluster. After a stop of all, saved entities and jobs wait for the listed
 //! disks, because any of them may have the last save. The node that left last waits for no one. Tables, other roles
-//! and [`Cluster::is_ready`] do not wait, so an ordered stateful set starts.
+//! and [`Cluster::is_ready`] do not wait, so an ordered stateful set starts. A new disk is listed once it has met
+//! another one.
 //!
 //! For a cluster that must never have two histories:
 //!

@@ -75,3 +75,25 @@ test('a queue shows its failed jobs, with their errors as text', async (t) => {
     await checkLook(page, 'failed-jobs');
   });
 });
+
+test('an operator pauses a queue, and retries and discards its failed jobs', async (t) => {
+  const larry = await startNode(t, 'larry', /** @type {any} */ ({ articles: 1 }));
+  await withPage(browser, `${larry.link}&view=application`, async (/** @type {Page} */ page) => {
+    const row = '[aria-label="job queues"] tr';
+    await see(page, row, /1 failed1 List/);
+    await press(page, 'Pause');
+    await see(page, row, /1, paused Resume/);
+    await press(page, 'Retry all');
+    await see(page, '.answer', 'Failed jobs that are due again: 1.');
+    await see(page, row, /^mails1.*1 failed0$/);
+    await checkLook(page, 'paused-queue');
+    await press(page, 'Resume');
+    await see(page, row, /2 failed1 List/);
+    page.once('dialog', (dialog) => dialog.dismiss());
+    await press(page, 'Discard all');
+    page.once('dialog', (dialog) => dialog.accept());
+    await press(page, 'Discard all');
+    await see(page, '.answer', 'Failed jobs that are discarded: 1.');
+    await see(page, row, /^mails0.*2 failed0$/);
+  });
+});

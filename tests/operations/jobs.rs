@@ -83,3 +83,38 @@ async fn an_unusual_id_can_be_given_as_the_list_prints_it() {
         assert_eq!((status.failed, status.waiting), (0, 1), "{printed}");
     }
 }
+
+#[tokio::test]
+async fn a_queue_is_paused_and_all_its_failed_jobs_are_retried_or_discarded() {
+    let fail = |(): (), job: JobContext| async move { Err(job.give_up("no such address")) };
+    let larry = Cluster::builder().port(0).job_queue(QueueSpec::new("mail").shards(2), fail).start().await.unwrap();
+    larry.wait_ready(TIMEOUT).await.unwrap();
+    let server = serve(Inspector::new(&larry).show_rows().allow_changes());
+    let jobs = larry.jobs::<()>("mail").unwrap();
+    let have_failed = async |count| {
+        let counted = async {
+            while jobs.status().unwrap().failed != count {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        };
+        tokio::time::timeout(TIMEOUT, counted).await.unwrap();
+    };
+    for id in ["ann", "bob"] {
+        jobs.enqueue_with(&(), JobOptions::new().key(id)).await.unwrap();
+    }
+    have_failed(2).await;
+    assert_output(server.at(), "job mail ann", 0, "has failed for good, in attempt 1: no such address").await;
+    assert_output(server.at(), "pause mail", 0, "paused").await;
+    assert_output(server.at(), "jobs", 0, "1, paused").await;
+    assert_output(server.at(), "retry mail --all-failed", 0, "due again: 2").await;
+    assert_output(server.at(), "job mail ann", 0, "waits; due at 20").await;
+    assert_output(server.at(), "resume mail", 0, "resumed").await;
+    have_failed(2).await;
+    assert_output(server.at(), "discard mail", 2, "required").await;
+    assert_output(server.at(), "discard mail --all-failed", 0, "discarded: 2").await;
+    assert_output(server.at(), "job mail ann", 0, "unknown").await;
+    assert_output(server.at(), "pause post", 1, "no queue").await;
+    let reader = serve(Inspector::new(&larry));
+    assert_output(reader.at(), "pause mail", 1, "read-only").await;
+    assert_output(reader.at(), "job mail ann", 1, "show_rows").await;
+}

@@ -1,9 +1,9 @@
 //! Leaving cleanly: servers end, roles move, rows are handed over. Tasks that do not end in time are aborted and named.
 //!
 //! ```text
-//!   leave ─▶ servers end ─▶ Command::Leave ─▶ roles end and move ─▶ rows are saved ─▶ Left
-//!              │ stop grace                      │ stop grace of each
-//!   leave_within: a third of it at most          three quarters of the rest         all of it: the call returns
+//!   leave ─▶ servers and jobs end ─▶ Command::Leave ─▶ roles end and move ─▶ rows are saved ─▶ Left
+//!              │ stop grace                               │ stop grace of each
+//!   leave_within: a part of it                            three quarters of the rest         all of it: the call returns
 //! ```
 
 use std::time::Duration;
@@ -26,7 +26,7 @@ const MAX_TIME_TO_CLOSE_SOCKETS: Duration = Duration::from_secs(1);
 impl Cluster {
     /// Leaves the cluster cleanly.
     ///
-    /// Ends the servers of this node and lets its roles move to other nodes. Returns when another member holds every
+    /// Ends the servers and jobs of this node, and then lets its roles move. Returns when another member holds every
     /// row that this node wrote. The last member first tries the addresses that discovery named and those of former
     /// members, for about half a second, and hands its rows to any cluster that it finds there. The result names the
     /// rows that are lost with it all the same, and is empty otherwise. It does not wait for the restart of members
@@ -47,7 +47,7 @@ impl Cluster {
     ///
     /// [`Config::leave_timeout`](crate::Config::leave_timeout) limits the rest. After half of it, roles that have not
     /// moved yet are asked to end. After the last task has ended, the other half is for handing over the rows. So
-    /// leaving takes at most the stop grace of the servers, the longest stop grace of a role that runs here, the leave
+    /// leaving takes at most the stop graces of the servers, of the queues and of the roles that run here, the leave
     /// timeout, and a second; two more if a subscriber of a [topic](crate::topic) does not answer. If the machine is
     /// taken away earlier than that, use [`Cluster::leave_within`].
     ///
@@ -74,9 +74,9 @@ impl Cluster {
     /// [`Cluster::leave`] with a deadline, for a machine that is taken away.
     ///
     /// Returns when `deadline` has passed, at the latest, and shortens the stop grace of roles and servers to fit.
-    /// Servers have at most a third of the deadline. Roles have what is left, except for a quarter of it, at most three
-    /// seconds, which is kept for handing over rows and saying goodbye. Tasks that have not ended by then are aborted,
-    /// and named in the error.
+    /// Servers have at most a third of the deadline. Jobs leave over half of it, or twice the stop grace of the node if
+    /// that is less. Roles have what is left, except for a quarter of it, at most three seconds, which is kept for
+    /// handing over rows and saying goodbye. Tasks that have not ended by then are aborted, and named in the error.
     ///
     /// While another call of `leave` is under way, this call shortens its time, and returns [`LeaveError::Gone`] when
     /// it is over.

@@ -17,7 +17,7 @@ use crate::engine::members::Members;
 use crate::engine::scheduling::RoleManager;
 use crate::engine::{AwaitedDisks, Event, Features, HOUSEKEEPING_INTERVAL};
 use crate::id::ReplicaId;
-use crate::roles::{ClaimWithHolder, PartitionPolicy};
+use crate::roles::PartitionPolicy;
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Instant;
 
@@ -41,8 +41,6 @@ pub(in crate::engine) struct DiskWait {
     pub(in crate::engine) writes_until_listed: u64,
     /// Whether a takeover has had to wait in the present stage.
     pub(in crate::engine) has_held_takeover: bool,
-    /// The roles of this node whose first takeover has had to wait, and is not granted yet.
-    pub(in crate::engine) idle_roles: BTreeSet<String>,
     pub(super) census: DiskCensus,
     has_taken_census: bool,
     pub(super) stage: WaitStage,
@@ -157,19 +155,6 @@ impl RoleManager {
     pub(super) fn on_disk_wait_timeout(&mut self, now: Instant) {
         if self.disks.wake_at.take_if(|deadline| *deadline <= now).is_some() {
             self.invalidate_members();
-        }
-    }
-
-    /// Ends an instance that has only waited, if another island runs its role. As the older one it would stay, and the
-    /// jobs under way on the other one would begin again.
-    pub(super) fn release_idle_duplicate(&mut self, cx: &Context, role: &str) {
-        if !self.disks.idle_roles.contains(role) || is_broken(Rule::IdleShardStays) {
-            return;
-        }
-        let is_duplicate = |other: &ClaimWithHolder| other.holder != cx.own_id && other.claim.may_be_running();
-        if !self.supervisor.has_instance(role) || self.input.claims_of(role).iter().any(is_duplicate) {
-            self.disks.idle_roles.remove(role);
-            self.supervisor.release_role(role, None);
         }
     }
 

@@ -82,7 +82,6 @@ impl RoleManager {
         let mut groups: SortedMap<AllowedRoleActions, BTreeSet<String>> = SortedMap::new();
         for role in due {
             self.await_absent_host(cx, &role);
-            self.release_idle_duplicate(cx, &role);
             let must_wait = if self.supervisor.has_instance(&role) {
                 self.awaits_newcomers(&role)
             } else {

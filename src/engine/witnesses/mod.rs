@@ -231,17 +231,8 @@ impl Witnesses {
     /// Tells the roles what the wait for the listed disks holds up.
     fn note_held_takeovers(&self, roles: &mut RoleManager) {
         roles.disks.has_held_takeover |= roles.disks.is_waiting() && self.held.has_query_for_takeover();
-        for round in &self.rounds {
-            if !round.is_takeover() || !round.awaits_listed_disks(roles) {
-                continue;
-            }
-            roles.disks.has_held_takeover = true;
-            for role in round.open_roles() {
-                if !roles.disks.idle_roles.contains(role) {
-                    roles.disks.idle_roles.insert(role.to_owned());
-                }
-            }
-        }
+        let is_held = self.rounds.iter().any(|round| round.is_takeover() && round.awaits_listed_disks(roles));
+        roles.disks.has_held_takeover |= is_held;
     }
 
     /// Ends the rounds that have a verdict. Returns whether one was a takeover or a fetch.
@@ -261,11 +252,6 @@ impl Witnesses {
             let Some(verdict) = round.verdict(cx, roles, peers) else { return true };
             has_fetched |= !round.is_copy();
             round.reply_to_superseded(cx, roles);
-            if round.is_takeover() {
-                for role in round.open_roles() {
-                    roles.disks.idle_roles.remove(role);
-                }
-            }
             round.reply_to_all(cx, verdict);
             false
         });

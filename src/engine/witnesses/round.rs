@@ -95,12 +95,6 @@ impl Round {
         }
     }
 
-    /// The roles whose requests are not answered yet.
-    pub(super) fn open_roles(&self) -> impl Iterator<Item = &str> {
-        let terms = self.terms.iter().zip(&self.requests);
-        terms.filter(|(_, request)| request.is_some()).map(|(term, _)| &*term.role)
-    }
-
     pub(super) fn was_asked(&self) -> bool {
         self.asks > 0
     }

@@ -155,7 +155,6 @@ const CANARIES: &[Canary] = &[
     canary(Rule::FreshVersionWins, Nodes(Entities, starts::newcomer_is_behind_a_firewall), "is lost"),
     canary(Rule::RuledOutVersionRanks, Nodes(Entities, starts::founder_is_frozen_before_the_first_save), "is lost"),
     canary(Rule::TakeoverBeforeIslandsCompared, Nodes(ColdStart, finished_jobs::old_disk_waits_behind_a_cut), "twice"),
-    canary(Rule::IdleShardStays, Nodes(ColdStart, finished_jobs::old_disk_arrives_during_jobs), "twice"),
     canary(Rule::TakeoverBeforePastContext, Nodes(Shutdown, finished_jobs::old_disk_follows_the_last_one), "twice"),
     canary(Rule::OldGrantCounts, Nodes(LongFreeze, jobs::job_is_cancelled_while_its_host_is_evicted), "cancellation"),
     canary(Rule::StoredAddressesTriedOnce, Nodes(ColdStart, addresses::switch_is_up_after_the_hosts), "stay apart"),

@@ -231,6 +231,17 @@ impl FaultLog {
         self.period = Period::new(0);
     }
 
+    pub(super) fn note_crash_of_last_disk(&mut self, at: Instant) {
+        if !self.awaits_disk {
+            self.risks.push(Risk {
+                excuse: excuses::POWER_CUT,
+                harm: Harm::Loss,
+                from: at - WRITE_BEHIND,
+                until: Some(at),
+            });
+        }
+    }
+
     /// A node may go on from an old state, without those that have a later one.
     pub(super) fn note_old_state(&mut self, excuse: Excuse) {
         self.open_risk(excuse, Harm::Conflict, self.last_calm_of_all);

@@ -34,6 +34,8 @@ pub(super) struct Host {
     pub(super) promises: Promises,
     /// Whether it has no disk, or an empty one. Beside entities it then only joins, as the guide says.
     pub(super) knows_no_cluster: bool,
+    /// Whether its disk is new, and has only met nodes without one. No other disk can name it then.
+    pub(super) is_unlisted: bool,
     /// Of its last process.
     program: Program,
     pub(super) has_run: bool,
@@ -192,6 +194,10 @@ impl World {
         self.hosts[host].runs() && self.hosts[host].program != Program::WitnessOnly && !self.setup.is_caller(host)
     }
 
+    fn running_disks(&self) -> usize {
+        self.hosts_where(Host::runs).into_iter().filter(|host| self.setup.has_disk(*host)).count()
+    }
+
     pub(super) fn job_workers(&self) -> usize {
         (0..self.hosts.len())
             .filter(|host| self.hosts_entities(*host) && self.hosts[*host].program == Program::Whole)
@@ -271,6 +277,8 @@ impl World {
         } else {
             self.faults.note_new_members();
         }
+        let is_new_disk = self.setup.has_disk(host) && self.hosts[host].knows_no_cluster;
+        self.hosts[host].is_unlisted |= is_new_disk && self.running_disks() == 0 && self.processes().count() > 0;
         let may_found = self.ready_neighbours(host).is_empty() || !self.bad_links.is_empty();
         if may_found {
             self.note_founder(host);
@@ -367,8 +375,10 @@ impl World {
         }
         self.cold_start = None;
         let are_all_there = are_all_there && !self.hosts.iter().any(|host| host.has_disk_fault);
+        let have_disks_met = self.running_disks() > 1;
         for (number, host) in self.hosts.iter_mut().enumerate() {
             if let Some(process) = host.process.as_mut().filter(|process| !process.is_frozen()) {
+                host.is_unlisted &= !have_disks_met;
                 process.holds_all = process.pause.is_none();
                 host.knows_no_cluster &= host.has_disk_fault || !self.setup.has_disk(number);
             }

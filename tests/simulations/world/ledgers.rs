@@ -209,8 +209,15 @@ impl World {
     pub(super) async fn restore_ledgers(&mut self) {
         self.recover().await;
         self.ledgers.was_restored = true;
-        let saved = self.check_ledgers().await;
-        let backup = export(&self.node(0)).await;
+        let mut saved = self.check_ledgers().await;
+        // A call that has timed out may still arrive.
+        let backup = loop {
+            let backup = export(&self.node(0)).await;
+            let before = std::mem::replace(&mut saved, self.check_ledgers().await);
+            if saved == before {
+                break backup;
+            }
+        };
         self.wait().await;
         self.recover().await;
         let later = self.check_ledgers().await.concat();

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use unisono::testkit::{DiskFault, NetworkRule};
 
+use super::fault_log::HurtKind;
 use super::fault_log::{Harm, HurtKind};
 use super::hosts::{Host, MS, World};
 use super::setup::{Disks, EVICT_AFTER, Focus, Setup};
@@ -91,6 +92,14 @@ impl World {
 
     pub(super) fn note_stop_of_all(&mut self, is_power_cut: bool) -> &mut ColdStart {
         self.faults.note_stop_of_all(self.hosts.iter().any(|host| host.has_disk_fault), is_power_cut);
+        // Nodes without a disk have outlived all others.
+        let last_disk = self.faults.hurts.iter().rfind(|hurt| self.setup.has_disk(hurt.host));
+        if let Some(crashed) = last_disk.filter(|hurt| hurt.kind == HurtKind::Crash).map(|hurt| hurt.began) {
+            self.faults.note_crash_of_last_disk(crashed);
+        }
+        if self.hosts.iter().any(|host| host.is_unlisted) {
+            self.faults.note_old_state(excuses::LATE_DISK);
+        }
         self.cold_start.insert(ColdStart::new())
     }
 
