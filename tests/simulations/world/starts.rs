@@ -6,7 +6,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 use unisono::testkit::{DiskFault, NetworkRule};
 
-use super::fault_log::HurtKind;
 use super::fault_log::{Harm, HurtKind};
 use super::hosts::{Host, MS, World};
 use super::setup::{Disks, EVICT_AFTER, Focus, Setup};
