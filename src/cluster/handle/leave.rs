@@ -126,7 +126,8 @@ impl Cluster {
         let timeouts = self.node.timeouts;
         self.node.is_leaving.set(true);
         // The extensions go first, because they may still write to tables and send messages.
-        let limits = LeaveLimits { stop_grace: timeouts.stop_grace, deadline: deadline.unwrap_or(Duration::MAX) };
+        let limits =
+            LeaveLimits { began, stop_grace: timeouts.stop_grace, deadline: deadline.unwrap_or(Duration::MAX) };
         let mut tasks = self.node.extensions.before_leave(limits).await;
         let rest = deadline.map(|deadline| deadline.saturating_sub(began.elapsed()));
         // The engine answers within this time. If it does not, the application must still be able to end.

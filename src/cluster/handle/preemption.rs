@@ -61,7 +61,8 @@ impl Cluster {
     /// The deadline with which [`Cluster::leave_within`] shortens no stop grace. Servers get a third of a deadline.
     fn max_leave_duration(&self) -> Duration {
         let timeouts = self.node.timeouts;
-        (timeouts.stop_grace + self.node.max_role_stop_grace() + timeouts.leave).max(3 * timeouts.stop_grace)
+        let before_roles = timeouts.stop_grace.max(self.node.extensions.longest_own_stop_grace().unwrap_or_default());
+        (before_roles + self.node.max_role_stop_grace() + timeouts.leave).max(3 * timeouts.stop_grace)
     }
 }
 

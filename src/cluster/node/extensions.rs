@@ -5,6 +5,8 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use super::aborted::Aborted;
 use crate::sync::IgnorePoison as _;
 
@@ -14,6 +16,7 @@ pub(crate) type LeaveFuture = Pin<Box<dyn Future<Output = Vec<Aborted>> + Send>>
 /// The time limits of a leave.
 #[derive(Clone, Copy)]
 pub(crate) struct LeaveLimits {
+    pub(crate) began: Instant,
     pub(crate) stop_grace: Duration,
     /// For the whole leave; [`Duration::MAX`] if there is none.
     pub(crate) deadline: Duration,
@@ -23,6 +26,12 @@ pub(crate) struct LeaveLimits {
 pub(crate) trait Extension: Any + Send + Sync {
     /// What has to happen while the node is still a member. The extension limits its own time.
     fn before_leave(self: Arc<Self>, _limits: LeaveLimits) -> Option<LeaveFuture> {
+        None
+    }
+
+    /// For how long that may take, if it has another stop grace than the node.
+    #[cfg(feature = "clouds")]
+    fn own_stop_grace(&self) -> Option<Duration> {
         None
     }
 }
@@ -47,6 +56,11 @@ impl Extensions {
 
     pub(crate) fn get_or_default<T: Extension + Default>(&self) -> Arc<T> {
         self.get_or_insert_with(T::default)
+    }
+
+    #[cfg(feature = "clouds")]
+    pub(crate) fn longest_own_stop_grace(&self) -> Option<Duration> {
+        self.0.lock().ignore_poison().iter().filter_map(|extension| extension.own_stop_grace()).max()
     }
 
     /// Lets each extension prepare the leave. The newest goes first, because it may still use an older one.
@@ -81,8 +95,9 @@ mod tests {
         let first = extensions.get_or_default::<Numbered<1>>();
         extensions.get_or_default::<Numbered<2>>();
         assert!(Arc::ptr_eq(&first, &extensions.get_or_default()));
-        let aborted =
-            extensions.before_leave(LeaveLimits { stop_grace: Duration::ZERO, deadline: Duration::MAX }).await;
+        let aborted = extensions
+            .before_leave(LeaveLimits { began: Instant::now(), stop_grace: Duration::ZERO, deadline: Duration::MAX })
+            .await;
         assert_eq!(aborted, ["2", "1"].map(|role| Aborted::Role { role: role.to_owned(), after: Duration::ZERO }));
     }
 }

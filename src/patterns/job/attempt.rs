@@ -18,7 +18,7 @@ use super::members::QueueMembers;
 use super::payload::Payload;
 use super::record::JobRecord;
 use crate::cluster::messaging::{EndpointKind, MessageError, MessageSpan};
-use crate::cluster::role::{RoleError, format_error_chain};
+use crate::cluster::role::format_error_chain;
 use crate::driver::panic_guard::catch_future_panic;
 use crate::engine::Event;
 use crate::patterns::entity::HostedEntityTypes;
@@ -32,6 +32,8 @@ use crate::typed::{RowError, decode_key};
 const MAX_JOB_ERROR_BYTES: usize = 1_024;
 /// A keeper that has not answered within this time holds no permit, and is asked for no further job.
 const SLOW_ANSWER: Duration = Duration::from_secs(1);
+/// For so long, the job of such a keeper then waits for a permit. After that it is given back.
+const MAX_PERMIT_WAIT: Duration = Duration::from_secs(2);
 /// The row of a job may be this much behind the answers of its keeper, and often is.
 const ROW_DELAY: Duration = Duration::from_millis(250);
 /// The pause before a worker asks again for a job that it has not understood.
@@ -49,7 +51,8 @@ pub(super) async fn run_attempt(
 ) -> (Arc<[u8]>, Duration) {
     let mut reply = None;
     if let Some(attempt) = Attempt::new(&worker, &job.key, new_number(&worker.cluster.node)) {
-        reply = attempt.run(job.shard, permit).await;
+        // The future of the handler may panic when it is dropped.
+        reply = catch_future_panic(attempt.run(&job, permit)).await.ok().flatten();
     }
     let is_row_unchanged = worker
         .queue
@@ -88,18 +91,32 @@ impl<'a> Attempt<'a> {
     }
 
     /// Returns the last reply of the keeper.
-    async fn run(&self, shard: u32, permit: OwnedSemaphorePermit) -> Option<JobReply> {
-        let Worker { cluster, queue, .. } = self.worker;
+    async fn run(&self, job: &DueJob, permit: OwnedSemaphorePermit) -> Option<JobReply> {
+        let Worker { cluster, queue, permits, .. } = self.worker;
+        let shard = job.shard;
         let entity = &queue.saved.name;
         // A keeper of release 0.1.2 would begin the job again, so the shard must not move for balance.
-        let is_mixed = QueueMembers { status: &cluster.status(), entity }.has_released_keeper();
-        let _busy = is_mixed.then(|| HostedEntityTypes::of(&cluster.node).begin_own_work(entity, shard));
+        let mut _busy = None;
+        if job.is_own && (QueueMembers { status: &cluster.status(), entity }).has_released_keeper() {
+            _busy = Some(HostedEntityTypes::of(&cluster.node).begin_own_work(entity, shard)?);
+        }
         let mut permit = Some(permit);
-        let reply = self.take(shard, &mut permit).await?;
+        let reply = match self.take(shard, &mut permit).await {
+            Ok(reply) => reply,
+            Err(error) if error.is_safe_to_retry() => return None,
+            // The keeper may have given it to this worker all the same.
+            Err(_) => {
+                drop(permit);
+                return self.report(AttemptEnd::Interrupted).await;
+            }
+        };
         let JobReply::Begun { job, attempt, is_rescue, trace_context } = reply else {
             queue.refused.fetch_add(1, Ordering::Relaxed);
             return Some(reply);
         };
+        if permit.is_none() {
+            permit = timeout(MAX_PERMIT_WAIT, Arc::clone(permits).acquire_owned()).await.ok().and_then(Result::ok);
+        }
         let mut end = AttemptEnd::Interrupted;
         if permit.is_some() && !cluster.node.is_leaving.get() {
             queue.rescued.fetch_add(is_rescue.into(), Ordering::Relaxed);
@@ -115,24 +132,23 @@ impl<'a> Attempt<'a> {
         Some(reply)
     }
 
-    /// While the keeper is slow, other jobs may use the permit. It may be gone afterwards.
-    async fn take(&self, shard: u32, permit: &mut Option<OwnedSemaphorePermit>) -> Option<JobReply> {
-        let Worker { cluster, permits, slow_shards, wakeup, .. } = self.worker;
+    /// If the keeper is slow, the permit is left to other jobs.
+    async fn take(&self, shard: u32, permit: &mut Option<OwnedSemaphorePermit>) -> Result<JobReply, MessageError> {
+        let Worker { cluster, slow_shards, wakeup, .. } = self.worker;
         let call = JobCall::Take(Assignment { run: self.run, worker: cluster.replica() });
         let mut reply = pin!(self.call(&call));
         if let Ok(reply) = timeout(SLOW_ANSWER, &mut reply).await {
-            return reply.ok();
+            return reply;
         }
         slow_shards.lock().ignore_poison().push(shard);
         *permit = None;
         let reply = reply.await;
-        *permit = Arc::clone(permits).try_acquire_owned().ok();
         let mut slow_shards = slow_shards.lock().ignore_poison();
         if let Some(place) = slow_shards.iter().position(|slow| *slow == shard) {
             slow_shards.swap_remove(place);
         }
         wakeup.notify();
-        reply.ok()
+        reply
     }
 
     /// `None` if the job was cancelled, or has another attempt.
@@ -157,25 +173,39 @@ impl<'a> Attempt<'a> {
     async fn run_handler(&self, job: &Payload, attempt: u32) -> AttemptEnd {
         let Worker { cluster, queue, handler, .. } = self.worker;
         let context = JobContext { id: self.id.clone(), attempt, cluster: cluster.clone() };
-        let handled = catch_future_panic(async { Ok::<_, RowError>(handler(job, context)?.await) });
-        let error: RoleError = match timeout(queue.spec.timeout, handled).await {
-            Ok(Ok(Ok(Ok(())))) => {
+        let handled = async {
+            let error = match handler(job, context) {
+                Ok(handled) => handled.await.err(),
+                Err(why) => return AttemptEnd::NotUnderstood(job_not_understood(&why), self.next_pause(attempt)),
+            };
+            let Some(error) = error else {
                 queue.succeeded.fetch_add(1, Ordering::Relaxed);
                 return AttemptEnd::Succeeded;
+            };
+            match error.downcast_ref() {
+                Some(HandlerRequest::Snooze(delay)) => AttemptEnd::Snoozed(*delay),
+                Some(HandlerRequest::GiveUp(why)) => self.failure(why, None),
+                None => self.ordinary_failure(&format_error_chain(error.as_ref()), attempt),
             }
-            Ok(Ok(Ok(Err(error)))) => error,
-            Ok(Ok(Err(why))) => return AttemptEnd::NotUnderstood(job_not_understood(&why), self.next_pause(attempt)),
-            Ok(Err(panic)) => panic.into(),
-            Err(_) => format!("it did not finish within {:?}", queue.spec.timeout).into(),
         };
-        let pause = match error.downcast_ref() {
-            Some(HandlerRequest::Snooze(delay)) => return AttemptEnd::Snoozed(*delay),
-            Some(HandlerRequest::GiveUp(_)) => None,
-            None if cluster.node.is_leaving.get() => return AttemptEnd::Interrupted,
-            None => self.next_pause(attempt),
-        };
-        queue.failed.fetch_add(1, Ordering::Relaxed);
-        AttemptEnd::Failed(elide_middle(&format_error_chain(error.as_ref()), MAX_JOB_ERROR_BYTES), pause)
+        match timeout(queue.spec.timeout, catch_future_panic(handled)).await {
+            Ok(Ok(end)) => end,
+            Ok(Err(panic)) => self.ordinary_failure(&panic, attempt),
+            Err(_) => self.ordinary_failure(&format!("it did not finish within {:?}", queue.spec.timeout), attempt),
+        }
+    }
+
+    /// On a node that leaves, that may be its cause.
+    fn ordinary_failure(&self, error: &str, attempt: u32) -> AttemptEnd {
+        if self.worker.cluster.node.is_leaving.get() {
+            return AttemptEnd::Interrupted;
+        }
+        self.failure(error, self.next_pause(attempt))
+    }
+
+    fn failure(&self, error: &str, pause: Option<Duration>) -> AttemptEnd {
+        self.worker.queue.failed.fetch_add(1, Ordering::Relaxed);
+        AttemptEnd::Failed(elide_middle(error, MAX_JOB_ERROR_BYTES), pause)
     }
 
     /// `None` after the last attempt.

@@ -26,6 +26,8 @@ const PAUSE_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// A job that waits, as the rows of this node show it.
 pub(super) struct DueJob {
     pub(super) shard: u32,
+    /// Whether this node keeps it.
+    pub(super) is_own: bool,
     pub(super) due: WallTime,
     pub(super) key: Arc<[u8]>,
 }
@@ -111,7 +113,7 @@ impl<'a> Backlog<'a> {
         let choices = if shard.is_own { 1 } else { self.worker_count };
         let choices: Vec<_> = self.waiting(agenda, shard).take(choices).take_while(has_turn).collect();
         let (due, key) = choices[usize::try_from(draw % choices.len() as u64).unwrap_or(0)];
-        Ok(DueJob { shard: shard.index, due: *due, key: Arc::clone(key) })
+        Ok(DueJob { shard: shard.index, is_own: shard.is_own, due: *due, key: Arc::clone(key) })
     }
 
     fn waiting<'b>(

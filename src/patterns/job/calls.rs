@@ -18,8 +18,10 @@ pub(crate) enum JobCall {
     Post(NewJob),
     Cancel,
     Retry,
+    /// Cancels it if it has failed for good.
+    Discard,
     ReadState,
-    /// This and the next two come from a worker, which repeats them until it has an answer.
+    /// This and the next two come from a worker. They may be carried out several times.
     Take(Assignment),
     /// Whether the attempt with this number may go on.
     Confirm(u64),

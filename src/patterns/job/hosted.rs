@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use super::calls::JobReply;
 use super::context::JobContext;
@@ -43,7 +43,7 @@ impl Extension for HostedQueues {
         let mut queues = self.all();
         queues.sort_by_key(|queue| grace_of(queue));
         Some(Box::pin(async move {
-            let began = Instant::now();
+            let began = limits.began;
             for queue in &queues {
                 let for_handlers = grace_of(queue).saturating_sub(TIME_TO_SAVE_END).max(grace_of(queue) / 2);
                 queue.wait_for_worker(for_handlers.saturating_sub(began.elapsed())).await;
@@ -54,6 +54,11 @@ impl Extension for HostedQueues {
             }
             Vec::new()
         }))
+    }
+
+    #[cfg(feature = "clouds")]
+    fn own_stop_grace(&self) -> Option<Duration> {
+        self.all().iter().filter_map(|queue| queue.spec.stop_grace).max()
     }
 }
 

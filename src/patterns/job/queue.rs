@@ -142,7 +142,8 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
 
     /// As [`retry_failed`](Self::retry_failed), but removes the jobs.
     pub async fn discard_failed(&self) -> Result<usize, JobError> {
-        call_failed_jobs(&self.cluster, &self.entity, || JobCall::Cancel).await
+        let call: fn() -> JobCall = if self.has_released_keeper() { || JobCall::Cancel } else { || JobCall::Discard };
+        call_failed_jobs(&self.cluster, &self.entity, call).await
     }
 
     /// Asks the node that keeps a job for its state. While a node of release 0.1.2 has the queue, it reads the rows

@@ -102,3 +102,36 @@ fn all_failed_jobs_are_retried_or_discarded_and_no_others() {
         assert_eq!((counts(&third), jobs.discard_failed().await), ([1, 0, 0], Ok(0)));
     });
 }
+
+#[test]
+fn a_job_that_was_just_retried_is_not_discarded_by_a_node_that_lags() {
+    with_office(queue_spec().max_attempts(1), async |cluster, third| {
+        queue(&third).enqueue_with(&Work::new(1).taking(SECOND).failing(1), keyed(1)).await.unwrap();
+        cluster.advance(2 * SECOND).await;
+        let host = cluster.node("host");
+        let retried = queue(&host);
+        let discarded = queue(&third);
+        let outcomes = tokio::join!(biased; retried.retry("1"), discarded.discard_failed());
+        assert_eq!(outcomes, (Ok(true), Ok(0)));
+        assert!(holds_within(2 * SECOND, || successes(1) == 1).await);
+    });
+}
+
+#[test]
+fn an_error_whose_text_panics_fails_its_attempt() {
+    #[derive(Debug)]
+    struct Unspeakable;
+    impl std::error::Error for Unspeakable {}
+    impl std::fmt::Display for Unspeakable {
+        fn fmt(&self, _: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            panic!("out of words")
+        }
+    }
+    TestCluster::run(1, |cluster| async move {
+        let fail = |_: Work, _: JobContext| async { Err(Unspeakable.into()) };
+        let setup = move |builder: Builder| builder.job_queue(queue_spec().max_attempts(1), fail);
+        let node = cluster.start("larry", setup).await.unwrap();
+        queue(&node).enqueue(&Work::new(1)).await.unwrap();
+        assert!(holds_within(SECOND, || counts(&node) == [0, 0, 1]).await);
+    });
+}

@@ -101,6 +101,25 @@ fn a_cancellation_and_a_minority_abort_an_attempt_on_another_node() {
 }
 
 #[test]
+fn jobs_run_although_each_answer_of_their_keepers_is_slow() {
+    TestCluster::run(1, |cluster| async move {
+        let spare = open_workshop(&cluster, queue_spec().shards(8).concurrency(1), &["worker"]).await;
+        for id in 0..40 {
+            let options = JobOptions::new().delay(SECOND);
+            queue(&spare).enqueue_with(&Work::new(id).taking(SECOND / 10), options).await.unwrap();
+        }
+        // The keeper answers probes, and its application only now and then.
+        for _ in 0..20 {
+            cluster.hang("web");
+            cluster.advance(SECOND + SECOND / 2).await;
+            cluster.resume("web");
+            cluster.advance(SECOND / 200).await;
+        }
+        assert!(all_runs().len() >= 15, "{} jobs have run", all_runs().len());
+    });
+}
+
+#[test]
 fn a_job_that_ran_during_its_backup_runs_after_the_restore() {
     TestCluster::run(1, |cluster| async move {
         let spare = open_workshop(&cluster, queue_spec(), &["worker"]).await;
