@@ -10,7 +10,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{sleep, timeout};
 
 use super::backlog::DueJob;
-use super::calls::{Assignment, AttemptEnd, JobCall, JobReply};
+use super::calls::{AttemptEnd, JobAssignment, JobCall, JobReply};
 use super::context::{HandlerRequest, JobContext};
 use super::hosted::Worker;
 use super::ids::new_number;
@@ -135,7 +135,7 @@ impl<'a> Attempt<'a> {
     /// If the keeper is slow, the permit is left to other jobs.
     async fn take(&self, shard: u32, permit: &mut Option<OwnedSemaphorePermit>) -> Result<JobReply, MessageError> {
         let Worker { cluster, slow_shards, wakeup, .. } = self.worker;
-        let call = JobCall::Take(Assignment { run: self.run, worker: cluster.replica() });
+        let call = JobCall::Take(JobAssignment { run: self.run, worker: cluster.replica() });
         let mut reply = pin!(self.call(&call));
         if let Ok(reply) = timeout(SLOW_ANSWER, &mut reply).await {
             return reply;

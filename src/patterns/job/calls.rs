@@ -22,7 +22,7 @@ pub(crate) enum JobCall {
     Discard,
     ReadState,
     /// This and the next two come from a worker. They may be carried out several times.
-    Take(Assignment),
+    Take(JobAssignment),
     /// Whether the attempt with this number may go on.
     Confirm(u64),
     End(u64, AttemptEnd),
@@ -32,7 +32,7 @@ pub(crate) enum JobCall {
 
 /// An attempt and its worker. Data directories and backups have these names.
 #[derive(Clone, Copy, Serialize, Deserialize)]
-pub(crate) struct Assignment {
+pub(crate) struct JobAssignment {
     /// The number of the attempt, which is unique in the cluster.
     pub(super) run: u64,
     pub(super) worker: ReplicaId,

@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::calls::{Assignment, AttemptEnd, JobCall, JobReply, NewJob, is_default};
+use super::calls::{AttemptEnd, JobAssignment, JobCall, JobReply, NewJob, is_default};
 use super::hosted::{HostedQueue, HostedQueues};
 use super::ids::new_number;
 use super::members::QueueMembers;
@@ -59,7 +59,7 @@ pub(crate) struct JobRecord {
     trace_context: Option<Bytes>,
     /// Of the last attempt that has not reported its end. Release 0.1.2 leaves this as it is, so it may be outdated.
     #[serde(skip_serializing_if = "Option::is_none")]
-    assignment: Option<Assignment>,
+    assignment: Option<JobAssignment>,
     /// In how many attempts in a row its worker has ended.
     #[serde(skip_serializing_if = "is_default")]
     deaths: u32,
@@ -114,7 +114,7 @@ impl JobRecord {
     }
 
     /// `None` also if a keeper of release 0.1.2 has begun the attempt.
-    pub(super) fn running(&self) -> Option<Assignment> {
+    pub(super) fn running(&self) -> Option<JobAssignment> {
         self.assignment.filter(|assignment| self.run == Some(assignment.run))
     }
 
@@ -175,7 +175,7 @@ impl JobRecord {
     /// An attempt counts before it runs, so a job that ends its process is not run for ever.
     fn take(
         &mut self,
-        taker: Assignment,
+        taker: JobAssignment,
         queue: &HostedQueue,
         members: QueueMembers<'_>,
         context: &mut Context,
@@ -210,7 +210,7 @@ impl JobRecord {
     }
 
     /// The assignment of this attempt, unless the job has had a later one. The job may have been rescued from it.
-    fn latest_assignment(&self, run: u64) -> Option<Assignment> {
+    fn latest_assignment(&self, run: u64) -> Option<JobAssignment> {
         self.assignment.filter(|assignment| assignment.run == run && self.run.is_none_or(|running| running == run))
     }
 
@@ -364,7 +364,7 @@ mod tests {
         let stored = b"\x85\xa3job\xc4\x01\x07\xa7has_key\xc3\xa8attempts\x02\xa3run\x03\xa5error\xc0";
         assert_eq!(*Named::bytes(&record, true).unwrap(), *stored);
         assert_eq!(to_json(&record).unwrap()["job"], 7);
-        let assignment = Some(Assignment { run: 3, worker: ReplicaId(4) });
+        let assignment = Some(JobAssignment { run: 3, worker: ReplicaId(4) });
         let rescued = JobRecord { assignment, deaths: 1, declined_by: vec![ReplicaId(5)], ..record };
         let added = b"\xaaassignment\x82\xa3run\x03\xa6worker\x04\xa6deaths\x01\xabdeclined_by\x91\x05";
         assert_eq!(Named::bytes(&rescued, true).unwrap()[stored.len()..], *added);
