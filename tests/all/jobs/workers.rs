@@ -35,9 +35,9 @@ fn jobs_go_on_while_their_keeper_crashes_or_pauses_and_returns() {
                 queue(&spare).enqueue(&Work::new(id).taking(2 * SECOND * id)).await.unwrap();
             }
             if crashes {
-                cluster.unplug("web")
+                cluster.unplug("web");
             } else {
-                cluster.freeze("web")
+                cluster.freeze("web");
             }
             cluster.advance(25 * SECOND).await;
             if !crashes {
