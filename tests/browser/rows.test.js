@@ -81,13 +81,13 @@ test('an operator pauses a queue, and retries and discards its failed jobs', asy
   await withPage(browser, `${larry.link}&view=application`, async (/** @type {Page} */ page) => {
     const row = '[aria-label="job queues"] tr';
     await see(page, row, /1 failed1 List/);
-    await press(page, 'Pause');
+    await press(page, 'Pause queue');
     await see(page, row, /1, paused Resume/);
     await press(page, 'Retry all');
     await see(page, '.answer', 'Failed jobs that are due again: 1.');
     await see(page, row, /^mails1.*1 failed0$/);
     await checkLook(page, 'paused-queue');
-    await press(page, 'Resume');
+    await press(page, 'Resume queue');
     await see(page, row, /2 failed1 List/);
     page.once('dialog', (dialog) => dialog.dismiss());
     await press(page, 'Discard all');

@@ -1,5 +1,7 @@
 //! Many rows in a table of `Lww` values.
 
+#![expect(clippy::disallowed_types, reason = "users have such states")]
+
 use std::collections::HashMap;
 
 use serde::{Deserialize, Serialize};

@@ -131,8 +131,8 @@ export const application = {
         Running: (it) => number(it.running),
         Workers: ({ name, workers, is_paused: isPaused }) => [
           badge(isPaused ? `${number(workers)}, paused` : number(workers), isPaused || workers === 0 ? 'warn' : 'good'),
-          allowsChanges &&
-            [' ', button(isPaused ? 'Resume' : 'Pause', () => changeQueue(isPaused ? 'resume-queue' : 'pause-queue', name))],
+          allowsChanges && !isPaused && [' ', button('Pause queue', () => changeQueue('pause-queue', name))],
+          allowsChanges && isPaused && [' ', button('Resume queue', () => changeQueue('resume-queue', name))],
         ],
         Attempts: (it) => [`${number(it.successes)} succeeded`, h('p.muted', `${number(it.failures)} failed`)],
         'Failed for good': ({ name, failed }) => [
