@@ -67,7 +67,7 @@
 //! | a plain entity has lost updates | `events`: `Down` | see [what its state risks][risks] |
 //! | an alarm has no effect | `doctor`: `entities_retry` | remove the cause of its error |
 //! | jobs fail | `jobs QUEUE` | remove the cause, then `retry` or `discard` them |
-//! | jobs wait for long | `jobs` | raise `concurrency`, set a `timeout`, or add nodes |
+//! | jobs wait for long | `jobs` | start workers, raise `concurrency`, set a `timeout`, or `resume` the queue |
 //! | a timer does not tick | `doctor`: `timer_overdue` | look for work that hangs, or does not call `done` |
 //! | a timer repeats slots | `events`: `Down`, `TimerRewound` | use the slot as an idempotency key; check the clocks |
 //!

@@ -32,8 +32,8 @@
 //! | variants of an untagged enum that look alike, such as `Name(String)` before `Ip(IpAddr)` | refused | becomes the first that fits, or is refused |
 //! | a field with `#[serde(skip)]` | becomes its default | becomes its default |
 //!
-//! The writer gets the error, with the path in the value and the remedy, and the former value stays. A warning is logged
-//! once for each type and path.
+//! The writer gets the error, with the path in the value and the remedy, and the former value stays. A warning is
+//! logged once for each type and path.
 //!
 //! To find this out, the writer decodes the value. For calls, replies and topics it does so only the first time that a
 //! thread sends a combination of variants and options. A handler's call and answer, and a topic without names, need no

@@ -119,8 +119,8 @@ impl MessageEncoding {
         Ok(bytes)
     }
 
-    /// As [`encode`](Self::encode), for a type that may have no `Deserialize`. `ReadableNames` only says that the reader
-    /// knows this encoding: a value that does not need it gets `Names`.
+    /// As [`encode`](Self::encode), for a type that may have no `Deserialize`. `ReadableNames` only says that the
+    /// reader knows this encoding: a value that does not need it gets `Names`.
     pub(crate) fn encode_unchecked<T: Serialize + ?Sized>(self, value: &T) -> Result<Vec<u8>, String> {
         if self == Self::Positions {
             return encode_by_position(value).map(mark_if_ambiguous);

@@ -9,11 +9,12 @@
 //!
 //! # The two forms
 //!
-//! Some types have a *compact* and a *readable* form: an `IpAddr` is `{"V4": [1, 2, 3, 4]}` or `"1.2.3.4"`. They ask the
-//! serializer or deserializer which one applies, and ours say compact. But under `tag`, `untagged` and `flatten`, serde
-//! reads from a buffer of its own, which always says readable (serde 2172). A serializer cannot see these attributes.
-//! So the value is written in the readable form, and decoded. Each part that asks *our* deserializer meanwhile is not
-//! buffered, and gets its compact form back. Readers need to know nothing of this, so those of all releases can read it.
+//! Some types have a *compact* and a *readable* form: an `IpAddr` is `{"V4": [1, 2, 3, 4]}` or `"1.2.3.4"`. They ask
+//! the serializer or deserializer which one applies, and ours say compact. But under `tag`, `untagged` and `flatten`,
+//! serde reads from a buffer of its own, which always says readable (serde 2172). A serializer cannot see these
+//! attributes. So the value is written in the readable form, and decoded. Each part that asks *our* deserializer
+//! meanwhile is not buffered, and gets its compact form back. Readers need to know nothing of this, so those of all
+//! releases can read it.
 
 use std::any::type_name;
 

@@ -34,7 +34,7 @@ scenarios! {
     a_save_needs_most_of_all_disks: starts::majority_saves_and_splits,
     an_old_disk_that_waited_apart_repeats_no_job: finished_jobs::old_disk_waits_behind_a_cut,
     an_old_disk_that_follows_the_last_one_repeats_no_job: finished_jobs::old_disk_follows_the_last_one,
-    an_old_disk_that_joins_just_after_the_last_one_repeats_no_job: finished_jobs::old_disk_joins_just_after_the_last_one,
+    an_old_disk_that_joins_at_once_repeats_no_job: finished_jobs::old_disk_joins_just_after_the_last_one,
     an_old_disk_that_waited_apart_interrupts_no_job: finished_jobs::old_disk_arrives_during_jobs,
     no_job_finishes_twice_after_a_slow_start: finished_jobs::nodes_return_in_the_order_of_their_leaves,
     a_start_waits_for_the_disks_that_other_disks_name: starts::second_disk_names_a_third,

@@ -602,7 +602,8 @@ pub enum Event {
         /// The number of versions that lost, and are kept for an operator.
         kept: u64,
     },
-    /// A shard on this node does not move after all, because an entity is in a long call or a job runs.
+    /// A shard on this node does not move after all, because an entity is in a long call, or a job runs beside release
+    /// 0.1.2.
     RoleStays {
         /// The role.
         role: String,

@@ -12,8 +12,8 @@ const MAX_CONCURRENCY: usize = 100_000;
 
 /// A job queue, for [`Builder::job_queue`](crate::Builder::job_queue).
 ///
-/// Give all nodes the same settings, except for the concurrency. One that is out of range fails the start of the node with
-/// [`ConfigError::Entity`].
+/// Give all nodes the same settings, except for the concurrency. One that is out of range fails the start of the node
+/// with [`ConfigError::Entity`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[must_use]
 #[non_exhaustive]

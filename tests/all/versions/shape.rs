@@ -1,4 +1,4 @@
-//! [`Shape`]: a family of values in which serde's attributes and the usual ids, addresses and times are nested at random.
+//! [`Shape`]: values in which serde's attributes and the usual ids, addresses and times are nested at random.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
