@@ -68,14 +68,14 @@ pub(crate) struct JobRecord {
     declined_by: Vec<ReplicaId>,
 }
 
-type Context = SavedContext<JobRecord>;
+type RecordContext = SavedContext<JobRecord>;
 
 impl SavedEntity for JobRecord {
     type Key = String;
     type Call = JobCall;
     type Reply = JobReply;
 
-    async fn call(&mut self, call: JobCall, context: &mut Context) -> Result<JobReply, RoleError> {
+    async fn call(&mut self, call: JobCall, context: &mut RecordContext) -> Result<JobReply, RoleError> {
         let queue = HostedQueues::of(&context.cluster().node).get(&context.entity).ok_or("this queue is not open")?;
         let status = context.cluster().status();
         let members = QueueMembers { status: &status, entity: &queue.saved.name };
@@ -133,7 +133,7 @@ impl JobRecord {
         }
     }
 
-    fn enqueue(&mut self, new: NewJob, queue: &HostedQueue, context: &mut Context) -> JobReply {
+    fn enqueue(&mut self, new: NewJob, queue: &HostedQueue, context: &mut RecordContext) -> JobReply {
         if self.job.is_some() {
             context.changes.must_save = true;
             return JobReply::Unchanged;
@@ -151,7 +151,7 @@ impl JobRecord {
         JobReply::Done
     }
 
-    fn cancel(&self, context: &mut Context) -> JobReply {
+    fn cancel(&self, context: &mut RecordContext) -> JobReply {
         context.delete();
         context.changes.must_save = true;
         match (&self.job, self.run) {
@@ -161,7 +161,7 @@ impl JobRecord {
         }
     }
 
-    fn retry(&mut self, context: &mut Context) -> JobReply {
+    fn retry(&mut self, context: &mut RecordContext) -> JobReply {
         if self.job.is_none() || context.alarm().is_some() {
             return JobReply::Unchanged;
         }
@@ -178,7 +178,7 @@ impl JobRecord {
         taker: JobAssignment,
         queue: &HostedQueue,
         members: QueueMembers<'_>,
-        context: &mut Context,
+        context: &mut RecordContext,
     ) -> JobReply {
         let Some(job) = self.job.clone() else {
             context.delete();
@@ -204,7 +204,7 @@ impl JobRecord {
         JobReply::Begun { job, attempt: self.attempts, is_rescue: self.deaths > 0, trace_context }
     }
 
-    fn mark_running(&mut self, run: u64, context: &mut Context) {
+    fn mark_running(&mut self, run: u64, context: &mut RecordContext) {
         self.run = Some(run);
         context.replace_alarm((!is_broken(Rule::RunningJobNotDue)).then(|| Chore::new(Due::AT_ONCE)));
     }
@@ -215,7 +215,7 @@ impl JobRecord {
     }
 
     /// A worker that was taken for gone keeps a job that no other one has taken.
-    fn confirm(&mut self, run: u64, members: QueueMembers<'_>, context: &mut Context) -> JobReply {
+    fn confirm(&mut self, run: u64, members: QueueMembers<'_>, context: &mut RecordContext) -> JobReply {
         let Some(assignment) = self.latest_assignment(run) else { return JobReply::Unchanged };
         if self.run.is_none() && !members.is_gone(assignment.worker) {
             self.deaths = self.deaths.saturating_sub(1);
@@ -230,7 +230,7 @@ impl JobRecord {
         end: AttemptEnd,
         queue: &HostedQueue,
         members: QueueMembers<'_>,
-        context: &mut Context,
+        context: &mut RecordContext,
     ) -> JobReply {
         let Some(assignment) = self.latest_assignment(run) else { return JobReply::Unchanged };
         if self.run.take().is_none() {
@@ -268,7 +268,7 @@ impl JobRecord {
         !members.has_released_keeper() && members.workers().iter().any(|worker| !self.declined_by.contains(worker))
     }
 
-    fn rescue(&mut self, queue: &HostedQueue, members: QueueMembers<'_>, context: &mut Context) -> JobReply {
+    fn rescue(&mut self, queue: &HostedQueue, members: QueueMembers<'_>, context: &mut RecordContext) -> JobReply {
         if self.job.is_none() {
             context.delete();
             return JobReply::Unchanged;
@@ -295,7 +295,7 @@ impl JobRecord {
         JobReply::Done
     }
 
-    fn fail(&mut self, error: String, pause: Option<Duration>, context: &mut Context) -> JobReply {
+    fn fail(&mut self, error: String, pause: Option<Duration>, context: &mut RecordContext) -> JobReply {
         self.deaths = 0;
         self.declined_by.clear();
         let Some(pause) = pause else { return self.give_up(error, context) };
@@ -304,19 +304,19 @@ impl JobRecord {
         JobReply::Done
     }
 
-    fn give_up(&mut self, error: String, context: &mut Context) -> JobReply {
+    fn give_up(&mut self, error: String, context: &mut RecordContext) -> JobReply {
         self.error = Some(error.clone());
         context.replace_alarm(Some(Chore { failures: 1, ..Chore::new(Due::Never) }));
         JobReply::GaveUp(error)
     }
 }
 
-fn is_running(context: &Context) -> bool {
+fn is_running(context: &RecordContext) -> bool {
     context.alarm().is_some_and(|due| due < FIRST_WAITING_TIME)
 }
 
 /// Makes the job as old as the oldest one that waits.
-fn put_first(queue: &HostedQueue, context: &mut Context) {
+fn put_first(queue: &HostedQueue, context: &mut RecordContext) {
     let states = &queue.saved.states;
     let oldest = states.with_agenda(|agenda| agenda.first_keys(Lane::Alarm, FIRST_WAITING_TIME, 1)).pop();
     let oldest = oldest.filter(|(due, _)| *due < context.cluster().now());
@@ -331,7 +331,7 @@ fn put_first(queue: &HostedQueue, context: &mut Context) {
     }
 }
 
-fn wait_between((shortest_ms, longest_ms): (u64, u64), context: &mut Context) {
+fn wait_between((shortest_ms, longest_ms): (u64, u64), context: &mut RecordContext) {
     let delay_ms = shortest_ms + new_number(&context.cluster().node) % (longest_ms - shortest_ms);
     context.set_alarm(Duration::from_millis(delay_ms));
 }

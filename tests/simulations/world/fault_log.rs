@@ -92,6 +92,7 @@ pub(super) struct FaultLog {
     pub(super) time_steps: Vec<Instant>,
     /// When nodes reported that an evicted member may have brought finished jobs.
     pub(super) job_warnings: Vec<Instant>,
+    pub(super) has_evicted_live_member: bool,
     pub(super) tally: RefCell<CheckTally>,
 }
 
@@ -123,6 +124,7 @@ impl FaultLog {
             reunions: Vec::new(),
             time_steps: Vec::new(),
             job_warnings: Vec::new(),
+            has_evicted_live_member: false,
             tally: RefCell::new(CheckTally::of_one_trial()),
         }
     }

@@ -303,6 +303,7 @@ impl World {
                     self.faults.note_live_member_down();
                 }
                 Event::Evicted { replica, .. } if self.processes().any(|process| process.node.replica() == replica) => {
+                    self.faults.has_evicted_live_member = true;
                     self.faults.note_new_members();
                 }
                 Event::TimeCorrected { .. } | Event::TimerRewound { .. } => self.faults.time_steps.push(at),
@@ -370,6 +371,11 @@ impl World {
         }
         let is_settled = self.cluster.settle_within(limit).await.is_ok();
         self.observe();
+        // Each side settles by itself while a crashing node is cut off.
+        let awake = || self.processes().filter(|process| !process.is_frozen());
+        let sees_all =
+            |process: &Process| process.node.status().members.iter().filter(|it| it.in_view).count() >= awake().count();
+        let is_settled = is_settled && awake().all(sees_all);
         if !is_settled || (self.checks_entities && self.cold_start.is_some() && !are_all_there) {
             return false;
         }

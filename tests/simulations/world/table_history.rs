@@ -20,6 +20,8 @@ const EXPIRY_MARGIN: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct Write {
     pub(super) kind: Kind,
+    /// Whether its table was not durable yet.
+    pub(super) is_in_memory: bool,
     pub(super) at: Duration,
     /// By the time of the cluster, as its node had it.
     pub(super) time: WallTime,
@@ -142,7 +144,9 @@ impl History {
         for (index, write) in self.writes.iter().enumerate() {
             let is_own = write.author == process || disk.writes.contains(&index);
             if is_own && write.kind == kind && kind != Kind::Memory && write.removed.contains(&item) {
-                let excuse = self.excuse_for_return(write, item);
+                let was_missed = write.is_in_memory && faults.has_evicted_live_member;
+                let excuse =
+                    was_missed.then_some(excuses::EVICTED_MEMBER_RETURNS).or(self.excuse_for_return(write, item));
                 faults.require(excuse, || format!("{kind:?}: {item} came back after {write:?}"));
             }
         }

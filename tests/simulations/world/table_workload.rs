@@ -339,8 +339,10 @@ impl World {
         if let Some(process) = &mut self.hosts[host].process {
             process.user.unacknowledged.push(self.tables.history.writes.len());
         }
+        let is_late_durable = self.hosts[host].process.as_ref().is_some_and(|it| it.user.tables.late.is_durable());
         let write = Write {
             kind,
+            is_in_memory: kind == Kind::Late && !is_late_durable,
             at,
             time: self.node(host).now(),
             added,
