@@ -30,14 +30,16 @@
 //! | `Some(None)`, `Some(())` | equal | refused in a message; in a row, a state or a job it becomes `None`, with a warning |
 //! | `Some(Value::Null)` | refused | becomes `None`, with a warning |
 //! | variants of an untagged enum that look alike, such as `Name(String)` before `Ip(IpAddr)` | refused | becomes the first that fits, or is refused |
+//! | the scope of a `SocketAddrV6` | is dropped | may be dropped |
 //! | a field with `#[serde(skip)]` | becomes its default | becomes its default |
 //!
 //! The writer gets the error, with the path in the value and the remedy, and the former value stays. A warning is
 //! logged once for each type and path.
 //!
 //! To find this out, the writer decodes the value. For calls, replies and topics it does so only the first time that a
-//! thread sends a combination of variants and options. A handler's call and answer, and a topic without names, need no
-//! `Deserialize` on the sending side, so there it is [the reader that reports](#when-it-goes-wrong) a failure.
+//! thread sends a combination of variants and options, unless the value has `flatten`, or an address or a time under
+//! `tag` or `untagged`. A handler's call and answer, and a topic without names, need no `Deserialize` on the sending
+//! side, so there it is [the reader that reports](#when-it-goes-wrong) a failure.
 //!
 //! # Safe changes
 //!
@@ -50,8 +52,9 @@
 //! | rename a field or variant | add the new name as `alias` | rename it, with the old name as `alias` |
 //! | add a variant | add it | send it |
 //!
-//! A rename in one step does not outlast a rollback. The former program finds its field missing. If it takes a default
-//! and changes that, the stored value has both names, and the new program no longer reads it. The doctor reports that.
+//! A rename in one step does not outlast a rollback. The former program finds its field missing. If it then stores
+//! anything but an empty default there, the value has both names, and the new program no longer reads it. The doctor
+//! reports that.
 //!
 //! The elements of a tuple have no names, and `deny_unknown_fields` forbids new fields. A variant without braces can
 //! get no field, so write `Ping {}`. A presence has the name of its type in its schema, so a new name is reported until

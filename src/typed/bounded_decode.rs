@@ -9,6 +9,7 @@ use serde::de::{
 };
 
 use super::form::Form;
+use super::msgpack::is_binary;
 use super::value_error::{MAX_DECODE_NESTING_DEPTH, ValueCause, too_deep_message};
 
 /// A value may always contain this many items that take no bytes, such as `()`.
@@ -43,6 +44,8 @@ pub(super) struct DecodeState {
     offset_of_failure: Cell<Option<usize>>,
     /// Of the parts that have asked for the form, if that is readable.
     offsets_that_asked: RefCell<Vec<usize>>,
+    /// Of the bytes that may begin a string of bytes, if the form is readable. Such a part is compact all the same.
+    binary_offsets: Vec<usize>,
 }
 
 impl DecodeState {
@@ -50,7 +53,12 @@ impl DecodeState {
     pub(super) fn new(bytes: &[u8], form: Form) -> Self {
         // A byte belongs to one part on each level.
         let parts = bytes.len().saturating_mul(MAX_DECODE_NESTING_DEPTH).saturating_add(ZERO_SIZED_ITEM_BUDGET);
+        let mut binary_offsets = Vec::new();
+        if form == Form::Readable {
+            binary_offsets.extend((0..bytes.len()).filter(|offset| is_binary(&bytes[*offset..])));
+        }
         Self {
+            binary_offsets,
             form,
             parts_left: Cell::new(parts),
             offset: Cell::new(0),
@@ -198,7 +206,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for WithDecodeBudget<'_, D> {
         if state.form == Form::Readable {
             state.offsets_that_asked.borrow_mut().push(state.offset_of_last_part.get());
         }
-        state.form == Form::Readable
+        state.form == Form::Readable && state.binary_offsets.binary_search(&state.offset_of_last_part.get()).is_err()
     }
 }
 

@@ -193,6 +193,7 @@ macro_rules! plain {
     ($($method:ident: $type:ty),* $(,)?) => { $(
         #[inline]
         fn $method(self, value: $type) -> Result<S::Ok, S::Error> {
+            self.budget.guard.shapes.add_name(stringify!($method));
             self.inner.$method(value)
         }
     )* };
@@ -334,6 +335,7 @@ impl<'a, S: Serializer> Serializer for GuardedSerializer<'a, S> {
 
     fn serialize_struct(self, name: &'static str, len: usize) -> Result<Self::SerializeStruct, S::Error> {
         let Self { inner, budget } = self;
+        budget.guard.shapes.add_name(name);
         Ok(GuardedSerializer { inner: inner.serialize_struct(name, len)?, budget })
     }
 

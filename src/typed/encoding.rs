@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use super::encoded_bytes::EncodedBytes;
 use super::format::{Format, MessagePack, Postcard};
 use super::msgpack::is_byte_permutation;
-use super::round_trip::{ValueUsage, compare_key, encode_checked};
+use super::round_trip::{ValueUsage, compare_key, encode_checked, encode_for_comparison};
 use super::row_codec::{RowError, check_value_len, decode_key, decode_value};
 use super::unknown_fields::keep_unknown_fields;
 
@@ -129,7 +129,10 @@ impl Encoding for Named {
 
     fn update<V: Serialize + DeserializeOwned>(old: &[u8], value: &V) -> Result<Vec<u8>, RowError> {
         let new = encode_and_check::<V, Self>(value, true)?;
-        let as_known = |bytes: &[u8]| encode_and_check::<V, Self>(&Self::value(bytes)?, false);
+        let as_known = |bytes: &[u8]| {
+            encode_for_comparison::<V, MessagePack>(&Self::value(bytes)?)
+                .map_err(|error| RowError::not_written("value", &error))
+        };
         let known = as_known(old)?;
         if is_byte_permutation(&known, old) {
             return Ok(new.into_vec());

@@ -31,6 +31,19 @@ pub(crate) enum EncodedValue {
     Shares(ReplicaShareRows),
 }
 
+impl EncodedValue {
+    /// The MessagePack of a `Named` value or a saved state.
+    pub(crate) fn named_bytes(&self) -> Result<Bytes, String> {
+        match self {
+            Self::Row(row) => Ok(Bytes::copy_from_slice(row)),
+            Self::Shares(rows) => {
+                let winner = ranked_versions(rows).map_err(decode_error_text)?.into_iter().next();
+                Ok(winner.and_then(|winner| winner.state).ok_or("it has no state")?)
+            }
+        }
+    }
+}
+
 /// Converts keys. The functions run code of the application, which may panic.
 #[derive(Clone, Copy)]
 pub(crate) struct KeyCodec {
@@ -83,16 +96,7 @@ impl ValueCodec {
     /// For `Named` values and saved states of any type.
     pub(crate) const UNTYPED_NAMED: Self = Self {
         layout: None,
-        to_json: |value| {
-            let bytes = match value {
-                EncodedValue::Row(row) => Bytes::copy_from_slice(row),
-                EncodedValue::Shares(rows) => {
-                    let winner = ranked_versions(rows).map_err(decode_error_text)?.into_iter().next();
-                    winner.and_then(|winner| winner.state).ok_or("it has no state")?
-                }
-            };
-            msgpack_to_json(&decode_untyped_msgpack(&bytes).map_err(decode_error_text)?)
-        },
+        to_json: |value| msgpack_to_json(&decode_untyped_msgpack(&value.named_bytes()?).map_err(decode_error_text)?),
         is_changed_by_json: |_| false,
         encode: None,
     };

@@ -18,6 +18,7 @@ use super::bounded_decode::{DecodeState, ValueDecodeError};
 use super::encoded_bytes::EncodedBytes;
 use super::form::Form;
 use super::format::{Format, MessagePack, Postcard};
+use super::msgpack::{is_binary, mix_forms};
 use super::round_trip::{ValueUsage, encode_checked, encode_unchecked};
 use super::row_codec::RowError;
 use super::value_error::{ValueCause, ValueError};
@@ -36,8 +37,8 @@ const HOW_TO_GET_NAMES: &str = "use `.named()`, or `const NAMED: bool = true` in
 pub(crate) enum MessageEncoding {
     Positions = 0,
     Names = 1,
-    /// With names, and all parts in their readable form. Only for the calls and answers of handlers: their senders
-    /// cannot decode them, and so cannot mix the forms as `round_trip.rs` does.
+    /// With names, and all parts but strings of bytes in their readable form. Only for the calls and answers of
+    /// handlers: their senders cannot decode them, and so cannot mix the forms as `round_trip.rs` does.
     ReadableNames = 2,
 }
 
@@ -130,7 +131,9 @@ impl MessageEncoding {
         let needs_readable = encode_unchecked::<T, MessagePack>(value, Form::Compact, &mut bytes).map_err(describe)?;
         let encoding = if needs_readable { self } else { Self::Names };
         if encoding == Self::ReadableNames {
-            encode_unchecked::<T, MessagePack>(value, Form::Readable, &mut bytes).map_err(describe)?;
+            let mut readable = EncodedBytes::new();
+            encode_unchecked::<T, MessagePack>(value, Form::Readable, &mut readable).map_err(describe)?;
+            bytes.set_heap(mix_forms(&bytes, &readable, &|_, compact| is_binary(compact)));
         }
         encoding.mark(&mut bytes);
         Ok(bytes.into_vec())

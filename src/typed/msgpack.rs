@@ -31,16 +31,29 @@ impl<'a> Container<'a> {
     }
 }
 
-/// Takes the parts that begin at the `compact_offsets` of `readable` from `compact`, and all others from `readable`.
-/// The offsets are in order.
-pub(super) fn mix_forms(compact: &[u8], readable: &[u8], compact_offsets: &[usize]) -> Vec<u8> {
+/// Decides on a part, by its offset in the readable form and its bytes in the compact one.
+type PartFilter<'a> = &'a dyn Fn(usize, &[u8]) -> bool;
+
+/// Whether a value that begins with these bytes is a string of bytes.
+pub(super) fn is_binary(value: &[u8]) -> bool {
+    matches!(value.first(), Some(0xc4..=0xc6))
+}
+
+/// Takes some parts from `compact`, and all others from `readable`.
+pub(super) fn mix_forms(compact: &[u8], readable: &[u8], stays_compact: PartFilter<'_>) -> Vec<u8> {
     let mut mixed = Vec::with_capacity(readable.len());
-    append_mixed(&mut mixed, compact, readable, 0, compact_offsets);
+    append_mixed(&mut mixed, compact, readable, 0, stays_compact);
     mixed
 }
 
-fn append_mixed(mixed: &mut Vec<u8>, compact: &[u8], readable: &[u8], mut offset: usize, compact_offsets: &[usize]) {
-    if compact == readable || compact_offsets.binary_search(&offset).is_ok() {
+fn append_mixed(
+    mixed: &mut Vec<u8>,
+    compact: &[u8],
+    readable: &[u8],
+    mut offset: usize,
+    stays_compact: PartFilter<'_>,
+) {
+    if compact == readable || stays_compact(offset, compact) {
         return mixed.extend_from_slice(compact);
     }
     let Some((compact, readable)) = Container::split_alike(compact, readable) else {
@@ -49,7 +62,7 @@ fn append_mixed(mixed: &mut Vec<u8>, compact: &[u8], readable: &[u8], mut offset
     mixed.extend_from_slice(readable.header);
     offset += readable.header.len();
     for (compact, readable) in compact.parts.into_iter().zip(readable.parts) {
-        append_mixed(mixed, compact, readable, offset, compact_offsets);
+        append_mixed(mixed, compact, readable, offset, stays_compact);
         offset += readable.len();
     }
 }

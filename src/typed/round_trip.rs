@@ -92,6 +92,19 @@ where
     Ok(guard.has_structured_compact_form())
 }
 
+/// Encodes a value that was read, only to compare it with others. So it need not come back.
+pub(super) fn encode_for_comparison<T, F>(value: &T) -> Result<EncodedBytes, ValueError>
+where
+    T: Serialize + DeserializeOwned,
+    F: Format,
+{
+    let mut bytes = EncodedBytes::new();
+    match encode_checked::<T, F>(value, ValueUsage::Stored, &mut bytes) {
+        Ok(()) => Ok(bytes),
+        Err(error) => write::<T, F>(value, Form::Compact).ok_or(error),
+    }
+}
+
 /// Whether a key by positions decodes to one that has the same bytes.
 #[inline(never)]
 pub(super) fn compare_key<K: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<(), ValueError> {
@@ -133,6 +146,8 @@ where
         return Ok(None);
     };
     let is_decodable = matches!(mismatch, Mismatch::Differs(..));
+    // The compact form itself may lack something, as the scope of a socket address. No writer can change that.
+    let is_compact_form_equal = matches!(mismatch, Mismatch::Differs(Form::Readable, _));
     if let Some(readable) = readable {
         match mix_and_compare::<T, F>(compact, readable) {
             Ok(mixed) => return Ok(Some(mixed)),
@@ -143,7 +158,7 @@ where
     }
     let (form, offset, cause) = mismatch.into_cause(guard.has_wide_integer());
     let error = ValueError { path: F::path_at(value, form, offset), cause };
-    if !is_decodable || usage == ValueUsage::Compared {
+    if !is_decodable || (usage == ValueUsage::Compared && !is_compact_form_equal) {
         return Err(error);
     }
     error.warn_once(type_name::<T>());
@@ -176,7 +191,8 @@ where
 {
     let state = DecodeState::new(readable, Form::Readable);
     F::read::<T>(readable, &state).map_err(|failure| Mismatch::NotDecoded(Form::Readable, failure))?;
-    let mixed = mix_forms(compact, readable, &state.into_offsets_that_asked());
+    let unbuffered = state.into_offsets_that_asked();
+    let mixed = mix_forms(compact, readable, &|offset, _| unbuffered.binary_search(&offset).is_ok());
     match compare::<T, F>(&mixed, compact, Some(readable)) {
         Ok(()) => Ok(mixed),
         // No serialization has the offsets of mixed bytes.

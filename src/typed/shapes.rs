@@ -1,7 +1,7 @@
 //! [`Shapes`]: tells whether a value is built like one that has come back equal, so that it needs no check.
 //!
 //! The *shape* of a value is a hash of its type, and of the fields, variants and options that it has. Each element of a
-//! list or map has a shape of its own, so the length does not matter. Numbers and texts are no part of a shape.
+//! list or map has a shape of its own, so the length does not matter. Of a number or a text, only the type counts.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;

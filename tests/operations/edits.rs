@@ -133,3 +133,20 @@ async fn an_edit_of_a_value_that_json_cannot_hold_is_refused() {
     assert!(!set(server.at(), "tags 1", &shown.replace(']', ",20000]")).await);
     assert_eq!(tags.get(&1).unwrap().len(), 10_001);
 }
+
+#[tokio::test]
+async fn what_get_prints_keeps_the_fields_of_a_newer_program() {
+    #[derive(serde::Serialize, serde::Deserialize)]
+    struct Older {
+        space: u8,
+    }
+    let node = Cluster::builder().port(0).start().await.unwrap();
+    node.wait_ready(TIMEOUT).await.unwrap();
+    let server = serve(Inspector::new(&node).token(TOKEN).show_rows().allow_changes());
+    let _older = node.table::<u8, Lww<Older, Named>>("cars").unwrap().readable();
+    let newer = node.table::<u8, Lww<serde_json::Value, Named>>("cars").unwrap();
+    let car = serde_json::json!({ "space": 1, "colour": "red" });
+    newer.insert(&1, &car).unwrap();
+    assert!(set(server.at(), "cars 1", &printed_value(server.at(), "cars 1").await).await);
+    assert_eq!(newer.get(&1), Some(car));
+}

@@ -82,6 +82,8 @@ async fn an_unusual_id_can_be_given_as_the_list_prints_it() {
         let status = jobs.status().unwrap();
         assert_eq!((status.failed, status.waiting), (0, 1), "{printed}");
     }
+    jobs.enqueue_with(&(), JobOptions::new().key(r#""ann""#)).await.unwrap();
+    assert_output(server.at(), r#"discard odd "ann""#, 1, "two jobs may be meant").await;
 }
 
 #[tokio::test]

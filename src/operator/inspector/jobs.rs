@@ -38,8 +38,12 @@ impl JobParameters {
     /// Lists show an unusual id as JSON. That is taken too, unless a job has this very text as its id.
     fn id(&self, queue: &Jobs<()>) -> JobResult<String> {
         let text = self.id.as_deref().ok_or_else(|| InspectorApiError::missing_parameter("id"))?;
-        let unquoted = serde_json::from_str(&with_json_escapes(text)).ok().filter(|_| !queue.contains(text));
-        Ok(unquoted.unwrap_or_else(|| text.to_owned()))
+        let Ok(unquoted) = serde_json::from_str::<String>(&with_json_escapes(text)) else { return Ok(text.to_owned()) };
+        if queue.contains(text) && queue.contains(&unquoted) {
+            let why = format!("two jobs may be meant; give {} for the one with quotes, or leave them out", json!(text));
+            return Err(InspectorApiError::bad_request(why));
+        }
+        Ok(if queue.contains(text) { text.to_owned() } else { unquoted })
     }
 }
 

@@ -145,3 +145,31 @@ fn values_that_cannot_be_read_again_are_not_written() {
     let bytes = Named::bytes(&json, true).unwrap().to_vec();
     assert_eq!(Named::value(&bytes), Ok(json));
 }
+
+#[test]
+fn a_computed_default_is_stored_beside_an_unknown_field() {
+    #[derive(Serialize, Deserialize)]
+    struct Member {
+        #[serde(default = "std::process::id")]
+        since: u32,
+        visits: Option<u8>,
+    }
+    let old = encode_msgpack(&StopV1 { at: 1 }).unwrap();
+    let new = Named::update(&old, &Member { visits: Some(1), ..Named::value(&old).unwrap() }).unwrap();
+    assert_eq!(decode_untyped_msgpack(&new).unwrap()["since"], std::process::id().into());
+}
+
+#[test]
+fn an_update_replaces_a_default_that_could_not_be_stored() {
+    #[derive(Serialize, Deserialize)]
+    struct Member {
+        #[serde(default, deserialize_with = "above_zero")]
+        level: u8,
+    }
+    fn above_zero<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<u8, D::Error> {
+        std::num::NonZeroU8::deserialize(deserializer).map(u8::from)
+    }
+    let new = Named::update(&encode_msgpack(&StopV1 { at: 1 }).unwrap(), &Member { level: 2 }).unwrap();
+    assert_eq!(Named::value::<Member>(&new).unwrap().level, 2);
+    assert_eq!(Named::value(&new), Ok(StopV1 { at: 1 }));
+}

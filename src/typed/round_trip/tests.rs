@@ -143,3 +143,47 @@ fn a_message_is_decoded_only_when_its_shape_is_new() {
     check::<Postcard>();
     check::<MessagePack>();
 }
+
+/// Its compact form has no scope. Release 0.1.2 stored it all the same.
+#[test]
+fn a_socket_address_with_a_scope_is_stored() {
+    let address: std::net::SocketAddr = "[fe80::1%3]:80".parse().unwrap();
+    assert_eq!(encode::<_, MessagePack>(&address, ValueUsage::Compared), Ok(rmp_serde::to_vec(&address).unwrap()));
+}
+
+/// Has two forms, and reads both. The compact one is `T`.
+#[derive(Deserialize, PartialEq, Debug)]
+#[serde(transparent)]
+struct Lenient<T>(T);
+
+impl<T: Serialize> Serialize for Lenient<T> {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if serializer.is_human_readable() { "text".serialize(serializer) } else { self.0.serialize(serializer) }
+    }
+}
+
+#[test]
+fn a_known_variant_without_a_tag_does_not_hide_another() {
+    #[derive(Serialize, Deserialize, PartialEq, Debug)]
+    #[serde(untagged)]
+    enum Origin {
+        Day(Lenient<(i32, u16)>),
+        Ip(std::net::Ipv4Addr),
+    }
+    assert_released_node_reads(&Origin::Day(Lenient((2_026, 365))));
+    assert_released_node_reads(&Origin::Ip([10, 0, 0, 7].into()));
+}
+
+#[test]
+fn an_address_in_the_call_of_a_handler_does_not_turn_an_id_into_text() {
+    use crate::typed::message::{MessageEncoding, decode_message};
+
+    #[derive(Serialize, Deserialize, PartialEq, Debug)]
+    #[serde(untagged)]
+    enum Who {
+        Name(String),
+        Id(Lenient<bytes::Bytes>),
+    }
+    let call = (Host::Ip(IP), Who::Id(Lenient(bytes::Bytes::from_static(b"\xff"))));
+    assert_eq!(decode_message(&MessageEncoding::ReadableNames.encode_unchecked(&call).unwrap()), Ok(call));
+}

@@ -52,7 +52,10 @@ impl JsonTable {
             return Ok(());
         }
         let wrong = |why| JsonEditError::Types(format!("the value does not fit the table: {why}"));
-        let parts = guarded(|| encode(text)).map_err(wrong)?;
+        let mut parts = guarded(|| encode(text)).map_err(wrong)?;
+        if let Some(present) = self.bytes_shown_as(key, text) {
+            parts = vec![present.into()];
+        }
         match self.form() {
             "set" | "bag" => self.replace_elements(open, key, &parts)?,
             "counter" => self.set_count(open, key, &parts.concat())?,
@@ -66,6 +69,16 @@ impl JsonTable {
             _ => self.update_row(open, key, RowUpdate::Put(parts.concat()))?,
         }
         Ok(())
+    }
+
+    /// The bytes of the present value, if it has names and `get` shows it as this text. They may have more than the
+    /// text: fields that this program does not know, or an order.
+    fn bytes_shown_as(&self, key: &[u8], text: &str) -> Option<Bytes> {
+        let present = self.entry(key, 1).filter(|_| matches!(self.form(), "named" | "saved"))?;
+        let to_json = self.values?.to_json;
+        let shown = guarded(|| to_json(&present.value)).ok()?.to_string();
+        let given = serde_json::from_str::<Json>(&with_json_escapes(text)).ok()?.to_string();
+        present.value.named_bytes().ok().filter(|_| given == shown)
     }
 
     /// Whether the text is what `get` shows of a value that it cannot show exactly.
