@@ -9,7 +9,7 @@
 //! With `UNISONO_TOKEN`, the inspector requires that token. An argument such as `127.0.0.1:4869` is the address of the
 //! inspector; the default is a free port on loopback. A second argument such as `1000000` adds a table with that many
 //! articles, small tables of other forms, and a queue with a job that fails; the inspector then allows changes. A third
-//! one adds that many carts, which are entities, besides a busy one and one that hangs.
+//! one adds that many carts, which are entities, besides a busy one and one that hangs. The alarm of the first fails.
 
 #![allow(clippy::print_stdout, reason = "a program for a terminal")]
 
@@ -139,8 +139,12 @@ impl SavedEntity for Cart {
     async fn call(&mut self, item: Option<String>, context: &mut SavedContext<Self>) -> Result<(), RoleError> {
         let Some(item) = item else { return std::future::pending().await };
         self.items.push(item);
-        context.set_alarm(Duration::from_secs(86_400));
+        context.set_alarm(Duration::from_secs(if context.key() == "user 0" { 0 } else { 86_400 }));
         Ok(())
+    }
+
+    async fn alarm(&mut self, _: &mut SavedContext<Self>) -> Result<(), RoleError> {
+        Err("<u>the reminder was not sent".into())
     }
 }
 

@@ -103,6 +103,7 @@
 //! | `distr_server` | a server that keeps its state in a table |
 //! | `signals` | which node gets the next piece of work |
 //! | `devices` | saved entities whose alarms enqueue webhooks |
+//! | `transfers` | money moves between saved entities, and is neither lost nor doubled |
 //! | `job_runner` | a queue that loses no job while its processes are killed |
 //! | `flags` | feature flags, with two versions of the program side by side |
 //! | `threads` | a node in a program with a synchronous `main` and threads of its own |

@@ -11,7 +11,9 @@ use super::held_rows::HeldRows;
 use super::source::BackupSource;
 use crate::store::{GRACE, ImportCounts, Row, Store};
 use crate::time::Now;
-use crate::typed::backup_shares::{are_shares_of_one_key, has_lineage, shares_to_import, take_removal_records};
+use crate::typed::backup_shares::{
+    SkippedState, are_shares_of_one_key, has_lineage, shares_to_import, skipped_states, take_removal_records,
+};
 
 /// A backup counts as old this long before the end of the grace, because an import takes time.
 const GRACE_MARGIN: Duration = Duration::from_secs(3_600);
@@ -20,6 +22,8 @@ const GRACE_MARGIN: Duration = Duration::from_secs(3_600);
 pub(crate) struct Import<R> {
     /// The rows that the batches have left out.
     pub(crate) skipped: ImportCounts,
+    /// The caller takes these after each batch.
+    pub(crate) skipped_states: Vec<SkippedState>,
     source: BackupSource<R>,
     store: Arc<Store>,
     is_old: bool,
@@ -30,7 +34,14 @@ pub(crate) struct Import<R> {
 impl<R: Read + Seek> Import<R> {
     pub(crate) fn new(source: BackupSource<R>, store: Arc<Store>, now: Now) -> Self {
         let age = store.time_of_day(now).since(source.summary.at);
-        Self { skipped: ImportCounts::default(), source, store, is_old: age + GRACE_MARGIN > GRACE, held: None }
+        Self {
+            skipped: ImportCounts::default(),
+            skipped_states: Vec::new(),
+            source,
+            store,
+            is_old: age + GRACE_MARGIN > GRACE,
+            held: None,
+        }
     }
 
     /// The next rows for the engine; `None` after the last.
@@ -42,6 +53,7 @@ impl<R: Read + Seek> Import<R> {
                 let mut held = self.held_shares_of_same_key(&rows[0]);
                 let records = take_removal_records(&mut held);
                 let shares = shares_to_import(&held, rows, self.is_old, &mut self.skipped);
+                self.skipped_states.extend(skipped_states(&held, rows, &shares));
                 if shares.is_empty() {
                     continue;
                 }

@@ -39,6 +39,8 @@
 //! [cast](EntityRef::cast) does not wait, and may be lost. [`EntitySpec`] limits the entities on a node, their
 //! concurrent starts, and the calls that wait for each. An entity that waits for a call has no timer and no traffic.
 //! [`live_keys`](crate::Cluster::live_keys) and [`saved_keys`](crate::Cluster::saved_keys) list the entities of a type.
+//! [`saved_states`](crate::Cluster::saved_states) and [`saved_state`](crate::Cluster::saved_state) read states without
+//! a call. [`saved_entity_with`](crate::Builder::saved_entity_with) gives entities a client or a pool of your program.
 //!
 //! # What a saved entity promises
 //!
@@ -103,8 +105,32 @@
 //!   each side of a split, and again if the sides meet meanwhile. After a call has cleared it, it runs only on a paused
 //!   host that had just begun it.
 //! - **An alarm that fails is never given up.** It runs again after a second, and then ever later, up to five minutes.
-//!   The doctor shows its last error.
+//!   `unisono entity TYPE` and the inspector list its key and its last error.
 //! - **Calls wait while it runs.** For slow work and for other servers, enqueue a [job](crate::job).
+//!
+//! # Two entities
+//!
+//! **A call from within an entity is not a part of its save.** It can take effect although the caller's own changes are
+//! dropped, and it is made again if the caller's host fails. Two entities that call each other both time out. So an
+//! account that debits itself and calls the payee creates money. A job that only calls the payee does too, since a job
+//! [can run twice](crate::job#when-a-job-runs-twice).
+//!
+//! Instead, save the debit together with a job, and let the job take steps that may all be repeated:
+//!
+//! 1. The payee credits the amount or refuses it, and remembers its answer under the id of the job.
+//! 2. The payer ends the transfer, with a refund if the payee has refused.
+//! 3. The payee forgets the id. So both states hold only the transfers that are under way.
+//!
+//! A paused worker may still send its credit after step 3. So a credit needs a ticket from the payee, and the job uses
+//! a ticket only if the transfer was still pending after it got it. The sum stays the same wherever
+//! [no answered change is lost](#what-a-saved-entity-promises), so give accounts and queue `Majority` and
+//! `wait_for_disk`, and restore them only together. The example `transfers` runs this code:
+//!
+//! ```
+//! # mod account {
+#![doc = include_str!("../../examples/transfers/account.rs")]
+//! # }
+//! ```
 //!
 //! # Conflicts
 //!

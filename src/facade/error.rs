@@ -51,8 +51,8 @@ pub use crate::cluster::{
 pub use crate::configuration::ConfigError;
 pub use crate::engine::{Blocker, Denial, MemberLag, NotReady, RoleLag};
 pub use crate::id::NodeIdError;
+pub use crate::patterns::{AppStateError, JobError, SavedStateError, TimerError};
 pub use crate::patterns::{CallError, CastError, PresenceError, ServeError, ServerLookupError, StopError, TopicError};
-pub use crate::patterns::{JobError, TimerError};
 pub use crate::persistence::StorageError;
 pub use crate::roles::{RoleSpecError, WhatIfError};
 pub use crate::seal::KeyError;

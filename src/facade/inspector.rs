@@ -40,7 +40,7 @@
 //! | `/api/failed-jobs?queue=NAME&limit=100` | the jobs that have failed for good, [if allowed](Inspector::show_rows) |
 //! | `/api/job?queue=NAME&id=ID` | whether it waits, runs or has failed, [if allowed](Inspector::show_rows) |
 //! | `POST /api/retry-failed-jobs?queue=NAME`, `POST /api/discard-failed-jobs?queue=NAME`, `POST /api/pause-queue?queue=NAME`, `POST /api/resume-queue?queue=NAME` | like `drain` |
-//! | `/api/entity-type?type=NAME` | its ten busiest entities, and ten that are stuck, [if allowed](Inspector::show_rows) |
+//! | `/api/entity-type?type=NAME` | its ten busiest entities, ten that are stuck, and ten whose alarm or outbox fails, [if allowed](Inspector::show_rows) |
 //! | `/api/entity?type=NAME&key=KEY` | the shard, host, activity, alarm and conflicts of one; [if allowed](Inspector::show_rows), its state |
 //! | `POST /api/end-entity?type=NAME&key=KEY` | ends it, also if it hangs; like `drain` |
 //! | `POST /api/retry-job?queue=NAME&id=ID`, `POST /api/discard-job?queue=NAME&id=ID`, `POST /api/remove-entity-type?type=NAME` | like `drain` |

@@ -21,7 +21,9 @@ pub(crate) mod server;
 pub(crate) mod timer;
 pub(crate) mod topic;
 
-pub use entity::saved::{EntityKey, KeptVersion, SavedContext, SavedEntity, SavedRef, merge_versions};
+pub use entity::saved::{
+    AppStateError, EntityKey, KeptVersion, SavedContext, SavedEntity, SavedRef, SavedStateError, merge_versions,
+};
 pub use entity::{EntityContext, EntityMailbox, EntityRef, EntitySpec};
 pub use job::{
     CancelOutcome, Enqueued, FailedJob, JobContext, JobError, JobOptions, JobState, Jobs, QueueSpec, QueueStatus,

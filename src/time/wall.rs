@@ -1,11 +1,13 @@
 //! [`WallTime`]: a time of day in the public interface.
 
 use std::fmt;
+use std::ops::{Add, AddAssign, Sub, SubAssign};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 
 use super::MAX_ACCEPTED_PEER_TIME_MS;
+use super::span::saturating_millis;
 
 /// A time of day, with a resolution of one millisecond.
 ///
@@ -19,6 +21,7 @@ use super::MAX_ACCEPTED_PEER_TIME_MS;
 /// let time = WallTime::from_millis(1_700_000_000_250);
 /// assert_eq!(time.to_string(), "2023-11-14T22:13:20Z");
 /// assert_eq!(time.since(WallTime::from_millis(1_700_000_000_000)), Duration::from_millis(250));
+/// assert_eq!((time + Duration::from_secs(60)).to_string(), "2023-11-14T22:14:20Z");
 /// assert!(SystemTime::from(time) > SystemTime::UNIX_EPOCH);
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize)]
@@ -42,6 +45,36 @@ impl WallTime {
     }
 }
 
+/// Counts whole milliseconds, and saturates.
+impl Add<Duration> for WallTime {
+    type Output = Self;
+
+    fn add(self, span: Duration) -> Self {
+        Self(self.0.saturating_add(saturating_millis(span)))
+    }
+}
+
+/// Counts whole milliseconds, and stops at the Unix epoch.
+impl Sub<Duration> for WallTime {
+    type Output = Self;
+
+    fn sub(self, span: Duration) -> Self {
+        Self(self.0.saturating_sub(saturating_millis(span)))
+    }
+}
+
+impl AddAssign<Duration> for WallTime {
+    fn add_assign(&mut self, span: Duration) {
+        *self = *self + span;
+    }
+}
+
+impl SubAssign<Duration> for WallTime {
+    fn sub_assign(&mut self, span: Duration) {
+        *self = *self - span;
+    }
+}
+
 impl From<WallTime> for SystemTime {
     fn from(time: WallTime) -> Self {
         UNIX_EPOCH + Duration::from_millis(time.0.min(MAX_ACCEPTED_PEER_TIME_MS))
@@ -57,6 +90,14 @@ impl fmt::Display for WallTime {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn arithmetic_saturates() {
+        let mut time = WallTime(1_000);
+        time += Duration::from_secs(2);
+        time -= Duration::from_millis(1);
+        assert_eq!([time, time + Duration::MAX, time - Duration::MAX], [2_999, u64::MAX, 0].map(WallTime));
+    }
 
     /// A peer chooses the end of its exclusion from a role, and `explain` prints it.
     #[test]

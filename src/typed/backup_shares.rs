@@ -4,7 +4,7 @@
 //! share, and an import compares the shares of a key with those that the node holds.
 
 use super::lineage::{ReplicaSharesOfKey, decode_replica_share_lineage};
-use super::saved::Saved;
+use super::saved::{Saved, SavedVersion, ranked_versions};
 use super::share::{RESTORED_NODE_HASH, decode_replica_share, row_key_without_replica, user_key_of_row_key};
 use super::value::{Bag, Counter, MultiValue, Set, TableValue};
 use crate::store::{ImportCounts, LoadedRows, Row, TableName};
@@ -142,6 +142,32 @@ pub(crate) fn shares_to_import(held: &[Row], rows: &[Row], is_old: bool, counts:
     }
     counts.not_newer += (rows.len() - news.len()) as u64;
     news
+}
+
+/// A state in a backup that an import does not take, and whose changes the present state may lack.
+pub(crate) struct SkippedState {
+    /// A row of its key in the backup.
+    pub(crate) row: Row,
+    pub(crate) key: Vec<u8>,
+    pub(crate) version: SavedVersion,
+}
+
+/// The skipped states among the rows of one key of a backup.
+pub(crate) fn skipped_states(held: &[Row], rows: &[Row], taken: &[Row]) -> Vec<SkippedState> {
+    let Some(row) = rows.first().filter(|row| holds::<Saved<()>>(&row.table) && !held.is_empty()) else {
+        return Vec::new();
+    };
+    let key = user_key_of_row_key(&row.key).unwrap_or_default();
+    let present = ranked_versions(&merged(held.iter().chain(taken)).live).unwrap_or_default();
+    let mut skipped = Vec::new();
+    for version in ranked_versions(&merged(rows).live).unwrap_or_default() {
+        let is_present =
+            |other: &SavedVersion| other.includes(&version) || (other.writer.is_none() && other.state == version.state);
+        if version.state.is_some() && !present.is_empty() && !present.iter().any(is_present) {
+            skipped.push(SkippedState { row: row.clone(), key: key.to_vec(), version });
+        }
+    }
+    skipped
 }
 
 /// Whether the base of a fold in `folded`, which names no authors, may contain something that `other` counts. A base

@@ -32,6 +32,7 @@ mod from_json;
 #[cfg_attr(not(feature = "inspector"), allow(dead_code, reason = "only the inspector encodes JSON"))]
 mod json_codec;
 mod json_losses;
+pub(crate) mod kept_row;
 mod key;
 mod lineage;
 pub(crate) mod message;

@@ -127,6 +127,12 @@ impl SavedVersion {
         self.descends_from(other) || self.takeovers.iter().any(|takeover| takeover.rules_out(other))
     }
 
+    /// Whether `other` is known to be this version, or one that it was made from.
+    pub(super) fn includes(&self, other: &Self) -> bool {
+        let is_own_earlier = self.id.zip(other.id).is_some_and(|(own, other)| own.0 == other.0 && own.1 >= other.1);
+        is_own_earlier || self.descends_from(other)
+    }
+
     fn descends_from(&self, other: &Self) -> bool {
         let Some((author, written)) = other.id else { return false };
         self.ancestors.iter().any(|ancestor| ancestor.0 == author && written <= ancestor.1)

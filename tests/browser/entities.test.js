@@ -22,6 +22,7 @@ test('a type shows its stuck and its busiest entities, and each leads to its sta
     await see(page, '[aria-label="stuck entities"] tbody tr', /"<u>stuck"larryin a call for .*s1/);
     await see(page, '[aria-label="busiest entities"] tbody tr:first-child', /"busy"larryidle0\d+/);
     assert.equal(await page.locator('[aria-label="busiest entities"] tbody tr').count(), 10);
+    await see(page, '[aria-label="failing entities"] tbody tr', '"user 0"<u>the reminder was not sent');
     await checkLook(page, 'entity-type');
 
     await page.getByRole('link', { name: 'stuck' }).first().click();
@@ -33,5 +34,11 @@ test('a type shows its stuck and its busiest entities, and each leads to its sta
     await page.getByLabel('Key of an entity').fill('nobody');
     await press(page, 'Show');
     await see(page, '.facts', /not running; the next call starts it.*Saved statenone/);
+
+    await page.getByRole('link', { name: 'Entities of cart' }).click();
+    await page.getByRole('link', { name: '← Application' }).click();
+    await page.getByRole('link', { name: '1 failing' }).click();
+    await page.locator('[aria-label="failing entities"] tbody a').click();
+    await see(page, '.facts', /Last error<u>the reminder was not sent/);
   });
 });

@@ -13,7 +13,7 @@ struct Cart {
     items: u64,
 }
 
-/// A call of zero hangs, after it has changed the state.
+/// A call of zero hangs, after it has changed the state. The alarm of cart 13 is due at once, and fails.
 impl SavedEntity for Cart {
     type Key = u32;
     type Call = u64;
@@ -22,6 +22,9 @@ impl SavedEntity for Cart {
     async fn call(&mut self, more: u64, context: &mut SavedContext<Self>) -> Result<u64, RoleError> {
         self.items += more.max(1);
         context.set_alarm_at(unisono::member::WallTime::from_millis(4_102_444_800_000));
+        if *context.key() == 13 {
+            context.set_alarm_at(context.cluster().now() + Duration::from_millis(1));
+        }
         if more == 0 {
             std::future::pending::<()>().await;
         }
@@ -176,4 +179,12 @@ async fn wrong_names_and_a_host_that_is_gone_have_clear_answers() {
     drop(gary);
     larry.wait_until(|status| status.roles.iter().all(|role| role.running().count() == 0), TIMEOUT).await.unwrap();
     assert_output(server.at(), "entity cart 1", 1, "`unisono explain entity:cart/0` says why").await;
+}
+
+#[tokio::test]
+async fn a_type_lists_the_keys_of_its_failing_alarms() {
+    let (larry, _gary, server) = office().await;
+    larry.saved_entity::<Cart>("cart", &13).unwrap().call(1).await.unwrap();
+    wait_for(&server, "entity cart", |it| it["failing"][0]["key"] == "13").await;
+    assert_output(server.at(), "entity cart", 0, "KEY ERROR 13 this type does not implement `alarm`").await;
 }

@@ -1,5 +1,5 @@
 //! Saved entities on three processes, which are stopped, killed and restarted under load. Each node is this test
-//! program, started again. `UNISONO_ROUNDS` sets how often.
+//! program, started again. `UNISONO_ROUNDS` sets how often. The example `transfers` runs beside the deposits.
 
 #![allow(clippy::disallowed_types, reason = "the moment of a fault is meant to differ from run to run")]
 
@@ -22,18 +22,20 @@ use crate::support::child::{rerun, test_name};
 use crate::support::print_uncaptured;
 use crate::support::process::Process;
 use crate::support::scratch::ScratchDir;
+use crate::workloads::transfers::{self, Account, MAX_BALANCE, account_spec, payment, sum_at_rest, transfer_spec};
 
 /// In the environment of a child: its number, the first of three ports, and the directory.
 const CHILD_ENV: &str = "SAVED_TEST_CHILD";
 const TIMEOUT: Duration = Duration::from_secs(60);
 const NODES: u16 = 3;
 const ACCOUNTS: u32 = 8;
+const BALANCES: [u64; 3] = [10_000, 10_000, MAX_BALANCE];
 
 /// The number of deposits of each process.
 #[derive(Default, Serialize, Deserialize)]
-struct Account(BTreeMap<u32, u64>);
+struct Deposits(BTreeMap<u32, u64>);
 
-impl SavedEntity for Account {
+impl SavedEntity for Deposits {
     type Key = u32;
     /// The process that deposits.
     type Call = u32;
@@ -52,6 +54,9 @@ enum Report {
     View(usize, usize),
     /// An account, and its balance after an acknowledged deposit.
     Deposit(u32, u64),
+    Payment,
+    /// Of the accounts with transfers, if they are at rest.
+    Sum(Option<u64>),
     Fault(String),
 }
 
@@ -61,7 +66,7 @@ fn random_below(limit: u64) -> u64 {
 
 /// No call may fail, and each must raise the count of this process by one.
 async fn deposit_for_ever(cluster: Cluster, key: u32) {
-    let account = cluster.saved_entity::<Account>("account", &key).unwrap();
+    let account = cluster.saved_entity::<Deposits>("deposits", &key).unwrap();
     for expected in 1.. {
         match account.call_within(std::process::id(), TIMEOUT).await {
             Ok((own, balance)) if own == expected => report(&Report::Deposit(key, balance)),
@@ -71,7 +76,18 @@ async fn deposit_for_ever(cluster: Cluster, key: u32) {
     }
 }
 
-/// The child. It ends with its input.
+async fn pay_for_ever(cluster: Cluster) {
+    let any_account = || usize::try_from(random_below(BALANCES.len() as u64)).unwrap();
+    loop {
+        let payer = transfers::account(&cluster, any_account());
+        if payer.call(payment(any_account(), 1 + random_below(99))).await == Ok(transfers::Reply::Yes) {
+            report(&Report::Payment);
+        }
+        tokio::time::sleep(Duration::from_millis(random_below(50))).await;
+    }
+}
+
+/// The child. The line `open` fills the accounts, and `rest` ends its payments. It ends with its input.
 async fn run_child((number, first_port, directory): (u16, u16, String)) {
     let mut builder = Cluster::builder().name("saved-faults").node(format!("n{number}")).preset(Preset::Lan);
     builder = builder.bind("127.0.0.1").port(0).own_port(first_port + number);
@@ -79,15 +95,31 @@ async fn run_child((number, first_port, directory): (u16, u16, String)) {
         builder = builder.peer(format!("127.0.0.1:{}", first_port + other));
     }
     builder = builder.data_dir(Path::new(&directory).join(number.to_string()));
-    let cluster = builder.saved_entity::<Account>(EntitySpec::new("account").shards(6)).start().await.unwrap();
+    builder = builder.saved_entity::<Account>(account_spec()).job_queue(transfer_spec(), transfers::transfer);
+    let cluster = builder.saved_entity::<Deposits>(EntitySpec::new("deposits").shards(6)).start().await.unwrap();
     cluster.wait_ready(TIMEOUT).await.unwrap();
     cluster.wait_until(|_| cluster.active_nodes().len() == usize::from(NODES), TIMEOUT).await.unwrap();
     for key in 0..ACCOUNTS {
         tokio::spawn(deposit_for_ever(cluster.clone(), key));
     }
     let mut input = BufReader::new(tokio::io::stdin()).lines();
-    while tokio::time::timeout(Duration::from_millis(50), input.next_line()).await.is_err() {
-        report(&Report::View(cluster.active_nodes().len(), cluster.kept_versions::<Account>("account").unwrap().len()));
+    let payments = tokio::spawn(pay_for_ever(cluster.clone()));
+    loop {
+        match tokio::time::timeout(Duration::from_millis(50), input.next_line()).await {
+            Ok(Ok(Some(line))) if line == "open" => {
+                for (number, balance) in BALANCES.into_iter().enumerate().rev() {
+                    transfers::deposit(&cluster, number, balance).await;
+                }
+            }
+            Ok(Ok(Some(_))) => payments.abort(),
+            Ok(_) => return,
+            Err(_) => {}
+        }
+        report(&Report::Sum(sum_at_rest(&cluster)));
+        report(&Report::View(
+            cluster.active_nodes().len(),
+            cluster.kept_versions::<Deposits>("deposits").unwrap().len(),
+        ));
     }
 }
 
@@ -99,6 +131,8 @@ struct History {
     /// The number of deposits of each node at each account.
     deposits: BTreeMap<(u16, u32), u64>,
     views: BTreeMap<u16, usize>,
+    payments: usize,
+    sums: BTreeMap<u16, Option<u64>>,
     faults: Vec<String>,
 }
 
@@ -113,6 +147,8 @@ impl History {
                     self.faults.push(format!("account {key} has reached {balance} twice, so a deposit was lost"));
                 }
             }
+            Report::Payment => self.payments += 1,
+            Report::Sum(sum) => drop(self.sums.insert(node, sum)),
             Report::Fault(fault) => self.faults.push(format!("n{node}: {fault}")),
         }
     }
@@ -139,6 +175,20 @@ impl Fleet {
             }
         });
         self.children.insert(node, child);
+    }
+
+    /// Ends the payments, and waits until each node has the sum of the beginning.
+    async fn await_sum(&mut self) {
+        for child in self.children.values_mut() {
+            child.send_line("rest").unwrap();
+        }
+        self.history.lock().unwrap().sums.clear();
+        let sums = || Vec::from_iter(self.history.lock().unwrap().sums.values().copied());
+        let began = std::time::Instant::now();
+        while sums() != vec![Some(BALANCES.iter().sum()); NODES.into()] {
+            assert!(began.elapsed() < 3 * TIMEOUT, "the sums are {:?}", sums());
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
     }
 
     /// Waits until these nodes see just each other, and each has made further deposits at each account.
@@ -173,6 +223,7 @@ async fn no_deposit_is_lost_or_doubled_by_stops_kills_and_restarts() {
     for node in &all {
         fleet.start(*node);
     }
+    fleet.children.get_mut(&0).unwrap().send_line("open").unwrap();
     fleet.await_service(&all).await;
     for round in 0..rounds {
         let victim = u16::try_from(random_below(NODES.into())).unwrap();
@@ -197,6 +248,9 @@ async fn no_deposit_is_lost_or_doubled_by_stops_kills_and_restarts() {
         }
         fleet.await_service(&all).await;
     }
+    fleet.await_sum().await;
+    let payments = fleet.history.lock().unwrap().payments;
+    assert!(payments > 0);
     let deposits = fleet.history.lock().unwrap().balances.len();
-    print_uncaptured(&format!("{rounds} rounds, {deposits} acknowledged deposits"));
+    print_uncaptured(&format!("{rounds} rounds, {deposits} acknowledged deposits, {payments} transfers"));
 }

@@ -25,6 +25,7 @@ pub(crate) mod scenarios;
 pub(crate) mod sickness;
 pub(crate) mod successors;
 pub(crate) mod tables;
+pub(crate) mod transfers;
 pub(crate) mod wrong_clocks;
 
 use std::time::Duration;

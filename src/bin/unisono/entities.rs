@@ -26,6 +26,11 @@ pub(crate) fn format_type(report: &Value) -> String {
     for host in json_array_items(&report["silent"]) {
         text += &format!("{} does not answer: {}\n", format_cell(&host["node"]), format_cell(&host["error"]));
     }
+    if !report["failing"][0].is_null() {
+        let columns = ["key", "error"];
+        let failing = TextTable::new(columns, &report["failing"], |it| columns.map(|field| format_cell(&it[field])));
+        text += &format!("\nfailing alarms and outboxes\n{failing}\n");
+    }
     text + &format!("\nstuck\n{}\n\nbusiest\n{}", table(&report["stuck"]), table(&report["busiest"]))
 }
 

@@ -13,7 +13,11 @@ use crate::cluster::load::free_memory_bytes;
 use crate::cluster::node::TableCreationRecord;
 use crate::driver::Ended;
 use crate::engine::{Command, Denial, ImportBatch, Reply};
-use crate::store::{ImportCounts, Row};
+use crate::roles::QUEUE_PREFIX;
+use crate::store::{ImportCounts, Record, Row, TableName};
+use crate::typed::backup_shares::{SkippedState, application_name};
+use crate::typed::kept_row::{KeptKey, kept_table_name};
+use crate::typed::{Encoding as _, Named, encode_key};
 use crate::wire;
 
 /// Why [`Cluster::export`] wrote no complete backup.
@@ -132,6 +136,8 @@ impl Cluster {
     ///   a second import changes nothing. Rows keep their expiry.
     /// - **A removed row comes back**, unless this node still holds its tombstone. That is for seconds, or while a
     ///   member is away. To undo a removal, use [`restore`](Self::restore).
+    /// - If a saved entity was written later, the state in the backup becomes a [kept version](Self::kept_versions),
+    ///   without its alarm and its outbox. That is left out if the present state is known to be made from it.
     /// - A counter that was removed and begun again before the export loses the counts from before that removal.
     /// - A counter never counts twice. A key that has a value is skipped if the backup is ten days old, or if shares
     ///   that were folded longer ago may be on both sides.
@@ -193,7 +199,21 @@ impl Cluster {
                 return Ok(counts);
             };
             counts += self.import_batch(batch).await?;
+            let kept: Vec<_> = import.skipped_states.drain(..).filter_map(|state| self.kept_row(&state)).collect();
+            if !kept.is_empty() {
+                counts.kept_states += self.import_rows(&kept).await?.imported;
+            }
         }
+    }
+
+    /// `None` for a job: the one that has its id stays, as after an enqueue.
+    fn kept_row(&self, SkippedState { row, key, version }: &SkippedState) -> Option<Row> {
+        let entity = application_name(&row.table).strip_prefix("entity:").filter(|it| !it.starts_with(QUEUE_PREFIX))?;
+        let named_key = self.node.extensions.entity_key_with_names(entity, key);
+        let (id, value) =
+            named_key.as_deref().map_or(KeptKey::ByPosition(key), KeptKey::WithNames).row(version).ok()?;
+        let table = TableName::new(format!("{}|{}", kept_table_name(entity), Named::SUFFIX?)).ok()?;
+        Some(Row::from_owned_record(table, Record::new(&encode_key(&id).ok()?, row.entry.meta(), &value)))
     }
 
     /// Checks a backup, that it has these tables, and that this node is ready.

@@ -34,6 +34,11 @@ pub(crate) trait Extension: Any + Send + Sync {
     fn own_stop_grace(&self) -> Option<Duration> {
         None
     }
+
+    /// Encodes the key of a saved entity anew, if the extension knows its type. This runs code of the application.
+    fn entity_key_with_names(&self, _entity: &str, _key: &[u8]) -> Option<Vec<u8>> {
+        None
+    }
 }
 
 /// The extensions of a node, oldest first.
@@ -61,6 +66,11 @@ impl Extensions {
     #[cfg(feature = "clouds")]
     pub(crate) fn longest_own_stop_grace(&self) -> Option<Duration> {
         self.0.lock().ignore_poison().iter().filter_map(|extension| extension.own_stop_grace()).max()
+    }
+
+    pub(crate) fn entity_key_with_names(&self, entity: &str, key: &[u8]) -> Option<Vec<u8>> {
+        let all = self.0.lock().ignore_poison().clone();
+        all.iter().find_map(|extension| extension.entity_key_with_names(entity, key))
     }
 
     /// Lets each extension prepare the leave. The newest goes first, because it may still use an older one.

@@ -64,10 +64,11 @@ fn kept_versions_finding(saved: &SavedType) -> Option<Finding> {
 }
 
 fn retries_finding(saved: &SavedType) -> Option<Finding> {
-    let (key, error) = saved.first_failure().filter(|_| !saved.is_queue)?;
+    let (key, error) = saved.failures(1).pop()?;
+    let key = (saved.describe_key)(&key);
     let count = saved.failure_count();
     let problem = format!("alarms or outboxes of the type {} fail, {count} in all: {key} with {error}", saved.name);
-    let remedy = "remove the cause; they are tried again by themselves, at least every five minutes";
+    let remedy = "`unisono entity TYPE` lists them; remove the cause, and they are tried again within five minutes";
     Some(Check::EntitiesRetry.finding(Severity::Warning, problem, remedy))
 }
 

@@ -156,11 +156,15 @@ pub(super) async fn get_entity_type(shared: InspectorStateExtractor, query: Enti
     let mut entities = 0;
     let mut stuck = Vec::new();
     let mut busiest = Vec::new();
+    let mut failing = Vec::new();
     let mut silent = Vec::new();
     for (answer, host) in calls.join_all().await {
         match answer {
             Ok(report) => {
                 entities += report.entities;
+                if report.failing.len() > failing.len() {
+                    failing = report.failing;
+                }
                 stuck.extend(report.stuck.into_iter().map(|(key, activity)| (key, host.clone(), activity)));
                 busiest.extend(report.busiest.into_iter().map(|(key, activity)| (key, host.clone(), activity)));
             }
@@ -169,7 +173,8 @@ pub(super) async fn get_entity_type(shared: InspectorStateExtractor, query: Enti
     }
     let stuck = highest(stuck, |activity| activity.busy_ms.unwrap_or_default());
     let busiest = highest(busiest, |activity| activity.calls_per_minute.into());
-    Ok(Json(json!({ "entities": entities, "stuck": stuck, "busiest": busiest, "silent": silent })))
+    let failing: Vec<_> = failing.into_iter().map(|(key, error)| json!({ "key": key, "error": error })).collect();
+    Ok(Json(json!({ "entities": entities, "stuck": stuck, "busiest": busiest, "failing": failing, "silent": silent })))
 }
 
 fn highest(mut entities: Vec<(String, NodeId, KeyActivity)>, score: fn(&KeyActivity) -> u64) -> Vec<Value> {

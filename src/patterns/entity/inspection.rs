@@ -16,7 +16,7 @@ use crate::cluster::role::HandlerContext;
 pub(crate) const INSPECT_ENTITY_HANDLER: &str = "unisono:inspect-entity";
 pub(crate) const INSPECT_TYPE_HANDLER: &str = "unisono:inspect-entity-type";
 
-/// How many of the busiest and of the stuck entities are listed.
+/// How many of the busiest, the stuck and the failing entities are listed.
 pub(crate) const MAX_NOTABLE_ENTITIES: usize = 10;
 
 #[derive(Serialize, Deserialize)]
@@ -56,6 +56,9 @@ pub(crate) struct TypeReport {
     /// Each with its key as JSON within a string.
     pub(crate) stuck: Vec<(String, KeyActivity)>,
     pub(crate) busiest: Vec<(String, KeyActivity)>,
+    /// Of the whole cluster: those whose alarm or outbox fails, with the error.
+    #[serde(default)]
+    pub(crate) failing: Vec<(String, String)>,
 }
 
 pub(crate) async fn inspect_entity(query: EntityQuery, context: HandlerContext) -> Result<EntityReport, String> {
@@ -98,7 +101,10 @@ pub(crate) async fn inspect_type(entity: String, context: HandlerContext) -> Typ
         });
         tokio::task::yield_now().await;
     }
-    TypeReport { entities, stuck: stuck.with_json_keys(&hosted), busiest: busiest.with_json_keys(&hosted) }
+    let saved = SavedTypes::of(&context.cluster().node).get(&entity);
+    let failures = saved.map(|saved| saved.failures(MAX_NOTABLE_ENTITIES)).unwrap_or_default();
+    let failing = failures.into_iter().map(|(key, error)| (key_as_json(&hosted, &key), error)).collect();
+    TypeReport { entities, failing, stuck: stuck.with_json_keys(&hosted), busiest: busiest.with_json_keys(&hosted) }
 }
 
 fn key_as_json(hosted: &HostedEntityType, key: &MessageKey) -> String {

@@ -9,7 +9,7 @@ use super::Builder;
 use crate::cluster::role::RoleResult;
 use crate::configuration::ConfigError;
 use crate::patterns::entity::inspection::{INSPECT_ENTITY_HANDLER, INSPECT_TYPE_HANDLER, inspect_entity, inspect_type};
-use crate::patterns::entity::saved::{AlarmWork, SavedEntity, host_type, run_alarms, run_saved_shard};
+use crate::patterns::entity::saved::{AlarmWork, AppState, SavedEntity, host_type, run_alarms, run_saved_shard};
 use crate::patterns::entity::{EntityContext, EntitySpec, LIVE_KEYS_HANDLER, list_live_keys, run_plain_shard};
 use crate::patterns::job::{JobContext, JobHandler, JobRecord, QueueSpec, job_handler, open_queue, rescue_jobs};
 use crate::roles::{RoleSpec, worker_kind};
@@ -45,7 +45,32 @@ impl Builder {
     /// The states are the table `entity:NAME`. It is [durable](crate::storage) if a node that hosts the type has a data
     /// directory.
     pub fn saved_entity<E: SavedEntity>(self, spec: EntitySpec) -> Self {
-        self.saved_type::<E>(spec, run_alarms)
+        self.saved_type::<E>(spec, None, run_alarms)
+    }
+
+    /// As [`saved_entity`](Self::saved_entity), with a value of the application, such as an HTTP client or a pool. The
+    /// entities on this node get it from [`app_state`](crate::entity::SavedContext::app_state).
+    ///
+    /// ```
+    /// # use unisono::{Cluster, entity::{EntitySpec, SavedContext, SavedEntity}, role::RoleError};
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)]
+    /// # struct Cart { total: u64 }
+    /// # struct Catalog;
+    /// # impl Catalog { async fn price(&self, _: &str) -> Result<u64, RoleError> { Ok(3) } }
+    /// impl SavedEntity for Cart {
+    /// #   type Key = String; type Call = String; type Reply = ();
+    ///     async fn call(&mut self, item: String, context: &mut SavedContext<Self>) -> Result<(), RoleError> {
+    ///         self.total += context.app_state::<Catalog>()?.price(&item).await?;
+    ///         Ok(())
+    ///     }
+    /// }
+    ///
+    /// # let catalog = Catalog;
+    /// let builder = Cluster::builder().saved_entity_with::<Cart>(EntitySpec::new("cart"), catalog);
+    /// ```
+    #[doc(alias = "with_state")]
+    pub fn saved_entity_with<E: SavedEntity>(self, spec: EntitySpec, app_state: impl Send + Sync + 'static) -> Self {
+        self.saved_type::<E>(spec, Some(Arc::new(app_state)), run_alarms)
     }
 
     /// Registers a [job queue](crate::job), and declares its shards. This node then runs its jobs, and keeps a share of
@@ -82,13 +107,18 @@ impl Builder {
             self =
                 self.role_kind(worker_kind(&entities.name), |_| async { Err("this kind only marks a worker".into()) });
         }
-        self = self.saved_type::<JobRecord>(entities, rescue_jobs);
+        self = self.saved_type::<JobRecord>(entities, None, rescue_jobs);
         let open = move |cluster: &_, is_durable| open_queue(cluster, &spec, is_durable, handler.clone());
         self.factories.on_start.push(Arc::new(open));
         self
     }
 
-    fn saved_type<E: SavedEntity>(mut self, mut spec: EntitySpec, alarm_work: AlarmWork) -> Self {
+    fn saved_type<E: SavedEntity>(
+        mut self,
+        mut spec: EntitySpec,
+        app_state: Option<AppState>,
+        alarm_work: AlarmWork,
+    ) -> Self {
         if !self.declare_shards(spec.saved_shard_specs()) {
             return self;
         }
@@ -98,7 +128,8 @@ impl Builder {
         spec.is_saved = true;
         let spec = Arc::new(spec);
         let hosted = Arc::clone(&spec);
-        self.factories.on_start.push(Arc::new(move |cluster, is_durable| host_type::<E>(cluster, &hosted, is_durable)));
+        let host = move |cluster: &_, is_durable| host_type::<E>(cluster, &hosted, app_state.clone(), is_durable);
+        self.factories.on_start.push(Arc::new(host));
         self.role_kind(spec.role_kind(), move |context| run_saved_shard::<E>(Arc::clone(&spec), alarm_work, context))
     }
 

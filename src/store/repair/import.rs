@@ -33,6 +33,9 @@ pub struct ImportCounts {
     pub expired: u64,
     /// Keys of counters that were skipped with all their rows, because their present value may contain these rows.
     pub skipped_counters: u64,
+    /// States of saved entities that were not newer, and are [kept versions](crate::Cluster::kept_versions) now.
+    #[serde(default)]
+    pub kept_states: u64,
 }
 
 impl AddAssign for ImportCounts {
@@ -42,14 +45,19 @@ impl AddAssign for ImportCounts {
         self.removed += other.removed;
         self.expired += other.expired;
         self.skipped_counters += other.skipped_counters;
+        self.kept_states += other.kept_states;
     }
 }
 
 impl std::fmt::Display for ImportCounts {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { imported, not_newer, removed, expired, skipped_counters } = self;
+        let Self { imported, not_newer, removed, expired, skipped_counters, kept_states } = self;
         write!(f, "rows imported: {imported}, not newer: {not_newer}, removed: {removed}, expired: {expired}; ")?;
-        write!(f, "counters skipped: {skipped_counters}")
+        write!(f, "counters skipped: {skipped_counters}")?;
+        if *kept_states > 0 {
+            write!(f, "; skipped states, now in the tables entity:NAME/kept: {kept_states}")?;
+        }
+        Ok(())
     }
 }
 

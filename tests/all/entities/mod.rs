@@ -13,6 +13,10 @@ mod reports;
 mod saved_faults;
 #[cfg(feature = "storage")]
 mod saved_states;
+#[cfg(feature = "storage")]
+mod saved_uses;
+#[cfg(feature = "storage")]
+mod transfers;
 
 use std::time::Duration;
 

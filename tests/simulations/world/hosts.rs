@@ -19,6 +19,7 @@ use super::setup::{Program, Setup};
 use super::starts::ColdStart;
 use super::table_history::Promises;
 use super::table_workload::{TableUser, TableWorkload};
+use super::transfers::Payments;
 use crate::excuses;
 use crate::workloads::jobs::forget_runs;
 use crate::workloads::{LONG, SECOND};
@@ -77,6 +78,7 @@ pub(super) struct World {
     pub(super) tables: TableWorkload,
     pub(super) ledgers: Ledgers,
     pub(super) errands: Errands,
+    pub(super) payments: Payments,
     pub(super) named_calls: NamedCalls,
     pub(super) bystanders: Bystanders,
     /// Whether the entities are called, and their promise limits the nemesis.
@@ -133,6 +135,7 @@ impl World {
             tables: TableWorkload::default(),
             ledgers: Ledgers::default(),
             errands: Errands::default(),
+            payments: Payments::default(),
             named_calls: NamedCalls::default(),
             bystanders: Bystanders::default(),
             last_id: 0,
@@ -358,6 +361,9 @@ impl World {
         if self.rng.percent(35) {
             self.log(format_args!("n{host} asks for errand {id}"));
             self.errands.begin(&node, id, &mut self.rng);
+        }
+        if self.setup.has_transfers && self.rng.percent(20) {
+            self.pay_from(host);
         }
         self.call_ledger(host, id);
     }

@@ -30,6 +30,7 @@ mod stranger;
 mod table_history;
 mod table_workload;
 mod tables;
+mod transfers;
 
 use unisono::internal::sabotage::break_rules;
 use unisono::testkit::{CheckTally, Rng, TestCluster};
@@ -48,9 +49,13 @@ pub(crate) struct Outcome {
 
 /// Panics if a check fails without an excuse.
 pub(crate) fn run_trial(seed: u64) -> Outcome {
+    run_trial_with(seed, Setup::draw)
+}
+
+fn run_trial_with(seed: u64, draw: fn(&mut Rng) -> Setup) -> Outcome {
     TestCluster::run(seed, |cluster| async move {
         let mut rng = Rng::new(seed);
-        let setup = Setup::draw(&mut rng);
+        let setup = draw(&mut rng);
         let mut world = World::new(cluster, setup, rng);
         world.run().await;
         Outcome {
@@ -81,6 +86,18 @@ fn nothing_acknowledged_is_lost_or_doubled() {
     for (check, percent) in tally.checks() {
         assert!(outcomes.len() < 200 || percent > 0, "the trials are too tame for this check: {check}");
     }
+}
+
+/// The same world with the example `transfers`, and with absences of ten minutes.
+#[test]
+fn transfers_keep_the_sum() {
+    let run = SeedResults::collect(30, |seed| run_trial_with(seed, Setup::draw_with_transfers).tally);
+    let mut tally = CheckTally::default();
+    for of_trial in &run.results {
+        tally.add(of_trial);
+    }
+    crate::excuses::report(&tally);
+    run.expect_no_failure();
 }
 
 #[test]

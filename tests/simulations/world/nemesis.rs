@@ -36,6 +36,7 @@ pub(super) enum Fault {
     KeepAway,
     MinNodes,
     StartCopy,
+    TenMinutesAway,
 }
 
 impl Fault {
@@ -84,6 +85,9 @@ impl World {
         self.log(format_args!("{:?}", self.setup));
         self.found_cluster().await;
         self.fill_archive().await;
+        if self.setup.has_transfers {
+            self.open_accounts().await;
+        }
         let noise = self.add_noise();
         let steps = match self.setup.focus.fault() {
             Some(_) => self.rng.between(1, 2),
@@ -145,6 +149,7 @@ impl World {
             Fault::KeepAway => self.keep_away(host).await,
             Fault::MinNodes => self.restart_with_min_nodes().await,
             Fault::StartCopy => self.start_a_copy().await,
+            Fault::TenMinutesAway => self.stay_away_for_ten_minutes(host).await,
         }
     }
 
@@ -220,6 +225,9 @@ impl World {
         }
         self.check_ledgers().await;
         self.check_errands().await;
+        if self.setup.has_transfers {
+            self.check_sum().await;
+        }
         self.check_bystanders().await;
         self.named_calls.check(&self.faults, self.processes()).await;
         self.meet_stranger_sometimes().await;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use unisono::Builder;
 use unisono::config::{FoundingConfig, TimingConfig};
 use unisono::entity::EntitySpec;
+use unisono::job::QueueSpec;
 use unisono::role::PartitionPolicy;
 use unisono::testkit::Rng;
 
@@ -13,6 +14,7 @@ use super::tables::Kind;
 use crate::workloads::jobs::{Reminder, queue_spec, reminder_spec, with_queue};
 use crate::workloads::saved::Ledger;
 use crate::workloads::saved::site::{FIVE_MINUTES, with_gate};
+use crate::workloads::transfers::{Account, account_spec, transfer, transfer_spec};
 
 pub(super) const EVICT_AFTER: Duration = Duration::from_secs(20);
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -102,6 +104,7 @@ pub(crate) struct Setup {
     pub(super) disks: Disks,
     /// Whether saved entities, alarms and jobs run, beside messages and a timer.
     pub(super) has_entities: bool,
+    pub(super) has_transfers: bool,
     pub(super) needs_majority: bool,
     pub(super) ledger_shards: u32,
     pub(super) job_concurrency: usize,
@@ -154,6 +157,7 @@ impl Setup {
             callers,
             disks,
             has_entities,
+            has_transfers: false,
             needs_majority,
             ledger_shards: *rng.pick(&[1, 3]),
             job_concurrency: *rng.pick(&[2, 20]),
@@ -167,6 +171,13 @@ impl Setup {
             faults: Vec::new(),
         };
         setup.faults = Fault::draw(&setup, rng);
+        setup
+    }
+
+    pub(super) fn draw_with_transfers(rng: &mut Rng) -> Self {
+        let mut setup = std::iter::repeat_with(|| Self::draw(rng)).find(|setup| setup.has_entities).unwrap();
+        setup.has_transfers = true;
+        setup.faults.extend([Fault::TenMinutesAway; 4]);
         setup
     }
 
@@ -207,20 +218,24 @@ impl Setup {
         builder.timing(timing).stall_timeout(STALL_TIMEOUT).founding(founding)
     }
 
-    fn with_entities(&self, builder: Builder, program: Program) -> Builder {
+    fn with_entities(&self, mut builder: Builder, program: Program) -> Builder {
         // Longer than the slowest deposits.
         let ledgers = EntitySpec::new("ledger").shards(self.ledger_shards).stop_grace(Duration::from_secs(20));
-        let mut entities = [ledgers, reminder_spec().shards(2)];
-        let mut jobs = queue_spec().shards(2).concurrency(self.job_concurrency);
+        let mut entities = [ledgers, reminder_spec().shards(2), account_spec()];
+        let mut queues = [queue_spec().shards(2).concurrency(self.job_concurrency), transfer_spec()];
         if self.needs_majority {
             entities = entities.map(|spec| spec.partition(PartitionPolicy::Majority));
-            jobs = jobs.partition(PartitionPolicy::Majority);
+            queues = queues.map(|spec| spec.partition(PartitionPolicy::Majority));
         }
         if self.disks == Disks::Awaited {
             entities = entities.map(EntitySpec::wait_for_disk);
-            jobs = jobs.wait_for_disk();
+            queues = queues.map(QueueSpec::wait_for_disk);
         }
-        let [ledgers, reminders] = entities;
+        let [ledgers, reminders, accounts] = entities;
+        let [jobs, transfers] = queues;
+        if self.has_transfers {
+            builder = builder.saved_entity::<Account>(accounts).job_queue(transfers, transfer);
+        }
         let builder =
             if program == Program::Whole { with_queue(builder, jobs) } else { builder.job_queue_without_handler(jobs) };
         builder.saved_entity::<Ledger>(ledgers).saved_entity::<Reminder>(reminders)

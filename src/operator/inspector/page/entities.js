@@ -14,10 +14,13 @@ import { ask, store } from './store.js';
  *
  * @typedef {Activity & { key: string, node: string }} Notable
  *
+ * @typedef {{ key: string, error: string }} Failing
+ *
  * @typedef {object} TypeReport
  * @property {number} entities
  * @property {Notable[]} stuck
  * @property {Notable[]} busiest
+ * @property {Failing[]} failing
  * @property {{ node: string, error: string }[]} silent
  *
  * @typedef {object} Saved
@@ -56,6 +59,16 @@ function state({ state, busy_ms: busy }) {
   return busy === null ? badge(words) : badge(`${words} for ${span(busy)}`, busy >= STUCK_MS ? 'warn' : 'good');
 }
 
+/** @param {{ key: string }} entity */
+const keyLink = ({ key }) => h('a', { href: to('application', { type: route().type, key }) }, h('code', key));
+
+/** @param {Failing[]} entities */
+function failing(entities) {
+  const columns = { Key: keyLink, 'Last error': (/** @type {Failing} */ it) => it.error };
+  return card('Failing entities', null, h('p.muted', 'Up to ten whose alarm or outbox fails. They are tried again.'),
+    table('failing entities', entities, (/** @type {Failing} */ it) => it.key, columns));
+}
+
 /**
  * @param {string} title
  * @param {string} note
@@ -64,7 +77,7 @@ function state({ state, busy_ms: busy }) {
 function notable(title, note, entities) {
   /** @type {Record<string, (entity: Notable) => unknown>} */
   const columns = {
-    Key: ({ key }) => h('a', { href: to('application', { type: route().type, key }) }, h('code', key)),
+    Key: keyLink,
     Node: (it) => it.node,
     State: state,
     Waiting: (it) => number(it.waiting),
@@ -94,6 +107,7 @@ function drawType() {
     h('p', h('a', { href: to('application') }, '← Application')),
     card(`Entities of ${route().type}`, showsRows() && button('Refresh', openEntities),
       showsRows() ? answer('type', summary, silent) : h('p.muted', 'This inspector lists no keys.'), keyForm()),
+    report && report.failing.length > 0 && failing(report.failing),
     report && notable('Stuck entities', 'Up to ten that are starting or in one call for 3 s or more.', report.stuck),
     report && notable('Busiest entities', 'Up to ten, by their calls in the last minute.', report.busiest),
   ];

@@ -119,8 +119,8 @@ export const application = {
         Starts: (it) => number(it.starts),
         Failures: (it) => number(it.failures),
         'Saved states': ({ saved }) => saved && [number(saved.states), h('p.muted', `${number(saved.saves)} saves`)],
-        Alarms: ({ saved }) => saved &&
-          [number(saved.alarms), saved.retrying > 0 && [' ', badge(`${number(saved.retrying)} failing`, 'warn')]],
+        Alarms: ({ name, saved }) => saved && [number(saved.alarms), ' ', saved.retrying > 0 &&
+          h('a', { href: to('application', { type: name }) }, badge(`${number(saved.retrying)} failing`, 'warn'))],
         'Kept versions': ({ saved }) =>
           saved && badge(number(saved.kept_versions), saved.kept_versions > 0 ? 'warn' : 'good'),
       }),

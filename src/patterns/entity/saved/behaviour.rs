@@ -1,5 +1,6 @@
 //! [`SavedEntity`] and [`SavedContext`]: what the application writes, and what it can use.
 
+use std::any::{Any, type_name};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,7 +36,7 @@ pub trait SavedEntity: Default + Serialize + DeserializeOwned + Send + 'static {
     /// [`MessageError::Refused`](crate::error::MessageError::Refused).
     ///
     /// If the host fails before the state is safe, the call runs again on its successor. It changes the state once, but
-    /// whatever else it does may happen twice.
+    /// whatever else it does may happen twice. That includes [calls to other entities](crate::entity#two-entities).
     fn call(
         &mut self,
         call: Self::Call,
@@ -82,7 +83,20 @@ pub struct SavedContext<E: SavedEntity> {
     pub(super) cluster: Cluster,
     /// The name of its type.
     pub(crate) entity: Arc<str>,
+    pub(super) app_state: Option<AppState>,
     pub(crate) changes: TurnChanges,
+}
+
+/// The value that the application has registered with a type.
+pub(crate) type AppState = Arc<dyn Any + Send + Sync>;
+
+/// [`SavedContext::app_state`] was asked for a type that this node has not registered with the entity.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("this type of entities has no {type_name}; give a value of just this type to `Builder::saved_entity_with`")]
+#[non_exhaustive]
+pub struct AppStateError {
+    /// The type that was asked for.
+    pub type_name: &'static str,
 }
 
 /// What one call or alarm asks for.
@@ -113,7 +127,22 @@ impl<E: SavedEntity> SavedContext<E> {
         &self.cluster
     }
 
+    /// The value that this node gave to [`saved_entity_with`](crate::Builder::saved_entity_with), such as a pool of
+    /// connections. It is not saved, and does not move with the entity.
+    ///
+    /// # Errors
+    ///
+    /// [`AppStateError`] if there is none, or if its type is not `T`.
+    #[doc(alias("resource", "dependency", "extension"))]
+    pub fn app_state<T: Send + Sync + 'static>(&self) -> Result<Arc<T>, AppStateError> {
+        let state = self.app_state.clone().and_then(|state| state.downcast().ok());
+        state.ok_or(AppStateError { type_name: type_name::<T>() })
+    }
+
     /// Deletes the state and the alarm when this call succeeds. The next call begins with `Default`.
+    ///
+    /// **This also drops what the same call writes to the state or the alarm afterwards.** Its jobs are still enqueued.
+    /// To begin anew within one call, assign `Default` to `self` instead.
     pub fn delete(&mut self) {
         self.changes.is_deleted = true;
     }

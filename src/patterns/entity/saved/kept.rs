@@ -1,14 +1,15 @@
 //! The versions that lost a conflict. They stay in a table until an operator dismisses them.
 
-use serde::de::IgnoredAny;
+use bytes::Bytes;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Deserializer, Serialize};
-use xxhash_rust::xxh3::Xxh3;
 
 use super::behaviour::SavedEntity;
 use crate::cluster::handle::Cluster;
 use crate::cluster::table::{Table, TableConfig, TableError, WriteError};
+use crate::typed::kept_row::{KeptKey, kept_table_name};
 use crate::typed::saved::SavedVersion;
-use crate::typed::{Encoding, Lww, Named, RowError};
+use crate::typed::{Encoding, Lww, Named, RowError, decode_key};
 
 const MAX_LISTED_IDS: usize = 100;
 
@@ -24,7 +25,7 @@ pub struct KeptVersion<K, E> {
     pub state: Result<Option<E>, RowError>,
 }
 
-/// The table of one type. Its rows are `{"key": …, "state": …}`, whatever these types are.
+/// The table of one type.
 pub(crate) struct KeptVersions(Table<String, Lww<AnyValue, Named>>);
 
 /// Reads any value with names, and keeps nothing of it.
@@ -47,14 +48,21 @@ struct StateField<E> {
     state: Option<E>,
 }
 
-/// MessagePack: a map of two fields, up to the value of the second.
-fn row_start(key: &[u8]) -> Vec<u8> {
-    [b"\x82\xa3key", key, b"\xa5state"].concat()
+#[derive(Deserialize)]
+struct EncodedKeyField {
+    encoded_key: Bytes,
+}
+
+fn key_of_row<K: DeserializeOwned>(row: &[u8]) -> Result<K, RowError> {
+    match Named::value(row) {
+        Ok(EncodedKeyField { encoded_key }) => decode_key(&encoded_key),
+        Err(_) => Named::value(row).map(|KeyField { key }| key),
+    }
 }
 
 impl KeptVersions {
     pub(super) fn open(cluster: &Cluster, entity: &str, is_durable: bool) -> Result<Self, TableError> {
-        let config = TableConfig::new(format!("entity:{entity}/kept"));
+        let config = TableConfig::new(kept_table_name(entity));
         cluster.table(if is_durable { config.durable() } else { config }).map(Self)
     }
 
@@ -62,27 +70,25 @@ impl KeptVersions {
         self.0.len()
     }
 
-    /// The first ids of the versions of one key, which is encoded with names.
-    pub(super) fn ids_of(&self, key: &[u8]) -> Vec<String> {
-        let start = row_start(key);
-        let is_of_key = |id: &String| self.0.get_encoded(id).is_some_and(|row| row.starts_with(&start));
+    /// The first ids of the versions of one key, in any of these forms.
+    pub(super) fn ids_of(&self, forms: [KeptKey<'_>; 2]) -> Vec<String> {
+        let starts = forms.map(KeptKey::row_start);
+        let is_of_key = |id: &String| {
+            self.0.get_encoded(id).is_some_and(|row| starts.iter().flatten().any(|start| row.starts_with(start)))
+        };
         self.0.iter().map(|(id, AnyValue)| id).filter(is_of_key).take(MAX_LISTED_IDS).collect()
     }
 
-    /// Keeps a version. `key` is encoded with names. All nodes give the same version the same id.
+    /// Keeps a version. `key` is encoded with names.
     pub(super) fn insert(&self, key: &[u8], version: &SavedVersion) -> Result<(), WriteError> {
-        // MessagePack's `nil`.
-        let row = [&row_start(key), version.state.as_deref().unwrap_or(b"\xc0")].concat();
-        let mut id = Xxh3::new();
-        id.update(key);
-        id.update(&version.encode()?);
-        self.0.insert_encoded(&format!("{:016x}", id.digest()), &row)
+        let (id, row) = KeptKey::WithNames(key).row(version)?;
+        self.0.insert_encoded(&id, &row)
     }
 }
 
 impl Cluster {
-    /// The versions of [saved entities](crate::entity#conflicts) of this type that lost a conflict, and that no one has
-    /// dismissed. They may have acknowledged changes that the present state lacks.
+    /// The versions of [saved entities](crate::entity#conflicts) of this type that lost a conflict, or that an
+    /// [import](Self::import) has skipped. They may have acknowledged changes that the present state lacks.
     ///
     /// # Errors
     ///
@@ -92,7 +98,7 @@ impl Cluster {
         let mut versions = Vec::new();
         for (id, AnyValue) in table.iter() {
             let Some(row) = table.get_encoded(&id) else { continue };
-            let Ok(KeyField { key }) = Named::value(&row) else { continue };
+            let Ok(key) = key_of_row(&row) else { continue };
             let state = Named::value::<StateField<E>>(&row).map(|row| row.state);
             versions.push(KeptVersion { id, key, state });
         }

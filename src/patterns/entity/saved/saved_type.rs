@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 
-use super::behaviour::SavedEntity;
-use super::kept::{AnyValue, KeptVersions};
+use super::behaviour::{AppState, SavedEntity};
+use super::kept::KeptVersions;
 use crate::cluster::handle::Cluster;
 use crate::cluster::messaging::MessageKey;
 use crate::cluster::node::{Extension, Node};
@@ -17,6 +17,7 @@ use crate::sorted_map::SortedMap;
 use crate::sync::IgnorePoison as _;
 use crate::time::WallTime;
 use crate::typed::agenda::Lane;
+use crate::typed::kept_row::KeptKey;
 use crate::typed::saved::{Saved, ranked_versions};
 use crate::typed::{Encoding, Named, to_json};
 
@@ -27,7 +28,11 @@ const MAX_CONCURRENT_CHORES: usize = 16;
 #[derive(Default)]
 pub(crate) struct SavedTypes(Mutex<SortedMap<String, Arc<SavedType>>>);
 
-impl Extension for SavedTypes {}
+impl Extension for SavedTypes {
+    fn entity_key_with_names(&self, entity: &str, key: &[u8]) -> Option<Vec<u8>> {
+        (self.get(entity)?.key_with_names)(&MessageKey::from_encoded(key.to_vec().into()))
+    }
+}
 
 impl SavedTypes {
     pub(crate) fn of(node: &Node) -> Arc<Self> {
@@ -47,19 +52,6 @@ impl SavedTypes {
     }
 }
 
-impl Cluster {
-    /// The keys of this type of [saved entities](crate::entity) that have a state, as far as this node knows, in no
-    /// order. It starts no entity, and takes time in proportion to all states.
-    ///
-    /// # Errors
-    ///
-    /// [`TableError`] if their table, `entity:NAME`, cannot be opened.
-    pub fn saved_keys<E: SavedEntity>(&self, entity: &str) -> Result<Vec<E::Key>, TableError> {
-        let states = self.table::<E::Key, Saved<AnyValue>>(states_table(entity))?;
-        Ok(states.iter().filter_map(|(key, state)| state.and(Some(key))).collect())
-    }
-}
-
 pub(crate) fn states_table(entity: &str) -> TableConfig {
     TableConfig::new(format!("entity:{entity}"))
 }
@@ -71,7 +63,8 @@ pub(crate) struct SavedType {
     pub(crate) kept: KeptVersions,
     pub(crate) counters: SavedCounters,
     pub(crate) is_queue: bool,
-    describe_key: fn(&MessageKey) -> String,
+    pub(super) app_state: Option<AppState>,
+    pub(crate) describe_key: fn(&MessageKey) -> String,
     key_with_names: fn(&MessageKey) -> Option<Vec<u8>>,
     state_as_json: fn(&[u8]) -> Result<String, String>,
     /// The limits of the lanes on this node.
@@ -84,6 +77,7 @@ impl SavedType {
     pub(super) fn open<E: SavedEntity>(
         cluster: &Cluster,
         spec: &EntitySpec,
+        app_state: Option<AppState>,
         is_durable: bool,
     ) -> Result<Self, TableError> {
         let name = spec.name.as_str();
@@ -99,6 +93,7 @@ impl SavedType {
             describe_key: MessageKey::describe::<E::Key>,
             key_with_names: |key| Some(Named::bytes(&key.decode::<E::Key>().ok()?, false).ok()?.to_vec()),
             state_as_json: |state| Ok(to_json(&Named::value::<E>(state).map_err(|why| why.to_string())?)?.to_string()),
+            app_state,
             is_queue: spec.is_queue,
             alarm_permits: Arc::new(Semaphore::new(max_alarms)),
             delivery_permits: Arc::new(Semaphore::new(MAX_CONCURRENT_CHORES)),
@@ -122,6 +117,7 @@ impl SavedType {
         if let Err(why) = &state {
             error = Some(format!("the state cannot be shown: {why}"));
         }
+        let named_key = (self.key_with_names)(key).unwrap_or_default();
         SavedReport {
             state: state.unwrap_or_default(),
             is_hidden: !with_state,
@@ -129,7 +125,7 @@ impl SavedType {
             outbox: version.outbox.len(),
             error: error.filter(|error| with_state && !error.is_empty()),
             conflicts: versions.len().saturating_sub(1),
-            kept: (self.key_with_names)(key).map(|key| self.kept.ids_of(&key)).unwrap_or_default(),
+            kept: self.kept.ids_of([KeptKey::WithNames(&named_key), KeptKey::ByPosition(key.encoded())]),
         }
     }
 
@@ -138,12 +134,18 @@ impl SavedType {
         self.states.lane_len(Lane::Failed)
     }
 
-    /// The key and the error of one entity whose alarm or outbox has failed.
-    pub(crate) fn first_failure(&self) -> Option<(String, String)> {
-        let (_, key) =
-            self.states.with_agenda(|agenda| agenda.first_keys(Lane::Failed, WallTime::default(), 1)).pop()?;
-        let error = self.states.version(&key)?.agenda.failed_chore()?.error.clone();
-        Some(((self.describe_key)(&MessageKey::from_encoded(key.to_vec().into())), error))
+    /// The keys and errors of the first entities whose alarm or outbox has failed.
+    pub(crate) fn failures(&self, most: usize) -> Vec<(MessageKey, String)> {
+        let mut failures = Vec::new();
+        if self.is_queue {
+            return failures;
+        }
+        for (_, key) in self.states.with_agenda(|agenda| agenda.first_keys(Lane::Failed, WallTime::default(), most)) {
+            if let Some(failed) = self.states.version(&key).unwrap_or_default().agenda.failed_chore() {
+                failures.push((MessageKey::from_encoded(key.to_vec().into()), failed.error.clone()));
+            }
+        }
+        failures
     }
 }
 

@@ -46,8 +46,9 @@ async fn run_entity<E: SavedEntity>(shard: Arc<SavedShard>, entity: EntityContex
     let EntityContext { key, token, cluster, receiver } = entity;
     let table_key = encode_key_for_layout(&key, Some(SAVED_LAYOUT))?.to_vec();
     let entity = Arc::clone(&shard.saved.name);
+    let app_state = shard.saved.app_state.clone();
     let saver = Saver::new(shard, table_key, Named::bytes(&key, false)?.to_vec());
-    let context = SavedContext { key, token, cluster, entity, changes: TurnChanges::default() };
+    let context = SavedContext { key, token, cluster, entity, app_state, changes: TurnChanges::default() };
     let task = EntityTask::<E> { saver: &saver, turns: TurnRunner::new(context, receiver) };
     tokio::join!(task.run(mailbox), saver.run());
     Ok(())

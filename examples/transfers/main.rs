@@ -1,0 +1,48 @@
+//! Money moves between saved entities, and its sum stays the same. The page on entities explains the steps.
+//!
+//! ```text
+//! cargo run --example transfers
+//! ```
+
+#![allow(clippy::print_stdout, reason = "a program for a terminal")]
+
+mod account;
+
+use std::error::Error;
+use std::time::Duration;
+
+use account::{Account, Call, MAX_BALANCE, transfer};
+use unisono::Cluster;
+use unisono::entity::EntitySpec;
+use unisono::job::QueueSpec;
+use unisono::role::PartitionPolicy::Majority;
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn Error>> {
+    // With a data directory, add `wait_for_disk` to both.
+    let cluster = Cluster::builder()
+        .name("transfers")
+        .port(0) // any free port
+        .saved_entity::<Account>(EntitySpec::new("account").partition(Majority))
+        .job_queue(QueueSpec::new("transfers").partition(Majority), transfer)
+        .start()
+        .await?;
+
+    for (name, amount) in [("ann", 100), ("bob", 100), ("rich", MAX_BALANCE)] {
+        println!("{name} has {amount}");
+        cluster.saved_entity::<Account>("account", name)?.call(Call::Deposit { amount }).await?;
+    }
+    // The last payee refuses, so ann gets a refund.
+    for (payer, payee, amount) in [("ann", "bob", 30), ("bob", "ann", 5), ("ann", "rich", 50)] {
+        println!("{payer} pays {amount} to {payee}");
+        cluster.saved_entity::<Account>("account", payer)?.call(Call::Pay { payee: payee.into(), amount }).await?;
+    }
+    while cluster.saved_states::<Account>("account")?.iter().any(|(_, account)| !account.pending_debits.is_empty()) {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    for (name, account) in cluster.saved_states::<Account>("account")? {
+        println!("{name} has {}", account.balance);
+    }
+    cluster.leave().await?;
+    Ok(())
+}

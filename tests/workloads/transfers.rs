@@ -1,0 +1,41 @@
+//! The example `transfers`, and the check of its sum.
+
+#[path = "../../examples/transfers/account.rs"]
+mod account;
+
+pub(crate) use account::*;
+use unisono::Cluster;
+use unisono::entity::{EntitySpec, SavedRef};
+use unisono::job::{QueueSpec, QueueStatus};
+
+use super::{LONG, SECOND};
+
+pub(crate) fn account_spec() -> EntitySpec {
+    EntitySpec::new("account").shards(3)
+}
+
+pub(crate) fn transfer_spec() -> QueueSpec {
+    QueueSpec::new("transfers").shards(2).backoff(SECOND, 8 * SECOND).max_attempts(1_000)
+}
+
+pub(crate) fn account(node: &Cluster, number: usize) -> SavedRef<Account> {
+    node.saved_entity("account", &number.to_string()).unwrap()
+}
+
+pub(crate) async fn deposit(node: &Cluster, number: usize, amount: u64) {
+    assert_eq!(account(node, number).call_within(Call::Deposit { amount }, LONG).await, Ok(Reply::Yes));
+}
+
+pub(crate) fn payment(payee: usize, amount: u64) -> Call {
+    Call::Pay { payee: payee.to_string(), amount }
+}
+
+/// The sum of all balances. `None` while this node knows of a transfer or of its id.
+pub(crate) fn sum_at_rest(node: &Cluster) -> Option<u64> {
+    if node.jobs::<Transfer>("transfers").unwrap().status().unwrap() != QueueStatus::default() {
+        return None;
+    }
+    let accounts = node.saved_states::<Account>("account").unwrap();
+    let is_at_rest = accounts.iter().all(|(_, it)| it.pending_debits.is_empty() && it.answered_credits.is_empty());
+    is_at_rest.then(|| accounts.iter().map(|(_, account)| account.balance).sum())
+}
