@@ -7,7 +7,9 @@ use std::task::Poll;
 /// A future for "this process was asked to stop" (feature `shutdown`, a default).
 ///
 /// On Unix these are SIGTERM and SIGINT, which Ctrl-C sends. On Windows they are Ctrl-C, Ctrl-Break, the closing of the
-/// console and the shutdown of the system.
+/// console and the shutdown of the system. **Windows ends the process 5 s after these last two**, whatever it does; a
+/// service has 20 s at a shutdown. A leave that takes longer is a crash, so use
+/// [`leave_within`](crate::Cluster::leave_within) there.
 ///
 /// It listens from this call on, so call it first: a request during the start is then not lost. **From then on, these
 /// signals no longer end the process**; on Unix, also after the future is dropped. The library calls this nowhere.

@@ -5,7 +5,7 @@
 //!   trace id (16 bytes) │ span id (8 bytes) │ flags (1 byte) │ tracestate, as text of at most 512 bytes
 //! ```
 
-pub(crate) use backend::{adopt, current, is_sampled, of_span, outside_any_trace};
+pub(crate) use backend::{adopt, current, is_in_trace, is_sampled, of_span, outside_any_trace};
 
 /// What the span of a sender is to that of its receiver.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -23,8 +23,16 @@ mod backend {
 
     use super::Relation;
 
-    /// What the W3C asks every system to pass on. A longer state is dropped, and the ids stay.
+    /// What the W3C asks every system to pass on.
     const MAX_TRACE_STATE_BYTES: usize = 512;
+    /// Of a state that is too long, the entries above this size go first.
+    const MAX_SMALL_ENTRY_BYTES: usize = 128;
+
+    /// Whether this thread is within a span, sampled or not.
+    #[inline]
+    pub(crate) fn is_in_trace() -> bool {
+        Context::map_current(|context| context.span().span_context().is_valid())
+    }
 
     /// Whether this thread is within a span that is sampled.
     #[inline]
@@ -47,9 +55,11 @@ mod backend {
         let sender = decode(context)?;
         let span = make_span();
         let mut parent = Context::new();
-        match relation {
-            Relation::Parent => parent = parent.with_remote_span_context(sender),
-            Relation::Link => span.add_link(sender),
+        // Only a parent tells the sampler that the trace is not wanted.
+        if relation == Relation::Link && sender.is_sampled() {
+            span.add_link(sender);
+        } else {
+            parent = parent.with_remote_span_context(sender);
         }
         // An error means that the subscriber does not export the span.
         let _ = span.set_parent(parent);
@@ -68,11 +78,20 @@ mod backend {
         let mut bytes = context.trace_id().to_bytes().to_vec();
         bytes.extend(context.span_id().to_bytes());
         bytes.push(context.trace_flags().to_u8());
-        let state = context.trace_state().header();
-        if state.len() <= MAX_TRACE_STATE_BYTES {
-            bytes.extend(state.bytes());
-        }
+        bytes.extend(truncate_state(&context.trace_state().header()).bytes());
         Some(bytes)
+    }
+
+    /// Drops whole entries until the rest fits: first the large ones, and then those at the end, as the W3C says.
+    fn truncate_state(state: &str) -> String {
+        let mut entries: Vec<_> = state.split(',').collect();
+        let mut length = state.len();
+        while length > MAX_TRACE_STATE_BYTES {
+            let large = entries.iter().rposition(|entry| entry.len() > MAX_SMALL_ENTRY_BYTES);
+            let dropped = entries.remove(large.unwrap_or(entries.len() - 1));
+            length = length.saturating_sub(dropped.len() + 1);
+        }
+        entries.join(",")
     }
 
     fn decode(bytes: &[u8]) -> Option<SpanContext> {
@@ -111,10 +130,21 @@ mod backend {
         fn a_bad_state_is_dropped_and_the_ids_stay() {
             let ids = encode(&context("")).unwrap();
             let long = format!("a={0},b={0},c={0}", "x".repeat(200));
-            assert_eq!(encode(&context(&long)).unwrap(), ids);
             for state in [long.as_bytes(), b"\xff", b"no pair"] {
                 assert_eq!(decode(&[&ids, state].concat()), Some(context("")));
             }
+        }
+
+        #[test]
+        fn a_long_state_loses_its_large_entries_and_then_its_last() {
+            let arriving_keys = |lengths: &[usize]| {
+                let entries = ('a'..).zip(lengths).map(|(key, length)| format!("{key}={}", "x".repeat(length - 2)));
+                let sent = context(&Vec::from_iter(entries).join(","));
+                decode(&encode(&sent).unwrap()).unwrap().trace_state().header().replace(['=', 'x', ','], "")
+            };
+            assert_eq!(arriving_keys(&[256, 255]), "ab");
+            assert_eq!(arriving_keys(&[200, 200, 200, 10]), "abd");
+            assert_eq!(arriving_keys(&[129, 128, 128, 128, 128, 10]), "bcd");
         }
 
         #[test]
@@ -131,6 +161,10 @@ mod backend {
     use tracing::Span;
 
     use super::Relation;
+
+    pub(crate) fn is_in_trace() -> bool {
+        false
+    }
 
     pub(crate) fn is_sampled() -> bool {
         false

@@ -19,11 +19,17 @@ pub(crate) fn serve(lot: &Lot, options: &Options) -> Result<Option<InspectorServ
     if let Some(token) = std::env::var_os("UNISONO_TOKEN") {
         inspector = inspector.token(token.to_string_lossy().trim());
     }
+    if let Some(token) = std::env::var_os("UNISONO_METRICS_TOKEN") {
+        inspector = inspector.metrics_token(token.to_string_lossy().trim());
+    }
     if let Some(url) = &options.link {
         inspector = inspector.link("Car park", url);
     }
     inspector.serve(address).map(Some).map_err(|why| match why {
-        InspectorError::NeedsToken(_) | InspectorError::Token => format!("UNISONO_TOKEN: {why}"),
+        InspectorError::NeedsToken(_) => format!("UNISONO_TOKEN: {why}"),
+        InspectorError::Token | InspectorError::MetricsToken => {
+            format!("UNISONO_METRICS_TOKEN or UNISONO_TOKEN: {why}")
+        }
         _ => why.to_string(),
     })
 }

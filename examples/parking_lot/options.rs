@@ -36,7 +36,8 @@ Options
   --traffic        node: simulates cars that come and go
   --inspector ADDRESS
                    node: serves the inspector, the probes and the metrics, as in 127.0.0.1:4869; an address
-                   that other hosts can reach needs a token in UNISONO_TOKEN
+                   that other hosts can reach needs a token in UNISONO_TOKEN; a second one in
+                   UNISONO_METRICS_TOKEN opens only the metrics
   --link URL       node: its inspector links to this page of the car park
   --rate N         load: cars per second, of all nodes together (500)
   --seconds N      load: how long cars come (10)

@@ -114,6 +114,7 @@ async fn open_chat(State(shop): State<Shop>, Query(visit): Query<Visit>, upgrade
 
 async fn chat(shop: Shop, Visit { room, user }: Visit, socket: WebSocket) -> Result {
     let topic = shop.cluster.topic::<Line>(&format!("room:{}", room.0))?.named(); // `Line` may get new fields
+    let topic = topic.span_template("room:{id}"); // one name in the traces of all rooms
     let mut lines = topic.subscribe()?;
     lines.ready(TIMEOUT).await?; // from here on, each line arrives or is reported as missed
     let (_, mut joins_and_leaves) = shop.online.watch(&room);

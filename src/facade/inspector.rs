@@ -18,10 +18,24 @@
 //! changes of the loads. An address other than loopback needs a [token](Inspector::token), and so does a
 //! [router](Inspector::router).
 //!
+//! # Who can do what
+//!
+//! | To | A request needs | The inspector needs |
+//! |---|---|---|
+//! | ask `/alive` and `/ready`; load the empty page | nothing | |
+//! | read `/metrics` | the [metrics token](Inspector::metrics_token), or the token | |
+//! | read members, roles, events, findings and the story, which [may have personal data](Inspector::show_rows) | the [token](Inspector::token) | |
+//! | read rows, states and jobs, list entities, `export` | the token | [`show_rows`](Inspector::show_rows) |
+//! | `set`, `remove`, `import`, `restore`, `drain`, `forget`, `retry`, `discard`, `pause`, `resume`, `end-entity`, `remove-entity-type` | the token | [`allow_changes`](Inspector::allow_changes) |
+//!
+//! If the inspector has no token, every program on its host can do all that it allows.
+//!
+//! # Routes
+//!
 //! | Route | Answer |
 //! |---|---|
 //! | `/` | the page |
-//! | `/alive`, `/ready` | 200 or 503; they need no token |
+//! | `/alive`, `/ready` | 200 or 503 |
 //! | `/metrics` | the [metrics](crate::metrics) |
 //! | `/api/state` | the node, its [recording](crate::Cluster::recording), and all lists of the next two lines |
 //! | `/api/members`, `roles`, `moves`, `tables`, `load`, `discovery` | one list each; an entity type is one role |
@@ -31,23 +45,24 @@
 //! | `/api/explain?role=ROLE` | why a role runs where it does |
 //! | `/api/what-if?without=NODE&with=NODE&count=ROLE=3` | the moves after up to 256 such changes |
 //! | `/api/doctor`, `/api/rtt?from=NODE&to=NODE`, `/api/story` | findings, a round trip, the flight recorder |
-//! | `/api/entries?table=NAME&search=TEXT&limit=100&from=NEXT` | a page of [rows](#rows), [if allowed](Inspector::show_rows) like the next three lines |
+//! | `/api/entries?table=NAME&search=TEXT&limit=100&from=NEXT` | a page of [rows](#rows) |
 //! | `/api/get?table=NAME&key=KEY` | one row, or 404 |
 //! | `/api/watch?table=NAME&key=KEY`, `/api/watch?table=NAME&readable=true` | server-sent events: `change`, with key and value in `entry` |
 //! | `/api/rows?table=NAME&limit=100`, `/api/watch?table=NAME` | the rows of the store and their changes, as escaped bytes |
-//! | `POST /api/set?table=NAME&key=KEY`, `POST /api/remove?table=NAME&key=KEY` | [if allowed](Inspector::allow_changes); the value is the body; with `Content-Type: application/json` |
-//! | `POST /api/drain`, `POST /api/forget?node=NODE` | [if allowed](Inspector::allow_changes); with `Content-Type: application/json` |
-//! | `/api/failed-jobs?queue=NAME&limit=100` | the jobs that have failed for good, [if allowed](Inspector::show_rows) |
-//! | `/api/job?queue=NAME&id=ID` | whether it waits, runs or has failed, [if allowed](Inspector::show_rows) |
-//! | `POST /api/retry-failed-jobs?queue=NAME`, `POST /api/discard-failed-jobs?queue=NAME`, `POST /api/pause-queue?queue=NAME`, `POST /api/resume-queue?queue=NAME` | like `drain` |
-//! | `/api/entity-type?type=NAME` | its ten busiest entities, ten that are stuck, and ten whose alarm or outbox fails, [if allowed](Inspector::show_rows) |
-//! | `/api/entity?type=NAME&key=KEY` | the shard, host, activity, alarm and conflicts of one; [if allowed](Inspector::show_rows), its state |
-//! | `POST /api/end-entity?type=NAME&key=KEY` | ends it, also if it hangs; like `drain` |
-//! | `POST /api/retry-job?queue=NAME&id=ID`, `POST /api/discard-job?queue=NAME&id=ID`, `POST /api/remove-entity-type?type=NAME` | like `drain` |
-//! | `/api/export?table=NAME&table=NAME` | a [backup](crate::Cluster::export) of these tables or of all, [if allowed](Inspector::show_rows) |
-//! | `POST /api/import` | [imports](crate::Cluster::import) the body, [if allowed](Inspector::allow_changes); with `Content-Type: application/octet-stream` |
-//! | `POST /api/restore?table=NAME&dry_run=true` | [restores](crate::Cluster::restore) these tables of the body or all, or only counts the changes; otherwise like an import |
+//! | `POST /api/set?table=NAME&key=KEY`, `POST /api/remove?table=NAME&key=KEY` | the value is the body |
+//! | `POST /api/drain`, `POST /api/forget?node=NODE` | lets this node [leave](crate::Cluster::leave); [forgets](crate::Cluster::forget) another one |
+//! | `/api/failed-jobs?queue=NAME&limit=100` | the jobs that have failed for good |
+//! | `/api/job?queue=NAME&id=ID` | whether it waits, runs or has failed |
+//! | `POST /api/retry-failed-jobs?queue=NAME`, `POST /api/discard-failed-jobs?queue=NAME`, `POST /api/pause-queue?queue=NAME`, `POST /api/resume-queue?queue=NAME` | what was done |
+//! | `/api/entity-type?type=NAME` | its ten busiest entities, ten that are stuck, and ten whose alarm or outbox fails |
+//! | `/api/entity?type=NAME&key=KEY` | the shard, host, activity, alarm and conflicts of one; its state if rows are shown |
+//! | `POST /api/end-entity?type=NAME&key=KEY` | ends it, also if it hangs |
+//! | `POST /api/retry-job?queue=NAME&id=ID`, `POST /api/discard-job?queue=NAME&id=ID`, `POST /api/remove-entity-type?type=NAME` | what was done |
+//! | `/api/export?table=NAME&table=NAME` | a [backup](crate::Cluster::export) of these tables or of all |
+//! | `POST /api/import` | [imports](crate::Cluster::import) the body |
+//! | `POST /api/restore?table=NAME&dry_run=true` | [restores](crate::Cluster::restore) these tables of the body or all, or only counts the changes |
 //!
+//! A `POST` needs `Content-Type: application/json`, or `application/octet-stream` for a backup.
 //! A request that fails gets `{"error": "…"}`, which says what to do.
 //!
 //! # Rows

@@ -1,6 +1,6 @@
 //! One trace across nodes, with OpenTelemetry.
 //!
-//! With the feature `opentelemetry`, a message that is sent within a sampled span carries the W3C trace context.
+//! With the feature `opentelemetry`, a message that is sent within a span carries the W3C trace context.
 //! Install the layer of **tracing-opentelemetry 0.34** (with opentelemetry 0.33) in your subscriber, and let it see the
 //! level `INFO` of the target `unisono`. With another version of these crates, or without the layer's context
 //! activation, messages carry nothing. `examples/support/traces.rs` is such a set-up. To see the shop's traces in
@@ -27,11 +27,14 @@
 //! | job | `send NAME`, producer | `process NAME`, consumer, for each attempt | a new trace, with a link |
 //!
 //! `NAME` is that of the role, entity type, handler, topic or queue. Keys, values and texts of errors are in no span.
+//! If your topics have ids in their names, give them a [template](crate::topic::Topic::span_template).
 //!
 //! | Attribute | Value |
 //! |---|---|
 //! | `rpc.system.name`, `messaging.system` | `unisono` |
 //! | `rpc.method`, `messaging.destination.name` | `NAME` |
+//! | `messaging.destination.template` | the template of a topic, which then replaces `NAME` in the name of the span |
+//! | `server.address`, `server.port` | of a client: the node that it has called last |
 //! | `messaging.operation.name`, `messaging.operation.type` | `send` or `process` |
 //! | `messaging.message.id` | the id of a job, which is its key if it has one |
 //! | `error.type` | the variant of the error, such as `Timeout` |
@@ -70,11 +73,12 @@
 //!
 //! # Limits
 //!
-//! - Outside a sampled span, a message has no span and no additional byte. So the trace of a receiver does not learn
-//!   that its sender was not sampled.
-//! - The context takes 35 bytes, and a `tracestate` of up to 512 bytes. Baggage is not carried. A malformed context is
-//!   dropped, and so is one that would make its message too large; the message arrives. But the context of a job in an
-//!   outbox counts against the size of the saved state.
+//! - Outside any span, a message has no additional byte. A sender that is not sampled only passes its context on. Its
+//!   receiver is then a child, also of a topic message or a job, so a sampler that follows the parent drops it too.
+//! - The context takes 35 bytes, and a `tracestate` of up to 512 bytes. A longer one loses its entries above 128 bytes,
+//!   and then its last ones. Baggage is not carried.
+//! - A malformed context is dropped, and so is one that would make its message too large; the message arrives. But the
+//!   context of a job in an outbox counts against the size of the saved state.
 //! - Nodes of release 0.1.1 and earlier get no context. While one is in the view, casts and topic messages have none.
 //! - Alarms, and messages through a [`LocalServer`], continue no trace.
 

@@ -20,3 +20,4 @@ mod process;
 mod rollouts;
 #[path = "../support/mod.rs"]
 mod support;
+mod values;

@@ -233,6 +233,10 @@ impl<'a> Pod<'a> {
         self.process.log().contains(text)
     }
 
+    pub(crate) fn admits(&self, token: &str, path: &str) -> bool {
+        self.container.get("inspector", path, &["--oauth2-bearer", token]).is_some()
+    }
+
     /// The number of cars in the table of the node.
     pub(crate) fn cars(&self) -> usize {
         let token = ["--oauth2-bearer", self.container.variable("UNISONO_TOKEN")];

@@ -110,6 +110,19 @@ fn the_chart_adopts_the_released_manifests_and_keeps_all_cars() {
     finish_rollout(&mut kubelet);
 }
 
+#[test]
+fn an_upgrade_of_the_released_chart_keeps_all_cars_and_adds_a_metrics_token() {
+    let Some(plane) = ControlPlane::shared() else { return };
+    let namespace = Namespace::create(plane, "released-chart");
+    let released = namespace.directory.display();
+    namespace.run(&format!("git -c safe.directory='*' archive 3e98d3c8 chart | tar -x -m -C {released}"));
+    namespace.run(&format!("helm install parking {released}/chart"));
+    let mut kubelet = start_with_cars(&namespace);
+    roll_out(&namespace, &mut kubelet, "statefulset");
+    let token = namespace.run("kubectl get secret parking -o jsonpath='{.data.metrics-token}' | base64 -d");
+    assert!(kubelet.pods().all(|pod| pod.admits(&token, "/metrics") && !pod.admits(&token, "/api/members")));
+}
+
 /// Old pods find new ones while their watches last. But no pod finds the last one, so the update stops there or before.
 #[test]
 fn a_rolling_update_without_the_role_binding_stops_and_keeps_all_cars() {

@@ -5,6 +5,7 @@ replicas: 3
 
 image:
   repository: parking-lot
+  # Put a tag that looks like a number in quotes.
   tag: latest
   pullPolicy: IfNotPresent
 
@@ -14,7 +15,7 @@ discovery:
   # The options of that strategy, as TOML. By default it finds the pods of this release.
   options: ""
 
-# A secret with the items `key` and `token`. Without a name, the first install makes one, and upgrades keep it.
+# A secret with the items `key`, `token` and `metrics-token`. Without a name, the chart makes one, and keeps it.
 # Name one if you render the chart without a cluster, as Argo CD does: each rendering would make another key.
 # Name one also before you rotate the key: `helm rollback` would bring the former one back.
 existingSecret: ""
@@ -42,14 +43,34 @@ terminationGracePeriodSeconds: 30
 # With `DoNotSchedule`, a pod rather waits than crowd a host.
 spreadOverHosts: ScheduleAnyway
 
+# These go into the pods as they are.
+imagePullSecrets: []
+nodeSelector: {}
+tolerations: []
+affinity: {}
+podAnnotations: {}
+
 # For IPv6, write "[::]".
 inspectorHost: 0.0.0.0
 
 metrics:
   # Needs the Prometheus operator. Without it, use monitoring/prometheus.yaml.
   serviceMonitor: false
+  # Of the ServiceMonitor. kube-prometheus-stack needs `release`, with the name of its own release.
+  labels: {}
+  # The item of the secret for Prometheus. By default `metrics-token`, or `token` if `existingSecret` lacks that.
+  # Set it if you render the chart without a cluster. Set `token` for a program that knows no metrics token.
+  tokenKey: ""
+
+networkPolicy:
+  # Lets only the pods of this release reach each other. Their outgoing traffic stays free.
+  enabled: false
+  # Who else may reach the inspector, as the `from` of a network policy. For example:
+  # [{ namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: monitoring } } }]
+  inspectorFrom: []
 
 # The variables of the container. They also replace those that the chart computes.
+# Each pod needs its own UNISONO_NODE, such as "eu-$(POD_NAME)". Prometheus always gets its token from the secret.
 env:
   RUST_LOG: warn
   UNISONO_KEY_MODE: require

@@ -7,8 +7,8 @@ scrape_configs:
   - job_name: parking
     authorization:
       type: Bearer
-      # Mount only the item `token` of the secret `parking` here. Prometheus must not get the cluster key.
-      credentials_file: /run/parking/token
+      # Mount only the item `metrics-token` of the secret `parking` here. Its other items can change rows.
+      credentials_file: /run/parking/metrics-token
     dns_sd_configs:
       # Replace `default` by the namespace of the pods.
       - names: [_inspector._tcp.parking.default.svc.cluster.local]

@@ -55,6 +55,7 @@ impl ProcessSupervisor {
             .args(["node", ALL_NODES[self.index], "--inspector", address.as_deref().unwrap_or("127.0.0.1:0")])
             .args(&self.arguments)
             .env_remove("UNISONO_TOKEN")
+            .env_remove("UNISONO_METRICS_TOKEN")
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .kill_on_drop(true)

@@ -167,9 +167,11 @@ impl<'a> Delivery<'a> {
         let here = &route.router.local_node;
         let (outcome, node, by) = match destination {
             Some(Destination::Local(inbox)) => {
+                self.span.set_server(status, status.replica);
                 (self.send_here(route, &inbox, status.replica).await?, &here.node, status.replica)
             }
             Some(Destination::Remote(host)) => {
+                self.span.set_server(status, host.replica);
                 (self.send_to_peer(route, host.replica, status).await?, &host.node, host.replica)
             }
             None => return Ok(None),

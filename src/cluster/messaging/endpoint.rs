@@ -17,11 +17,13 @@ pub(crate) enum EndpointKind {
 pub(crate) struct Endpoint<'a> {
     pub(crate) kind: EndpointKind,
     pub(crate) name: &'a str,
+    /// What the names of spans have in place of `name`.
+    pub(crate) template: Option<&'a str>,
 }
 
 impl EndpointKind {
     pub(crate) fn named(self, name: &str) -> Endpoint<'_> {
-        Endpoint { kind: self, name }
+        Endpoint { kind: self, name, template: None }
     }
 
     pub(crate) fn label(self) -> &'static str {
@@ -36,6 +38,10 @@ impl EndpointKind {
 }
 
 impl<'a> Endpoint<'a> {
+    pub(crate) fn with_template(self, template: Option<&'a str>) -> Self {
+        Self { template, ..self }
+    }
+
     /// All shards of an entity type are one endpoint.
     pub(crate) fn of_role(role: &'a str) -> Self {
         match ShardName::parse(role) {

@@ -120,6 +120,7 @@ impl NodeRef {
         let mut encode = || {
             let status = self.router.local_node.status().ok_or_else(|| self.router.local_node.node_stopped_error())?;
             let peer = self.live_member(&status)?;
+            span.set_server(&status, peer.replica);
             let is_marked = status.reads_marked_messages(peer.replica);
             let mut encoding = if is_marked { self.encoding } else { MessageEncoding::Positions };
             if encoding == MessageEncoding::Names && status.reads_readable_forms(peer.replica) {

@@ -1,11 +1,12 @@
 //! [`MessageSpan`]: the span of a sender or a receiver, named by the conventions of OpenTelemetry.
 //!
-//! A sender has a span only within a sampled trace, and a receiver only if its message has a trace context. So a
-//! message outside a trace costs one read of a thread-local value.
+//! A sender has a span only within a sampled trace; in any other trace it just passes the context on. A receiver has
+//! one only if its message has a context. So a message outside a trace costs one read of a thread-local value.
 
 use std::fmt::Debug;
+use std::net::SocketAddr;
 use std::panic::AssertUnwindSafe;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use tokio::time::Instant;
@@ -14,6 +15,9 @@ use tracing::instrument::Instrumented;
 use tracing::{Instrument as _, Span};
 
 use super::endpoint::{Endpoint, EndpointKind};
+use crate::engine::Status;
+use crate::id::ReplicaId;
+use crate::sync::IgnorePoison as _;
 use crate::trace_context::{self, Relation};
 use crate::typed::message::MessageParts;
 
@@ -25,6 +29,8 @@ struct OpenSpan {
     span: AssertUnwindSafe<Span>,
     /// Of a sender.
     context: Option<Bytes>,
+    /// Of the last attempt. An attribute that is recorded twice would be exported twice.
+    server: Mutex<Option<SocketAddr>>,
 }
 
 /// The trace context of a message in a mailbox.
@@ -35,6 +41,10 @@ pub(super) struct WaitingTrace {
 
 impl Drop for OpenSpan {
     fn drop(&mut self) {
+        if let Some(server) = *self.server.lock().ignore_poison() {
+            self.span.record("server.address", server.ip().to_string());
+            self.span.record("server.port", i64::from(server.port()));
+        }
         // A span that was ever entered is exported with the time of its last exit.
         self.span.in_scope(|| {});
     }
@@ -44,13 +54,17 @@ impl MessageSpan {
     /// The span of a caller. Like all constructors, this costs almost nothing outside a trace.
     #[inline]
     pub(crate) fn call<'a>(to: impl FnOnce() -> Endpoint<'a>) -> Self {
-        if trace_context::is_sampled() { Self::of_sender(rpc_span("client", to())) } else { Self(None) }
+        if trace_context::is_in_trace() { Self::of_sender(|| rpc_span("client", to())) } else { Self(None) }
     }
 
     /// The span of the sender of a cast, a topic message or a job.
     #[inline]
     pub(crate) fn send<'a>(to: impl FnOnce() -> Endpoint<'a>) -> Self {
-        if trace_context::is_sampled() { Self::of_sender(messaging_span("producer", "send", to())) } else { Self(None) }
+        if trace_context::is_in_trace() {
+            Self::of_sender(|| messaging_span("producer", "send", to()))
+        } else {
+            Self(None)
+        }
     }
 
     /// The span of the receiver of a cast, a topic message or a job.
@@ -79,14 +93,19 @@ impl MessageSpan {
         Self::of_receiver(Some(tracing::info_span!(parent: &open.span.0, "save")))
     }
 
-    fn of_sender(span: Span) -> Self {
+    fn of_sender(make_span: impl FnOnce() -> Span) -> Self {
+        let span = if trace_context::is_sampled() { make_span() } else { Span::none() };
         // If a filter hides the span, the receiver continues from the one around it.
         let context = trace_context::of_span(&span).or_else(trace_context::current).map(Bytes::from);
-        Self(Some(Arc::new(OpenSpan { span: AssertUnwindSafe(span), context })))
+        Self(Some(Arc::new(OpenSpan { span: AssertUnwindSafe(span), context, server: Mutex::default() })))
     }
 
     fn of_receiver(span: Option<Span>) -> Self {
-        Self(span.map(|span| Arc::new(OpenSpan { span: AssertUnwindSafe(span), context: None })))
+        Self(
+            span.map(|span| {
+                Arc::new(OpenSpan { span: AssertUnwindSafe(span), context: None, server: Mutex::default() })
+            }),
+        )
     }
 
     /// The trace context that a sender passes on.
@@ -109,6 +128,14 @@ impl MessageSpan {
     /// Polls a future within the span.
     pub(crate) fn instrument<F: Future>(&self, future: F) -> Instrumented<F> {
         future.instrument(self.to_span())
+    }
+
+    /// Notes the member that a call is sent to.
+    pub(super) fn set_server(&self, status: &Status, server: ReplicaId) {
+        if let Some(open) = self.0.as_ref().filter(|open| !open.span.is_disabled()) {
+            let member = status.members.iter().find(|member| member.replica == server);
+            *open.server.lock().ignore_poison() = member.map(|member| member.address);
+        }
     }
 
     pub(crate) fn set_message_id(&self, id: &str) {
@@ -154,6 +181,8 @@ fn rpc_span(kind: &str, endpoint: Endpoint<'_>) -> Span {
         otel.status_code = Empty,
         rpc.system.name = "unisono",
         rpc.method = endpoint.name,
+        server.address = Empty,
+        server.port = Empty,
         "error.type" = Empty,
         unisono.endpoint.kind = endpoint.kind.label(),
         unisono.mailbox.duration = Empty,
@@ -161,7 +190,7 @@ fn rpc_span(kind: &str, endpoint: Endpoint<'_>) -> Span {
 }
 
 fn messaging_span(kind: &str, operation: &str, endpoint: Endpoint<'_>) -> Span {
-    let name = [operation, endpoint.name].join(" ");
+    let name = [operation, endpoint.template.unwrap_or(endpoint.name)].join(" ");
     tracing::info_span!(
         "message",
         otel.name = name.as_str(),
@@ -171,6 +200,7 @@ fn messaging_span(kind: &str, operation: &str, endpoint: Endpoint<'_>) -> Span {
         messaging.operation.name = operation,
         "messaging.operation.type" = operation,
         messaging.destination.name = endpoint.name,
+        messaging.destination.template = endpoint.template,
         messaging.message.id = Empty,
         "error.type" = Empty,
         unisono.endpoint.kind = endpoint.kind.label(),

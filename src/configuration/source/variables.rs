@@ -124,8 +124,8 @@ pub(super) fn apply_to_config(config: &mut Config, variable: &EnvVariable<'_>) -
         | "STORAGE_ADOPT_STALE" => {
             return Err(ConfigError::NeedsSettings { key: name.to_owned(), loader: "with_env" });
         }
-        // These are for the command `unisono`.
-        "AT" | "TOKEN" => {}
+        // These are for the command `unisono`, and for the inspector.
+        "AT" | "TOKEN" | "METRICS_TOKEN" => {}
         // Kubernetes sets these for a service named `unisono` or `unisono-web`.
         _ if name.contains("_SERVICE_") || name.contains("_PORT_") || variable.is_service_link() => {}
         _ => tracing::warn!("{} is not a setting and is ignored; check its spelling", Escaped(excerpt(name))),

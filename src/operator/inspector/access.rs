@@ -43,16 +43,41 @@ pub(super) async fn auth_middleware(
     if let Some(ConnectionAuthorizedFlag(admitted)) = request.extensions().get() {
         admitted.store(true, Ordering::Relaxed);
     }
+    Ok(answer_uncached(request, next).await)
+}
+
+/// The connection of a monitor does not count as authorized, so it cannot displace that of an operator.
+pub(super) async fn metrics_auth_middleware(
+    shared: InspectorStateExtractor,
+    request: Request,
+    next: Next,
+) -> Result<Response, InspectorApiError> {
+    if has_token(&request, shared.options.metrics_token.as_deref()) {
+        return Ok(answer_uncached(request, next).await);
+    }
+    auth_middleware(shared, request, next).await
+}
+
+async fn answer_uncached(request: Request, next: Next) -> Response {
     let mut response = next.run(request).await;
     response.headers_mut().insert(header::CACHE_CONTROL, header::HeaderValue::from_static("no-store"));
-    Ok(response)
+    response
+}
+
+fn has_token(request: &Request, token: Option<&str>) -> bool {
+    let given =
+        request.headers().get(header::AUTHORIZATION).and_then(|value| value.to_str().ok()?.strip_prefix("Bearer "));
+    given.zip(token).is_some_and(|(given, token)| constant_time_eq(given, token))
 }
 
 fn authorize_request(shared: &InspectorStateExtractor, request: &Request) -> Result<(), InspectorApiError> {
     let header = |name| request.headers().get(name).and_then(|value| value.to_str().ok());
-    let given = header(header::AUTHORIZATION).and_then(|value| value.strip_prefix("Bearer "));
     match &shared.options.token {
-        Some(token) if given.is_some_and(|given| constant_time_eq(given, token)) => {}
+        Some(token) if has_token(request, Some(token)) => {}
+        Some(_) if has_token(request, shared.options.metrics_token.as_deref()) => {
+            let why = "this token opens only the metrics; use the other token of the inspector";
+            return Err(InspectorApiError(StatusCode::UNAUTHORIZED, why.to_owned()));
+        }
         Some(_) => {
             let why = "the token is missing or wrong; send `Authorization: Bearer TOKEN`, or set UNISONO_TOKEN";
             return Err(InspectorApiError(StatusCode::UNAUTHORIZED, why.to_owned()));

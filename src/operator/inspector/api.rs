@@ -41,8 +41,9 @@ pub(super) fn inspector_api_router(shared: Arc<InspectorState>) -> Router {
         api = api.route(&format!("/api/{part}"), get(view));
     }
     let open = probes(&shared.cluster).merge(page::web_page_router());
-    api.route("/metrics", get(get_metrics))
-        .route("/api/state", get(|shared: InspectorStateExtractor| async move { Json(shared.state_json().await) }))
+    let metrics_access = middleware::from_fn_with_state(Arc::clone(&shared), access::metrics_auth_middleware);
+    let metrics = Router::new().route("/metrics", get(get_metrics)).route_layer(metrics_access);
+    api.route("/api/state", get(|shared: InspectorStateExtractor| async move { Json(shared.state_json().await) }))
         .route(
             "/api/live",
             get(|shared: InspectorStateExtractor| async move { sse::stream_events_over_sse(&shared, true) }),
@@ -87,6 +88,7 @@ pub(super) fn inspector_api_router(shared: Arc<InspectorState>) -> Router {
         .route("/api/drain", post(post_drain_node))
         .route("/api/forget", post(post_forget_node))
         .route_layer(middleware::from_fn_with_state(Arc::clone(&shared), access::auth_middleware))
+        .merge(metrics)
         .with_state(shared)
         .merge(open)
 }

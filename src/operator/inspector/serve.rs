@@ -67,6 +67,9 @@ pub enum InspectorError {
     /// There is no tokio runtime.
     #[error("no tokio runtime is running here; make the router from within one")]
     NoRuntime,
+    /// The [metrics token](Inspector::metrics_token) would open more than the metrics.
+    #[error("a metrics token needs another token beside it; give the inspector two that differ")]
+    MetricsToken,
 }
 
 /// A running inspector. It stops when this is dropped, and does not keep its node alive.
@@ -101,16 +104,26 @@ impl Inspector {
         self
     }
 
+    /// Adds a second token, which opens only `/metrics`. Give this one to Prometheus. It needs a [token](Self::token)
+    /// beside it, and must differ from that.
+    pub fn metrics_token(mut self, token: impl Into<String>) -> Self {
+        self.options.metrics_token = Some(token.into());
+        self
+    }
+
     /// Also shows the keys and values of rows, and allows an [export](Cluster::export). They are JSON if their
     /// table is [readable](crate::Table::readable), and encoded bytes otherwise.
+    ///
+    /// **Without this, the holder of the token can still see personal data.** The doctor names the keys of entities
+    /// that hang or fail. It, the events and the story quote the errors of your roles, entities and jobs. The names
+    /// of roles, tables and topics are always shown.
     pub fn show_rows(mut self) -> Self {
         self.options.shows_rows = true;
         self
     }
 
-    /// Allows `drain`, which lets the node [leave](Cluster::leave), [`forget`](Cluster::forget),
-    /// [`import`](Cluster::import), [`restore`](Cluster::restore), and `set` and `remove` of keys of
-    /// [readable](crate::Table::readable) tables. A backup is stored in the temporary directory while it is read.
+    /// Allows [all changes](crate::inspector#who-can-do-what), such as `drain`, `set` and `restore`. A backup is stored
+    /// in the temporary directory while it is read.
     pub fn allow_changes(mut self) -> Self {
         self.options.allows_changes = true;
         self
@@ -141,7 +154,7 @@ impl Inspector {
     ///
     /// # Errors
     ///
-    /// [`InspectorError::RouterNeedsToken`], [`InspectorError::Token`], [`InspectorError::NoRuntime`].
+    /// [`InspectorError::RouterNeedsToken`], and those of [`router_without_token`](Self::router_without_token).
     pub fn router(self) -> Result<Router, InspectorError> {
         if self.options.token.is_none() {
             return Err(InspectorError::RouterNeedsToken);
@@ -156,12 +169,15 @@ impl Inspector {
     ///
     /// # Errors
     ///
-    /// [`InspectorError::Token`], [`InspectorError::NoRuntime`].
+    /// [`InspectorError::Token`], [`InspectorError::MetricsToken`], [`InspectorError::NoRuntime`].
     pub fn router_without_token(self) -> Result<Router, InspectorError> {
         let Self { cluster, options } = self;
         let is_good = |token: &String| token.len() >= MIN_TOKEN_BYTES && token.bytes().all(|it| it.is_ascii_graphic());
-        if !options.token.iter().all(is_good) {
+        if !options.token.iter().chain(&options.metrics_token).all(is_good) {
             return Err(InspectorError::Token);
+        }
+        if options.metrics_token.is_some() && (options.token.is_none() || options.token == options.metrics_token) {
+            return Err(InspectorError::MetricsToken);
         }
         let (history, fill) = InspectorHistory::new_with_collector_task(cluster.clone());
         tokio::runtime::Handle::try_current().map_err(|_| InspectorError::NoRuntime)?.spawn(fill);

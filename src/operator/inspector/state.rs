@@ -20,6 +20,7 @@ pub(super) type AppMetricsHook = Box<dyn Fn(&mut Metrics) + Send + Sync>;
 #[derive(Default)]
 pub(super) struct InspectorOptions {
     pub(super) token: Option<String>,
+    pub(super) metrics_token: Option<String>,
     pub(super) shows_rows: bool,
     pub(super) allows_changes: bool,
     pub(super) metrics: Option<AppMetricsHook>,

@@ -28,6 +28,7 @@ use crate::typed::message::{MessageEncoding, encode_for_all};
 #[doc(alias("PubSub", "channel"))]
 pub struct Topic<T> {
     name: Arc<str>,
+    template: Option<&'static str>,
     cluster: Cluster,
     hub: Arc<TopicHub>,
     interests: Arc<OpenPresence>,
@@ -55,6 +56,7 @@ impl Cluster {
         let interests = hub.open(self).ok_or(TopicError::Nested)?;
         Ok(Topic {
             name: name.into(),
+            template: None,
             cluster: self.clone_non_owning(),
             hub,
             interests,
@@ -83,6 +85,13 @@ impl<T> Topic<T> {
         }
     }
 
+    /// Names the [spans](crate::traces) of this handle and of its subscriptions by a template, such as `room:{id}`, and
+    /// not by the topic. Use it if there are many topics of one kind: tools group spans by their names.
+    #[must_use]
+    pub fn span_template(self, template: &'static str) -> Self {
+        Self { template: Some(template), ..self }
+    }
+
     /// Subscribes to the messages from now on. Those of this node arrive at once, and those of all nodes after
     /// [`Subscription::ready`].
     ///
@@ -93,7 +102,13 @@ impl<T> Topic<T> {
         T: DeserializeOwned,
     {
         self.check_running()?;
-        Subscription::start(self.cluster.clone(), Arc::clone(&self.hub), Arc::clone(&self.name), &self.interests)
+        Subscription::start(
+            self.cluster.clone(),
+            Arc::clone(&self.hub),
+            Arc::clone(&self.name),
+            self.template,
+            &self.interests,
+        )
     }
 
     fn check_running(&self) -> Result<(), TopicError> {
@@ -142,7 +157,7 @@ impl<T: Serialize> Topic<T> {
     /// # Errors
     /// [`TopicError::TooLarge`] above 64 KiB, [`TopicError::Encode`] and [`TopicError::Gone`].
     pub fn publish(&self, message: &T) -> Result<PublishOutcome, TopicError> {
-        let span = MessageSpan::send(|| EndpointKind::Topic.named(&self.name));
+        let span = MessageSpan::send(|| EndpointKind::Topic.named(&self.name).with_template(self.template));
         let message = span.finish(self.encode(message, &span))?;
         span.finish(self.with_flows(|state| state.publish(&self.name, message, false)))
     }
@@ -162,7 +177,7 @@ impl<T: Serialize> Topic<T> {
     /// # Errors
     /// [`TopicError::Full`] names the nodes that had no room. Otherwise as [`Topic::publish`].
     pub async fn publish_within(&self, message: &T, timeout: Duration) -> Result<PublishOutcome, TopicError> {
-        let span = MessageSpan::send(|| EndpointKind::Topic.named(&self.name));
+        let span = MessageSpan::send(|| EndpointKind::Topic.named(&self.name).with_template(self.template));
         let message = span.finish(self.encode(message, &span))?;
         span.finish(self.publish_when_room(message, timeout).await)
     }
@@ -196,6 +211,7 @@ impl<T> Clone for Topic<T> {
     fn clone(&self) -> Self {
         Self {
             name: Arc::clone(&self.name),
+            template: self.template,
             cluster: self.cluster.clone(),
             hub: Arc::clone(&self.hub),
             interests: Arc::clone(&self.interests),

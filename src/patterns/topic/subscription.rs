@@ -32,6 +32,7 @@ const DEFAULT_SUBSCRIPTION_CAPACITY: usize = 1_024;
 #[must_use = "it unsubscribes when it is dropped"]
 pub struct Subscription<T> {
     topic: Arc<str>,
+    template: Option<&'static str>,
     cluster: Cluster,
     hub: Arc<TopicHub>,
     log: SharedTopicLog,
@@ -48,6 +49,7 @@ impl<T> Subscription<T> {
         cluster: Cluster,
         hub: Arc<TopicHub>,
         topic: Arc<str>,
+        template: Option<&'static str>,
         interests: &Arc<OpenPresence>,
     ) -> Result<Self, TopicError> {
         let joined = hub.with_state(|state| {
@@ -58,7 +60,8 @@ impl<T> Subscription<T> {
         });
         let (log, cursor, declared) = joined.ok_or_else(|| TopicError::Gone(hub.context.node_end_reason()))?;
         let (declaration, message) = (declared.unwrap_or_default(), PhantomData);
-        let mut this = Self { topic, cluster, hub, log, cursor, declaration, span: MessageSpan::default(), message };
+        let mut this =
+            Self { topic, template, cluster, hub, log, cursor, declaration, span: MessageSpan::default(), message };
         if declared.is_none() {
             // If another subscriber has declared the interest meanwhile, this entry is dropped, outside the lock.
             let mut entry = Some(interests.track(this.topic.as_bytes(), &[]).map_err(TopicError::Interest)?);
@@ -132,7 +135,7 @@ impl<T: DeserializeOwned> Subscription<T> {
         let MessageParts { encoding, trace_context, value } = MessageParts::split(&message.bytes);
         let endpoint = EndpointKind::Topic.named(&self.topic);
         if !trace_context.is_empty() {
-            self.span = MessageSpan::process(trace_context, endpoint);
+            self.span = MessageSpan::process(trace_context, endpoint.with_template(self.template));
         }
         encoding.decode_unmarked(value).map_err(|error| {
             let publisher = match message.publisher {

@@ -39,6 +39,10 @@ fn a_receiver_is_the_child_of_its_sender_on_any_node() {
                 "send till(process till(work))",
             ];
             assert_eq!(exported.trees(), [format!("request({})", children.join(", "))]);
+            for client in exported.all().iter().filter(|span| span.span_kind == SpanKind::Client) {
+                let server = ["server.address", "server.port"].map(|key| attribute(client, key).unwrap());
+                assert_eq!(server.join(":"), nodes[0].address().to_string(), "{}", client.name);
+            }
         });
     }
 }
@@ -132,5 +136,23 @@ fn the_span_of_a_node_is_the_parent_of_nothing() {
         cluster.start("third", move |it| it.role_kind("caller", caller).role(RoleSpec::new("caller"))).await.unwrap();
         cluster.settle().await.unwrap();
         assert_eq!(exported.trees(), ["tick(call desk(serve desk(work)))", "work"]);
+    });
+}
+
+#[test]
+fn a_template_names_the_spans_of_a_topic() {
+    traced(async |cluster, exported| {
+        let nodes = open_office(cluster).await;
+        let [here, there] = nodes.map(|node| node.topic::<u8>("room:7").unwrap().span_template("room:{id}"));
+        let mut lines = here.subscribe().unwrap();
+        lines.ready(LONG).await.unwrap();
+        in_request(there.publish_within(&1, LONG)).await.unwrap();
+        assert_eq!(lines.next().await, Some(Ok(1)));
+        drop(lines);
+        for (name, kind) in [("send room:{id}", SpanKind::Producer), ("process room:{id}", SpanKind::Consumer)] {
+            let span = exported.only(name, &kind);
+            assert_eq!(attribute(&span, "messaging.destination.name").unwrap(), "room:7");
+            assert_eq!(attribute(&span, "messaging.destination.template").unwrap(), "room:{id}");
+        }
     });
 }

@@ -1,23 +1,21 @@
-{{- define "parking.secret" -}}
-{{ .Values.existingSecret | default .Release.Name | quote }}
-{{- end }}
-
-{{- define "parking.selector" -}}
-app: {{ .Release.Name | quote }}
-{{- end }}
-
-{{- define "parking.discovery" -}}
-{{- $default := printf "%s = %q" (eq .Values.discovery.kind "dns" | ternary "name" "service") .Release.Name -}}
-{{ printf "[{ kind = %q, %s }]" .Values.discovery.kind (.Values.discovery.options | default $default) }}
-{{- end }}
-
 {{/* The pods of both kinds. docs/kubernetes.md has the reason for each setting. */}}
 {{- define "parking.pod" -}}
 {{- $hasVolume := eq .Values.kind "StatefulSet" -}}
 metadata:
   labels:
     {{- include "parking.selector" . | nindent 4 }}
+    {{- include "parking.labels" . | nindent 4 }}
+  {{- with .Values.podAnnotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
 spec:
+  {{- range $field := list "imagePullSecrets" "nodeSelector" "tolerations" "affinity" }}
+  {{- with get $.Values $field }}
+  {{ $field }}:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+  {{- end }}
   {{- if eq .Values.discovery.kind "kubernetes" }}
   serviceAccountName: {{ .Release.Name | quote }}
   {{- else }}
@@ -52,7 +50,7 @@ spec:
             path: key
   containers:
     - name: parking
-      image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | toJson | trimAll "\"") | quote }}
+      image: {{ include "parking.image" . | quote }}
       imagePullPolicy: {{ .Values.image.pullPolicy }}
       args: [node, $(UNISONO_NODE), --inspector, {{ printf "%s:4869" .Values.inspectorHost | quote }}]
       # The example leaves when its input ends.
@@ -80,19 +78,28 @@ spec:
           mountPath: /var/lib/parking
         {{- end }}
       env:
-        - name: UNISONO_TOKEN
+        {{- $tokens := dict "UNISONO_TOKEN" "token" }}
+        {{- if ne (include "parking.metricsTokenKey" .) "token" }}
+        {{- $tokens = set $tokens "UNISONO_METRICS_TOKEN" (include "parking.metricsTokenKey" .) }}
+        {{- end }}
+        {{- range $name, $key := $tokens }}
+        {{- if not (hasKey $.Values.env $name) }}
+        - name: {{ $name }}
           valueFrom:
             secretKeyRef:
-              name: {{ include "parking.secret" . }}
-              key: token
-        - name: UNISONO_NODE
+              name: {{ include "parking.secret" $ }}
+              key: {{ $key | quote }}
+        {{- end }}
+        {{- end }}
+        {{- /* These come before the others, whose values may have `$(POD_NAME)`. */}}
+        {{- range $name, $field := dict "POD_NAME" "metadata.name" "UNISONO_NODE" "metadata.name" "UNISONO_BIND" "status.podIP" }}
+        {{- if not (hasKey $.Values.env $name) }}
+        - name: {{ $name }}
           valueFrom:
             fieldRef:
-              fieldPath: metadata.name
-        - name: UNISONO_BIND
-          valueFrom:
-            fieldRef:
-              fieldPath: status.podIP
+              fieldPath: {{ $field }}
+        {{- end }}
+        {{- end }}
         {{- $env := dict "UNISONO_KEY_FILE" "/run/parking/key" "UNISONO_DISCOVERY" (include "parking.discovery" .) }}
         {{- if $hasVolume }}
         {{- $env = set $env "UNISONO_STORAGE_DATA_DIR" "/var/lib/parking/data" }}

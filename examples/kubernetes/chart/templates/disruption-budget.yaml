@@ -2,7 +2,7 @@
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ .Release.Name | quote }}
+  {{- include "parking.metadata" . | nindent 2 }}
 spec:
   maxUnavailable: 1
   selector:

@@ -3,12 +3,12 @@
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ .Release.Name | quote }}
+  {{- include "parking.metadata" . | nindent 2 }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  name: {{ .Release.Name | quote }}
+  {{- include "parking.metadata" . | nindent 2 }}
 rules:
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
@@ -25,7 +25,7 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  name: {{ .Release.Name | quote }}
+  {{- include "parking.metadata" . | nindent 2 }}
 subjects:
   - kind: ServiceAccount
     name: {{ .Release.Name | quote }}

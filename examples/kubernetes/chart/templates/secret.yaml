@@ -4,11 +4,12 @@
 apiVersion: v1
 kind: Secret
 metadata:
-  name: {{ .Release.Name | quote }}
+  {{- include "parking.metadata" . | nindent 2 }}
   annotations:
     # An upgrade to `existingSecret` with this name must not delete it.
     helm.sh/resource-policy: keep
 data:
   key: {{ $present.key | default (randBytes 32 | b64enc) | quote }}
   token: {{ $present.token | default (randAlphaNum 32 | b64enc) | quote }}
+  metrics-token: {{ get $present "metrics-token" | default (randAlphaNum 32 | b64enc) | quote }}
 {{- end }}

@@ -3,6 +3,9 @@ apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
   name: {{ .Release.Name | quote }}
+  labels:
+    {{- $labels := include "parking.labels" . | fromYaml }}
+    {{- mergeOverwrite $labels (.Values.metrics.labels | default dict) | toYaml | nindent 4 }}
 spec:
   selector:
     matchLabels:
@@ -12,7 +15,7 @@ spec:
       authorization:
         credentials:
           name: {{ include "parking.secret" . }}
-          key: token
+          key: {{ include "parking.metricsTokenKey" . | quote }}
       relabelings:
         # The alerts and the dashboard compare the nodes that have the same value.
         - targetLabel: unisono_cluster

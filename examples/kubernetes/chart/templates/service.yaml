@@ -2,9 +2,7 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name | quote }}
-  labels:
-    app.kubernetes.io/instance: {{ .Release.Name | quote }}
+  {{- include "parking.metadata" . | nindent 2 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true

@@ -3,10 +3,14 @@
 {{- if lookup "apps/v1" $other .Release.Namespace .Release.Name }}
 {{- fail (printf "this release is a %s; upgrade with --reuse-values, or with kind=%s" $other $other) }}
 {{- end }}
+{{- /* Each pod gets a label with this name and 11 more characters, and a label has at most 63. */}}
+{{- if and (eq .Values.kind "StatefulSet") (gt (len .Release.Name) 52) }}
+{{- fail "a StatefulSet with this name would make no pods; give the release a name of at most 52 characters" }}
+{{- end }}
 apiVersion: apps/v1
 kind: {{ .Values.kind }}
 metadata:
-  name: {{ .Release.Name | quote }}
+  {{- include "parking.metadata" . | nindent 2 }}
 spec:
   replicas: {{ int .Values.replicas }}
   selector:

@@ -96,17 +96,9 @@ impl Cgroups {
             .reduce(f64::max)
     }
 
-    /// The least memory that a limit leaves. `None` without a limit.
+    /// The least memory that a limit leaves. All of the file cache counts as free, since the kernel gives it up before
+    /// it ends a process. `None` without a limit.
     pub(super) fn free_memory_bytes(&self) -> Option<u64> {
-        self.memory
-            .iter()
-            .filter_map(Cgroup::memory_used_and_limit)
-            .map(|(used, limit)| limit.saturating_sub(used))
-            .min()
-    }
-
-    /// The same for a new process, which can take all of the file cache.
-    pub(super) fn free_bytes_without_cache(&self) -> Option<u64> {
         let free = |group: &Cgroup| {
             let (used, limit) = group.memory_used_and_limit()?;
             let field = if group.version == CgroupVersion::Two { "active_file" } else { "total_active_file" };
@@ -155,7 +147,9 @@ impl Cgroup {
             CgroupVersion::Two => ("memory.max", "memory.current", "inactive_file"),
             CgroupVersion::One => ("memory.limit_in_bytes", "memory.usage_in_bytes", "total_inactive_file"),
         };
-        let limit = self.read_number(limit).filter(|limit| *limit < CGROUP_NO_MEMORY_LIMIT_BYTES)?;
+        // Above `memory.high`, which only version 2 has, the kernel slows the process down until it is of no use.
+        let limits = [limit, "memory.high"].into_iter().filter_map(|file| self.read_number(file));
+        let limit = limits.min().filter(|limit| *limit < CGROUP_NO_MEMORY_LIMIT_BYTES)?;
         let cached = self.read_stat_field("memory.stat", cached).unwrap_or_default();
         Some((self.read_number(used)?.saturating_sub(cached), limit))
     }
@@ -287,6 +281,21 @@ pub(super) mod tests {
         files.write("sys/fs/cgroup/pods/larry/memory.max", "1000\n");
         assert!(is_close(cgroups.cpu_percent(at_second(24)), 50.0));
         assert!(is_close(cgroups.memory_percent(), 90.0));
+    }
+
+    #[test]
+    fn the_file_cache_is_free_and_the_throttle_is_a_limit() {
+        let files = FakeRootDir::new("throttle");
+        files.write("proc/self/cgroup", "0::/\n");
+        files.write("proc/self/mountinfo", CGROUP2_MOUNTINFO);
+        let usage = [("memory.current", "900\n"), ("memory.stat", "inactive_file 100\nactive_file 500\n")];
+        files.write_files("sys/fs/cgroup", &usage);
+        let free = |(max, high)| {
+            files.write_files("sys/fs/cgroup", &[("memory.max", max), ("memory.high", high)]);
+            Cgroups::find(files.root()).free_memory_bytes()
+        };
+        let limits = [("1000", "max"), ("2000", "1000"), ("max", "1000"), ("max", "max")];
+        assert_eq!(limits.map(free), [Some(700), Some(700), Some(700), None]);
     }
 
     #[test]

@@ -14,7 +14,7 @@ pub(crate) fn free_memory_bytes() -> Option<u64> {
     let left = |limit, used| Some(number_after(&limits, limit)?.saturating_sub(number_after(&status, used)? << 10));
     let free = [
         number_after(&read("/proc/meminfo"), "MemAvailable:").map(|kibibytes| kibibytes << 10),
-        Cgroups::find(Path::new("/")).free_memory_bytes(),
+        free_cgroup_memory_bytes(),
         left("Max address space", "VmSize:"),
         left("Max data size", "VmData:"),
     ];
@@ -24,7 +24,7 @@ pub(crate) fn free_memory_bytes() -> Option<u64> {
 /// The least that the limits of the cgroups leave besides the file cache, in bytes. `None` without a limit.
 /// This blocks.
 pub(crate) fn free_cgroup_memory_bytes() -> Option<u64> {
-    Cgroups::find(Path::new("/")).free_bytes_without_cache()
+    Cgroups::find(Path::new("/")).free_memory_bytes()
 }
 
 fn number_after(text: &str, label: &str) -> Option<u64> {
