@@ -9,8 +9,8 @@ use unisono::role::{RoleError, RoleResult};
 
 /// A payee refuses what would take it beyond this.
 pub(crate) const MAX_BALANCE: u64 = 1_000_000;
-/// A ticket that is not used ends after this many calls. Its job, if there still is one, gets a new one.
-const TICKET_LIFETIME: u64 = 1_000;
+/// An attempt that is aborted can leave a ticket. Beyond this number the oldest ends, and its job gets a new one.
+const MAX_TICKETS: usize = 500;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Account {
@@ -56,7 +56,6 @@ impl SavedEntity for Account {
 
     async fn call(&mut self, call: Call, context: &mut SavedContext<Self>) -> Result<Reply, RoleError> {
         self.calls += 1;
-        self.tickets.retain(|_, ticket| self.calls - *ticket < TICKET_LIFETIME);
         let mut is_yes = true;
         match call {
             Call::Deposit { amount } => is_yes = self.accept(amount),
@@ -68,7 +67,7 @@ impl SavedEntity for Account {
                 self.balance -= amount;
                 self.pending_debits.insert(id, amount);
             }
-            Call::GetTicket { id } => return Ok(Reply::Ticket(*self.tickets.entry(id).or_insert(self.calls))),
+            Call::GetTicket { id } => return Ok(Reply::Ticket(self.ticket(id))),
             Call::IsPending { id } => is_yes = self.pending_debits.contains_key(&id),
             Call::Credit { id, amount, ticket } => {
                 is_yes = match self.answered_credits.get(&id) {
@@ -94,6 +93,14 @@ impl SavedEntity for Account {
 }
 
 impl Account {
+    fn ticket(&mut self, id: String) -> u64 {
+        if self.tickets.len() >= MAX_TICKETS {
+            let oldest = self.tickets.values().min().copied();
+            self.tickets.retain(|_, ticket| Some(*ticket) != oldest);
+        }
+        *self.tickets.entry(id).or_insert(self.calls)
+    }
+
     fn accept(&mut self, amount: u64) -> bool {
         let fits = self.balance.saturating_add(amount) <= MAX_BALANCE;
         if fits {

@@ -24,7 +24,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         .name("transfers")
         .port(0) // any free port
         .saved_entity::<Account>(EntitySpec::new("account").partition(Majority))
-        .job_queue(QueueSpec::new("transfers").partition(Majority), transfer)
+        .job_queue(QueueSpec::new("transfers").partition(Majority).max_attempts(u32::MAX), transfer)
         .start()
         .await?;
 

@@ -124,7 +124,8 @@
 //! A paused worker may still send its credit after step 3. So a credit needs a ticket from the payee, and the job uses
 //! a ticket only if the transfer was still pending after it got it. The sum stays the same wherever
 //! [no answered change is lost](#what-a-saved-entity-promises), so give accounts and queue `Majority` and
-//! `wait_for_disk`, and restore them only together. The example `transfers` runs this code:
+//! `wait_for_disk`. Retry a failed transfer, and never discard it. Take a backup, and restore it, only while no
+//! transfer is under way. The example `transfers` runs this code:
 //!
 //! ```
 //! # mod account {

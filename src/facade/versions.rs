@@ -52,9 +52,9 @@
 //! | rename a field or variant | add the new name as `alias` | rename it, with the old name as `alias` |
 //! | add a variant | add it | send it |
 //!
-//! A rename in one step does not outlast a rollback. The former program finds its field missing. If it then stores
-//! anything but an empty default there, the value has both names, and the new program no longer reads it. The doctor
-//! reports that.
+//! A rename in one step does not outlast a rollback. The former program finds its field missing. If it changes that
+//! field, or has a default such as a time or a number above zero, the stored value gets both names. The new program
+//! then no longer reads it, and the doctor reports that.
 //!
 //! The elements of a tuple have no names, and `deny_unknown_fields` forbids new fields. A variant without braces can
 //! get no field, so write `Ping {}`. A presence has the name of its type in its schema, so a new name is reported until

@@ -103,8 +103,8 @@ fn copy_unknown_fields(new: &mut Value, old: &Value, known: &Value) -> Result<()
 }
 
 /// Beside an unknown field, removes those that the old value lacks and that still have their default. One of them may
-/// be the former name of the unknown field, and a program that has it as an alias cannot read both. Only an
-/// empty default is left out: any other one may be computed, and differ at the next read.
+/// be the former name of the unknown field, and a program that has it as an alias cannot read both. A default
+/// that may be computed, such as a time or an id, stays: it would differ at the next read.
 fn leave_out_defaults(new: &mut Value, old: &Value, known: &Value) {
     let (Value::Map(new), Value::Map(old), Value::Map(known)) = (new, old, known) else { return };
     let old_keys = MapIndex::of(old);
@@ -113,17 +113,21 @@ fn leave_out_defaults(new: &mut Value, old: &Value, known: &Value) {
     new.retain_mut(|(key, value)| {
         let Some(known_at) = known_keys.find(key) else { return true };
         let known = &known[known_at].1;
-        let Some(old_at) = old_keys.find(key) else { return !has_unknown_field || value != known || !is_empty(value) };
+        let Some(old_at) = old_keys.find(key) else {
+            return !has_unknown_field || value != known || !looks_constant(value);
+        };
         leave_out_defaults(value, &old[old_at].1, known);
         true
     });
 }
 
-fn is_empty(value: &Value) -> bool {
+/// Whether it has only zeros, empty parts, flags, and words such as the name of a variant.
+fn looks_constant(value: &Value) -> bool {
     match value {
-        Value::Nil | Value::Boolean(false) => true,
-        Value::Array(elements) => elements.iter().all(is_empty),
-        Value::Map(fields) => fields.iter().all(|(_, field)| is_empty(field)),
+        Value::Nil | Value::Boolean(_) => true,
+        Value::String(word) => word.as_bytes().iter().all(|byte| byte.is_ascii_alphabetic() || *byte == b'_'),
+        Value::Array(elements) => elements.iter().all(looks_constant),
+        Value::Map(fields) => fields.iter().all(|(_, field)| looks_constant(field)),
         other => other.as_f64() == Some(0.0) || other.as_slice() == Some(&[]),
     }
 }

@@ -15,7 +15,7 @@ pub(crate) fn account_spec() -> EntitySpec {
 }
 
 pub(crate) fn transfer_spec() -> QueueSpec {
-    QueueSpec::new("transfers").shards(2).backoff(SECOND, 8 * SECOND).max_attempts(1_000)
+    QueueSpec::new("transfers").shards(2).backoff(SECOND, 8 * SECOND).max_attempts(u32::MAX)
 }
 
 pub(crate) fn account(node: &Cluster, number: usize) -> SavedRef<Account> {

@@ -137,7 +137,8 @@ impl Cluster {
     /// - **A removed row comes back**, unless this node still holds its tombstone. That is for seconds, or while a
     ///   member is away. To undo a removal, use [`restore`](Self::restore).
     /// - If a saved entity was written later, the state in the backup becomes a [kept version](Self::kept_versions),
-    ///   without its alarm and its outbox. That is left out if the present state is known to be made from it.
+    ///   without its alarm and its outbox. That is left out if it is known to be an earlier state of this very entity.
+    ///   After you dismiss it, a second import keeps it again.
     /// - A counter that was removed and begun again before the export loses the counts from before that removal.
     /// - A counter never counts twice. A key that has a value is skipped if the backup is ten days old, or if shares
     ///   that were folded longer ago may be on both sides.

@@ -100,3 +100,15 @@ fn the_state_of_a_payee_does_not_grow_with_its_senders() {
         assert!(largest < 1_000 && size() < 100);
     });
 }
+
+#[test]
+fn only_the_oldest_of_too_many_tickets_ends() {
+    TestCluster::run(1, |cluster| async move {
+        let payee = account(&open_bank(&cluster, &[]).await, 0);
+        for number in 1..=501 {
+            assert_eq!(payee.call(Call::GetTicket { id: number.to_string() }).await, Ok(Reply::Ticket(number)));
+        }
+        let credit = |ticket: u64| payee.call(Call::Credit { id: ticket.to_string(), amount: 1, ticket });
+        assert_eq!((credit(1).await.ok(), credit(2).await.ok()), (None, Some(Reply::Yes)));
+    });
+}

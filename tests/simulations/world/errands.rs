@@ -208,7 +208,8 @@ impl World {
             format!("{kind:?} {id} of {:.3} + {delay:?}, cancelled {cancelled:?}", self.time_of(errand.asked));
         for run in runs {
             let end = run.end.map(|(at, has_succeeded)| (self.time_of(at), has_succeeded));
-            text += &format!(", run on {} from {:.3} to {end:?}", run.node, self.time_of(run.began));
+            text +=
+                &format!(", attempt {} on {} from {:.3} to {end:?}", run.attempt, run.node, self.time_of(run.began));
         }
         text
     }

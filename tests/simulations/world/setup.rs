@@ -193,9 +193,9 @@ impl Setup {
         self.kinds.contains(&Kind::Counter)
     }
 
-    /// Whether one of the nodes with a disk may start without the entities.
+    /// Whether one of the nodes with a disk may start without the entities. Accounts need a host from the beginning.
     pub(super) fn may_have_witness_only(&self) -> bool {
-        matches!(self.focus, Focus::ColdStart | Focus::Growth) && self.nodes - self.callers > 1
+        matches!(self.focus, Focus::ColdStart | Focus::Growth) && self.nodes - self.callers > 1 && !self.has_transfers
     }
 
     pub(super) fn configure(

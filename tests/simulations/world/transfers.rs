@@ -25,13 +25,14 @@ impl World {
 
     /// Sometimes the payee pays at the same time.
     pub(super) fn pay_from(&mut self, host: usize) {
+        let Some(node) = self.hosts[host].process.as_ref().map(|process| process.node.clone()) else { return };
         let one = self.rng.below(BALANCES.len());
         let other = self.rng.below(BALANCES.len());
         let count = if self.rng.percent(30) { 2 } else { 1 };
         for (payer, payee) in [(one, other), (other, one)].into_iter().take(count) {
             let amount = self.rng.between(1, 99) as u64;
             self.log(format_args!("n{host} lets {payer} pay {amount} to {payee}"));
-            let payer = account(&self.node(host), payer);
+            let payer = account(&node, payer);
             self.payments.0.spawn(async move { drop(payer.call(payment(payee, amount)).await) });
         }
     }

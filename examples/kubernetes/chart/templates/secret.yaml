@@ -1,4 +1,7 @@
 {{- if not .Values.existingSecret }}
+{{- if not (has (include "parking.metricsTokenKey" .) (list "token" "metrics-token")) }}
+{{- fail "the chart's own secret has no such metrics.tokenKey; use metrics-token or token, or name an existingSecret" }}
+{{- end }}
 {{- /* A new key would cut new pods off from the running ones. */}}
 {{- $present := (lookup "v1" "Secret" .Release.Namespace .Release.Name).data | default dict }}
 apiVersion: v1
