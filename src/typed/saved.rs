@@ -138,6 +138,14 @@ impl SavedVersion {
         self.ancestors.iter().any(|ancestor| ancestor.0 == author && written <= ancestor.1)
     }
 
+    /// A node that is alone because members are Down has missed no cluster, so its version is not fresh. The format has
+    /// no field for that: it gets an ancestor that is older than any version.
+    pub(crate) fn mark_as_survivor_of(&mut self, member: ReplicaId) {
+        if self.ancestors.is_empty() {
+            self.ancestors.push((member, Stamp::default()));
+        }
+    }
+
     /// Whether one process has made it from nothing, and was alone at its takeover. That process may have missed a
     /// running cluster.
     fn is_fresh(&self) -> bool {

@@ -42,6 +42,8 @@ scenarios! {
     a_second_restart_waits_for_the_same_disks: starts::waiting_nodes_restart,
     disks_that_have_left_are_no_majority: starts::two_leave_together_and_return_first,
     empty_disks_are_no_majority: starts::old_disk_meets_empty_ones,
+    a_lone_survivor_outranks_the_refused_version_of_a_paused_host: starts::two_of_three_fail_before_the_first_save,
+    a_disk_that_the_others_have_unlisted_waits_for_no_address: addresses::unlisted_disk_restarts,
     stored_addresses_are_tried_until_they_answer: addresses::switch_is_up_after_the_hosts,
     an_address_is_stored_at_once: addresses::cluster_stops_just_after_a_join,
     a_majority_role_keeps_running_while_a_newcomer_pulls: newcomers::pull_outlasts_the_agreement,

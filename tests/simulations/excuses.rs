@@ -38,6 +38,7 @@ excuses! {
     SPLIT = "split", GUIDE, "has two versions after a split, unless its type needs a Majority.";
     SEVERAL_FAIL = "several-fail", ENTITIES, "crash of several nodes at once | their last answers may be lost";
     ALONE = "alone", ENTITIES, "A node that sees no other member answers with one copy";
+    FRESH_VERSION_LOSES = "fresh-version-loses", ENTITIES, "stays, unless a lone node has made it from Default.";
     ONLY_COPY_DIES = "only-copy-dies", ENTITIES, "each answered change is in some version, unless its only copy dies.";
     POWER_CUT = "power-cut", ENTITIES, "power cut of all nodes | about 10 ms are lost";
     LATE_DISK = "late-disk", ENTITIES, "The states of a disk that comes later are conflicts.";

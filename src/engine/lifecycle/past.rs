@@ -49,7 +49,11 @@ impl Past {
 
     /// Whether the disk lists all disks that were in the cluster beside it.
     pub(in crate::engine) fn has_complete_list(&self) -> bool {
-        self.directory.and_then(|own| self.listed.get(&own)).is_some_and(|own| own.is_list_complete)
+        match self.directory.and_then(|own| self.listed.get(&own)) {
+            Some(own) => own.is_list_complete,
+            // It had left, and has merged a later list while it waited.
+            None => !self.listed.is_empty() && self.listed.values().all(|disk| disk.is_list_complete),
+        }
     }
 
     /// Notes that a node is to be forgotten after the merge. Returns whether the disk lists it.

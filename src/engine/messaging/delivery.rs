@@ -174,13 +174,15 @@ impl Messaging {
             relay_destinations: onward,
             relay_origins: senders,
         } = ended;
-        if never_opened {
+        // The peer may have opened a stream meanwhile. If that one is dead too, its silence shows it.
+        let is_unreachable = never_opened && !self.queues.links.get(&peer).is_some_and(PeerMessageLink::has_stream);
+        if is_unreachable {
             self.mark_link_broken(net, peer);
         }
         // The other end closes an idle stream, and nothing is lost with it. Its clock may be a little faster.
         let rested = unsent.is_empty() && net.cx.now.instant.since(used) >= IDLE_MESSAGE_STREAM_TIMEOUT / 2;
         let broke = was_open && !(rested && net.members.live_roster_peers().contains(&peer));
-        if broke || never_opened {
+        if broke || is_unreachable {
             self.replace_relay_for_all_peers(net, peer);
         }
         let mut own = Vec::new();

@@ -197,14 +197,15 @@ impl RoleManager {
         2 * in_view <= roster && 2 * (in_view + newcomers) > roster && !self.lacks_disk_quorum()
     }
 
-    /// A member that leaves or is unready may still keep jobs, but is no candidate for running them.
+    /// A member that leaves or is unready may still keep jobs, but is no candidate for running them. One whose disk
+    /// fails may only run them.
     fn queue_host(&self, candidate: &Candidate) -> Option<QueueHost> {
         let registered = &self.system.members().get(&candidate.replica)?.kinds;
         let mut kinds: BTreeSet<_> = registered.iter().filter(|kind| queue_of_shard(kind).is_some()).cloned().collect();
+        kinds.extend(candidate.kinds.iter().filter(|kind| is_worker_kind(kind)).cloned());
         if kinds.is_empty() {
             return None;
         }
-        kinds.extend(candidate.kinds.iter().filter(|kind| is_worker_kind(kind)).cloned());
         let serves_workers = self.system.protocol_features_of(candidate.replica).contains(Features::JOB_WORKERS);
         Some(QueueHost { replica: candidate.replica, serves_workers, kinds, labels: candidate.labels.clone() })
     }

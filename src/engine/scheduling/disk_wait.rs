@@ -118,7 +118,9 @@ impl RoleManager {
         let stage_at_bound = if self.lacks_disk_quorum() { WaitStage::MajorityWaits } else { WaitStage::Over };
         let disks = &mut self.disks;
         for entry in &disks.census.entries {
-            if entry.whereabouts == Whereabouts::Present && disks.arrived.insert(entry.directory) {
+            // Its row makes a majority, and may come before its node is in the view, where a takeover would ask it.
+            let is_joining = entry.is_current && entry.whereabouts == Whereabouts::InRoster;
+            if (is_joining || entry.whereabouts == Whereabouts::Present) && disks.arrived.insert(entry.directory) {
                 disks.deadline = Some(now + bound);
             }
         }
@@ -196,5 +198,28 @@ impl RoleManager {
             }
             last_seen => *last_seen = problem.map(|event| (event, false)),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::disk_census::CensusEntry;
+    use super::*;
+    use crate::engine::protocol::listed_disk::{DiskStanding, ListedDisk};
+    use crate::engine::tests::{EngineParts, OWN, PEER, engine_parts};
+
+    #[test]
+    fn a_disk_whose_row_comes_before_its_node_extends_the_wait() {
+        let EngineParts { mut cx, members, mut roles, .. } = engine_parts();
+        let node = "last".parse().unwrap();
+        let standing = DiskStanding::Voter;
+        let disk = ListedDisk { node, writer: PEER, standing, is_list_complete: true, is_wait_over: false };
+        let entry = CensusEntry { directory: 7, disk, whereabouts: Whereabouts::InRoster, is_current: true };
+        roles.input.has_disk_list = true;
+        roles.disks.census.entries.push(entry);
+        roles.disks.stage = WaitStage::MajorityWaits;
+        roles.disks.deadline = Some(cx.now.instant);
+        roles.advance_disk_wait(&mut cx, &members, &[OWN].into());
+        assert_eq!(roles.disks.stage, WaitStage::MajorityWaits);
     }
 }

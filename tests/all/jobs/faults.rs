@@ -232,3 +232,23 @@ fn jobs_run_once_beside_a_released_node_and_outlast_their_host() {
         assert_eq!((successes(2), counts(&third)), (1, [0, 0, 0]));
     });
 }
+
+/// The paused host carries out the first attempt of the call when it wakes. Members have changed, so no takeover rules
+/// that version out, and its outbox is delivered.
+#[test]
+fn a_call_that_two_hosts_carry_out_enqueues_its_keyed_job_once() {
+    use crate::workloads::jobs::{Wish, reminder};
+
+    with_office(queue_spec(), async |cluster, third| {
+        cluster.start("fourth", |builder| builder).await.unwrap();
+        cluster.settle().await.unwrap();
+        reminder(&third, 1).call(Wish::Clear).await.unwrap();
+        cluster.freeze("host");
+        cluster.crash("fourth");
+        reminder(&third, 1).call_within(Wish::Post(Work::new(1), Duration::ZERO), LONG).await.unwrap();
+        assert!(holds_within(SECOND, || successes(1) == 1).await);
+        cluster.resume("host");
+        cluster.advance(10 * SECOND).await;
+        assert_eq!(successes(1), 1);
+    });
+}

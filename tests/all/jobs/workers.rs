@@ -227,3 +227,21 @@ fn beside_a_released_keeper_a_job_runs_where_it_is_kept_and_its_shard_stays() {
         assert_eq!(cluster.running("entity:jobs:work/0")[0].as_str(), runs(0)[0].node);
     });
 }
+
+#[test]
+fn a_worker_whose_disk_fails_still_runs_the_jobs_that_others_keep() {
+    TestCluster::run(1, |cluster| async move {
+        forget_runs();
+        let spec = || queue_spec().wait_for_disk();
+        cluster.start("worker", move |it| with_queue(it.data_dir("/data"), spec())).await.unwrap();
+        let web = cluster.start("web", move |it| it.data_dir("/data").job_queue_without_handler(spec())).await.unwrap();
+        cluster.settle().await.unwrap();
+        cluster.disk("worker").set_fault(unisono::testkit::DiskFault::Failing);
+        // A disk fails only when it is written.
+        queue(&web).pause().unwrap();
+        cluster.advance(10 * SECOND).await;
+        queue(&web).resume().unwrap();
+        queue(&web).enqueue(&Work::new(1)).await.unwrap();
+        assert!(holds_within(SECOND, || successes(1) == 1).await);
+    });
+}

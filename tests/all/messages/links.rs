@@ -178,3 +178,23 @@ fn a_slow_call_after_a_pause_is_not_interrupted() {
         }
     });
 }
+
+/// As after a short split. A node with a broken link would refuse to relay, and so lose replies.
+#[test]
+fn a_dial_that_fails_does_not_break_a_link_whose_other_stream_works() {
+    TestCluster::run(1, |cluster| async move {
+        let setup = |builder: unisono::Builder| builder.handler("ping", |(), _| async {});
+        let [larry, gary] = cluster.start_all(["larry", "gary"], setup).await.unwrap();
+        cluster.settle().await.unwrap();
+        let ping = async |from: &Cluster, to: &Cluster| from.on_node(to.node()).call::<_, ()>("ping", &()).await;
+        let split = cluster.partition(&[&["larry"]]);
+        let later = async {
+            cluster.advance(Duration::from_millis(20)).await;
+            split.heal();
+            ping(&gary, &larry).await
+        };
+        assert_eq!(tokio::join!(ping(&larry, &gary), later), (Ok(()), Ok(())));
+        cluster.advance(Duration::from_secs(5)).await;
+        assert_eq!(larry.stats().await.unwrap().links_broken, 0);
+    });
+}

@@ -9,7 +9,7 @@ use unisono::Cluster;
 use unisono::job::{CancelOutcome, QueueStatus};
 use unisono::testkit::Rng;
 
-use super::fault_log::{Harm, Hurt, HurtKind};
+use super::fault_log::{Harm, Hurt, HurtKind, MIN_STEP};
 use super::hosts::{Host, MS, NAMES, World};
 use crate::excuses::{self, Excuse};
 use crate::workloads::jobs::{Run, Wish, Work, all_runs, holds_within, keyed, queue, reminder};
@@ -24,6 +24,8 @@ const WAKE_TIME: Duration = Duration::from_millis(100);
 const CALL_RETENTION: Duration = Duration::from_secs(25);
 /// A call to a keeper that was lost has timed out after this time.
 const MAX_IDLE_TIME: Duration = Duration::from_secs(7);
+/// A calm does not wait for messages. Under loss, the end of an attempt takes up to this long to reach its keeper.
+const MAX_REPORT_TIME: Duration = Duration::from_secs(1);
 /// How far the times of two members may differ.
 const CLOCK_SLACK: Duration = Duration::from_millis(600);
 
@@ -224,7 +226,11 @@ impl World {
             let may_have_founded = self.faults.hurts.iter().any(|hurt| is_stop(hurt) && hurt.began <= run.began);
             let steps_soon = |step: &Instant| run.began <= *step && *step <= run.began + RETURN_TIME;
             let has_met = self.faults.reunions.iter().any(|at| *at <= run.began && run.began <= *at + RETURN_TIME);
-            let is_ahead = has_met && self.faults.time_steps.iter().any(steps_soon);
+            let is_small_lead = |(at, lead): &(Instant, Duration)| {
+                (errand.asked..run.began).contains(at) && *lead < MIN_STEP && run.began + *lead >= errand.due()
+            };
+            let is_ahead = (has_met && self.faults.time_steps.iter().any(steps_soon))
+                || self.faults.clock_leads.iter().any(is_small_lead);
             let excuse = (has_had_wrong_time && may_have_founded).then_some(excuses::FOUNDER_IS_AHEAD);
             let excuse = excuse.or(is_ahead.then_some(excuses::SIDE_IS_AHEAD));
             self.faults.note_check("no job or alarm is early", excuse.is_none());
@@ -289,7 +295,9 @@ impl World {
     fn excuse_for_second_run(&self, errand: &Errand, earlier: &Run, later: &Run) -> Option<Excuse> {
         let ended = earlier.end.map_or(later.began, |(ended, _)| ended);
         // Until then, the end of the earlier run may not have been safe.
-        let safe = self.faults.calm_after(ended).min(later.began);
+        let is_unreported = errand.kind != Kind::Alarm && later.attempt > earlier.attempt;
+        let reported = if is_unreported { ended + MAX_REPORT_TIME } else { ended };
+        let safe = self.faults.calm_after(reported).min(later.began);
         let is_during_run = |hurt: &Hurt| hurt.began <= safe && hurt.ended.is_none_or(|ended| ended >= earlier.began);
         for hurt in self.hurts_of(earlier).filter(|hurt| is_during_run(hurt)) {
             if hurt.kind != HurtKind::Leave {
@@ -299,7 +307,11 @@ impl World {
             }
         }
         let meets_island = self.faults.reunions.iter().any(|at| earlier.began <= *at + RETURN_TIME && ended >= *at);
+        // The answer of the keeper was still on its way when the worker woke.
+        let was_paused = self.hurts_of(later).any(|hurt| hurt.kind == HurtKind::Pause && is_during_run(hurt));
+        let is_overtaken = was_paused && later.attempt < earlier.attempt;
         let excuses = [
+            is_overtaken.then_some(excuses::PAUSED_HOST_GOES_ON),
             self.excuse_for_late_run(errand, later),
             self.excuse_for_late_run(errand, earlier),
             self.faults.risk(Harm::Repetition, earlier.began, ended),

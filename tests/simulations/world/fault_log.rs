@@ -15,6 +15,9 @@ use crate::excuses::{self, Excuse};
 /// Within this time, a disk that works has each row of its node.
 const WRITE_BEHIND: Duration = Duration::from_millis(50);
 
+/// A node follows a smaller difference of times at once, and counts it as elapsed.
+pub(super) const MIN_STEP: Duration = Duration::from_secs(2);
+
 /// A time in which a node was dead, paused, cut off or leaving.
 #[derive(Debug)]
 pub(super) struct Hurt {
@@ -90,6 +93,10 @@ pub(super) struct FaultLog {
     pub(super) reunions: Vec<Instant>,
     /// When nodes reported a step of the time of the cluster.
     pub(super) time_steps: Vec<Instant>,
+    /// When nodes reported stamps that are ahead, and by how much.
+    pub(super) clock_leads: Vec<(Instant, Duration)>,
+    /// Whether a node has known of no other member after a fault, not even of one that is Down.
+    pub(super) has_had_lone_node: bool,
     /// When nodes reported that an evicted member may have brought finished jobs.
     pub(super) job_warnings: Vec<Instant>,
     pub(super) has_evicted_live_member: bool,
@@ -123,6 +130,8 @@ impl FaultLog {
             last_calm_of_all: Instant::now(),
             reunions: Vec::new(),
             time_steps: Vec::new(),
+            clock_leads: Vec::new(),
+            has_had_lone_node: false,
             job_warnings: Vec::new(),
             has_evicted_live_member: false,
             tally: RefCell::new(CheckTally::of_one_trial()),
@@ -265,6 +274,18 @@ impl FaultLog {
     /// Members came or went while another one had just failed.
     pub(super) fn note_churn_in_failover(&mut self) {
         self.open_risk(excuses::MEMBERS_CHANGE, Harm::FalseConflict, self.last_calm_of_all);
+    }
+
+    /// A call of this time went into a state that a lone node began, and an older state has come back.
+    pub(super) fn note_fresh_version(&mut self, from: Instant, until: Instant) {
+        if self.has_had_lone_node && self.any_risk(Harm::FalseConflict).is_some() {
+            self.risks.push(Risk {
+                excuse: excuses::FRESH_VERSION_LOSES,
+                harm: Harm::Conflict,
+                from,
+                until: Some(until),
+            });
+        }
     }
 
     pub(super) fn note_lost_majority(&mut self) {

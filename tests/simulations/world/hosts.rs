@@ -310,6 +310,7 @@ impl World {
                     self.faults.note_new_members();
                 }
                 Event::TimeCorrected { .. } | Event::TimerRewound { .. } => self.faults.time_steps.push(at),
+                Event::ClockAhead { ahead, .. } => self.faults.clock_leads.push((at, ahead)),
                 Event::JobsMayRepeat { .. } => self.faults.job_warnings.push(at),
                 _ => {}
             }
@@ -323,6 +324,8 @@ impl World {
         self.observe_tables();
         if self.checks_entities {
             self.observe_cold_start();
+            let is_any_alone = self.processes().any(|it| it.is_ready() && it.node.status().members.len() == 1);
+            self.faults.has_had_lone_node |= is_any_alone && !self.faults.hurts.is_empty();
             let healthy = self.processes().filter(|process| process.is_ready()).count();
             if self.setup.needs_majority && 2 * healthy <= self.hosts.len() {
                 self.faults.note_lost_majority();

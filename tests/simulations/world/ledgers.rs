@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use unisono::error::MessageError;
 use unisono::member::ReplicateTo;
 
-use super::fault_log::{Harm, HurtKind};
+use super::fault_log::{Harm, HurtKind, MIN_STEP};
 use super::hosts::{Host, MS, World};
 use crate::excuses;
 use crate::workloads::backups::export;
@@ -112,6 +112,10 @@ impl World {
             self.log(format_args!("{key} has {held:?}, and keeps {kept:?}"));
             let calls: Vec<_> = calls.iter().filter(|call| call.key == key).collect();
             for call in &calls {
+                let first = call.answer.iter().flatten().next();
+                if first.is_some_and(|first| kept.contains(first) && held.first() != Some(first)) {
+                    self.faults.note_fresh_version(call.began, call.ended);
+                }
                 self.check_nothing_vanished(call, &held, &kept);
                 self.check_answer(call, &held);
                 self.check_counts_once(call, &held);
@@ -190,7 +194,10 @@ impl World {
                 let is_during_call = |step: &Instant| call.began <= *step + SECOND && *step <= call.ended + SECOND;
                 let has_stepped =
                     self.faults.time_steps.iter().any(|it| is_during_call(it) || self.has_missed(*it, call));
-                let excuse = has_stepped.then_some(excuses::TIME_STEPS_DURING_CALL);
+                // Stamp time then skips past them.
+                let has_skipped =
+                    self.faults.clock_leads.iter().any(|(at, lead)| is_during_call(at) && *lead >= MIN_STEP);
+                let excuse = (has_stepped || has_skipped).then_some(excuses::TIME_STEPS_DURING_CALL);
                 self.faults.require(excuse, || format!("{} is interrupted", self.describe_call(call)));
             }
             Err(_) => {}

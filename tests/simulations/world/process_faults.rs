@@ -124,7 +124,7 @@ impl World {
                 self.faults.require(excuse, || format!("the leave of n{host} fails: {error}"));
             }
             self.hosts[host].process = None;
-            self.hosts[host].has_left = true;
+            self.hosts[host].has_left = !self.cold_start.as_ref().is_some_and(|it| it.keeps_vote_of(host));
         }
         self.observe();
         if !self.hosts.iter().any(Host::runs) {

@@ -52,6 +52,11 @@ impl ColdStart {
         !host.knows_no_cluster && !host.has_left && !self.voters.contains(&number) && !self.may_have_evicted(setup)
     }
 
+    /// A node that leaves while it waits for a majority changes no list.
+    pub(super) fn keeps_vote_of(&self, host: usize) -> bool {
+        self.voters.contains(&host) && self.may_have_majority_since.is_none()
+    }
+
     /// A missing disk that returns after that is an added node.
     fn may_have_evicted(&self, setup: &Setup) -> bool {
         setup.evicts_soon && self.may_have_majority_since.is_some_and(|since| since.elapsed() >= EVICT_AFTER)

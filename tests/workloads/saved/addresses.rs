@@ -52,3 +52,23 @@ pub(crate) fn cluster_stops_just_after_a_join(seed: u64) -> Result<(), String> {
         site.assert_meet(&["a", "web"], 5 * SECOND).await;
     })
 }
+
+/// While it waits, a node that had left takes over a list without its own disk. It also stores an address that is gone.
+pub(crate) fn unlisted_disk_restarts(seed: u64) -> Result<(), String> {
+    at_site(seed, super::site::Site::patient, async |site| {
+        site.open(&NAMES).await;
+        for name in NAMES {
+            site.cluster.node(name).leave().await.unwrap();
+            site.cluster.advance(2 * SECOND).await;
+        }
+        site.start("b").await;
+        site.start("a").await;
+        site.caller("web").start().await.unwrap();
+        site.cluster.advance(5 * SECOND).await;
+        site.unplug(&["a", "b", "web"]);
+        for name in NAMES {
+            site.start(name).await;
+        }
+        assert!(tokio::time::timeout(4 * SECOND, site.deposit("a")).await.is_ok(), "all disks are here");
+    })
+}

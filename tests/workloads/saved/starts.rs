@@ -262,6 +262,28 @@ pub(crate) fn old_disk_meets_empty_ones(seed: u64) -> Result<(), String> {
     })
 }
 
+/// The survivor begins the state from nothing, and alone. But it is no newcomer.
+pub(crate) fn two_of_three_fail_before_the_first_save(seed: u64) -> Result<(), String> {
+    at_site(seed, std::convert::identity, async |site| {
+        for name in ["founder", "a", "b", "c"] {
+            site.start(name).await;
+        }
+        site.cluster.node("founder").leave().await.unwrap();
+        site.cluster.settle().await.unwrap();
+        let mut names = NAMES;
+        names.sort_by_key(|name| site.cluster.running("entity:ledger/0")[0].as_str() != *name);
+        let [host, witness, survivor] = names;
+        let _split = site.cluster.partition(&[&[host]]);
+        site.begin_deposit(host);
+        site.cluster.advance(SECOND / 10).await;
+        site.cluster.freeze(host);
+        site.unplug(&[witness]);
+        site.deposit(survivor).await;
+        site.cluster.resume(host);
+        site.check_deposits(survivor).await;
+    })
+}
+
 /// The newcomer is the only witness, and has never seen the dead member alive.
 pub(crate) fn node_joins_beside_a_dead_one(seed: u64) -> Result<(), String> {
     at_site(seed, Site::patient, async |site| {

@@ -195,6 +195,9 @@ impl Saver {
             content.calls.forget_expired(now);
         }
         content.seal(takeover, writer, now);
+        if let Some(member) = self.shard.lost_member() {
+            content.version.mark_as_survivor_of(member);
+        }
         content.rows = loop {
             if let Some(written) = saved.states.replace(&self.key, &content.rows, &content.version)? {
                 break written;

@@ -9,8 +9,8 @@ use tokio::time::Instant;
 
 use super::saved_type::SavedType;
 use crate::cluster::role::RoleContext;
-use crate::engine::{Event, Quorum, Status, Verdict, WitnessGoal};
-use crate::id::MemberSetId;
+use crate::engine::{Event, Liveness, Quorum, Status, Verdict, WitnessGoal};
+use crate::id::{MemberSetId, ReplicaId};
 use crate::patterns::entity::EntitySpec;
 use crate::patterns::entity::shard::RunningShard;
 use crate::patterns::entity::staleness::has_rival;
@@ -38,6 +38,8 @@ pub(crate) struct SavedShard {
     quorum: Quorum,
     /// The takeover that began the present term, if there is one.
     takeover: Mutex<Option<Mandate>>,
+    /// A member that was Down at the last takeover, if this node was alone then.
+    lost_member: Mutex<Option<ReplicaId>>,
     /// The members that granted the last takeover or copy, and when they were asked.
     last_grant: Mutex<Option<(MemberSetId, Instant)>>,
     /// Whether the witnesses may lack versions of earlier terms.
@@ -61,6 +63,7 @@ impl SavedShard {
             waits_for_disk,
             quorum,
             takeover: Mutex::new(None),
+            lost_member: Mutex::new(None),
             last_grant: Mutex::default(),
             is_inheritance_uncopied: AtomicBool::new(false),
             first_term_began: OnceLock::new(),
@@ -125,6 +128,15 @@ impl SavedShard {
         *self.takeover.lock().ignore_poison()
     }
 
+    pub(super) fn lost_member(&self) -> Option<ReplicaId> {
+        *self.lost_member.lock().ignore_poison()
+    }
+
+    fn any_down_member(&self) -> Option<ReplicaId> {
+        let status = self.context().cluster().status();
+        status.members.iter().find(|member| member.liveness == Liveness::Down).map(|member| member.replica)
+    }
+
     /// Whether this node may have the only copy of a version. It must then be saved again before an answer shows it.
     pub(super) fn may_have_only_copy(&self, version: &SavedVersion) -> bool {
         self.is_inheritance_uncopied.load(Ordering::Relaxed)
@@ -180,6 +192,8 @@ impl SavedShard {
             && self.copy_earlier_saves(token, members).await
         {
             self.is_inheritance_uncopied.store(verdict != Verdict::Granted(members), Ordering::Relaxed);
+            *self.lost_member.lock().ignore_poison() =
+                self.any_down_member().filter(|_| members.has_only(token.replica));
             *self.takeover.lock().ignore_poison() = Some(Mandate { token: (token.stamp, token.replica), members });
             self.first_term_began.get_or_init(Instant::now);
             self.running.inbox.resume();

@@ -5,6 +5,7 @@ use std::future::poll_fn;
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::behaviour::{SavedContext, SavedEntity, TurnChanges};
 use super::draft::DraftContent;
@@ -18,7 +19,9 @@ use crate::engine::MAX_APP_MESSAGE;
 use crate::id::ReplicaId;
 use crate::time::Stamp;
 use crate::typed::ValueUsage;
+use crate::typed::agenda::Posting;
 use crate::typed::message::MessageEncoding::Names;
+use crate::wire;
 
 /// Leaves room for the headers of a message.
 const MAX_REPLY_BYTES: usize = MAX_APP_MESSAGE - 1_024;
@@ -67,7 +70,10 @@ impl<E: SavedEntity> TurnRunner<E> {
         if let Err(Answer::StateNotUnderstood(why)) = &outcome {
             saver.shard.saved.states.note_undecodable(why);
         }
-        let changes = std::mem::take(&mut self.context.changes);
+        let mut changes = std::mem::take(&mut self.context.changes);
+        if let Some(id) = id {
+            derive_posting_ids(&mut changes.postings, id);
+        }
         // The clock takes the lock of the store.
         let now = if changes.postings.is_empty() { Stamp::default() } else { saver.now() };
         let answer = saver.with_content(generation, |content| record(content, outcome, changes, id, now))?;
@@ -131,6 +137,14 @@ async fn unless_aborted<R>(
         biased;
         outcome = turn => outcome,
         () = poll_fn(|_| receiver.poll_aborted()) => Err("an operator has ended the entity".into()),
+    }
+}
+
+/// Two hosts may both carry out a call, and both outboxes may be delivered. Equal jobs then count once.
+fn derive_posting_ids(postings: &mut [Posting], call: &CallId) {
+    for (place, posting) in postings.iter_mut().enumerate() {
+        let origin = (call.caller, call.number, place);
+        posting.id = xxh3_64(&wire::encode(&(origin, &posting.entity, &posting.key, &posting.call)));
     }
 }
 
