@@ -1,6 +1,7 @@
 //! `set` damages no row, and what `set` and `remove` print undoes them.
 
 use unisono::job::{JobContext, JobOptions, QueueSpec};
+use unisono::member::ReplicateTo;
 use unisono::table::Named;
 
 use super::command::{assert_output, command, json};
@@ -140,13 +141,14 @@ async fn what_get_prints_keeps_the_fields_of_a_newer_program() {
     struct Older {
         space: u8,
     }
-    let node = Cluster::builder().port(0).start().await.unwrap();
-    node.wait_ready(TIMEOUT).await.unwrap();
+    let (node, updated) = pair().await;
     let server = serve(Inspector::new(&node).token(TOKEN).show_rows().allow_changes());
-    let _older = node.table::<u8, Lww<Older, Named>>("cars").unwrap().readable();
-    let newer = node.table::<u8, Lww<serde_json::Value, Named>>("cars").unwrap();
+    let _older = node.table::<u8, Lww<Older, Named>>("vans").unwrap().readable();
+    let newer = updated.table::<u8, Lww<serde_json::Value, Named>>("vans").unwrap();
     let car = serde_json::json!({ "space": 1, "colour": "red" });
     newer.insert(&1, &car).unwrap();
-    assert!(set(server.at(), "cars 1", &printed_value(server.at(), "cars 1").await).await);
+    updated.wait_replicated(ReplicateTo::All, TIMEOUT).await.unwrap();
+    assert!(set(server.at(), "vans 1", &printed_value(server.at(), "vans 1").await).await);
+    node.wait_replicated(ReplicateTo::All, TIMEOUT).await.unwrap();
     assert_eq!(newer.get(&1), Some(car));
 }

@@ -273,6 +273,8 @@ pub(crate) fn two_of_three_fail_before_the_first_save(seed: u64) -> Result<(), S
         let mut names = NAMES;
         names.sort_by_key(|name| site.cluster.running("entity:ledger/0")[0].as_str() != *name);
         let [host, witness, survivor] = names;
+        // After this save, the host writes the next one before it asks.
+        ledger(&site.cluster.node(host), KEY + 1).call(Order::Deposit(0)).await.unwrap();
         let _split = site.cluster.partition(&[&[host]]);
         site.begin_deposit(host);
         site.cluster.advance(SECOND / 10).await;
