@@ -80,7 +80,7 @@
 //! | its node leaves | the attempts that outlast the stop grace, or whose end cannot be saved within it |
 //! | its node crashes, or pauses until it is Down | the attempts that had begun; a paused one also goes on later |
 //! | a split | each job that is due, on each side, also if the other side cancels it; with `Majority`, only begun attempts |
-//! | an evicted member returns, or a disk later than [`wait_for_disks`](crate::guide#one-history) | the jobs that it holds, if they were finished or cancelled meanwhile; [`JobsMayRepeat`] reports the member |
+//! | an evicted member returns, or a disk later than [`wait_for_disks`](crate::guide#one-history) | the jobs that it holds, if they were finished or cancelled meanwhile; [`JobsMayRepeat`] reports a member that kept running |
 //! | a power cut of all nodes | the jobs of the last 10 ms, unless the queue [waits for the disk](QueueSpec::wait_for_disk) |
 //! | a [restore](crate::Cluster::restore) | all jobs of the backup, also those in outboxes; later jobs are removed |
 //! | a job passes from an entity to a queue, and one of them is away for 25 s longer than the other | that job, if it was finished or cancelled by then |

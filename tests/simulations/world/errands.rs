@@ -11,6 +11,7 @@ use unisono::testkit::Rng;
 
 use super::fault_log::{Harm, Hurt, HurtKind, MIN_STEP};
 use super::hosts::{Host, MS, NAMES, World};
+use super::setup::EVICT_AFTER;
 use crate::excuses::{self, Excuse};
 use crate::workloads::jobs::{Run, Wish, Work, all_runs, holds_within, keyed, queue, reminder};
 use crate::workloads::{LONG, SECOND};
@@ -289,6 +290,13 @@ impl World {
         let churn = self.faults.risk(Harm::FalseConflict, errand.asked, errand.answered);
         let churn = churn.filter(|_| errand.kind != Kind::Alarm && self.hurts_of(later).any(|it| it.began <= ended));
         let excuse = risk.or(is_warned.then_some(excuses::EVICTED_MEMBER_HAS_JOBS)).or(churn);
+        let brings_unanswered_save = |hurt: &Hurt| {
+            let is_evicted = hurt.ended.is_some_and(|back| (hurt.began + EVICT_AFTER..=later.began).contains(&back));
+            let is_during_call = (errand.asked..=errand.answered).contains(&hurt.began);
+            hurt.kind == HurtKind::Crash && self.setup.has_disk(hurt.host) && is_evicted && is_during_call
+        };
+        let is_on_old_disk = self.setup.evicts_soon && self.faults.hurts.iter().any(brings_unanswered_save);
+        let excuse = excuse.or(is_on_old_disk.then_some(excuses::EVICTED_MEMBER_HAS_JOBS));
         excuse.or(is_delivered_late.then_some(excuses::DELIVERY_IS_LATE))
     }
 
@@ -299,10 +307,11 @@ impl World {
         let reported = if is_unreported { ended + MAX_REPORT_TIME } else { ended };
         let safe = self.faults.calm_after(reported).min(later.began);
         let is_during_run = |hurt: &Hurt| hurt.began <= safe && hurt.ended.is_none_or(|ended| ended >= earlier.began);
+        let may_lack_keeper = self.faults.hurts.iter().any(|hurt| hurt.kind != HurtKind::Leave && is_during_run(hurt));
         for hurt in self.hurts_of(earlier).filter(|hurt| is_during_run(hurt)) {
             if hurt.kind != HurtKind::Leave {
                 return Some(excuses::HOST_FAILS);
-            } else if earlier.end.is_none() {
+            } else if earlier.end.is_none() || (is_unreported && may_lack_keeper) {
                 return Some(excuses::HOST_LEAVES);
             }
         }
@@ -315,7 +324,7 @@ impl World {
             self.excuse_for_late_run(errand, later),
             self.excuse_for_late_run(errand, earlier),
             self.faults.risk(Harm::Repetition, earlier.began, ended),
-            self.excuse_for_old_version(errand, ended, later),
+            self.excuse_for_old_version(errand, errand.cancelled.map_or(ended, |it| it.min(ended)), later),
             (errand.kind == Kind::Alarm && meets_island).then_some(excuses::ISLANDS_MEET_DURING_ALARM),
         ];
         excuses.into_iter().flatten().next()

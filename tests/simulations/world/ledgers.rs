@@ -29,6 +29,9 @@ const MAX_TIME_TO_ANSWER: Duration = Duration::from_secs(25);
 
 const TIME_TO_FOLLOW_STEP: Duration = Duration::from_secs(5);
 
+/// Within this time, a node skips past stamps that are ahead. No event reports that.
+const MAX_TIME_TO_SKIP: Duration = Duration::from_secs(10);
+
 #[derive(Default)]
 pub(super) struct Ledgers {
     pub(super) calls: JoinSet<Call>,
@@ -194,9 +197,10 @@ impl World {
                 let is_during_call = |step: &Instant| call.began <= *step + SECOND && *step <= call.ended + SECOND;
                 let has_stepped =
                     self.faults.time_steps.iter().any(|it| is_during_call(it) || self.has_missed(*it, call));
-                // Stamp time then skips past them.
-                let has_skipped =
-                    self.faults.clock_leads.iter().any(|(at, lead)| is_during_call(at) && *lead >= MIN_STEP);
+                let is_skipped_during_call = |(at, lead): &(Instant, Duration)| {
+                    *lead >= MIN_STEP && *at <= call.ended && call.began <= *at + MAX_TIME_TO_SKIP
+                };
+                let has_skipped = self.faults.clock_leads.iter().any(is_skipped_during_call);
                 let excuse = (has_stepped || has_skipped).then_some(excuses::TIME_STEPS_DURING_CALL);
                 self.faults.require(excuse, || format!("{} is interrupted", self.describe_call(call)));
             }

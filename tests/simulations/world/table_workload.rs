@@ -205,8 +205,12 @@ impl World {
         let sponsors = std::mem::take(&mut process.user.sponsors);
         let are_sponsors_current = process.user.are_sponsors_current;
         let known_removals = std::mem::take(&mut process.user.known_removals);
+        let status = process.node.status();
         let is_there = |number: &u32| self.processes().any(|it| it.number == *number && it.is_ready());
-        let has_joined = !sponsors.is_empty() && sponsors.iter().all(is_there) && self.side.is_empty();
+        // Without discovery, it may have joined another node that has just started.
+        let is_member = |node: &Cluster| status.members.iter().any(|member| member.replica == node.replica());
+        let knows_sponsor = self.processes().any(|it| sponsors.contains(&it.number) && is_member(&it.node));
+        let has_joined = knows_sponsor && sponsors.iter().all(is_there) && self.side.is_empty();
         if has_joined {
             self.check_writes(host, &known_removals);
         }
