@@ -63,10 +63,30 @@ fn values_reach_the_pods_and_the_network_policy() {
     }
 }
 
+/// The Prometheus Operator brings this kind.
+fn define_service_monitors(namespace: &Namespace) {
+    let name = "servicemonitors.monitoring.coreos.com";
+    let schema = json!({ "openAPIV3Schema": { "type": "object", "x-kubernetes-preserve-unknown-fields": true } });
+    let definition = json!({
+        "apiVersion": "apiextensions.k8s.io/v1",
+        "kind": "CustomResourceDefinition",
+        "metadata": { "name": name },
+        "spec": {
+            "group": "monitoring.coreos.com",
+            "scope": "Namespaced",
+            "names": { "kind": "ServiceMonitor", "plural": "servicemonitors" },
+            "versions": [{ "name": "v1", "served": true, "storage": true, "schema": schema }],
+        },
+    });
+    namespace.shell("kubectl apply -f -", &definition.to_string()).expect_success();
+    poll_until("the kind is served", TIMEOUT, || namespace.run("kubectl api-resources").contains("ServiceMonitor"));
+}
+
 #[test]
 fn prometheus_gets_the_metrics_token_if_the_secret_has_one() {
     let Some(plane) = ControlPlane::shared() else { return };
     let namespace = Namespace::create(plane, "tokens");
+    define_service_monitors(&namespace);
     namespace.run("kubectl create secret generic older --from-literal key=a --from-literal token=b");
     namespace.run(&documented_command("kubectl create secret"));
     let render = "helm template parking ./chart --dry-run=server --show-only templates/service-monitor.yaml \
