@@ -269,6 +269,10 @@ rules! {
     ///
     /// Breaks rule 14 of `docs/saved-entities.md`.
     RuledOutVersionRanks = "ruled-out-version-ranks", "typed/saved.rs";
+    /// The first version of a node that is alone because members are Down counts as fresh.
+    ///
+    /// Breaks rule 14 of `docs/saved-entities.md`.
+    SurvivorIsFresh = "survivor-is-fresh", "typed/saved.rs";
     /// A takeover does not wait until islands that have met have compared their rows.
     ///
     /// Breaks rule 15 of `docs/saved-entities.md`.

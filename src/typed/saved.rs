@@ -141,7 +141,7 @@ impl SavedVersion {
     /// A node that is alone because members are Down has missed no cluster, so its version is not fresh. The format has
     /// no field for that: it gets an ancestor that is older than any version.
     pub(crate) fn mark_as_survivor_of(&mut self, member: ReplicaId) {
-        if self.ancestors.is_empty() {
+        if self.ancestors.is_empty() && !is_broken(Rule::SurvivorIsFresh) {
             self.ancestors.push((member, Stamp::default()));
         }
     }

@@ -153,7 +153,16 @@ const CANARIES: &[Canary] = &[
     canary(Rule::LeftDiskVotes, Nodes(MajorityColdStart, starts::two_leave_together_and_return_first), "is lost"),
     canary(Rule::EmptyDiskVotes, Nodes(MajorityColdStart, starts::old_disk_meets_empty_ones), "is lost"),
     canary(Rule::FreshVersionWins, Nodes(Entities, starts::newcomer_is_behind_a_firewall), "is lost"),
-    canary(Rule::RuledOutVersionRanks, Nodes(Entities, starts::founder_is_frozen_before_the_first_save), "is lost"),
+    canary(Rule::SurvivorIsFresh, Nodes(Entities, starts::two_of_three_fail_before_the_first_save), "is lost"),
+    // As on release 0.1.2, whose survivors do not mark their versions.
+    Canary {
+        also_broken: &[Rule::SurvivorIsFresh],
+        ..canary(
+            Rule::RuledOutVersionRanks,
+            Nodes(Entities, starts::founder_is_frozen_before_the_first_save),
+            "is lost",
+        )
+    },
     canary(Rule::TakeoverBeforeIslandsCompared, Nodes(ColdStart, finished_jobs::old_disk_waits_behind_a_cut), "twice"),
     canary(Rule::TakeoverBeforePastContext, Nodes(Shutdown, finished_jobs::old_disk_follows_the_last_one), "twice"),
     canary(Rule::OldGrantCounts, Nodes(LongFreeze, jobs::job_is_cancelled_while_its_host_is_evicted), "cancellation"),

@@ -15,11 +15,11 @@ use crate::world::{Focus, Setup, run_trial};
 const MAX_TRIALS: u64 = 1_000;
 
 /// Returns after how many trials a check failed, and how. Only the seeds with this focus run.
-fn search(rule: Rule, focus: Focus) -> Option<(u64, String)> {
+fn search(rule: Rule, also_broken: &[Rule], focus: Focus) -> Option<(u64, String)> {
     let first = env_number("UNISONO_FIRST_SEED").unwrap_or(0);
     let seeds = (first..).filter(|seed| Setup::draw(&mut Rng::new(*seed)).focus == focus);
     for (trials, seed) in (1..=env_number("UNISONO_SEEDS").unwrap_or(MAX_TRIALS)).zip(seeds) {
-        let broken = break_rules(&[rule]);
+        let broken = break_rules(&[&[rule], also_broken].concat());
         let Err(panic) = catch_unwind(|| run_trial(seed)) else { continue };
         drop(broken);
         if catch_unwind(|| run_trial(seed)).is_err() {
@@ -37,12 +37,12 @@ fn random_trials_find_each_broken_rule() {
     let mut rules = Vec::new();
     for canary in CANARIES.iter().filter(|canary| named.is_empty() || named.contains(&canary.rule)) {
         if let Workload::Nodes(focus, _) = canary.workload {
-            rules.push((canary.rule, focus));
+            rules.push((canary.rule, canary.also_broken, focus));
         }
     }
     let results = run_on_all_cores(0..rules.len() as u64, |index| {
-        let (rule, focus) = rules[usize::try_from(index).unwrap()];
-        let found = search(rule, focus);
+        let (rule, also_broken, focus) = rules[usize::try_from(index).unwrap()];
+        let found = search(rule, also_broken, focus);
         match &found {
             Some((trials, how)) => println!("{:<34} found after {trials:>4} trials, {how}", rule.name()),
             None => println!("{:<34} not found", rule.name()),
