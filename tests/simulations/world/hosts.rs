@@ -12,7 +12,7 @@ use unisono::{Cluster, Event};
 
 use super::bystanders::Bystanders;
 use super::errands::Errands;
-use super::fault_log::FaultLog;
+use super::fault_log::{FaultLog, HurtKind};
 use super::ledgers::Ledgers;
 use super::named_calls::NamedCalls;
 use super::setup::{Program, Setup};
@@ -272,6 +272,13 @@ impl World {
     }
 
     fn note_start(&mut self, host: usize) {
+        // Without a majority, the failover has waited for this start.
+        let healthy = self.processes().filter(|process| process.is_ready()).count();
+        let lacks_majority = self.setup.needs_majority && healthy > 0 && 2 * healthy <= self.hosts.len();
+        let has_failed_node = self.faults.hurts.iter().any(|hurt| hurt.ended.is_none() && hurt.kind != HurtKind::Leave);
+        if lacks_majority && has_failed_node && self.cold_start.is_none() {
+            self.faults.note_churn_in_failover();
+        }
         self.faults.note_recovery(host);
         // A disk that is missing since a stop of all counts like a member that is Down.
         let is_awaited = self.cold_start.as_ref().is_some_and(|it| it.awaits(&self.setup, host, &self.hosts[host]));
