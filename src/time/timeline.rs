@@ -101,6 +101,15 @@ impl Timeline {
         end.max(self.extend_by_gaps(resumed, restarted))
     }
 
+    /// Whether a delay is still running at `now`, by the gaps that have ended until then.
+    pub(crate) fn is_running(&self, set: Stamp, until: Stamp, now: Stamp) -> bool {
+        let ended = self.gaps.len() - self.gaps_after(now.as_millis()).len();
+        if ended < self.gaps.len() {
+            return Self::new(self.gaps[..ended].to_vec()).is_running(set, until, now);
+        }
+        now < self.expiry(set, until)
+    }
+
     fn extend_by_gaps(&self, written: Stamp, stored: Stamp) -> Stamp {
         let counter = stored.0 - Stamp::from_millis(stored.as_millis()).0;
         let gaps = if counter == 0 { &self.skipped } else { &self.idle };

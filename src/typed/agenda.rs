@@ -53,7 +53,7 @@ impl Due {
     /// Whether it is due at this stamp time. For a delay, [`time`](Self::time) may say so too early: a node that has
     /// met another island can know of a step back that its stamp time has not reached.
     pub(crate) fn has_come(self, timeline: &Timeline, now: Stamp) -> bool {
-        let is_delay_running = matches!(self, Self::After { until, .. } if now < until);
+        let is_delay_running = matches!(self, Self::After { set, until } if timeline.is_running(set, until, now));
         !is_delay_running && self.time(timeline).is_some_and(|time| time <= timeline.time_of_day(now))
     }
 }
@@ -170,5 +170,15 @@ mod tests {
         let due = Due::after(Stamp::from_millis(NOW_MS), Duration::from_secs(8));
         let has_come = |elapsed_ms| due.has_come(&timeline, Stamp::from_millis(NOW_MS + elapsed_ms));
         assert_eq!([0, 7_999, 8_000].map(has_come), [false, false, true]);
+    }
+
+    #[test]
+    fn a_skip_extends_a_delay_also_while_a_step_back_lies_ahead() {
+        let skip = TimeGap { start_ms: NOW_MS + 1_000, end_ms: NOW_MS + 6_000, is_outage: false, lead_ms: None };
+        let step = TimeGap { start_ms: NOW_MS + 20_000, end_ms: NOW_MS + 20_000, lead_ms: Some(60_000), ..skip };
+        let timeline = Timeline::new(vec![skip, step]);
+        let due = Due::after(Stamp::from_millis(NOW_MS), Duration::from_secs(8));
+        let has_come = |stamp_ms| due.has_come(&timeline, Stamp::from_millis(NOW_MS + stamp_ms));
+        assert_eq!([8_000, 12_999, 13_000].map(has_come), [false, false, true]);
     }
 }

@@ -34,7 +34,8 @@ pub enum JobError {
     /// The job cannot be encoded, or its key is too long. It was not enqueued.
     #[error(transparent)]
     Encoding(#[from] RowError),
-    /// The call to the node that keeps the job has failed. It may have taken effect, unless [`MessageError::is_safe_to_retry`].
+    /// The call to the node that keeps the job has failed. It may have taken effect, unless
+    /// [`MessageError::is_safe_to_retry`].
     /// [`MessageError::NoSuchRole`] means that no node has registered the queue.
     #[error(transparent)]
     Message(#[from] MessageError),
