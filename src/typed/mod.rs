@@ -30,6 +30,7 @@ mod form;
 mod format;
 mod from_json;
 #[cfg_attr(not(feature = "inspector"), allow(dead_code, reason = "only the inspector encodes JSON"))]
+mod job_edit;
 mod json_codec;
 mod json_losses;
 pub(crate) mod kept_row;
@@ -61,6 +62,7 @@ pub(crate) use element_log::ElementsVersion;
 pub use encoded_bytes::EncodedBytes;
 pub(crate) use encoding::check_key_round_trip;
 pub use encoding::{Compact, Encoding, Named, encode_compact_checked};
+pub(crate) use job_edit::keep_unchanged_job_parts;
 pub(crate) use json_codec::{EncodedParts, EncodedValue, KeyCodec, ValueCodec, group_shares};
 pub use key::BorrowKey;
 pub use lineage::ReplicaSharesOfKey;

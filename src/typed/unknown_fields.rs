@@ -43,7 +43,7 @@ pub(super) fn decode_untyped_msgpack(mut bytes: &[u8]) -> Result<Value, RowError
     rmpv::decode::read_value(&mut bytes).map_err(|error| RowError::Decode { what: "value", why: error.to_string() })
 }
 
-fn encode_untyped_msgpack(value: &Value) -> Vec<u8> {
+pub(super) fn encode_untyped_msgpack(value: &Value) -> Vec<u8> {
     let mut bytes = Vec::new();
     // A vector takes all bytes.
     let _ = rmpv::encode::write_value(&mut bytes, value);

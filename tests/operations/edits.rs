@@ -112,6 +112,38 @@ async fn what_get_prints_changes_no_row_and_no_job() {
 }
 
 #[tokio::test]
+async fn an_edit_of_a_job_keeps_the_parts_that_json_cannot_hold() {
+    #[derive(Clone, PartialEq, Debug, serde::Serialize, serde::Deserialize)]
+    struct Parcel {
+        id: uuid::Uuid,
+        to: String,
+        weight: f32,
+        items: std::collections::BTreeMap<u32, u8>,
+    }
+    let (sender, mut received) = tokio::sync::mpsc::unbounded_channel();
+    let run = move |parcel: Parcel, _: JobContext| {
+        sender.send(parcel).unwrap();
+        async { Ok(()) }
+    };
+    let node = Cluster::builder().port(0).job_queue(QueueSpec::new("post").shards(1), run).start().await.unwrap();
+    node.wait_ready(TIMEOUT).await.unwrap();
+    let server = serve(Inspector::new(&node).token(TOKEN).show_rows().allow_changes());
+    let parcel = Parcel { id: uuid::Uuid::from_u128(99), to: "Ann".into(), weight: 0.1, items: [(7, 1)].into() };
+    assert_output(server.at(), "pause post", 0, "").await;
+    node.jobs::<Parcel>("post").unwrap().enqueue_with(&parcel, JobOptions::new().key("p")).await.unwrap();
+
+    let job = "entity:jobs:post p";
+    let edits = [("Ann", "Bob", true), ("0.1", "0.7", true), (r#""7":1"#, r#""7":2"#, true)];
+    for (old, new, is_taken) in edits.into_iter().chain([("99]", "98]", false), (r#""7""#, r#""8""#, false)]) {
+        let shown = printed_value(server.at(), job).await;
+        assert_eq!(set(server.at(), job, &shown.replace(old, new)).await, is_taken, "{new} in {shown}");
+    }
+    assert_output(server.at(), "resume post", 0, "").await;
+    let expected = Parcel { to: "Bob".into(), weight: 0.7, items: [(7, 2)].into(), ..parcel };
+    assert_eq!(tokio::time::timeout(TIMEOUT, received.recv()).await.unwrap(), Some(expected));
+}
+
+#[tokio::test]
 async fn an_edit_of_a_value_that_json_cannot_hold_is_refused() {
     let node = Cluster::builder().port(0).start().await.unwrap();
     node.wait_ready(TIMEOUT).await.unwrap();

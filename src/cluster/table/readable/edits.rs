@@ -13,12 +13,13 @@ use super::view::{JsonTable, guarded};
 use crate::cluster::table::elements::multiset_element_hash;
 use crate::cluster::table::open_tables::OpenTable;
 use crate::cluster::table::{Table, WriteError};
+use crate::roles::QUEUE_PREFIX;
 use crate::store::RowUpdate;
 use crate::text::with_json_escapes;
 use crate::typed::saved::{Saved, SavedVersion};
 use crate::typed::{
-    Counter, EncodedParts, MultiValue, Set, TableValue, decode_value, merge_replica_shares, part_of_row_key,
-    replica_share_row_key,
+    Counter, EncodedParts, MultiValue, Set, TableValue, decode_value, keep_unchanged_job_parts, merge_replica_shares,
+    part_of_row_key, replica_share_row_key,
 };
 
 /// Why a key was not set or removed.
@@ -55,6 +56,9 @@ impl JsonTable {
         let mut parts = guarded(|| encode(text)).map_err(wrong)?;
         if let Some(present) = self.bytes_shown_as(key, text) {
             parts = vec![present.into()];
+        } else if let Some(present) = self.job_record(key) {
+            let inexact = || wrong("JSON cannot hold a part of the job that it changes; enqueue a new job".to_owned());
+            parts = vec![keep_unchanged_job_parts(&present, &parts.concat()).ok_or_else(inexact)?];
         }
         match self.form() {
             "set" | "bag" => self.replace_elements(open, key, &parts)?,
@@ -69,6 +73,12 @@ impl JsonTable {
             _ => self.update_row(open, key, RowUpdate::Put(parts.concat()))?,
         }
         Ok(())
+    }
+
+    /// The present state of this key, if the table is that of a queue.
+    fn job_record(&self, key: &[u8]) -> Option<Bytes> {
+        self.name().strip_prefix("entity:")?.strip_prefix(QUEUE_PREFIX)?;
+        self.entry(key, 1).filter(|_| self.form() == "saved")?.value.named_bytes().ok()
     }
 
     /// The bytes of the present value, if it has names and `get` shows it as this text. They may have more than the
@@ -91,7 +101,7 @@ impl JsonTable {
         let is_long_list = || given().as_array().is_some_and(|members| 2 * members.len() > MAX_MEMBERS_OF_ONE_KEY);
         let why = if present.left_out > 0 && is_long_list() {
             "`get` shows only some members of the present value, and `set` would remove the others"
-        } else if self.is_changed_by_json(&present.value) {
+        } else if self.is_changed_by_json(&present.value) && self.job_record(key).is_none() {
             "JSON cannot hold all of the present value, and `set` would change parts that look unchanged"
         } else {
             return Ok(false);
