@@ -19,6 +19,9 @@ pub(super) const MAX_SKIP_END_MS: u64 = 5_680_281_600_000;
 /// For how long after its start a skip is followed. An older one may come from an island with a wrong clock.
 const FOLLOW_SKIP_WITHIN_MS: u64 = 10_000;
 
+/// For so long at most, the members that made a skip are taken to have run after it.
+const MAX_MISSED_SKIP_AGE_MS: u64 = 3_600_000;
+
 impl StoreState {
     pub(super) fn stamp_time_ms(&self, now: Now) -> u64 {
         self.clock.estimated_cluster_time(now).as_millis()
@@ -33,6 +36,20 @@ impl StoreState {
         let end_ms = self.clock.last_plus_max_drift().as_millis();
         let needs_skip = (self.stamp_time_ms(now) + MIN_SKIP_MS..MAX_SKIP_END_MS).contains(&end_ms);
         (needs_skip && !is_broken(Rule::StampsStayAhead)).then_some(end_ms)
+    }
+
+    /// If this node has missed a skip, the stamp time that its makers would have now. They may all have ended, and
+    /// nothing that they wrote with a delay or a ttl would then come due.
+    fn time_after_missed_skip(&self, now: Now) -> Option<u64> {
+        let time_ms = self.stamp_time_ms(now);
+        let ahead = self.gaps.timeline.gaps_after(time_ms + MIN_SKIP_MS);
+        let skip = ahead.iter().rfind(|gap| !gap.is_outage && gap.start_ms <= time_ms)?;
+        let end_ms = skip.end_ms + (time_ms - skip.start_ms).min(MAX_MISSED_SKIP_AGE_MS);
+        (end_ms < MAX_SKIP_END_MS && !is_broken(Rule::StampsStayAhead)).then_some(end_ms)
+    }
+
+    fn time_to_catch_up_with(&self, now: Now) -> Option<u64> {
+        self.time_above_stamps(now).or_else(|| self.time_after_missed_skip(now))
     }
 }
 
@@ -65,9 +82,9 @@ impl Store {
         }
     }
 
-    /// Whether stamps only count up, because a disk or an island has brought some that are ahead of stamp time.
+    /// Whether a disk, an island or a missed skip has brought stamps that are ahead of stamp time.
     pub(crate) fn are_stamps_ahead(&self, now: Now) -> bool {
-        self.lock().time_above_stamps(now).is_some()
+        self.lock().time_to_catch_up_with(now).is_some()
     }
 
     /// Moves stamp time above stamps that are ahead, for all members. The time of day stays.
@@ -77,7 +94,7 @@ impl Store {
 
     /// `lead_ms` is the present lead, if it is not that of the timeline.
     pub(super) fn skip_past_stamps(&self, core: &mut StoreState, now: Now, lead_ms: Option<u64>) {
-        let Some(end_ms) = core.time_above_stamps(now) else { return };
+        let Some(end_ms) = core.time_to_catch_up_with(now) else { return };
         let time_ms = core.stamp_time_ms(now);
         let lead_ms = lead_ms.unwrap_or_else(|| core.gaps.timeline.lead_ms(time_ms));
         self.skip_to(core, now, end_ms, Some(lead_ms + end_ms - time_ms));

@@ -252,3 +252,21 @@ fn a_call_that_two_hosts_carry_out_enqueues_its_keyed_job_once() {
         assert_eq!(successes(1), 1);
     });
 }
+
+#[test]
+fn a_job_runs_on_a_survivor_that_has_missed_a_step_of_the_time() {
+    with_office(queue_spec(), async |cluster, third| {
+        cluster.freeze("next");
+        let apart = cluster.partition(&[&["next"]]);
+        cluster.set_skew("host", Skew::ahead(9 * DAY));
+        cluster.set_skew("third", Skew::ahead(9 * DAY));
+        cluster.advance(200 * SECOND).await;
+        queue(&third).enqueue_with(&Work::new(1), JobOptions::new().delay(10 * SECOND)).await.unwrap();
+        apart.heal();
+        cluster.resume("next");
+        assert!(holds_within(3 * SECOND, || counts(&cluster.node("next"))[0] == 1).await);
+        cluster.crash("host");
+        cluster.crash("third");
+        assert!(holds_within(30 * SECOND, || successes(1) == 1).await);
+    });
+}
