@@ -31,6 +31,14 @@ impl EncodedBytes {
         (self.inline_len, self.heap) = (None, bytes);
     }
 
+    pub(super) fn prepend(&mut self, prefix: &[u8]) {
+        if self.inline_len.is_some() {
+            self.set_heap(self.to_vec());
+        }
+        self.heap.extend_from_slice(prefix);
+        self.heap.rotate_right(prefix.len());
+    }
+
     /// Returns false if the item is too long or postcard cannot encode it. The attempt on the heap then tells which.
     #[inline]
     pub(super) fn try_set_inline(&mut self, item: &impl Serialize) -> bool {

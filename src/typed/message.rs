@@ -142,7 +142,10 @@ impl MessageEncoding {
     #[inline]
     fn mark(self, bytes: &mut EncodedBytes) {
         if self != Self::Positions || bytes.starts_with(&MARK) {
-            bytes.set_heap(MessageParts { encoding: self, trace_context: &[], value: bytes }.join());
+            let mut header = [0; MARK.len() + 3];
+            header[..MARK.len()].copy_from_slice(&MARK);
+            header[MARK.len()] = self as u8;
+            bytes.prepend(&header);
         }
     }
 
