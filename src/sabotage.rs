@@ -185,6 +185,12 @@ rules! {
     ///
     /// Breaks rule 2 of `docs/saved-entities.md`.
     WitnessNeverRefuses = "witness-never-refuses", "engine/witnesses/knowledge.rs";
+    /// A host sends a guarded reply although it knows a higher token.
+    ReplacedHostGuardsReply = "replaced-host-guards-reply", "engine/witnesses/round.rs";
+    /// The caller's node releases a guarded reply before it holds the version.
+    GuardedReplyBeforeCopy = "guarded-reply-before-copy", "engine/witnesses/answering.rs";
+    /// The caller's node releases a guarded reply although it knows a higher token.
+    CallerIgnoresToken = "caller-ignores-token", "engine/witnesses/answering.rs";
     /// A takeover is granted although this node lacks writes that a witness holds.
     ///
     /// Breaks rule 3 of `docs/saved-entities.md`.

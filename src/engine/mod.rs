@@ -70,7 +70,7 @@ pub(crate) use api::status::{AwaitedDisks, QueueHost};
 pub use api::status::{Liveness, Member, MemberKeys, Phase, RoleHost, RoleStatus, Status, Unplaced};
 pub use api::vitals::{DatagramCounts, MemberVitals, Tally, Vitals};
 pub(crate) use api::witness::MemberSets;
-pub use api::witness::{Quorum, Verdict, WitnessGoal};
+pub use api::witness::{PendingReply, Quorum, Verdict, WitnessGoal};
 pub(crate) use dispatch::doctor::DoctorOnlyEngine;
 pub use gate::EngineEncryptionLayer;
 #[cfg(feature = "testkit")]
@@ -192,6 +192,10 @@ impl Engine {
             }
             _ => None,
         };
+        // All saves that are queued share one turn, and one query.
+        if let Input::Command(command @ Command::AskWitnesses { goal: WitnessGoal::Copy(_), .. }) = input {
+            return self.on_command(command);
+        }
         // Application messages change nothing that a turn processes, so they take none.
         if messaging_peer.is_none() && !matches!(input, Input::Messaging(_)) {
             self.begin_turn(&input);
@@ -328,6 +332,8 @@ impl Engine {
             }
         }
         self.transport.budget.end_inbound_datagram();
+        let replies = self.witnesses.take_confirmed_replies();
+        self.messaging.send_messages(net!(self), replies);
         self.schedule_row_expiry();
         self.names.request_new_id_if_due(&mut self.cx);
         // Publish the status before the answers: a caller that learns of convergence must not read an older status.

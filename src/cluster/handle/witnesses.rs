@@ -1,7 +1,7 @@
 //! Asks the other members for their verdict on a term of this node.
 
 use super::Cluster;
-use crate::engine::{Command, Quorum, Reply, Term, Verdict, WitnessGoal};
+use crate::engine::{Command, PendingReply, Quorum, Reply, Term, Verdict, WitnessGoal};
 use crate::roles::FencingToken;
 
 impl Cluster {
@@ -12,9 +12,10 @@ impl Cluster {
         token: FencingToken,
         goal: WitnessGoal,
         quorum: Quorum,
+        replies: Vec<PendingReply>,
     ) -> Option<Verdict> {
         let term = Term { role: role.to_owned(), token };
-        let command = |request| Command::AskWitnesses { request, term, goal, quorum };
+        let command = |request| Command::AskWitnesses { request, term, goal, quorum, replies };
         match self.node.commander.request(command).await.ok()?.next().await? {
             Reply::Verdict(verdict) => Some(verdict),
             _ => None,

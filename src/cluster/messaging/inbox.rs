@@ -115,8 +115,12 @@ impl CallReplyGuard {
         }
     }
 
-    fn matches_remote_call(&self, from: ReplicaId, wanted: u64) -> bool {
-        matches!(&self.0, Some(CallerLocation::Remote { to, call, .. }) if (*to, *call) == (from, wanted))
+    /// The caller's node and the number of the call, unless the caller is on this node.
+    pub(super) fn remote_call(&self) -> Option<(ReplicaId, u64)> {
+        match self.0 {
+            Some(CallerLocation::Remote { to, call, .. }) => Some((to, call)),
+            _ => None,
+        }
     }
 
     /// Only a reply to another node is encoded.
@@ -185,7 +189,7 @@ impl CallReplyGuard {
     }
 
     /// Drops the guard without sending a refusal to the caller.
-    fn drop_without_reply(mut self) {
+    pub(super) fn drop_without_reply(mut self) {
         self.0 = None;
     }
 }
@@ -346,8 +350,9 @@ impl Inbox {
     pub(super) fn cancel_call(&self, from: ReplicaId, call: u64) {
         let found = {
             let mut state = self.lock();
-            let is =
-                |item: &InboxItem| item.caller.as_ref().is_some_and(|caller| caller.matches_remote_call(from, call));
+            let is = |item: &InboxItem| {
+                item.caller.as_ref().is_some_and(|caller| caller.remote_call() == Some((from, call)))
+            };
             let place = state.items.iter().position(is);
             let item = place.and_then(|place| state.items.remove(place));
             state.bytes -= item.as_ref().map_or(0, |item| item.body.encoded_len());

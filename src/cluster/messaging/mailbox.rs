@@ -10,13 +10,13 @@ use serde::Serialize;
 
 use super::endpoint::Endpoint;
 use super::inbox::{CallReplyGuard, Inbox, InboxItem};
-use super::packet::UndeliveredReason;
+use super::packet::{AppMessageHeader, UndeliveredReason, encode_app_message};
 use super::protocol::{RoleProtocol, encode_cast};
-use super::router::MessageRouter;
+use super::router::{MessageRouter, check_body_size};
 use super::span::MessageSpan;
 use crate::driver::RoleTaskControl;
 use crate::driver::panic_guard::catch_panic;
-use crate::engine::CastDropReason;
+use crate::engine::{CastDropReason, PendingReply};
 use crate::id::ReplicaId;
 use crate::typed::message::MessageEncoding;
 use crate::typed::{EncodedBytes, ValueUsage};
@@ -179,6 +179,20 @@ impl<R: Serialize + Send + 'static> Responder<R> {
 }
 
 impl<R> Responder<R> {
+    /// The answer as a message that the engine sends later. `None` if the caller is on this node, or if
+    /// [`reply`](Self::reply) would fail.
+    pub(crate) fn prepare_reply(&self, reply: &R) -> Option<PendingReply> {
+        let (to, call) = self.caller.remote_call()?;
+        let body = (self.encode)(self.encoding, reply, ValueUsage::Message).ok()?;
+        check_body_size(&body).ok()?;
+        Some(PendingReply { to, bytes: encode_app_message(&AppMessageHeader::Reply { call }, &body) })
+    }
+
+    /// The engine has sent the prepared reply.
+    pub(crate) fn finish_as_replied(self) {
+        self.caller.drop_without_reply();
+    }
+
     /// Whether the caller no longer waits, as far as this node knows. This is known only of callers on this node.
     pub fn is_gone(&self) -> bool {
         self.caller.is_caller_gone()

@@ -84,6 +84,13 @@ pub enum MessageEvent {
         /// The reason.
         why: CastDropReason,
     },
+    /// This node has confirmed the save on which a reply depends. It came in a datagram, so it may come twice.
+    GuardedReply {
+        /// The member that was called.
+        from: ReplicaId,
+        /// The application message.
+        bytes: Bytes,
+    },
 }
 
 /// Why an application message was not sent.

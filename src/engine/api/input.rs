@@ -306,6 +306,9 @@ pub enum Command {
         goal: crate::engine::WitnessGoal,
         /// How many members must confirm.
         quorum: crate::engine::Quorum,
+        /// If a copy is granted, the engine has sent these.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        replies: Vec<crate::engine::PendingReply>,
     },
     /// The disk of this node holds up a type of saved entities, or no longer does.
     SetDiskHealth {

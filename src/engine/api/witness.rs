@@ -1,8 +1,18 @@
 //! What the task of a role asks of the other members, and what it is told.
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::id::MemberSetId;
+use crate::id::{MemberSetId, ReplicaId};
+
+/// The reply to a call from another node. It may reach its caller only when a copy is confirmed.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct PendingReply {
+    /// The caller's node.
+    pub to: ReplicaId,
+    /// The whole application message.
+    pub bytes: Bytes,
+}
 
 /// How many other members must confirm.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -35,8 +35,8 @@ impl Engine {
                 self.place_changed_roles();
                 self.roles.on_placement_what_if_request(&mut self.cx, request);
             }
-            Command::AskWitnesses { request, term, goal, quorum } => {
-                self.witnesses.add_request(&self.cx, request, term, goal, quorum);
+            Command::AskWitnesses { request, term, goal, quorum, replies } => {
+                self.witnesses.add_request(&mut self.cx, request, term, (goal, quorum), replies);
             }
             Command::SetDiskHealth { request, entity, works } => {
                 self.roles.set_disk_health(&mut self.cx, &self.members, entity, works);

@@ -236,6 +236,9 @@ impl Engine {
             DatagramMessage::ConnectionRefused(about) => members.watchers.on_connect_refusal_report(now, sender, about),
             DatagramMessage::CheckMember(about) => members.watchers.on_liveness_check_request(now, sender, about),
             DatagramMessage::WitnessQuery(query) => self.witnesses.on_query(net!(self), replication, sender, query),
+            DatagramMessage::GuardedReplies(query, replies) => {
+                self.witnesses.on_guarded_replies(net!(self), replication, sender, *query, replies);
+            }
             DatagramMessage::WitnessAnswer(answer) => self.witnesses.on_answer(net!(self), sender, answer),
             DatagramMessage::RelayQuery(about) => messaging.on_relay_query(net!(self), replication, sender, about),
             DatagramMessage::RelayOffer(about) => messaging.on_relay_offer(net!(self), sender, about),

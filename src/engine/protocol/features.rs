@@ -60,6 +60,9 @@ impl Features {
     /// The member lets workers on other nodes take the jobs of its shards, and leaves them those that they run.
     pub const JOB_WORKERS: Self = Self(8_192);
 
+    /// The member takes replies to its calls together with a query, and releases them when it confirms that.
+    pub const GUARDED_REPLIES: Self = Self(16_384);
+
     /// The features of a node of release 0.1.1.
     pub const RELEASE_0_1_1: Self = Self(63);
 
@@ -81,7 +84,8 @@ impl Features {
             | Self::ADMISSION_TOKENS.0
             | Self::DISK_LIST.0
             | Self::READABLE_FORMS.0
-            | Self::JOB_WORKERS.0,
+            | Self::JOB_WORKERS.0
+            | Self::GUARDED_REPLIES.0,
     );
 
     /// Whether this set has all features of the other one.

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::witness::{WitnessAnswer, WitnessQuery};
+use super::witness::{GuardedReply, WitnessAnswer, WitnessQuery};
 use crate::crdt::{CausalContext, Dot, Roster, codec};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::{Identity, MemberRecord};
@@ -112,6 +112,9 @@ pub(in crate::engine) enum DatagramMessage {
         /// The token of the sender.
         token: u64,
     },
+    /// A query for a copy, with replies to calls of the witness. Only for members with
+    /// [`Features::GUARDED_REPLIES`](super::features::Features).
+    GuardedReplies(Box<WitnessQuery>, Vec<GuardedReply>),
 }
 
 /// The state of a node.

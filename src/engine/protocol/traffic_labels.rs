@@ -32,7 +32,9 @@ fn decode_traffic_label(datagram: &[u8]) -> Result<String, Malformed> {
             DatagramMessage::MemberNews(_) => "news of members",
             DatagramMessage::ConnectionRefused(_) | DatagramMessage::CheckMember(_) => "watchers",
             DatagramMessage::RelayQuery(_) | DatagramMessage::RelayOffer(_) => "relays",
-            DatagramMessage::WitnessQuery(_) | DatagramMessage::WitnessAnswer(_) => "witnesses",
+            DatagramMessage::WitnessQuery(_)
+            | DatagramMessage::GuardedReplies(..)
+            | DatagramMessage::WitnessAnswer(_) => "witnesses",
             DatagramMessage::Leave => "goodbye",
             DatagramMessage::NameConflict { .. }
             | DatagramMessage::LivenessProbe { .. }

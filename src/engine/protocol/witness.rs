@@ -1,6 +1,7 @@
-//! The two messages of [witnesses](crate::engine::witnesses). Only members with
+//! The messages of [witnesses](crate::engine::witnesses). Only members with
 //! [`Features::WITNESS`](super::features::Features) get them.
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::id::{MemberSetId, ReplicaId};
@@ -39,6 +40,14 @@ pub(in crate::engine) struct WitnessQuery {
     pub(in crate::engine) terms: Vec<Term>,
     /// Set by an asker that wants to hold all that the witness holds.
     pub(in crate::engine) absent: Option<AbsentWrites>,
+}
+
+/// A reply that the witness hands to its own application when it confirms the term.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub(in crate::engine) struct GuardedReply {
+    /// The position of the term in the query.
+    pub(in crate::engine) term: u8,
+    pub(in crate::engine) bytes: Bytes,
 }
 
 /// The answer to a [`WitnessQuery`].

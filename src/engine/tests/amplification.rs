@@ -147,6 +147,15 @@ fn sample_messages() -> Vec<DatagramMessage> {
         DatagramMessage::NewcomersValidated(roster, vec![alive_record(phantom_named_in_datagram())], 7),
         DatagramMessage::TokenQuery { nonce: 7 },
         DatagramMessage::TokenAnswer { nonce: 7, token: 7 },
+        DatagramMessage::GuardedReplies(
+            Box::new(WitnessQuery {
+                id: QueryId { asker: PEER, witness: OWN, number: 1 },
+                writes: 0,
+                terms: Vec::new(),
+                absent: None,
+            }),
+            Vec::new(),
+        ),
     ]
 }
 

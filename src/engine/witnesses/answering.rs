@@ -6,9 +6,10 @@ use std::time::Duration;
 use super::knowledge::{absent_writes, first_pause, is_superseded};
 use crate::engine::net_context::NetContext;
 use crate::engine::protocol::message::DatagramMessage;
-use crate::engine::protocol::witness::{WitnessAnswer, WitnessQuery};
+use crate::engine::protocol::witness::{GuardedReply, WitnessAnswer, WitnessQuery};
 use crate::engine::scheduling::RoleManager;
 use crate::engine::sync::Replication;
+use crate::engine::{MessageEvent, Output};
 use crate::id::ReplicaId;
 use crate::replication::RepairKind;
 use crate::sabotage::{Rule, is_broken};
@@ -26,6 +27,7 @@ pub(super) struct HeldQueries(VecDeque<HeldQuery>);
 #[derive(Debug)]
 struct HeldQuery {
     query: WitnessQuery,
+    replies: Vec<GuardedReply>,
     /// The asker, or the member that passed the query on.
     sender: ReplicaId,
     since: Instant,
@@ -65,18 +67,20 @@ impl HeldQueries {
         replication: &mut Replication,
         sender: ReplicaId,
         query: WitnessQuery,
+        replies: Vec<GuardedReply>,
     ) {
         let now = net.cx.now.instant;
         let Some(held) = self.0.iter_mut().find(|held| held.query.id == query.id) else {
             if self.0.len() == MAX_HELD_QUERIES {
                 self.0.pop_front();
             }
-            return self.0.push_back(HeldQuery { query, sender, since: now });
+            return self.0.push_back(HeldQuery { query, replies, sender, since: now });
         };
         if now.since(held.since) >= first_pause(net.cx) && net.cx.store.base_of(query.id.asker) < query.writes {
             replication.pull_from(net, sender, RepairKind::Rows);
         }
         held.query = query;
+        held.replies = replies;
         held.sender = sender;
     }
 
@@ -88,6 +92,9 @@ impl HeldQueries {
         readiness: Readiness,
     ) {
         self.0.retain(|held| {
+            if is_broken(Rule::GuardedReplyBeforeCopy) {
+                held.release_replies(net, &held.superseded_terms(roles));
+            }
             if !held.can_be_answered(net, roles, readiness) {
                 return net.cx.now.instant.since(held.since) < MAX_HOLD_TIME;
             }
@@ -124,14 +131,29 @@ impl HeldQuery {
             && (roles.disks.own_directory.is_none() || disks.any(|disk| disk.writer == self.query.id.asker))
     }
 
-    fn answer(&self, net: &mut NetContext<'_>, roles: &RoleManager, replication: &mut Replication) {
-        let query = &self.query;
+    fn superseded_terms(&self, roles: &RoleManager) -> Vec<u8> {
         let mut superseded = Vec::new();
-        for (position, term) in (0..=u8::MAX).zip(&query.terms) {
+        for (position, term) in (0..=u8::MAX).zip(&self.query.terms) {
             if is_superseded(roles, term) {
                 superseded.push(position);
             }
         }
+        superseded
+    }
+
+    fn release_replies(&self, net: &mut NetContext<'_>, superseded: &[u8]) {
+        for reply in &self.replies {
+            if !superseded.contains(&reply.term) || is_broken(Rule::CallerIgnoresToken) {
+                let event = MessageEvent::GuardedReply { from: self.query.id.asker, bytes: reply.bytes.clone() };
+                net.cx.outputs.push_back(Output::Messaging(event));
+            }
+        }
+    }
+
+    fn answer(&self, net: &mut NetContext<'_>, roles: &RoleManager, replication: &mut Replication) {
+        let query = &self.query;
+        let superseded = self.superseded_terms(roles);
+        self.release_replies(net, &superseded);
         let absent = query.absent.map(|_| absent_writes(net.cx, roles));
         if let (Some(ours), Some(theirs)) = (absent, query.absent)
             && ours.view == theirs.view

@@ -20,6 +20,8 @@
 //!   The verdict says whether a quorum of them has equal hashes.
 //! - A **fetch** is a takeover without a term and without a quorum. It serves the start of any role after a crash.
 //!
+//! If one answer is enough, the first query to a caller's node carries its replies: see `requests.rs`.
+//!
 //! A process that has just started may have lost the promises and copies of its predecessor. So it confirms no copy
 //! before it has completed a takeover or a fetch with all members of its view.
 //!
@@ -30,6 +32,7 @@
 mod answering;
 mod knowledge;
 mod own_disk;
+mod requests;
 mod round;
 
 use std::collections::BTreeSet;
@@ -41,15 +44,16 @@ use self::round::{Purpose, Round};
 use crate::engine::context::Context;
 use crate::engine::net_context::NetContext;
 use crate::engine::protocol::message::DatagramMessage;
-use crate::engine::protocol::witness::{WitnessAnswer, WitnessQuery};
+use crate::engine::protocol::witness::{GuardedReply, WitnessAnswer, WitnessQuery};
 use crate::engine::scheduling::RoleManager;
 use crate::engine::sync::Replication;
 use crate::engine::sync::peers::PeerSyncStates;
 use crate::engine::timers::EngineTimer;
-use crate::engine::{Features, Quorum, Reply, RequestId, Term, Verdict, WitnessGoal};
+use crate::engine::{AppMessage, Features, PendingReply, Quorum, RequestId, Term, WitnessGoal};
 use crate::id::ReplicaId;
 use crate::roles::has_shards;
 use crate::sabotage::{Rule, is_broken};
+use crate::time::Instant;
 
 /// The questions of this node, and those to it.
 #[derive(Debug, Default)]
@@ -59,6 +63,7 @@ pub(in crate::engine) struct Witnesses {
     last_number: u64,
     /// The witness that confirmed a copy last. It is asked first.
     quickest: Option<ReplicaId>,
+    confirmed_replies: Vec<AppMessage>,
     held: HeldQueries,
     /// The view of the last takeover or fetch that this process has completed.
     fetched_view: BTreeSet<ReplicaId>,
@@ -72,25 +77,39 @@ pub(in crate::engine) struct Witnesses {
 impl Witnesses {
     pub(in crate::engine) fn add_request(
         &mut self,
-        cx: &Context,
+        cx: &mut Context,
         request: RequestId,
         term: Term,
-        goal: WitnessGoal,
-        quorum: Quorum,
+        (goal, quorum): (WitnessGoal, Quorum),
+        replies: Vec<PendingReply>,
     ) {
         let purpose = Purpose::Terms(goal, quorum);
         let mut unasked = self.rounds.iter_mut().rev().take_while(|round| !round.was_asked());
-        if let Some(round) = unasked.find(|round| round.has_room_for(purpose, &term)) {
-            round.add(cx, request, term);
-        } else {
-            self.begin_round(cx, purpose).add(cx, request, term);
+        let round = match unasked.find(|round| round.purpose == purpose && round.requests.has_room_for(&term)) {
+            Some(round) => round,
+            None => self.begin_round(cx, purpose),
+        };
+        round.writes = cx.store.base_of(cx.own_id);
+        round.requests.add(request, term, replies);
+        // A request for a copy takes no turn of the engine.
+        if round.is_copy() && !self.is_copy_under_way(cx.now.instant) {
+            cx.timers.set(EngineTimer::Witnesses, cx.now.instant);
         }
+    }
+
+    fn is_copy_under_way(&self, now: Instant) -> bool {
+        self.rounds.iter().any(|round| round.is_copy() && round.is_on_first_way(now))
+    }
+
+    /// The replies that may be sent now.
+    pub(in crate::engine) fn take_confirmed_replies(&mut self) -> Vec<AppMessage> {
+        std::mem::take(&mut self.confirmed_replies)
     }
 
     /// Drops a request whose caller no longer waits.
     pub(in crate::engine) fn cancel_request(&mut self, request: RequestId) {
         for round in &mut self.rounds {
-            round.cancel(request);
+            round.requests.cancel(request);
         }
     }
 
@@ -121,9 +140,22 @@ impl Witnesses {
         query: Box<WitnessQuery>,
     ) {
         if query.id.witness == net.cx.own_id {
-            self.held.add(net, replication, sender, *query);
+            self.held.add(net, replication, sender, *query, Vec::new());
         } else if query.id.asker == sender {
             net.send_to_member(query.id.witness, &DatagramMessage::WitnessQuery(query));
+        }
+    }
+
+    pub(in crate::engine) fn on_guarded_replies(
+        &mut self,
+        net: &mut NetContext<'_>,
+        replication: &mut Replication,
+        sender: ReplicaId,
+        query: WitnessQuery,
+        replies: Vec<GuardedReply>,
+    ) {
+        if query.id.witness == net.cx.own_id && query.id.asker == sender {
+            self.held.add(net, replication, sender, query, replies);
         }
     }
 
@@ -144,11 +176,8 @@ impl Witnesses {
         if round.is_copy() && !round.has_answers() {
             self.quickest = Some(id.witness);
         }
-        for position in &answer.superseded {
-            if let Some(request) = round.take_request(usize::from(*position)) {
-                net.cx.reply_to_command(request, Reply::Verdict(Verdict::Superseded));
-            }
-        }
+        round.requests.supersede(net.cx, |position, _| answer.superseded.contains(&position));
+        round.requests.drop_replies_released_by(id.witness);
         round.record(net.cx.now.instant, &answer);
     }
 
@@ -167,7 +196,8 @@ impl Witnesses {
         roles.refresh_system_tables(net.cx);
         let awaits_list = roles.disks.is_waiting();
         let needs_fetch = is_fetch_awaited || is_catch_up_due;
-        self.rounds.retain(|round| if round.purpose == Purpose::Fetch { needs_fetch } else { round.has_requests() });
+        self.rounds
+            .retain(|round| if round.purpose == Purpose::Fetch { needs_fetch } else { !round.requests.is_empty() });
         if needs_fetch && !self.rounds.iter().any(|round| round.purpose == Purpose::Fetch) {
             self.begin_round(net.cx, Purpose::Fetch);
         }
@@ -252,7 +282,7 @@ impl Witnesses {
             let Some(verdict) = round.verdict(cx, roles, peers) else { return true };
             has_fetched |= !round.is_copy();
             round.reply_to_superseded(cx, roles);
-            round.reply_to_all(cx, verdict);
+            round.requests.finish(cx, verdict, &mut self.confirmed_replies);
             false
         });
         if has_fetched && !awaits_list {
@@ -270,7 +300,7 @@ impl Witnesses {
         replication: &mut Replication,
     ) -> bool {
         let now = net.cx.now.instant;
-        let is_copy_under_way = self.rounds.iter().any(|round| round.is_copy() && round.is_on_first_way(now));
+        let is_copy_under_way = self.is_copy_under_way(now);
         let is_takeover_under_way = self.rounds.iter().any(|round| round.is_takeover() && round.is_on_first_way(now));
         let mut has_sent_rows = false;
         for round in &mut self.rounds {

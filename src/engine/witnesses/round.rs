@@ -3,6 +3,7 @@
 use rand::seq::IndexedRandom;
 
 use super::knowledge::{absent_writes, first_pause, is_superseded, is_witness};
+use super::requests::Requests;
 use crate::engine::context::Context;
 use crate::engine::net_context::NetContext;
 use crate::engine::protocol::message::DatagramMessage;
@@ -10,16 +11,13 @@ use crate::engine::protocol::witness::{AbsentWrites, QueryId, WitnessAnswer, Wit
 use crate::engine::scheduling::RoleManager;
 use crate::engine::sync::Replication;
 use crate::engine::sync::peers::PeerSyncStates;
-use crate::engine::{Quorum, Reply, RequestId, Term, Verdict, WitnessGoal};
+use crate::engine::{Features, Quorum, Verdict, WitnessGoal};
 use crate::id::ReplicaId;
 use crate::replication::RepairKind;
 use crate::sabotage::{Rule, is_broken};
 use crate::sorted_map::SortedMap;
 use crate::time::Instant;
-use crate::wire::{self, MAX_DATAGRAM_BODY_BYTES};
 
-/// The room for terms in a datagram, beside the other fields of a query.
-const MAX_TERM_BYTES: usize = MAX_DATAGRAM_BODY_BYTES - 80;
 /// The pause between two queries doubles this often.
 const MAX_PAUSE_DOUBLINGS: u32 = 5;
 /// After this many queries, each also goes over another member: the direct link may be broken.
@@ -40,10 +38,7 @@ pub(super) struct Round {
     pub(super) ask_at: Instant,
     /// The witnesses must hold this many writes of this node.
     pub(super) writes: u64,
-    terms: Vec<Term>,
-    term_bytes: usize,
-    /// The request of each term, until it is answered or cancelled.
-    requests: Vec<Option<RequestId>>,
+    pub(super) requests: Requests,
     answers: SortedMap<ReplicaId, ReceivedAnswer>,
     /// The witnesses from which a pull was due while no session could start.
     postponed_pulls: Vec<ReplicaId>,
@@ -67,9 +62,7 @@ impl Round {
             purpose,
             ask_at: cx.now.instant,
             writes: 0,
-            terms: Vec::new(),
-            term_bytes: 0,
-            requests: Vec::new(),
+            requests: Requests::default(),
             answers: SortedMap::new(),
             postponed_pulls: Vec::new(),
             asks: 0,
@@ -105,31 +98,6 @@ impl Round {
 
     pub(super) fn has_answers(&self) -> bool {
         !self.answers.is_empty()
-    }
-
-    pub(super) fn has_requests(&self) -> bool {
-        self.requests.iter().any(Option::is_some)
-    }
-
-    pub(super) fn has_room_for(&self, purpose: Purpose, term: &Term) -> bool {
-        self.purpose == purpose && self.term_bytes + wire::encoded_len(term) <= MAX_TERM_BYTES
-    }
-
-    pub(super) fn add(&mut self, cx: &Context, request: RequestId, term: Term) {
-        self.writes = cx.store.base_of(cx.own_id);
-        self.term_bytes += wire::encoded_len(&term);
-        self.terms.push(term);
-        self.requests.push(Some(request));
-    }
-
-    pub(super) fn cancel(&mut self, request: RequestId) {
-        for open in &mut self.requests {
-            open.take_if(|open| *open == request);
-        }
-    }
-
-    pub(super) fn take_request(&mut self, position: usize) -> Option<RequestId> {
-        self.requests.get_mut(position)?.take()
     }
 
     pub(super) fn restart(&mut self, cx: &Context, number: u64) {
@@ -178,13 +146,7 @@ impl Round {
     }
 
     fn has_quorum(&self, roles: &RoleManager, quorum: Quorum, counts: impl Fn(&ReceivedAnswer) -> bool) -> bool {
-        let input = roles.assignment_input();
-        let needed = match quorum {
-            Quorum::OneUnlessAlone => usize::from(input.in_view.len() > 1),
-            Quorum::One => 1,
-            Quorum::Majority => input.roster_size / 2,
-            Quorum::MajorityAndOne => (input.roster_size / 2).max(1),
-        };
+        let needed = needed_answers(roles, quorum);
         self.answers.iter().filter(|(member, answer)| is_witness(roles, **member) && counts(answer)).count() >= needed
     }
 
@@ -225,13 +187,19 @@ impl Round {
         replication: &mut Replication,
         quickest: Option<ReplicaId>,
     ) {
-        self.reply_to_superseded(net.cx, roles);
-        let witnesses: Vec<_> = other_witnesses(net.cx, roles).collect();
+        if !is_broken(Rule::ReplacedHostGuardsReply) {
+            self.reply_to_superseded(net.cx, roles);
+        }
+        let mut witnesses: Vec<_> = other_witnesses(net.cx, roles).collect();
         let absent = (!self.is_copy()).then(|| absent_writes(net.cx, roles));
         let needs_one = matches!(self.purpose, Purpose::Terms(_, Quorum::OneUnlessAlone | Quorum::One));
         let only = quickest.filter(|it| self.is_copy() && needs_one && !self.was_asked() && witnesses.contains(it));
         if !self.was_asked() {
             self.first_asked_at = net.cx.now.instant;
+        }
+        self.requests.unguard_replies();
+        if self.may_guard_replies(roles) {
+            witnesses.retain(|witness| !self.ask_with_replies(net, roles, *witness));
         }
         self.postponed_pulls.clear();
         let waited = net.cx.now.instant.since(self.first_asked_at);
@@ -253,9 +221,7 @@ impl Round {
             } else if may_be_on_its_way || only.is_some_and(|only| only != witness) {
                 continue;
             }
-            let id = QueryId { asker: net.cx.own_id, witness, number: self.number };
-            let query = WitnessQuery { id, writes: self.writes, terms: self.terms.clone(), absent };
-            let query = DatagramMessage::WitnessQuery(Box::new(query));
+            let query = DatagramMessage::WitnessQuery(self.query(net.cx, witness, absent));
             net.send_to_member(witness, &query);
             if self.asks >= ASKS_BEFORE_RELAY
                 && let Some(&relay) = witnesses.choose(&mut net.cx.random)
@@ -266,6 +232,35 @@ impl Round {
         }
         self.ask_at = net.cx.now.instant + first_pause(net.cx).saturating_mul(1 << self.asks.min(MAX_PAUSE_DOUBLINGS));
         self.asks = self.asks.saturating_add(1);
+    }
+
+    fn query(&self, cx: &Context, witness: ReplicaId, absent: Option<AbsentWrites>) -> Box<WitnessQuery> {
+        let id = QueryId { asker: cx.own_id, witness, number: self.number };
+        Box::new(WitnessQuery { id, writes: self.writes, terms: self.requests.terms().to_vec(), absent })
+    }
+
+    /// Whether the first query is due, and any one answer to it would grant the copy.
+    fn may_guard_replies(&self, roles: &RoleManager) -> bool {
+        let Purpose::Terms(WitnessGoal::Copy(members), quorum) = self.purpose else { return false };
+        !self.was_asked()
+            && needed_answers(roles, quorum) == 1
+            && members == roles.assignment_input().member_sets.of(quorum)
+            && !self.awaits_listed_disks(roles)
+    }
+
+    /// Returns whether this witness has made calls whose replies it can guard, and was asked.
+    fn ask_with_replies(&mut self, net: &mut NetContext<'_>, roles: &RoleManager, witness: ReplicaId) -> bool {
+        let features = roles.system.protocol_features_of(witness).intersection(net.cx.config.features);
+        if !features.contains(Features::GUARDED_REPLIES) {
+            return false;
+        }
+        let replies = self.requests.guard_replies_to(witness);
+        if replies.is_empty() {
+            return false;
+        }
+        let query = DatagramMessage::GuardedReplies(self.query(net.cx, witness, None), replies);
+        net.send_to_member(witness, &query);
+        true
     }
 
     /// A session that was under way may be too early to count. The next one does not wait for the next query.
@@ -286,17 +281,17 @@ impl Round {
 
     /// This node is a witness of its own terms.
     pub(super) fn reply_to_superseded(&mut self, cx: &mut Context, roles: &RoleManager) {
-        for (term, open) in self.terms.iter().zip(&mut self.requests) {
-            if let Some(request) = open.take_if(|_| is_superseded(roles, term)) {
-                cx.reply_to_command(request, Reply::Verdict(Verdict::Superseded));
-            }
-        }
+        self.requests.supersede(cx, |_, term| is_superseded(roles, term));
     }
+}
 
-    pub(super) fn reply_to_all(&mut self, cx: &mut Context, verdict: Verdict) {
-        for request in self.requests.drain(..).flatten() {
-            cx.reply_to_command(request, Reply::Verdict(verdict));
-        }
+fn needed_answers(roles: &RoleManager, quorum: Quorum) -> usize {
+    let input = roles.assignment_input();
+    match quorum {
+        Quorum::OneUnlessAlone => usize::from(input.in_view.len() > 1),
+        Quorum::One => 1,
+        Quorum::Majority => input.roster_size / 2,
+        Quorum::MajorityAndOne => (input.roster_size / 2).max(1),
     }
 }
 

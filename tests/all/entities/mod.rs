@@ -10,6 +10,7 @@ mod moves;
 mod removal;
 mod reports;
 #[cfg(feature = "storage")]
+mod round_trips;
 mod saved_faults;
 #[cfg(feature = "storage")]
 mod saved_states;

@@ -10,7 +10,7 @@ use unisono::testkit::{NetworkRule, NodeOptions, TestCluster};
 use unisono::{Builder, Cluster, Event};
 
 use crate::workloads::saved::rules::{self, Bank};
-use crate::workloads::saved::{FIRST_MERGING_KEY, Ledger, Order, kept_deposits, ledger, read, spec};
+use crate::workloads::saved::{FIRST_MERGING_KEY, Ledger, Order, guarded_replies, kept_deposits, ledger, read, spec};
 use crate::workloads::{LONG, SECOND, sample};
 
 type Scenario = fn(u64) -> Result<(), String>;
@@ -36,6 +36,9 @@ fn a_crash_loses_nothing_and_doubles_nothing() {
     run(&[
         rules::host_dies_before_its_row_has_left,
         rules::host_dies_before_its_answer_has_left,
+        guarded_replies::reply_arrives_without_its_row,
+        guarded_replies::only_the_host_knows_of_its_successor,
+        guarded_replies::only_the_caller_knows_of_the_successor,
         rules::successor_lacks_the_last_row,
         rules::successor_dies_after_a_read,
         rules::host_dies_after_a_read_in_its_next_term,

@@ -28,7 +28,7 @@ use crate::workloads::durable;
 use crate::workloads::jobs::rules as jobs;
 use crate::workloads::joining::silent_sponsor;
 use crate::workloads::roles::lower_revision_came_later;
-use crate::workloads::saved::{addresses, finished_jobs, rules as saved, starts};
+use crate::workloads::saved::{addresses, finished_jobs, guarded_replies, rules as saved, starts};
 use crate::workloads::{SECOND, returning_disks, wrong_clocks};
 use crate::world::Focus::{
     self, ColdStart, CopiedDisk, Entities, Failover, Growth, LongFreeze, MajorityColdStart, OldDisk, Outbox, Shutdown,
@@ -129,6 +129,17 @@ const CANARIES: &[Canary] = &[
     canary(Rule::AllRolesWait, Workload::Scenario(handover_under_churn), "held up"),
     canary(Rule::AnswerBeforeCopy, Nodes(Entities, saved::host_dies_before_its_row_has_left), "is lost"),
     canary(Rule::WitnessNeverRefuses, Nodes(Entities, saved::host_is_frozen), "is lost"),
+    canary(
+        Rule::ReplacedHostGuardsReply,
+        Nodes(Failover, guarded_replies::only_the_host_knows_of_its_successor),
+        "is lost",
+    ),
+    canary(Rule::GuardedReplyBeforeCopy, Nodes(Failover, guarded_replies::reply_arrives_without_its_row), "is lost"),
+    canary(
+        Rule::CallerIgnoresToken,
+        Nodes(Failover, guarded_replies::only_the_caller_knows_of_the_successor),
+        "is lost",
+    ),
     canary(Rule::TakeoverWithoutFetch, Nodes(Failover, saved::successor_lacks_the_last_row), "is lost"),
     canary(Rule::EarlierPullCounts, Nodes(Failover, saved::successor_lacks_the_last_row), "is lost"),
     canary(Rule::OwnSavesNotCopied, Nodes(Failover, saved::host_dies_after_a_read_in_its_next_term), "is lost"),

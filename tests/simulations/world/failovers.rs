@@ -22,7 +22,7 @@ impl World {
             return;
         }
         let no_repair = self.rng.pick(&[NetworkRule::no_streams(), NetworkRule::streams_unanswered()]).clone();
-        let way = self.rng.below(4);
+        let way = self.rng.below(5);
         let witness = *self.rng.pick(&others);
         let is_lossy = self.rng.percent(if way == 1 { 80 } else { 20 });
         for &from in &others {
@@ -38,6 +38,7 @@ impl World {
         match way {
             0 => self.begin_next_term(host, &others).await,
             1 => self.wake_beside_successor(host, witness, &others).await,
+            2 => self.crash_with_guarded_replies(host, witness, &others).await,
             _ => self.crash_with_last_save(host, witness, &others).await,
         }
         self.mend_network();
@@ -58,6 +59,18 @@ impl World {
         } else {
             self.crash_after_reads(successor).await;
         }
+    }
+
+    /// Rows and replies are lost apart from each other, and the host ends before any repair.
+    async fn crash_with_guarded_replies(&mut self, host: usize, caller: usize, others: &[usize]) {
+        self.mend_network();
+        for &other in others {
+            let rule = if other == caller { NetworkRule::loss(0.5) } else { NetworkRule::no_datagrams() };
+            self.add_bad_link(rule, host, other);
+        }
+        self.deposit_at_each_key(caller, 15 * SECOND);
+        self.cluster.advance(8 * MS).await;
+        self.kill(host);
     }
 
     /// The last save of the host has no copy when its shard starts anew.
@@ -109,6 +122,7 @@ impl World {
         self.cluster.advance(100 * MS).await;
         self.resume(host);
         self.deposit_at_each_key(host, 15 * SECOND);
+        self.deposit_at_each_key(witness, 15 * SECOND);
         self.cluster.advance(100 * MS).await;
     }
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod addresses;
 pub(crate) mod finished_jobs;
+pub(crate) mod guarded_replies;
 pub(crate) mod newcomers;
 pub(crate) mod rules;
 pub(crate) mod site;

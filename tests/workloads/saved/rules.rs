@@ -44,7 +44,7 @@ impl Bank {
         self.cluster.node(name)
     }
 
-    fn at(&self, name: &str) -> [NodeIndex; 1] {
+    pub(crate) fn at(&self, name: &str) -> [NodeIndex; 1] {
         [self.cluster.index(name)]
     }
 
@@ -68,7 +68,7 @@ impl Bank {
         self.calls.borrow_mut().push(tokio::spawn(async move { Some(id) }));
     }
 
-    async fn await_successor(&self) {
+    pub(super) async fn await_successor(&self) {
         while !self.cluster.running(SHARD).iter().any(|node| node.as_str() == "next") {
             self.cluster.advance(10 * MS).await;
         }
@@ -87,13 +87,17 @@ impl Bank {
 
     /// Requires that the entity has each acknowledged deposit once, and that there was no conflict.
     pub(crate) async fn audit(&self) {
+        self.audit_deposits().await;
+        assert_eq!(kept_deposits(&self.node("next"), 7).len(), 0, "a conflict is reported");
+    }
+
+    pub(super) async fn audit_deposits(&self) {
         let (acknowledged, held) = self.close().await;
         for id in acknowledged {
             let count = held.iter().filter(|it| **it == id).count();
             assert!(count > 0, "deposit {id} is lost: {held:?}");
             assert!(count == 1, "deposit {id} counts twice: {held:?}");
         }
-        assert_eq!(kept_deposits(&self.node("next"), 7).len(), 0, "a conflict is reported");
     }
 
     /// Requires that the entity or a kept version has each acknowledged deposit.
@@ -107,7 +111,7 @@ impl Bank {
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "the signature of a scenario")]
-fn in_bank(seed: u64, story: impl AsyncFnOnce(&Bank)) -> Result<(), String> {
+pub(super) fn in_bank(seed: u64, story: impl AsyncFnOnce(&Bank)) -> Result<(), String> {
     TestCluster::run(seed, |cluster| async move { story(&Bank::open(cluster, spec(), false).await).await });
     Ok(())
 }
@@ -250,6 +254,7 @@ pub(crate) fn host_dies_before_its_answer_has_left(seed: u64) -> Result<(), Stri
         bank.begin("third", Order::Slow(2, 20 * MS)).await;
         bank.cluster.advance(10 * MS).await;
         let _silent = bank.cluster.network().add(NetworkRule::no_streams().from(&bank.at("host")));
+        let _unguarded = bank.cluster.network().add(NetworkRule::cut().from(&bank.at("host")).to(&bank.at("third")));
         bank.cluster.advance(30 * MS).await;
         bank.cluster.unplug("host");
         bank.audit().await;

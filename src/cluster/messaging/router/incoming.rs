@@ -43,6 +43,11 @@ impl IncomingMessageHandler for MessageRouter {
                 }
             }
             MessageEvent::CastsLost { number, count, why } => self.count_casts_lost_by_engine(number, why, count),
+            MessageEvent::GuardedReply { from, bytes } => {
+                if let Ok((AppMessageHeader::Reply { call }, body)) = packet::decode_app_message(&bytes) {
+                    self.complete_call(from, call, CallOutcome::Reply(MessageBody::Bytes(body)));
+                }
+            }
             MessageEvent::Interrupted { peer } => self.fail_calls_to_peer(peer),
         }
     }

@@ -108,7 +108,11 @@ pub(crate) struct TurnChanges {
     pub(super) is_deleted: bool,
     /// A version is written also if the state is the same. So the answer cannot come from a replaced host.
     pub(crate) must_save: bool,
+    pub(crate) save_waiter: Option<SaveWaiter>,
 }
+
+/// Gets a value when the changes of a turn are safe, and is dropped if that is not known.
+pub(crate) type SaveWaiter = tokio::sync::oneshot::Sender<()>;
 
 impl<E: SavedEntity> SavedContext<E> {
     /// The key of this entity.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::behaviour::TurnChanges;
+use super::behaviour::{SaveWaiter, TurnChanges};
 use super::call_log::CallLog;
 use super::protocol::{Answer, Caller, DeliveryReport};
 use crate::sabotage::{Rule, is_broken};
@@ -55,6 +55,8 @@ pub(super) struct DraftContent {
     pub(super) is_changed: bool,
     /// Whether it was inherited, and no witness may hold it. It then counts as changed.
     pub(super) is_only_copy: bool,
+    /// Of the turns since the last write.
+    pub(super) save_waiters: Vec<SaveWaiter>,
 }
 
 impl Draft {
@@ -99,6 +101,7 @@ impl DraftContent {
             calls,
             losers,
             is_resolved: false,
+            save_waiters: Vec::new(),
         }
     }
 
@@ -128,6 +131,7 @@ impl DraftContent {
         if bytes > MAX_STATE_BYTES {
             return Err(Answer::StateTooLarge(bytes as u64));
         }
+        self.save_waiters.extend(changes.save_waiter);
         self.version.state = state;
         self.version.agenda.alarm = changes.alarm;
         self.version.post(changes.postings, Due::after(now, Duration::ZERO));

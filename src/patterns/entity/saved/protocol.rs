@@ -6,6 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::messaging::{MessageSpan, Responder, RoleProtocol};
+use crate::engine::PendingReply;
 use crate::id::ReplicaId;
 use crate::time::Stamp;
 
@@ -92,6 +93,8 @@ impl Answer {
 pub(super) struct Caller {
     /// `None` for a cast.
     responder: Option<Responder<Answer>>,
+    /// Whether the engine has got the answer, and sends it when the save is safe.
+    is_reply_prepared: bool,
     /// Before its parent, so that it ends first.
     save_span: MessageSpan,
     span: MessageSpan,
@@ -99,12 +102,26 @@ pub(super) struct Caller {
 
 impl Caller {
     pub(super) fn new(responder: Option<Responder<Answer>>, span: MessageSpan) -> Self {
-        Self { responder, save_span: MessageSpan::default(), span }
+        Self { responder, is_reply_prepared: false, save_span: MessageSpan::default(), span }
     }
 
     /// From now on it waits for a save.
     pub(super) fn await_save(&mut self) {
         self.save_span = self.span.save();
+    }
+
+    pub(super) fn prepare_reply(&mut self, answer: &Answer) -> Option<PendingReply> {
+        let reply = self.responder.as_ref()?.prepare_reply(answer)?;
+        self.is_reply_prepared = true;
+        Some(reply)
+    }
+
+    /// The save is safe.
+    pub(super) fn answer_after_save(mut self, answer: Answer) {
+        if let Some(responder) = self.responder.take_if(|_| self.is_reply_prepared) {
+            responder.finish_as_replied();
+        }
+        self.answer(answer);
     }
 
     pub(super) fn answer(mut self, answer: Answer) {

@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
+use super::behaviour::SaveWaiter;
 use super::draft::{Draft, DraftContent};
 use super::protocol::{Answer, Caller};
-use super::terms::SavedShard;
+use super::terms::{SavedShard, ShardTerm};
 use crate::cluster::table::{WaitError, WriteError};
-use crate::engine::Verdict;
+use crate::engine::{PendingReply, Verdict};
 use crate::sync::IgnorePoison as _;
 use crate::time::Stamp;
 use crate::typed::saved::Mandate;
@@ -110,10 +111,10 @@ impl Saver {
     }
 
     pub(super) async fn run(&self) {
-        while let Some((generation, answers)) = self.next_answers().await {
+        while let Some((generation, mut answers)) = self.next_answers().await {
             let saved = tokio::select! {
                 biased;
-                saved = self.save(generation) => saved,
+                saved = self.save(generation, &mut answers) => saved,
                 () = self.shard.last_save_timeout() => Err(SaveFailure::Replaced),
             };
             let mut draft = self.draft();
@@ -122,7 +123,7 @@ impl Saver {
                 Ok(()) => {
                     drop(draft);
                     for (caller, answer) in answers {
-                        caller.answer(answer);
+                        caller.answer_after_save(answer);
                     }
                 }
                 Err(SaveFailure::Write(WriteError::Row(why))) => {
@@ -154,21 +155,30 @@ impl Saver {
         }
     }
 
-    async fn save(&self, generation: u64) -> Result<(), SaveFailure> {
-        let takeover = self.shard.takeover().ok_or(SaveFailure::Replaced)?;
+    async fn save(&self, generation: u64, answers: &mut [(Caller, Answer)]) -> Result<(), SaveFailure> {
+        let term = self.shard.term().ok_or(SaveFailure::Replaced)?;
         if !self.draft().content_of(generation).ok_or(SaveFailure::Replaced)?.is_changed {
             return Ok(());
         }
-        let mut writer = Mandate { token: takeover.token, members: self.shard.members() };
+        let mut writer = Mandate { token: term.takeover.token, members: self.shard.members() };
         // The losers must be safe before a version replaces them. And an instance that was replaced must write no
         // version for other members than before: its successor could not rule that version out.
         let mut may_write = !self.keep_losers(generation)? && self.shard.was_granted_by(writer.members);
+        let mut waiters = Vec::new();
         loop {
+            let mut replies = Vec::new();
             if may_write {
-                self.write(generation, takeover, writer)?;
+                waiters.extend(self.write(generation, term, writer)?);
+                // The engine knows nothing of the wait for the disk.
+                if !self.shard.waits_for_disk {
+                    replies = answers.iter_mut().filter_map(|(caller, answer)| caller.prepare_reply(answer)).collect();
+                }
             }
-            let is_granted = self.confirm(&mut writer).await?;
+            let is_granted = self.confirm(&mut writer, replies).await?;
             if is_granted && may_write {
+                for waiter in waiters {
+                    let _ = waiter.send(());
+                }
                 return Ok(());
             }
             may_write = is_granted;
@@ -186,7 +196,9 @@ impl Saver {
         Ok(!losers.is_empty())
     }
 
-    fn write(&self, generation: u64, takeover: Mandate, writer: Mandate) -> Result<(), SaveFailure> {
+    /// Returns those that wait until this version is safe.
+    fn write(&self, generation: u64, term: ShardTerm, writer: Mandate) -> Result<Vec<SaveWaiter>, SaveFailure> {
+        let ShardTerm { takeover, lost_member } = term;
         let now = self.now();
         let saved = &self.shard.saved;
         let mut draft = self.draft();
@@ -195,7 +207,7 @@ impl Saver {
             content.calls.forget_expired(now);
         }
         content.seal(takeover, writer, now);
-        if let Some(member) = self.shard.lost_member() {
+        if let Some(member) = lost_member {
             content.version.mark_as_survivor_of(member);
         }
         content.rows = loop {
@@ -212,13 +224,13 @@ impl Saver {
         if std::mem::take(&mut content.is_resolved) {
             saved.counters.resolved.fetch_add(1, Ordering::Relaxed);
         }
-        Ok(())
+        Ok(std::mem::take(&mut content.save_waiters))
     }
 
     /// Waits until all writes of this node are safe. Returns `false` if the members have changed: a version names those
     /// that may confirm it, so it must be written again with the changed `writer`.
-    async fn confirm(&self, writer: &mut Mandate) -> Result<bool, SaveFailure> {
-        let (verdict, disk) = tokio::join!(self.shard.ask_for_copy(*writer), self.wait_for_disk());
+    async fn confirm(&self, writer: &mut Mandate, replies: Vec<PendingReply>) -> Result<bool, SaveFailure> {
+        let (verdict, disk) = tokio::join!(self.shard.ask_for_copy(*writer, replies), self.wait_for_disk());
         match verdict {
             Some(Verdict::Granted(_)) => disk.map(|()| true),
             Some(Verdict::MembersChanged(members)) => {

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::saved_type::SavedType;
 use crate::cluster::role::RoleContext;
-use crate::engine::{Event, Liveness, Quorum, Status, Verdict, WitnessGoal};
+use crate::engine::{Event, Liveness, PendingReply, Quorum, Status, Verdict, WitnessGoal};
 use crate::id::{MemberSetId, ReplicaId};
 use crate::patterns::entity::EntitySpec;
 use crate::patterns::entity::shard::RunningShard;
@@ -30,16 +30,21 @@ const MAX_GRANT_AGE: Duration = Duration::from_secs(20);
 /// The pause before a shard asks again whether the witnesses hold what it has inherited.
 const INHERITANCE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
+#[derive(Clone, Copy)]
+pub(super) struct ShardTerm {
+    /// With which it began.
+    pub(super) takeover: Mandate,
+    /// A member that was Down at the takeover, if this node was alone then.
+    pub(super) lost_member: Option<ReplicaId>,
+}
+
 /// What the entities of one shard share.
 pub(crate) struct SavedShard {
     pub(super) saved: Arc<SavedType>,
     pub(super) running: Arc<RunningShard>,
     pub(super) waits_for_disk: bool,
     quorum: Quorum,
-    /// The takeover that began the present term, if there is one.
-    takeover: Mutex<Option<Mandate>>,
-    /// A member that was Down at the last takeover, if this node was alone then.
-    lost_member: Mutex<Option<ReplicaId>>,
+    term: Mutex<Option<ShardTerm>>,
     /// The members that granted the last takeover or copy, and when they were asked.
     last_grant: Mutex<Option<(MemberSetId, Instant)>>,
     /// Whether the witnesses may lack versions of earlier terms.
@@ -62,8 +67,7 @@ impl SavedShard {
             running,
             waits_for_disk,
             quorum,
-            takeover: Mutex::new(None),
-            lost_member: Mutex::new(None),
+            term: Mutex::new(None),
             last_grant: Mutex::default(),
             is_inheritance_uncopied: AtomicBool::new(false),
             first_term_began: OnceLock::new(),
@@ -105,7 +109,7 @@ impl SavedShard {
         while let Some(Mandate { token, .. }) = self.takeover() {
             let verdict = tokio::select! {
                 biased;
-                verdict = self.ask_for_copy(Mandate { token, members }) => verdict,
+                verdict = self.ask_for_copy(Mandate { token, members }, Vec::new()) => verdict,
                 () = self.last_save_timeout() => None,
             };
             let Some(Verdict::MembersChanged(changed)) = verdict else {
@@ -125,11 +129,11 @@ impl SavedShard {
     }
 
     pub(super) fn takeover(&self) -> Option<Mandate> {
-        *self.takeover.lock().ignore_poison()
+        self.term().map(|term| term.takeover)
     }
 
-    pub(super) fn lost_member(&self) -> Option<ReplicaId> {
-        *self.lost_member.lock().ignore_poison()
+    pub(super) fn term(&self) -> Option<ShardTerm> {
+        *self.term.lock().ignore_poison()
     }
 
     fn any_down_member(&self) -> Option<ReplicaId> {
@@ -162,11 +166,11 @@ impl SavedShard {
     }
 
     /// Waits until a quorum holds all writes of this node. Ends the term if a witness knows a higher token.
-    pub(super) async fn ask_for_copy(&self, writer: Mandate) -> Option<Verdict> {
+    pub(super) async fn ask_for_copy(&self, writer: Mandate, replies: Vec<PendingReply>) -> Option<Verdict> {
         let (stamp, replica) = writer.token;
-        let verdict = self.ask(FencingToken { stamp, replica }, WitnessGoal::Copy(writer.members)).await?;
+        let verdict = self.ask(FencingToken { stamp, replica }, WitnessGoal::Copy(writer.members), replies).await?;
         if verdict == Verdict::Superseded
-            && self.takeover.lock().ignore_poison().take_if(|takeover| takeover.token == writer.token).is_some()
+            && self.term.lock().ignore_poison().take_if(|term| term.takeover.token == writer.token).is_some()
         {
             self.term_ended.notify_one();
         }
@@ -187,14 +191,14 @@ impl SavedShard {
     }
 
     async fn hold_term(&self, token: FencingToken) {
-        let Some(verdict) = self.ask(token, WitnessGoal::Takeover).await else { return };
+        let Some(verdict) = self.ask(token, WitnessGoal::Takeover, Vec::new()).await else { return };
         if let Verdict::Granted(members) | Verdict::GrantedWithoutCopy(members) = verdict
             && self.copy_earlier_saves(token, members).await
         {
             self.is_inheritance_uncopied.store(verdict != Verdict::Granted(members), Ordering::Relaxed);
-            *self.lost_member.lock().ignore_poison() =
-                self.any_down_member().filter(|_| members.has_only(token.replica));
-            *self.takeover.lock().ignore_poison() = Some(Mandate { token: (token.stamp, token.replica), members });
+            let takeover = Mandate { token: (token.stamp, token.replica), members };
+            let lost_member = if members.has_only(token.replica) { self.any_down_member() } else { None };
+            *self.term.lock().ignore_poison() = Some(ShardTerm { takeover, lost_member });
             self.first_term_began.get_or_init(Instant::now);
             self.running.inbox.resume();
             while self.takeover().is_some() {
@@ -217,7 +221,7 @@ impl SavedShard {
             return true;
         }
         loop {
-            match self.ask(token, WitnessGoal::Copy(members)).await {
+            match self.ask(token, WitnessGoal::Copy(members), Vec::new()).await {
                 Some(Verdict::MembersChanged(changed)) => members = changed,
                 verdict => return matches!(verdict, Some(Verdict::Granted(_))),
             }
@@ -226,19 +230,20 @@ impl SavedShard {
 
     async fn check_inheritance(&self, token: FencingToken) {
         tokio::time::sleep(INHERITANCE_CHECK_INTERVAL).await;
-        if let Some(Verdict::Granted(_)) = self.ask(token, WitnessGoal::Takeover).await {
+        if let Some(Verdict::Granted(_)) = self.ask(token, WitnessGoal::Takeover, Vec::new()).await {
             self.is_inheritance_uncopied.store(false, Ordering::Relaxed);
         }
     }
 
     fn end_term(&self) {
-        *self.takeover.lock().ignore_poison() = None;
+        *self.term.lock().ignore_poison() = None;
         self.running.inbox.suspend();
     }
 
-    async fn ask(&self, token: FencingToken, goal: WitnessGoal) -> Option<Verdict> {
+    async fn ask(&self, token: FencingToken, goal: WitnessGoal, replies: Vec<PendingReply>) -> Option<Verdict> {
         let asked = Instant::now();
-        let verdict = self.context().cluster().ask_witnesses(self.context().role(), token, goal, self.quorum).await?;
+        let verdict =
+            self.context().cluster().ask_witnesses(self.context().role(), token, goal, self.quorum, replies).await?;
         if let Verdict::Granted(members) | Verdict::GrantedWithoutCopy(members) = verdict {
             *self.last_grant.lock().ignore_poison() = Some((members, asked));
         }

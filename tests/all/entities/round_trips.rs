@@ -1,0 +1,49 @@
+//! How many round trips a saved call takes.
+
+use std::time::Duration;
+
+use unisono::internal::engine::Features;
+use unisono::testkit::{Delay, NetworkRule, NodeOptions, TestCluster};
+
+use crate::workloads::saved::rules::Bank;
+use crate::workloads::saved::{Order, ledger, spec};
+
+/// The median time of some calls, in virtual time.
+async fn time_of(bank: &Bank, caller: &str, order: Order) -> Duration {
+    let ledger = ledger(&bank.node(caller), 7);
+    let mut times = Vec::new();
+    for _ in 0..21 {
+        let began = bank.cluster.elapsed();
+        ledger.call(order).await.unwrap();
+        times.push(bank.cluster.elapsed() - began);
+    }
+    times.sort_unstable();
+    times[times.len() / 2]
+}
+
+#[test]
+fn a_save_takes_one_round_trip_and_two_from_a_released_node() {
+    TestCluster::run(1, |cluster| async move {
+        let bank = Bank::open(cluster, spec(), false).await;
+        bank.cluster.set_engine_options("released", NodeOptions::named("released").features(Features::RELEASE_0_1_2));
+        bank.cluster.start("released", |builder| builder).await.unwrap();
+        bank.cluster.settle().await.unwrap();
+        let _far = bank.cluster.network().add(NetworkRule::delay(Delay::Fixed(Duration::from_millis(2))));
+        let read = time_of(&bank, "third", Order::Read).await;
+        assert!(time_of(&bank, "third", Order::Deposit(2)).await < read * 3 / 2);
+        assert!(time_of(&bank, "released", Order::Deposit(2)).await > read * 3 / 2);
+    });
+}
+
+#[test]
+fn a_reply_arrives_if_it_fits_no_datagram_or_if_that_is_lost() {
+    TestCluster::run(1, |cluster| async move {
+        let bank = Bank::open(cluster, spec(), false).await;
+        let _lossy = bank.cluster.network().add(NetworkRule::loss(0.2).from(&bank.at("host")).to(&bank.at("third")));
+        let ledger = ledger(&bank.node("third"), 7);
+        // The reply grows by five bytes with each deposit.
+        for count in 2..300 {
+            assert_eq!(ledger.call(Order::Deposit(u32::MAX)).await.unwrap().len(), count);
+        }
+    });
+}
