@@ -74,12 +74,16 @@ impl AgendaIndex {
         times
     }
 
+    pub(crate) fn shard_of(&self, key: &[u8]) -> u32 {
+        shard_of_hash(xxh3_64(key), self.shards)
+    }
+
     pub(super) fn update(&mut self, key: &Arc<[u8]>, old: LaneTimes, new: LaneTimes) {
         self.woken.extend(self.key_watchers.get(key).cloned());
         if old == new {
             return;
         }
-        let shard = shard_of_hash(xxh3_64(key), self.shards);
+        let shard = self.shard_of(key);
         for lane in Lane::ALL.into_iter().filter(|lane| old[*lane as usize] != new[*lane as usize]) {
             let queue = self.queues.entry((lane, shard)).or_default();
             if let Some(time) = old[lane as usize] {

@@ -9,9 +9,9 @@ use bytes::Bytes;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{sleep, timeout};
 
-use super::backlog::DueJob;
 use super::calls::{AttemptEnd, JobAssignment, JobCall, JobReply};
 use super::context::{HandlerRequest, JobContext};
+use super::due_job::{DirectStart, DueJob};
 use super::hosted::Worker;
 use super::ids::new_number;
 use super::members::QueueMembers;
@@ -46,13 +46,15 @@ const MAX_REPORT_TIME_IN_LEAVE: Duration = Duration::from_secs(15);
 /// Returns the key of the job, and for how long the worker should not ask for it.
 pub(super) async fn run_attempt(
     worker: Arc<Worker>,
-    job: DueJob,
+    mut job: DueJob,
     permit: OwnedSemaphorePermit,
 ) -> (Arc<[u8]>, Duration) {
     let mut reply = None;
-    if let Some(attempt) = Attempt::new(&worker, &job.key, new_number(&worker.cluster.node)) {
+    let start = job.direct_start.take();
+    let run = start.as_ref().map_or_else(|| new_number(&worker.cluster.node), |start| start.run);
+    if let Some(attempt) = Attempt::new(&worker, &job.key, run) {
         // The future of the handler may panic when it is dropped.
-        reply = catch_future_panic(attempt.run(&job, permit)).await.ok().flatten();
+        reply = catch_future_panic(attempt.run(&job, start, permit)).await.ok().flatten();
     }
     let is_row_unchanged = worker
         .queue
@@ -91,7 +93,7 @@ impl<'a> Attempt<'a> {
     }
 
     /// Returns the last reply of the keeper.
-    async fn run(&self, job: &DueJob, permit: OwnedSemaphorePermit) -> Option<JobReply> {
+    async fn run(&self, job: &DueJob, start: Option<DirectStart>, permit: OwnedSemaphorePermit) -> Option<JobReply> {
         let Worker { cluster, queue, permits, .. } = self.worker;
         let shard = job.shard;
         let entity = &queue.saved.name;
@@ -101,7 +103,7 @@ impl<'a> Attempt<'a> {
             _busy = Some(HostedEntityTypes::of(&cluster.node).begin_own_work(entity, shard)?);
         }
         let mut permit = Some(permit);
-        let reply = match self.take(shard, &mut permit).await {
+        let reply = match self.take(shard, start, &mut permit).await {
             Ok(reply) => reply,
             Err(error) if error.is_safe_to_retry() => return None,
             // The keeper may have given it to this worker all the same.
@@ -133,10 +135,22 @@ impl<'a> Attempt<'a> {
     }
 
     /// If the keeper is slow, the permit is left to other jobs.
-    async fn take(&self, shard: u32, permit: &mut Option<OwnedSemaphorePermit>) -> Result<JobReply, MessageError> {
+    async fn take(
+        &self,
+        shard: u32,
+        start: Option<DirectStart>,
+        permit: &mut Option<OwnedSemaphorePermit>,
+    ) -> Result<JobReply, MessageError> {
         let Worker { cluster, slow_shards, wakeup, .. } = self.worker;
         let call = JobCall::Take(JobAssignment { run: self.run, worker: cluster.replica() });
-        let mut reply = pin!(self.call(&call));
+        let mut reply = pin!(async {
+            if let Some(start) = start
+                && timeout(SLOW_ANSWER, start.saved).await == Ok(Ok(()))
+            {
+                return Ok(start.reply);
+            }
+            self.call(&call).await
+        });
         if let Ok(reply) = timeout(SLOW_ANSWER, &mut reply).await {
             return reply;
         }

@@ -1,12 +1,12 @@
 //! [`Backlog`]: finds the job that a worker asks for next.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::sleep;
 
+use super::due_job::{DueJob, PermittedJob};
 use super::hosted::Worker;
 use super::ids::new_number;
 use super::members::{QueueMembers, ShardAccess};
@@ -23,42 +23,39 @@ const OWN_SHARD_LEAD_MS: u64 = 1_000;
 const MAX_IDLE_SLEEP: Duration = Duration::from_secs(10);
 const PAUSE_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// A job that waits, as the rows of this node show it.
-pub(super) struct DueJob {
-    pub(super) shard: u32,
-    /// Whether this node keeps it.
-    pub(super) is_own: bool,
-    pub(super) due: WallTime,
-    pub(super) key: Arc<[u8]>,
-}
-
 pub(super) struct Backlog<'a> {
     worker: &'a Worker,
-    /// The keys that have an attempt on this node, or rest.
-    pub(super) taken: BTreeSet<Arc<[u8]>>,
-    /// From which the next two fields were made.
+    /// From which the other fields were made.
     status: Option<Arc<Status>>,
     shards: Vec<ShardAccess>,
     worker_count: usize,
+    /// Whether this node is a worker, and no keeper of release 0.1.2 may take its shards.
+    takes_direct_starts: bool,
 }
 
 impl<'a> Backlog<'a> {
     pub(super) fn new(worker: &'a Worker) -> Self {
-        Self { worker, taken: BTreeSet::new(), status: None, shards: Vec::new(), worker_count: 0 }
+        Self { worker, status: None, shards: Vec::new(), worker_count: 0, takes_direct_starts: false }
     }
 
-    /// Waits for a free permit and a job that is due. Cancel safe.
-    pub(super) async fn next(&mut self) -> Option<(DueJob, OwnedSemaphorePermit)> {
-        let Worker { cluster, queue, permits, wakeup, .. } = self.worker;
+    /// Waits for a free permit and a job that is due, and marks its key as taken. Cancel safe.
+    pub(super) async fn next(&mut self) -> Option<PermittedJob> {
+        let Worker { cluster, queue, permits, wakeup, is_idle, .. } = self.worker;
         loop {
+            if permits.available_permits() == 0 {
+                is_idle.store(false, Ordering::Relaxed);
+            }
             let permit = Arc::clone(permits).acquire_owned().await.ok()?;
             let status = self.follow_status();
             let wait = if queue.is_paused() {
+                is_idle.store(false, Ordering::Relaxed);
                 PAUSE_POLL_INTERVAL
             } else {
                 let now = cluster.now();
                 let draw = new_number(&cluster.node);
-                match queue.saved.states.with_agenda(|agenda| self.choose(agenda, now, draw)) {
+                let chosen = queue.saved.states.with_agenda(|agenda| self.choose(agenda, now, draw));
+                is_idle.store(chosen.is_err() && self.takes_direct_starts, Ordering::Relaxed);
+                match chosen {
                     Ok(job) => return Some((job, permit)),
                     Err(wait) => wait,
                 }
@@ -82,6 +79,7 @@ impl<'a> Backlog<'a> {
             let members = QueueMembers { status: &status, entity: &queue.saved.name };
             self.shards = members.open_shards();
             self.worker_count = members.workers().len();
+            self.takes_direct_starts = !self.shards.is_empty() && !members.has_released_keeper();
             self.status = Some(Arc::clone(&status));
         }
         status
@@ -90,10 +88,14 @@ impl<'a> Backlog<'a> {
     /// The error says for how long no job will be due, unless the worker is woken.
     fn choose(&self, agenda: &mut AgendaIndex, now: WallTime, draw: u64) -> Result<DueJob, Duration> {
         let slow_shards = self.worker.slow_shards.lock().ignore_poison();
+        let mut taken = self.worker.taken.lock().ignore_poison();
+        let waiting = |shard: u32| {
+            agenda.keys_from((Lane::Alarm, shard), FIRST_WAITING_TIME).filter(|(_, key)| !taken.contains(key))
+        };
         let mut wait = MAX_IDLE_SLEEP;
         let mut oldest: Option<(u64, &ShardAccess)> = None;
         for shard in self.shards.iter().filter(|shard| !slow_shards.contains(&shard.index)) {
-            let Some((due, _)) = self.waiting(agenda, shard).next() else { continue };
+            let Some((due, _)) = waiting(shard.index).next() else { continue };
             let turn_ms = due.as_millis().saturating_add(shard.turn_ms);
             if turn_ms > now.as_millis() {
                 wait = wait.min(Duration::from_millis(turn_ms - now.as_millis()));
@@ -111,16 +113,9 @@ impl<'a> Backlog<'a> {
         // Other workers may choose the same shard just now.
         let has_turn = |(due, _): &&(WallTime, _)| due.as_millis().saturating_add(shard.turn_ms) <= now.as_millis();
         let choices = if shard.is_own { 1 } else { self.worker_count };
-        let choices: Vec<_> = self.waiting(agenda, shard).take(choices).take_while(has_turn).collect();
+        let choices: Vec<_> = waiting(shard.index).take(choices).take_while(has_turn).collect();
         let (due, key) = choices[usize::try_from(draw % choices.len() as u64).unwrap_or(0)];
-        Ok(DueJob { shard: shard.index, is_own: shard.is_own, due: *due, key: Arc::clone(key) })
-    }
-
-    fn waiting<'b>(
-        &self,
-        agenda: &'b AgendaIndex,
-        shard: &ShardAccess,
-    ) -> impl Iterator<Item = &'b (WallTime, Arc<[u8]>)> {
-        agenda.keys_from((Lane::Alarm, shard.index), FIRST_WAITING_TIME).filter(|(_, key)| !self.taken.contains(key))
+        taken.insert(Arc::clone(key));
+        Ok(DueJob { shard: shard.index, is_own: shard.is_own, due: *due, key: Arc::clone(key), direct_start: None })
     }
 }

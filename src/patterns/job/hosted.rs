@@ -1,16 +1,18 @@
 //! [`HostedQueue`]: what the shards and the worker of one queue share on this node.
 
+use std::collections::BTreeSet;
 use std::pin::Pin;
-use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex};
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, mpsc};
 use tokio::time::timeout;
 
 use super::calls::JobReply;
 use super::context::JobContext;
+use super::due_job::PermittedJob;
 use super::pause::PausedQueues;
 use super::payload::Payload;
 use super::spec::{QueueSpec, entity_type_of};
@@ -80,6 +82,7 @@ pub(crate) struct HostedQueue {
     pub(super) spec: QueueSpec,
     pub(super) saved: Arc<SavedType>,
     paused: PausedQueues,
+    pub(super) worker: OnceLock<Weak<Worker>>,
     /// Whether the task of the worker runs.
     pub(super) is_working: WatchSender<bool>,
     /// Aborts the attempts of a node that leaves.
@@ -141,10 +144,21 @@ pub(super) struct Worker {
     pub(super) slow_shards: Mutex<Vec<u32>>,
     /// There may be a job to take.
     pub(super) wakeup: Arc<Wakeup>,
+    /// The keys that have an attempt on this node, or rest.
+    pub(super) taken: Mutex<BTreeSet<Arc<[u8]>>>,
+    /// Whether it has a free place, and has found no job for it.
+    pub(super) is_idle: AtomicBool,
+    /// The permits bound its length.
+    pub(super) direct_starts: mpsc::UnboundedSender<PermittedJob>,
 }
 
 impl Worker {
-    pub(super) fn new(cluster: &Cluster, queue: Arc<HostedQueue>, handler: Arc<JobHandler>) -> Self {
+    pub(super) fn new(
+        cluster: &Cluster,
+        queue: Arc<HostedQueue>,
+        handler: Arc<JobHandler>,
+        direct_starts: mpsc::UnboundedSender<PermittedJob>,
+    ) -> Self {
         Self {
             cluster: cluster.clone_non_owning(),
             permits: Arc::new(Semaphore::new(queue.spec.concurrency)),
@@ -152,6 +166,9 @@ impl Worker {
             handler,
             slow_shards: Mutex::default(),
             wakeup: Arc::default(),
+            taken: Mutex::default(),
+            is_idle: AtomicBool::new(false),
+            direct_starts,
         }
     }
 }
@@ -165,6 +182,7 @@ pub(super) fn host_queue(cluster: &Cluster, spec: &QueueSpec, is_durable: bool) 
         spec: spec.clone(),
         saved: Arc::clone(&saved),
         paused: paused.ok()?,
+        worker: OnceLock::new(),
         is_working: WatchSender::new(false),
         is_grace_over: WatchSender::new(false),
         running_suspect: Mutex::default(),

@@ -12,6 +12,8 @@ mod attempt;
 mod backlog;
 mod calls;
 mod context;
+mod direct_start;
+mod due_job;
 mod error;
 mod hosted;
 mod ids;

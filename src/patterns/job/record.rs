@@ -13,6 +13,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::calls::{AttemptEnd, JobAssignment, JobCall, JobReply, NewJob, is_default};
+use super::direct_start::reserve_worker;
+use super::due_job::DirectStart;
 use super::hosted::{HostedQueue, HostedQueues};
 use super::ids::new_number;
 use super::members::QueueMembers;
@@ -146,9 +148,27 @@ impl JobRecord {
         match new.start {
             JobStart::After(delay) => context.set_alarm(delay),
             JobStart::At(time) if time > context.cluster().now() => context.set_alarm_at(time),
-            JobStart::At(_) | JobStart::AtOnce => context.set_alarm(Duration::ZERO),
+            JobStart::At(_) | JobStart::AtOnce => {
+                if !self.try_direct_start(queue, context) {
+                    context.set_alarm(Duration::ZERO);
+                }
+            }
         }
         JobReply::Done
+    }
+
+    /// Gives the job to the worker on this node, if that is idle.
+    fn try_direct_start(&mut self, queue: &HostedQueue, context: &mut RecordContext) -> bool {
+        let Some(job) = self.job.clone().filter(|_| self.declined_by.is_empty()) else { return false };
+        let Some(reservation) = reserve_worker(queue, context.key()) else { return false };
+        let run = new_number(&context.cluster().node);
+        self.attempts += 1;
+        self.assignment = Some(JobAssignment { run, worker: context.cluster().replica() });
+        self.mark_running(run, context);
+        let (waiter, saved) = tokio::sync::oneshot::channel();
+        context.changes.save_waiter = Some(waiter);
+        reservation.start(DirectStart { run, reply: self.begun(job), saved });
+        true
     }
 
     fn cancel(&self, context: &mut RecordContext) -> JobReply {
@@ -200,6 +220,10 @@ impl JobRecord {
             self.assignment = Some(taker);
         }
         self.mark_running(taker.run, context);
+        self.begun(job)
+    }
+
+    fn begun(&self, job: Payload) -> JobReply {
         let trace_context = self.trace_context.clone();
         JobReply::Begun { job, attempt: self.attempts, is_rescue: self.deaths > 0, trace_context }
     }
@@ -289,7 +313,7 @@ impl JobRecord {
             return self.give_up(format!("its host ended during {} attempts in a row", self.deaths), context);
         } else if self.deaths >= DEATHS_UNTIL_SUSPECT {
             wait_between(SUSPECT_WAIT_MS, context);
-        } else {
+        } else if !self.try_direct_start(queue, context) {
             put_first(queue, context);
         }
         JobReply::Done

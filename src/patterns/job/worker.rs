@@ -3,15 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use super::attempt::{release_job, run_attempt};
 use super::backlog::Backlog;
+use super::due_job::PermittedJob;
 use super::hosted::{JobHandler, Worker, host_queue};
 use super::record::{FIRST_WAITING_TIME, JobRecord};
 use super::spec::QueueSpec;
 use crate::cluster::handle::Cluster;
+use crate::sync::IgnorePoison as _;
 use crate::typed::agenda::Lane;
 
 /// How often a worker looks for jobs that run here only by their rows.
@@ -24,19 +27,21 @@ pub(crate) fn open_queue(cluster: &Cluster, spec: &QueueSpec, is_durable: bool, 
     let Some(queue) = host_queue(cluster, spec, is_durable) else { return };
     let Some(handler) = handler else { return };
     queue.is_working.set(true);
-    let worker = Arc::new(Worker::new(cluster, queue, handler));
+    let (sender, direct_starts) = mpsc::unbounded_channel();
+    let worker = Arc::new(Worker::new(cluster, queue, handler, sender));
+    worker.queue.worker.get_or_init(|| Arc::downgrade(&worker));
     cluster.node.spawner.spawn(async move {
         let gone = worker.cluster.node.context.node_gone_signal();
         tokio::select! {
             biased;
             _ = gone.wait_for(|gone| *gone) => {}
-            () = work_until_leave(&worker) => {}
+            () = work_until_leave(&worker, direct_starts) => {}
         }
         worker.queue.is_working.set(false);
     });
 }
 
-async fn work_until_leave(worker: &Arc<Worker>) {
+async fn work_until_leave(worker: &Arc<Worker>, mut direct_starts: mpsc::UnboundedReceiver<PermittedJob>) {
     let node = &worker.cluster.node;
     let is_leaving = node.is_leaving.subscribe();
     let mut backlog = Backlog::new(worker);
@@ -48,25 +53,26 @@ async fn work_until_leave(worker: &Arc<Worker>) {
     loop {
         tokio::select! {
             biased;
+            Some((job, permit)) = direct_starts.recv() => {
+                attempts.spawn(node.spawner.attach(run_attempt(Arc::clone(worker), job, permit)));
+            }
             _ = is_leaving.wait_for(|is_leaving| *is_leaving) => break,
             Some(Ok((key, rest))) = attempts.join_next() => {
                 if rest.is_zero() {
-                    backlog.taken.remove(&key);
+                    worker.taken.lock().ignore_poison().remove(&key);
                 } else {
                     resting.spawn(async move { sleep(rest).await; key });
                 }
             }
             Some(Ok(key)) = resting.join_next() => {
-                backlog.taken.remove(&key);
+                worker.taken.lock().ignore_poison().remove(&key);
             }
             _ = stray_checks.tick() => {
-                for (key, run) in stray_jobs(worker, &backlog) {
-                    backlog.taken.insert(Arc::clone(&key));
+                for (key, run) in take_stray_jobs(worker) {
                     attempts.spawn(node.spawner.attach(release_job(Arc::clone(worker), key, run)));
                 }
             }
             Some((job, permit)) = backlog.next(), if resting.len() < MAX_RESTING_JOBS => {
-                backlog.taken.insert(Arc::clone(&job.key));
                 attempts.spawn(node.spawner.attach(run_attempt(Arc::clone(worker), job, permit)));
             }
         }
@@ -75,18 +81,17 @@ async fn work_until_leave(worker: &Arc<Worker>) {
 }
 
 /// The jobs whose rows name this worker, although it has no attempt: the answer was lost, or a backup was restored.
-fn stray_jobs(worker: &Worker, backlog: &Backlog<'_>) -> Vec<(Arc<[u8]>, u64)> {
+fn take_stray_jobs(worker: &Worker) -> Vec<(Arc<[u8]>, u64)> {
     let states = &worker.queue.saved.states;
     let own = worker.cluster.replica();
     let mut strays = Vec::new();
     for key in
         states.with_agenda(|agenda| agenda.keys_before(Lane::Alarm, FIRST_WAITING_TIME).cloned().collect::<Vec<_>>())
     {
-        if backlog.taken.contains(&key) {
-            continue;
-        }
         let running = JobRecord::read(states, &key).and_then(|record| record.running());
-        if let Some(assignment) = running.filter(|assignment| assignment.worker == own) {
+        if let Some(assignment) = running.filter(|assignment| assignment.worker == own)
+            && worker.taken.lock().ignore_poison().insert(Arc::clone(&key))
+        {
             strays.push((key, assignment.run));
         }
     }

@@ -159,3 +159,29 @@ fn settings_out_of_range_fail_the_start() {
         }
     });
 }
+
+#[test]
+fn a_job_that_can_begin_at_once_takes_two_saves() {
+    with_office(queue_spec(), async |cluster, third| {
+        let writes = || store_of(cluster, "host").base_of(cluster.node("host").replica());
+        let before = writes();
+        queue(&third).enqueue(&Work::new(1)).await.unwrap();
+        assert!(holds_within(SECOND, || successes(1) == 1 && counts(&third) == [0, 0, 0]).await);
+        assert_eq!(writes() - before, 2);
+    });
+}
+
+#[test]
+fn a_new_job_overtakes_none_that_waits() {
+    TestCluster::run(1, |cluster| async move {
+        forget_runs();
+        let node = cluster.start("larry", |builder| with_queue(builder, queue_spec().concurrency(1))).await.unwrap();
+        // Every other job arrives just when an earlier one ends.
+        for id in 0..20 {
+            queue(&node).enqueue(&Work::new(id).taking(2 * SECOND)).await.unwrap();
+            cluster.advance(SECOND).await;
+        }
+        assert!(holds_within(LONG, || all_runs().len() == 20).await);
+        assert!(all_runs().is_sorted_by_key(|run| run.id));
+    });
+}
