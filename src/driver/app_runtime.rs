@@ -41,6 +41,8 @@ const MAX_SILENCE_PER_TICK: Duration = TICK_INTERVAL.saturating_add(Duration::fr
 #[derive(Debug)]
 pub struct NodeThread {
     runtime: Handle,
+    /// For how long it polls after a message, before it sleeps.
+    pub(crate) spin: Duration,
     _end: oneshot::Sender<()>,
 }
 
@@ -69,7 +71,7 @@ impl NodeThread {
             runtime.shutdown_background();
         })?;
         let runtime = told.recv().map_err(io::Error::other)??;
-        Ok(Self { runtime, _end: end })
+        Ok(Self { runtime, spin: Duration::ZERO, _end: end })
     }
 
     /// The runtime of this thread.

@@ -28,6 +28,7 @@ use super::net::address_watcher::OwnAddressChange;
 use super::net::counters::DriverCounters;
 use super::net::datagrams::{AskForDatagrams, DatagramReceiveResult, DatagramSocket};
 use super::net::streams::{AcceptedStream, StreamTasks, accept_tcp_streams};
+use super::spin::Spin;
 use super::state_machine::EncryptingStateMachine;
 use super::tasks::discovery_start::BeaconBroadcastTask;
 use super::tasks::discovery_tasks::DiscoveryTasks;
@@ -35,7 +36,7 @@ use super::tasks::role_task::RoleTasks;
 use super::ticks::Ticker;
 use super::{Clock, StateMachine};
 use crate::discovery::{NodeUdpSocket, StrategyContext, is_beacon};
-use crate::engine::{Command, Event, Input, Output, Reply, RequestId, Status};
+use crate::engine::{Command, Event, Input, MessageEvent, Output, Reply, RequestId, Status};
 
 /// Maximum number of inputs from one source before the others get their turn.
 pub(super) const MAX_INPUTS_PER_SOURCE_TURN: usize = 64;
@@ -46,6 +47,7 @@ pub(super) struct EventLoop<M> {
     pub(super) machine: EncryptingStateMachine<M>,
     pub(super) clock: Clock,
     pub(super) ticker: Ticker,
+    pub(super) spin: Spin,
     pub(super) datagrams: DatagramSocket,
     pub(super) streams: StreamTasks,
     pub(super) roles: RoleTasks,
@@ -76,6 +78,9 @@ pub(super) struct AddressChangeListeners {
 
 impl<M: StateMachine> EventLoop<M> {
     pub(super) fn on_input(&mut self, input: Input) {
+        if let Input::Messaging(messages) = &input {
+            self.spin.on_messages(&self.clock, messages.len());
+        }
         self.machine.handle(self.clock.now(), input);
     }
 
@@ -194,6 +199,9 @@ impl<M: StateMachine> EventLoop<M> {
                     None
                 }
                 Output::Messaging(event) => {
+                    if let MessageEvent::Arrived { messages, .. } = &event {
+                        self.spin.on_messages(&self.clock, messages.len());
+                    }
                     self.channels.deliver_message(event);
                     None
                 }

@@ -30,6 +30,7 @@ pub(crate) mod engine_channels;
 mod event_loop;
 pub(crate) mod net;
 pub(crate) mod panic_guard;
+mod spin;
 mod start;
 pub(crate) mod state_machine;
 pub(crate) mod tasks;

@@ -13,6 +13,7 @@ use super::net::address_watcher::OwnAddressWatcher;
 use super::net::counters::DriverCounters;
 use super::net::datagrams::DatagramSocket;
 use super::net::streams::{StreamTasks, accept_tcp_streams};
+use super::spin::Spin;
 use super::state_machine::EncryptingStateMachine;
 use super::tasks::discovery_start::RunningDiscovery;
 use super::tasks::role_task::RoleTasks;
@@ -69,6 +70,7 @@ impl BoundSockets {
             machine: EncryptingStateMachine { machine: run.engine, gate, keys: run.keys },
             clock: run.clock,
             ticker,
+            spin: Spin::new(thread.as_ref().map(|thread| thread.spin).unwrap_or_default()),
             datagrams: DatagramSocket::new(self.udp, Arc::clone(&counts)),
             streams,
             roles: RoleTasks::new(run.runner, run.stop_grace).with_runtime(runtime),

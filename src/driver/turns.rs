@@ -1,12 +1,12 @@
 //! The turns of the event loop: which sources it polls, and in which order.
 //!
-//! One poll of the task is one turn. It polls only the sources that have woken it. If inputs remain, it wakes itself,
-//! so that the tasks of streams run in between.
+//! A turn polls only the sources that have woken it. The frames that one turn queues are written in the next one, so one
+//! poll of the task takes up to two turns. If inputs remain then, it lets other tasks run in between.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::net::SocketAddr;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -34,6 +34,8 @@ use crate::time::Instant;
 const MAX_FRAMES_PER_LOOP_TURN: usize = 8;
 /// Maximum number of batches of datagrams that are handled before a batch of frames.
 const MAX_DATAGRAM_BATCHES_PER_TURN: usize = 8;
+
+const MAX_TURNS_PER_POLL: usize = 2;
 
 type SourceFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
@@ -100,7 +102,10 @@ impl InputSources {
 
     async fn take_turns<M: StateMachine>(&mut self, event_loop: &mut EventLoop<M>) {
         let task = poll_fn(|context| Poll::Ready(context.waker().clone())).await;
-        self.woken.all().into_iter().for_each(|flag| flag.set_task(&task));
+        self.woken.any.set_task(&task);
+        for flag in self.woken.all() {
+            flag.set_task(self.woken.any.waker());
+        }
         let timer = Box::pin(tokio::time::sleep(Duration::ZERO));
         event_loop.process_outputs();
         let mut turns = Turns { node: event_loop, sources: self, timer, timer_deadline: None, is_gone: false };
@@ -111,6 +116,9 @@ impl InputSources {
 /// Which sources have to be polled.
 #[derive(Default)]
 pub(super) struct WokenSources {
+    /// The others wake the task through this one. It stays raised while the task runs, which so never wakes itself.
+    any: WakeFlag,
+    stream_tasks: WakeFlag,
     outbox: WakeFlag,
     messages: WakeFlag,
     streams: WakeFlag,
@@ -125,8 +133,8 @@ impl WokenSources {
         sources
     }
 
-    fn all(&self) -> [&WakeFlag; 5] {
-        [&self.outbox, &self.messages, &self.streams, &self.datagrams, &self.control]
+    fn all(&self) -> [&WakeFlag; 6] {
+        [&self.stream_tasks, &self.outbox, &self.messages, &self.streams, &self.datagrams, &self.control]
     }
 }
 
@@ -142,13 +150,23 @@ struct Turns<'a, M> {
 impl<M: StateMachine> Turns<'_, M> {
     /// Ready when the node has left, or is gone.
     fn poll_turn(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        self.take_turn();
-        if self.is_gone || !self.node.leave_replies.is_empty() {
-            return Poll::Ready(());
+        self.sources.woken.any.raise();
+        for _ in 0..MAX_TURNS_PER_POLL {
+            self.take_turn();
+            if self.is_gone || !self.node.leave_replies.is_empty() {
+                return Poll::Ready(());
+            }
+            if !self.has_inputs() {
+                break;
+            }
         }
-        if self.node.streams.take_has_new_tasks() {
-            self.sources.woken.control.raise();
+        if self.node.spin.is_on(&self.node.clock) {
+            std::thread::yield_now();
+            // The runtime looks at the sockets, and then polls this task again.
+            let _ = pin!(tokio::task::yield_now()).poll(context);
+            return Poll::Pending;
         }
+        self.sources.woken.any.take();
         if self.poll_timer(context).is_ready() || self.has_inputs() {
             context.waker().wake_by_ref();
         }
@@ -167,6 +185,9 @@ impl<M: StateMachine> Turns<'_, M> {
         }
         self.receive_datagrams();
         self.node.process_outputs();
+        if let Some(context) = self.sources.woken.stream_tasks.take() {
+            self.node.streams.poll_tasks(context.waker());
+        }
         self.take_stream_inputs();
         let is_engine_frame = |input: &Input| match input {
             Input::Frame { stream, .. } => !self.node.machine.carries_only_messages(*stream),
@@ -200,6 +221,9 @@ impl<M: StateMachine> Turns<'_, M> {
             self.sources.woken.datagrams.raise();
         }
         self.node.process_outputs();
+        if self.node.streams.take_has_new_tasks() {
+            self.sources.woken.stream_tasks.raise();
+        }
     }
 
     fn receive_datagrams(&mut self) {
@@ -261,7 +285,6 @@ impl ControlSources {
         for input in others {
             let _ = input.map(|input| node.on_input(input));
         }
-        node.streams.reap_finished(context);
         (has_input || has_other_input, false)
     }
 

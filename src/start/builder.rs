@@ -64,6 +64,7 @@ use crate::seal::{Key, Mode};
 pub struct Builder {
     config: Config,
     founding: FoundingConfig,
+    spin: Duration,
     storage: StorageConfig,
     factories: RoleFactories,
     strategies: Vec<Box<dyn Strategy>>,
@@ -199,6 +200,17 @@ impl Builder {
     /// How long [`Cluster::leave`] tries to hand over, see [`Config::leave_timeout`].
     pub fn leave_timeout(mut self, timeout: Duration) -> Self {
         self.config.leave_timeout = timeout;
+        self
+    }
+
+    /// Lets the node's own thread poll for this long after each message, before it sleeps. The default is zero.
+    ///
+    /// With 100 µs, calls that follow each other over a fast network return sooner, and cost more processor time. A node
+    /// without messages never spins, and neither does one that has many at once. Without
+    /// [`own_thread`](Self::own_thread), this has no effect.
+    #[doc(alias = "busy_poll")]
+    pub fn spin(mut self, time: Duration) -> Self {
+        self.spin = time;
         self
     }
 

@@ -36,14 +36,15 @@ pub(super) struct NodeRuntime(Option<(AppRuntime, NodeThread)>);
 impl NodeRuntime {
     /// Starts a thread if `own_thread` is set. If tokio's clock is paused, the node stays on the application's runtime,
     /// because it must follow the clock of the test.
-    pub(super) async fn choose(own_thread: bool, timeout: Duration) -> Result<Self, StartError> {
+    pub(super) async fn choose(own_thread: bool, spin: Duration, timeout: Duration) -> Result<Self, StartError> {
         // tokio panics if the runtime has no IO. Strategies and roles need IO even if the node itself runs elsewhere.
         let _ =
             catch_future_panic(UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))).await.map_err(|_| StartError::NoRuntime)?;
         if !own_thread || clock::is_tokio_clock_paused() {
             return Ok(Self(None));
         }
-        let thread = NodeThread::start().map_err(StartError::Thread)?;
+        let mut thread = NodeThread::start().map_err(StartError::Thread)?;
+        thread.spin = spin;
         Ok(Self(Some((AppRuntime { runtime: Handle::current(), timeout }, thread))))
     }
 

@@ -34,11 +34,15 @@ pub(crate) const MODELS: &[(&str, fn())] = &[
 
 /// Polls a source as the event loop does, until that returns true: only when its flag is raised.
 fn take_turns(flag: &WakeFlag, mut poll: impl FnMut(&mut Context<'_>) -> bool) {
+    let any = WakeFlag::default();
     block_on(poll_fn(|task| {
-        flag.set_task(task.waker());
+        any.set_task(task.waker());
+        flag.set_task(any.waker());
+        any.raise();
         if flag.take().is_some_and(|mut source| poll(&mut source)) {
             return Poll::Ready(());
         }
+        any.take();
         if flag.is_woken() {
             task.waker().wake_by_ref();
         }

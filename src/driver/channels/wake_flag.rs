@@ -41,7 +41,12 @@ impl WakeFlag {
 
     /// Raises the flag from within the task, which looks at its flags before it waits.
     pub(in crate::driver) fn raise(&self) {
-        self.state.is_woken.store(true, Ordering::Release);
+        // A plain store could hide from the next `take` what a waker has just published.
+        self.state.is_woken.swap(true, Ordering::AcqRel);
+    }
+
+    pub(in crate::driver) fn waker(&self) -> &Waker {
+        &self.waker
     }
 
     /// A function that wakes the source, and does not keep the task's memory.

@@ -284,7 +284,10 @@ async fn write_all(
 async fn shutdown_and_drain(mut read: impl AsyncRead + Unpin, mut write: impl AsyncWrite + Unpin) {
     if write.shutdown().await.is_ok() {
         let mut buffer = [0; 4_096];
-        while matches!(read.read(&mut buffer).await, Ok(1..)) {}
+        while matches!(read.read(&mut buffer).await, Ok(1..)) {
+            // The event loop polls this, and a peer may never stop sending.
+            tokio::task::yield_now().await;
+        }
     }
 }
 

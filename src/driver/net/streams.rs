@@ -1,14 +1,18 @@
 //! All streams of a node, and the acceptor of incoming ones.
+//!
+//! The event loop polls the future of each stream itself. A task of tokio would cost two task switches for each frame.
 
 use std::net::{IpAddr, SocketAddr};
+use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::Waker;
 use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
-use tokio::task::{AbortHandle, JoinSet};
+use tokio::task::JoinSet;
+use tokio::task::coop::unconstrained;
 use tokio::time::Instant;
 
 use super::counters::DriverCounters;
@@ -16,6 +20,8 @@ use super::frames::FrameLimits;
 use super::handshake::StreamKeyWatcher;
 use super::stream::{ConnectionSide, StreamTaskContext, connect_and_serve, serve_stream};
 use super::stream_slots::InboundStreamSlots;
+use crate::driver::channels::wake_flag::WakeFlag;
+use crate::driver::panic_guard::catch_future_panic;
 use crate::engine::{Input, StreamId};
 use crate::id::ReplicaId;
 use crate::log_scope::LogScope;
@@ -36,9 +42,8 @@ const STREAM_EVICTION_LOG_INTERVAL: Duration = Duration::from_secs(60);
 pub(in crate::driver) struct StreamTasks {
     own: IpAddr,
     open: SortedMap<StreamId, OpenStream>,
-    tasks: JoinSet<()>,
-    /// The tasks of incoming streams. Each stream keeps its slot until its task has ended.
-    incoming: SortedMap<StreamId, AbortHandle>,
+    tasks: SortedMap<StreamId, StreamTask>,
+    /// An incoming stream keeps its slot until its task has ended.
     slots: InboundStreamSlots,
     eviction_warnings: Throttle<(), Instant>,
     next_accepted: u64,
@@ -48,6 +53,11 @@ pub(in crate::driver) struct StreamTasks {
     keys: StreamKeyWatcher,
     log: LogScope,
     has_new_tasks: bool,
+}
+
+struct StreamTask {
+    woken: WakeFlag,
+    future: Pin<Box<dyn Future<Output = Result<(), String>> + Send>>,
 }
 
 /// What the event loop keeps of a stream.
@@ -72,8 +82,7 @@ impl StreamTasks {
         let streams = Self {
             own,
             open: SortedMap::new(),
-            tasks: JoinSet::new(),
-            incoming: SortedMap::new(),
+            tasks: SortedMap::new(),
             slots: InboundStreamSlots::default(),
             eviction_warnings: Throttle::default(),
             next_accepted: 1,
@@ -91,24 +100,24 @@ impl StreamTasks {
     /// `Closed` inputs for the engine.
     pub(in crate::driver) fn on_address_change(&mut self, own: IpAddr) -> Vec<Input> {
         self.own = own;
-        self.tasks.abort_all();
-        self.incoming.clear();
+        self.tasks.clear();
         self.slots = InboundStreamSlots::default();
         std::mem::take(&mut self.open).into_keys().map(|stream| Input::Closed { stream }).collect()
     }
 
     pub(in crate::driver) fn connect(&mut self, stream: StreamId, to: SocketAddr) {
         let (frames, wiring) = self.register_stream(stream, true);
-        self.spawn(connect_and_serve(self.own, to, frames, wiring));
+        self.add_task(stream, connect_and_serve(self.own, to, frames, wiring));
     }
 
-    fn spawn(&mut self, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
+    fn add_task(&mut self, stream: StreamId, future: impl Future<Output = ()> + Send + 'static) {
         self.has_new_tasks = true;
-        self.tasks.spawn(self.log.attach(task))
+        // Both queues bound the work of one poll. Busy streams must not use up the budget of the other sources.
+        let future = Box::pin(unconstrained(catch_future_panic(future)));
+        self.tasks.insert(stream, StreamTask { woken: WakeFlag::default(), future });
     }
 
-    /// Whether a task was started since the last call. Its end wakes the event loop only after
-    /// [`Self::reap_finished`] was called.
+    /// Whether a task was added since the last call. It begins with the next [`Self::poll_tasks`].
     pub(in crate::driver) fn take_has_new_tasks(&mut self) -> bool {
         std::mem::take(&mut self.has_new_tasks)
     }
@@ -125,17 +134,14 @@ impl StreamTasks {
         let closed = displaced.and_then(|displaced| self.evict(displaced));
         let is_known = self.keys.current_keys().is_empty();
         let (frames, wiring) = self.register_stream(stream, is_known);
-        let task = self.spawn(serve_stream(tcp, ConnectionSide::Accepted { from, is_known }, frames, wiring));
-        self.incoming.insert(stream, task);
+        self.add_task(stream, serve_stream(tcp, ConnectionSide::Accepted { from, is_known }, frames, wiring));
         [closed, is_known.then_some(Input::Accepted { stream, from })]
     }
 
     /// Closes a stream that lost its slot. Its last frames are not waited for: the peer may never read them.
     fn evict(&mut self, stream: StreamId) -> Option<Input> {
         DriverCounters::increment(&self.counts.streams_refused);
-        if let Some(task) = self.incoming.remove(&stream) {
-            task.abort();
-        }
+        self.tasks.remove(&stream);
         self.open.remove(&stream).filter(|open| open.is_known).map(|_| Input::Closed { stream })
     }
 
@@ -199,27 +205,27 @@ impl StreamTasks {
         known.then_some(input)
     }
 
-    /// Releases the slots of the streams that have ended. The end of the next one wakes the task.
-    pub(in crate::driver) fn reap_finished(&mut self, context: &mut Context<'_>) {
-        while let Poll::Ready(Some(result)) = self.tasks.poll_join_next_with_id(context) {
-            let task = match result {
-                Ok((task, ())) => task,
-                Err(error) => error.id(),
-            };
-            let incoming = self.incoming.iter().find(|(_, incoming)| incoming.id() == task).map(|(stream, _)| *stream);
-            if let Some(stream) = incoming {
-                self.incoming.remove(&stream);
-                self.slots.release(stream);
+    /// Reads and writes the streams that were woken, and releases the slots of those that end. `waker` must be the
+    /// same in each call.
+    pub(in crate::driver) fn poll_tasks(&mut self, waker: &Waker) {
+        self.tasks.retain(|stream, task| {
+            task.woken.set_task(waker);
+            let has_ended = task.woken.take().is_some_and(|mut woken| task.future.as_mut().poll(&mut woken).is_ready());
+            if has_ended {
+                self.slots.release(*stream);
             }
-        }
+            !has_ended
+        });
     }
 
     /// Lets all streams write their queued frames for at most `timeout`, then drops them.
     pub(in crate::driver) async fn shutdown(&mut self, timeout: Duration) {
         self.open.clear();
-        let all = async { while self.tasks.join_next().await.is_some() {} };
+        let mut tasks: JoinSet<_> =
+            std::mem::take(&mut self.tasks).into_values().map(|task| self.log.attach(task.future)).collect();
+        let all = async { while tasks.join_next().await.is_some() {} };
         let _ = tokio::time::timeout(timeout, all).await;
-        self.tasks.shutdown().await;
+        tasks.shutdown().await;
     }
 
     fn register_stream(&mut self, stream: StreamId, is_known: bool) -> (mpsc::Receiver<Bytes>, StreamTaskContext) {
@@ -261,6 +267,8 @@ pub(in crate::driver) async fn accept_tcp_streams(listener: TcpListener, accepte
 
 #[cfg(test)]
 mod tests {
+    use std::task::Poll;
+
     use super::*;
 
     fn no_streams() -> (StreamTasks, mpsc::Receiver<Input>) {
@@ -301,16 +309,15 @@ mod tests {
             let (tcp, from) = listener.accept().await.unwrap();
             streams.accept(AcceptedStream { tcp, from });
         }
-        assert_eq!((streams.incoming.len(), streams.slots.occupied_count()), (3, 3));
-        // The engine closes one, the task of one fails, and the peers close all.
+        assert_eq!((streams.tasks.len(), streams.slots.occupied_count()), (3, 3));
+        // The engine closes one, and the peers close all.
         streams.close(StreamId(1));
-        streams.incoming[&StreamId(3)].abort();
         drop(peers);
         std::future::poll_fn(|context| {
-            streams.reap_finished(context);
+            streams.poll_tasks(context.waker());
             if streams.tasks.is_empty() { Poll::Ready(()) } else { Poll::Pending }
         })
         .await;
-        assert_eq!((streams.incoming.len(), streams.slots.occupied_count()), (0, 0));
+        assert_eq!((streams.tasks.len(), streams.slots.occupied_count()), (0, 0));
     }
 }

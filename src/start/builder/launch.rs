@@ -41,7 +41,7 @@ impl Builder {
         self.storage.check()?;
         let draw = StartupRandomSeeds::new()?;
         let config = settings.bind_config(&self.config);
-        let home = NodeRuntime::choose(self.config.own_thread, settings.stall_timeout).await?;
+        let home = NodeRuntime::choose(self.config.own_thread, self.spin, settings.stall_timeout).await?;
         // Before the ports are bound: other nodes would take a silent port for a node that hangs.
         #[cfg(feature = "storage")]
         let volume = crate::start::storage::open_data_dir(&self.storage, &self.config.cluster).await?;
