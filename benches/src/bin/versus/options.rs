@@ -12,7 +12,8 @@ versus [WORD...] [OPTION...]
 
   WORD              only the rows with this word of --list, or its first part: `visible-3`, `visible`;
                     any other word selects the rows whose text contains it
-  --only SIDE,SIDE  only these sides: unisono, no-thread, keyed, baseline, floor, chitchat, valkey, etcd, nats, ractor
+  --only SIDE,SIDE  only these sides: unisono, no-thread, spinning, keyed, baseline, floor, chitchat, valkey, etcd,
+                    nats, ractor
   --baseline FILE   `versus` as built from another commit: its nodes take turns with those of this build
   --rounds N        this many rounds for each row
   --smoke           one round at a tenth of the sizes: checks that the rows work, and gives no valid figures

@@ -139,7 +139,7 @@ mod tests {
     fn run_alone(measure: impl Fn(&Lab, u64) -> Result<Figure> + 'static) -> Option<Figure> {
         let round = Cell::new(0);
         let scenario = Scenario::new("test", move |lab, _| Ok(vec![measure(lab, round.replace(round.get() + 1))?]));
-        run_scenario(&scenario, &Side::ALL, &Options::parse(&[]).unwrap()).unwrap()[&Side::Unisono].median(0)
+        run_scenario(&scenario, &[Side::Unisono], &Options::parse(&[]).unwrap()).unwrap()[&Side::Unisono].median(0)
     }
 
     #[test]

@@ -106,10 +106,17 @@ pub struct Scenario {
 }
 
 impl Scenario {
-    /// A scenario with three rounds of unisono alone.
+    /// A scenario with three rounds of unisono alone, and of the baseline if there is one.
     pub fn new(word: impl Into<String>, measure: impl Fn(&Lab, Side) -> Result<Vec<Figure>> + 'static) -> Self {
         let (word, measure) = (word.into(), Box::new(measure));
-        Self { word, rows: Vec::new(), sides: vec![Side::Unisono], rounds: 3, counts_in_each_round: false, measure }
+        Self {
+            word,
+            rows: Vec::new(),
+            sides: vec![Side::Unisono, Side::Baseline],
+            rounds: 3,
+            counts_in_each_round: false,
+            measure,
+        }
     }
 
     pub fn beside(mut self, sides: &[Side]) -> Self {

@@ -25,8 +25,10 @@ impl RoleProtocol for Echo {
 
 pub async fn echo(context: RoleContext) -> RoleResult {
     let mut mailbox = context.mailbox::<Echo>();
-    while let Some(Message::Call(number, responder)) = mailbox.next().await {
-        responder.reply(number);
+    while let Some(message) = mailbox.next().await {
+        if let Message::Call(number, responder) = message {
+            responder.reply(number);
+        }
     }
     Ok(())
 }

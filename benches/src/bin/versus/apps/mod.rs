@@ -4,6 +4,7 @@
 
 mod allocations;
 mod calls;
+mod caster;
 mod durable;
 mod entities;
 mod jobs;
@@ -96,6 +97,7 @@ async fn serve(app: String, side: Side) -> Result<()> {
     match (app.as_str(), side) {
         ("named", _) => named::serve(side, commands).await,
         ("calls", _) => calls::serve(side, commands).await,
+        ("caster", _) => caster::serve(commands).await,
         ("durable", _) => durable::serve(commands).await,
         ("entities", _) => entities::serve(commands).await,
         ("jobs", Side::Valkey) => jobs::serve_valkey(commands).await,

@@ -10,7 +10,7 @@ use crate::row::{Aim, Basis};
 use crate::sides::Side;
 
 /// The variants of unisono share its column.
-const VARIANTS: [Side; 2] = [Side::NoThread, Side::Keyed];
+const VARIANTS: [Side; 3] = [Side::NoThread, Side::Spinning, Side::Keyed];
 const OWN_COLUMNS: [Side; 2] = [Side::Floor, Side::Valkey];
 /// These are in few rows, and share a column.
 const RARE_SIDES: [Side; 5] = [Side::Chitchat, Side::Etcd, Side::Nats, Side::Ractor, Side::Baseline];

@@ -4,7 +4,7 @@ use anyhow::Result;
 
 use crate::harness::{Fleet, Lab};
 use crate::row::{Aim, Figure, Scenario, Unit};
-use crate::sides::Side::{self, Baseline, Floor, Keyed, Nats, NoThread, Ractor, Valkey};
+use crate::sides::Side::{self, Baseline, Floor, Keyed, Nats, NoThread, Ractor, Spinning, Valkey};
 
 const IN_FLIGHT: u64 = 64;
 
@@ -14,17 +14,17 @@ pub fn all() -> Vec<Scenario> {
     vec![
         Scenario::new("call-remote", |lab, side| one_at_a_time(lab, side, 2))
             .beside(&others)
-            .beside(&[NoThread, Keyed, Baseline])
+            .beside(&[NoThread, Spinning, Keyed])
             .rounds(5)
             .row("call of a role on another node", Unit::Nanoseconds, &[Aim::at_most(1.8).times(Floor)]),
-        Scenario::new("call-rare", after_a_pause).beside(&others).beside(&[NoThread, Baseline]).row(
+        Scenario::new("call-rare", after_a_pause).beside(&others).beside(&[NoThread, Spinning]).row(
             "such a call after a pause of 25 ms",
             Unit::Nanoseconds,
             &[Aim::at_most(1.3).times(Valkey)],
         ),
         Scenario::new("call-64", |lab, side| many_at_once(lab, side, "call-at-once"))
             .beside(&others)
-            .beside(&[NoThread, Baseline])
+            .beside(&[NoThread, Spinning])
             .rounds(5)
             .row(
                 "calls, 64 in flight",
@@ -36,15 +36,34 @@ pub fn all() -> Vec<Scenario> {
             Unit::PerSecond,
             &[],
         ),
-        Scenario::new("call-local", |lab, side| one_at_a_time(lab, side, 1)).beside(&[Baseline]).row(
+        Scenario::new("call-local", |lab, side| one_at_a_time(lab, side, 1)).row(
             "call of a role on the same node",
             Unit::Nanoseconds,
             &[],
+        ),
+        Scenario::new("call-starved", beside_a_caster).rounds(1).row(
+            "longest call in a minute on busy cores, while a thread at nice 19 casts",
+            Unit::Nanoseconds,
+            &[Aim::at_most(2.0).times_reference("without that thread")],
         ),
         Scenario::new("call-named", with_names)
             .row("call and reply of eight fields with names", Unit::Nanoseconds, &[named_aim])
             .row("the same with 64 in flight, for each call", Unit::Nanoseconds, &[named_aim]),
     ]
+}
+
+fn beside_a_caster(lab: &Lab, side: Side) -> Result<Vec<Figure>> {
+    let mut fleet = Fleet::launch(lab, side, "caster", 2)?;
+    fleet.join_one_by_one()?;
+    let [alone] = fleet.nodes[1].ask_for(&format!("longest-call {}", lab.size(20)))?;
+    fleet.nodes[1].ask("cast")?;
+    let mut longest = 0;
+    // In parts, since one command has a time limit.
+    for _ in 0..3 {
+        let [time] = fleet.nodes[1].ask_for(&format!("longest-call {}", lab.size(20)))?;
+        longest = longest.max(time);
+    }
+    Ok(vec![Figure::from(longest).against(alone as f64)])
 }
 
 fn with_names(lab: &Lab, side: Side) -> Result<Vec<Figure>> {

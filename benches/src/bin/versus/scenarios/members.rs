@@ -6,7 +6,7 @@ use anyhow::Result;
 
 use crate::harness::{self, Fleet, Lab, TimedOut};
 use crate::row::{Aim, Figure, Scenario, Unit};
-use crate::sides::Side::{self, Baseline, Chitchat, Floor, Keyed};
+use crate::sides::Side::{self, Baseline, Chitchat, Floor, Keyed, Spinning};
 
 const JOINING_NODES: u64 = 100;
 const MAX_START_TIME: Duration = Duration::from_secs(60);
@@ -15,7 +15,7 @@ pub fn all() -> Vec<Scenario> {
     let joins = |word, place, measure: fn(&Lab, Side) -> Result<Vec<Figure>>| {
         let name = format!("{JOINING_NODES} nodes join one by one, {place}: processor time");
         let aims = [Aim::at_most(1.3).times(Chitchat)];
-        Scenario::new(word, measure).beside(&[Floor, Chitchat, Baseline]).row(name, Unit::Nanoseconds, &aims)
+        Scenario::new(word, measure).beside(&[Floor, Chitchat]).row(name, Unit::Nanoseconds, &aims)
     };
     let at_once = |nodes: u64, aims: &[Aim]| {
         let scenario = Scenario::new(format!("start-{nodes}"), move |lab, side| start_at_once(lab, side, nodes));
@@ -23,7 +23,7 @@ pub fn all() -> Vec<Scenario> {
     };
     vec![
         Scenario::new("idle", idle)
-            .beside(&[Keyed, Chitchat, Baseline])
+            .beside(&[Spinning, Keyed, Chitchat])
             .rounds(1)
             .counting_in_each_round()
             .row("idle node: wake-ups", Unit::PerSecond, &[Aim::at_most(25.0)])
@@ -33,7 +33,7 @@ pub fn all() -> Vec<Scenario> {
         joins("join-processes", "as processes", join_as_processes),
         joins("join-within", "within one process", join_within_one_process),
         at_once(200, &[]),
-        at_once(400, &[Aim::at_most(0.5).times(Baseline)]).beside(&[Baseline]),
+        at_once(400, &[Aim::at_most(0.5).times(Baseline)]),
     ]
 }
 

@@ -8,7 +8,7 @@ use super::grouped;
 use crate::harness::{Fleet, Lab};
 use crate::now;
 use crate::row::{Aim, Figure, Scenario, Unit};
-use crate::sides::Side::{self, Baseline, Chitchat, Etcd, Floor, Keyed, NoThread, Valkey};
+use crate::sides::Side::{self, Chitchat, Etcd, Floor, Keyed, NoThread, Valkey};
 
 pub fn all() -> Vec<Scenario> {
     let visible = |nodes: u64, aims: &[Aim]| {
@@ -31,8 +31,8 @@ pub fn all() -> Vec<Scenario> {
     let as_valkey = [Aim::at_most(1.0).times(Valkey)];
     vec![
         visible(3, &near_floor).beside(&others).beside(&[Keyed]).rounds(5),
-        visible(10, &as_valkey).beside(&others).beside(&[NoThread, Baseline]),
-        visible(25, &as_valkey).beside(&others).beside(&[NoThread, Baseline]),
+        visible(10, &as_valkey).beside(&others).beside(&[NoThread]),
+        visible(25, &as_valkey).beside(&others).beside(&[NoThread]),
         visible(100, &[]).beside(&[Floor]).rounds(1),
         beside(30_000),
         beside(300_000),

@@ -26,6 +26,8 @@ pub enum Side {
     Unisono,
     /// unisono without the node's own thread.
     NoThread,
+    /// unisono whose thread spins.
+    Spinning,
     /// unisono with a key.
     Keyed,
     /// unisono in another build of this program.
@@ -39,9 +41,10 @@ pub enum Side {
 }
 
 impl Side {
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::Unisono,
         Self::NoThread,
+        Self::Spinning,
         Self::Keyed,
         Self::Baseline,
         Self::Floor,
@@ -57,6 +60,7 @@ impl Side {
         match self {
             Self::Unisono => ("unisono", "unisono"),
             Self::NoThread => ("no-thread", "without the own thread"),
+            Self::Spinning => ("spinning", "with `spin`"),
             Self::Keyed => ("keyed", "with a key"),
             Self::Baseline => ("baseline", "baseline"),
             Self::Floor => ("floor", "floor"),

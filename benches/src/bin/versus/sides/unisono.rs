@@ -20,6 +20,7 @@ pub fn builder(side: Side, peers: &[u16]) -> Result<Builder> {
     let builder = peers.iter().fold(builder, |builder, port| builder.peer(format!("{LOOPBACK}:{port}")));
     Ok(match side {
         Side::NoThread => builder.own_thread(false),
+        Side::Spinning => builder.spin(std::time::Duration::from_micros(100)),
         Side::Keyed => builder.key(std::env::var(KEY_VARIABLE)?.parse()?),
         _ => builder,
     })
