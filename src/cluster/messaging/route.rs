@@ -173,6 +173,9 @@ impl Route {
     pub(super) fn next_remote_instance<'a>(&self, status: &'a Status) -> Option<&'a RoleHost> {
         let RouteRule::InTurn(turn) = &self.rule else { return None };
         let all = self.remote_instances(status);
+        if all.clone().nth(1).is_none() {
+            return all.clone().next();
+        }
         let are_all_stalled = all.clone().all(|host| status.is_stalled(host));
         let mut running = all.filter(|host| are_all_stalled || !status.is_stalled(host));
         let count = running.clone().count();
