@@ -370,7 +370,7 @@ rules! {
     /// A queue takes a job from an outbox again, if another node delivers it.
     ///
     /// Breaks rule 6 of `docs/jobs.md`.
-    PostingNotRecognized = "posting-not-recognized", "patterns/entity/saved/saved_ref.rs";
+    OutboxEntryNotRecognized = "outbox-entry-not-recognized", "patterns/entity/saved/saved_ref.rs";
     /// A shard forgets expired calls as soon as it starts.
     ///
     /// Breaks rule 7 of `docs/jobs.md`.

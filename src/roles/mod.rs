@@ -49,7 +49,7 @@ pub use placement_input::{Candidate, ClaimWithHolder, PlacementInput};
 pub(crate) use sabotaged_assignment::assign_roles_with_injected_bug;
 pub(crate) use shard_names::{
     QUEUE_PREFIX, ShardName, entity_role_kind, first_shard_role_name, has_shards, is_worker_kind, queue_of_shard,
-    shard_count_of, shard_role_name, worker_kind,
+    shard_count_of, shard_of_hash, shard_role_name, worker_kind,
 };
 pub(crate) use spec::format_role_count;
 #[cfg(feature = "inspector")]

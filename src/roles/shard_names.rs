@@ -67,3 +67,8 @@ pub(crate) fn has_shards(roles: &[RoleSpec]) -> bool {
 pub(crate) fn shard_count_of(spec: &RoleSpec) -> Option<u32> {
     spec.arguments.parse().ok().filter(|count| *count > 0)
 }
+
+/// The shard of a key, from the xxh3 of its encoding. All nodes and all versions must compute the same.
+pub(crate) fn shard_of_hash(hash: u64, shards: u32) -> u32 {
+    hash.checked_rem(shards.into()).and_then(|index| index.try_into().ok()).unwrap_or(0)
+}

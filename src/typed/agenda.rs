@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 use crate::text::elide_middle;
 use crate::time::{MAX_ACCEPTED_PEER_TIME_MS, Stamp, Timeline, WallTime, exponential_backoff};
 
-/// The first and the longest pause after a chore has failed.
-const CHORE_BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(300));
-/// The errors of two chores fit into the header of a row.
-const MAX_CHORE_ERROR_BYTES: usize = 200;
+/// The first and the longest pause after an alarm or a delivery has failed.
+const RETRY_BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(300));
+/// The errors of an alarm and a delivery fit into the header of a row.
+const MAX_RETRY_ERROR_BYTES: usize = 200;
 
 /// When something is due. Data directories and backups have these variants in this order.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -60,7 +60,7 @@ impl Due {
 
 /// Work that is tried until it succeeds. Data directories and backups have these fields in this order.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(crate) struct Chore {
+pub(crate) struct RetryState {
     pub(crate) due: Due,
     /// In a row.
     pub(crate) failures: u32,
@@ -68,7 +68,7 @@ pub(crate) struct Chore {
     pub(crate) error: String,
 }
 
-impl Chore {
+impl RetryState {
     pub(crate) fn new(due: Due) -> Self {
         Self { due, failures: 0, error: String::new() }
     }
@@ -76,52 +76,35 @@ impl Chore {
     /// Counts a failure, and lets the next try wait.
     pub(crate) fn postpone(&mut self, now: Stamp, error: &str) {
         self.failures = self.failures.saturating_add(1);
-        self.due = Due::after(now, exponential_backoff(CHORE_BACKOFF.0, CHORE_BACKOFF.1, self.failures as usize));
-        self.error = elide_middle(error, MAX_CHORE_ERROR_BYTES);
+        self.due = Due::after(now, exponential_backoff(RETRY_BACKOFF.0, RETRY_BACKOFF.1, self.failures as usize));
+        self.error = elide_middle(error, MAX_RETRY_ERROR_BYTES);
     }
 }
 
 /// Data directories and backups have these fields in this order.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Agenda {
-    pub(crate) alarm: Option<Chore>,
-    /// Set while the version has [postings](Posting).
-    pub(crate) delivery: Option<Chore>,
+    pub(crate) alarm: Option<RetryState>,
+    /// Set while the version has entries in its outbox.
+    pub(crate) delivery: Option<RetryState>,
 }
 
 impl Agenda {
-    /// The first chore whose last try has failed.
-    pub(crate) fn failed_chore(&self) -> Option<&Chore> {
-        self.alarm.iter().chain(&self.delivery).find(|chore| chore.failures > 0)
+    /// The alarm or the delivery, if its last try has failed.
+    pub(crate) fn failed_work(&self) -> Option<&RetryState> {
+        self.alarm.iter().chain(&self.delivery).find(|work| work.failures > 0)
     }
 }
 
 /// A call to another saved entity, which is made when its version is safe. Data directories and backups have these
 /// fields in this order.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(crate) struct Posting {
+pub(crate) struct OutboxEntry {
     /// Unique in the cluster.
     pub(crate) id: u64,
     pub(crate) entity: String,
     pub(crate) key: String,
     pub(crate) call: Bytes,
-}
-
-/// A kind of work on keys. Each has its own order and its own limit.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) enum Lane {
-    Alarm,
-    Delivery,
-    /// The key has several versions. It is in no other lane until they are settled.
-    Conflict,
-    /// The entity is deleted, and still has a row.
-    Removal,
-    /// A chore has failed. This is no work, but a list for operators.
-    Failed,
-}
-
-impl Lane {
-    pub(super) const ALL: [Self; 5] = [Self::Alarm, Self::Delivery, Self::Conflict, Self::Removal, Self::Failed];
 }
 
 #[cfg(test)]

@@ -11,7 +11,6 @@
 //! the store and the clock.
 
 pub(crate) mod agenda;
-pub(crate) mod agenda_index;
 pub(crate) mod backup_shares;
 mod bounded_decode;
 mod bounded_encode;
@@ -76,6 +75,7 @@ pub use share::{
     DecodedReplicaShare, MAX_REPLICA_SHARE_KEY_BYTES, ReplicaShareAuthor, ReplicaShareLayout, ReplicaShareRows,
     encode_key_for_layout, replica_share_row_key, replica_share_row_value,
 };
+pub(crate) use share_index::SecondaryIndex;
 pub use share_index::{ReplicaShareIndex, decode_replica_shares, merge_replica_shares};
 pub use shares_snapshot::ReplicaShareSnapshot;
 pub use sorted_view::{SortedView, SortedViewRow};

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::agenda::{Agenda, Chore, Due, Posting};
+use super::agenda::{Agenda, Due, OutboxEntry, RetryState};
 use super::encoding::{Encoding, Named};
 use super::from_json::parse_value;
 use super::lineage::ReplicaShareLineage;
@@ -30,19 +30,26 @@ const MAX_ANCESTORS: usize = 3;
 /// The form of a table of saved states of type `V`. A key reads as the state of its winning version.
 pub(crate) struct Saved<V>(PhantomData<fn() -> V>);
 
+/// A fencing token as a version stores it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub(crate) struct StoredToken {
+    pub(crate) stamp: Stamp,
+    pub(crate) replica: ReplicaId,
+}
+
 /// A fencing token, and the members among which its instance counted a quorum.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(crate) struct Mandate {
-    pub(crate) token: (Stamp, ReplicaId),
+pub(crate) struct Ballot {
+    pub(crate) token: StoredToken,
     pub(crate) members: MemberSetId,
 }
 
-impl Mandate {
+impl Ballot {
     /// Whether a version was never acknowledged, given that this takeover did not find it. That is so if the takeover
     /// has asked the members that could have confirmed it: those that its writer counted, with or without the writer.
     pub(crate) fn rules_out(&self, version: &SavedVersion) -> bool {
         let Some(Self { token, members }) = version.writer else { return false };
-        let has_asked_all = members == self.members || members == self.members.with(token.1);
+        let has_asked_all = members == self.members || members == self.members.with(token.replica);
         token < self.token && (has_asked_all || is_broken(Rule::LowerTokensDropped))
     }
 }
@@ -54,11 +61,11 @@ pub(crate) struct SavedVersion {
     pub(crate) state: Option<Bytes>,
     pub(crate) agenda: Agenda,
     /// The calls to other entities that were saved with the state, and are not known to have arrived.
-    pub(crate) outbox: Vec<Posting>,
+    pub(crate) outbox: Vec<OutboxEntry>,
     /// `None` if an operator has set or restored the state.
-    pub(crate) writer: Option<Mandate>,
+    pub(crate) writer: Option<Ballot>,
     /// The last takeovers that this version follows. It includes all that their members had confirmed.
-    pub(crate) takeovers: Vec<Mandate>,
+    pub(crate) takeovers: Vec<Ballot>,
     /// The last version of other authors that this one was made from. The lineage of its share forgets them sooner, and
     /// an evicted member may still bring them back.
     pub(crate) ancestors: Vec<VersionId>,
@@ -89,21 +96,21 @@ impl SavedVersion {
         Self { agenda: backup.agenda, outbox: backup.outbox, ..Self::by_operator(replaced, backup.state) }
     }
 
-    /// Adds the postings that it lacks to the outbox. That is `due` then, unless it is due already.
-    pub(crate) fn post(&mut self, postings: impl IntoIterator<Item = Posting>, due: Due) {
-        for posting in postings {
-            if self.outbox.iter().any(|known| known.id == posting.id) {
+    /// Adds the entries that it lacks to the outbox. That is `due` then, unless it is due already.
+    pub(crate) fn post(&mut self, entries: impl IntoIterator<Item = OutboxEntry>, due: Due) {
+        for entry in entries {
+            if self.outbox.iter().any(|known| known.id == entry.id) {
                 continue;
             }
-            self.outbox.push(posting);
-            let delivery = self.agenda.delivery.get_or_insert(Chore::new(due));
+            self.outbox.push(entry);
+            let delivery = self.agenda.delivery.get_or_insert(RetryState::new(due));
             if delivery.failures > 0 {
                 delivery.due = due;
             }
         }
     }
 
-    /// A copy of the first of these ranked versions, with all of them as its ancestors. It gets the postings of all
+    /// A copy of the first of these ranked versions, with all of them as its ancestors. It gets the entries of all
     /// that may have been acknowledged.
     pub(crate) fn after(versions: &[Self]) -> Self {
         let mut next = versions.first().cloned().unwrap_or_default();
@@ -149,12 +156,12 @@ impl SavedVersion {
     /// Whether one process has made it from nothing, and was alone at its takeover. That process may have missed a
     /// running cluster.
     fn is_fresh(&self) -> bool {
-        let is_alone = |takeover: &Mandate| takeover.members.has_only(takeover.token.1);
+        let is_alone = |takeover: &Ballot| takeover.members.has_only(takeover.token.replica);
         self.ancestors.is_empty() && self.takeovers.first().is_some_and(is_alone) && !is_broken(Rule::FreshVersionWins)
     }
 
     fn rank(&self, all: &[Self]) -> VersionRank {
-        let Some(Mandate { token, .. }) = self.writer else { return VersionRank::ByOperator };
+        let Some(Ballot { token, .. }) = self.writer else { return VersionRank::ByOperator };
         let is_ruled_out = all.iter().any(|other| other.id != self.id && other.rules_out(self));
         if is_ruled_out && !is_broken(Rule::RuledOutVersionRanks) {
             VersionRank::RuledOut(token)
@@ -169,10 +176,10 @@ impl SavedVersion {
 /// The highest rank wins.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum VersionRank {
-    RuledOut((Stamp, ReplicaId)),
+    RuledOut(StoredToken),
     /// The older one wins: the long history may have had only one host too.
-    Fresh(Reverse<(Stamp, ReplicaId)>),
-    Established((Stamp, ReplicaId)),
+    Fresh(Reverse<StoredToken>),
+    Established(StoredToken),
     ByOperator,
 }
 
@@ -203,14 +210,14 @@ fn rank_shares(shares: &[DecodedReplicaShare<'_>]) -> Result<Vec<SavedVersion>, 
 }
 
 /// What the agenda needs of a version. It is read without a copy of the state.
-pub(super) struct VersionHead {
-    pub(super) written: Stamp,
-    pub(super) is_deleted: bool,
-    pub(super) agenda: Agenda,
+pub(crate) struct VersionHead {
+    pub(crate) written: Stamp,
+    pub(crate) is_deleted: bool,
+    pub(crate) agenda: Agenda,
 }
 
 impl VersionHead {
-    pub(super) fn decode(row_key: &[u8], row_value: &[u8]) -> Result<Self, RowError> {
+    pub(crate) fn decode(row_key: &[u8], row_value: &[u8]) -> Result<Self, RowError> {
         let share = ReplicaShareLineage::strip_from(decode_replica_share(row_key, row_value)?)?;
         let ((state, agenda), _) = postcard::take_from_bytes::<(Option<&[u8]>, Agenda)>(share.payload)
             .map_err(|why| RowError::Decode { what: "value", why: why.to_string() })?;
@@ -256,34 +263,34 @@ mod tests {
     #[test]
     fn the_stored_form_of_a_version_stays() {
         let members = MemberSetId::default().with(ReplicaId(1)).with(ReplicaId(2));
-        let mandate = Mandate { token: (Stamp(3), ReplicaId(1)), members };
+        let ballot = Ballot { token: StoredToken { stamp: Stamp(3), replica: ReplicaId(1) }, members };
         let version = SavedVersion {
             state: Some(Bytes::from_static(b"state")),
             agenda: Agenda {
-                alarm: Some(Chore::new(Due::At(crate::time::WallTime::from_millis(5)))),
-                delivery: Some(Chore {
+                alarm: Some(RetryState::new(Due::At(crate::time::WallTime::from_millis(5)))),
+                delivery: Some(RetryState {
                     due: Due::After { set: Stamp(6), until: Stamp(7) },
                     failures: 1,
                     error: "full".into(),
                 }),
             },
-            outbox: vec![Posting {
+            outbox: vec![OutboxEntry {
                 id: 8,
                 entity: "type".into(),
                 key: "key".into(),
                 call: Bytes::from_static(b"call"),
             }],
-            writer: Some(mandate),
-            takeovers: vec![mandate],
+            writer: Some(ballot),
+            takeovers: vec![ballot],
             ancestors: vec![(ReplicaId(2), Stamp(4))],
             calls: Bytes::from_static(b"calls"),
             id: None,
         };
         let hash = |member: u64| xxhash_rust::xxh3::xxh3_64(&member.to_be_bytes());
-        let mandate = (3_u64, 1_u64, hash(1).wrapping_add(hash(2)));
+        let ballot = (3_u64, 1_u64, hash(1).wrapping_add(hash(2)));
         let agenda = (Some((0_u8, 5_u64, 0_u32, "")), Some((1_u8, 6_u64, 7_u64, 1_u32, "full")));
         let outbox = vec![(8_u64, "type", "key", "call")];
-        let fields = (Some("state"), agenda, outbox, Some(mandate), vec![mandate], vec![(2_u64, 4_u64)], "calls");
+        let fields = (Some("state"), agenda, outbox, Some(ballot), vec![ballot], vec![(2_u64, 4_u64)], "calls");
         assert_eq!(version.encode(), encode_value(&fields));
     }
 }

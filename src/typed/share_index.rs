@@ -1,15 +1,15 @@
 //! An index of the shares of each key. The value of a key is computed from its shares.
 
+use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::slice;
 use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::task::Waker;
 
-use super::agenda_index::{AgendaIndex, LaneTimes};
 use super::folding::fold_shares_of_key;
 use super::lineage::{ReplicaShareLineage, ReplicaSharesOfKey};
 use super::row_codec::RowError;
-use super::saved::SAVED_LAYOUT;
 use super::share::{self, DecodedReplicaShare, ReplicaShareLayout, ReplicaShareRows};
 use super::shares_snapshot::ReplicaShareSnapshot;
 use super::value::{Counter, TableValue};
@@ -19,13 +19,22 @@ use crate::store::{
     ChangeSink, ChangeSinks, Compactor, RowChange, RowKey, StoreTransaction, StoreWriteError, StoredTable,
 };
 use crate::sync::IgnorePoison as _;
-use crate::time::Timeline;
 
 /// How many keys are compacted at a time.
 const KEYS_PER_COMPACTION_BATCH: usize = 10_000;
 
 /// How many keys are checked for shares to fold at a time.
 const KEYS_PER_FOLD_BATCH: usize = 1_000;
+
+/// An index over the values of keys. It changes under the same lock as the shares, so both always agree.
+pub(crate) trait SecondaryIndex: Any + Send + Sync {
+    /// The key has these live shares now.
+    fn insert(&mut self, key: &Arc<[u8]>, live: &ReplicaShareRows);
+    /// The key is about to change.
+    fn remove(&mut self, key: &Arc<[u8]>, live: &ReplicaShareRows);
+    /// The tasks to wake when the lock is released.
+    fn take_woken(&mut self) -> Vec<Waker>;
+}
 
 /// The shares of a table by encoded key, updated with every change.
 pub struct ReplicaShareIndex {
@@ -44,8 +53,7 @@ struct ReplicaShareIndexState {
     compaction_cursor: Box<[u8]>,
     /// The keys that the present pass of folding has not checked yet.
     keys_to_fold: Vec<Arc<[u8]>>,
-    /// Empty, except in a table of saved states.
-    agenda: AgendaIndex,
+    secondary: Option<Box<dyn SecondaryIndex>>,
 }
 
 impl ReplicaShareIndex {
@@ -84,17 +92,24 @@ impl ReplicaShareIndex {
         self.read_lock().snapshot.shares.keys_from(first, most)
     }
 
-    /// Uses the agenda of a table of saved states. No row can change meanwhile.
-    pub(crate) fn with_agenda<R>(&self, use_agenda: impl FnOnce(&mut AgendaIndex) -> R) -> R {
-        use_agenda(&mut self.state.write().ignore_poison().agenda)
+    /// Call this before the first row is added.
+    pub(crate) fn set_secondary_index(&self, index: impl SecondaryIndex) {
+        self.state.write().ignore_poison().secondary = Some(Box::new(index));
     }
 
-    /// Tells the agenda how keys are assigned to shards, and how the time was corrected.
-    pub(crate) fn configure_agenda(&self, shards: u32, timeline: Arc<Timeline>) {
+    /// No row can change meanwhile. If there is no secondary index of this type, an empty one is used.
+    pub(crate) fn with_secondary_index<I: SecondaryIndex + Default, R>(
+        &self,
+        use_index: impl FnOnce(&mut I, &ReplicaShareSnapshot) -> R,
+    ) -> R {
         let mut guard = self.state.write().ignore_poison();
         let state = &mut *guard;
-        state.agenda.configure(shards, timeline, &state.snapshot);
-        unlock_and_wake_agenda(guard);
+        let result = match state.secondary.as_deref_mut().and_then(|index| (index as &mut dyn Any).downcast_mut()) {
+            Some(index) => use_index(index, &state.snapshot),
+            None => use_index(&mut I::default(), &state.snapshot),
+        };
+        unlock_and_wake(guard);
+        result
     }
 
     /// A snapshot of the shares of all keys.
@@ -123,8 +138,8 @@ impl ReplicaShareIndex {
     }
 }
 
-fn unlock_and_wake_agenda(mut state: RwLockWriteGuard<'_, ReplicaShareIndexState>) {
-    let woken = state.agenda.take_woken();
+fn unlock_and_wake(mut state: RwLockWriteGuard<'_, ReplicaShareIndexState>) {
+    let woken = state.secondary.as_mut().map(|index| index.take_woken()).unwrap_or_default();
     drop(state);
     for waker in woken {
         waker.wake();
@@ -132,21 +147,16 @@ fn unlock_and_wake_agenda(mut state: RwLockWriteGuard<'_, ReplicaShareIndexState
 }
 
 impl ReplicaShareIndexState {
-    /// Changes a key of a table of saved states, and moves it in the agenda.
-    fn with_agenda_update<R>(&mut self, key: &[u8], change: impl FnOnce(&mut Self) -> R) -> R {
-        let old = self.agenda_entry(key);
-        let result = change(self);
-        let new = self.agenda_entry(key);
-        if let Some((key, _)) = new.as_ref().or(old.as_ref()) {
-            let times = |entry: &Option<(_, LaneTimes)>| entry.as_ref().map(|(_, times)| *times).unwrap_or_default();
-            self.agenda.update(key, times(&old), times(&new));
+    fn update_secondary_index(
+        &mut self,
+        key: &[u8],
+        update: fn(&mut dyn SecondaryIndex, &Arc<[u8]>, &ReplicaShareRows),
+    ) {
+        if let Some(index) = self.secondary.as_deref_mut()
+            && let Some((key, shares)) = self.snapshot.entry(key)
+        {
+            update(index, key, &shares.live);
         }
-        result
-    }
-
-    fn agenda_entry(&self, key: &[u8]) -> Option<(Arc<[u8]>, LaneTimes)> {
-        let (key, shares) = self.snapshot.entry(key)?;
-        Some((Arc::clone(key), self.agenda.times_of(&shares.live)))
     }
 
     /// Applies what one batch changed of one key. Returns the change of its value if `is_watched`.
@@ -199,14 +209,11 @@ impl ChangeSink for ReplicaShareIndex {
             let is_watched = !self.sinks.is_empty();
             let mut told = Vec::new();
             for (key, changes) in &by_key {
-                let apply = |keys: &mut ReplicaShareIndexState| keys.apply_changes(is_watched, key, changes);
-                told.extend(if self.layout == SAVED_LAYOUT {
-                    keys.with_agenda_update(key, apply)
-                } else {
-                    apply(&mut keys)
-                });
+                keys.update_secondary_index(key, SecondaryIndex::remove);
+                told.extend(keys.apply_changes(is_watched, key, changes));
+                keys.update_secondary_index(key, SecondaryIndex::insert);
             }
-            unlock_and_wake_agenda(keys);
+            unlock_and_wake(keys);
             told
         };
         if !told.is_empty() {

@@ -11,8 +11,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::error::MessageError;
 use crate::driver::panic_guard::catch_panic;
+use crate::roles::shard_of_hash;
 use crate::text::excerpt;
-use crate::typed::agenda_index::shard_of_hash;
 use crate::typed::message::MessageEncoding::Positions;
 use crate::typed::message::encode_by_position;
 use crate::typed::to_json;

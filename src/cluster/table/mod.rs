@@ -11,6 +11,7 @@
 //! Input: keys and values of the application. Output: rows in the store, typed rows and typed changes. Nothing here
 //! knows the network: the engine takes the written rows from the store afterwards and sends them to the other nodes.
 
+pub(crate) mod agenda_index;
 mod closed_tables;
 mod config;
 mod conflicts;

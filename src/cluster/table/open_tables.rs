@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
+use super::agenda_index::AgendaIndex;
 use super::closed_tables::{ClosedTables, TableDeclaration, TableTypes};
 use super::config::{Scope, TableConfig};
 use super::error::{MAX_TABLES, TableError};
@@ -13,6 +14,7 @@ use crate::driver::NodeSpawner;
 use crate::sorted_map::SortedMap;
 use crate::store::{ChangeSink, RowTypes, Store, StoredTable, SweepSchedule, TableName, thread_holds_store_lock};
 use crate::sync::IgnorePoison as _;
+use crate::typed::saved::SAVED_LAYOUT;
 use crate::typed::{
     ElementIndex, ReplicaShareIndex, ReplicaShareLayout, ReplicaShareRows, TableValue, WatchedElements, describe_schema,
 };
@@ -178,6 +180,9 @@ impl OpenTables {
         stored.set_quota(config.quota);
         let groups = layout.filter(|form| form.has_lineage).map(|form| {
             let groups = Arc::new(ReplicaShareIndex::new(form));
+            if form == SAVED_LAYOUT {
+                groups.set_secondary_index(AgendaIndex::default());
+            }
             store.watch_with_existing_rows(&stored, Arc::clone(&groups) as _);
             store.register_compactor(Arc::clone(&stored), Arc::clone(&groups) as _);
             groups

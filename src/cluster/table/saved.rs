@@ -4,11 +4,10 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::task::Waker;
 
+use super::agenda_index::{AgendaIndex, WorkKind};
 use super::{Table, WriteError};
 use crate::sabotage::{Rule, is_broken};
 use crate::store::StoreTransaction;
-use crate::typed::agenda::Lane;
-use crate::typed::agenda_index::AgendaIndex;
 use crate::typed::saved::{Saved, SavedVersion, ranked_versions};
 use crate::typed::{ReplicaShareRows, ReplicaSharesOfKey, RowError, replica_share_row_key, replica_share_row_value};
 
@@ -56,7 +55,7 @@ impl SavedTable {
     /// Uses the keys that have work. No row of this table can change meanwhile.
     pub(crate) fn with_agenda<R>(&self, use_agenda: impl FnOnce(&mut AgendaIndex) -> R) -> R {
         match &self.0.shared.groups {
-            Some(groups) => groups.with_agenda(use_agenda),
+            Some(groups) => groups.with_secondary_index(|agenda, _| use_agenda(agenda)),
             None => use_agenda(&mut AgendaIndex::default()),
         }
     }
@@ -70,12 +69,13 @@ impl SavedTable {
     /// Lets the agenda follow the number of shards, and the corrections of the time.
     pub(crate) fn configure_agenda(&self, shards: u32) {
         if let Some(groups) = &self.0.shared.groups {
-            groups.configure_agenda(shards, self.0.context.store.timeline());
+            let timeline = self.0.context.store.timeline();
+            groups.with_secondary_index(|agenda: &mut AgendaIndex, rows| agenda.configure(shards, timeline, rows));
         }
     }
 
-    pub(crate) fn lane_len(&self, lane: Lane) -> usize {
-        self.with_agenda(|agenda| agenda.len(lane))
+    pub(crate) fn count_keys_with(&self, kind: WorkKind) -> usize {
+        self.with_agenda(|agenda| agenda.len(kind))
     }
 
     /// Whether no key has a state, or was just deleted.

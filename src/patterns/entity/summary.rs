@@ -7,9 +7,9 @@ use serde::Serialize;
 use super::hosted::HostedEntityTypes;
 use super::saved::SavedTypes;
 use crate::cluster::handle::Cluster;
+use crate::cluster::table::agenda_index::WorkKind;
 use crate::roles::ShardName;
 use crate::sorted_map::SortedMap;
-use crate::typed::agenda::Lane;
 
 /// An entity type of the cluster, and its entities on this node.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -48,7 +48,7 @@ fn saved_summary(cluster: &Cluster, name: &str) -> Option<SavedTypeSummary> {
     Some(SavedTypeSummary {
         states: saved.states.len(),
         kept_versions: saved.kept.len(),
-        alarms: saved.states.lane_len(Lane::Alarm),
+        alarms: saved.states.count_keys_with(WorkKind::Alarm),
         retrying: saved.failure_count(),
         saves: counters.saves.load(Ordering::Relaxed),
         repeated_calls: counters.repeats.load(Ordering::Relaxed),

@@ -19,6 +19,7 @@ use super::payload::Payload;
 use super::record::JobRecord;
 use crate::cluster::messaging::{EndpointKind, MessageError, MessageSpan};
 use crate::cluster::role::format_error_chain;
+use crate::cluster::table::agenda_index::WorkKind;
 use crate::driver::panic_guard::catch_future_panic;
 use crate::engine::Event;
 use crate::patterns::entity::HostedEntityTypes;
@@ -26,7 +27,6 @@ use crate::patterns::entity::saved::{SavedRef, Wakeup};
 use crate::sync::IgnorePoison as _;
 use crate::text::elide_middle;
 use crate::time::exponential_backoff;
-use crate::typed::agenda::Lane;
 use crate::typed::{RowError, decode_key};
 
 const MAX_JOB_ERROR_BYTES: usize = 1_024;
@@ -60,7 +60,7 @@ pub(super) async fn run_attempt(
         .queue
         .saved
         .states
-        .with_agenda(|agenda| agenda.contains((Lane::Alarm, job.shard), &(job.due, Arc::clone(&job.key))));
+        .with_agenda(|agenda| agenda.contains((WorkKind::Alarm, job.shard), &(job.due, Arc::clone(&job.key))));
     let rest = match reply {
         Some(JobReply::LeftToOthers) => NOT_UNDERSTOOD_REST,
         _ if is_row_unchanged => ROW_DELAY,

@@ -11,11 +11,10 @@ use super::hosted::Worker;
 use super::ids::new_number;
 use super::members::{QueueMembers, ShardAccess};
 use super::record::FIRST_WAITING_TIME;
+use crate::cluster::table::agenda_index::{AgendaIndex, WorkKind};
 use crate::engine::Status;
 use crate::sync::IgnorePoison as _;
 use crate::time::WallTime;
-use crate::typed::agenda::Lane;
-use crate::typed::agenda_index::AgendaIndex;
 
 /// A worker takes a job of its own shards unless another one is older by this much. That saves round trips.
 const OWN_SHARD_LEAD_MS: u64 = 1_000;
@@ -90,7 +89,7 @@ impl<'a> Backlog<'a> {
         let slow_shards = self.worker.slow_shards.lock().ignore_poison();
         let mut taken = self.worker.taken.lock().ignore_poison();
         let waiting = |shard: u32| {
-            agenda.keys_from((Lane::Alarm, shard), FIRST_WAITING_TIME).filter(|(_, key)| !taken.contains(key))
+            agenda.keys_from((WorkKind::Alarm, shard), FIRST_WAITING_TIME).filter(|(_, key)| !taken.contains(key))
         };
         let mut wait = MAX_IDLE_SLEEP;
         let mut oldest: Option<(u64, &ShardAccess)> = None;

@@ -22,7 +22,7 @@ use crate::cluster::handle::Cluster;
 use crate::cluster::messaging::{EndpointKind, MessageError, MessageSpan};
 use crate::patterns::entity::saved::{SavedContext, SavedEntity};
 use crate::typed::ValueUsage;
-use crate::typed::agenda::Posting;
+use crate::typed::agenda::OutboxEntry;
 use crate::typed::encode_key_for_layout;
 use crate::typed::message::MessageEncoding::Names;
 use crate::typed::saved::SAVED_LAYOUT;
@@ -255,8 +255,8 @@ impl<E: SavedEntity> SavedContext<E> {
         let (id, new) = span.finish(new_job(self.cluster(), &entity, job, options, &span))?;
         let call = Names.encode_unmarked(&JobCall::Post(new), ValueUsage::Message);
         let call = call.map_err(|why| MessageError::NotUnderstood { why })?.into_vec().into();
-        let posting = Posting { id: new_number(&self.cluster().node), entity, key: id.clone(), call };
-        self.changes.postings.push(posting);
+        let entry = OutboxEntry { id: new_number(&self.cluster().node), entity, key: id.clone(), call };
+        self.changes.outbox.push(entry);
         Ok(id)
     }
 }

@@ -24,12 +24,13 @@ use super::state::JobState;
 use crate::cluster::handle::Cluster;
 use crate::cluster::role::RoleError;
 use crate::cluster::table::SavedTable;
+use crate::cluster::table::agenda_index::WorkKind;
 use crate::id::ReplicaId;
 use crate::patterns::entity::saved::{SavedContext, SavedEntity};
 use crate::sabotage::{Rule, is_broken};
 use crate::sync::IgnorePoison as _;
 use crate::time::WallTime;
-use crate::typed::agenda::{Chore, Due, Lane};
+use crate::typed::agenda::{Due, RetryState};
 use crate::typed::{Encoding, Named};
 
 /// The alarm of a job that runs is before this time, and that of any other job is not.
@@ -141,7 +142,9 @@ impl JobRecord {
             return JobReply::Unchanged;
         }
         let capacity = queue.spec.capacity;
-        if queue.saved.states.with_agenda(|agenda| agenda.len(Lane::Alarm) + agenda.len(Lane::Failed)) >= capacity {
+        if queue.saved.states.with_agenda(|agenda| agenda.len(WorkKind::Alarm) + agenda.len(WorkKind::Failed))
+            >= capacity
+        {
             return JobReply::Full { capacity: capacity as u64 };
         }
         *self = Self { job: Some(new.job), has_key: new.has_key, trace_context: new.trace_context, ..Self::default() };
@@ -230,7 +233,7 @@ impl JobRecord {
 
     fn mark_running(&mut self, run: u64, context: &mut RecordContext) {
         self.run = Some(run);
-        context.replace_alarm((!is_broken(Rule::RunningJobNotDue)).then(|| Chore::new(Due::AT_ONCE)));
+        context.replace_alarm((!is_broken(Rule::RunningJobNotDue)).then(|| RetryState::new(Due::AT_ONCE)));
     }
 
     /// The assignment of this attempt, unless the job has had a later one. The job may have been rescued from it.
@@ -330,7 +333,7 @@ impl JobRecord {
 
     fn give_up(&mut self, error: String, context: &mut RecordContext) -> JobReply {
         self.error = Some(error.clone());
-        context.replace_alarm(Some(Chore { failures: 1, ..Chore::new(Due::Never) }));
+        context.replace_alarm(Some(RetryState { failures: 1, ..RetryState::new(Due::Never) }));
         JobReply::GaveUp(error)
     }
 }
@@ -342,11 +345,11 @@ fn is_running(context: &RecordContext) -> bool {
 /// Makes the job as old as the oldest one that waits.
 fn put_first(queue: &HostedQueue, context: &mut RecordContext) {
     let states = &queue.saved.states;
-    let oldest = states.with_agenda(|agenda| agenda.first_keys(Lane::Alarm, FIRST_WAITING_TIME, 1)).pop();
+    let oldest = states.with_agenda(|agenda| agenda.first_keys(WorkKind::Alarm, FIRST_WAITING_TIME, 1)).pop();
     let oldest = oldest.filter(|(due, _)| *due < context.cluster().now());
     let alarm = oldest.and_then(|(_, key)| states.version(&key)?.agenda.alarm);
     match alarm.filter(|alarm| ![Due::AT_ONCE, Due::Never].contains(&alarm.due)) {
-        Some(alarm) => context.replace_alarm(Some(Chore::new(alarm.due))),
+        Some(alarm) => context.replace_alarm(Some(RetryState::new(alarm.due))),
         None => context.set_alarm(Duration::ZERO),
     }
     // The oldest job may have been given a later time just now.
@@ -369,7 +372,7 @@ fn is_any_suspect_running(queue: &HostedQueue) -> bool {
     let mut suspect = queue.running_suspect.lock().ignore_poison();
     if !suspect.as_ref().is_some_and(is_suspect) {
         let running: Vec<_> =
-            states.with_agenda(|it| it.keys_before(Lane::Alarm, FIRST_WAITING_TIME).cloned().collect());
+            states.with_agenda(|it| it.keys_before(WorkKind::Alarm, FIRST_WAITING_TIME).cloned().collect());
         *suspect = running.into_iter().find(is_suspect);
     }
     suspect.is_some()

@@ -12,12 +12,11 @@ use super::calls::JobCall;
 use super::hosted::{HostedQueue, HostedQueues};
 use super::members::QueueMembers;
 use super::record::{FIRST_WAITING_TIME, JobRecord};
+use crate::cluster::table::agenda_index::{NextDue, WorkKind};
 use crate::engine::{Liveness, Status};
 use crate::id::ReplicaId;
 use crate::patterns::entity::saved::{SavedShard, Wakeup};
 use crate::time::WallTime;
-use crate::typed::agenda::Lane;
-use crate::typed::agenda_index::NextDue;
 
 /// While no member changes, a shard looks at its running jobs this often: the row of one may have come late.
 const RESCUE_INTERVAL: Duration = Duration::from_secs(5);
@@ -47,7 +46,7 @@ async fn watch_workers(shard: &Arc<SavedShard>, queue: &Arc<HostedQueue>) {
     let mut has_waited = false;
     loop {
         shard.wait_until_open().await;
-        let place = (Lane::Alarm, shard.index());
+        let place = (WorkKind::Alarm, shard.index());
         let next = queue
             .saved
             .states
@@ -74,7 +73,7 @@ fn orphans(shard: &SavedShard, queue: &HostedQueue, status: &Status, has_waited:
     let states = &queue.saved.states;
     let members = QueueMembers { status, entity: shard.entity() };
     let mut keys: Vec<_> = states.with_agenda(|agenda| {
-        let all = agenda.keys_from((Lane::Alarm, shard.index()), WallTime::default());
+        let all = agenda.keys_from((WorkKind::Alarm, shard.index()), WallTime::default());
         all.take_while(|(due, _)| *due < FIRST_WAITING_TIME).map(|(_, key)| Arc::clone(key)).collect()
     });
     keys.retain(|key| match JobRecord::read(states, key).and_then(|record| record.running()) {

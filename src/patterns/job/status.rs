@@ -8,11 +8,11 @@ use super::payload::Payload;
 use super::record::{FIRST_WAITING_TIME, JobRecord};
 use super::state::JobState;
 use crate::cluster::handle::Cluster;
+use crate::cluster::table::agenda_index::WorkKind;
 use crate::cluster::table::{SavedTable, TableError};
 use crate::patterns::entity::saved::states_table;
 use crate::roles::QUEUE_PREFIX;
 use crate::time::WallTime;
-use crate::typed::agenda::Lane;
 use crate::typed::saved::Saved;
 use crate::typed::{RowError, decode_key, encode_key};
 
@@ -69,12 +69,12 @@ impl<'a> JobTable<'a> {
     pub(super) fn status(&self) -> QueueStatus {
         let now = self.cluster.now();
         self.states.with_agenda(|agenda| {
-            let running = agenda.keys_before(Lane::Alarm, FIRST_WAITING_TIME).count();
-            let oldest = agenda.first_keys(Lane::Alarm, FIRST_WAITING_TIME, 1).pop();
+            let running = agenda.keys_before(WorkKind::Alarm, FIRST_WAITING_TIME).count();
+            let oldest = agenda.first_keys(WorkKind::Alarm, FIRST_WAITING_TIME, 1).pop();
             QueueStatus {
-                waiting: agenda.len(Lane::Alarm) - running,
+                waiting: agenda.len(WorkKind::Alarm) - running,
                 running,
-                failed: agenda.len(Lane::Failed),
+                failed: agenda.len(WorkKind::Failed),
                 longest_wait: oldest.map_or(Duration::ZERO, |(due, _)| now.since(due)),
                 is_paused: self.is_paused,
             }
@@ -92,12 +92,13 @@ impl<'a> JobTable<'a> {
     }
 
     pub(super) fn failed_ids(&self) -> Vec<String> {
-        let keys = self.states.with_agenda(|agenda| agenda.first_keys(Lane::Failed, WallTime::default(), usize::MAX));
+        let keys =
+            self.states.with_agenda(|agenda| agenda.first_keys(WorkKind::Failed, WallTime::default(), usize::MAX));
         keys.into_iter().filter_map(|(_, key)| decode_key(&key).ok()).collect()
     }
 
     pub(super) fn failed_jobs<J>(&self, most: usize, decode: fn(&Payload) -> Result<J, RowError>) -> Vec<FailedJob<J>> {
-        let keys = self.states.with_agenda(|agenda| agenda.first_keys(Lane::Failed, WallTime::default(), most));
+        let keys = self.states.with_agenda(|agenda| agenda.first_keys(WorkKind::Failed, WallTime::default(), most));
         let read = |(failed_at, key): (WallTime, Arc<[u8]>)| {
             let JobRecord { job, attempts, error, .. } = JobRecord::read(&self.states, &key)?;
             Some(FailedJob { id: decode_key(&key).ok()?, job: decode(&job?), attempts, error: error?, failed_at })

@@ -192,7 +192,11 @@ const CANARIES: &[Canary] = &[
     ),
     canary(Rule::RunningJobNotDue, Nodes(Entities, jobs::host_dies_while_a_job_runs), "is lost"),
     canary(Rule::SecondWorkerAccepted, Nodes(Entities, jobs::two_workers_ask_for_one_job), "runs twice"),
-    canary(Rule::PostingNotRecognized, Nodes(Outbox, jobs::host_dies_before_it_hears_of_its_delivery), "runs twice"),
+    canary(
+        Rule::OutboxEntryNotRecognized,
+        Nodes(Outbox, jobs::host_dies_before_it_hears_of_its_delivery),
+        "runs twice",
+    ),
     canary(
         Rule::NewShardForgetsCalls,
         Nodes(ColdStart, |seed| jobs::all_stop_while_a_job_is_delivered(seed, 30 * SECOND)),

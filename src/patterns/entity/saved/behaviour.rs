@@ -13,7 +13,7 @@ use crate::cluster::handle::Cluster;
 use crate::cluster::role::{RoleError, RoleResult};
 use crate::roles::FencingToken;
 use crate::time::WallTime;
-use crate::typed::agenda::{Chore, Due, Posting};
+use crate::typed::agenda::{Due, OutboxEntry, RetryState};
 
 /// The state of an [entity](crate::entity) that the library saves, and how a call changes it.
 ///
@@ -103,8 +103,8 @@ pub struct AppStateError {
 #[derive(Default)]
 pub(crate) struct TurnChanges {
     /// The alarm after this turn.
-    pub(crate) alarm: Option<Chore>,
-    pub(crate) postings: Vec<Posting>,
+    pub(crate) alarm: Option<RetryState>,
+    pub(crate) outbox: Vec<OutboxEntry>,
     pub(super) is_deleted: bool,
     /// A version is written also if the state is the same. So the answer cannot come from a replaced host.
     pub(crate) must_save: bool,
@@ -160,12 +160,12 @@ impl<E: SavedEntity> SavedContext<E> {
     /// time, and a correction of the clocks does not.
     #[doc(alias("reminder", "timer"))]
     pub fn set_alarm(&mut self, delay: Duration) {
-        self.replace_alarm(Some(Chore::new(Due::after(self.cluster.node.stamp_time(), delay))));
+        self.replace_alarm(Some(RetryState::new(Due::after(self.cluster.node.stamp_time(), delay))));
     }
 
     /// As [`set_alarm`](Self::set_alarm), at a [time of the cluster](Cluster::now).
     pub fn set_alarm_at(&mut self, time: WallTime) {
-        self.replace_alarm(Some(Chore::new(Due::At(time))));
+        self.replace_alarm(Some(RetryState::new(Due::At(time))));
     }
 
     /// Cancels the alarm. This always saves, so that a host that was replaced cannot answer it.
@@ -179,7 +179,7 @@ impl<E: SavedEntity> SavedContext<E> {
         self.changes.alarm.as_ref().is_some_and(|alarm| alarm.due.has_come(&timeline, node.stamp_time()))
     }
 
-    pub(crate) fn replace_alarm(&mut self, alarm: Option<Chore>) {
+    pub(crate) fn replace_alarm(&mut self, alarm: Option<RetryState>) {
         self.changes.alarm = alarm;
         self.changes.must_save = true;
     }

@@ -11,8 +11,8 @@ use crate::sabotage::{Rule, is_broken};
 use crate::store::MAX_VALUE;
 use crate::time::Stamp;
 use crate::typed::ReplicaShareRows;
-use crate::typed::agenda::{Chore, Due, Posting};
-use crate::typed::saved::{Mandate, SavedVersion, ranked_versions};
+use crate::typed::agenda::{Due, OutboxEntry, RetryState};
+use crate::typed::saved::{Ballot, SavedVersion, ranked_versions};
 use crate::wire;
 
 /// Maximum size of an encoded state and its outbox. The rest of a row is for its header and the shortest log of calls.
@@ -43,7 +43,7 @@ pub(super) struct DraftContent {
     /// The rows that this entity has read or written last. A save replaces these and no others.
     pub(super) rows: ReplicaShareRows,
     /// The last takeover after which the key had these rows.
-    takeover: Mandate,
+    takeover: Ballot,
     /// Its `calls` and `writer` are set when it is written.
     pub(super) version: SavedVersion,
     pub(super) calls: CallLog,
@@ -80,7 +80,7 @@ impl DraftContent {
     /// Goes on from the first of the ranked versions in `rows`.
     pub(super) fn new(
         rows: ReplicaShareRows,
-        takeover: Mandate,
+        takeover: Ballot,
         versions: Vec<SavedVersion>,
         is_only_copy: bool,
         now: Stamp,
@@ -109,7 +109,7 @@ impl DraftContent {
     ///
     /// The last save of a former host may arrive after the takeover. If that has ruled it out, it is replaced unread:
     /// to begin again from it would repeat the call or the alarm that has just run.
-    pub(super) fn follow_rows(&mut self, rows: ReplicaShareRows, takeover: Mandate) -> bool {
+    pub(super) fn follow_rows(&mut self, rows: ReplicaShareRows, takeover: Ballot) -> bool {
         if rows == self.rows {
             self.takeover = takeover;
             return true;
@@ -127,14 +127,14 @@ impl DraftContent {
 
     /// Takes the changes of a call or an alarm, unless they do not fit.
     pub(super) fn apply(&mut self, state: Option<Bytes>, changes: TurnChanges, now: Stamp) -> Result<(), Answer> {
-        let bytes = content_bytes(state.as_ref(), &self.version.outbox) + content_bytes(None, &changes.postings);
+        let bytes = content_bytes(state.as_ref(), &self.version.outbox) + content_bytes(None, &changes.outbox);
         if bytes > MAX_STATE_BYTES {
             return Err(Answer::StateTooLarge(bytes as u64));
         }
         self.save_waiters.extend(changes.save_waiter);
         self.version.state = state;
         self.version.agenda.alarm = changes.alarm;
-        self.version.post(changes.postings, Due::after(now, Duration::ZERO));
+        self.version.post(changes.outbox, Due::after(now, Duration::ZERO));
         self.is_changed = true;
         Ok(())
     }
@@ -151,27 +151,27 @@ impl DraftContent {
 
     pub(super) fn note_delivery(&mut self, report: &DeliveryReport, now: Stamp) {
         let version = &mut self.version;
-        version.outbox.retain(|posting| !report.arrived.contains(&posting.id));
+        version.outbox.retain(|entry| !report.arrived.contains(&entry.id));
         match (&mut version.agenda.delivery, &report.error) {
             _ if version.outbox.is_empty() => version.agenda.delivery = None,
             (Some(delivery), Some(error)) => {
                 delivery.postpone(now, error);
-                // The queue recognizes a posting only for a while.
+                // The queue recognizes an entry of an outbox only for a while.
                 if report.is_uncertain {
                     delivery.due = Due::after(now, Duration::from_secs(1));
                 }
             }
-            (delivery, _) => *delivery = Some(Chore::new(Due::after(now, Duration::ZERO))),
+            (delivery, _) => *delivery = Some(RetryState::new(Due::after(now, Duration::ZERO))),
         }
         self.is_changed = true;
     }
 
     /// Completes the version for a write.
-    pub(super) fn seal(&mut self, takeover: Mandate, writer: Mandate, now: Stamp) {
+    pub(super) fn finish_version(&mut self, takeover: Ballot, writer: Ballot, now: Stamp) {
         let version = &mut self.version;
         version.writer = Some(writer);
         // The new row takes the place of the former one of this process.
-        version.ancestors.retain(|(author, _)| *author != writer.token.1);
+        version.ancestors.retain(|(author, _)| *author != writer.token.replica);
         // An earlier takeover among the same members rules out nothing more.
         version.takeovers.retain(|earlier| earlier.members != takeover.members);
         version.takeovers.insert(0, takeover);
@@ -181,7 +181,7 @@ impl DraftContent {
     }
 }
 
-fn content_bytes(state: Option<&Bytes>, outbox: &[Posting]) -> usize {
+fn content_bytes(state: Option<&Bytes>, outbox: &[OutboxEntry]) -> usize {
     state.map_or(0, Bytes::len) + outbox.iter().map(wire::encoded_len).sum::<usize>()
 }
 

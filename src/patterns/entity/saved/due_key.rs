@@ -15,11 +15,11 @@ use crate::time::ExponentialBackoff;
 use crate::typed::ValueUsage;
 use crate::typed::message::MessageEncoding::Names;
 
-/// A key that is due in a lane. Its shard does not move for balance while this exists.
+/// A key that has work that is due. Its shard does not move for balance while this exists.
 pub(super) struct DueKey {
     pub(super) shard: Arc<SavedShard>,
     pub(super) key: MessageKey,
-    /// Counts against the limit of the lane until it is dropped.
+    /// Counts against the limit for this kind of work until it is dropped.
     pub(super) permit: Option<OwnedSemaphorePermit>,
     _work: OwnWork,
 }

@@ -9,22 +9,22 @@
 //! The task goes on with the next call while the saver waits, so one version serves all calls of a round trip. A shard
 //! takes calls only within a term, which begins with a takeover. `docs/saved-entities.md` has the rules.
 //!
-//! A version also has an agenda: its alarm, and the jobs that it has enqueued. The `lanes` of a shard give each key
-//! that is due a worker, which asks the entity to do that work.
+//! A version also has an agenda: its alarm, and the jobs that it has enqueued. The `scheduler` of a shard gives each
+//! key that is due a worker, which asks the entity to do that work.
 
 mod behaviour;
 mod call_log;
-mod caretaker;
-mod chores;
 mod draft;
 mod due_key;
+mod due_work;
+mod housekeeping;
 mod kept;
-mod lanes;
 mod protocol;
 mod reads;
 mod saved_ref;
 mod saved_type;
 mod saver;
+mod scheduler;
 mod state;
 mod task;
 mod terms;
@@ -33,12 +33,12 @@ mod wakeup;
 
 pub(crate) use behaviour::AppState;
 pub use behaviour::{AppStateError, SavedContext, SavedEntity, merge_versions};
-pub(crate) use caretaker::host_type;
+pub(crate) use housekeeping::host_type;
 pub use kept::KeptVersion;
-pub(crate) use lanes::{AlarmWork, run_alarms};
 pub use reads::SavedStateError;
 pub use saved_ref::{EntityKey, SavedRef};
 pub(crate) use saved_type::{SavedReport, SavedType, SavedTypes, states_table};
+pub(crate) use scheduler::{AlarmWork, run_alarms};
 pub(crate) use task::run_saved_shard;
 pub(crate) use terms::SavedShard;
 pub(crate) use wakeup::Wakeup;

@@ -31,14 +31,14 @@ pub(super) enum Request {
     Alarm,
     /// A call that may be carried out again, so it is not remembered.
     Idempotent(Bytes),
-    /// Answer with the postings.
+    /// Answer with the entries of the outbox.
     ReadOutbox,
     Delivered(DeliveryReport),
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct DeliveryReport {
-    /// The ids of the postings that have arrived.
+    /// The ids of the entries that have arrived.
     pub(super) arrived: Vec<u64>,
     /// Set if others have failed.
     pub(super) error: Option<String>,

@@ -27,7 +27,7 @@ use crate::sync::IgnorePoison as _;
 use crate::time::Stamp;
 use crate::time::span::saturating_millis;
 use crate::typed::ValueUsage;
-use crate::typed::agenda::Posting;
+use crate::typed::agenda::OutboxEntry;
 use crate::typed::message::MessageEncoding::Names;
 use crate::typed::saved::SAVED_LAYOUT;
 use crate::typed::{BorrowKey, RowError, encode_key_for_layout};
@@ -111,14 +111,14 @@ impl Cluster {
         })
     }
 
-    /// Makes the call of a posting. The posting is its own caller, so the callee recognizes it from any node.
-    pub(super) async fn deliver(&self, posting: &Posting) -> Result<(), MessageError> {
+    /// Makes the call in an entry of an outbox. It is its own caller, so the callee recognizes it from any node.
+    pub(super) async fn deliver(&self, entry: &OutboxEntry) -> Result<(), MessageError> {
         let timeout = RoleRef::<SavedProtocol>::CALL_TIMEOUT;
-        let target = self.untyped_ref(&posting.entity, &posting.key)?;
-        let caller = if is_broken(Rule::PostingNotRecognized) { self.replica() } else { ReplicaId(posting.id) };
+        let target = self.untyped_ref(&entry.entity, &entry.key)?;
+        let caller = if is_broken(Rule::OutboxEntryNotRecognized) { self.replica() } else { ReplicaId(entry.id) };
         let id = CallId { caller, ..target.call_id(0, 0, timeout) };
         let until = Instant::now() + timeout;
-        match target.repeat_until_answered(id, &posting.call, until, timeout, &MessageSpan::default()).await? {
+        match target.repeat_until_answered(id, &entry.call, until, timeout, &MessageSpan::default()).await? {
             Some(_) => Ok(()),
             None => Err(MessageError::Timeout { after: timeout }),
         }

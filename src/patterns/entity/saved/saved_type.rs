@@ -11,18 +11,18 @@ use super::kept::KeptVersions;
 use crate::cluster::handle::Cluster;
 use crate::cluster::messaging::MessageKey;
 use crate::cluster::node::{Extension, Node};
+use crate::cluster::table::agenda_index::WorkKind;
 use crate::cluster::table::{SavedTable, TableConfig, TableError};
 use crate::patterns::entity::EntitySpec;
 use crate::sorted_map::SortedMap;
 use crate::sync::IgnorePoison as _;
 use crate::time::WallTime;
-use crate::typed::agenda::Lane;
 use crate::typed::kept_row::KeptKey;
 use crate::typed::saved::{Saved, ranked_versions};
 use crate::typed::{Encoding, Named, to_json};
 
 /// How many outboxes of a type a node delivers at once, and how many keys it settles.
-const MAX_CONCURRENT_CHORES: usize = 16;
+const MAX_CONCURRENT_WORK: usize = 16;
 
 /// The types that a node has registered, by name.
 #[derive(Default)]
@@ -67,7 +67,7 @@ pub(crate) struct SavedType {
     pub(crate) describe_key: fn(&MessageKey) -> String,
     key_with_names: fn(&MessageKey) -> Option<Vec<u8>>,
     state_as_json: fn(&[u8]) -> Result<String, String>,
-    /// The limits of the lanes on this node.
+    /// The limits for each kind of work on this node.
     pub(super) alarm_permits: Arc<Semaphore>,
     pub(super) delivery_permits: Arc<Semaphore>,
     pub(super) settle_permits: Arc<Semaphore>,
@@ -96,8 +96,8 @@ impl SavedType {
             app_state,
             is_queue: spec.is_queue,
             alarm_permits: Arc::new(Semaphore::new(max_alarms)),
-            delivery_permits: Arc::new(Semaphore::new(MAX_CONCURRENT_CHORES)),
-            settle_permits: Arc::new(Semaphore::new(MAX_CONCURRENT_CHORES)),
+            delivery_permits: Arc::new(Semaphore::new(MAX_CONCURRENT_WORK)),
+            settle_permits: Arc::new(Semaphore::new(MAX_CONCURRENT_WORK)),
         })
     }
 
@@ -112,7 +112,7 @@ impl SavedType {
         let versions = ranked_versions(&self.states.read(key.encoded())).unwrap_or_default();
         let version = versions.first().cloned().unwrap_or_default();
         let timeline = cluster.node.context.store.timeline();
-        let mut error = version.agenda.failed_chore().map(|chore| chore.error.clone());
+        let mut error = version.agenda.failed_work().map(|work| work.error.clone());
         let state = version.state.filter(|_| with_state).map(|state| (self.state_as_json)(&state)).transpose();
         if let Err(why) = &state {
             error = Some(format!("the state cannot be shown: {why}"));
@@ -131,7 +131,7 @@ impl SavedType {
 
     /// The number of entities whose alarm or outbox has failed.
     pub(crate) fn failure_count(&self) -> usize {
-        self.states.lane_len(Lane::Failed)
+        self.states.count_keys_with(WorkKind::Failed)
     }
 
     /// The keys and errors of the first entities whose alarm or outbox has failed.
@@ -140,8 +140,9 @@ impl SavedType {
         if self.is_queue {
             return failures;
         }
-        for (_, key) in self.states.with_agenda(|agenda| agenda.first_keys(Lane::Failed, WallTime::default(), most)) {
-            if let Some(failed) = self.states.version(&key).unwrap_or_default().agenda.failed_chore() {
+        for (_, key) in self.states.with_agenda(|agenda| agenda.first_keys(WorkKind::Failed, WallTime::default(), most))
+        {
+            if let Some(failed) = self.states.version(&key).unwrap_or_default().agenda.failed_work() {
                 failures.push((MessageKey::from_encoded(key.to_vec().into()), failed.error.clone()));
             }
         }

@@ -14,7 +14,7 @@ use crate::cluster::table::{WaitError, WriteError};
 use crate::engine::{PendingReply, Verdict};
 use crate::sync::IgnorePoison as _;
 use crate::time::Stamp;
-use crate::typed::saved::Mandate;
+use crate::typed::saved::Ballot;
 
 /// With this many answers in the draft, the entity takes no further call.
 const MAX_WAITING_ANSWERS: usize = 1_024;
@@ -160,7 +160,7 @@ impl Saver {
         if !self.draft().content_of(generation).ok_or(SaveFailure::Replaced)?.is_changed {
             return Ok(());
         }
-        let mut writer = Mandate { token: term.takeover.token, members: self.shard.members() };
+        let mut writer = Ballot { token: term.takeover.token, members: self.shard.members() };
         // The losers must be safe before a version replaces them. And an instance that was replaced must write no
         // version for other members than before: its successor could not rule that version out.
         let mut may_write = !self.keep_losers(generation)? && self.shard.was_granted_by(writer.members);
@@ -197,7 +197,7 @@ impl Saver {
     }
 
     /// Returns those that wait until this version is safe.
-    fn write(&self, generation: u64, term: ShardTerm, writer: Mandate) -> Result<Vec<SaveWaiter>, SaveFailure> {
+    fn write(&self, generation: u64, term: ShardTerm, writer: Ballot) -> Result<Vec<SaveWaiter>, SaveFailure> {
         let ShardTerm { takeover, lost_member } = term;
         let now = self.now();
         let saved = &self.shard.saved;
@@ -206,7 +206,7 @@ impl Saver {
         if self.shard.may_forget_calls() {
             content.calls.forget_expired(now);
         }
-        content.seal(takeover, writer, now);
+        content.finish_version(takeover, writer, now);
         if let Some(member) = lost_member {
             content.version.mark_as_survivor_of(member);
         }
@@ -229,7 +229,7 @@ impl Saver {
 
     /// Waits until all writes of this node are safe. Returns `false` if the members have changed: a version names those
     /// that may confirm it, so it must be written again with the changed `writer`.
-    async fn confirm(&self, writer: &mut Mandate, replies: Vec<PendingReply>) -> Result<bool, SaveFailure> {
+    async fn confirm(&self, writer: &mut Ballot, replies: Vec<PendingReply>) -> Result<bool, SaveFailure> {
         let (verdict, disk) = tokio::join!(self.shard.ask_for_copy(*writer, replies), self.wait_for_disk());
         match verdict {
             Some(Verdict::Granted(_)) => disk.map(|()| true),

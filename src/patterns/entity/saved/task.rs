@@ -8,10 +8,10 @@ use bytes::Bytes;
 use super::behaviour::{SavedContext, SavedEntity, TurnChanges};
 use super::call_log::Recall;
 use super::draft::DraftContent;
-use super::lanes::{AlarmWork, serve_lanes};
 use super::protocol::{Answer, CallId, Caller, Request, SavedProtocol};
 use super::saved_type::SavedTypes;
 use super::saver::Saver;
+use super::scheduler::{AlarmWork, schedule_due_work};
 use super::state::{resolve, state_not_understood};
 use super::terms::SavedShard;
 use super::turn::{Turn, TurnRunner};
@@ -38,7 +38,7 @@ pub(crate) async fn run_saved_shard<E: SavedEntity>(
     let shard = Arc::new(SavedShard::new(&spec, saved, Arc::clone(&running)));
     let of_entities = Arc::clone(&shard);
     let factory = move |entity| run_entity::<E>(Arc::clone(&of_entities), entity);
-    running.run(Arc::new(factory), shard.hold_terms(), serve_lanes(&shard, alarm_work)).await
+    running.run(Arc::new(factory), shard.hold_terms(), schedule_due_work(&shard, alarm_work)).await
 }
 
 async fn run_entity<E: SavedEntity>(shard: Arc<SavedShard>, entity: EntityContext<E::Key>) -> RoleResult {

@@ -9,6 +9,7 @@ use tokio::time::Instant;
 
 use super::saved_type::SavedType;
 use crate::cluster::role::RoleContext;
+use crate::cluster::table::agenda_index::DELETED_ROW_RETENTION;
 use crate::engine::{Event, Liveness, PendingReply, Quorum, Status, Verdict, WitnessGoal};
 use crate::id::{MemberSetId, ReplicaId};
 use crate::patterns::entity::EntitySpec;
@@ -17,8 +18,7 @@ use crate::patterns::entity::staleness::has_rival;
 use crate::roles::{FencingToken, PartitionPolicy};
 use crate::sabotage::{Rule, is_broken};
 use crate::sync::IgnorePoison as _;
-use crate::typed::agenda_index::DELETED_ROW_RETENTION;
-use crate::typed::saved::{Mandate, SavedVersion};
+use crate::typed::saved::{Ballot, SavedVersion, StoredToken};
 
 /// How long a save may still take after its shard was asked to end.
 const LAST_SAVE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -33,7 +33,7 @@ const INHERITANCE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 #[derive(Clone, Copy)]
 pub(super) struct ShardTerm {
     /// With which it began.
-    pub(super) takeover: Mandate,
+    pub(super) takeover: Ballot,
     /// A member that was Down at the takeover, if this node was alone then.
     pub(super) lost_member: Option<ReplicaId>,
 }
@@ -106,10 +106,10 @@ impl SavedShard {
     /// Whether the witnesses still confirm this term, before an effect outside the state.
     pub(super) async fn confirm_term(&self) -> bool {
         let mut members = self.members();
-        while let Some(Mandate { token, .. }) = self.takeover() {
+        while let Some(Ballot { token, .. }) = self.takeover() {
             let verdict = tokio::select! {
                 biased;
-                verdict = self.ask_for_copy(Mandate { token, members }, Vec::new()) => verdict,
+                verdict = self.ask_for_copy(Ballot { token, members }, Vec::new()) => verdict,
                 () = self.last_save_timeout() => None,
             };
             let Some(Verdict::MembersChanged(changed)) = verdict else {
@@ -128,7 +128,7 @@ impl SavedShard {
         }
     }
 
-    pub(super) fn takeover(&self) -> Option<Mandate> {
+    pub(super) fn takeover(&self) -> Option<Ballot> {
         self.term().map(|term| term.takeover)
     }
 
@@ -166,8 +166,8 @@ impl SavedShard {
     }
 
     /// Waits until a quorum holds all writes of this node. Ends the term if a witness knows a higher token.
-    pub(super) async fn ask_for_copy(&self, writer: Mandate, replies: Vec<PendingReply>) -> Option<Verdict> {
-        let (stamp, replica) = writer.token;
+    pub(super) async fn ask_for_copy(&self, writer: Ballot, replies: Vec<PendingReply>) -> Option<Verdict> {
+        let StoredToken { stamp, replica } = writer.token;
         let verdict = self.ask(FencingToken { stamp, replica }, WitnessGoal::Copy(writer.members), replies).await?;
         if verdict == Verdict::Superseded
             && self.term.lock().ignore_poison().take_if(|term| term.takeover.token == writer.token).is_some()
@@ -196,7 +196,7 @@ impl SavedShard {
             && self.copy_earlier_saves(token, members).await
         {
             self.is_inheritance_uncopied.store(verdict != Verdict::Granted(members), Ordering::Relaxed);
-            let takeover = Mandate { token: (token.stamp, token.replica), members };
+            let takeover = Ballot { token: StoredToken { stamp: token.stamp, replica: token.replica }, members };
             let lost_member = if members.has_only(token.replica) { self.any_down_member() } else { None };
             *self.term.lock().ignore_poison() = Some(ShardTerm { takeover, lost_member });
             self.first_term_began.get_or_init(Instant::now);

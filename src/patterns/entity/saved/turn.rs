@@ -19,7 +19,7 @@ use crate::engine::MAX_APP_MESSAGE;
 use crate::id::ReplicaId;
 use crate::time::Stamp;
 use crate::typed::ValueUsage;
-use crate::typed::agenda::Posting;
+use crate::typed::agenda::OutboxEntry;
 use crate::typed::message::MessageEncoding::Names;
 use crate::wire;
 
@@ -72,10 +72,10 @@ impl<E: SavedEntity> TurnRunner<E> {
         }
         let mut changes = std::mem::take(&mut self.context.changes);
         if let Some(id) = id {
-            derive_posting_ids(&mut changes.postings, id);
+            derive_entry_ids(&mut changes.outbox, id);
         }
         // The clock takes the lock of the store.
-        let now = if changes.postings.is_empty() { Stamp::default() } else { saver.now() };
+        let now = if changes.outbox.is_empty() { Stamp::default() } else { saver.now() };
         let answer = saver.with_content(generation, |content| record(content, outcome, changes, id, now))?;
         if !matches!(answer, Answer::Reply(_)) {
             self.loaded = None;
@@ -117,7 +117,7 @@ impl<E: SavedEntity> TurnRunner<E> {
             Bytes::new()
         };
         let changes = &mut self.context.changes;
-        let must_save = changes.must_save || !changes.postings.is_empty();
+        let must_save = changes.must_save || !changes.outbox.is_empty();
         if changes.is_deleted {
             changes.alarm = None;
             return Ok(FinishedTurn { reply, saves: (must_save || loaded.stored.is_some()).then_some(None) });
@@ -141,10 +141,10 @@ async fn unless_aborted<R>(
 }
 
 /// Two hosts may both carry out a call, and both outboxes may be delivered. Equal jobs then count once.
-fn derive_posting_ids(postings: &mut [Posting], call: &CallId) {
-    for (place, posting) in postings.iter_mut().enumerate() {
+fn derive_entry_ids(entries: &mut [OutboxEntry], call: &CallId) {
+    for (place, entry) in entries.iter_mut().enumerate() {
         let origin = (call.caller, call.number, place);
-        posting.id = xxh3_64(&wire::encode(&(origin, &posting.entity, &posting.key, &posting.call)));
+        entry.id = xxh3_64(&wire::encode(&(origin, &entry.entity, &entry.key, &entry.call)));
     }
 }
 

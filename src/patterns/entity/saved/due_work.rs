@@ -1,4 +1,4 @@
-//! The workers of the lanes: an alarm, the delivery of an outbox, a conflict, and the row of a deleted entity.
+//! Each kind of work that comes due: an alarm, the delivery of an outbox, a conflict, and the row of a deleted entity.
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -10,7 +10,7 @@ use super::due_key::DueKey;
 use super::protocol::{DeliveryReport, Request};
 use crate::cluster::messaging::MessageError;
 use crate::patterns::entity::hosted::SLOW_START;
-use crate::typed::agenda::Posting;
+use crate::typed::agenda::OutboxEntry;
 use crate::typed::saved::{SavedVersion, ranked_versions};
 use crate::wire;
 
@@ -40,31 +40,31 @@ pub(super) async fn deliver_outbox(mut due: DueKey) {
     }
 }
 
-async fn deliver(mut due: DueKey, outbox: Vec<Posting>) {
+async fn deliver(mut due: DueKey, outbox: Vec<OutboxEntry>) {
     // The successor of a replaced host may have delivered them long ago.
     if outbox.is_empty() || !due.shard.confirm_term().await {
         return;
     }
     let mut report = DeliveryReport::default();
     let mut failed_types = BTreeSet::new();
-    for posting in outbox {
+    for entry in outbox {
         if due.context().is_stopped() {
             break;
         }
-        if failed_types.contains(&posting.entity) {
+        if failed_types.contains(&entry.entity) {
             continue;
         }
         let delivered = tokio::select! {
             biased;
-            delivered = due.context().cluster().deliver(&posting) => delivered,
+            delivered = due.context().cluster().deliver(&entry) => delivered,
             () = due.shard.last_save_timeout() => break,
         };
         match delivered {
-            Ok(()) => report.arrived.push(posting.id),
+            Ok(()) => report.arrived.push(entry.id),
             Err(why) => {
                 report.is_uncertain |= matches!(why, MessageError::Timeout { .. } | MessageError::Interrupted { .. });
-                report.error = Some(format!("{} has not taken a job: {why}", posting.entity));
-                failed_types.insert(posting.entity);
+                report.error = Some(format!("{} has not taken a job: {why}", entry.entity));
+                failed_types.insert(entry.entity);
             }
         }
     }
@@ -74,7 +74,7 @@ async fn deliver(mut due: DueKey, outbox: Vec<Posting>) {
     ask(&mut due, || Request::Delivered(report.clone())).await;
 }
 
-/// An entity that hangs gives up its turn in the lane, as a start does.
+/// An entity that hangs gives up its permit, as a start does.
 async fn ask(due: &mut DueKey, request: impl Fn() -> Request) -> Option<Bytes> {
     let mut permit = due.permit.take();
     let reply = {

@@ -21,7 +21,7 @@ const MAX_DISK_LAG: Duration = Duration::from_secs(4);
 const ROUNDS_UNTIL_DISK_FAILS: u32 = 2;
 const ROUNDS_UNTIL_DISK_WORKS: u32 = 10;
 
-struct Caretaker {
+struct TypeHousekeeping {
     cluster: Cluster,
     saved: Arc<SavedType>,
     /// How many resolved conflicts and kept versions were reported.
@@ -32,7 +32,7 @@ struct Caretaker {
     contrary_rounds: u32,
 }
 
-/// Opens the tables of a type on a node that has just started, and starts its caretaker.
+/// Opens the tables of a type on a node that has just started, and starts its housekeeping.
 pub(crate) fn host_type<E: SavedEntity>(
     cluster: &Cluster,
     spec: &EntitySpec,
@@ -47,7 +47,7 @@ pub(crate) fn host_type<E: SavedEntity>(
         }
     };
     SavedTypes::of(&cluster.node).add(Arc::clone(&saved));
-    let caretaker = Caretaker {
+    let housekeeping = TypeHousekeeping {
         cluster: cluster.clone_non_owning(),
         saved,
         reported: (0, 0),
@@ -55,10 +55,10 @@ pub(crate) fn host_type<E: SavedEntity>(
         disk_works: true,
         contrary_rounds: 0,
     };
-    cluster.node.spawner.spawn(caretaker.run());
+    cluster.node.spawner.spawn(housekeeping.run());
 }
 
-impl Caretaker {
+impl TypeHousekeeping {
     async fn run(mut self) {
         let gone = self.cluster.node.context.node_gone_signal();
         while tokio::time::timeout(ROUND_INTERVAL, gone.wait_for(|gone| *gone)).await.is_err() {

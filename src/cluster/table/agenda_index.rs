@@ -1,4 +1,4 @@
-//! [`AgendaIndex`]: the keys of a table of saved states that have work, by shard, lane and time.
+//! [`AgendaIndex`]: the keys of a table of saved states that have work, by shard, kind of work and time.
 //!
 //! It follows the rows, on every node that has the table open. So a takeover reads no state, and an operator's write or
 //! a version that arrives late needs no rule of its own.
@@ -10,25 +10,42 @@ use std::time::Duration;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::agenda::{Due, Lane};
-use super::saved::VersionHead;
-use super::share::ReplicaShareRows;
-use super::shares_snapshot::ReplicaShareSnapshot;
+use crate::roles::shard_of_hash;
 use crate::time::{Timeline, WallTime};
+use crate::typed::agenda::Due;
+use crate::typed::saved::VersionHead;
+use crate::typed::{ReplicaShareRows, ReplicaShareSnapshot, SecondaryIndex};
 
 /// The row of a deleted entity stays this long. By then it has forgotten the calls with the default timeout.
 pub(crate) const DELETED_ROW_RETENTION: Duration = Duration::from_secs(26);
 
-/// When a key is due in each of [`Lane::ALL`].
-pub(super) type LaneTimes = [Option<WallTime>; Lane::ALL.len()];
+/// A kind of work on keys. Each has its own order and its own limit.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum WorkKind {
+    Alarm,
+    Delivery,
+    /// The key has several versions. It has no other work until they are settled.
+    Conflict,
+    /// The entity is deleted, and still has a row.
+    Removal,
+    /// An alarm or a delivery has failed. This is no work, but a list for operators.
+    Failed,
+}
+
+impl WorkKind {
+    const ALL: [Self; 5] = [Self::Alarm, Self::Delivery, Self::Conflict, Self::Removal, Self::Failed];
+}
+
+/// When a key is due for each of [`WorkKind::ALL`].
+type DueTimes = [Option<WallTime>; WorkKind::ALL.len()];
 
 #[derive(Default)]
 pub(crate) struct AgendaIndex {
     /// Zero until it is known.
     shards: u32,
     timeline: Arc<Timeline>,
-    queues: BTreeMap<(Lane, u32), LaneQueue>,
-    lengths: [usize; Lane::ALL.len()],
+    queues: BTreeMap<(WorkKind, u32), WorkQueue>,
+    lengths: [usize; WorkKind::ALL.len()],
     /// Woken once, by any alarm that is set for a time.
     alarm_waiter: Option<Waker>,
     /// Woken by each change of their keys.
@@ -38,37 +55,72 @@ pub(crate) struct AgendaIndex {
 }
 
 #[derive(Default)]
-struct LaneQueue {
+struct WorkQueue {
     /// A key shares its bytes with the index of the rows.
     keys: BTreeSet<(WallTime, Arc<[u8]>)>,
     /// Woken by a key that is due before this time.
     waiter: Option<(WallTime, Waker)>,
 }
 
-/// The first key of a lane.
+/// The first key that has work of one kind.
 pub(crate) enum NextDue {
     Now(Arc<[u8]>),
     At(WallTime),
     Never,
 }
 
+impl SecondaryIndex for AgendaIndex {
+    fn insert(&mut self, key: &Arc<[u8]>, live: &ReplicaShareRows) {
+        self.wake_watcher_of(key);
+        for (kind, time) in WorkKind::ALL.into_iter().zip(self.times_of(live)) {
+            let Some(time) = time else { continue };
+            let queue = self.queues.entry((kind, self.shard_of(key))).or_default();
+            if queue.keys.insert((time, Arc::clone(key))) {
+                self.lengths[kind as usize] += 1;
+            }
+            if let Some((_, waker)) = queue.waiter.take_if(|(until, _)| time < *until) {
+                self.woken.push(waker);
+            }
+            if let Some(waker) = self.alarm_waiter.take_if(|_| kind == WorkKind::Alarm && time > WallTime::default()) {
+                self.woken.push(waker);
+            }
+        }
+    }
+
+    fn remove(&mut self, key: &Arc<[u8]>, live: &ReplicaShareRows) {
+        self.wake_watcher_of(key);
+        for (kind, time) in WorkKind::ALL.into_iter().zip(self.times_of(live)) {
+            if let Some(time) = time
+                && let Some(queue) = self.queues.get_mut(&(kind, self.shard_of(key)))
+                && queue.keys.remove(&(time, Arc::clone(key)))
+            {
+                self.lengths[kind as usize] -= 1;
+            }
+        }
+    }
+
+    fn take_woken(&mut self) -> Vec<Waker> {
+        std::mem::take(&mut self.woken)
+    }
+}
+
 impl AgendaIndex {
-    pub(super) fn times_of(&self, live: &ReplicaShareRows) -> LaneTimes {
-        let mut times = LaneTimes::default();
-        let mut set = |lane: Lane, due: Due| times[lane as usize] = due.time(&self.timeline);
+    fn times_of(&self, live: &ReplicaShareRows) -> DueTimes {
+        let mut times = DueTimes::default();
+        let mut set = |kind: WorkKind, due: Due| times[kind as usize] = due.time(&self.timeline);
         if live.len() > 1 {
-            set(Lane::Conflict, Due::AT_ONCE);
+            set(WorkKind::Conflict, Due::AT_ONCE);
         } else if let Some(Ok(head)) = live.first_key_value().map(|(key, value)| VersionHead::decode(key, value)) {
             if let Some(alarm) = &head.agenda.alarm {
-                set(Lane::Alarm, alarm.due);
+                set(WorkKind::Alarm, alarm.due);
             }
             if let Some(delivery) = &head.agenda.delivery {
-                set(Lane::Delivery, delivery.due);
+                set(WorkKind::Delivery, delivery.due);
             } else if head.is_deleted {
-                set(Lane::Removal, Due::after(head.written, DELETED_ROW_RETENTION));
+                set(WorkKind::Removal, Due::after(head.written, DELETED_ROW_RETENTION));
             }
-            if head.agenda.failed_chore().is_some() {
-                set(Lane::Failed, Due::after(head.written, Duration::ZERO));
+            if head.agenda.failed_work().is_some() {
+                set(WorkKind::Failed, Due::after(head.written, Duration::ZERO));
             }
         }
         times
@@ -78,22 +130,9 @@ impl AgendaIndex {
         shard_of_hash(xxh3_64(key), self.shards)
     }
 
-    pub(super) fn update(&mut self, key: &Arc<[u8]>, old: LaneTimes, new: LaneTimes) {
-        self.woken.extend(self.key_watchers.get(key).cloned());
-        if old == new {
-            return;
-        }
-        let shard = self.shard_of(key);
-        for lane in Lane::ALL.into_iter().filter(|lane| old[*lane as usize] != new[*lane as usize]) {
-            let queue = self.queues.entry((lane, shard)).or_default();
-            if let Some(time) = old[lane as usize] {
-                self.lengths[lane as usize] -= usize::from(queue.keys.remove(&(time, Arc::clone(key))));
-            }
-            if let Some(time) = new[lane as usize] {
-                self.lengths[lane as usize] += usize::from(queue.keys.insert((time, Arc::clone(key))));
-                self.woken.extend(queue.waiter.take_if(|(until, _)| time < *until).map(|(_, waker)| waker));
-                self.woken.extend(self.alarm_waiter.take_if(|_| lane == Lane::Alarm && time > WallTime::default()));
-            }
+    fn wake_watcher_of(&mut self, key: &[u8]) {
+        if let Some(waker) = self.key_watchers.get(key) {
+            self.woken.push(waker.clone());
         }
     }
 
@@ -109,19 +148,15 @@ impl AgendaIndex {
             self.woken.extend(queue.waiter.map(|(_, waker)| waker));
             for (_, key) in queue.keys {
                 let Some(shares) = rows.all_crdt_shares_of_key(&key) else { continue };
-                self.update(&key, LaneTimes::default(), self.times_of(&shares.live));
+                self.insert(&key, &shares.live);
             }
         }
-    }
-
-    pub(super) fn take_woken(&mut self) -> Vec<Waker> {
-        std::mem::take(&mut self.woken)
     }
 
     /// The first key that is not `taken`. Unless it is due, `waker` is woken when an earlier one is added.
     pub(crate) fn next_due(
         &mut self,
-        place: (Lane, u32),
+        place: (WorkKind, u32),
         now: WallTime,
         taken: &BTreeSet<Arc<[u8]>>,
         waker: &Waker,
@@ -135,14 +170,14 @@ impl AgendaIndex {
         time.map_or(NextDue::Never, NextDue::At)
     }
 
-    pub(crate) fn len(&self, lane: Lane) -> usize {
-        self.lengths[lane as usize]
+    pub(crate) fn len(&self, kind: WorkKind) -> usize {
+        self.lengths[kind as usize]
     }
 
     /// The first keys of all shards that are due at `from` or later.
-    pub(crate) fn first_keys(&self, lane: Lane, from: WallTime, most: usize) -> Vec<(WallTime, Arc<[u8]>)> {
+    pub(crate) fn first_keys(&self, kind: WorkKind, from: WallTime, most: usize) -> Vec<(WallTime, Arc<[u8]>)> {
         let mut keys = Vec::new();
-        for queue in self.queues_of(lane) {
+        for queue in self.queues_of(kind) {
             keys.extend(queue.keys.range((from, Arc::default())..).take(most).cloned());
         }
         keys.sort_unstable();
@@ -151,16 +186,20 @@ impl AgendaIndex {
     }
 
     /// The keys of all shards that are due before a time.
-    pub(crate) fn keys_before(&self, lane: Lane, time: WallTime) -> impl Iterator<Item = &Arc<[u8]>> {
-        self.queues_of(lane).flat_map(move |queue| queue.keys.range(..(time, Arc::default()))).map(|(_, key)| key)
+    pub(crate) fn keys_before(&self, kind: WorkKind, time: WallTime) -> impl Iterator<Item = &Arc<[u8]>> {
+        self.queues_of(kind).flat_map(move |queue| queue.keys.range(..(time, Arc::default()))).map(|(_, key)| key)
     }
 
     /// The keys of one shard that are due at `from` or later, in order.
-    pub(crate) fn keys_from(&self, place: (Lane, u32), from: WallTime) -> impl Iterator<Item = &(WallTime, Arc<[u8]>)> {
+    pub(crate) fn keys_from(
+        &self,
+        place: (WorkKind, u32),
+        from: WallTime,
+    ) -> impl Iterator<Item = &(WallTime, Arc<[u8]>)> {
         self.queues.get(&place).into_iter().flat_map(move |queue| queue.keys.range((from, Arc::default())..))
     }
 
-    pub(crate) fn contains(&self, place: (Lane, u32), entry: &(WallTime, Arc<[u8]>)) -> bool {
+    pub(crate) fn contains(&self, place: (WorkKind, u32), entry: &(WallTime, Arc<[u8]>)) -> bool {
         self.queues.get(&place).is_some_and(|queue| queue.keys.contains(entry))
     }
 
@@ -177,12 +216,7 @@ impl AgendaIndex {
         self.key_watchers.remove(key);
     }
 
-    fn queues_of(&self, lane: Lane) -> impl Iterator<Item = &LaneQueue> {
-        self.queues.range((lane, 0)..=(lane, u32::MAX)).map(|(_, queue)| queue)
+    fn queues_of(&self, kind: WorkKind) -> impl Iterator<Item = &WorkQueue> {
+        self.queues.range((kind, 0)..=(kind, u32::MAX)).map(|(_, queue)| queue)
     }
-}
-
-/// The shard of a key, from the xxh3 of its encoding. All nodes and all versions must compute the same.
-pub(crate) fn shard_of_hash(hash: u64, shards: u32) -> u32 {
-    hash.checked_rem(shards.into()).and_then(|index| index.try_into().ok()).unwrap_or(0)
 }

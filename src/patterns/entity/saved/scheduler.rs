@@ -1,6 +1,6 @@
 //! The work of a shard that no call asks for: it takes the keys that are due from the agenda, and gives each a worker.
 //!
-//! A key stays in the agenda until a version without its chore is written. So a successor finds all that is not done.
+//! A key stays in the agenda until a version without its work is written. So a successor finds all that is not done.
 
 use std::collections::BTreeSet;
 use std::pin::Pin;
@@ -11,17 +11,16 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::chores::{deliver_outbox, remove_row, run_alarm, settle_conflict};
 use super::due_key::DueKey;
+use super::due_work::{deliver_outbox, remove_row, run_alarm, settle_conflict};
 use super::terms::SavedShard;
 use super::wakeup::Wakeup;
+use crate::cluster::table::agenda_index::{NextDue, WorkKind};
 use crate::engine::Liveness;
-use crate::typed::agenda::Lane;
-use crate::typed::agenda_index::NextDue;
 
 /// The longest sleep. The time of the cluster may drift from the clock of the process.
-const MAX_LANE_SLEEP: Duration = Duration::from_secs(10);
-/// The pause for a key whose worker has changed nothing, and how many such keys stop their lane.
+const MAX_SCHEDULER_SLEEP: Duration = Duration::from_secs(10);
+/// The pause for a key whose worker has changed nothing, and how many such keys stop work of their kind.
 const REST: Duration = Duration::from_secs(1);
 const MAX_RESTING_KEYS: usize = 64;
 const RIVAL_POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -37,25 +36,27 @@ pub(crate) type AlarmWork = fn(Arc<SavedShard>) -> Pin<Box<dyn Future<Output = (
 /// The [`AlarmWork`] of all types but jobs.
 pub(crate) fn run_alarms(shard: Arc<SavedShard>) -> Pin<Box<dyn Future<Output = ()> + Send>> {
     Box::pin(async move {
-        ShardLane::new(&shard, Lane::Alarm, &shard.saved.alarm_permits).serve(&|due| Box::pin(run_alarm(due))).await;
+        WorkScheduler::new(&shard, WorkKind::Alarm, &shard.saved.alarm_permits)
+            .serve(&|due| Box::pin(run_alarm(due)))
+            .await;
     })
 }
 
 /// Returns when the shard was asked to end, and all workers have ended.
-pub(super) async fn serve_lanes(shard: &Arc<SavedShard>, alarm_work: AlarmWork) {
+pub(super) async fn schedule_due_work(shard: &Arc<SavedShard>, alarm_work: AlarmWork) {
     let saved = &shard.saved;
     tokio::join!(
         biased;
         alarm_work(Arc::clone(shard)),
-        ShardLane::new(shard, Lane::Delivery, &saved.delivery_permits).serve(&|due| Box::pin(deliver_outbox(due))),
-        ShardLane::new(shard, Lane::Conflict, &saved.settle_permits).serve(&|due| Box::pin(settle_conflict(due))),
-        ShardLane::new(shard, Lane::Removal, &saved.settle_permits).serve(&|due| Box::pin(remove_row(due))),
+        WorkScheduler::new(shard, WorkKind::Delivery, &saved.delivery_permits).serve(&|due| Box::pin(deliver_outbox(due))),
+        WorkScheduler::new(shard, WorkKind::Conflict, &saved.settle_permits).serve(&|due| Box::pin(settle_conflict(due))),
+        WorkScheduler::new(shard, WorkKind::Removal, &saved.settle_permits).serve(&|due| Box::pin(remove_row(due))),
     );
 }
 
-struct ShardLane<'a> {
+struct WorkScheduler<'a> {
     shard: &'a Arc<SavedShard>,
-    lane: Lane,
+    kind: WorkKind,
     /// All shards of the type on this node share them.
     permits: &'a Arc<Semaphore>,
     /// The keys that have a worker, or rest.
@@ -64,9 +65,9 @@ struct ShardLane<'a> {
     earlier_key: Arc<Wakeup>,
 }
 
-impl<'a> ShardLane<'a> {
-    fn new(shard: &'a Arc<SavedShard>, lane: Lane, permits: &'a Arc<Semaphore>) -> Self {
-        Self { shard, lane, permits, taken: BTreeSet::new(), earlier_key: Arc::default() }
+impl<'a> WorkScheduler<'a> {
+    fn new(shard: &'a Arc<SavedShard>, kind: WorkKind, permits: &'a Arc<Semaphore>) -> Self {
+        Self { shard, kind, permits, taken: BTreeSet::new(), earlier_key: Arc::default() }
     }
 
     async fn serve(mut self, work: &KeyWork) {
@@ -108,7 +109,7 @@ impl<'a> ShardLane<'a> {
         let mut permit = None;
         loop {
             let wait = match self.first_key() {
-                NextDue::Now(_) if self.lane == Lane::Removal && !self.may_remove_rows() => Some(REST),
+                NextDue::Now(_) if self.kind == WorkKind::Removal && !self.may_remove_rows() => Some(REST),
                 NextDue::Now(_) if self.shard.has_rival(&self.shard.context().cluster().status()) => {
                     Some(RIVAL_POLL_INTERVAL)
                 }
@@ -123,7 +124,7 @@ impl<'a> ShardLane<'a> {
                     permit = Arc::clone(self.permits).acquire_owned().await.ok();
                     continue;
                 }
-                NextDue::At(time) => Some(time.since(self.shard.context().cluster().now()).min(MAX_LANE_SLEEP)),
+                NextDue::At(time) => Some(time.since(self.shard.context().cluster().now()).min(MAX_SCHEDULER_SLEEP)),
                 NextDue::Never => None,
             };
             permit = None;
@@ -132,7 +133,7 @@ impl<'a> ShardLane<'a> {
                 None => self.earlier_key.wait().await,
             }
             // After a split, the rows of the other side may arrive before its claim.
-            if self.lane == Lane::Conflict {
+            if self.kind == WorkKind::Conflict {
                 sleep(REST).await;
             }
         }
@@ -141,7 +142,7 @@ impl<'a> ShardLane<'a> {
     fn first_key(&self) -> NextDue {
         let now = self.shard.context().cluster().now();
         let waker = self.earlier_key.waker();
-        let place = (self.lane, self.shard.running.index);
+        let place = (self.kind, self.shard.running.index);
         self.shard.saved.states.with_agenda(|agenda| agenda.next_due(place, now, &self.taken, &waker))
     }
 
@@ -151,6 +152,6 @@ impl<'a> ShardLane<'a> {
         let status = self.shard.context().cluster().status();
         let is_any_down = status.members.iter().any(|member| member.liveness == Liveness::Down);
         (self.shard.may_forget_calls() && !is_any_down)
-            || self.shard.saved.states.lane_len(Lane::Removal) > MAX_WAITING_REMOVALS
+            || self.shard.saved.states.count_keys_with(WorkKind::Removal) > MAX_WAITING_REMOVALS
     }
 }
