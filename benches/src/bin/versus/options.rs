@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail, ensure};
 
+use crate::report::PAGE_ROWS;
 use crate::row::Scenario;
 use crate::sides::Side;
 
@@ -17,7 +18,7 @@ versus [WORD...] [OPTION...]
   --baseline FILE   `versus` as built from another commit: its nodes take turns with those of this build
   --rounds N        this many rounds for each row
   --smoke           one round at a tenth of the sizes: checks that the rows work, and gives no valid figures
-  --write           also put the figures, without their aims, into docs/performance.md and the chart beside it
+  --write           measure the rows of docs/performance.md, and put their figures into that page and its chart
   --list            print the words and the rows, and measure nothing
 
 Valkey or Redis, etcd and NATS are taken from PATH. The side `ractor` needs the feature of that name.
@@ -74,6 +75,9 @@ impl Options {
             }
         }
         ensure!(!options.is_smoke || options.action != Action::Write, "--smoke gives no figures for --write");
+        if options.action == Action::Write {
+            options.words.extend(PAGE_ROWS.map(|(word, _)| word.to_owned()));
+        }
         options.sides.retain(|side| *side != Side::Baseline || options.baseline.is_some());
         Ok(options)
     }

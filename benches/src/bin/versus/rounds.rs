@@ -14,6 +14,8 @@ use crate::sides::Side;
 /// A row with its medians.
 pub struct Line<'a> {
     pub word: &'a str,
+    /// Among the rows of its scenario.
+    pub position: usize,
     pub row: &'a Row,
     pub figures: BTreeMap<Side, Figure>,
     /// The sides with a wrong result or an error in any round. They have no figure.
@@ -86,7 +88,7 @@ pub fn run<'a>(scenarios: &'a [Scenario], options: &Options) -> Result<Results<'
         results.notes.push(format!("{}: not built; that needs `--features ractor`.", Side::Ractor.title()));
     }
     if let Err(error) = SystemCalls::open() {
-        results.notes.push(format!("System calls are not counted: {error:#}."));
+        eprintln!("System calls are not counted: {error:#}.");
     }
     if options.is_smoke {
         results.notes.push("`--smoke`: the sizes are a tenth of what the rows say.".into());
@@ -101,6 +103,7 @@ pub fn run<'a>(scenarios: &'a [Scenario], options: &Options) -> Result<Results<'
         }
         results.lines.extend(scenario.rows.iter().enumerate().map(|(at, row)| Line {
             word: &scenario.word,
+            position: at,
             row,
             figures: samples.iter().filter_map(|(side, samples)| Some((*side, samples.median(at)?))).collect(),
             failed: failures().map(|(side, _)| side).collect(),

@@ -107,7 +107,7 @@ mod tests {
     #[test]
     fn only_a_side_with_a_finite_figure_has_a_bar() {
         let row = row(Unit::Count, &[]);
-        let mut line = Line { word: "", row: &row, figures: Default::default(), failed: Vec::new() };
+        let mut line = Line { word: "", position: 0, row: &row, figures: Default::default(), failed: Vec::new() };
         line.figures.insert(Side::Unisono, Figure::new(6.0));
         line.figures.insert(Side::Floor, Figure::new(3.0));
         line.figures.insert(Side::Etcd, Figure::new(f64::INFINITY));

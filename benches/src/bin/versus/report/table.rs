@@ -29,7 +29,6 @@ pub fn tables(results: &Results<'_>) -> String {
 pub fn page_tables(results: &Results<'_>) -> String {
     let measured = results.lines.iter().filter(|line| !line.figures.is_empty());
     let mut text = table(measured, &["Ratio"], figure_cell, ratio_cells);
-    text += &cost_table(results);
     text += &list(&results.notes);
     text
 }
@@ -62,7 +61,7 @@ fn table<'a>(
     last_cells: fn(&Line<'_>) -> Vec<String>,
 ) -> String {
     let titles =
-        [&["Word", "What", Side::Unisono.title()], &OWN_COLUMNS.map(Side::title)[..], &["Others"], last_titles]
+        [&["Scenario", "What", Side::Unisono.title()], &OWN_COLUMNS.map(Side::title)[..], &["Others"], last_titles]
             .concat();
     let mut text = format!("| {} |\n{}|\n", titles.join(" | "), "|---".repeat(titles.len()));
     for line in lines {
@@ -135,8 +134,9 @@ mod tests {
         let aims = vec![Aim::at_most(1.0).times(Side::Floor)];
         let row = Row { name: "calls".into(), unit: Unit::Count, aims };
         let figures = [(Side::Unisono, Figure::new(6.0)), (Side::Floor, Figure::new(3.0))].into();
-        let slow = Line { word: "slow", row: &row, figures, failed: vec![Side::Etcd] };
-        let broken = Line { word: "broken", row: &row, figures: Default::default(), failed: vec![Side::Unisono] };
+        let slow = Line { word: "slow", position: 0, row: &row, figures, failed: vec![Side::Etcd] };
+        let broken =
+            Line { word: "broken", position: 0, row: &row, figures: Default::default(), failed: vec![Side::Unisono] };
         let notes = vec!["a note".to_owned()];
         let failures = vec!["an error".to_owned()];
         let results = Results { lines: vec![slow, broken], notes, failures };
@@ -155,7 +155,7 @@ mod tests {
         let aims = vec![Aim::at_most(1.0).times_reference("a write")];
         let row = Row { name: String::new(), unit: Unit::Count, aims };
         let figures = [(Side::Unisono, Figure::new(6.0).against(3.0))].into();
-        let line = Line { word: "", row: &row, figures, failed: Vec::new() };
+        let line = Line { word: "", position: 0, row: &row, figures, failed: Vec::new() };
         assert_eq!(ratio_cells(&line), ["2 × a write (3)"]);
     }
 }

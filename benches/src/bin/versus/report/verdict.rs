@@ -54,7 +54,7 @@ mod tests {
     fn an_aim_is_met_up_to_its_limit_and_needs_its_basis() {
         let row = Row { name: String::new(), unit: Unit::Count, aims: Vec::new() };
         let figures = [(Side::Unisono, Figure::new(6.0).against(12.0)), (Side::Floor, Figure::new(3.0))].into();
-        let line = Line { word: "", row: &row, figures, failed: Vec::new() };
+        let line = Line { word: "", position: 0, row: &row, figures, failed: Vec::new() };
         let is_met = |aim| Verdict::new(&line, aim).map(|verdict| verdict.is_met());
         assert_eq!(is_met(Aim::at_most(2.0).times(Side::Floor)), Some(true));
         assert_eq!(is_met(Aim::at_most(1.9).times(Side::Floor)), Some(false));

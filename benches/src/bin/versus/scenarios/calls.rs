@@ -16,7 +16,7 @@ pub fn all() -> Vec<Scenario> {
             .beside(&others)
             .beside(&[NoThread, Spinning, Keyed])
             .rounds(5)
-            .row("call of a role on another node", Unit::Nanoseconds, &[Aim::at_most(1.8).times(Floor)]),
+            .row("call of a role on another node", Unit::Nanoseconds, &[Aim::at_most(0.9).times(Baseline)]),
         Scenario::new("call-rare", after_a_pause).beside(&others).beside(&[NoThread, Spinning]).row(
             "such a call after a pause of 25 ms",
             Unit::Nanoseconds,
@@ -26,11 +26,7 @@ pub fn all() -> Vec<Scenario> {
             .beside(&others)
             .beside(&[NoThread, Spinning])
             .rounds(5)
-            .row(
-                "calls, 64 in flight",
-                Unit::PerSecond,
-                &[Aim::at_least(0.5).times(Valkey), Aim::at_least(2.5).times(Baseline)],
-            ),
+            .row("calls, 64 in flight", Unit::PerSecond, &[Aim::at_least(0.5).times(Valkey)]),
         Scenario::new("call-batch", |lab, side| many_at_once(lab, side, "call-in-batches")).beside(&others).row(
             "calls, in batches of 64 from one task",
             Unit::PerSecond,

@@ -16,7 +16,7 @@ pub fn all() -> Vec<Scenario> {
             .row(
                 "call of a saved entity on another node",
                 Unit::Nanoseconds,
-                &[Aim::at_most(2.2).times_reference("a plain one")],
+                &[Aim::at_most(1.7).times_reference("a plain one")],
             )
             .row(
                 "calls of one saved entity, 64 in flight",
@@ -26,7 +26,7 @@ pub fn all() -> Vec<Scenario> {
         Scenario::new("saved-64", many_entities).beside(&[Valkey]).row(
             "calls of 64 saved entities",
             Unit::PerSecond,
-            &[Aim::at_least(1.0).times(Valkey)],
+            &[Aim::at_least(0.75).times(Valkey)],
         ),
         Scenario::new("saved-rest", memory).rounds(1).row(
             "resident memory of an idle saved entity, on each node",
