@@ -11,6 +11,7 @@ mod removal;
 mod reports;
 #[cfg(feature = "storage")]
 mod round_trips;
+#[cfg(feature = "storage")]
 mod saved_faults;
 #[cfg(feature = "storage")]
 mod saved_states;
