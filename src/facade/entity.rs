@@ -31,48 +31,83 @@
 //! # }
 //! ```
 //!
-//! The library saves the state of a [`SavedEntity`]. For a task that holds a connection or a cache, and needs no saved
-//! state, there are [plain entities](#plain-entities).
+//! The library saves the state of a [`SavedEntity`]. Your program needs `serde` with the feature `derive`. For a task
+//! without saved state, such as a cache, use a [plain entity](#plain-entities).
 //!
-//! Of both kinds, **one entity runs for each key** on each converged side of a partition, and takes one call at a time.
-//! Calls wait while it starts, ends or moves. Only calls that await each other have an order. A
-//! [cast](EntityRef::cast) does not wait, and may be lost. [`EntitySpec`] limits the entities on a node, their
-//! concurrent starts, and the calls that wait for each. An entity that waits for a call has no timer and no traffic.
-//! [`live_keys`](crate::Cluster::live_keys) and [`saved_keys`](crate::Cluster::saved_keys) list the entities of a type.
-//! [`saved_states`](crate::Cluster::saved_states) and [`saved_state`](crate::Cluster::saved_state) read states without
-//! a call. [`saved_entity_with`](crate::Builder::saved_entity_with) gives entities a client or a pool of your program.
+//! **One entity runs for each key**, and takes one call at a time. In a network split, each side runs its own by
+//! default. Any node can call an entity, and calls wait while it starts or moves. Its *host* is one of the nodes that
+//! have registered its type. The keys are divided into [shards](EntitySpec::shards), which the cluster moves between
+//! these nodes.
+//!
+//! # A database pool or a client
+//!
+//! Give the value to [`saved_entity_with`](crate::Builder::saved_entity_with), and read it with
+//! [`app_state`](SavedContext::app_state). Each node has its own value, which is not saved. Ask for exactly the type
+//! that you gave, and put several values into one struct.
+//!
+//! ```
+//! # use unisono::{Cluster, entity::{EntitySpec, SavedContext, SavedEntity}, role::RoleError};
+//! # struct Pool;
+//! # impl Pool {
+//! #     async fn connect(_: &str) -> std::io::Result<Self> { Ok(Self) }
+//! #     async fn price_of(&self, _: &str) -> std::io::Result<u64> { Ok(3) }
+//! # }
+//! #[derive(Default, serde::Serialize, serde::Deserialize)]
+//! struct Order {
+//!     total: u64,
+//! }
+//!
+//! impl SavedEntity for Order {
+//!     type Key = String;
+//!     type Call = String;
+//!     type Reply = u64;
+//!
+//!     async fn call(&mut self, item: String, context: &mut SavedContext<Self>) -> Result<u64, RoleError> {
+//!         let pool = context.app_state::<Pool>()?; // an `Arc<Pool>`
+//!         self.total += pool.price_of(&item).await?;
+//!         Ok(self.total)
+//!     }
+//! }
+//!
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let pool = Pool::connect("postgres://db/shop").await?; // the pool of your database library
+//! let cluster = Cluster::builder().saved_entity_with::<Order>(EntitySpec::new("order"), pool)
+//! #     .name("doc-entity-pool").port(0)
+//!     .start().await?;
+//! assert_eq!(cluster.saved_entity::<Order>("order", "larry")?.call("tea".to_owned()).await?, 3);
+//! # Ok(())
+//! # }
+//! ```
 //!
 //! # What a saved entity promises
 //!
-//! A caller gets its reply when another member holds the new state, and no member has refused the host as replaced.
+//! A caller gets its reply when the new state is *safe*: another member holds a copy, and no member has reported that
+//! the host was replaced.
 //!
-//! | Fault | By default | With [`Majority`](crate::role::PartitionPolicy::Majority) |
+//! | Fault | By default | With the [partition policy](EntitySpec::partition) `Majority` |
 //! |---|---|---|
-//! | crash of a node, pause of any length, leave, move, rolling restart | nothing answered is lost | the same |
-//! | crash of several nodes at once | their last answers may be lost | nothing is lost with a minority |
-//! | split | both sides answer; see [conflicts](#conflicts) | only the majority answers changes |
+//! | crash of a node, pause of any length, leave, move, rolling restart | no answered change is lost | the same |
+//! | crash of several nodes at once | their last answers may be lost | nothing is lost if they are a minority |
+//! | network split | both sides answer, which causes [conflicts](#conflicts) | only the majority accepts changes |
 //! | power cut of all nodes | about 10 ms are lost; nothing with [`wait_for_disk`] | the same |
 //!
 //! The first row holds while the live members reach each other, and the last one needs
-//! [data directories](crate::storage). Where [two majorities](crate::guide#what-is-promised-of-roles) can exist,
-//! `Majority` is like the default. A member that is away until it is evicted, an hour by default, can bring back an
-//! entity that was deleted meanwhile.
+//! [data directories](crate::storage). Where [two majorities](crate::guide) can exist, `Majority` promises no more than
+//! the default.
 //!
-//! - **A call outlives its host.** The caller repeats it until its timeout, and it changes the state once wherever
-//!   nothing is lost. It fails as [`Interrupted`] instead if its reply was not remembered: an entity remembers 4 KiB of
-//!   a reply, and 16 KiB of all open calls. The code of the call may run twice, so give other effects, such as a mail,
-//!   a key against repetition.
+//! - **A call outlives its host.** The library repeats it on the next host, and it changes the state once, except in
+//!   the losses above. But its code may run twice, so give a database write or a mail an idempotency key.
+//! - **A call that fails or panics changes nothing.** Neither does one that makes the state larger than 62 KiB.
 //! - **A node that sees no other member answers with one copy**, because it cannot tell a split from being alone.
 //!   [`require_copy`](EntitySpec::require_copy) forbids that.
-//! - **A call that changes nothing writes nothing**, unless it was repeated. It shows no change that is not safe yet.
-//!   It may show an old state, on a host that does not know of its successor yet.
-//! - **A call that fails or panics changes nothing.** Neither does one that makes the state larger than 62 KiB.
-//! - **A state that does not decode refuses its calls**, and is never replaced by `Default`. States have field names:
-//!   give a new field `#[serde(default)]`. See [`SavedEntity`].
-//! - **After a stop of all nodes, calls wait for the other disks**, by default for 10 s. The states of a disk that
-//!   comes later are conflicts. See [one history](crate::guide#one-history).
-//! - **Beside nodes of release 0.1.1, a second upgraded node is needed**, or an upgraded majority with `Majority`.
-//!   Older nodes cannot confirm a save, so calls to the first upgraded node time out until then.
+//! - **A call that only reads may see an old state**, if its host does not yet know that it was replaced. It never
+//!   shows a change that is not safe.
+//! - **An entity whose state does not decode refuses calls**, and is never reset. Give each new field
+//!   `#[serde(default)]`.
+//! - **After a stop of all nodes, calls wait for the other nodes' disks**, by default for 10 s. The states of a disk
+//!   that comes later are conflicts.
+//! - **A deleted entity can come back** with a member that was away until its eviction, by default for an hour.
 //!
 //! # Alarms
 //!
@@ -99,33 +134,31 @@
 //! ```
 //!
 //! - **A saved entity has one alarm, which is as safe as its state.** It runs on whatever node hosts the entity then,
-//!   also after a crash, a move or a stop of all. It is never early by the [time of the cluster](crate::Cluster::now).
-//!   An entity that waits for its alarm has no task.
-//! - **It changes the state once, like a call.** Its code runs again if its host fails before that is safe. It runs on
-//!   each side of a split, and again if the sides meet meanwhile. After a call has cleared it, it runs only on a paused
-//!   host that had just begun it.
-//! - **An alarm that fails is never given up.** It runs again after a second, and then ever later, up to five minutes.
-//!   `unisono entity TYPE` and the inspector list its key and its last error.
-//! - **Calls wait while it runs.** For slow work and for other servers, enqueue a [job](crate::job).
+//!   and is never early by the [time of the cluster](crate::Cluster::now).
+//! - **An alarm changes the state once, like a call.** Its code runs again if the host fails before the change is safe.
+//!   It runs on each side of a split, and again if the sides meet meanwhile.
+//! - **An alarm that fails is never given up.** The pause between its attempts grows from a second to five minutes.
+//! - **Calls wait while the alarm runs.** For slow work, enqueue a [job](crate::job).
 //!
 //! # Two entities
 //!
 //! **A call from within an entity is not a part of its save.** It can take effect although the caller's own changes are
 //! dropped, and it is made again if the caller's host fails. Two entities that call each other both time out. So an
-//! account that debits itself and calls the payee creates money. A job that only calls the payee does too, since a job
-//! [can run twice](crate::job#when-a-job-runs-twice).
+//! account that debits itself and calls the payee can create money. So can a job that only calls the payee, because a
+//! job [can run twice](crate::job#when-a-job-runs-twice).
 //!
-//! Instead, save the debit together with a job, and let the job take steps that may all be repeated:
+//! Instead, save the debit together with a job, whose steps may all be repeated:
 //!
 //! 1. The payee credits the amount or refuses it, and remembers its answer under the id of the job.
 //! 2. The payer ends the transfer, with a refund if the payee has refused.
 //! 3. The payee forgets the id. So both states hold only the transfers that are under way.
 //!
-//! A paused worker may still send its credit after step 3. So a credit needs a ticket from the payee, and the job uses
-//! a ticket only if the transfer was still pending after it got it. The sum stays the same wherever
-//! [no answered change is lost](#what-a-saved-entity-promises), so give accounts and queue `Majority` and
-//! `wait_for_disk`. Retry a failed transfer, and never discard it. Take a backup, and restore it, only while no
-//! transfer is under way. The example `transfers` runs this code:
+//! A paused worker could still send its credit after step 3. To prevent a second credit, the job first gets a ticket
+//! from the payee, and then checks that the transfer is still pending. Step 3 makes the ticket invalid.
+//!
+//! The sum stays the same as long as no answered change is lost, so give the accounts and the queue `Majority` and
+//! [`wait_for_disk`]. Retry a failed transfer, and never discard it. Take or restore a backup only while no transfer is
+//! under way. The example `transfers` runs this code:
 //!
 //! ```
 //! # mod account {
@@ -135,15 +168,37 @@
 //!
 //! # Conflicts
 //!
-//! If both sides of a split have written an entity, it has two versions after the heal. Its host settles them within
-//! seconds, also without a call. [`SavedEntity::resolve`] may make one state of them. Otherwise the version with the
-//! highest [token](crate::role::FencingToken) stays, unless a lone node has made it from `Default`. The other one is
-//! [kept](crate::Cluster::kept_versions) until you dismiss it.
-//! [`Event::EntityConflicts`](crate::Event::EntityConflicts), a metric and the doctor report it.
+//! If both sides of a split have changed an entity, it has two versions when they meet again. Implement
+//! [`SavedEntity::resolve`] to merge them. Otherwise the version with the highest
+//! [fencing token](crate::role::FencingToken) stays, unless a lone node has made it from `Default`. The other one
+//! becomes a [kept version](crate::Cluster::kept_versions), which the doctor reports until you remove it.
 //!
-//! So each answered change is in some version, unless its only copy dies. A version may also have a change whose caller
-//! got no answer, or repeated it on the other side. In the repository, `docs/saved-entities.md` says how to read,
-//! change and restore states, and how the promise is kept.
+//! So each answered change is in some version, unless its only copy dies. A version may also contain a call that got no
+//! answer, or that was repeated on the other side. A conflict may be reported although nothing was lost, if members
+//! join or leave while a host is replaced. With `resolve`, a call then counts twice.
+//!
+//! # Operate saved entities
+//!
+//! For pages and reports, [`saved_state`](crate::Cluster::saved_state) and
+//! [`saved_states`](crate::Cluster::saved_states) read the local copies of states, and start no entity. These copies
+//! may be a moment old, or not yet safe.
+//!
+//! Send these commands to the inspector of a node that has registered the type. For `set` and `remove`, the inspector
+//! must allow changes.
+//!
+//! ```sh
+//! unisono entity account                               # also lists failing alarms, with their keys and errors
+//! unisono get entity:account larry                     # the state
+//! unisono set entity:account larry '{"balance": 100}'  # keeps the alarm
+//! unisono remove entity:account larry                  # clears the alarm too
+//! unisono tables entity:account/kept                   # versions that lost a conflict, or that an import skipped
+//! unisono remove entity:account/kept ID
+//! ```
+//!
+//! A running entity takes the new state before its next call. Before you remove a kept version, compare it with the
+//! present state, and repeat the missing changes by ordinary calls.
+//!
+//! To drop a type, deploy your program without it, and run `unisono remove-entity-type account`.
 //!
 //! # Plain entities
 //!
@@ -174,79 +229,33 @@
 //! # }
 //! ```
 //!
-//! `Cart` is a [`RoleProtocol`](crate::role::RoleProtocol), which names the types of the call and of the answer.
+//! `Cart` is a [`RoleProtocol`](crate::role::RoleProtocol), which names the types of the call and of the reply.
 //!
-//! - **A successor starts only after the task has ended**, or after its node is found Down.
-//! - **Each call is carried out at most once.** If its node dies, or the connection to it breaks, the calls that were
-//!   sent to it fail as [`Interrupted`].
-//! - **A successor reads what its predecessor wrote to tables**, after an idle end, a move for balance and a
-//!   [leave](crate::Cluster::leave). [`Event::HandoverIncomplete`](crate::Event::HandoverIncomplete) reports the
-//!   exception. After a crash, it [may not](#what-state-in-a-table-risks). Memory never moves.
-//! - **No entity outlives a heal** if its shard may have run on the other side. The exception: the shard started here
-//!   after the other side was evicted, and its older instance there ended before the heal. Calls wait until the other
-//!   instance has ended, and then up to 3 s for its writes.
-//! - **A failure costs one entity.** After an error or a panic, the call in hand is
-//!   [refused](crate::error::MessageError::Refused), and the calls that wait go to a new entity. If it fails before it
-//!   takes any call, those that wait are refused with the reason. The log has at most one warning a second for a type.
+//! - **The next task for a key starts only after the previous one has ended**, or after its node is found Down. Memory
+//!   does not move with the entity.
+//! - **Each call is carried out at most once.** If the host dies or the connection breaks, the call fails as
+//!   [`Interrupted`](crate::error::MessageError::Interrupted).
+//! - **After an orderly end or move, the next task reads what the previous one wrote to tables.**
+//!   [`Event::HandoverIncomplete`](crate::Event::HandoverIncomplete) reports an exception.
+//! - **An entity that fails or hangs harms only itself.** [`EntityContext`] has the details.
 //!
 //! # What state in a table risks
 //!
 //! **A plain entity like the cart above can lose updates that it has answered**, and no error or event reports the
-//! loss. The same holds for a role or a server. Tables do not check tokens: the later write to an [`Lww`](crate::Lww)
-//! row wins, also if it comes from an entity with an old state. That happens in three ways:
+//! loss. The same holds for a role or a server. The later write to an [`Lww`](crate::Lww) row wins, even if its writer
+//! had an old state. That happens in three ways:
 //!
-//! - **The host pauses** until it is found Down, which takes a few seconds: a stopped process, a suspended machine. A
-//!   successor starts and answers calls. When the host wakes, the old entity can take a call before it learns of that.
-//!   Its write erases all updates of the successor. Neither `wait_replicated` nor `Majority` prevents this.
-//! - **The host crashes before its write has reached another member.** The successor fetches what the others hold, but
-//!   starts without it after 3 s. Awaiting [`wait_replicated`](crate::Cluster::wait_replicated) with `Count(1)` before
-//!   the answer makes this loss rare. That wait fails on a node that is alone.
-//! - **The network splits.** Each side runs the entity, and after the heal only the row of one side stays. With
-//!   `Majority`, the smaller side still answers until it has noticed the split, so updates can be lost too.
+//! - **The host pauses** for a few seconds, and another node takes over. When the host wakes, the old entity can take
+//!   another call, and overwrite all updates of its successor. Neither `wait_replicated` nor `Majority` prevents this.
+//! - **The host crashes before its write has reached another member.** To make this loss rare, await
+//!   [`wait_replicated`](crate::Cluster::wait_replicated) with `Count(1)` before you reply. That wait fails on a node
+//!   that is alone.
+//! - **The network splits.** Each side runs the entity, and afterwards only the row of one side stays. Even with
+//!   `Majority`, the smaller side answers until it has noticed the split.
 //!
-//! To make such an entity a saved one:
-//!
-//! 1. Register the saved type **under a new name**, beside the old one, and deploy that. The two kinds do not
-//!    understand each other's calls.
-//! 2. Give the state a field `is_imported`. A call that finds it false first copies the old row, and sets it. An entity
-//!    that deletes itself must remove the old row too.
-//! 3. Switch all callers together, for example by a row of a table. What the old entity writes after the first call of
-//!    the saved one is not seen.
+//! If such a loss matters, [change to a saved entity](EntityContext#changing-to-a-saved-entity).
 //!
 //! [`wait_for_disk`]: EntitySpec::wait_for_disk
-//! [`Interrupted`]: crate::error::MessageError::Interrupted
-//!
-//! # One entity harms only itself
-//!
-//! | An entity | What happens |
-//! |---|---|
-//! | hangs in its start | after 3 s, others start; [`start_deadline`](EntitySpec::start_deadline) aborts it |
-//! | hangs in a call | its own calls time out |
-//! | hangs after its mailbox has ended | it is aborted after the [stop grace](EntitySpec::stop_grace) |
-//! | is in a call of more than a second | its shard does not move for balance; a leave aborts it after the stop grace |
-//! | calls other entities while its node leaves | these calls are still served, also from its clean-up |
-//! | calls itself, directly or through others | the cycle ends in a timeout |
-//!
-//! The doctor names the keys of entities that hang in a start or in a call. While a node leaves, only the calls of an
-//! entity's own task are served, not those of a task that it spawns or of a role. On the last node, a call to a shard
-//! that has ended times out.
-//!
-//! # Shards
-//!
-//! The hash of a key selects one of the shards of its type. Each shard is an ordinary [role](crate::role): those of
-//! `cart` are `entity:cart/0` to `entity:cart/255`, of the kind `entity:cart`. Do not give other roles such names. The
-//! cluster balances the number of roles and not of entities, and shards usually outnumber all other roles.
-//!
-//! [`Cluster::roles`](crate::Cluster::roles) and [`Cluster::events`](crate::Cluster::events) show each shard. The
-//! inspector and the metrics show a type as the one role `entity:cart`. The log and the story have one line for like
-//! events of its shards within 10 s; the others are logged at the level `debug`.
-//!
-//! The first node of a cluster decides the number of shards. A node with another number uses that of the cluster, and
-//! reports [`Event::EntityShardsDiffer`](crate::Event::EntityShardsDiffer). Nodes of a version without entities can be
-//! members; they host no shards.
-//!
-//! The shards of a type outlive the programs that have it. After the last of these is gone, call
-//! [`remove_entity_type`](crate::Cluster::remove_entity_type), or run `unisono remove-entity-type NAME`.
 
 pub use crate::patterns::{
     EntityContext, EntityKey, EntityMailbox, EntityRef, EntitySpec, KeptVersion, SavedContext, SavedEntity, SavedRef,

@@ -26,50 +26,73 @@
 //! # }
 //! ```
 //!
-//! [`JobOptions`] gives a job a delay, a time or a unique key. [`QueueSpec`] sets the retries, the timeout, the
-//! concurrency and the capacity. A saved entity can [enqueue a job](crate::entity::SavedContext::enqueue) with its
-//! state, so that both are saved or neither. The example `devices` shows all of it.
+//! [`JobOptions`] gives a job a delay or a unique key. [`QueueSpec`] sets the retries, the timeout and the concurrency.
+//! A job may have 60 KiB. It is stored with field names, so give each new field `#[serde(default)]`.
 //!
-//! A handler can [give up](JobContext::give_up) at once, or [snooze](JobContext::snooze) to run again later. That also
-//! makes a job that repeats: a job that enqueues its own key is a duplicate, and does not run again. A caller can read
-//! the [state](Jobs::state) of a job, and [pause](Jobs::pause) the queue.
+//! A handler can [give up](JobContext::give_up), or [snooze](JobContext::snooze) to run again later, which does not
+//! count as a failure. Use `snooze` for a job that repeats: **a job that enqueues its own key does not run again**,
+//! because the new job is a duplicate.
 //!
-//! A job is stored with field names, so give a new field `#[serde(default)]`. It may have 60 KiB.
+//! # Web nodes and workers
 //!
-//! # Where jobs wait and run
+//! Each node that registers a queue *keeps* a share of its jobs. A node that also has the handler is a *worker*. A free
+//! worker takes one of the oldest due jobs, wherever it is kept. Register the queue on your web nodes too, so that they
+//! can enqueue while no worker runs:
 //!
-//! A queue has one backlog. Each node that has registered the queue *keeps* a share of its jobs. Each node with the
-//! handler is a *worker*: when it has a free place, it takes one of the oldest jobs that are due, wherever it is kept.
+//! ```no_run
+//! # use unisono::{Cluster, job::{JobContext, QueueSpec}, role::RoleResult};
+//! # #[derive(serde::Serialize, serde::Deserialize)]
+//! # struct Webhook { url: String }
+//! # async fn deliver(_: Webhook, _: JobContext) -> RoleResult { Ok(()) }
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let stop = unisono::shutdown_signal()?;
+//! let is_worker = std::env::args().any(|argument| argument == "--worker");
+//! let builder = Cluster::builder().name("shop"); // for several hosts, add `.net("10.20.0.0/16")`
+//! let queue = QueueSpec::new("webhooks"); // the same settings on all nodes, except for the concurrency
+//! let cluster = if is_worker {
+//!     builder.job_queue(queue.concurrency(50), deliver).start().await?
+//! } else {
+//!     builder.job_queue_without_handler(queue).start().await?
+//! };
+//! cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
 //!
-//! An enqueue needs a node that keeps the queue. To enqueue while no worker is there, register the queue on your web
-//! nodes with [`job_queue_without_handler`](crate::Builder::job_queue_without_handler). A handler must not block its
-//! thread, or the jobs that its node keeps are held up too.
+//! if !is_worker {
+//!     // In a request handler, with a clone of `cluster`:
+//!     let hook = Webhook { url: "https://example.org/paid".to_owned() };
+//!     let jobs = cluster.jobs::<Webhook>("webhooks")?;
+//!     let id = jobs.enqueue(&hook).await?.id;
+//!     println!("{:?}", jobs.state(&id).await?); // it waits, runs, has failed, or is unknown
+//! }
+//!
+//! stop.await;
+//! cluster.leave().await?; // a worker first waits for its running jobs
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! A handler must not block its thread, because that also delays the jobs that its node keeps.
 //!
 //! | A queue has no | Use instead |
 //! |---|---|
-//! | priorities | a queue for each, with its own concurrency |
-//! | rate limit | a low concurrency, or a saved entity that hands out permits while the job snoozes |
+//! | priorities | a queue for each priority |
+//! | rate limit | a low concurrency, or a saved entity that hands out permits |
 //! | results | a table or a saved entity, which the handler writes |
-//! | workflows | a saved entity that enqueues the next step when a job calls it |
+//! | workflows | a saved entity that [enqueues](crate::entity::SavedContext::enqueue) the next step when a job calls it |
 //!
 //! # What a queue promises
 //!
-//! A job is a [saved entity](crate::entity), and is [as safe as its state](crate::entity#what-a-saved-entity-promises).
-//! It outlasts a stop of all nodes only with [data directories](crate::storage).
+//! A job is [as safe as a saved entity](crate::entity#what-a-saved-entity-promises). It outlasts a stop of all nodes
+//! only with [data directories](crate::storage).
 //!
-//! - **A job runs at least once**, and not before its time. It has no fixed order among other jobs.
-//! - **The jobs of a dead worker run again as soon as it is Down.** A job of a live worker may run for any time,
+//! - **A job runs at least once**, and not before its time. Jobs have no fixed order.
+//! - **The jobs of a dead worker run again as soon as it is found Down.** On a live worker, a job may run for any time,
 //!   whatever happens to the node that keeps it.
-//! - **A job that ends its process costs four crashes at most.** After two deaths of its workers in a row, a job waits
-//!   for at least a minute, and such jobs run one at a time. After two more, it has failed for good.
-//! - **A job that has failed for good stays**, with its error, until you [retry](Jobs::retry) or
-//!   [discard](Jobs::cancel) it. The doctor reports it. An attempt counts before it runs. So with one attempt, a job
-//!   whose worker dies just then has failed without running.
-//! - **After [`cancel`](Jobs::cancel) has found a job, no attempt begins**, except after the faults below that name a
-//!   cancellation. One that has begun is aborted when its node hears of that. It does not find a job that is still in
-//!   the outbox of an entity.
-//! - **A node that leaves begins no further job**, and gives those that run the [stop grace](QueueSpec::stop_grace).
-//!   An attempt that it aborts does not count.
+//! - **A job that kills its process causes at most four crashes.** Then it has failed for good.
+//! - **A job that has failed for good stays**, with its error, until you retry or discard it. A crash just before the
+//!   handler starts also uses up an [attempt](QueueSpec::max_attempts).
+//! - **After [`cancel`](Jobs::cancel) has found a job, no attempt begins**, except as the next table says. One that has
+//!   begun is aborted when its node hears of that.
 //!
 //! # When a job runs twice
 //!
@@ -79,16 +102,33 @@
 //! |---|---|
 //! | its node leaves | the attempts that outlast the stop grace, or whose end cannot be saved within it |
 //! | its node crashes, or pauses until it is Down | the attempts that had begun; a paused one also goes on later |
-//! | a split | each job that is due, on each side, also if the other side cancels it; with `Majority`, only begun attempts |
-//! | an evicted member returns, or a disk later than [`wait_for_disks`](crate::guide#one-history) | the jobs that it holds, if they were finished or cancelled meanwhile; [`JobsMayRepeat`] reports a member that kept running |
-//! | a power cut of all nodes | the jobs of the last 10 ms, unless the queue [waits for the disk](QueueSpec::wait_for_disk) |
-//! | a [restore](crate::Cluster::restore) | all jobs of the backup, also those in outboxes; later jobs are removed |
-//! | a job passes from an entity to a queue, and one of them is away for 25 s longer than the other | that job, if it was finished or cancelled by then |
-//! | members change while the node that keeps it crashes or is Down | a job with a key, also if it was finished or cancelled on the next node |
+//! | the network splits | each due job, on each side, even if the other side cancels it; with `Majority`, only begun attempts |
+//! | an evicted member returns, or a disk comes too late after a stop of all nodes | the jobs that it holds, even if they were finished or cancelled meanwhile |
+//! | all nodes lose power | the jobs of the last 10 ms, unless the queue [waits for the disk](QueueSpec::wait_for_disk) |
+//! | you [restore](crate::Cluster::restore) a backup | all jobs in the backup; later jobs are removed |
+//! | a job passes from an entity to a queue, and one of them is away for 25 s longer than the other | that job, even if it was finished or cancelled |
+//! | members change while the node that keeps the job crashes or is Down | a job with a key, even if it was finished or cancelled |
 //!
-//! In the repository, `docs/jobs.md` says how to operate a queue, and how the promise is kept.
+//! # Operate a queue
 //!
-//! [`JobsMayRepeat`]: crate::Event::JobsMayRepeat
+//! Send these commands to the inspector of a node that has registered the queue. If the inspector allows changes, its
+//! page also has buttons to pause, retry and discard. A program uses [`Jobs`].
+//!
+//! ```sh
+//! unisono jobs                         # each queue, with its workers and its numbers of jobs
+//! unisono jobs webhooks                # the jobs that have failed for good, with their errors
+//! unisono job webhooks ID              # whether it waits, runs or has failed
+//! unisono get entity:jobs:webhooks ID  # the whole job
+//! unisono retry webhooks ID            # or --all-failed
+//! unisono discard webhooks ID          # or --all-failed
+//! unisono pause webhooks               # no job begins until `unisono resume webhooks`
+//! ```
+//!
+//! - **Alert** on the metrics `unisono_jobs_failed` and `unisono_jobs_longest_wait_seconds`.
+//! - **Give a worker time to leave.** It begins no further job, gives the running ones the
+//!   [stop grace](QueueSpec::stop_grace), and only then moves its roles. An attempt that it aborts does not count.
+//! - **To drop a queue**, deploy your program without it, and run `unisono remove-entity-type jobs:webhooks`. Its jobs
+//!   stay stored, and run after a rollback.
 
 pub use crate::patterns::{
     CancelOutcome, Enqueued, FailedJob, JobContext, JobOptions, JobState, Jobs, QueueSpec, QueueStatus,

@@ -10,6 +10,41 @@ use crate::cluster::messaging::{KeyReceiver, Message, MessageSpan, Receipt, Role
 use crate::roles::FencingToken;
 
 /// What the task of an entity knows and can use. `K` is the type of its key.
+///
+/// # When an entity fails or hangs
+///
+/// | The entity | What happens |
+/// |---|---|
+/// | returns an error or panics | its current call is refused, and the waiting calls go to a new task |
+/// | fails before it takes any call | the waiting calls are refused with the reason |
+/// | hangs in its start | after 3 s, others start; [`start_deadline`](crate::entity::EntitySpec::start_deadline) aborts it |
+/// | hangs in a call | its own calls time out |
+/// | hangs after its mailbox has ended | it is aborted after the [stop grace](crate::entity::EntitySpec::stop_grace) |
+/// | is in a call of more than a second | its shard does not move for balance; a leave aborts it after the stop grace |
+/// | calls itself, directly or through others | the cycle ends in a timeout |
+///
+/// The doctor names the keys of entities that hang. The log has at most one warning a second for the failures of a
+/// type.
+///
+/// # Leaves, crashes and splits
+///
+/// While its node leaves, an entity can still call other entities, also from its clean-up. That does not hold for a
+/// task that it spawns, or for a role. On the last node, a call to a shard that has ended times out.
+///
+/// After a crash, the next host fetches the writes that the other members hold, but starts without them after 3 s.
+///
+/// When a split heals, an entity ends if its shard may have run on the other side. Calls wait until the other instance
+/// has ended, and then up to 3 s for its writes. There is one exception: the entity goes on if its shard started here
+/// after the other side was evicted, and the instance there ended before the heal.
+///
+/// # Changing to a saved entity
+///
+/// 1. Register the saved type **under a new name**, beside the old one, and deploy that. The two kinds do not
+///    understand each other's calls.
+/// 2. Give the state a field `is_imported`. A call that finds it false first copies the old row, and sets it. An entity
+///    that deletes itself must remove the old row too.
+/// 3. Switch all callers together, for example by a row of a table. The saved entity does not see what the old one
+///    writes after the copy.
 #[non_exhaustive]
 pub struct EntityContext<K> {
     pub(super) key: K,

@@ -44,6 +44,8 @@ impl<P: RoleProtocol> EntityRef<P> {
     /// As with [`RoleRef::call`], a call that was certainly not begun is sent again until the timeout, and a call that
     /// may have been begun is never sent again.
     ///
+    /// Two calls have an order only if the first has returned before the second is made.
+    ///
     /// # Errors
     ///
     /// [`MessageError`]; [`MessageError::is_safe_to_retry`] says whether it may be sent again without harm. The role
@@ -64,8 +66,7 @@ impl<P: RoleProtocol> EntityRef<P> {
     /// Sends a message without an answer, and does not wait. If the entity does not run, the cast starts it.
     ///
     /// As with [`RoleRef::cast`], it arrives once or not at all, and a node that drops it reports that. While the shard
-    /// moves, casts wait for it, and may then arrive after later ones; outside a tokio runtime, they fail instead. A
-    /// host of release 0.1.1 takes no casts.
+    /// moves, casts wait for it, and may then arrive after later ones; outside a tokio runtime, they fail instead.
     ///
     /// # Errors
     ///

@@ -61,7 +61,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// [`MessageError`] if there is no such type, if a host does not answer or runs release 0.1.1, or if the keys have
+    /// [`MessageError`] if there is no such type, if a host does not answer, or if the keys have
     /// another type. Cancel safe.
     pub async fn live_keys<K: Serialize + DeserializeOwned>(&self, entity: &str) -> Result<Vec<K>, MessageError> {
         let status = self.status();

@@ -61,6 +61,14 @@ impl EntitySpec {
     ///
     /// Each shard is one of the [`RoleSpec::MAX_ROLES`]. The number changes only with a stop of all nodes; see
     /// [`Event::EntityShardsDiffer`](crate::Event::EntityShardsDiffer).
+    ///
+    /// The first node of a cluster decides the number, and the hash of a key selects its shard. The shards of `cart`
+    /// are the roles `entity:cart/0` to `entity:cart/255`, of the kind `entity:cart`. Do not give other roles such
+    /// names. The cluster balances the number of roles, and not of entities.
+    ///
+    /// [`Cluster::roles`](crate::Cluster::roles) and [`Cluster::events`](crate::Cluster::events) show each shard, while
+    /// the inspector and the metrics show the type as one role. The log has one line for similar events of its shards
+    /// within 10 s, and the others at the level `debug`.
     pub fn shards(mut self, shards: u32) -> Self {
         self.shards = shards;
         self
@@ -68,6 +76,8 @@ impl EntitySpec {
 
     /// Sets how long an entity waits for a call before its mailbox ends: by default two minutes. It may wait up to a
     /// quarter longer. With [`Duration::MAX`], no entity ends for this reason.
+    ///
+    /// An idle entity has no timer and causes no traffic. A saved entity needs no task to wait for its alarm.
     #[doc(alias("passivation", "collection_age"))]
     pub fn idle(mut self, idle: Duration) -> Self {
         self.idle = idle;

@@ -146,8 +146,7 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
         call_failed_jobs(&self.cluster, &self.entity, call).await
     }
 
-    /// Asks the node that keeps a job for its state. While a node of release 0.1.2 has the queue, it reads the rows
-    /// of this node instead, which may be a moment behind.
+    /// Asks the node that keeps a job for its state.
     ///
     /// # Errors
     ///

@@ -62,6 +62,12 @@ impl QueueSpec {
     }
 
     /// Sets after how many attempts a job has failed for good: by default 20, which takes about eight hours.
+    ///
+    /// An attempt counts before it runs. So with one attempt, a job whose worker dies just then has failed without
+    /// running.
+    ///
+    /// After two of its workers have died in a row, a job waits for at least a minute, and such jobs run one at a time.
+    /// After two more deaths, it has failed for good.
     pub fn max_attempts(mut self, attempts: u32) -> Self {
         self.max_attempts = attempts;
         self
@@ -111,6 +117,10 @@ impl QueueSpec {
     /// Sets how long a node that leaves waits for its jobs: by default
     /// [`Config::stop_grace`](crate::Config::stop_grace). They may use all but its last 1.5 s, and at least half of it.
     /// Meanwhile the node begins no job. Its roles, and the shards of the queue, stay and move afterwards.
+    ///
+    /// So a leave can take this time plus the stop grace of the roles. With
+    /// [`leave_within`](crate::Cluster::leave_within), the jobs get all but 10 s of the deadline, and at least half of
+    /// it.
     pub fn stop_grace(mut self, grace: Duration) -> Self {
         self.stop_grace = Some(grace);
         // A node of release 0.1.2 runs the jobs within the shards.

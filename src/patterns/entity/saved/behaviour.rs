@@ -47,6 +47,8 @@ pub trait SavedEntity: Default + Serialize + DeserializeOwned + Send + 'static {
     ///
     /// After an error or a panic, its changes are dropped, and it runs again later. The default fails, so a program
     /// without this method loses no alarm.
+    ///
+    /// After a call has cleared the alarm, this runs only on a paused host that had just begun it.
     fn alarm(&mut self, context: &mut SavedContext<Self>) -> impl Future<Output = RoleResult> + Send {
         let _ = context;
         async { Err("this type does not implement `alarm`".into()) }
@@ -58,6 +60,9 @@ pub trait SavedEntity: Default + Serialize + DeserializeOwned + Send + 'static {
     /// With `None`, which is the default, the first version stays, and the others are
     /// [kept](Cluster::kept_versions) for an operator. For a CRDT, return [`merge_versions`]. The new state gets
     /// the earliest alarm of all versions. If it is `Default` and a version was deleted, the entity stays deleted.
+    ///
+    /// The host settles a conflict within seconds, also without a call. It reports kept versions with
+    /// [`Event::EntityConflicts`](crate::Event::EntityConflicts).
     fn resolve(versions: Vec<Self>) -> Option<Self> {
         drop(versions);
         None

@@ -135,6 +135,9 @@ impl<E: SavedEntity> SavedRef<E> {
     ///
     /// If the host fails meanwhile, the call is repeated on its successor, and changes the state once.
     ///
+    /// For such repeats, an entity remembers replies of up to 4 KiB each, and 16 KiB for all open calls. A call that
+    /// changes nothing writes nothing, unless it was repeated.
+    ///
     /// # Errors
     ///
     /// After [`Timeout`](MessageError::Timeout), [`Interrupted`](MessageError::Interrupted) and
