@@ -1,8 +1,7 @@
 //! Keys: only processes that hold a key of the cluster can join it, or read or change its traffic.
 //!
-//! **Every holder of a key is trusted completely.** It can read and write all tables, run any role, and speak in the
-//! name of any member. There are no certificates for single members, and no permissions. **Without a key**, the same is
-//! true of every process that reaches a node.
+//! **Every holder of a key is trusted completely.** It can read and write all tables, run any role, and act as any
+//! member. **Without a key**, the same is true of every process that reaches a node.
 //!
 //! Make a key, and keep it out of version control:
 //!
@@ -11,14 +10,18 @@
 //! ```
 //!
 //! Give the key to all nodes: as a file with [`Builder::key_file`], with [`Builder::key`], or as `UNISONO_KEYS` through
-//! [`Settings::with_env`]. Datagrams, beacons and streams are then encrypted and authenticated, and replays are
-//! refused. `docs/keyed-wire.md` in the repository specifies the protocol.
+//! [`Settings::with_env`]. All traffic between nodes is then encrypted and authenticated, and replays are
+//! refused. `src/seal/DESIGN.md` in the repository specifies the protocol.
 //!
 //! # Rotation
 //!
-//! Add the new key on all nodes, and then remove the old one on all nodes. Within each step, order and timing do not
-//! matter, because a node seals for each member with a key that this member holds. Streams stay open, and no node
-//! restarts. With a key file, each step is one edit: the nodes read the file every 10 s.
+//! You can change the key without a restart, because nodes read their key file every 10 s.
+//!
+//! 1. Add the new key as the first line of each node's file, in any order.
+//! 2. Wait until `unisono members` shows two keys under `HOLDS KEYS` for all other members.
+//! 3. Remove the old key from all files. A node that lacks the new key is now cut off, including one that was away.
+//!
+//! A program does the same through its [`Keyring`]:
 //!
 //! ```
 //! # #[tokio::main(flavor = "current_thread")]
@@ -50,21 +53,19 @@
 //!
 //! # A first key for a running cluster
 //!
-//! Give each node the key with [`Mode::Prefer`]. When [`Keyring::members`] shows all members as sealed, change each
-//! node to [`Mode::Require`]. Both steps work by rolling restarts, or through the [`Keyring`]. Plain streams are
-//! replaced during the first step, so calls that are under way on them may fail.
+//! Give each node the key with [`Mode::Prefer`], which still accepts unencrypted traffic. Calls that are under way may
+//! fail during this step. When [`Keyring::members`] shows all members as `Sealed`, change each node to
+//! [`Mode::Require`]. Both steps work by rolling restarts, or through the [`Keyring`].
 //!
 //! # Rules that surprise
 //!
-//! - **A node with a wrong key, or with none, ends up in a cluster of its own**, and runs its roles there. Both sides
-//!   report it ([`Event::NotAuthentic`], [`Event::KeyRefused`]). If `peers` or a lookup named the other node, the
-//!   refused node waits 30 s first, and [`Cluster::wait_ready`] fails with the reason.
-//! - **A node that is away during a rotation needs a current key** to come back. [`Keyring::remove`] does not wait for
-//!   members that are Down, and a key file waits for no member.
-//! - **A key that leaks exposes recorded datagrams**, which carry rows. Recorded streams stay secret.
-//! - **Addresses, sizes, times and the ids of keys are visible** on the network.
-//! - **Do not clone or restore the memory of a running node.** It repeats nonces until it notices that, which exposes
-//!   some datagrams and lets a listener forge some.
+//! - **A node with a wrong key, or with none, founds a cluster of its own**, and runs its roles there. Both sides
+//!   report it ([`Event::NotAuthentic`], [`Event::KeyRefused`]). If `peers` or a lookup named a member, the node waits
+//!   30 s first, and [`Cluster::wait_ready`] fails with the reason.
+//! - **A leaked key decrypts recorded UDP traffic**, which carries rows. Recorded TCP traffic stays secret.
+//! - **Addresses, packet sizes, timing and key ids are visible** on the network.
+//! - **Do not clone or restore the memory of a running node.** The copy repeats nonces for a while, so an attacker can
+//!   read and forge some datagrams.
 
 #[cfg(doc)]
 use crate::{Builder, cluster::*, configuration::*, engine::*, patterns::*};

@@ -1,8 +1,8 @@
-//! Durable tables: rows that outlast a stop of all nodes.
+//! Durable tables and backups: rows that outlast a stop of all nodes.
 //!
 //! A node with a [data directory](Builder::data_dir) keeps a copy of each [durable](TableConfig::durable) table on its
-//! disk. Reads and writes still use memory, and never wait for the disk. This needs the feature `storage`, and that
-//! feature needs Rust 1.90: `cargo add --path ../unisono --features storage`.
+//! disk. Reads and writes still use memory, so all rows must fit there. You need Rust 1.90 and the feature `storage`:
+//! `cargo add --path ../unisono --features storage`.
 //!
 //! ```no_run
 //! # async fn f(timeout: std::time::Duration) -> Result<(), Box<dyn std::error::Error>> {
@@ -19,76 +19,128 @@
 //!
 //! # What is promised
 //!
-//! - **When [`Cluster::wait_durable`] returns `Ok`, this node's disk has every earlier write of this node** to a
-//!   durable table, removals included, and all that the node had received. These writes outlast a kill or a power cut
-//!   of all nodes. They are visible again once a node with that disk, or with a copy of them, has joined.
-//! - **Without that call, a crash of all nodes loses the last writes**: on a healthy disk, those of about 10 ms.
+//! - **When [`Cluster::wait_durable`] returns `Ok`, this node's disk has every write to a durable table that the node
+//!   had made or received before**, including removals. These writes outlast a power cut of all nodes. To also outlast
+//!   the loss of this disk, call [`Cluster::wait_replicated`].
+//! - **Without `wait_durable`, a crash of all nodes loses the last writes**: on a healthy disk, those of about 10 ms.
 //!   [`Cluster::leave`] waits for the disk.
-//! - **Each node writes to its own disk, in its own time.** `wait_durable` says nothing about other disks.
-//!   [`Cluster::wait_replicated`] waits until other nodes hold a write in memory; their disks follow.
-//! - **A disk holds the state of one instant.** It never has a part of a commit.
+//! - **A disk always holds the state of one instant.**
+//! - **After a restart, the tables are the merge of all disks.** A removed row stays removed, the later of two values
+//!   wins, and no counter counts twice.
 //!
-//! | Stored | Not stored |
-//! |---|---|
-//! | durable tables of every value type, with the expiry of their rows; also [local](TableConfig::local) ones | all other tables |
-//! | that the durable table of a [server](ServerConfig::durable) was created | quota and ttl of a table: pass them at each start |
-//! | the type names and the schema of a table, to compare them at the next start | the fields and variants of those types |
-//! | roles that were added, changed or removed at run time, and fencing tokens | where roles ran; calls, casts and handed-over states |
-//! | the addresses of members, and the list of their disks | the cluster key |
+//! The disk also stores [saved entities](crate::entity), [jobs](crate::job), fencing tokens, and roles that were
+//! changed at run time. It does not store the quota and ttl settings of a table, so pass them at each start.
 //!
-//! A table is durable on all nodes as soon as one node says so, and stays durable. Nodes without a directory can be
-//! members, and so can nodes of a release without this feature. They hold durable tables in memory.
+//! # Restart a whole cluster
 //!
-//! # What a restart does
+//! Give each node its own directory, on a disk that honours `fsync`. This program is one of three nodes:
 //!
-//! 1. [`Builder::start`] locks the directory, and reads and verifies its file.
-//! 2. The node looks for members, also at the stored addresses. If it had members and finds none within 3 s, it founds
-//!    a cluster. Of nodes that start together, one with a recent disk founds it.
-//! 3. The node pulls the rows of the cluster and merges its own into them. Then it is ready.
+//! ```no_run
+//! use std::time::Duration;
 //!
-//! Nodes may start in any order, and the result is the merge of all their disks. A row that was removed on either side
-//! stays removed, of two values the later one wins, and no counter counts twice. Rows whose ttl has ended expire.
+//! use unisono::{Cluster, Counter, TableConfig, config::FoundingConfig};
 //!
-//! # Limits
+//! #[tokio::main]
+//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     let stop = unisono::shutdown_signal()?;
+//!     let node = std::env::args().nth(1).ok_or("pass the name of this node")?;
 //!
-//! - **The first node to start shows its own disk.** If that one is old, readers see old rows until a newer disk has
-//!   joined. While a disk joins, a removed row may be visible for a moment. To wait for more disks, set
-//!   `min_nodes` in [`Settings::founding`]. Saved entities and jobs [wait by themselves](crate::guide#one-history).
-//! - **A node without a disk that founds a cluster alone has empty tables**, and runs [`DistrServer::created`] again.
-//!   Set `join_only` on such a node.
-//! - **A disk is stale once the cluster has run for ten days without it.** A node that joins with such a file sets it
-//!   aside, unless it has [`adopt_stale`](Builder::adopt_stale). The time in which all nodes were off does not count.
-//! - **A founder that boots with its clock ahead expires rows early**, as after a longer stop.
-//! - **A copy of a directory is [refused](Event::DirectoryCopied) only if it joins while its original runs.** Start a
-//!   copy with [`detach`](Builder::detach).
-//! - **A removed row can come back from an old disk** if durable rows of more than 4,096 ended processes exist, or
-//!   while a node of release 0.1.0 is a member.
-//! - **A row that was written before its table was durable on all disks** can come back from an old disk after its
-//!   removal. The removal of a durable counter leaves a small row for ten days.
-//! - **All rows must still fit into memory.**
-//! - **The files are not encrypted**, also with a [cluster key](crate::security). On Unix, only their owner can read
-//!   them.
+//!     let mut founding = FoundingConfig::default();
+//!     founding.min_nodes = 3;
+//!     founding.wait_for_disks = Duration::from_secs(5 * 60);
+//!     let builder = Cluster::builder()
+//!         .name("shop") // for several hosts, add their subnet: .net("10.20.0.0/16")
+//!         .node(&node)
+//!         .data_dir(format!("data/{node}")) // created if it is missing
+//!         .founding(founding);
+//!     let cluster = builder.start().await?;
+//!     cluster.wait_ready(Duration::from_secs(10 * 60)).await?; // time for you to start the other nodes
+//!
+//!     let starts = cluster.table::<String, Counter>(TableConfig::new("starts").durable())?;
+//!     starts.add(&node, 1)?;
+//!     println!("starts of {node}: {:?}", starts.get(&node)); // one more after each restart
+//!
+//!     stop.await;
+//!     cluster.leave().await?; // writes the last changes to the disk
+//!     Ok(())
+//! }
+//! ```
+//!
+//! 1. **Stop the nodes** with Ctrl-C or SIGTERM, together or one by one. If a node reports [`Event::StorageFailed`],
+//!    repair its disk first, because its latest writes are only in memory.
+//! 2. **Start all nodes, in any order**, each with its former directory and the same cluster name. They remember each
+//!    other's addresses. Do the same after a power cut.
+//! 3. **Wait until [`Cluster::wait_ready`] returns.** The three disks are then merged, and the roles start again.
+//!    Tables that are not durable are empty.
+//!
+//! Three settings keep the first node from working with old or missing data:
+//!
+//! | Setting | Effect | Without it |
+//! |---|---|---|
+//! | [`min_nodes`](crate::config::FoundingConfig::min_nodes) | No node is ready until this many have joined and merged their disks. | The first node is ready after about 3 s. It shows its own rows, which may be old, until the others join. |
+//! | [`wait_for_disks`](crate::config::FoundingConfig::wait_for_disks) | Saved entities and jobs wait this long for a missing disk. Meanwhile, calls fail with `AwaitsDisks`, which names the missing nodes. | They go on after 10 s. The states on a disk that arrives later are [conflicts](crate::entity). |
+//! | [`join_only`](crate::config::FoundingConfig::join_only) | The node never founds a cluster. Set it on nodes with no disk or an empty one, except at the very first start. | Such a node can start alone with empty tables, and runs [`DistrServer::created`] again. |
+//!
+//! Roles, entities and jobs with the policy [`Majority`](crate::role::PartitionPolicy::Majority) wait for most of the
+//! disks, without a time limit. If all nodes left at once, they wait for all disks.
+//!
+//! **If a node is gone for good**, start a replacement with its name and an empty directory. Or lower `min_nodes`, and
+//! call [`Cluster::forget`] with its name.
+//!
+//! # Rules that surprise
+//!
+//! - **One node makes a table durable for all nodes**, and that cannot be undone. Nodes without a directory hold the
+//!   table in memory.
+//! - **Data files and backups are not encrypted**, even with a [cluster key](crate::security).
+//! - **A removed row may be visible for a moment while an old disk joins.** It can come back for good if it was written
+//!   before its table was durable on all disks, or if the durable tables hold rows from more than 4,096 ended
+//!   processes.
+//! - **A ttl keeps running while all nodes are off.** If the first node starts with its clock ahead, rows expire early.
+//!
+//! # Backups
+//!
+//! Backups need no data directory. In a program, call [`Cluster::export`], [`Cluster::restore`] or [`Cluster::import`].
+//! In a terminal, use the command `unisono`, which talks to the inspector of a running node. That inspector needs
+//! `show_rows` for an export, and `allow_changes` for the other commands.
+//!
+//! ```sh
+//! cargo install --path ../unisono --features cli
+//! unisono export shop.backup                  # all replicated tables at one instant; no local tables, no roles
+//! unisono restore shop.backup --dry-run       # prints what a restore would add, change and remove
+//! unisono restore shop.backup --table cars    # restores one table, and does not ask first
+//! unisono import shop.backup
+//!
+//! set -o pipefail                             # so that a failed export fails the pipe
+//! unisono export - | gzip >shop.backup.gz     # not in Windows PowerShell, whose > and | damage a backup
+//! gunzip <shop.backup.gz | unisono restore -
+//! ```
+//!
+//! **Restore to undo a mistake.** A restore makes tables equal to the backup, so what was written to them since the
+//! export is lost. Stop your writers first: a concurrent write can win, and brings back all that its node had added to
+//! a counter. Rows that only an absent node holds are not removed, so restore again when that node is back.
+//!
+//! **Import to get lost rows back.** An import keeps the newer rows and removes no key, but it can bring removed rows
+//! back. Start all nodes first, because an imported row can win over a newer one that only a stopped or evicted node
+//! holds.
+//!
+//! Both check the whole backup first, so a damaged one changes nothing. If either is interrupted, run it again.
 //!
 //! # Changing types
 //!
-//! Rows are bytes, and are never converted. If a node opens a table with other type names or another
-//! [`schema`](TableConfig::schema) than its disk has for the rows, it emits [`Event::StoredTypesDiffer`], and the
-//! doctor has a finding. The table still opens: a program that must not go on checks [`Table::former_types`].
+//! Stored rows are never converted. If a node opens a table with other type names or another
+//! [`schema`](TableConfig::schema) than its own disk has stored, it emits [`Event::StoredTypesDiffer`]. The table still
+//! opens, so check [`Table::former_types`] if your program must not go on.
 //!
-//! | Change | Old rows | Noticed |
+//! | Change | The old rows | Is it reported? |
 //! |---|---|---|
-//! | another type, as `u32` to `i64` | may read as wrong values: 100 as 50 | yes |
-//! | another form, as `Lww<V>` to `Lww<V, Named>` | are hidden | yes |
-//! | a new field | usually do not decode | by the doctor, if they do not decode |
-//! | variants or fields in another order, a variant before others, a field of another type or unit | may read as wrong values | **only if `schema` changes too** |
+//! | another type, such as `u32` to `i64` | may read as wrong values | yes |
+//! | `Lww<V>` to `Lww<V, Named>` | are hidden | yes |
+//! | a new field | usually do not decode | by the [doctor](crate::doctor), if they do not decode |
+//! | another order of fields or variants, or another type of a field | may read as wrong values | **only if `schema` changes too** |
 //! | another name or scope of the table | are hidden | no |
 //!
-//! So set a `schema`, and change it whenever the meaning of the bytes changes. A node compares only with its own disk.
-//! A disk that is new, is of release 0.1.1, or belongs to a node that never opened the table adopts the first types. So
-//! do not change types and upgrade from that release in one step.
-//!
-//! If the new types read the old bytes correctly, as after a rename, say so with [`TableConfig::accept_stored_types`].
-//! Otherwise keep the old type under its name, and move the rows to a new table:
+//! So set a `schema`, and change it whenever the meaning of the bytes changes. If you have only renamed a type, use
+//! [`TableConfig::accept_stored_types`]. Otherwise keep the old type under its name, and move the rows to a new table:
 //!
 //! ```no_run
 //! # mod v1 { #[derive(serde::Serialize, serde::Deserialize)] pub struct Order { pub cents: u32 } }
@@ -108,24 +160,44 @@
 //! # }
 //! ```
 //!
-//! Run this on one node, when all disks have joined and no other code writes either table. It can be repeated, also
-//! after a crash. It does not copy the expiry of rows. Take an [export](Cluster::export) first: the former program
-//! finds its table empty afterwards.
+//! Take a backup first. Run this code on one node, when all disks have joined and no other code writes either table.
+//! You can repeat it after a crash. It does not copy the expiry of rows.
 //!
-//! # Bad disks
+//! # Operate the disks
 //!
-//! | The disk or directory | The node |
+//! Keep at least as much space free as the data file `rows.redb` takes. The file shrinks by itself after rows are
+//! removed. [`Cluster::storage`] returns the state of the disk, and [troubleshooting](crate::troubleshooting) has the
+//! remedies for these cases:
+//!
+//! | Case | What the node does |
 //! |---|---|
-//! | is full, or fails a write or a sync | emits [`Event::StorageFailed`] and serves from memory; `wait_durable` fails. It tries again at least every 5 s, writes what the disk lacks, and emits [`Event::StorageResumed`] |
-//! | is full, and rows are removed | resumes, if the changed pages fit into its reserve: a quarter of the data file, at most 64 MiB |
-//! | cannot sync a directory, as CIFS | works, and logs one warning |
-//! | is slow, or hangs | goes on; [`StorageStatus::lag`] grows, and `wait_durable` times out |
-//! | has a damaged or stale file | renames the file, emits [`Event::DataSetAside`], and takes its rows from the members. The file is a finding until it is deleted |
-//! | is in use, of another cluster or of a newer format, or cannot be written | does not start, and leaves the rows untouched: [`StorageError`](crate::error::StorageError) |
+//! | The disk is full or fails. | It emits [`Event::StorageFailed`], serves from memory, and keeps trying to write. `wait_durable` fails meanwhile. |
+//! | The disk is slow. | It goes on, and `wait_durable` may time out. |
+//! | The data file is damaged. | It renames the file, emits [`Event::DataSetAside`], and gets the rows from the members. Rows that only this disk held are lost. |
+//! | The directory is in use, not writable, or of another cluster. | It does not start, and leaves the rows untouched. |
 //!
-//! [`Cluster::storage`] returns the state of the disk, and the [doctor](crate::doctor) checks it. In the repository,
-//! `docs/storage.md` is the page for operators, and `docs/backup.md` describes [`Cluster::export`],
-//! [`Cluster::restore`] and [`Cluster::import`], which need no data directory.
+//! ## Stale disks
+//!
+//! A disk is set aside if the cluster ran for ten days without it. The time in which all nodes were off does not count.
+//! When its node joins, it renames the data file to `stale-N.redb`, emits [`Event::DataSetAside`], and gets the rows
+//! from the members. It keeps its local tables.
+//!
+//! If you need rows that only the stale file holds:
+//!
+//! 1. Keep another node running, or take a backup.
+//! 2. Stop the node. Move `rows.redb` away, and rename `stale-N.redb` to `rows.redb`.
+//! 3. Start the node once with [`adopt_stale`](Builder::adopt_stale). Removed rows may come back, and counters can
+//!    count twice.
+//!
+//! ## Move or copy a directory
+//!
+//! Stop the node first, because a copy from a running node may be damaged. The host, address and name of the node may
+//! change, but the name of the cluster may not. To replace a disk while other nodes run, start the node with an empty
+//! directory.
+//!
+//! To experiment with a copy, start it with [`detach`](Builder::detach), at an address that no member has had, and
+//! without peers or broadcast. **Otherwise the copy joins the real cluster.** It is refused only while its original is
+//! running and reachable.
 
 #[cfg(doc)]
 use crate::{Builder, cluster::*, configuration::*, engine::Event, patterns::*};

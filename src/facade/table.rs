@@ -25,7 +25,7 @@
 //!
 //! # Choose what concurrent writes become
 //!
-//! The second type of a table says what happens when several nodes write to one key at the same time.
+//! The second type parameter of a table says what happens when several nodes write to one key at the same time.
 //!
 //! | Value | Concurrent writes |
 //! |---|---|
@@ -33,7 +33,7 @@
 //! | [`Counter`] | all additions count |
 //! | [`Set<T>`](Set), [`Bag<V>`](Bag) | an addition wins over a removal that did not see it |
 //! | [`MultiValue<V>`](MultiValue) | all values stay, until a write that saw them replaces them |
-//! | [`Merge<C>`](Merge) | the state-based CRDT `C` merges them, such as one of the crate `crdts` |
+//! | [`Merge<C>`](Merge) | your state-based CRDT `C` merges them; it can come from the crate `crdts` |
 //!
 //! ```
 //! # use std::time::Duration;
@@ -60,12 +60,12 @@
 //!
 //! | To | Use |
 //! |---|---|
-//! | read one moment, while others write | [`Table::snapshot`], [`Table::iter`] |
+//! | read the whole table as it was at one instant | [`Table::snapshot`], [`Table::iter`] |
 //! | read in the order of the keys, or by a function of the row | [`Table::ordered`], [`Table::index`] |
 //! | follow the changes of a table, a key or a range | [`Table::watch`], [`Table::watch_key`], [`Table::watch_range`] |
 //! | follow the elements of a [`Set`] or a [`Bag`] | [`Table::watch_elements`], [`Table::watch_elements_of`] |
 //! | wait for a key or a condition | [`Table::wait_exists`], [`Table::wait_until`] |
-//! | see the writes that lost | [`Table::conflicts`] |
+//! | see the writes that lost to a concurrent write | [`Table::conflicts`] |
 //! | see rows as JSON in the inspector, the command and tests | [`Table::readable`] |
 //!
 //! # Rules that surprise
@@ -74,11 +74,14 @@
 //!   the other tables are gone.
 //! - **Writes fail until the node is ready.** Call [`Cluster::wait_ready`] first.
 //! - **[`Table::update`] is atomic on its own node only.** If several nodes add to one number, use a [`Counter`].
-//! - **A write of several rows reaches other nodes in parts.** [`Table`] says which calls these are.
+//! - **A write of several rows reaches other nodes in parts.** Another node may briefly see only some rows of a
+//!   [`Table::insert_many`].
+//! - **A removed row can come back when two clusters merge** that started separately or have evicted each other. If
+//!   only one of them still has the row, the merged cluster keeps it.
 //! - **All nodes must use the same types for a table.** If they differ, both nodes report it
 //!   ([`Event::SchemaDiffers`]), and no data is damaged. For types that change between versions of your program, use
-//!   `Lww<V, Named>`, see [`Named`].
-//! - **A slow watcher misses changes, and is told how many** ([`Lagged`]). Then read the table again.
+//!   `Lww<V, Named>`: [`Named`] stores each field with its name.
+//! - **A slow watcher misses changes, and is told how many** ([`Lagged`]). It should then read the table again.
 
 #[cfg(doc)]
 use crate::{

@@ -14,8 +14,11 @@ use super::error::StorageError;
 pub struct StorageConfig {
     /// The data directory, which belongs to this node alone. It is created if it is missing. Needs the feature
     /// `storage`. Default: none, so this node holds durable tables only in memory.
+    ///
+    /// Some file systems cannot sync a directory, such as CIFS and some of FUSE. Data directories and exports work
+    /// there, and the process logs one warning. A power cut may then lose a file that was just created or renamed.
     pub data_dir: Option<PathBuf>,
-    /// Whether to use a directory although the cluster ran on without it for more than ten days. Default: false.
+    /// Whether to use a directory although it is [stale](crate::storage#stale-disks). Default: false.
     ///
     /// Rows that the cluster has removed may come back then, and counters can count twice.
     pub adopt_stale: bool,
