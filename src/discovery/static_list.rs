@@ -21,6 +21,10 @@ const PARTIAL_DNS_RESULT_DELAY: Duration = Duration::from_millis(5);
 ///
 /// The list need not be complete. One live node is enough to find all others.
 ///
+/// A virtual IP, such as the cluster IP of a Kubernetes service, works if the nodes also reach each other at their
+/// advertised addresses. But a load balancer that sends a node's datagrams back to that node hides the other nodes, so
+/// prefer a name that resolves to all of them.
+///
 /// ```
 /// use unisono::Cluster;
 /// use unisono::discovery::StaticList;

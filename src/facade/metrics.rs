@@ -19,8 +19,12 @@
 //! # }
 //! ```
 //!
-//! No label names a member. Of more than 1,000 roles or tables, the rest is summed up as `(other)`. In the repository,
-//! `docs/operations.md` lists all metrics, and `examples/kubernetes/monitoring` has alert rules and a dashboard.
+//! Each metric has a [help text](Metric::help) that says what it means. The metrics `unisono_storage_*` need a data
+//! directory. No label names a member. Up to 1,000 roles or tables get their own label, and the rest are summed up as
+//! `(other)`. The shards of an entity type `cart` count as one role, `entity:cart`.
+//!
+//! In the repository, `docs/operations.md` says which metrics to alert on, and `examples/kubernetes/monitoring` has
+//! alert rules and a dashboard.
 
 pub use crate::operator::metrics::{Metric, MetricKind, Metrics, Sample};
 pub use crate::time::Histogram;

@@ -6,6 +6,12 @@ use serde::{Deserialize, Serialize};
 
 /// The flight recorder: the table `[recorder]` of a file. See [`recorder`](crate::recorder).
 ///
+/// A recording begins with the node, and cannot continue after a gap. A killed process loses about its last 100 ms. On
+/// Unix, only the owner of the file can read it.
+///
+/// While a node records, a write waits until the engine has handled its current input, and local tables share one lock
+/// with replicated ones.
+///
 /// ```toml
 /// [recorder]
 /// file = "/var/lib/parking/{node}.run"
@@ -21,6 +27,8 @@ pub struct RecorderConfig {
     pub max_bytes: u64,
     /// Whether to record hashes instead of the keys and values of rows, and only the sizes of datagrams and frames.
     /// **Such a file can be listed, but not replayed.** Default: false.
+    ///
+    /// Names, addresses, specs of roles and texts of errors stay readable.
     pub hash_values: bool,
     /// The directory for dumps of the [event log](crate::recorder::Story). Default: the temporary directory of the
     /// system.

@@ -1,4 +1,6 @@
-//! `docs/operations.md` names every metric and every warning event, and what it says about losses is true.
+//! `docs/operations.md` names the metrics and events to alert on, and what it says about losses is true.
+
+use std::collections::BTreeSet;
 
 use unisono::testkit::TestCluster;
 
@@ -6,34 +8,40 @@ use super::*;
 
 const GUIDE: &str = include_str!("../../docs/operations.md");
 
+/// The names in backticks in the table below this heading.
+fn names_in_table(heading: &str) -> BTreeSet<&'static str> {
+    let lines = GUIDE.split_once(heading).unwrap().1.lines().skip_while(|line| !line.starts_with('|'));
+    lines.take_while(|line| line.starts_with('|')).flat_map(|row| row.split('`').skip(1).step_by(2)).collect()
+}
+
 #[tokio::test]
-async fn the_guide_has_every_metric() {
+async fn the_metrics_of_the_guide_exist_and_every_metric_has_a_help_text() {
     let directory = super::scratch::ScratchDir::new("guide");
     let metrics = Cluster::builder().port(0).data_dir(&*directory).start().await.unwrap().metrics().await.unwrap();
-    let metrics = metrics.iter().map(|metric| metric.name.trim_start_matches("unisono_"));
-    let (named, missing): (Vec<_>, Vec<_>) = metrics.partition(|name| GUIDE.contains(&format!("`{name}`")));
-    assert!(missing.is_empty() && !named.is_empty(), "{missing:?}");
+    for name in names_in_table("## Metrics") {
+        assert!(metrics.iter().any(|metric| metric.name == name), "{name}");
+    }
+    metrics.iter().for_each(|metric| assert!(!metric.help.is_empty(), "{}", metric.name));
 }
 
 #[test]
-fn the_guide_has_every_event_that_can_be_a_warning() {
+fn the_guide_has_every_metric_of_the_alert_rules() {
+    let rules = include_str!("../../examples/kubernetes/monitoring/alerts.yaml");
+    let words = rules.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
+    let used: BTreeSet<_> = words.filter(|word| word.starts_with("unisono_") && *word != "unisono_cluster").collect();
+    let missing = &used - &names_in_table("## Metrics");
+    assert!(used.len() > 10 && missing.is_empty(), "{missing:?}");
+}
+
+#[test]
+fn the_guide_has_exactly_the_events_that_can_be_a_warning() {
     let source = include_str!("../../src/engine/api/event_text.rs");
     let (_, function) = source.split_once("fn level_and_text").unwrap();
     let (function, _) = function.split_once("\n    }").unwrap();
-    let warnings: Vec<&str> = function.split("Self::").skip(1).filter(|arm| arm.contains("WARN")).collect();
+    let arms = function.split("Self::").skip(1).filter(|arm| arm.contains("WARN"));
+    let warnings: BTreeSet<_> = arms.map(|arm| arm.split_once(' ').unwrap().0).collect();
     assert!(warnings.len() > 40);
-    for arm in warnings {
-        let (event, _) = arm.split_once(' ').unwrap();
-        assert!(GUIDE.contains(&format!("`{event}`")), "{event}");
-    }
-}
-
-#[test]
-fn the_tests_that_the_guide_names_exist() {
-    let named: Vec<_> = GUIDE.split('`').filter(|word| word.starts_with("tests/")).collect();
-    let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
-    assert!(named.len() > 5);
-    named.iter().for_each(|path| assert!(root.join(path).exists(), "{path}"));
+    assert_eq!(names_in_table("## Events"), warnings);
 }
 
 #[test]

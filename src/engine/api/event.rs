@@ -16,6 +16,10 @@ use crate::time::WallTime;
 use crate::wire::Versions;
 
 /// Something that happened in the cluster.
+///
+/// Each event is also a line in the log of `tracing`, at `warn` if it needs an operator. The log, the command and the
+/// inspector escape control and direction characters in names and error texts, as `\n` or `\u{202e}`. In JSON, the
+/// fields with names are exact.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
 #[non_exhaustive]

@@ -48,7 +48,7 @@ impl Event {
     /// The text is not escaped yet.
     ///
     /// A warning needs a person. What a person planned, and what the cluster repairs by itself, is information. Each
-    /// warning has a row in `docs/operations.md`: `tests/operations/guide.rs` reads these arms to check that.
+    /// warning is named in `docs/operations.md`: `tests/operations/guide.rs` reads these arms to check that.
     fn level_and_text(&self) -> (Level, String) {
         match self {
             // Members

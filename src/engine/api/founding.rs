@@ -13,6 +13,9 @@ use serde::{Deserialize, Serialize};
 ///
 /// A node that founds while a lookup is pending or failing is [unconfirmed](crate::Status::unconfirmed).
 ///
+/// Two waits can outlast [`wait`](Self::wait). A node founds no cluster while a busy member refuses it. And it founds
+/// one only after 33 s if a member is late to admit it, and then closes the stream or misses a probe.
+///
 /// ```
 /// use unisono::config::FoundingConfig;
 ///

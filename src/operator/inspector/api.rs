@@ -1,4 +1,4 @@
-//! The routes. The page `inspector` of the documentation lists them.
+//! The routes. The documentation of `Inspector` lists them.
 
 use std::num::NonZeroUsize;
 use std::sync::Arc;

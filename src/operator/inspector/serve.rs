@@ -37,6 +37,52 @@ const MAX_UNAUTHORIZED_CONNECTIONS: usize = 32;
 const HTTP_REQUEST_READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The settings of an [inspector](crate::inspector). By default it is read-only, and shows no rows.
+///
+/// # JSON routes
+///
+/// | Route | Answer |
+/// |---|---|
+/// | `/api/state` | the node, its [recording](crate::Cluster::recording), and all lists of the next two lines |
+/// | `/api/members`, `roles`, `moves`, `tables`, `load`, `discovery` | one list each; an entity type is one role |
+/// | `/api/presences`, `topics`, `entities`, `queues`, `timers` | one list each; at most 200 topics and 200 timers |
+/// | `/api/events`, `/api/load/history?after=AT_MS&limit=100` | what is kept |
+/// | `/api/live`, `/api/events/live` | server-sent events: `state` and `event`, or only `event` |
+/// | `/api/explain?role=ROLE` | why a role runs where it does |
+/// | `/api/what-if?without=NODE&with=NODE&count=ROLE=3` | the moves after up to 256 such changes |
+/// | `/api/doctor`, `/api/rtt?from=NODE&to=NODE`, `/api/story` | findings, a round trip, the flight recorder |
+/// | `/api/entries?table=NAME&search=TEXT&limit=100&from=NEXT` | a page of [rows](#rows) |
+/// | `/api/get?table=NAME&key=KEY` | one row, or 404 |
+/// | `/api/watch?table=NAME&key=KEY`, `/api/watch?table=NAME&readable=true` | server-sent events: `change`, with key and value in `entry` |
+/// | `/api/rows?table=NAME&limit=100`, `/api/watch?table=NAME` | the rows of the store and their changes, as escaped bytes |
+/// | `POST /api/set?table=NAME&key=KEY`, `POST /api/remove?table=NAME&key=KEY` | the value is the body |
+/// | `POST /api/drain`, `POST /api/forget?node=NODE` | lets this node [leave](crate::Cluster::leave); [forgets](crate::Cluster::forget) another one |
+/// | `/api/failed-jobs?queue=NAME&limit=100` | the jobs that have failed for good |
+/// | `/api/job?queue=NAME&id=ID` | whether it waits, runs or has failed |
+/// | `POST /api/retry-failed-jobs?queue=NAME`, `POST /api/discard-failed-jobs?queue=NAME`, `POST /api/pause-queue?queue=NAME`, `POST /api/resume-queue?queue=NAME` | what was done |
+/// | `/api/entity-type?type=NAME` | its ten busiest entities, ten that are stuck, and ten whose alarm or outbox fails |
+/// | `/api/entity?type=NAME&key=KEY` | the shard, host, activity, alarm and conflicts of one; its state if rows are shown |
+/// | `POST /api/end-entity?type=NAME&key=KEY` | ends it, also if it hangs |
+/// | `POST /api/retry-job?queue=NAME&id=ID`, `POST /api/discard-job?queue=NAME&id=ID`, `POST /api/remove-entity-type?type=NAME` | what was done |
+/// | `/api/export?table=NAME&table=NAME` | a [backup](crate::Cluster::export) of these tables or of all |
+/// | `POST /api/import` | [imports](crate::Cluster::import) the body |
+/// | `POST /api/restore?table=NAME&dry_run=true` | [restores](crate::Cluster::restore) these tables of the body or all, or only counts the changes |
+///
+/// A `POST` needs `Content-Type: application/json`, or `application/octet-stream` for a backup.
+/// A request that fails gets `{"error": "…"}`, which says what to do.
+///
+/// # Rows
+///
+/// A row has the fields of [`ReadableRow`](crate::table::ReadableRow), with its times as `at_ms` and `expires_at_ms`.
+/// With `text=true`, keys and values come as JSON within a string, for readers that round large numbers. An answer has
+/// at most 10,000 rows, and the body of `set` at most 2 MiB.
+///
+/// If rows are shown, `set` and `remove` answer with the previous row as `former`. You can give its value to `set`
+/// again, unless [JSON cannot hold it](crate::Table::readable). In a job, `set` refuses only an edit of the part that
+/// JSON cannot hold, such as a `Uuid`.
+///
+/// `search` finds the keys that contain a text, in any case; a key that equals it comes first. Each page is sorted, but
+/// the pages have no order. Pass `next` as `from` until it is null: a page can be short or empty before that. The pages
+/// are no snapshot, so while the table is written, a row can appear twice or, rarely, not at all.
 #[must_use = "it does nothing before `serve` or `router`"]
 pub struct Inspector {
     cluster: Cluster,
@@ -122,8 +168,10 @@ impl Inspector {
         self
     }
 
-    /// Allows [all changes](crate::inspector#who-can-do-what), such as `drain`, `set` and `restore`. A backup is stored
-    /// in the temporary directory while it is read.
+    /// Allows [all changes](crate::inspector#who-can-do-what): the commands `set`, `remove`, `import`, `restore`,
+    /// `drain`, `forget`, `retry`, `discard`, `pause`, `resume`, `end-entity` and `remove-entity-type`.
+    ///
+    /// `import` and `restore` store the backup in the temporary directory while they read it.
     pub fn allow_changes(mut self) -> Self {
         self.options.allows_changes = true;
         self

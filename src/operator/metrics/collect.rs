@@ -1,4 +1,4 @@
-//! Reads all metrics. `docs/operations.md` says what to do about each, and a test compares the two lists.
+//! Reads all metrics. `docs/operations.md` names those to alert on, and a test checks that they exist.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
