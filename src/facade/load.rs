@@ -1,68 +1,83 @@
 //! How busy the nodes are, and which one gets the next piece of work.
 //!
-//! Each node measures its CPU and memory, and publishes how busy it is. Your application adds its own signals with
-//! [`signals!`](crate::signals!). [`Cluster::allocate`] returns the least busy node.
+//! Each node publishes its use of CPU and memory, and the [`signals!`](crate::signals!) that your application adds. To
+//! send a request to the least busy node, register a [handler](Cluster::add_handler) on every node. Then choose a node
+//! with [`Cluster::allocate`], and call it with [`Cluster::on_node`]:
 //!
 //! ```
-//! # use std::time::Duration;
-//! # use unisono::Cluster;
+//! use std::{error::Error, time::Duration};
+//! use unisono::{Builder, Cluster};
+//!
 //! unisono::signals! {
-//!     /// What makes a node of the car park busy.
 //!     struct Load {
-//!         /// Cars that wait at the gates.
-//!         count waiting_cars: 0.5,
-//!         percent disk: 1.0,
+//!         count requests: 0.5, // each running request adds 0.5 to the score of its node
 //!     }
 //! }
 //!
-//! # #[tokio::main(flavor = "current_thread")]
-//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! # let off = unisono::config::MonitorConfig::OFF;
-//! # let larry = Cluster::builder().name("doc-signals").port(0).node("larry").monitor(off).start().await?;
-//! # larry.wait_ready(Duration::from_secs(10)).await?;
-//! # let gary = Cluster::builder().name("doc-signals").port(0).peer(larry.address()).node("gary").monitor(off);
-//! # let gary = gary.start().await?;
-//! # gary.wait_ready(Duration::from_secs(10)).await?;
-//! # larry.wait_until(|_| larry.active_nodes().len() == 2, Duration::from_secs(10)).await?;
-//! let load: Load = larry.signals()?;
-//! load.increment_waiting_cars(); // one atomic operation, from any thread
-//! load.percent_disk(61.0)?;
-//!
-//! // The other nodes know it within a second or two.
-//! while gary.allocation_list().last().is_none_or(|busiest| busiest.score == 0.0) {
-//!     tokio::time::sleep(Duration::from_millis(50)).await;
+//! /// Every process runs this, with `Cluster::builder().name("parking")`.
+//! async fn start(builder: Builder) -> Result<Cluster, Box<dyn Error>> {
+//!     let cluster = builder.start().await?;
+//!     let load: Load = cluster.signals()?;
+//!     cluster.add_handler("invoice", move |plate: String, context| {
+//!         let load = load.clone();
+//!         async move {
+//!             let _request = load.hold_requests(); // counts until it is dropped
+//!             format!("{} has billed {plate}", context.cluster().node())
+//!         }
+//!     })?;
+//!     cluster.wait_ready(Duration::from_secs(10)).await?;
+//!     Ok(cluster)
 //! }
-//! assert_eq!(gary.allocate().ok_or("no node is ready")?.node.as_str(), "gary");
-//! println!("{}", gary.allocation_list()); // all nodes, with the parts of their scores
-//! # let busiest = gary.allocation_list()[1].to_string();
-//! # assert!(busiest.starts_with("larry 21.62 (disk 61.0 % = 21.12, waiting_cars 1 × 0.5 = 0.50)"), "{busiest}");
+//!
+//! /// Sends a request to the least busy node, which may be this one.
+//! async fn invoice(cluster: &Cluster, plate: &str) -> Result<String, Box<dyn Error>> {
+//!     let least_busy = cluster.allocate().ok_or("this node is not ready")?;
+//!     let answer: String = cluster.on_node(&least_busy.node).named().call("invoice", plate).await?;
+//!     Ok(answer)
+//! }
+//!
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> Result<(), Box<dyn Error>> {
+//! # let builder = || Cluster::builder().name("doc-signals").port(0).monitor(unisono::config::MonitorConfig::OFF);
+//! # let larry = start(builder().node("larry")).await?;
+//! # let _gary = start(builder().node("gary").peer(larry.address())).await?;
+//! # larry.wait_until(|_| larry.active_nodes().len() == 2, Duration::from_secs(10)).await?;
+//! # larry.converged().await?;
+//! # let load: Load = larry.signals()?;
+//! # (0..40).for_each(|_| { load.increment_requests(); });
+//! # while larry.allocation_list().last().is_none_or(|busiest| busiest.score == 0.0) {
+//! #     tokio::time::sleep(Duration::from_millis(50)).await;
+//! # }
+//! // The node larry is busy with 40 requests, so gary gets the next one.
+//! assert_eq!(invoice(&larry, "ABC 123").await?, "gary has billed ABC 123");
+//! println!("{}", larry.allocation_list()); // all nodes, with the parts of their scores
 //! # Ok(())
 //! # }
 //! ```
 //!
+//! The call is sent once, and waits for up to 5 seconds. If it fails, [`MessageError::is_safe_to_retry`] says whether
+//! you can send it to another node without running it twice.
+//!
 //! # How the score is computed
 //!
-//! The score of a node is the sum of these parts. The lowest score is the least busy node.
+//! The least busy node has the lowest score, which is the sum of these parts:
 //!
 //! | Signal | Adds |
 //! |---|---|
-//! | `percent`, and the CPU and memory of the host | weight × e^(0.05 × value): the last percents cost most |
+//! | `percent`, CPU and memory | weight × e^(0.05 × value), so a nearly full resource counts most |
 //! | `count`, `amount`, `pre_processed` | weight × value |
-//! | each role that the node hosts | 0.1 |
+//! | each role on the node | 0.1 |
 //!
-//! CPU and memory are measured within the limits of the cgroup. [`MonitorConfig`] sets how often, or turns it off.
-//! [`Cluster::usage`] and [`Cluster::usage_history`] return the measurements.
+//! CPU and memory are measured against the limits of the cgroup. [`MonitorConfig`] sets how often, or turns that off.
 //!
 //! # Rules that surprise
 //!
-//! - **Scores are one or two seconds old**, and the CPU and memory in them up to 30 seconds
-//!   ([`MonitorConfig::interval`]). If many callers take the least busy node at once, it soon is the busiest. For much
-//!   work, use [`Cluster::allocate_spread`]: it draws two nodes at random and takes the less busy one.
-//! - **With more than 128 members, scores are frozen** while nodes keep joining, and for up to 10 seconds while the
-//!   members disagree.
-//! - **Small changes are not published**: a part must change by about a quarter.
-//! - **A new node has the score 0**, so it comes first.
-//! - **A node that is stalled or leaving comes last**, whatever its score. It gets work only if all nodes are.
+//! - **Scores are one or two seconds old**, and the CPU and memory in them up to 30 seconds. So `allocate` sends a
+//!   whole burst to one node. For many requests, use [`Cluster::allocate_spread`], which takes the less busy of two
+//!   random nodes.
+//! - **Small changes are not published.** A part must change by about a quarter.
+//! - **A new node has the score 0**, so it is chosen first.
+//! - **A node that is leaving, or whose application hangs, is chosen last**, whatever its score.
 
 #[cfg(doc)]
 use crate::{

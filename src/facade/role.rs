@@ -1,7 +1,8 @@
 //! Roles: work that runs on a given number of nodes.
 //!
-//! A *role* has a name, a kind, arguments and a count. Each node that registered the kind can run it, and the cluster
-//! chooses the least busy ones. When a node dies or leaves, its roles start on other nodes.
+//! A *role* is a task that the cluster keeps running. Its *kind* names the function that it runs, and each running copy
+//! is an *instance*. The cluster chooses the least busy of the nodes that have registered the kind. When a node dies or
+//! leaves, its roles start on other nodes. The [guide](crate::guide) has the exact promises.
 //!
 //! ```
 //! # use std::time::Duration;
@@ -29,8 +30,7 @@
 //!
 //! # Call a role
 //!
-//! Any node can call a role by its name, wherever it runs. While the role moves, a new call waits, up to its timeout. A
-//! call that is under way when the host dies fails at once. Send it again if it does no harm to carry it out twice.
+//! Any node can call a role by its name. A *call* has an answer, and a *cast* is a message without one.
 //!
 //! ```
 //! # use std::time::Duration;
@@ -68,16 +68,14 @@
 //! # }
 //! ```
 //!
-//! A call waits for up to 5 seconds; [`RoleRef::call_within`] takes another time. A call that fails may have been
-//! carried out. If [`MessageError::is_safe_to_retry`] is true, it certainly was not.
-//!
-//! A [`DistrServer`] that is a role is called in the same way if it was registered with
-//! [`Builder::reachable_server_kind`]. To call a named function on a certain node, see [`Cluster::on_node`].
+//! A call waits for up to 5 seconds, also while the role moves. If the role's node dies during a call, that call fails
+//! at once. A failed call may have been carried out, unless [`MessageError::is_safe_to_retry`] is true.
 //!
 //! # A role on every node
 //!
-//! [`RoleSpec::on_every_node`] runs one instance on each node that registered the kind and has the required labels,
-//! like a `DaemonSet` of Kubernetes. In TOML and in `UNISONO_ROLES`, write `count = "all"`.
+//! [`RoleSpec::on_every_node`] runs the role on each node that has registered the kind and has the required labels,
+//! like a `DaemonSet` of Kubernetes. When the cluster has [converged](crate::member#convergence), each such node runs
+//! exactly one instance, unless the role has failed there. [`RoleRef::broadcast`] sends a cast to all instances.
 //!
 //! ```
 //! # use unisono::{Cluster, RoleContext, RoleSpec};
@@ -98,62 +96,43 @@
 //! # }
 //! ```
 //!
-//! **When the members have converged, each such node runs exactly one instance, unless the role failed there.** An
-//! instance starts after its node has joined, is asked to end when its node leaves, and never moves. A task that fails
-//! is started again on its node without end, with the pauses of [`Restarts`]. [`RoleRef::broadcast`] reaches all
-//! instances.
-//!
-//! - **[`RoleStatus::wanted`] and the metric `unisono_role_wanted` count the nodes that should run it.** A node on
-//!   which it keeps failing counts, so the failure shows as a missing instance. A node that is Down, is leaving, or
-//!   hosts a role that this one is [apart from](field@RoleSpec::apart_from) does not count. If no node suits, 0
-//!   instances are wanted, and [`Event::RoleUnplaced`] reports that.
-//! - **An instance can pause.** A start waits until the members agree, for up to 10 s. A node that was found Down too
-//!   often, or whose application hangs, ends its instance until it has recovered; it still counts as wanted. Work that
-//!   must never pause belongs in [`Cluster::serve`].
-//! - **A new kind or new arguments restart all instances at once.** To roll a change out node by node, deploy it.
-//! - **Its fencing tokens protect nothing**, because all instances run at the same time. They are not raised when
-//!   another instance ends, unless a node of release 0.1.0 is in the view.
-//! - Nodes of that release place and run the role in the same way, but report 4,294,967,295 wanted instances, and
-//!   cannot read `"all"` in their own configuration.
-//!
 //! # Rules that surprise
 //!
-//! - **A role is not exclusive across a network split.** Each side runs it. With [`PartitionPolicy::Majority`], at most
-//!   one side does, after the split was noticed. If two instances would do harm, send [`RoleContext::token`] with each
-//!   request, and let the resource refuse lower tokens; see [`FencingToken`]. After a stop of all, such a role also
-//!   waits for [most of the disks](crate::guide#one-history).
-//! - **A task that ends by itself counts as failed**, also with `Ok(())`. It is started again after a pause, and on
-//!   another node after some failures ([`Restarts`]). Wait for [`RoleContext::stopped`], or read the mailbox until it
+//! - **When the network splits, each side runs the role.** With [`PartitionPolicy::Majority`], at most one side does,
+//!   once the nodes have noticed the split. After a restart of the whole cluster, such a role also [waits until most
+//!   data directories are back](crate::guide).
+//! - **A role is not a lock.** If two instances would harm a resource, such as a database, send [`RoleContext::token`]
+//!   with each request. Let the resource refuse a token that is lower than one it has seen. See [`FencingToken`].
+//! - **A task that ends by itself has failed**, even if it returns `Ok(())`. The cluster starts it again after a pause,
+//!   and on another node after several failures. So wait for [`RoleContext::stopped`], or read the mailbox until it
 //!   returns `None`.
-//! - **A role that moves ends before it starts elsewhere**, so there is a short gap. With [`Handover::MakeBeforeBreak`]
-//!   it starts first, and two instances run for a moment. The new node first fetches what the old one wrote; see
-//!   [`guide`](crate::guide#what-is-promised-of-roles).
-//! - **A cast that returned `Ok` can be dropped**, for example at a full mailbox on another node.
-//!   [`Event::CastsDropped`] reports that, and [`RoleRef::cast_within`] waits for room. When a role moves, its queued
-//!   casts go to the successor, and may arrive there after later ones.
-//! - **The first node runs everything at first.** Ten seconds after the last node joined or left, roles move until the
-//!   nodes host similar numbers. [`Balance`] changes that.
-//! - **Code that blocks belongs in `spawn_blocking`**, see [`Builder::role_kind`].
+//! - **A role that moves ends before it starts elsewhere**, so there is a short gap. The new node first fetches the
+//!   rows that the old one wrote. With [`Handover::MakeBeforeBreak`] there is no gap, but two instances run for a
+//!   moment.
+//! - **A cast can be lost although it returned `Ok`**, for example at a full mailbox on another node.
+//!   [`Event::CastsDropped`] reports that. Use [`RoleRef::cast_within`] to wait for room.
+//! - **The first node runs all roles at first.** Ten seconds after the last node has joined or left, roles move until
+//!   the nodes have similar numbers of them. [`Balance`] changes that.
+//! - **Roles share your tokio runtime.** Put code that blocks into `spawn_blocking`.
 //!
 //! # Place, change and explain
 //!
 //! | To | Use |
 //! |---|---|
 //! | run several instances, one per node | [`RoleSpec::count`](method@RoleSpec::count) |
-//! | run an instance on each node | [`RoleSpec::on_every_node`] |
 //! | choose nodes by label | [`RoleSpec::only_on`] |
 //! | spread the instances over zones | [`RoleSpec::spread_over`](method@RoleSpec::spread_over) |
 //! | keep two roles on different nodes | [`RoleSpec::apart_from`](method@RoleSpec::apart_from) |
-//! | choose what a netsplit does to it | [`RoleSpec::partition`](method@RoleSpec::partition) |
+//! | choose which sides of a split run the role | [`RoleSpec::partition`](method@RoleSpec::partition) |
 //! | start the next instance before the old one ends | [`RoleSpec::handover`](method@RoleSpec::handover) |
 //! | set the pauses and retries after failures | [`RoleSpec::restarts`](method@RoleSpec::restarts) |
+//! | pass a state to the next instance | [`RoleContext::hand_over_named`] |
 //! | add or remove a role while the cluster runs | [`Cluster::add_role`], [`Cluster::remove_role`] |
 //! | see where roles run, and why | [`Cluster::roles`], [`Cluster::lookup`], [`Cluster::explain`] |
 //! | see what would move if a node left | [`Cluster::what_if`] |
-//! | pass a state to the next instance | [`RoleContext::hand_over_named`] |
 //!
-//! A change at run time wins over the configurations of all nodes, until one of them names a higher
-//! [revision](field@RoleSpec::revision).
+//! A change that you make while the cluster runs overrides the configurations of all nodes. To let a configuration
+//! apply again, give the role a higher [revision](field@RoleSpec::revision) in it.
 
 #[cfg(doc)]
 use crate::{

@@ -1,8 +1,8 @@
 //! Servers that keep their state in a table.
 //!
-//! A [`DistrServer`] answers calls one after the other. Calls, answers and rows have the types that it declares. What
-//! it must not forget is in a replicated table: after a failure, or on another node, it goes on from there. If you know
-//! Elixir: it is a `GenServer` whose state survives its node.
+//! A [`DistrServer`] answers one call at a time, and keeps what it must not forget in a replicated table. After a
+//! failure, or on another node, a new server continues with that table. If you know Elixir: it is a `GenServer` whose
+//! state survives its node.
 //!
 //! ```
 //! # use std::time::Duration;
@@ -45,10 +45,47 @@
 //! # }
 //! ```
 //!
+//! The page of [the trait](DistrServer) shows how to fill a new table, follow its changes, and run long work.
+//!
+//! # Where it runs
+//!
+//! | Start it with | It runs | Call it with |
+//! |---|---|---|
+//! | [`Cluster::serve`] | on this node | the [`LocalServer`] that `serve` returns |
+//! | [`Builder::server_kind`] and a role | where the role runs | [`Cluster::server`], on that node |
+//! | [`Builder::reachable_server_kind`] and a role | where the role runs | [`Cluster::role`], from any node |
+//!
+//! For one server in the whole cluster, make it a [role](crate::role):
+//!
+//! ```
+//! # use unisono::{Cluster, DistrServer, Lww, RoleSpec, server::{ServerConfig, ServerContext, ServerResult}};
+//! # struct Passages;
+//! # impl DistrServer for Passages {
+//! #     type Call = String; type Reply = u64; type Cast = (); type Key = String; type Value = Lww<u64>;
+//! #     fn config(&self) -> ServerConfig { ServerConfig::new("passages") }
+//! #     async fn handle_call(&mut self, gate: String, context: &ServerContext<Self>) -> ServerResult<u64> {
+//! #         Ok(context.table().update(&gate, |passed| Some(passed.unwrap_or(0) + 1))?.unwrap_or(0))
+//! #     }
+//! # }
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let cluster = Cluster::builder()
+//!     # .name("doc-server-role").port(0)
+//!     .reachable_server_kind("passages", |_| Passages)
+//!     .role(RoleSpec::new("passages"))
+//!     .start()
+//!     .await?;
+//! cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+//! assert_eq!(cluster.role::<Passages>("passages").call("gate-1".into()).await?, 1); // on any node
+//! # Ok(())
+//! # }
+//! ```
+//!
 //! # Fail one call
 //!
-//! An error restarts the server. A bad request must not do that, so answer it with a [`Refusal`]. If callers have to
-//! tell several errors apart, let `Reply` be a `Result` instead.
+//! If a method returns an error or panics, the server is started again, with new fields and the same table. It answers
+//! no call during the pause before that. A bad request should not cause a restart, so answer it with a [`Refusal`]. If
+//! callers must tell several errors apart, make `Reply` a `Result` instead.
 //!
 //! ```
 //! use unisono::server::{Refusal, ServerConfig, ServerContext, ServerResult};
@@ -79,27 +116,16 @@
 //! # }
 //! ```
 //!
-//! # Where it runs
-//!
-//! | Start it with | It runs | Call it with |
-//! |---|---|---|
-//! | [`Cluster::serve`] | on this node | the [`LocalServer`] that `serve` returns |
-//! | [`Builder::server_kind`] and a role | where the role runs | [`Cluster::server`], on that node |
-//! | [`Builder::reachable_server_kind`] and a role | where the role runs | [`Cluster::role`], from any node |
-//!
 //! # Rules that surprise
 //!
-//! - **If a method returns an error, the server is started again** after a pause, with new fields and the same table.
-//!   The pause grows with each failure, and no call is answered in it. To fail one call only, return a [`Refusal`].
-//! - **Two servers with one table do not wait for each other.** Each node updates its own copy. For a number to which
-//!   several nodes add, use a [`Counter`]; for one server in the whole cluster, use a role.
-//! - **A server that is a role goes on from its last row after a move or a leave**, but perhaps not after a crash: the
-//!   last writes may be lost with the node. See [`guide`](crate::guide#what-is-promised-of-roles). A pause of its host
-//!   or a split can lose answered updates too, [as for an entity](crate::entity#what-state-in-a-table-risks).
-//! - **`created` fills a new table on one node of the cluster**, not on each. After a network split, both sides may
-//!   have done it: see [When the table is new](DistrServer#when-the-table-is-new). After a stop of all nodes it runs
-//!   again, unless the table is [durable](ServerConfig::durable).
-//! - **A call never waits longer than its timeout.** [`CallError`] says whether it may have been carried out.
+//! - **Two servers with the same table do not wait for each other.** Each updates the copy on its own node, so one
+//!   update can overwrite another. If several nodes add to one number, use a [`Counter`].
+//! - **A server can lose updates that it has answered.** When its role moves or its node leaves, the next server
+//!   [continues from the last write](crate::guide). But a crash, a pause of its host or a network split can lose the
+//!   last writes. A [saved entity](crate::entity) answers only after its state is saved.
+//! - **The table is gone when all nodes have stopped**, unless it is [durable](ServerConfig::durable).
+//! - **A failed call may have been carried out.** [`CallError`] says whether that is possible. A call never waits
+//!   longer than its timeout.
 
 #[cfg(doc)]
 use crate::{

@@ -27,41 +27,27 @@
 //!
 //! # The promise
 //!
-//! - **At most once, and in order for each publishing node.** Messages of different nodes, and of different topics,
-//!   have no common order. There is no history: a subscriber does not get what was published before it came, or while
-//!   its node was Down.
-//! - **Every loss is reported.** A message that is published after [`Subscription::ready`] has returned arrives, or the
-//!   subscriber gets [`Missed`], before any later message of that node. The report comes even if no message follows.
-//! - **A broken connection loses nothing**, as long as neither node takes the other for Down.
-//! - **[`Topic::publish_within`] loses nothing to slow subscribers**: it waits for them. Only a subscriber that
-//!   [`Topic::publish`] overflows at the same time drops its oldest messages of both kinds.
-//! - **One copy goes to each node that has subscribers**, and none to other nodes.
-//! - **Topics take turns.** A call, or a message of a quiet topic, waits behind about 256 KiB of messages that are
-//!   under way to the same node. A slow subscriber holds up only `publish_within` on its own topic.
-//! - **Messages that are published before [`Cluster::leave`] arrive.** Leaving waits up to two seconds for them, and
-//!   the subscribers get a report if that is not enough.
-//!
-//! | What happens | What the subscriber gets |
-//! |---|---|
-//! | it has more unread messages than its [capacity](Subscription::with_capacity) | [`Missed::Count`], for the oldest |
-//! | 4 MiB of the topic wait for its node; [`Sent::refused`] tells the publisher | [`Missed::Count`] |
-//! | a member goes Down | [`Missed::Unknown`], on every topic |
-//! | that member returns, and has published on the topic meanwhile | another report |
-//! | a message has another type | [`Missed::Undecodable`], if the bytes do not fit |
+//! - **Messages arrive at most once, and in order for each publishing node.** Messages of different nodes or different
+//!   topics have no common order.
+//! - **Every loss is reported**, once [`Subscription::ready`] has returned. The subscriber gets [`Missed`] before any
+//!   later message of the same node, and also if no message follows.
+//! - **A broken connection loses nothing**, as long as neither node considers the other Down.
+//! - **Messages that are published before [`Cluster::leave`] arrive.** The node waits up to two seconds for them. If
+//!   that is not enough, the subscribers get a report.
 //!
 //! # Rules that surprise
 //!
-//! - **[`Missed::Unknown`] does not prove a loss.** A member that crashes may have published its first message just
-//!   before, so all subscribers are told. A member that leaves cleanly causes a report only on nodes that had no
-//!   subscriber when it began to leave, or if its version has no topics. Such members neither publish nor subscribe,
-//!   but they relay. A member that has published on tens of thousands of topics may, after it was Down, also cause
-//!   reports on others.
-//! - **A member that is Down reports its losses when it returns.** If it never returns, the report of its going Down is
-//!   the only one, and later subscribers get none.
-//! - **The promise ends when `leave` is called**, for publishers and subscribers on that node. What a role publishes
-//!   while it ends is still sent, but the loss of the last of these messages is not reported.
-//! - **A relay passes on 8 MiB a second.** If a link is broken and topics need more, calls over that relay wait too.
-//! - **Messages have the [limits](crate::role::RoleProtocol#limits) of calls**, and at most 64 KiB.
+//! - **There is no history.** A subscriber does not get what was published before it subscribed, or while its node was
+//!   Down.
+//! - **[`Topic::publish`] does not wait for a slow subscriber.** When the unread messages exceed the subscriber's
+//!   [capacity](Subscription::with_capacity), the oldest ones are dropped. [`Topic::publish_within`] waits instead. Its
+//!   messages are dropped only if `publish` overflows the same subscriber.
+//! - **[`Missed::Unknown`] does not prove a loss.** When a member goes Down, the subscribers of all topics get this
+//!   report, because that member may just have published something.
+//! - **The promise ends when a node calls `leave`**, for its publishers and its subscribers. What a role publishes
+//!   while it ends is still sent, but the last of these messages can be lost without a report.
+//! - **A message has at most 64 KiB**, and its type has the same [limits](crate::role::RoleProtocol#limits) as that of
+//!   a call.
 
 #[cfg(doc)]
 use crate::Cluster;

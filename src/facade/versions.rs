@@ -1,25 +1,48 @@
 //! Messages and entries whose types change in a rolling update.
 //!
-//! During an update, two versions of your program share the cluster. By default a message has no field names, so one
-//! new field breaks it in both directions. **Give names to every type that may change:**
+//! During an update, two versions of your program share the cluster. By default, fields are encoded by position, so one
+//! new field makes a message unreadable for the other version. **Encode every type that may change with its field
+//! names:**
 //!
 //! | For | Write |
 //! |---|---|
-//! | calls, replies and casts of a role, a server or an entity | [`const NAMED: bool = true;`](RoleProtocol::NAMED) in its protocol |
+//! | messages of a role, server or entity | [`const NAMED: bool = true;`](RoleProtocol::NAMED) in its protocol |
 //! | a topic | [`cluster.topic::<T>(name)?.named()`](Topic::named) |
 //! | a presence | [`cluster.presence::<G, V>(name)?.named()`](Presence::named) |
 //! | a handler | [`cluster.on_node(node).named()`](NodeRef::named), or the same on [all nodes](AllNodes::named) |
 //! | a state that is handed over | [`hand_over_named`](RoleContext::hand_over_named) and [`handed_over_as`](RoleContext::handed_over_as) |
 //! | rows | [`Lww<T, Named>`](Named), in a new table |
-//! | saved entities and jobs | nothing: their states, calls and replies always have names |
+//! | saved entities and jobs | nothing: they always use names |
 //!
-//! Keys, and the groups of a presence, never have names. A value with names is MessagePack, and is larger: a `Vec<u8>`
-//! takes up to twice its length, and `Bytes` does not.
+//! Keys, and the groups of a presence, never have names. Values with names are MessagePack, and are larger. Use `Bytes`
+//! for binary data, because a `Vec<u8>` can double in size.
+//!
+//! # Safe changes
+//!
+//! | Change | First update | Next update |
+//! |---|---|---|
+//! | add a field | add it as an `Option`, or with `#[serde(default)]` | |
+//! | reorder fields or variants; rename a Rust type | do it | |
+//! | widen an integer | do it | send the larger numbers |
+//! | remove a field | give it `#[serde(default)]` | remove it |
+//! | rename a field or variant | add the new name as `alias` | rename it, with the old name as `alias` |
+//! | add a variant | add it | send it |
+//!
+//! Do not rename a field in one step. After a rollback, the old program may store the value with both names, and the
+//! new program can then no longer read it.
+//!
+//! You cannot add a field to a tuple, to a type with `deny_unknown_fields`, or to a variant without braces. So write
+//! `Ping {}` instead of `Ping`.
+//!
+//! # From positions to names
+//!
+//! Turn names on in one update, and change fields in a later one. No message fails meanwhile, because readers accept
+//! both encodings. First check that your values still fit the size limits and quotas, and contain no `Some(None)` or
+//! `Some(())`.
 //!
 //! # What comes back
 //!
-//! With names, a value may use `#[serde(tag)]`, `untagged`, `flatten` and `serde_json::Value`, also around ids,
-//! addresses and times. These shapes do not come back equal:
+//! Some values are not equal after they have been encoded and decoded:
 //!
 //! | Shape | By position | With names |
 //! |---|---|---|
@@ -33,52 +56,14 @@
 //! | the scope of a `SocketAddrV6` | is dropped | may be dropped |
 //! | a field with `#[serde(skip)]` | becomes its default | becomes its default |
 //!
-//! The writer gets the error, with the path in the value and the remedy, and the former value stays. A warning is
-//! logged once for each type and path.
-//!
-//! To find this out, the writer decodes the value. For calls, replies and topics it does so only the first time that a
-//! thread sends a combination of variants and options, unless the value has `flatten`, or an address or a time under
-//! `tag` or `untagged`. A handler's call and answer, and a topic without names, need no `Deserialize` on the sending
-//! side, so there it is [the reader that reports](#when-it-goes-wrong) a failure.
-//!
-//! # Safe changes
-//!
-//! | Change | First update | Next update |
-//! |---|---|---|
-//! | add a field | add it as an `Option`, or with `#[serde(default)]` | |
-//! | reorder fields or variants; rename a Rust type | do it | |
-//! | widen an integer | do it | send the larger numbers |
-//! | remove a field | give it `#[serde(default)]` | remove it |
-//! | rename a field or variant | add the new name as `alias` | rename it, with the old name as `alias` |
-//! | add a variant | add it | send it |
-//!
-//! A rename in one step does not outlast a rollback. The former program finds its field missing. If it changes that
-//! field, or has a default such as a time or a number above zero, the stored value gets both names. The new program
-//! then no longer reads it, and the doctor reports that.
-//!
-//! The elements of a tuple have no names, and `deny_unknown_fields` forbids new fields. A variant without braces can
-//! get no field, so write `Ping {}`. A presence has the name of its type in its schema, so a new name is reported until
-//! the update is over.
-//!
-//! # From positions to names
-//!
-//! Add the word in one update, and change fields in a later one. First check that the values hold no `Some(None)` or
-//! `Some(())`, and that they fit the limits of size and the quota of a presence also with names.
-//!
-//! Then no message fails, because readers take both encodings, and a reply has the encoding of its call. Nodes of
-//! release 0.1.1 and earlier read no names. They are called by position; and while one is in the view, casts, topics,
-//! presence and handed-over states go by position too, unless the value needs names. Presence entries are then written
-//! again, which a watch reports as an update. In a rollback to such a release, casts that already wait in a mailbox
-//! keep their names, and a released successor drops them.
-//!
-//! A successor reads a handed-over state with your code. So let all nodes use `handed_over_as` first, which also reads
-//! what you have encoded with postcard.
+//! "Refused" means that the writer gets an error, which names the place in the value and the remedy. A stored value
+//! stays as it was. Only the messages of handlers, and of topics without names, fail at the reader instead.
 //!
 //! # When it goes wrong
 //!
-//! A caller gets [`MessageError::NotUnderstood`], a subscriber gets [`Missed::Undecodable`], a cast is dropped, and an
-//! entry is left out. The [doctor](crate::doctor) of the reading node then has the finding `undecodable_messages`, with
-//! the type, both nodes and the remedy.
+//! If a node cannot decode a message, a caller gets [`MessageError::NotUnderstood`], and a subscriber gets
+//! [`Missed::Undecodable`]. A cast is dropped, and a presence entry is left out. The [doctor](crate::doctor) of that
+//! node reports `undecodable_messages`.
 //!
 //! # Test an update
 //!

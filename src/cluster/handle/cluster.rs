@@ -102,6 +102,15 @@ impl Cluster {
 
     /// All known members, ordered by name: this node too, and members that are Down until they are forgotten (see
     /// [`Cluster::forget`]). Filter by [`Member::in_view`] for the members that take part.
+    ///
+    /// A large cluster takes longer to find a member Down in two cases:
+    ///
+    /// - **Overload, from 18 members on.** While several members answer late, a node [lengthens its
+    ///   timers](crate::member::EngineStats::backoffs). A silent host or a broken link is then noticed up to 40 s
+    ///   later, and roles take longer to move. The timers are back within 30 s after the overload. If the delay
+    ///   suddenly exceeds the time of a suspicion, members still go Down, and return later.
+    /// - **Many joins in a row, above 128 members.** For up to 14 s after the last join, a silent host is noticed up to
+    ///   8 s later.
     pub fn members(&self) -> Vec<Member> {
         self.status().members.clone()
     }

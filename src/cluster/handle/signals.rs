@@ -35,6 +35,9 @@ impl Cluster {
     ///
     /// A new node has load 0 and is first until it publishes its load. Nodes that are Down or have left are not in the
     /// list. The loads are one or two seconds old. Print the list with `{}` for a table.
+    ///
+    /// With more than 128 members, scores are frozen while nodes keep joining, and for up to 10 seconds while the
+    /// members disagree.
     #[doc(alias = "nodes_by_load")]
     pub fn allocation_list(&self) -> AllocationList {
         let status = self.node.status();

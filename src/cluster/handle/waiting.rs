@@ -101,6 +101,9 @@ impl Cluster {
     /// member that stops answering is waited for until it is Down. A role that no member can build, or that failed
     /// wherever it was tried, is not waited for; see [`Cluster::roles`].
     ///
+    /// From 18 members on, the members agree only after a pause in joins. [`Event::Converged`](crate::Event::Converged)
+    /// says less than this method: the members agree on members and roles, but their tables may still differ.
+    ///
     /// The error names the member or the condition that was waited for last. While all nodes write steadily, there may
     /// be no moment at which all tables are equal. Cancel safe.
     pub async fn converged(&self) -> Result<(), WaitError> {

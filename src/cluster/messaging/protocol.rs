@@ -25,6 +25,10 @@ use crate::typed::message::{MessageEncoding, encode_for_all};
 /// [`MessageError::Refused`](super::MessageError::Refused). This also holds if the role runs on the sender's node, so
 /// that a program does not begin to fail when the role moves. For this check, the sender encodes and decodes each cast
 /// once, and also each call and answer that stays on its node.
+///
+/// Other calls and answers, and the messages of a named topic, are checked only the first time that a thread sends a
+/// combination of variants and options. A value with `flatten`, or with an address or a time under `tag` or `untagged`,
+/// is checked each time. An answer has the encoding of its call.
 pub trait RoleProtocol: 'static {
     /// Whether messages have the names of their fields and variants, so that their types can [change in a rolling
     /// update](crate::versions).

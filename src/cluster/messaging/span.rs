@@ -2,6 +2,12 @@
 //!
 //! A sender has a span only within a sampled trace; in any other trace it just passes the context on. A receiver has
 //! one only if its message has a context. So a message outside a trace costs one read of a thread-local value.
+//!
+//! If the sender is not sampled, its receiver is always a child, also for a topic message or a job. So a sampler that
+//! follows the parent drops the receiver too.
+//!
+//! A context adds 35 bytes and the `tracestate` to a message. A `tracestate` above 512 bytes first loses its entries
+//! above 128 bytes, and then its last ones.
 
 use std::fmt::Debug;
 use std::net::SocketAddr;

@@ -257,6 +257,8 @@ impl RoleContext {
     /// As [`hand_over`](Self::hand_over), for a value whose type can [change in a rolling update](crate::versions). The
     /// successor reads it with [`handed_over_as`](Self::handed_over_as).
     ///
+    /// To change over from `hand_over`, let all nodes read with `handed_over_as` one update earlier.
+    ///
     /// # Errors
     /// [`MessageError::TooLarge`], and [`MessageError::NotUnderstood`] if the value cannot be encoded.
     pub fn hand_over_named<T: Serialize + DeserializeOwned>(&self, state: &T) -> Result<(), MessageError> {

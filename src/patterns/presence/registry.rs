@@ -34,6 +34,9 @@ impl Cluster {
     /// `G` is the type of the groups, and `V` that of the values. Every node must use the same types for a name,
     /// but the fields of `V` may differ if the presence is [named](Presence::named).
     ///
+    /// Nodes whose types differ report [`Event::SchemaDiffers`](crate::Event::SchemaDiffers) for the table `@NAME`.
+    /// They compare the names of the types, so a renamed type is reported until the update is over.
+    ///
     /// The first call for a name indexes the entries that other nodes have tracked, and writes wait meanwhile. The
     /// presence then stays open until the node ends, so later calls are cheap.
     ///

@@ -24,6 +24,15 @@ use crate::typed::{BorrowKey, RowError, encode_compact_checked, encode_key};
 ///
 /// Get it from [`Cluster::presence`](crate::Cluster::presence). Cloning is cheap. It does not keep its node alive.
 /// After the node has ended, reads return the last state, and writes fail with [`WriteError::Gone`].
+///
+/// # Costs
+///
+/// A change costs only the watchers of its group. A removed entry leaves a tombstone, which is kept while a member is
+/// Down. At 250,000 tombstones that member is evicted, which takes four minutes with 1,000 removals a second. It can
+/// still return.
+///
+/// When a member leaves or is evicted, writes wait while its entries are removed. That takes about as long as inserting
+/// one row for each of them, and visiting all other entries.
 #[doc(alias("Tracker", "pg"))]
 pub struct Presence<G, V> {
     shared: Arc<OpenPresence>,
@@ -74,6 +83,8 @@ impl<G, V: Serialize + DeserializeOwned + 'static> Presence<G, V> {
     ///
     /// This node shows the entry at once, and the other nodes as soon as they would show a write to a table. Each call
     /// adds an entry of its own, also for an equal value: a user with two connections is listed twice.
+    ///
+    /// [`Cluster::wait_replicated`](crate::Cluster::wait_replicated) waits until the other nodes hold the entry.
     ///
     /// # Errors
     /// [`WriteError`] if the node is not ready or has ended, if group or value do not fit into a row, or if the
@@ -162,6 +173,8 @@ impl<V: Serialize + DeserializeOwned> Tracked<V> {
 
 impl<V> Tracked<V> {
     /// The id under which the entry is listed. It changes with the [replica id](crate::Cluster::replica) of this node.
+    ///
+    /// When the id changes, watchers see the entry leave and join again.
     pub fn id(&self) -> PresenceId {
         self.guard.id()
     }

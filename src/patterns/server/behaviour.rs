@@ -46,6 +46,23 @@ pub trait DistrServer: Sized + Send + 'static {
     /// It runs on the node that creates the table, and not at all if the cluster has the table already; see [When the
     /// table is new](#when-the-table-is-new) for what is promised. An error or a panic ends this start. The table is
     /// then not created, and this server or another one tries again.
+    ///
+    /// Another server also takes over if the node crashes, or hangs for the stall timeout. The rows that were already
+    /// written stay.
+    ///
+    /// The cluster records that a table was created. Only this record counts, not whether the table has rows:
+    ///
+    /// - The record of a table in memory is gone when all nodes have stopped, so this method runs again.
+    /// - A [durable](ServerConfig::durable) table is stored with its record, so nodes may restart in any order. But a
+    ///   node without the record on its disk runs this method if it founds a cluster alone. Give such a node
+    ///   `founding.join_only`.
+    /// - A [local](crate::table::Scope::Local) table is created once in each process, or once for each data directory
+    ///   if it is durable. The node need not be ready for that.
+    ///
+    /// For a replicated table, this method begins when all members of the view hold the same data. While other nodes
+    /// keep writing, that may never be so. It then begins after the timeout of
+    /// [`Cluster::converged`](crate::Cluster::converged), and it is unlikely but possible that another server runs it
+    /// too.
     #[doc(alias = "on_table_created")]
     fn created(&mut self, context: &ServerContext<Self>) -> impl Future<Output = ServerResult> + Send {
         let _ = context;

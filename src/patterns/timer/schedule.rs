@@ -11,6 +11,26 @@ const MAX_COUNTED_SLOTS: u64 = 10_000;
 /// The times at which a timer ticks: [`Every`], or any `Fn(WallTime) -> Option<WallTime>`.
 ///
 /// It must be quick, and give the same answers on all nodes.
+///
+/// # Calendars
+///
+/// A closure gets a time, and returns the first slot after it. `None` ends the schedule. A slot that is not later than
+/// the given time is an error: [`TimerError::NotAdvancing`](crate::error::TimerError::NotAdvancing).
+///
+/// ```
+/// use unisono::{member::WallTime, timer::Schedule};
+///
+/// const HOUR: u64 = 3_600_000;
+/// let weekdays_at_six = |after: WallTime| {
+///     let days = (after.as_millis() / (24 * HOUR)..).filter(|day| (day + 3) % 7 < 5); // day 0 was a Thursday
+///     days.map(|day| WallTime::from_millis((24 * day + 6) * HOUR)).find(|slot| *slot > after)
+/// };
+/// let friday_noon = WallTime::from_millis(1_700_222_400_000);
+/// assert_eq!(weekdays_at_six.next_after(friday_noon).unwrap().to_string(), "2023-11-20T06:00:00Z");
+/// ```
+///
+/// For cron expressions and time zones, call a crate such as `croner` or `jiff-cron` in the closure. Convert the times
+/// with [`WallTime::as_millis`] and [`WallTime::from_millis`].
 #[doc(alias("cron", "calendar"))]
 pub trait Schedule: Send + Sync + 'static {
     /// The first slot that is later than `time`; `None` if there is none.

@@ -64,6 +64,10 @@ impl RoleContext {
     /// A new timer begins with the first slot after this call. A timer that the cluster remembers continues after its
     /// last finished slot, also if the schedule is another one now.
     ///
+    /// A cluster remembers up to 20,000 timers in the table `unisono.timers`, so do not use that name. A removed role
+    /// keeps its timers, and continues them if it is added again. When the table is full, a new timer removes those of
+    /// roles and nodes that no longer exist. If there are none, it fails with [`TimerError::TooMany`].
+    ///
     /// # Errors
     /// [`TimerError`].
     #[doc(alias("timer", "reminder", "cron"))]
@@ -93,6 +97,9 @@ impl RoleContext {
 
 impl Ticks {
     /// Waits until a slot is due, and returns the newest one that is. Cancel safe.
+    ///
+    /// It never returns a slot at or before one that this instance knows as done. While it waits, it wakes once a
+    /// second.
     ///
     /// Returns `None` once the role is asked to end. After the last slot of a schedule, it waits for that.
     ///

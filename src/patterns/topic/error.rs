@@ -70,6 +70,12 @@ pub enum Missed {
     #[error("{0} messages were dropped; read the state afresh and go on")]
     Count(u64),
     /// Any number of messages may be lost, or none: a member went Down, or was cut off from this node.
+    ///
+    /// When that member returns, another report follows on each topic on which it has published meanwhile. If it has
+    /// published on tens of thousands of topics, other topics may get one too. If it never returns, the first report is
+    /// the only one, and later subscribers get none.
+    ///
+    /// A member that leaves cleanly causes this report only on nodes that had no subscriber when it began to leave.
     #[error("messages may be lost, because a member was not reached; read the state afresh and go on")]
     Unknown,
     /// One message arrived that cannot be decoded as the type of this subscriber.

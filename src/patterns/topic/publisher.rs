@@ -25,6 +25,15 @@ use crate::typed::message::{MessageEncoding, encode_for_all};
 /// Messages of type `T` under one name; see the [module](crate::topic).
 ///
 /// Get it from [`Cluster::topic`]. Cloning is cheap. It does not keep its node alive.
+///
+/// # Traffic
+///
+/// One copy of a message goes to each node that has subscribers, and none to other nodes. If 4 MiB of the topic already
+/// wait for a node, [`publish`](Self::publish) drops that copy, and says so in its result.
+///
+/// Topics take turns. A call, or a message of a quiet topic, waits behind about 256 KiB of messages to the same node.
+/// If the link to that node is broken, another member relays up to 8 MiB a second. If topics need more, calls over that
+/// relay wait too.
 #[doc(alias("PubSub", "channel"))]
 pub struct Topic<T> {
     name: Arc<str>,

@@ -156,6 +156,23 @@ impl RoleSpec {
 
     /// Runs one instance on each node that registered the kind and has the required labels. Replaces the count. See
     /// [A role on every node](crate::role#a-role-on-every-node).
+    ///
+    /// In TOML and in `UNISONO_ROLES`, write `count = "all"`.
+    ///
+    /// An instance starts after its node has joined, is asked to end when its node leaves, and never moves. A task that
+    /// fails is always started again on its node, with the pauses of [`Restarts`].
+    ///
+    /// - **An instance can pause.** Its start waits for up to 10 s until the members agree. A node that was found Down
+    ///   too often, or whose application hangs, ends its instance until it has recovered. For work that must never
+    ///   pause, use [`Cluster::serve`](crate::Cluster::serve).
+    /// - **A new kind or new arguments restart all instances at once.** To roll a change out node by node, deploy it
+    ///   with your program.
+    /// - **The fencing tokens protect nothing**, because all instances run at the same time.
+    ///
+    /// [`RoleStatus::wanted`](crate::role::RoleStatus::wanted) and the metric `unisono_role_wanted` count the nodes
+    /// that should run the role, so an instance that fails or pauses shows as missing. A node does not count if it is
+    /// Down, is leaving, or hosts a role that this one is [apart from](field@Self::apart_from). If no node suits,
+    /// [`Event::RoleUnplaced`](crate::Event::RoleUnplaced) reports that.
     #[must_use]
     #[doc(alias("daemon_set", "DaemonSet"))]
     pub fn on_every_node(self) -> Self {
