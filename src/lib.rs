@@ -55,6 +55,7 @@
 //! | Question | Page |
 //! |---|---|
 //! | Which tool for my job? | [`choosing`] |
+//! | I know Beethoven, libcluster or Horde. What differs? | [`migrating`] |
 //! | How do I build something? | [`tutorial`] |
 //! | What must I know before production? | [`guide`] |
 //! | Something is wrong. What now? | [`troubleshooting`] |
@@ -63,27 +64,27 @@
 //!
 //! | Module | Subject |
 //! |---|---|
-//! | [`member`] | which nodes are there, their names, what happens to them, and when they have converged |
-//! | [`table`] | replicated tables: reads, writes, watches, indexes, concurrent writes |
-//! | [`storage`] | durable tables, which outlast a stop of all nodes (feature `storage`) |
+//! | [`member`] | the nodes of the cluster, and their events |
+//! | [`table`] | data that every node reads and writes |
+//! | [`storage`] | tables on disk, and backups (feature `storage`) |
 //! | [`role`] | work that runs on a given number of nodes, and calls to it |
 //! | [`timer`] | work that a role does at scheduled times |
-//! | [`entity`] | one task for each key, started by its first call, with a saved state and an alarm |
+//! | [`entity`] | one task for each key, with a saved state |
 //! | [`job`] | queues of background jobs, with delays and retries |
 //! | [`server`] | servers that keep their state in a table |
-//! | [`presence`] | who is online: entries that live as long as their guard and their node |
-//! | [`topic`] | publish and subscribe by name, with a report of every loss |
+//! | [`presence`] | who is online |
+//! | [`topic`] | publish and subscribe by name |
 //! | [`versions`] | messages and entries whose types change in a rolling update |
 //! | [`traces`] | one trace across nodes, with OpenTelemetry (feature `opentelemetry`) |
 //! | [`load`] | how busy the nodes are, and which one gets the next piece of work |
 //! | [`discovery`] | how nodes find each other where broadcast does not reach |
 //! | [`security`] | keys that keep other processes out, and their rotation |
-//! | [`recorder`] | what happened on a node: its event log, and recordings that replay |
-//! | [`embedding`] | threads, runtimes, logs, signals and shutdown of the program around a node |
+//! | [`recorder`] | the event log, and recordings for replay |
+//! | [`embedding`] | threads, runtimes, logs, signals and shutdown |
 //! | [`config`] | all settings: in code, from TOML, from the environment |
 //! | [`doctor`] | why nodes do not meet: firewalls, clocks, names, keys |
 //! | [`error`] | what can fail, and what to do then |
-//! | `testkit` | whole clusters on virtual time, for your tests (feature `testkit`; its page needs `cargo doc --features testkit`) |
+//! | `testkit` | simulated clusters for your tests (`cargo doc --features testkit`) |
 //! | `metrics`, `inspector` | metrics for Prometheus; a web page with probes (features of these names) |
 //! | `clouds` | notices that the provider preempts a machine (feature `clouds`) |
 //!
@@ -93,11 +94,9 @@
 //!
 //! | Name | Shows |
 //! |---|---|
-//! | `parking_lot` | three processes that run a car park, while two of them are killed and then all restart |
-//! | `parking_lot -- --web` | that car park in a browser |
-//! | `parking_lot -- node larry` | one node of it; start others in further terminals, and type `help`; `--data-dir DIR` keeps the cars |
-//! | `shop` | a web service with chat rooms, carts, a rate limit and a report, while its processes fail and are replaced |
-//! | `shop -- --web` | that shop in a browser |
+//! | `parking_lot` | a car park whose processes are killed and restarted; add `-- --web` for a browser |
+//! | `parking_lot -- node larry` | one node of it, which takes commands; type `help` |
+//! | `shop` | a web service with chat rooms and carts, under faults; also with `-- --web` |
 //! | `tables` | rows, counters, sets, indexes, and rows that expire |
 //! | `messages` | calls and casts to a role, and a handler on a node |
 //! | `distr_server` | a server that keeps its state in a table |
@@ -106,7 +105,7 @@
 //! | `transfers` | money moves between saved entities, and is neither lost nor doubled |
 //! | `job_runner` | a queue that loses no job while its processes are killed |
 //! | `flags` | feature flags, with two versions of the program side by side |
-//! | `threads` | a node in a program with a synchronous `main` and threads of its own |
+//! | `threads` | a node in a program with a synchronous `main` |
 //! | `inspect --features inspector` | a node with the web page of the inspector |
 //! | `discover -- unisono.toml` | which nodes a configuration finds, without starting a node |
 
@@ -158,8 +157,8 @@ mod typed;
 mod wire;
 
 pub use facade::{
-    choosing, config, doctor, embedding, entity, error, guide, job, load, member, presence, recorder, role, security,
-    server, storage, table, timer, topic, traces, troubleshooting, tutorial, versions,
+    choosing, config, doctor, embedding, entity, error, guide, job, load, member, migrating, presence, recorder, role,
+    security, server, storage, table, timer, topic, traces, troubleshooting, tutorial, versions,
 };
 
 #[cfg(feature = "inspector")]

@@ -1,16 +1,4 @@
-//! All errors. Each message says what is wrong and what to do.
-//!
-//! There is one type for each kind of operation. The most common ones:
-//!
-//! | Operation | Error |
-//! |---|---|
-//! | start a node, read settings | [`StartError`], [`ConfigError`] |
-//! | `converged`, and the `wait_` methods of nodes and tables | [`WaitError`] |
-//! | open a table, write to it | [`TableError`], [`WriteError`] |
-//! | call a role or a handler | [`MessageError`] |
-//! | enqueue a job | [`JobError`] |
-//! | call a server on this node | [`CallError`], [`CastError`] |
-//! | leave the cluster | [`LeaveError`] |
+//! All errors. Each kind of operation has its own type, and each message says what is wrong and what to do.
 //!
 //! ```
 //! # use std::time::Duration;
@@ -35,9 +23,9 @@
 //!
 //! - **A call that failed may have been carried out**, but never twice. Ask [`MessageError::is_safe_to_retry`] before
 //!   you send it again.
-//! - **[`WaitError::Timeout`] names what was missing** in `blocker`: a member, a table, a role, a link. Log it, or
-//!   match on the [`Blocker`].
-//! - **A node that has left stays gone.** Its handles return errors that say so. Start a new node.
+//! - **[`WaitError::Timeout`] says what the node was still waiting for**, such as a member, a table or a role. Log the
+//!   error, or match on its [`Blocker`].
+//! - **A node that has left cannot join again.** Its handles return errors that say so. Start a new node instead.
 
 #[cfg(doc)]
 use crate::{

@@ -15,6 +15,7 @@ pub mod load;
 pub mod member;
 #[cfg(feature = "metrics-data")]
 pub mod metrics;
+pub mod migrating;
 pub mod presence;
 pub mod recorder;
 pub mod role;

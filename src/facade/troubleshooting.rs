@@ -1,112 +1,122 @@
-//! Something is wrong: from the symptom to the command to the remedy.
+//! Something is wrong: from the symptom to the remedy.
 //!
-//! **Do not restart all nodes.** Tables that are not [durable](crate::storage) are only in their memory. Begin here:
+//! **Do not restart all nodes.** Tables that are not [durable](crate::storage) exist only in their memory. Begin here:
 //!
 //! ```sh
-//! unisono doctor    # each problem with its remedy
-//! unisono events    # what happened, and why
-//! unisono top       # members, roles and events, live
+//! unisono doctor                  # each problem with its remedy
+//! unisono doctor --config FILE    # the same for a node that has not started
+//! unisono events                  # what happened, and why
+//! unisono top                     # members, roles and events, live
 //! ```
 //!
-//! Install the command with `cargo install --path . --features cli` in the repository. It asks one node, whose program
-//! must serve the inspector (feature `inspector`). Each node has its own view, so ask a second one with
-//! `--at HOST:PORT` before you act. Without an inspector, read the log, and print
-//! [`Cluster::doctor`](crate::Cluster::doctor) and [`Cluster::explain`](crate::Cluster::explain).
+//! Install the command with `cargo install --path . --features cli` in the repository. It asks one node, which must
+//! serve the inspector (feature `inspector`). Commands that change something need `allow_changes` there. Each node has
+//! its own view, so ask a second one with `--at HOST:PORT` before you act. Without an inspector, read the log, and
+//! print the result of [`Cluster::doctor`](crate::Cluster::doctor).
 //!
-//! The tables leave out the word `unisono`. A name such as `udp_blocked` is the [check](crate::doctor::Check) of a
-//! finding, which `doctor --json` shows. A name such as `RoleAborted` is an [`Event`](crate::Event), whose text
-//! `events` shows.
+//! # Common symptoms
 //!
-//! # Nodes do not meet
+//! | Symptom | Remedy |
+//! |---|---|
+//! | Each node stays alone. | Give all nodes the same cluster name and `net`. Without broadcast, set up [discovery](crate::discovery). |
+//! | Pods do not find each other. | Read `kubectl logs`. After a 403, grant the rule that the message names. After a 401, mount a token that Kubernetes renews. Otherwise check the selector, the namespace and the network policy. |
+//! | Nodes list different members, or a role runs twice. | Repair the network, and wait. Restart neither side: each holds the only copy of its writes. |
+//! | A host is gone for good. | Run `unisono forget NODE`. Never forget a node that still runs behind a split. |
+//! | A role has moved. | `unisono moves` says why. The setting `balance` can prevent moves between healthy nodes. |
+//! | Calls to saved entities time out. | Start enough nodes to confirm a save. |
+//! | Jobs wait too long. | Look at `unisono jobs`. Add workers, raise `concurrency`, set a `timeout`, or resume the queue. |
+//! | Writes fail with `NotReady`. | Await `wait_ready` first. Its error says what is missing. |
+//! | A write was overwritten. | Use a `Counter`, a `Set`, or a single writer. |
+//! | Rows were removed by mistake. | [Restore](crate::Cluster::restore) an export. Try `unisono restore FILE --dry-run` first. |
+//! | A node refuses its data directory. | The [`StorageError`](crate::error::StorageError) names the remedy. Each node needs its own writable directory, from the same cluster and in a format that its release knows. |
+//! | Rows are gone after all nodes restarted. | Make the table durable, and give each node a data directory. |
+//! | Rows are old after all nodes restarted. | Start the remaining nodes. `founding.min_nodes` makes a cluster wait for them. |
+//! | Memory grows. | Look at `unisono tables`. If rows grow, set a time to live or a quota. If tombstones grow, start or forget the member that is Down. |
+//! | `wait_durable` times out. | Use a faster disk, or write less. |
+//! | A subscriber misses messages. | Read faster, raise its capacity, or use `publish_within`. |
+//! | A trace ends at a call. | Compare `cargo tree -d` with the versions that [`traces`](crate::traces) names. |
+//! | The program deadlocks, or does not end. | See [`embedding`](crate::embedding). |
 //!
-//! Before a node starts, `unisono doctor --config FILE` checks its settings on its host.
+//! # Problems that the doctor finds
 //!
-//! | Symptom | Command | Remedy |
+//! The doctor reports each of these problems for as long as it lasts. The name in parentheses is the
+//! [`Event`](crate::Event) or the metric that also shows it. The last column is the [check](crate::doctor::Check) in
+//! `unisono doctor --json`.
+//!
+//! ## Network and members
+//!
+//! | Problem | Remedy | Check |
 //! |---|---|---|
-//! | each node is alone | `doctor`: `broadcast`, `subnet` | set `net`; without broadcast, set `peers` or a strategy |
-//! | one node is alone | `doctor`: `other_cluster`, `other_key` | give it the name and the key of the cluster |
-//! | a lookup finds no node | `discover --config FILE` | correct the name or the selector |
-//! | `wait_ready` times out | `doctor`: `tcp_blocked`, `advertise` | open the TCP port, or correct `advertise` |
-//! | `wait_ready` fails with `NameTaken` | `members` | give each process its own `node` |
-//! | `/ready` answers 503 | `doctor`: `unconfirmed` | repair the lookup; stop no other node meanwhile |
-//! | a new version does not join | `doctor`: `no_common_protocol` | update the older nodes |
+//! | A member seems dead (`Down`). | If it refuses connections, start its process. Otherwise check its host and the network. | `unreachable` |
+//! | Two nodes do not reach each other (`LinkBroken`, `Unanswered`). | Let TCP, and datagrams of 1,200 bytes, pass in both directions. | `udp_blocked`, `tcp_blocked`, `path_mtu`, `unreachable` |
+//! | A node answers, but joining it fails (`CannotJoin`). | Open the TCP port, or correct `advertise`. | `advertise`, `tcp_blocked` |
+//! | Discovery gave no answer at the start (`Unconfirmed`). | Repair the lookup. Stop no other node until `/ready` answers 200 here. | `unconfirmed` |
+//! | Discovery found no node (`FoundedAfterEmptyLookup`). | Unless this is the first node, correct the name or selector. Test it with `unisono discover --config FILE`. | `empty_lookup` |
+//! | Two processes have one name (`NameTaken`). | Give each its own `node` setting. | `duplicate_name` |
+//! | A process has another key (`NotAuthentic`, `KeyRefused`). | If it belongs here, give it the cluster key. | `other_key` |
+//! | The key file is invalid (`KeyFileIgnored`). | Correct it before the next start. | `key_file` |
+//! | The host lost its address (`AddressLost`). | Check its network interface. | `subnet` |
+//! | Round trips are too slow. | Use the preset `wan` on all nodes. | `round_trip` |
+//! | This node was repeatedly taken for dead (`Unready`). | Check its load and its network link. | `unready` |
+//! | An application is blocked, so calls time out (`Stalled`). | Move blocking code into `spawn_blocking`, or add processor time. | `stalled` |
+//! | A member's clock is ahead (`ClockAhead`). | Run NTP there. | `clock` |
+//! | The cluster's time differs from most clocks (`clock_offset_seconds`). | Wait a minute for it to follow them. | `cluster_time` |
 //!
-//! # Members go Down
+//! ## Roles, entities and jobs
 //!
-//! | Symptom | Command | Remedy |
+//! | Problem | Remedy | Check |
 //! |---|---|---|
-//! | a member is Down | `members` says why | refused: start its process; no answer: check host and network |
-//! | members come and go | `doctor`: `udp_blocked`, `path_mtu` | let datagrams of 1,200 bytes pass in both directions |
-//! | live members are suspected | `doctor`: `round_trip`; `load` | use the preset `wan`; or add processor time |
-//! | nodes list different members | `members` on each | repair the network and wait; do not restart the smaller side |
-//! | a host is gone for good | `forget NODE` | that ends the wait for it; never forget a node behind a split |
+//! | A role runs nowhere (`RoleUnplaced`). | Register its kind, or give a node the required labels. If you dropped an entity type, run `unisono remove-entity-type NAME`. | `role_unplaced` |
+//! | Too few or too many instances run (`RoleGap`, `RoleOverlap`). | `unisono explain ROLE` says why. | `role_count` |
+//! | A role keeps failing (`RoleGaveUp`). | Read its error. Returning `Ok` too early is a failure too. | `role_fails` |
+//! | A role hangs in its start (`RoleStartSlow`). | Find what it waits for, or set `role_start_deadline`. | `role_start_slow` |
+//! | Missing nodes prevent a majority (`EvictedStillCount`). | Start them, or forget those that are gone for good. | `evicted_still_count` |
+//! | A timer does not tick (`timer_overdue_seconds`). | Look for work that hangs, or never calls `done`. | `timer_overdue` |
+//! | A node has no room for more entities (`entities_active`). | Raise `max_active`, or add nodes. | `entities_full` |
+//! | An entity hangs (`EntityStartSlow`). | Run `unisono end-entity TYPE KEY`. Look for entities that call each other, and set timeouts and `start_deadline`. | `entities_hang` |
+//! | A saved entity lacks updates after a conflict (`EntityConflicts`). | Repeat them from the [kept version](crate::entity), then dismiss that version. | `kept_versions` |
+//! | An entity's alarm fails, or its job is refused (`EntityRetries`). | Remove the cause that the event names. | `entities_retry` |
+//! | A job has failed for good (`JobFailed`). | Read its error with `unisono jobs QUEUE`, then `retry` or `discard` it. | `jobs_failed` |
 //!
-//! `forget` needs an inspector with `allow_changes`.
+//! ## Disks and memory
 //!
-//! # Roles, calls, entities, jobs and timers
-//!
-//! | Symptom | Command | Remedy |
+//! | Problem | Remedy | Check |
 //! |---|---|---|
-//! | a role runs nowhere | `explain ROLE` | register its kind, or give a node the labels that it needs |
-//! | a `Majority` role runs nowhere | `doctor`: `evicted_still_count`, `disks_awaited` | start the missing nodes, or `forget` them |
-//! | a role keeps restarting | `doctor`: `role_fails` | read its error; a task that returns `Ok` early also fails |
-//! | a role runs twice | `members` on each host | end the split; protect resources with fencing tokens |
-//! | a role has moved | `moves` says why | if it moved for balance and should not, change `balance` |
-//! | a changed spec has no effect | `doctor`: `setting_differs` | raise the `revision` of the role |
-//! | a task is cut off | `events`: `RoleAborted` | end it when `stopped` returns, or raise `stop_grace` |
-//! | calls time out | `doctor`: `stalled` | move code that blocks into `spawn_blocking` |
-//! | calls fail, or users are missing, during an update | `doctor`: `undecodable_messages` | finish or undo it; give the types [names](crate::versions) |
-//! | a trace ends at a call | `cargo tree -d` | use the feature and the versions of the crates that [`traces`](crate::traces) names |
-//! | casts are missing | `events`: `CastsDropped` | use `cast_within`; if none may be lost, use calls |
-//! | calls to entities fail with `Full` | `doctor`: `entities_full` | raise `max_active`, or add nodes |
-//! | one entity does not answer | `entity TYPE KEY`; `entity TYPE` | `end-entity TYPE KEY`; give what it waits for a timeout; look for a cycle |
-//! | a pod is killed for memory whenever it starts | `doctor` on another node: `memory_limit` | raise the limit: a start needs up to twice the memory of the rows |
-//! | a dropped entity type is unplaced | `doctor`: `role_unplaced` | `remove-entity-type NAME` |
-//! | a saved entity lacks updates | `doctor`: `kept_versions` | take them from the [kept version][conflicts] |
-//! | calls to saved entities time out | `members` | start or upgrade enough nodes to confirm a save |
-//! | a plain entity has lost updates | `events`: `Down` | see [what its state risks][risks] |
-//! | an alarm has no effect | `doctor`: `entities_retry` | remove the cause of its error |
-//! | jobs fail | `jobs QUEUE` | remove the cause, then `retry` or `discard` them |
-//! | jobs wait for long | `jobs` | start workers, raise `concurrency`, set a `timeout`, or `resume` the queue |
-//! | a timer does not tick | `doctor`: `timer_overdue` | look for work that hangs, or does not call `done` |
-//! | a timer repeats slots | `events`: `Down`, `TimerRewound` | use the slot as an idempotency key; check the clocks |
+//! | Calls wait for disks after all nodes restarted (`DisksAwaited`). | Start the named nodes. If one is lost, forget it, or start a node with its name and an empty disk. | `disks_awaited` |
+//! | A disk is full or fails (`StorageFailed`, `HostDiskFails`). | Free space, or repair the disk. To make room, clear a table or remove neighbouring keys. Keep the node running: it tries again. | `disk_fails` |
+//! | A damaged or stale data file was renamed (`DataSetAside`). | Check the disk. If no rows are missing, delete the file. Otherwise [import a backup, or adopt the stale file](crate::storage). | `data_set_aside` |
+//! | The container has too little memory for a restart. | Raise its limit. A start needs up to twice the memory of the rows. | `memory_limit` |
+//! | A presence is nearly full (`presence_bytes`). | Drop the guards of closed connections, or raise the quota. | `presence_full` |
 //!
-//! # Tables, topics and presence
+//! ## Upgrades
 //!
-//! | Symptom | Command | Remedy |
+//! | Problem | Remedy | Check |
 //! |---|---|---|
-//! | writes fail with `NotReady` | none | await `wait_ready` first; its error names what is missing |
-//! | rows are missing on some nodes | `doctor`: `schema_differs` | use the same types; finish or undo the upgrade |
-//! | a write was overwritten | `get TABLE KEY` names the author | use a `Counter`, a `Set`, or one writer |
-//! | rows were removed by mistake | `restore FILE --dry-run` | [restore] the tables from an export |
-//! | memory grows | `tables` | rows: set a ttl or a quota; tombstones: start or `forget` the member that is Down |
-//! | rows expire early or late | `doctor`: `clock`, `cluster_time` | run NTP, and start the service after it |
-//! | a subscriber gets `Missed::Count` | none | read faster, raise its capacity, or use `publish_within` |
-//! | a subscriber gets `Missed::Unknown` | `events`: `Down` | read the state again, for example from a table |
-//! | `track` fails at the quota | `doctor`: `presence_full` | raise the quota; drop the guards of closed connections |
+//! | Two versions share no protocol (`NoCommonProtocol`). | Upgrade the older nodes. | `no_common_protocol` |
+//! | A setting has no effect (`RoleSpecDiffers`, `RoleRemoved`, `BalanceDiffers`). | Make it equal on all nodes. To change a role, raise its `revision`. | `setting_differs` |
+//! | Nodes differ in their number of shards (`EntityShardsDiffer`). | Correct this node. To change the number, stop all nodes. | `setting_differs` |
+//! | Nodes use different types for a table (`SchemaDiffers`). | Finish or undo the upgrade. | `schema_differs` |
+//! | Messages or presence entries do not decode (`NotUnderstood`). | Finish or undo the upgrade. In future, use [field names](crate::versions). | `undecodable_messages` |
+//! | The disk has other types than the program (`StoredTypesDiffer`). | Undo the upgrade soon, then [migrate](crate::storage) the rows. | `stored_types_differ` |
+//! | Stored rows do not decode (`Table::skipped`). | Migrate or remove them. | `undecodable_rows` |
 //!
-//! `get` needs an inspector with `show_rows`, and `restore` one with `allow_changes`.
+//! # Warnings about past events
 //!
-//! # Disks
+//! These events are over when they are logged, so the doctor does not report them.
 //!
-//! | Symptom | Command | Remedy |
-//! |---|---|---|
-//! | rows are gone after a stop of all | `doctor`: `no_data_dir` | use durable tables and a data directory |
-//! | rows are old after a stop of all | `members` | start the other nodes; set `founding.min_nodes` |
-//! | calls fail with `AwaitsDisks` | `doctor`: `disks_awaited` | start the named nodes, or `forget` those that are gone |
-//! | `wait_durable` fails | `doctor`: `disk_fails` | free space, and keep the node running: it tries again |
-//! | `wait_durable` times out | `doctor`: `disk_lags` | use a faster disk, or write less |
-//! | a data file was renamed | `doctor`: `data_set_aside` | check the disk; delete the file if no rows are missing |
-//! | wrong values after an upgrade | `doctor`: `stored_types_differ` | undo the upgrade, and [migrate] the rows |
+//! | What happened | Remedy |
+//! |---|---|
+//! | A node left with the only copy of some rows (`RowsLost`). | Write them again. Keep one node running, or make the table durable. |
+//! | A role started without the last writes of its previous host (`HandoverIncomplete`). | Check TCP between the members. |
+//! | A task did not end in time (`RoleAborted`, `EntityAborted`). | Let it end when it is asked to, or raise `stop_grace`. |
+//! | An evicted member returned with old jobs (`JobsMayRepeat`). | Check the effects of jobs that are not idempotent. |
+//! | Casts were lost (`CastsDropped`). | Use `cast_within` if a queue was full, or calls if nothing may be lost. |
+//! | A running machine may have been cloned (`ReplicaChanged`, `Rekeyed`). | Start nodes only after cloning. |
+//! | A task failed, and is restarted (`RoleStopped`). | Read its error in the event. |
+//! | The cluster's time jumped (`TimeCorrected`, `TimerRewound`). | Check the clocks. |
+//! | A node ended because its data directory is a copy (`DirectoryCopied`). | Empty the copy, or set `storage.detach`. |
+//! | The cluster stopped waiting for some disks (`DisksGivenUp`). | When they return, look for conflicts and repeated jobs. Raise `wait_for_disks`. |
+//! | A disk was slow to record a new member (`DiskListLags`). | Check the load of that disk. |
 //!
-//! # If nothing here fits
-//!
-//! - A panic in `call` or `leave`, a deadlock, or a shutdown that hangs: see [`embedding`](crate::embedding).
-//! - `unisono record` prints the last events of a node with their causes. The [`recorder`](crate::recorder) can also
-//!   record a whole run, which `unisono replay FILE` repeats.
-//! - In the repository, `docs/operations.md` lists all warning events and all metrics.
-//!
-//! [conflicts]: crate::entity#conflicts
-//! [risks]: crate::entity#what-state-in-a-table-risks
-//! [restore]: crate::Cluster::restore
-//! [migrate]: crate::storage#changing-types
+//! If nothing here fits, `unisono record` prints the last events with their causes. The [`recorder`](crate::recorder)
+//! can also record a whole run for replay.

@@ -44,14 +44,23 @@ pub enum Check {
     /// Streams pass, and datagrams in one direction do not.
     UdpBlocked,
     /// A node answers, and streams cannot be opened in one direction.
+    ///
+    /// If no stream can be opened to a node, streams from that node are not checked.
     TcpBlocked,
     /// Short packets pass, and long ones are lost without an error.
+    ///
+    /// The MTU is measured up to 1,372 bytes. The loss of longer packets is found too, but without their size and
+    /// direction.
     PathMtu,
     /// Two processes have one node name.
     DuplicateName,
     /// A process shares no key with this node.
+    ///
+    /// It is reported until 15 s after its last datagram.
     OtherKey,
     /// A process belongs to a cluster with another name.
+    ///
+    /// A node with the same key and another cluster name cannot answer. Its own doctor names that cause.
     OtherCluster,
     /// Two wall clocks differ by more than 500 ms plus half of the round trip.
     Clock,
@@ -74,6 +83,9 @@ pub enum Check {
     /// A setting keeps the node from starting.
     Config,
     /// Some checks have no result: a node answered too slowly, or there are too many members.
+    ///
+    /// A probe counts as blocked only if ten rounds of other probes were answered within 4 s. So a round trip above 300
+    /// ms can cause this finding.
     Incomplete,
     /// The last commit to the [data directory](crate::storage) has failed, or a member gives shards away because
     /// of its disk.

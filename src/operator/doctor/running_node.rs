@@ -16,7 +16,9 @@ impl Cluster {
     /// severe one first. See [`doctor`](crate::doctor) for an example.
     ///
     /// It takes half a second if all probes pass, and at most 5 s. The node does not have to be ready. Calls at the
-    /// same time share their probes.
+    /// same time share their probes. The shards of an entity type share one finding of each check.
+    ///
+    /// One call examines at most 32 members, and 64 addresses in all.
     ///
     /// # Errors
     ///

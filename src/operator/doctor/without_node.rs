@@ -26,6 +26,8 @@ impl Config {
     /// join them, and they do not list it. They report a wrong key as they do for any process. If the node could not
     /// start, that is the only finding. Cancel safe.
     ///
+    /// The data directory is not checked: only a running node does that.
+    ///
     /// # Panics
     ///
     /// Outside of a tokio runtime with IO and timers.

@@ -1,9 +1,9 @@
-//! Walks the conditions that `docs/operations.md` lists as lasting and needing a person.
+//! Walks the conditions that the page on troubleshooting lists as findings of the doctor.
 
 use super::conditions::provoke;
 use super::*;
 
-const GUIDE: &str = include_str!("../../../docs/operations.md");
+const GUIDE: &str = include_str!("../../../src/facade/troubleshooting.rs");
 
 /// The conditions that need real time, the feature `storage` or a real interface, and the test that provokes each.
 const PROVOKED_ELSEWHERE: [(&str, Check, &str); 14] = [
@@ -23,20 +23,23 @@ const PROVOKED_ELSEWHERE: [(&str, Check, &str); 14] = [
     ("AddressLost", Check::Subnet, include_str!("../../hosts/addresses.rs")),
 ];
 
-/// The rows of the first table after these words: the names in the first column, and those in the last.
-fn table_after(words: &str) -> Vec<(Vec<&str>, Vec<&str>)> {
+/// The rows of all tables with this header: the names in the first column, and those in the last.
+fn rows_under(header: &str) -> Vec<(Vec<&str>, Vec<&str>)> {
     let names = |cell: &'static str| cell.split('`').skip(1).step_by(2).collect();
-    let lines = GUIDE.split_once(words).unwrap().1.lines().skip_while(|line| !line.starts_with('|'));
-    let rows = lines.take_while(|line| line.starts_with('|')).skip(2).map(|row| row.trim_matches('|'));
+    let tables = GUIDE.split(header).skip(1);
+    let rows = tables.flat_map(|table| table.lines().skip(2).map_while(|line| line.strip_prefix("//! |")));
+    let rows = rows.map(|row| row.trim_end_matches('|'));
     rows.map(|row| (names(row.split('|').next().unwrap()), names(row.rsplit('|').next().unwrap()))).collect()
 }
 
 #[test]
 fn each_lasting_condition_of_the_guide_is_a_finding_until_it_ends() {
-    let (rows, mut wrong) = (table_after("These conditions last."), Vec::new());
-    assert!(rows.len() > 20);
+    let (rows, mut wrong) = (rows_under("| Problem | Remedy | Check |"), Vec::new());
+    assert!(rows.len() > 35);
     for (conditions, checks) in &rows {
         let is_listed = |check: Check| checks.contains(&&*check.to_string());
+        // A condition without an event or a metric has the name of its check.
+        let conditions = if conditions.is_empty() { checks } else { conditions };
         for condition in conditions {
             if let Some((_, check, test)) = PROVOKED_ELSEWHERE.iter().find(|(name, ..)| name == condition) {
                 assert!(is_listed(*check) && test.contains(&format!("Check::{check:?}")), "{condition}");
@@ -53,7 +56,7 @@ fn each_lasting_condition_of_the_guide_is_a_finding_until_it_ends() {
 
 #[test]
 fn only_events_that_are_over_when_they_are_reported_have_no_finding() {
-    let past: Vec<_> = table_after("These need a person too.").into_iter().flat_map(|(events, _)| events).collect();
+    let past: Vec<_> = rows_under("| What happened | Remedy |").into_iter().flat_map(|(events, _)| events).collect();
     let expected = [
         "RowsLost",
         "HandoverIncomplete",

@@ -1,0 +1,151 @@
+//! Coming from elsewhere: what the terms of Beethoven, libcluster, peerage, Horde and others are called here.
+//!
+//! unisono has its own protocol, so its nodes cannot join a cluster of any of these libraries.
+//!
+//! # Beethoven
+//!
+//! This program has a complete configuration, and a server that reports its load. It starts two nodes in one process.
+//! The comments name what each part replaces in [Beethoven](https://github.com/jimurrito/Beethoven).
+//!
+//! ```
+//! use std::time::Duration;
+//! use unisono::server::{ServerConfig, ServerContext, ServerResult};
+//! use unisono::{Cluster, DistrServer, Lww, RoleContext, config::Settings};
+//!
+//! const SETTINGS: &str = r#"
+//!     cluster = "parking"
+//!     net = "127.0.0.0/24"          # cluster_net and cluster_net_mask
+//!     port = 4870                   # listener_port
+//!
+//!     [timing]                      # common_random_backoff
+//!     alone_after_least = "150ms"
+//!     alone_after_most = "300ms"
+//!
+//!     [[roles]]                     # one tuple of roles: name, module, arguments, count
+//!     name = "entrance"
+//!     kind = "gate"
+//!     arguments = "north"
+//!     count = 2
+//! "#;
+//!
+//! // Allocator.Agent: each signal has a type, a name and a weight.
+//! unisono::signals! {
+//!     struct Load {
+//!         count admitted_cars: 5.0,
+//!     }
+//! }
+//!
+//! struct Gate {
+//!     deck: String,
+//! }
+//!
+//! impl DistrServer for Gate {
+//!     type Call = String; // the plate of a car that enters
+//!     type Reply = usize; // how many cars are inside
+//!     type Cast = ();
+//!     type Key = String; // a plate
+//!     type Value = Lww<String>; // the deck on which the car is parked
+//!
+//!     fn config(&self) -> ServerConfig {
+//!         ServerConfig::new("cars") // tableName
+//!     }
+//!
+//!     async fn handle_call(&mut self, plate: String, context: &ServerContext<Self>) -> ServerResult<usize> {
+//!         context.table().insert(&plate, &self.deck)?;
+//!         context.cluster().signals::<Load>()?.increment_admitted_cars();
+//!         Ok(context.table().len())
+//!     }
+//! }
+//!
+//! #[tokio::main]
+//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     let timeout = Duration::from_secs(30);
+//!     let mut nodes: Vec<Cluster> = Vec::new();
+//!     for name in ["larry", "gary"] {
+//!         let builder = Cluster::builder()
+//!             .settings(Settings::from_toml_str(SETTINGS)?)
+//!             .node(name)
+//!             .reachable_server_kind("gate", |role: &RoleContext| Gate { deck: role.arguments().to_owned() });
+//! #       let builder = builder.port(0).monitor(unisono::config::MonitorConfig::OFF);
+//! #       let builder = nodes.iter().fold(builder, |builder, node| builder.peer(node.address()));
+//!         let node = builder.start().await?;
+//!         node.wait_ready(timeout).await?;
+//!         nodes.push(node);
+//!     }
+//!     let (larry, gary) = (&nodes[0], &nodes[1]);
+//!     larry.wait_until(|_| larry.lookup("entrance").len() == 2, timeout).await?;
+//!
+//!     // A call goes to the instance on the caller's node, so larry gets busier.
+//!     assert_eq!(larry.role::<Gate>("entrance").call("ABC 123".into()).await?, 1);
+//! #   let began = std::time::Instant::now();
+//!     while !gary.allocation_list().iter().any(|load| load.part("admitted_cars").is_some()) {
+//! #       assert!(began.elapsed() < timeout, "gary has not received the signal");
+//!         tokio::time::sleep(Duration::from_millis(50)).await;
+//!     }
+//!     println!("the least busy node is {}", gary.allocate().ok_or("no node is ready")?.node);
+//! #   assert_eq!(gary.allocate().ok_or("no node is ready")?.node.as_str(), "gary");
+//!
+//!     // The first car is still in the table when larry is gone.
+//!     larry.leave().await?;
+//!     assert_eq!(gary.role::<Gate>("entrance").call("XYZ 789".into()).await?, 2);
+//!     gary.leave().await?;
+//!     Ok(())
+//! }
+//! ```
+//!
+//! | In Beethoven | Here | What differs |
+//! |---|---|---|
+//! | `cluster_net`, `cluster_net_mask` | [`net`](crate::Config::net) | A node sends a broadcast instead of trying each address. |
+//! | `listener_port` | [`port`](crate::Config::port) | It is a UDP port. Each node also has an [`own_port`](crate::Config::own_port) for all other traffic. |
+//! | `common_random_backoff` | [`alone_after_least`](crate::config::TimingConfig::alone_after_least), `alone_after_most` | The range is the whole time for which a new node looks for a cluster, not a pause between attempts. |
+//! | `use_az_net` | `Cluster::leave_when_taken` (feature `clouds`) | The node leaves before Azure, AWS or Google Cloud takes a spot machine away. You still set `net`. |
+//! | `roles` | [roles](crate::role) | A role names a *kind* instead of a module. You register the code for each kind on the builder. |
+//! | `DistrServer` | [`DistrServer`](crate::server) | Its [table](crate::table) has typed keys and values. Unlike Mnesia, it has no transactions across nodes: concurrent writes are merged. |
+//! | `create_action`, `entry_point` | [`created`](crate::DistrServer::created), [`init`](crate::DistrServer::init) | Both methods are optional. |
+//! | `subscribe?: true` | [`ServerConfig::changes`](crate::server::ServerConfig::changes) | Changes arrive in `handle_change`. |
+//! | `signal` | [`signals!`](crate::signals!) | The generated functions are methods of a struct. |
+//! | `allocate`, `allocation_list` | [the same names](crate::load) | For many requests, use `allocate_spread`, so that they do not all go to one node. |
+//!
+//! # libcluster and peerage
+//!
+//! A topology of [libcluster](https://github.com/bitwalker/libcluster), or a provider of
+//! [peerage](https://github.com/mrluc/peerage), becomes a `[[discovery]]` table in the settings. See
+//! [`discovery`](crate::discovery) for the features that some kinds need.
+//!
+//! | `Cluster.Strategy` | `Peerage.Via` | `kind` here |
+//! |---|---|---|
+//! | `Epmd` | `List` | `static`, or the setting `peers` |
+//! | `LocalEpmd` | | `local` |
+//! | `ErlangHosts` | | `file` |
+//! | `Gossip` | `Udp` | `multicast` |
+//! | `DNSPoll`, `Kubernetes.DNS` | `Dns` | `dns` |
+//! | `Kubernetes.DNSSRV` | | `srv` |
+//! | `Kubernetes` | | `kubernetes` |
+//! | `Rancher` | | `rancher` |
+//! | | `Self` | `self` |
+//! | your own strategy | your own `poll` | implement [`Strategy`](crate::discovery::Strategy) or [`Lookup`](crate::discovery::Lookup) |
+//!
+//! A strategy finds addresses with ports, not names such as `app@host`, so there is no basename to configure. A
+//! [cluster key](crate::security) takes the place of the Erlang cookie, and also encrypts the traffic.
+//!
+//! # Horde
+//!
+//! As with [Horde](https://github.com/derekkraan/horde), both sides of a network split keep working by default, so a
+//! task can run twice.
+//!
+//! | In Horde | Here | What differs |
+//! |---|---|---|
+//! | `DynamicSupervisor.start_child` | [`add_role`](crate::Cluster::add_role) | Every role has a unique name. For one task per user or device, use [entities](crate::entity). |
+//! | `Horde.Registry` | [`role`](crate::Cluster::role), [`lookup`](crate::Cluster::lookup) | You call a role by its name, without registering it. |
+//! | `UniformQuorumDistribution` | [`Majority`](crate::role::PartitionPolicy::Majority) | You choose it for each role. |
+//! | `process_redistribution` | [`balance`](crate::Config::balance) | Running roles move to new nodes by default. `off` corresponds to `:passive`. |
+//! | `members: :auto` | no setting | Every node that has registered a kind can run its roles. |
+//!
+//! # Others
+//!
+//! | Library | There | Here | What differs |
+//! |---|---|---|---|
+//! | [memberlist](https://github.com/hashicorp/memberlist) | the member list | [members](crate::member) | Both use SWIM. Within one subnet, a new node here needs no address of a member. |
+//! | [chitchat](https://github.com/quickwit-oss/chitchat) | node state | [presence](crate::presence), [tables](crate::table) | A presence entry belongs to its node, but any node can write any key of a table. |
+//! | [Orleans](https://github.com/dotnet/orleans) | a grain with persistent state | a [saved entity](crate::entity) | The nodes themselves keep the state, without a storage provider or a call of `WriteStateAsync`. |
+//! | [Oban](https://github.com/oban-bg/oban) | queues and workers | [job queues](crate::job) | The nodes themselves keep the jobs, so you cannot enqueue one within a transaction of your database. |
