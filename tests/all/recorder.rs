@@ -9,6 +9,7 @@ use unisono::{Cluster, Config, Lww};
 
 use crate::support::scratch::ScratchDir;
 use crate::workloads::recorder::{exercise_store_and_gauges, with_gate};
+use crate::workloads::saved::{Ledger, Order, ledger, spec};
 
 const LONG: Duration = Duration::from_secs(60);
 
@@ -81,6 +82,27 @@ fn a_file_with_hashed_values_holds_no_rows_and_is_only_listed() {
     let result = replay(scratch.join("larry"), |step| text += &step.to_string());
     assert!(matches!(result, Err(ReplayError::Hashed { steps: 100.. })), "{result:?}");
     assert!(text.contains("puts secrets/#") && text.contains("mary went down"));
+}
+
+#[test]
+fn the_reply_of_a_saved_entity_replays_and_is_not_in_a_hashed_file() {
+    let scratch = ScratchDir::new("replies");
+    for (file, hash_values) in [("plain", false), ("hashed", true)] {
+        let recorder = RecorderConfig { file: Some(scratch.join(file)), hash_values, ..Default::default() };
+        TestCluster::run(1, |cluster| async move {
+            let setup =
+                move |builder: unisono::Builder| builder.saved_entity::<Ledger>(spec()).recorder(recorder.clone());
+            let host = cluster.start("host", setup).await.unwrap();
+            let caller = cluster.start("caller", |builder| builder).await.unwrap();
+            // The last reply is this word, since a small number takes one byte.
+            for letter in "DRIVER".bytes() {
+                ledger(&caller, 1).call(Order::Deposit(letter.into())).await.unwrap();
+            }
+            host.stop_recording().await;
+        });
+        assert_eq!(scratch.contains_text(file, "DRIVER"), !hash_values);
+    }
+    replay(scratch.join("plain"), |_| {}).unwrap();
 }
 
 #[test]

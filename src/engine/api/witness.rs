@@ -6,12 +6,19 @@ use serde::{Deserialize, Serialize};
 use crate::id::{MemberSetId, ReplicaId};
 
 /// The reply to a call from another node. It may reach its caller only when a copy is confirmed.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PendingReply {
     /// The caller's node.
     pub to: ReplicaId,
     /// The whole application message.
     pub bytes: Bytes,
+}
+
+/// A recording with hashed values has this text, so it leaves the content out.
+impl std::fmt::Debug for PendingReply {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} bytes to {}", self.bytes.len(), self.to)
+    }
 }
 
 /// How many other members must confirm.
