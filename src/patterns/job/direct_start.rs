@@ -20,12 +20,12 @@ pub(super) struct Reservation {
 }
 
 impl Reservation {
-    pub(super) fn start(self, start: DirectStart) {
+    /// Returns `false` if the worker has just begun to leave.
+    pub(super) fn try_start(self, start: DirectStart) -> bool {
         let Self { worker, key, permit } = self;
         let shard = worker.queue.saved.states.with_agenda(|agenda| agenda.shard_of(&key));
         let job = DueJob { shard, is_own: true, due: WallTime::default(), key, direct_start: Some(start) };
-        // An error means that the node is leaving. The job is rescued when it has left.
-        let _ = worker.direct_starts.send((job, permit));
+        worker.direct_starts.send((job, permit)).is_ok()
     }
 }
 

@@ -165,12 +165,14 @@ impl JobRecord {
         let Some(job) = self.job.clone().filter(|_| self.declined_by.is_empty()) else { return false };
         let Some(reservation) = reserve_worker(queue, context.key()) else { return false };
         let run = new_number(&context.cluster().node);
+        let (waiter, saved) = tokio::sync::oneshot::channel();
+        if !reservation.try_start(DirectStart { run, reply: self.begun(job, self.attempts + 1), saved }) {
+            return false;
+        }
         self.attempts += 1;
         self.assignment = Some(JobAssignment { run, worker: context.cluster().replica() });
         self.mark_running(run, context);
-        let (waiter, saved) = tokio::sync::oneshot::channel();
         context.changes.save_waiter = Some(waiter);
-        reservation.start(DirectStart { run, reply: self.begun(job), saved });
         true
     }
 
@@ -223,12 +225,12 @@ impl JobRecord {
             self.assignment = Some(taker);
         }
         self.mark_running(taker.run, context);
-        self.begun(job)
+        self.begun(job, self.attempts)
     }
 
-    fn begun(&self, job: Payload) -> JobReply {
+    fn begun(&self, job: Payload, attempt: u32) -> JobReply {
         let trace_context = self.trace_context.clone();
-        JobReply::Begun { job, attempt: self.attempts, is_rescue: self.deaths > 0, trace_context }
+        JobReply::Begun { job, attempt, is_rescue: self.deaths > 0, trace_context }
     }
 
     fn mark_running(&mut self, run: u64, context: &mut RecordContext) {

@@ -77,6 +77,10 @@ async fn work_until_leave(worker: &Arc<Worker>, mut direct_starts: mpsc::Unbound
             }
         }
     }
+    direct_starts.close();
+    while let Some((job, permit)) = direct_starts.recv().await {
+        attempts.spawn(node.spawner.attach(run_attempt(Arc::clone(worker), job, permit)));
+    }
     while attempts.join_next().await.is_some() {}
 }
 

@@ -176,12 +176,17 @@ fn a_new_job_overtakes_none_that_waits() {
     TestCluster::run(1, |cluster| async move {
         forget_runs();
         let node = cluster.start("larry", |builder| with_queue(builder, queue_spec().concurrency(1))).await.unwrap();
-        // Every other job arrives just when an earlier one ends.
-        for id in 0..20 {
-            queue(&node).enqueue(&Work::new(id).taking(2 * SECOND)).await.unwrap();
-            cluster.advance(SECOND).await;
-        }
-        assert!(holds_within(LONG, || all_runs().len() == 20).await);
+        let jobs = queue(&node);
+        jobs.enqueue(&Work::new(0)).await.unwrap();
+        assert!(holds_within(SECOND, || successes(0) == 1).await);
+        jobs.pause().unwrap();
+        jobs.enqueue(&Work::new(1)).await.unwrap();
+        cluster.advance(SECOND / 10).await;
+        assert!(runs(1).is_empty(), "it runs in a paused queue");
+        // The worker has a free place, and has not noticed the end of the pause yet.
+        jobs.resume().unwrap();
+        jobs.enqueue(&Work::new(2)).await.unwrap();
+        assert!(holds_within(LONG, || all_runs().len() == 3).await);
         assert!(all_runs().is_sorted_by_key(|run| run.id));
     });
 }
