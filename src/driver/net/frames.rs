@@ -151,9 +151,14 @@ impl EncryptedRecordReader {
     ) -> Result<bool, FrameError> {
         let before = data.len();
         loop {
+            let sealed_bytes = self.sealed.len();
             self.opener.open(&mut self.sealed, data, || self.keys.borrow().clone())?;
             if data.len() > before {
                 return Ok(true);
+            }
+            if self.sealed.len() < sealed_bytes {
+                // Records without data fill no queue, so nothing else keeps them from holding up the event loop.
+                tokio::task::yield_now().await;
             }
             let bytes = if self.sealed.is_empty() && data.is_empty() {
                 progress.on_frame_end();
