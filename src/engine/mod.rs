@@ -49,6 +49,7 @@ mod witnesses;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub(crate) use api::app_message::REPLY_SEND_TIMEOUT;
 pub use api::app_message::{AppMessage, Arrived, MAX_APP_MESSAGE, MessageEvent, Unsent};
 pub use api::blocker::{Blocker, MemberLag, NotReady, RoleLag};
 pub use api::cast_drops::{CastDropReason, CastDrops};

@@ -22,13 +22,10 @@ use super::topic_transport::TopicTransport;
 use super::undecoded::{DecodeFailure, UndecodedMessages};
 use crate::driver::channels::end_state::NodeShutdownState;
 use crate::driver::{AppMessages, Clock, Ended, EnqueueError, RoleTaskControl, WatchReceiver};
-use crate::engine::{AppMessage, CastDropReason, Status};
+use crate::engine::{AppMessage, CastDropReason, REPLY_SEND_TIMEOUT, Status};
 use crate::id::{NodeId, ReplicaId};
 use crate::sync::IgnorePoison as _;
 use crate::typed::message::DecodeError;
-
-/// How long a reply, a cancellation or a broadcast stays queued for a peer that does not accept it.
-const REPLY_SEND_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Maximum timeout of a call. `Instant` cannot count much further.
 pub(super) const MAX_CALL_TIMEOUT: Duration = Duration::from_secs(30 * 365 * 24 * 3_600);

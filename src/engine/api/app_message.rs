@@ -27,6 +27,9 @@ pub(in crate::engine) const MAX_MESSAGE_OVERHEAD_BYTES: usize = 64;
 /// Maximum size of an application message, in bytes.
 pub const MAX_APP_MESSAGE: usize = MAX_FRAME_BYTES - MAX_MESSAGE_OVERHEAD_BYTES;
 
+/// How long a reply, a cancellation or a broadcast stays queued for a peer that does not accept it.
+pub(crate) const REPLY_SEND_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// An application message to another member.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AppMessage {

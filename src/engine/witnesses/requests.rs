@@ -13,7 +13,7 @@
 
 use crate::engine::context::Context;
 use crate::engine::protocol::witness::GuardedReply;
-use crate::engine::{AppMessage, PendingReply, Reply, RequestId, Term, Verdict};
+use crate::engine::{AppMessage, PendingReply, REPLY_SEND_TIMEOUT, Reply, RequestId, Term, Verdict};
 use crate::id::ReplicaId;
 use crate::wire::{self, MAX_DATAGRAM_BODY_BYTES};
 
@@ -115,11 +115,12 @@ impl Requests {
 
     /// Ends all requests. After a grant, `confirmed` gets the replies that their callers may lack.
     pub(super) fn finish(&mut self, cx: &mut Context, verdict: Verdict, confirmed: &mut Vec<AppMessage>) {
+        let until = Some(cx.now.instant + REPLY_SEND_TIMEOUT);
         for request in self.open.drain(..) {
             cx.reply_to_command(request.id, Reply::Verdict(verdict));
             if matches!(verdict, Verdict::Granted(_)) {
                 for PendingReply { to, bytes } in request.replies.into_iter().chain(request.guarded) {
-                    confirmed.push(AppMessage { number: 0, to, until: None, bytes });
+                    confirmed.push(AppMessage { number: 0, to, until, bytes });
                 }
             }
         }
