@@ -29,7 +29,7 @@ fn merge(present: Value, edited: Value) -> Option<Value> {
             present.into_iter().zip(edited).map(|(present, edited)| merge(present, edited)).collect()
         }
         (present, edited) if msgpack_to_json(&present) == msgpack_to_json(&edited) => Some(present),
-        (present, edited) => (fits_json(&present) || edited.is_nil()).then_some(edited),
+        (present, edited) => fits_json(&present).then_some(edited),
     }
 }
 

@@ -142,21 +142,16 @@ impl MessageEncoding {
     #[inline]
     fn mark(self, bytes: &mut EncodedBytes) {
         if self != Self::Positions || bytes.starts_with(&MARK) {
-            let mut header = [0; MARK.len() + 3];
-            header[..MARK.len()].copy_from_slice(&MARK);
-            header[MARK.len()] = self as u8;
-            bytes.prepend(&header);
+            bytes.prepend(&self.header(0));
         }
     }
 
-    fn begin_marked(self, trace_context: &[u8], value_bytes: usize) -> Vec<u8> {
-        let length = u16::try_from(trace_context.len()).unwrap_or(0);
-        let mut bytes = Vec::with_capacity(MARK.len() + 3 + usize::from(length) + value_bytes);
-        bytes.extend_from_slice(&MARK);
-        bytes.push(self as u8);
-        bytes.extend_from_slice(&length.to_le_bytes());
-        bytes.extend_from_slice(&trace_context[..length.into()]);
-        bytes
+    fn header(self, trace_context_bytes: u16) -> [u8; MARK.len() + 3] {
+        let [low, high] = trace_context_bytes.to_le_bytes();
+        let mut header = [0; MARK.len() + 3];
+        header[..MARK.len()].copy_from_slice(&MARK);
+        header[MARK.len()..].copy_from_slice(&[self as u8, low, high]);
+        header
     }
 }
 
@@ -224,9 +219,8 @@ impl<'a> MessageParts<'a> {
         if is_positional && self.trace_context.is_empty() && !self.value.starts_with(&MARK) {
             return self.value.to_vec();
         }
-        let mut bytes = self.encoding.begin_marked(self.trace_context, self.value.len());
-        bytes.extend_from_slice(self.value);
-        bytes
+        let length = u16::try_from(self.trace_context.len()).unwrap_or(0);
+        [&self.encoding.header(length), &self.trace_context[..length.into()], self.value].concat()
     }
 }
 
