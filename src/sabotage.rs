@@ -186,10 +186,16 @@ rules! {
     /// Breaks rule 2 of `docs/saved-entities.md`.
     WitnessNeverRefuses = "witness-never-refuses", "engine/witnesses/knowledge.rs";
     /// A host sends a guarded reply although it knows a higher token.
+    ///
+    /// Breaks rule 19 of `src/patterns/entity/saved/DESIGN.md`.
     ReplacedHostGuardsReply = "replaced-host-guards-reply", "engine/witnesses/round.rs";
     /// The caller's node releases a guarded reply before it holds the version.
+    ///
+    /// Breaks rule 19 of `src/patterns/entity/saved/DESIGN.md`.
     GuardedReplyBeforeCopy = "guarded-reply-before-copy", "engine/witnesses/answering.rs";
     /// The caller's node releases a guarded reply although it knows a higher token.
+    ///
+    /// Breaks rule 19 of `src/patterns/entity/saved/DESIGN.md`.
     CallerIgnoresToken = "caller-ignores-token", "engine/witnesses/answering.rs";
     /// A takeover is granted although this node lacks writes that a witness holds.
     ///

@@ -24,7 +24,7 @@
 //! | A host is gone for good. | Run `unisono forget NODE`. Never forget a node that still runs behind a split. |
 //! | A role has moved. | `unisono moves` says why. The setting `balance` can prevent moves between healthy nodes. |
 //! | Calls to saved entities time out. | Start enough nodes to confirm a save. |
-//! | Jobs wait too long. | Look at `unisono jobs`. Add workers, raise `concurrency`, set a `timeout`, or resume the queue. |
+//! | Jobs wait too long. | Look at `unisono jobs`. Add workers, raise `concurrency`, set a `timeout`, or resume the queue. New workers take jobs as soon as they are ready. |
 //! | Writes fail with `NotReady`. | Await `wait_ready` first. Its error says what is missing. |
 //! | A write was overwritten. | Use a `Counter`, a `Set`, or a single writer. |
 //! | Rows were removed by mistake. | [Restore](crate::Cluster::restore) an export. Try `unisono restore FILE --dry-run` first. |

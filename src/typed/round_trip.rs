@@ -7,6 +7,8 @@
 //!                                                                      └─ refuse, or warn if it decodes
 //! ```
 //!
+//! The warning for a value that becomes `None` is logged once for each type and path.
+//!
 //! # The two forms
 //!
 //! Some types have a *compact* and a *readable* form: an `IpAddr` is `{"V4": [1, 2, 3, 4]}` or `"1.2.3.4"`. They ask

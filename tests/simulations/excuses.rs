@@ -16,8 +16,9 @@ const GUIDE: &str = "src/facade/guide.rs";
 const ENTITIES: &str = "src/facade/entity.rs";
 const JOBS: &str = "src/facade/job.rs";
 const LEAVE: &str = "src/cluster/handle/error.rs";
-const SAVED: &str = "docs/saved-entities.md";
-const MAP: &str = "docs/replicated-map.md";
+const TABLES: &str = "src/facade/table.rs";
+const STORAGE: &str = "src/facade/storage.rs";
+const MAP: &str = "src/store/DESIGN.md";
 const TIME: &str = "docs/time.md";
 
 macro_rules! excuses {
@@ -31,7 +32,7 @@ excuses! {
     // The trials of engines, in `src/testkit`, know these by their names.
     EVICTED_MEMBER_RETURNS = "evicted-member-returns", GUIDE,
         "A removed row can come back with a node that kept running and returns after its eviction.";
-    ISLANDS_MEET = "islands-meet", MAP, "The higher rank wins, and a present row wins over an absent one.";
+    ISLANDS_MEET = "islands-meet", TABLES, "A removed row can come back when two clusters merge";
     AUTHOR_IS_FORGOTTEN = "author-is-forgotten", MAP, "A departed author is forgotten when no entry carries its dots";
 
     // Saved states.
@@ -43,7 +44,7 @@ excuses! {
     POWER_CUT = "power-cut", ENTITIES, "power cut of all nodes | about 10 ms are lost";
     LATE_DISK = "late-disk", ENTITIES, "The states of a disk that comes later are conflicts.";
     TWO_MAJORITIES = "two-majorities", GUIDE, "two sides can both have a majority if you add nodes to a minority";
-    MEMBERS_CHANGE = "members-change", SAVED, "A conflict may be reported although nothing was lost";
+    MEMBERS_CHANGE = "members-change", ENTITIES, "A conflict may be reported although nothing was lost";
 
     // Jobs and alarms.
     HOST_FAILS = "host-fails", JOBS, "its node crashes, or pauses until it is Down | the attempts that had begun";
@@ -55,23 +56,23 @@ excuses! {
     DELIVERY_IS_LATE = "delivery-is-late", JOBS,
         "a job passes from an entity to a queue, and one of them is away for 25 s longer than the other";
     EVICTED_MEMBER_HAS_JOBS = "evicted-member-has-jobs", JOBS,
-        "an evicted member returns, or a disk later than wait_for_disks(crate::guide#one-history) | the jobs that it holds";
+        "an evicted member returns, or a disk comes too late after a stop of all nodes | the jobs that it holds";
 
     // Tables and disks.
     DISK_FAILS_IN_LEAVE = "disk-fails-in-leave", LEAVE, "The data directory lacks the last changes.";
     NO_MEMBER_TAKES_ROWS = "no-member-takes-rows", LEAVE,
         "Some rows that this node wrote reached no other member in time, although there are other members.";
-    STALE_DISK = "stale-disk", GUIDE, "A disk is set aside if the cluster ran for ten days without it.";
+    STALE_DISK = "stale-disk", STORAGE, "A disk is set aside if the cluster ran for ten days without it.";
     CONCURRENT_SHARE = "concurrent-share", GUIDE, "The same holds for the other values that keep one share for each";
 
     // Wrong clocks.
     FOUNDER_IS_AHEAD = "founder-is-ahead", TIME, "A founder that boots with its clock ahead expires rows early";
     SIDE_IS_AHEAD = "side-is-ahead", TIME, "can run the jobs and alarms of the other side early";
-    TTL_BEGINS_ANEW = "ttl-begins-anew", TIME, "It begins anew if its row was written in a span that is skipped later";
+    TTL_BEGINS_ANEW = "ttl-begins-anew", TIME, "A ttl can start again when a founder boots with its clock behind";
     TTL_ROW_RETURNS = "ttl-row-returns", TIME, "A row with a ttl that was written before a step, and then removed, can";
     SIDES_HAVE_OTHER_TIMES = "sides-have-other-times", TIME,
-        "Of two writes to one key on sides with different times, the higher stamp wins";
-    TIMER_IS_REWOUND = "timer-is-rewound", TIME, "After a step back it emits TimerRewound, and repeats them.";
+        "have different times, the earlier of two writes to one key can win";
+    TIMER_IS_REWOUND = "timer-is-rewound", TIME, "After a step back, a timer emits TimerRewound and repeats slots.";
     TIME_STEPS_DURING_CALL = "time-steps-during-call", TIME, "A step during a call to a saved entity can interrupt it";
 }
 

@@ -134,7 +134,8 @@ impl Metrics {
         self.add("unisono_role_failures_total", "Tasks that failed on this node.", tally.role_failures as f64);
         self.add_histogram("unisono_role_takeover_seconds", "Time until a lost instance ran again.", tally.gaps);
         self.add("unisono_role_overlap_seconds_total", "Time with too many instances.", tally.overlap.as_secs_f64());
-        self.add("unisono_role_gap_seconds_total", "Time with too few instances.", tally.gaps.sum().as_secs_f64());
+        let help = "Time with too few instances, counted when the gap ends.";
+        self.add("unisono_role_gap_seconds_total", help, tally.gaps.sum().as_secs_f64());
     }
 
     fn add_traffic_metrics(&mut self, vitals: &Vitals, counts: &DriverCounters) {
@@ -226,7 +227,7 @@ impl Metrics {
         self.push("unisono_discovery_lookups_total", "Lookups of other nodes.", lookups.collect());
         self.add_by("unisono_discovery_addresses", "Addresses that were found last.", "strategy", column(2));
         let name = "unisono_discovery_last_success_timestamp_seconds";
-        self.add_by(name, "When that was; 0 if never.", "strategy", column(3));
+        self.add_by(name, "When a strategy last succeeded; 0 if never.", "strategy", column(3));
     }
 
     fn add_discovered_member_metrics(&mut self, cluster: &Cluster) {

@@ -31,7 +31,8 @@ impl Metrics {
         add("unisono_entity_states", "Saved states in the cluster.", |it| it.states as f64);
         add("unisono_entity_kept_versions", "Versions that lost a conflict.", |it| it.kept_versions as f64);
         add("unisono_entity_saves_total", "Versions that this node wrote.", |it| it.saves as f64);
-        add("unisono_entity_repeated_calls_total", "Calls that had been carried out.", |it| it.repeated_calls as f64);
+        let help = "Repeated calls that were answered from memory.";
+        add("unisono_entity_repeated_calls_total", help, |it| it.repeated_calls as f64);
         add("unisono_entity_conflicts_total", "Conflicts that this node settled.", |it| it.conflicts as f64);
         add("unisono_entity_alarms", "Alarms that are set in the cluster.", |it| it.alarms as f64);
         add("unisono_entities_retrying", "Entities whose alarm or outbox has failed.", |it| it.retrying as f64);

@@ -30,6 +30,10 @@ pub enum PartitionPolicy {
     /// a majority they count beyond that hour, until they return or are forgotten; see
     /// [`guide`](crate::guide#what-is-promised-of-roles). A newcomer that has never answered this side counts only for
     /// a minute. After a stop of all, [most of the disks](crate::guide#one-history) must be back too.
+    ///
+    /// A node asks the role to end once it has seen half of the nodes or more as Down for `settle`. Newcomers that
+    /// still pull the rows keep a role running, but start none. A side that regains the majority stops counting evicted
+    /// nodes after `evict_after`.
     Majority,
     /// Only a side that sees at least this number of nodes runs the role. If the number is more than half of all nodes,
     /// at most one side runs it; if it is lower, several sides may.

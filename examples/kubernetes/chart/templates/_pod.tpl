@@ -1,4 +1,4 @@
-{{/* The pods of both kinds. docs/kubernetes.md has the reason for each setting. */}}
+{{/* The pods of both kinds. docs/kubernetes.md has the reasons for the main settings. */}}
 {{- define "parking.pod" -}}
 {{- $hasVolume := eq .Values.kind "StatefulSet" -}}
 metadata:
@@ -21,6 +21,7 @@ spec:
   {{- else }}
   automountServiceAccountToken: false
   {{- end }}
+  {{- /* Otherwise a service named `unisono` would set UNISONO_PORT. */}}
   enableServiceLinks: false
   terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
   topologySpreadConstraints:
@@ -34,10 +35,12 @@ spec:
       # The pods that an update is about to end must not count.
       matchLabelKeys: [pod-template-hash]
       {{- end }}
+  {{- /* With that of the container, this meets the Pod Security Standard `restricted`. */}}
   securityContext:
     runAsNonRoot: true
     seccompProfile:
       type: RuntimeDefault
+    {{- /* The node may write to the volume, and the kubelet leaves the modes of its files alone. */}}
     fsGroup: 65534
     fsGroupChangePolicy: OnRootMismatch
   volumes:
@@ -102,6 +105,7 @@ spec:
         {{- end }}
         {{- $env := dict "UNISONO_KEY_FILE" "/run/parking/key" "UNISONO_DISCOVERY" (include "parking.discovery" .) }}
         {{- if $hasVolume }}
+        {{- /* A directory within the volume, which the node creates for its own user. */}}
         {{- $env = set $env "UNISONO_STORAGE_DATA_DIR" "/var/lib/parking/data" }}
         {{- $env = set $env "UNISONO_FOUNDING_WAIT_FOR_DISKS" "5m" }}
         {{- end }}
@@ -110,6 +114,7 @@ spec:
           value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
         {{- end }}
       lifecycle:
+        {{- /* The example also leaves on SIGTERM, but a failed hook shows as an event of the pod. */}}
         preStop:
           exec:
             command: [unisono, drain]
