@@ -6,7 +6,7 @@
 //! enable, `is_broken` is a constant, and nothing of this is left in the build.
 //!
 //! The first line of each variant says what happens while the rule is broken. Where that does not imply the rule, the
-//! rule follows, or its number in `docs/`. `tests/simulations/canaries/mod.rs` names the test that notices each
+//! rule follows, or its number in a `DESIGN.md`. `tests/simulations/canaries/mod.rs` names the test that notices each
 //! variant.
 
 #[cfg(feature = "sabotage")]
@@ -42,15 +42,15 @@ macro_rules! rules {
 rules! {
     /// A part of a repair session claims the whole context of the snapshot.
     ///
-    /// Breaks rule 7 of `docs/replicated-map.md`.
+    /// Breaks rule 7 of `src/store/DESIGN.md`.
     ChunkContext = "chunk-context", "engine/sync/sessions.rs";
     /// A session commits although some of its rows were refused.
     ///
-    /// Breaks rule 8 of `docs/replicated-map.md`.
+    /// Breaks rule 8 of `src/store/DESIGN.md`.
     CommitPastRefused = "commit-past-refused", "engine/sync/sessions.rs";
     /// A process that lost its memory comes back under its former replica id.
     ///
-    /// Breaks rule 1 of `docs/replicated-map.md`.
+    /// Breaks rule 1 of `src/store/DESIGN.md`.
     ReuseId = "reuse-id", "testkit/host.rs";
     /// A node founds a cluster without waiting for its lookups, or for members to find it.
     ///
@@ -59,7 +59,7 @@ rules! {
     HastyFounding = "hasty-founding", "engine/founding.rs";
     /// A newcomer merges and writes rows by the clock of its host.
     ///
-    /// Breaks rule 3 of `docs/replicated-map.md`.
+    /// Breaks rule 3 of `src/store/DESIGN.md`.
     UncalibratedClock = "uncalibrated-clock", "engine/sync/gossip.rs";
     /// The last holder of rows leaves without looking for another cluster.
     ///
@@ -68,87 +68,87 @@ rules! {
     LastHolderGoes = "last-holder-goes", "engine/lifecycle/saving_rows.rs";
     /// A node keeps a replica id that another process uses, too.
     ///
-    /// Breaks rule 23 of `docs/replicated-map.md`.
+    /// Breaks rule 23 of `src/store/DESIGN.md`.
     SharedIdKept = "shared-id-kept", "engine/admission/duplicate_id.rs";
     /// A session does not begin with the responder's roster.
     ///
-    /// Breaks rule 8 of `docs/replicated-map.md`.
+    /// Breaks rule 8 of `src/store/DESIGN.md`.
     BareSession = "bare-session", "engine/sync/sessions.rs";
     /// Tombstones are collected by age, at 300 ms.
     ///
-    /// Breaks rule 11 of `docs/replicated-map.md`.
+    /// Breaks rule 11 of `src/store/DESIGN.md`.
     AgeGc = "age-gc", "store/collection/collect.rs";
     /// Tombstones are collected once every member has seen their dot, without a promise of time.
     ///
-    /// Breaks rule 11 of `docs/replicated-map.md`.
+    /// Breaks rule 11 of `src/store/DESIGN.md`.
     DotGc = "dot-gc", "store/collection/collect.rs";
     /// Reports made under an earlier roster still count.
     ///
-    /// Breaks rule 12 of `docs/replicated-map.md`.
+    /// Breaks rule 12 of `src/store/DESIGN.md`.
     StaleReports = "stale-reports", "store/state/stability.rs";
     /// A promise is made outside the lock of the writes: its clock is current, its sequence number is from before.
     ///
-    /// Breaks rule 12 of `docs/replicated-map.md`.
+    /// Breaks rule 12 of `src/store/DESIGN.md`.
     UnlockedPromise = "unlocked-promise", "store/state/stability.rs";
     /// The row that arrives last wins, whatever its rank.
     ///
-    /// Breaks rule 4 of `docs/replicated-map.md`.
+    /// Breaks rule 4 of `src/store/DESIGN.md`.
     ArrivalWins = "arrival-wins", "store/repair/merge.rs";
     /// A removal ranks at its own stamp.
     ///
-    /// Breaks rule 6 of `docs/replicated-map.md`.
+    /// Breaks rule 6 of `src/store/DESIGN.md`.
     OwnStampRemoval = "own-stamp-removal", "store/writes/write.rs";
     /// A put ranks at its own stamp, whatever it replaces.
     ///
-    /// Breaks rule 5 of `docs/replicated-map.md`.
+    /// Breaks rule 5 of `src/store/DESIGN.md`.
     OwnStampPut = "own-stamp-put", "store/writes/write.rs";
     /// Stamps are drawn from the wall clock alone.
     ///
-    /// Breaks rule 2 of `docs/replicated-map.md`.
+    /// Breaks rule 2 of `src/store/DESIGN.md`.
     WallClockOnly = "wall-clock-only", "store/state/core.rs";
     /// A row of a disk is merged although the cluster has removed it.
     ///
-    /// Breaks rule 25 of `docs/replicated-map.md`.
+    /// Breaks rule 25 of `src/store/DESIGN.md`.
     DiskRowsReturn = "disk-rows-return", "store/disk/restore.rs";
     /// A row of the sponsor stays although the disk knows that it was removed.
     ///
-    /// Breaks rule 25 of `docs/replicated-map.md`.
+    /// Breaks rule 25 of `src/store/DESIGN.md`.
     DiskRemovalsLost = "disk-removals-lost", "store/disk/restore.rs";
     /// A disk judges no row of a sponsor that knows all of its writes.
     ///
-    /// Breaks rule 25 of `docs/replicated-map.md`.
+    /// Breaks rule 25 of `src/store/DESIGN.md`.
     KnownDiskIgnored = "known-disk-ignored", "store/disk/restore.rs";
     /// The removals of a disk are sent before its newer rows.
     ///
-    /// Breaks rule 25 of `docs/replicated-map.md`.
+    /// Breaks rule 25 of `src/store/DESIGN.md`.
     DiskRemovalsFirst = "disk-removals-first", "store/disk/restore.rs";
     /// A share stays at a restart although another share on the disk replaces it.
     ///
-    /// Breaks rule 25 of `docs/replicated-map.md`.
+    /// Breaks rule 25 of `src/store/DESIGN.md`.
     DiskKeepsReplacedShares = "disk-keeps-replaced-shares", "store/disk/restore.rs";
     /// An author is recorded as forgotten although a disk has brought rows of it.
     ///
-    /// Breaks rule 26 of `docs/replicated-map.md`.
+    /// Breaks rule 26 of `src/store/DESIGN.md`.
     ForgottenWithRows = "forgotten-with-rows", "store/disk/durable_rows.rs";
     /// A removed row of a durable table comes back from an island.
     ///
-    /// Breaks rule 25 of `docs/replicated-map.md`.
+    /// Breaks rule 25 of `src/store/DESIGN.md`.
     DurableRowsReturn = "durable-rows-return", "store/repair/merge.rs";
     /// The writes of an author count as unknown once the context has dropped it.
     ///
-    /// Breaks rule 26 of `docs/replicated-map.md`.
+    /// Breaks rule 26 of `src/store/DESIGN.md`.
     ForgottenIsUnknown = "forgotten-is-unknown", "store/state/durable.rs";
     /// The context of a disk also judges tables that were not on that disk.
     ///
-    /// Breaks rule 27 of `docs/replicated-map.md`.
+    /// Breaks rule 27 of `src/store/DESIGN.md`.
     MemoryTablesJudged = "memory-tables-judged", "store/state/durable.rs";
     /// The digest does not cover the rows.
     ///
-    /// Breaks rule 17 of `docs/replicated-map.md`.
+    /// Breaks rule 17 of `src/store/DESIGN.md`.
     BlindDigest = "blind-digest", "store/state/core.rs";
     /// Sessions are started although nothing differs.
     ///
-    /// Breaks rule 20 of `docs/replicated-map.md`.
+    /// Breaks rule 20 of `src/store/DESIGN.md`.
     RestlessRepair = "restless-repair", "engine/sync/gossip.rs";
     /// Each Down record is accepted as proof, whatever this node received from the member itself.
     ///
@@ -179,11 +179,11 @@ rules! {
     AllRolesWait = "all-roles-wait", "engine/scheduling/permits.rs";
     /// A saved entity answers before another member holds its version.
     ///
-    /// Breaks rule 1 of `docs/saved-entities.md`.
+    /// Breaks rule 1 of `src/patterns/entity/saved/DESIGN.md`.
     AnswerBeforeCopy = "answer-before-copy", "engine/witnesses/round.rs";
     /// A member confirms the writes of an instance although it knows a higher token.
     ///
-    /// Breaks rule 2 of `docs/saved-entities.md`.
+    /// Breaks rule 2 of `src/patterns/entity/saved/DESIGN.md`.
     WitnessNeverRefuses = "witness-never-refuses", "engine/witnesses/knowledge.rs";
     /// A host sends a guarded reply although it knows a higher token.
     ///
@@ -199,103 +199,103 @@ rules! {
     CallerIgnoresToken = "caller-ignores-token", "engine/witnesses/answering.rs";
     /// A takeover is granted although this node lacks writes that a witness holds.
     ///
-    /// Breaks rule 3 of `docs/saved-entities.md`.
+    /// Breaks rule 3 of `src/patterns/entity/saved/DESIGN.md`.
     TakeoverWithoutFetch = "takeover-without-fetch", "engine/witnesses/round.rs";
     /// A pull from before the answer of a witness counts for a takeover.
     ///
-    /// Breaks rule 3 of `docs/saved-entities.md`.
+    /// Breaks rule 3 of `src/patterns/entity/saved/DESIGN.md`.
     EarlierPullCounts = "earlier-pull-counts", "engine/witnesses/round.rs";
     /// A takeover is granted although no witness holds the versions that this node holds.
     ///
-    /// Breaks rule 18 of `docs/saved-entities.md`.
+    /// Breaks rule 18 of `src/patterns/entity/saved/DESIGN.md`.
     TakeoverWithoutCopy = "takeover-without-copy", "engine/witnesses/round.rs";
     /// A term begins although no witness holds the last save of the previous term on this node.
     ///
-    /// Breaks rule 18 of `docs/saved-entities.md`.
+    /// Breaks rule 18 of `src/patterns/entity/saved/DESIGN.md`.
     OwnSavesNotCopied = "own-saves-not-copied", "patterns/entity/saved/terms.rs";
     /// A witness says what it holds before it has the token of the successor.
     ///
-    /// Breaks rule 4 of `docs/saved-entities.md`.
+    /// Breaks rule 4 of `src/patterns/entity/saved/DESIGN.md`.
     ReportBeforePromise = "report-before-promise", "engine/witnesses/answering.rs";
     /// A save replaces all versions that the node holds, also those that the entity has not read.
     ///
-    /// Breaks rule 5 of `docs/saved-entities.md`.
+    /// Breaks rule 5 of `src/patterns/entity/saved/DESIGN.md`.
     SaveReplacesUnread = "save-replaces-unread", "cluster/table/saved.rs";
     /// Of two versions of a saved state, the one with the later stamp wins.
     ///
-    /// Breaks rule 6 of `docs/saved-entities.md`.
+    /// Breaks rule 6 of `src/patterns/entity/saved/DESIGN.md`.
     LaterVersionWins = "later-version-wins", "typed/saved.rs";
     /// A saved entity carries out a repeated call again.
     ///
-    /// Breaks rule 7 of `docs/saved-entities.md`.
+    /// Breaks rule 7 of `src/patterns/entity/saved/DESIGN.md`.
     RepeatedCallRunsAgain = "repeated-call-runs-again", "patterns/entity/saved/call_log.rs";
     /// A process confirms copies before it has fetched the promises that its predecessor made.
     ///
-    /// Breaks rule 8 of `docs/saved-entities.md`.
+    /// Breaks rule 8 of `src/patterns/entity/saved/DESIGN.md`.
     NewWitnessConfirms = "new-witness-confirms", "engine/witnesses/answering.rs";
     /// Each version with a lower token counts as never acknowledged, and is dropped.
     ///
-    /// Breaks rule 9 of `docs/saved-entities.md`.
+    /// Breaks rule 9 of `src/patterns/entity/saved/DESIGN.md`.
     LowerTokensDropped = "lower-tokens-dropped", "typed/saved.rs";
     /// After a stop of all, a takeover does not wait for the other disks.
     ///
-    /// Breaks rule 10 of `docs/saved-entities.md`.
+    /// Breaks rule 10 of `src/patterns/entity/saved/DESIGN.md`.
     TakeoverBeforeDisks = "takeover-before-disks", "engine/scheduling/disk_wait.rs";
     /// The wait ends when the disks of the own list are here, whatever their lists name.
     ///
-    /// Breaks rule 10 of `docs/saved-entities.md`.
+    /// Breaks rule 10 of `src/patterns/entity/saved/DESIGN.md`.
     ListsNotFetched = "lists-not-fetched", "engine/scheduling/disk_wait.rs";
     /// What needs a majority does not wait for further disks if the bound has passed before the majority was there.
     ///
-    /// Breaks rule 10 of `docs/saved-entities.md`.
+    /// Breaks rule 10 of `src/patterns/entity/saved/DESIGN.md`.
     MajorityBoundUsedUp = "majority-bound-used-up", "engine/scheduling/disk_wait.rs";
     /// A newcomer saves before the disks of the others list it.
     ///
-    /// Breaks rule 11 of `docs/saved-entities.md`.
+    /// Breaks rule 11 of `src/patterns/entity/saved/DESIGN.md`.
     NewcomerSavesUnlisted = "newcomer-saves-unlisted", "engine/witnesses/own_disk.rs";
     /// A node that waits removes disks from the list.
     ///
-    /// Breaks rule 12 of `docs/saved-entities.md`.
+    /// Breaks rule 12 of `src/patterns/entity/saved/DESIGN.md`.
     WaitingNodeUnlists = "waiting-node-unlists", "engine/scheduling/disk_list.rs";
     /// A majority of the members is enough, whatever disks are missing.
     ///
-    /// Breaks rule 13 of `docs/saved-entities.md`.
+    /// Breaks rule 13 of `src/patterns/entity/saved/DESIGN.md`.
     MajorityIgnoresDisks = "majority-ignores-disks", "engine/scheduling/disk_census.rs";
     /// Once most disks are here, the missing ones no longer count against a majority.
     ///
-    /// Breaks rule 13 of `docs/saved-entities.md`.
+    /// Breaks rule 13 of `src/patterns/entity/saved/DESIGN.md`.
     MissingDisksNotCounted = "missing-disks-not-counted", "engine/scheduling/disk_census.rs";
     /// A disk whose node had left counts towards a majority.
     ///
-    /// Breaks rule 13 of `docs/saved-entities.md`.
+    /// Breaks rule 13 of `src/patterns/entity/saved/DESIGN.md`.
     LeftDiskVotes = "left-disk-votes", "engine/scheduling/disk_census.rs";
     /// An empty disk under a listed name counts towards a majority.
     ///
-    /// Breaks rule 13 of `docs/saved-entities.md`.
+    /// Breaks rule 13 of `src/patterns/entity/saved/DESIGN.md`.
     EmptyDiskVotes = "empty-disk-votes", "engine/scheduling/disk_census.rs";
     /// The version of a lone newcomer wins by its token.
     ///
-    /// Breaks rule 14 of `docs/saved-entities.md`.
+    /// Breaks rule 14 of `src/patterns/entity/saved/DESIGN.md`.
     FreshVersionWins = "fresh-version-wins", "typed/saved.rs";
     /// A version that another one rules out can win.
     ///
-    /// Breaks rule 14 of `docs/saved-entities.md`.
+    /// Breaks rule 14 of `src/patterns/entity/saved/DESIGN.md`.
     RuledOutVersionRanks = "ruled-out-version-ranks", "typed/saved.rs";
     /// The first version of a node that is alone because members are Down counts as fresh.
     ///
-    /// Breaks rule 14 of `docs/saved-entities.md`.
+    /// Breaks rule 14 of `src/patterns/entity/saved/DESIGN.md`.
     SurvivorIsFresh = "survivor-is-fresh", "typed/saved.rs";
     /// A takeover does not wait until islands that have met have compared their rows.
     ///
-    /// Breaks rule 15 of `docs/saved-entities.md`.
+    /// Breaks rule 15 of `src/patterns/entity/saved/DESIGN.md`.
     TakeoverBeforeIslandsCompared = "takeover-before-islands-compared", "engine/witnesses/mod.rs";
     /// A takeover does not wait for the writes that only the disk of a witness knows.
     ///
-    /// Breaks rule 16 of `docs/saved-entities.md`.
+    /// Breaks rule 16 of `src/patterns/entity/saved/DESIGN.md`.
     TakeoverBeforePastContext = "takeover-before-past-context", "engine/witnesses/own_disk.rs";
     /// A host writes a version although its term was last confirmed long ago.
     ///
-    /// Breaks rule 17 of `docs/saved-entities.md`.
+    /// Breaks rule 17 of `src/patterns/entity/saved/DESIGN.md`.
     OldGrantCounts = "old-grant-counts", "patterns/entity/saved/terms.rs";
     /// A node tries the addresses on its disk only at its start.
     StoredAddressesTriedOnce = "stored-addresses-tried-once", "engine/dispatch/restore.rs";
@@ -355,43 +355,43 @@ rules! {
     AnyDiskMayHaveLost = "any-disk-may-have-lost", "store/state/durable.rs";
     /// A host runs an alarm without asking whether it was replaced.
     ///
-    /// Breaks rule 1 of `docs/jobs.md`.
+    /// Breaks rule 1 of `src/patterns/job/DESIGN.md`.
     ReplacedHostRunsAlarm = "replaced-host-runs-alarm", "patterns/entity/saved/task.rs";
     /// An alarm that fails is cleared.
     ///
-    /// Breaks rule 2 of `docs/jobs.md`.
+    /// Breaks rule 2 of `src/patterns/job/DESIGN.md`.
     FailedAlarmDropped = "failed-alarm-dropped", "patterns/entity/saved/draft.rs";
     /// An attempt of a job runs before its beginning is safe.
     ///
-    /// Breaks rule 3 of `docs/jobs.md`.
+    /// Breaks rule 3 of `src/patterns/job/DESIGN.md`.
     JobRunsBeforeSafe = "job-runs-before-safe", "patterns/entity/saved/task.rs";
     /// A job has no alarm while it runs.
     ///
-    /// Breaks rule 4 of `docs/jobs.md`.
+    /// Breaks rule 4 of `src/patterns/job/DESIGN.md`.
     RunningJobNotDue = "running-job-not-due", "patterns/job/record.rs";
     /// The keeper of a job that runs gives it to another worker.
     ///
-    /// Breaks rule 5 of `docs/jobs.md`.
+    /// Breaks rule 5 of `src/patterns/job/DESIGN.md`.
     SecondWorkerAccepted = "second-worker-accepted", "patterns/job/record.rs";
     /// A queue takes a job from an outbox again, if another node delivers it.
     ///
-    /// Breaks rule 6 of `docs/jobs.md`.
+    /// Breaks rule 6 of `src/patterns/job/DESIGN.md`.
     OutboxEntryNotRecognized = "outbox-entry-not-recognized", "patterns/entity/saved/saved_ref.rs";
     /// A shard forgets expired calls as soon as it starts.
     ///
-    /// Breaks rule 7 of `docs/jobs.md`.
+    /// Breaks rule 7 of `src/patterns/job/DESIGN.md`.
     NewShardForgetsCalls = "new-shard-forgets-calls", "patterns/entity/saved/terms.rs";
     /// Counters begin again when the keys change.
     ///
-    /// Breaks rule 2 of `docs/keyed-wire.md`.
+    /// Breaks rule 2 of `src/seal/DESIGN.md`.
     CounterRepeats = "counter-repeats", "seal/peer_ciphers.rs";
     /// A key that was removed still seals and opens datagrams.
     ///
-    /// Breaks rule 7 of `docs/keyed-wire.md`.
+    /// Breaks rule 7 of `src/seal/DESIGN.md`.
     RemovedKeyStays = "removed-key-stays", "seal/peer_ciphers.rs";
     /// A datagram to an address without a member is not sealed.
     ///
-    /// Breaks rule 4 of `docs/keyed-wire.md`.
+    /// Breaks rule 4 of `src/seal/DESIGN.md`.
     UnsealedReply = "unsealed-reply", "seal/endpoint/mod.rs";
 }
 

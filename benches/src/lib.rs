@@ -1,4 +1,4 @@
-//! The keys and values that `versus` writes. `docs/performance.md` says how to run the programs of this package.
+//! The keys and values that `versus` writes. `benches/README.md` says how to run the programs of this package.
 //!
 //! This is a separate package, so that the tests of the crate do not build the crates that it is compared with.
 

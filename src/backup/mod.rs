@@ -6,7 +6,7 @@
 //!   restore: a reader ─▶ BackupSource ─▶ BackupRestore ─▶ a TableRestore for each table ─▶ writes to the store
 //! ```
 //!
-//! Everything here blocks; the caller runs it on a thread for that. `docs/backup.md` describes the file.
+//! Everything here blocks; the caller runs it on a thread for that. `src/backup/DESIGN.md` describes the file.
 
 mod error;
 mod export;

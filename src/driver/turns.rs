@@ -1,7 +1,7 @@
 //! The turns of the event loop: which sources it polls, and in which order.
 //!
-//! A turn polls only the sources that have woken it. The frames that one turn queues are written in the next one, so one
-//! poll of the task takes up to two turns. If inputs remain then, it lets other tasks run in between.
+//! A turn polls only the sources that have woken it. The frames that one turn queues are written in the next one, so
+//! one poll of the task takes up to two turns. If inputs remain then, it lets other tasks run in between.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! Neither the engine nor a write waits for the disk. The store decides what is durable and how a restart merges it;
-//! this module only keeps the bytes. `docs/storage.md` describes the files.
+//! this module only keeps the bytes. `src/persistence/DESIGN.md` describes the files.
 
 #[cfg(feature = "storage")]
 mod compaction;

@@ -205,8 +205,8 @@ impl Builder {
 
     /// Lets the node's own thread poll for this long after each message, before it sleeps. The default is zero.
     ///
-    /// With 100 µs, calls that follow each other over a fast network return sooner, and cost more processor time. A node
-    /// without messages never spins, and neither does one that has many at once. Without
+    /// With 100 µs, calls that follow each other over a fast network return sooner, and cost more processor time. A
+    /// node without messages never spins, and neither does one that has many at once. Without
     /// [`own_thread`](Self::own_thread), this has no effect.
     #[doc(alias = "busy_poll")]
     pub fn spin(mut self, time: Duration) -> Self {

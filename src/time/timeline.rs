@@ -1,4 +1,4 @@
-//! [`Timeline`]: how stamp time relates to elapsed time and to the time of day. `docs/time.md` has the whole account.
+//! [`Timeline`]: how stamp time relates to elapsed time and to the time of day. `src/time/DESIGN.md` has the rules.
 //!
 //! ```text
 //!   stamp time   ──────┤ skip ├──────────┤ outage ├──────▶    time of day = stamp time − lead

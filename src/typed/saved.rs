@@ -1,6 +1,7 @@
 //! The versions of a saved entity's state: which one wins, and which others may have been acknowledged.
 //!
-//! Each version is a share, as in a [`MultiValue`](super::MultiValue). `docs/saved-entities.md` has the rules.
+//! Each version is a share, as in a [`MultiValue`](super::MultiValue). `src/patterns/entity/saved/DESIGN.md` has the
+//! rules.
 
 use std::cmp::Reverse;
 use std::marker::PhantomData;

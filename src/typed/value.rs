@@ -95,8 +95,7 @@ pub struct Bag<V>(PhantomData<fn() -> V>);
 /// lost if the sides of a netsplit meet within that time. These rows are not folded:
 ///
 /// - those of a host that fell silent and whose name is not used again, because it may still be counting;
-/// - those beyond 1,500 processes for one key in ten days;
-/// - all of them while a node of release 0.1.0 is a member.
+/// - those beyond 1,500 processes for one key in ten days.
 ///
 /// ```
 /// # #[tokio::main(flavor = "current_thread")]

@@ -606,8 +606,8 @@ pub enum Event {
         /// The number of versions that lost, and are kept for an operator.
         kept: u64,
     },
-    /// A shard on this node does not move after all, because an entity is in a long call, or a job runs beside release
-    /// 0.1.2.
+    /// A shard on this node does not move after all, because an entity is in a long call, or a job runs beside a node
+    /// of an earlier release.
     RoleStays {
         /// The role.
         role: String,

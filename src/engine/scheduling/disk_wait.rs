@@ -1,4 +1,4 @@
-//! The wait for the listed disks after a stop of all. `docs/saved-entities.md` has the rules.
+//! The wait for the listed disks after a stop of all. `src/patterns/entity/saved/DESIGN.md` has the rules.
 //!
 //! ```text
 //!   Waiting ─┬─ no disk is missing, and the lists of all members are fetched ───────────────────────────┬─▶ Over

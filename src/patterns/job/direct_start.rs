@@ -1,4 +1,5 @@
-//! A job that can begin at once on the node of its keeper. The save that enqueues or rescues it also counts the attempt.
+//! A job that can begin at once on the node of its keeper. The save that enqueues or rescues it also counts the
+//! attempt.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -45,7 +45,7 @@ pub enum JobError {
     /// The queue was not paused or resumed.
     #[error(transparent)]
     Write(#[from] WriteError),
-    /// A node of release 0.1.2 has registered the queue, and would go on with its jobs. The queue was not paused.
+    /// A node of an earlier release has registered the queue, and would go on with its jobs. The queue was not paused.
     #[error("a node of an earlier release has the queue {queue:?}, and cannot pause it; finish the upgrade first")]
     CannotPause {
         /// The queue.

@@ -5,8 +5,8 @@
 //!   SavedContext ─ outbox ─┘        └─ its row says what is due ──▶┘
 //! ```
 //!
-//! The shard is the *keeper*: it runs no code of the application, and moves while its jobs run. `docs/jobs.md` has the
-//! rules.
+//! The shard is the *keeper*: it runs no code of the application, and moves while its jobs run.
+//! `src/patterns/job/DESIGN.md` has the rules.
 
 mod attempt;
 mod backlog;

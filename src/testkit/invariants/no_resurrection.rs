@@ -1,7 +1,7 @@
 //! A row that a node knows to be removed does not come back.
 //!
 //! A tombstone is collected when every member of the roster has promised to write nothing below it and knows all
-//! earlier writes (docs/replicated-map.md). If a row comes back after that, a member was not counted. There is one
+//! earlier writes (src/store/DESIGN.md). If a row comes back after that, a member was not counted. There is one
 //! exception: if parts of a cluster ran separately, one part may still hold rows that the other has collected.
 
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! A write ranks above all writes to the same row that its author knew.
 //!
 //! A write must replace the row that its author sees, however far the clocks of the two writers differ
-//! (docs/replicated-map.md). Otherwise the first replica that holds both writes would undo an
+//! (src/store/DESIGN.md). Otherwise the first replica that holds both writes would undo an
 //! acknowledged one. Cassandra and other stores that rank by the host's clock alone lose updates in this way
 //! (Kingsbury, "The trouble with timestamps", 2013).
 

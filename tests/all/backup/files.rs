@@ -24,7 +24,7 @@ fn blocks(backup: &[u8]) -> Vec<&[u8]> {
     std::iter::from_fn(|| rest.split_off(..12 + u32::from_be_bytes(*rest.first_chunk()?) as usize)).collect()
 }
 
-/// A file with these payloads, as `docs/backup.md` describes it.
+/// A file with these payloads, as `src/backup/DESIGN.md` describes it.
 fn file_of(payloads: &[&[u8]]) -> Vec<u8> {
     let (mut file, mut checksum) = (b"unisono backup\0".to_vec(), 0);
     for payload in payloads {

@@ -1,4 +1,4 @@
-//! For each rule of `docs/jobs.md`, a short history that goes wrong without it.
+//! For each rule of `src/patterns/job/DESIGN.md`, a short history that goes wrong without it.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! For each rule of `docs/saved-entities.md`, the shortest history that loses a deposit without it.
+//! For each rule of `src/patterns/entity/saved/DESIGN.md`, the shortest history that loses a deposit without it.
 
 use std::cell::RefCell;
 use std::time::Duration;

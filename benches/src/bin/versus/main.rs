@@ -12,7 +12,7 @@
 //!     └── figures ──> rounds ── medians ──> report
 //! ```
 //!
-//! It needs Linux. `docs/performance.md` describes the method.
+//! It needs Linux. `benches/README.md` describes the method.
 
 #![allow(clippy::disallowed_methods, reason = "a benchmark reads clocks and starts threads")]
 

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The task goes on with the next call while the saver waits, so one version serves all calls of a round trip. A shard
-//! takes calls only within a term, which begins with a takeover. `docs/saved-entities.md` has the rules.
+//! takes calls only within a term, which begins with a takeover. `src/patterns/entity/saved/DESIGN.md` has the rules.
 //!
 //! A version also has an agenda: its alarm, and the jobs that it has enqueued. The `scheduler` of a shard gives each
 //! key that is due a worker, which asks the entity to do that work.
