@@ -21,7 +21,7 @@ const HTTP_TOO_MANY_REQUESTS: u16 = 429;
 /// How often a request is repeated while the service throttles it.
 const MAX_THROTTLED_RETRIES: u32 = 4;
 
-/// Maximum size of an answer in bytes.
+/// Maximum size of an answer in bytes. A longer one fails the lookup.
 const MAX_METADATA_RESPONSE_BYTES: usize = 1 << 20;
 
 /// A client for one metadata service, over plain HTTP.

@@ -117,7 +117,7 @@ impl CausalContext {
     pub const MAX_INTERVALS: usize = 65_536;
 
     /// The most bytes of an encoded context, without the number of its replicas: half of a frame. The other half is for
-    /// the roster and the member list, which a session sends with it.
+    /// the roster and the member list, which a session sends with it. A larger context is truncated when it is sent.
     pub const MAX_BYTES: usize = 512 << 10;
 
     /// An empty context.

@@ -70,7 +70,8 @@ pub struct RosterEntry {
 }
 
 impl RosterEntry {
-    /// The greatest length. It is odd, so that a live replica can always return.
+    /// The greatest length. It is odd, so that a live replica can always return. An entry of this length counts only
+    /// while its replica lives.
     pub const MAX_CAUSAL_LENGTH: u32 = (1 << 30) - 1;
 
     /// Whether these numbers are accepted from a peer.

@@ -7,7 +7,7 @@ use super::static_list::resolve_all_targets;
 use super::{Lookup, LookupResult, StrategyContext, Target, TargetError};
 use crate::text::{InvalidText, TextFileError, excerpt, read_text_file, split_list};
 
-/// Maximum length of a hosts file, in bytes.
+/// Maximum length of a hosts file, in bytes. A longer one fails the lookup, and the last good list stays.
 const MAX_HOSTS_FILE_BYTES: usize = 1 << 20;
 
 /// Reads a list of hosts from a file, every second: one [`Target`] per line, `#` begins a comment.

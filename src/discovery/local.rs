@@ -21,7 +21,7 @@ pub struct Local {
 }
 
 impl Local {
-    /// The number of ports after the cluster port that are tried.
+    /// The number of ports after the cluster port that are tried. Only other strategies find a node on a later port.
     pub const PORTS: u16 = 32;
 
     /// Finds the nodes at the ports after this [cluster port](crate::Config::port).

@@ -20,7 +20,7 @@
 //! 9. **Install a `tracing` subscriber, and serve the inspector** (feature `inspector`). You need both for
 //!    [troubleshooting](crate::troubleshooting).
 //! 10. **Encode rows and messages [with field names](crate::versions) from the start**, so that their types can change.
-//!     Upgrade one node at a time.
+//!     Upgrade one node at a time, and wait until the new one [is ready](Cluster::is_ready).
 //! 11. **Test a split and a crash** with the feature `testkit`. The [tutorial](crate::tutorial) has such a test.
 //!
 //! # What is not promised
@@ -34,7 +34,7 @@
 //! - **A removed row can come back** with a node that kept running and returns after its eviction. The cluster *evicts*
 //!   a member that has been Down for [an hour](TimingConfig::evict_after).
 //! - **A role is not exclusive.** By default, each side of a split runs it. Even without a split, an extra instance may
-//!   run until the members agree.
+//!   run until the members agree, or during a [`MakeBeforeBreak`](Handover::MakeBeforeBreak) handover.
 //! - **A call that failed may have been carried out**, but never twice. Casts and the messages of a topic can be lost.
 //! - **A saved entity has two versions after a split**, unless its type needs a `Majority`.
 //! - **A role, server or plain entity can lose updates that it has answered**, even with `wait_replicated` and
@@ -44,6 +44,7 @@
 //! # What is promised of roles
 //!
 //! - **No role waits for another one.** A role starts, stops and moves even while other roles change or keep failing.
+//!   A removed role stops as soon as its host learns of the removal.
 //! - **A new instance sees what the previous one wrote.** After a crash, this covers the writes that reached another
 //!   member. With [`MakeBeforeBreak`](Handover::MakeBeforeBreak), it covers the writes before the handover began. If
 //!   the writes do not arrive within 3 s (12 s with `wan`), the instance starts anyway, and its node reports

@@ -15,7 +15,8 @@
 //!
 //! # Rotation
 //!
-//! You can change the key without a restart, because nodes read their key file every 10 s.
+//! You can change the key without a restart, because nodes read their key file every 10 s. No member goes down, and no
+//! write is lost.
 //!
 //! 1. Add the new key as the first line of each node's file, in any order.
 //! 2. Wait until `unisono members` shows two keys under `HOLDS KEYS` for all other members.

@@ -16,7 +16,7 @@ use super::MAX_ROW_FRAMES_IN_FLIGHT;
 use crate::time::TokenBucketRate;
 
 /// The size of the backlog of frames, in bytes. It keeps streams busy while processes wait for CPU time; a larger one
-/// would only make rows older.
+/// would only make rows older. Beyond it, the slowest peer is left to repair.
 pub const MAX_PUSH_BACKLOG_BYTES: usize = 8 << 20;
 
 /// How many datagrams of rows may go to each peer at once. The socket's buffer holds that many on most systems (208 KiB

@@ -12,7 +12,8 @@ use crate::id::{NodeId, ReplicaId};
 use crate::time::Stamp;
 
 /// The maximum number of simulated steps until the assignment must be stable. Most changes need one step. Roles that
-/// are kept apart make room one step at a time, and a tenth of all instances moves per step for balance.
+/// are kept apart make room one step at a time, and a tenth of all instances moves per step for balance. At the limit,
+/// the last step is the answer.
 const MAX_WHAT_IF_STEPS: usize = 256;
 
 /// The maximum number of changes in one plan. Each new node makes every step longer.

@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use super::Store;
 use crate::sync::IgnorePoison as _;
 
-/// The longest schema that is sent in full, in bytes.
+/// The longest schema that is sent in full, in bytes. A longer one is truncated, and ends with a hash.
 const MAX_SCHEMA_BYTES: usize = 256;
 
 /// The declared schemas, and whether any of them is new to the engine.

@@ -21,5 +21,6 @@ pub const MAX_FRAME_BYTES: usize = 1 << 20;
 /// is every stream before its hello, and a watch stream always. A hello takes less than 300 bytes.
 pub const MAX_CONTROL_FRAME_BYTES: usize = 4 << 10;
 
-/// The largest number of members that a node keeps.
+/// The largest number of members that a node keeps. It also bounds the listed disks that are awaited, and the evicted
+/// nodes that still count for a majority.
 pub const MAX_MEMBERS: usize = 4_096;

@@ -72,6 +72,7 @@ networkPolicy:
 # The variables of the container. They also replace those that the chart computes.
 # Each pod needs its own UNISONO_NODE, such as "eu-$(POD_NAME)". Prometheus always gets its token from the secret.
 env:
+  # Without it, the example logs only the errors of the library.
   RUST_LOG: warn
   UNISONO_KEY_MODE: require
   UNISONO_NET: "0.0.0.0/0, ::/0"

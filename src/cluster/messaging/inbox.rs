@@ -27,7 +27,8 @@ use crate::typed::EncodedBytes;
 
 /// Maximum number of messages in an inbox, unless its role sets another one.
 pub(super) const DEFAULT_INBOX_CAPACITY: usize = 1_024;
-/// Maximum size of the encoded messages in an inbox, in bytes.
+/// Maximum size of the encoded messages in an inbox, in bytes. With the casts of a predecessor, an inbox may hold twice
+/// its limits.
 pub(super) const MAX_INBOX_BYTES: usize = 16 << 20;
 
 /// The outcome of a call.

@@ -71,7 +71,8 @@ pub struct NodeNamePrecedence {
 pub(super) type NodeNameRank = (Reverse<(Stamp, ReplicaId)>, u32, Reverse<Stamp>, Reverse<ReplicaId>);
 
 impl NodeNamePrecedence {
-    /// How often a name can be passed on in one succession: once a second for 34 years.
+    /// How often a name can be passed on in one succession: once a second for 34 years. After that, an entry counts
+    /// only while its holder lives.
     pub const MAX_NAME_TRANSFERS: u32 = 1 << 30;
 
     /// The name right of a replica whose node was unknown before.

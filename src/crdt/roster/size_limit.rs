@@ -14,7 +14,8 @@ use crate::time::Stamp;
 const ROSTER_SIZE_AFTER_PRUNING: usize = 3_584;
 
 impl Roster {
-    /// Maximum number of replicas that a node keeps, members or not: 4,096 members and a few others.
+    /// Maximum number of replicas that a node keeps, members or not: 4,096 members and a few others. Beyond it, former
+    /// members are dropped first, and then new names.
     pub const MAX_RETAINED_ENTRIES: usize = 4_096 + 64;
 
     /// Joins the roster of a peer. If there are [`MAX_RETAINED_ENTRIES`](Self::MAX_RETAINED_ENTRIES) members, takes

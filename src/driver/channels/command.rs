@@ -26,7 +26,7 @@ use super::ordered_watch::{WatchReceiver, WatchSender};
 use crate::engine::{Command, Reply, RequestId};
 use crate::sorted_map::SortedMap;
 
-/// Maximum number of requests that the event loop has not taken yet.
+/// Maximum number of requests that the event loop has not taken yet. Further callers wait.
 pub(in crate::driver) const MAX_QUEUED_ENGINE_REQUESTS: usize = 256;
 
 /// The node does not run any more: it left, its driver was dropped, or its event loop panicked (see the log).
@@ -63,9 +63,10 @@ pub(in crate::driver) struct OpenRequestLimiter {
 }
 
 impl OpenRequestLimiter {
-    /// Maximum number of open requests of one kind. The engine checks each of them after every change.
+    /// Maximum number of open requests of one kind. The engine checks each of them after every change. Further callers
+    /// wait.
     pub(in crate::driver) const MAX_OPEN_REQUESTS: usize = 1_024;
-    /// Maximum number of open requests that send probes.
+    /// Maximum number of open requests that send probes. Further callers wait.
     const MAX_OPEN_PROBE_REQUESTS: usize = 64;
 
     fn new() -> Self {

@@ -46,7 +46,7 @@ impl DatagramSocket {
     /// Minimum time between two reports that an address is unreachable. The engine answers a report with a probe,
     /// which would cause the next report.
     const UNREACHABLE_REPORT_INTERVAL: Duration = Duration::from_secs(1);
-    /// Maximum number of remembered addresses.
+    /// Maximum number of remembered addresses. Further ones are not reported.
     const MAX_UNREACHABLE_ADDRESSES: usize = 4_096;
 
     pub(in crate::driver) fn new(socket: UdpHandles, counts: Arc<DriverCounters>) -> Self {

@@ -23,14 +23,14 @@ use crate::engine::StreamId;
 use crate::id::ReplicaId;
 use crate::sorted_map::SortedMap;
 
-/// Maximum number of incoming streams of members.
+/// Maximum number of incoming streams of members. Further ones take the slots of other streams.
 const MAX_MEMBER_STREAMS: usize = 1_024;
 
 /// Maximum number of incoming streams with the same member at the other end. A healthy member needs about four. Any
 /// process can say that it is a member, so one name must not be enough for all slots.
 const MAX_STREAMS_PER_MEMBER: usize = 8;
 
-/// Maximum number of all other incoming streams.
+/// Maximum number of all other incoming streams. Beyond it, an old one is closed.
 pub(in crate::driver) const MAX_NON_MEMBER_STREAMS: usize = 256;
 
 /// The incoming streams that are open.

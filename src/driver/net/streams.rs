@@ -31,6 +31,7 @@ use crate::time::{ExponentialBackoff, Throttle};
 use crate::wire::MAX_FRAME_BYTES;
 
 /// Maximum number of frames that wait to be written. The engine sends the next one after `Flushed`, so few ever wait.
+/// Beyond it, the stream is closed.
 const MAX_QUEUED_OUTGOING_FRAMES: usize = 256;
 /// Maximum number of stream inputs that wait for the event loop. Each has at most 1 MiB.
 const MAX_QUEUED_STREAM_INPUTS: usize = 64;

@@ -42,7 +42,7 @@ const LIVENESS_PROBE_INTERVAL: Duration = Duration::from_millis(100);
 /// Number of other members that are asked to relay each liveness probe.
 const INDIRECT_PROBE_FANOUT: usize = 3;
 
-/// Maximum number of newcomers that wait for the check of one replica.
+/// Maximum number of newcomers that wait for the check of one replica. Further ones are refused as busy.
 const MAX_NEWCOMERS_AWAITING_NAME: usize = 16;
 
 /// Maximum number of replicas that are checked because rosters give them this node's name. One or two are usual. Each

@@ -675,7 +675,7 @@ pub enum Event {
     },
     /// The disk of a node fails or hangs, and a type of saved entities or jobs
     /// [waits for it](crate::entity::EntitySpec::wait_for_disk). Members whose disks work take its shards. Only that
-    /// node emits this; the doctor of each member reports it.
+    /// node emits this; the doctor of each member reports it. The node takes shards again 10 s after the repair.
     #[non_exhaustive]
     HostDiskFails {
         /// The node.

@@ -10,7 +10,7 @@ use crate::engine::{Denial, Engine, Event, EvictionReason};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::{Identity, MemberRecord};
 
-/// Maximum number of datagrams for one change of the roster.
+/// Maximum number of datagrams for one change of the roster. A session brings a larger change.
 const MAX_DATAGRAMS_PER_ROSTER_CHANGE: usize = 4;
 
 impl Engine {

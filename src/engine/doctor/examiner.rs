@@ -15,7 +15,8 @@ use crate::membership::SwimState;
 use crate::sorted_map::SortedMap;
 use crate::time::Instant;
 
-/// Maximum number of examined members, and of all examined addresses.
+/// Maximum number of examined members, and of all examined addresses. Of more members, the doctor takes a random
+/// sample, and says so in a finding.
 const MAX_DOCTOR_PROBED_MEMBERS: usize = 32;
 const MAX_DOCTOR_PROBED_ADDRESSES: usize = 64;
 

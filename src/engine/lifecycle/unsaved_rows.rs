@@ -5,7 +5,7 @@ use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::store::Row;
 
-/// Maximum number of unsaved rows that are named.
+/// Maximum number of unsaved rows that are named. The rest is only counted.
 const MAX_UNREPLICATED_ROWS_LISTED: usize = 1_000;
 
 /// The rows that leave with this node, as `table/key`.

@@ -19,7 +19,7 @@ use crate::engine::sync::Replication;
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Reply, RequestId};
 
-/// How long members have to fetch the rows.
+/// How long members have to fetch the rows. Rows that no member has by then are lost.
 const NAME_YIELD_ROW_HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl LeaveState {

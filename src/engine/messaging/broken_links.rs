@@ -32,7 +32,8 @@ pub(super) const RELAY_SEARCH_TIMEOUT: Duration = Duration::from_secs(1);
 /// The backoff between two attempts to open a direct stream: its minimum and its maximum.
 pub(super) const DIRECT_LINK_RETRY_BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
 
-/// Maximum number of messages, and of their bytes, that wait until a relay is found.
+/// Maximum number of messages, and of their bytes, that wait until a relay is found. Further ones return to their
+/// sender.
 const MAX_MESSAGES_AWAITING_RELAY: usize = 1_024;
 const MAX_BYTES_AWAITING_RELAY: usize = 4 << 20;
 

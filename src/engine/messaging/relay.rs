@@ -23,7 +23,8 @@ use crate::engine::{Arrived, Output};
 use crate::id::ReplicaId;
 use crate::time::Instant;
 
-/// Maximum number of relayed messages that wait here, and maximum number of their bytes.
+/// Maximum number of relayed messages that wait here, and maximum number of their bytes. Further ones return to their
+/// sender.
 const MAX_RELAY_QUEUE_MESSAGES: usize = 1_024;
 const MAX_RELAY_QUEUE_BYTES: usize = 4 << 20;
 

@@ -36,7 +36,7 @@ pub(in crate::engine) const FIRST_ROWS_TIMEOUT: Duration = Duration::from_secs(1
 /// came in a datagram. They are dropped at the next housekeeping.
 const MAX_ROWS_AWAITING_ADMISSION: usize = 1_024;
 
-/// Maximum number of remembered senders of beacons.
+/// Maximum number of remembered senders of beacons. The rows of others are left to repair.
 const MAX_REMEMBERED_BEACON_SENDERS: usize = 1_024;
 
 /// Rows by the newcomer whose admission they wait for. Those that wait for the end of this node's first pull are listed

@@ -16,7 +16,7 @@ use crate::id::ReplicaId;
 use crate::store::{Row, RowGroups};
 use crate::time::Instant;
 
-/// For how long own rows are kept, and in how much memory.
+/// For how long own rows are kept, and in how much memory. Older ones are left to repair.
 const SENT_ROWS_TTL: Duration = Duration::from_secs(10);
 const MAX_SENT_ROWS_BYTES: usize = 512 << 10;
 

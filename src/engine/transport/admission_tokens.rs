@@ -22,7 +22,7 @@ use crate::engine::transport::Transport;
 use crate::id::ReplicaId;
 use crate::time::Instant;
 
-/// Maximum number of known tokens. Each island brings at least one.
+/// Maximum number of known tokens. Each island brings at least one. A newcomer with an unknown token is pinged.
 const MAX_TOKENS: usize = 16;
 
 /// How long a query waits for its answer. No other is sent meanwhile.

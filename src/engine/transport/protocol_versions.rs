@@ -37,7 +37,7 @@ const MAX_VERSION_MISMATCHES: usize = 64;
 /// How long a node counts as kept out after it was refused for its versions.
 const VERSION_REFUSAL_TTL: Duration = Duration::from_secs(3);
 
-/// How many addresses without a member are remembered in addition to the members.
+/// How many addresses without a member are remembered in addition to the members. Others get the lowest version.
 const MAX_NON_MEMBER_VERSION_ENTRIES: usize = 256;
 
 /// The known protocol versions of other nodes.

@@ -24,6 +24,7 @@ use crate::sorted_map::SortedMap;
 use crate::time::Instant;
 
 /// How many sessions a node serves at once. Each keeps a snapshot in memory, and no tombstones are collected meanwhile.
+/// Further requests are refused as busy.
 pub(in crate::engine) const MAX_SERVED_REPAIR_SESSIONS: usize = 16;
 
 /// How long a welcomed requester keeps its session slot without sending `RepairRequester`, if another node needs the

@@ -29,7 +29,8 @@ use crate::engine::transport::Transport;
 use crate::membership::{Identity, MemberRecord, SwimDatagram, SwimState};
 use crate::wire::Malformed;
 
-/// Maximum number of lists whose pings are postponed. A few members answer a beacon.
+/// Maximum number of lists whose pings are postponed. A few members answer a beacon. The members of further lists are
+/// pinged at once.
 const MAX_POSTPONED_LISTS: usize = 8;
 
 /// Processes that a datagram has named, and the bytes that it may still cause.

@@ -16,7 +16,8 @@ use crate::time::Instant;
 /// so a longer wait would often be in vain.
 const MAX_ADDRESS_WAIT: Duration = Duration::from_secs(10);
 
-/// For how long a newcomer waits for a commit of this node's disk.
+/// For how long a newcomer waits for a commit of this node's disk. After that it saves anyway, and `DiskListLags` is
+/// emitted.
 const MAX_LISTING_WAIT: Duration = Duration::from_secs(1);
 
 /// For how long after its start a node holds up takeovers until it can share the context of its disk.

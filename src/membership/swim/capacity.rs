@@ -1,4 +1,4 @@
-//! Keeps the member list within its bound.
+//! Keeps the member list within its bound. Records of Down members are dropped first, and then new records.
 
 use super::Swim;
 use crate::membership::{Identity, SwimDatagram};

@@ -15,7 +15,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use super::state::{InspectorApiError, InspectorState};
 use crate::sync::IgnorePoison as _;
 
-/// Maximum number of live streams.
+/// Maximum number of live streams. Further requests get the status 503.
 pub(super) const MAX_SSE_STREAMS: usize = 32;
 
 /// The minimum and the maximum pause between two `state` events.

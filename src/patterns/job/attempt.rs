@@ -29,6 +29,7 @@ use crate::text::elide_middle;
 use crate::time::exponential_backoff;
 use crate::typed::{RowError, decode_key};
 
+/// Maximum length of the stored error of a job. The middle of a longer one is left out.
 const MAX_JOB_ERROR_BYTES: usize = 1_024;
 /// A keeper that has not answered within this time holds no permit, and is asked for no further job.
 const SLOW_ANSWER: Duration = Duration::from_secs(1);

@@ -4,7 +4,7 @@ use crate::cluster::table::{TableError, WaitError, WriteError};
 use crate::roles::RoleSpec;
 use crate::time::WallTime;
 
-/// Maximum number of timers that a cluster remembers.
+/// Maximum number of timers that a cluster remembers. Those of removed roles and former members make room.
 pub(super) const MAX_TIMERS: usize = 20_000;
 
 /// Why a timer cannot be opened, or a tick cannot be recorded.

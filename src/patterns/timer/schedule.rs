@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::time::WallTime;
 use crate::time::span::saturating_millis;
 
-/// How many missed slots of a calendar are counted one by one.
+/// How many missed slots of a calendar are counted one by one. Beyond it, the newest slot is found by bisection.
 const MAX_COUNTED_SLOTS: u64 = 10_000;
 
 /// The times at which a timer ticks: [`Every`], or any `Fn(WallTime) -> Option<WallTime>`.

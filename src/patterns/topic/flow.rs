@@ -12,6 +12,7 @@ const MIN_MESSAGE_CREDIT: usize = 1 << 10;
 
 /// Maximum number of bytes that wait in one flow, and in all flows of a node.
 const MAX_FLOW_BACKLOG_BYTES: usize = 4 << 20;
+/// This limit does not refuse a message of a topic of which nothing waits.
 const MAX_TOTAL_BACKLOG_BYTES: usize = 64 << 20;
 
 /// A chunk of this many bytes gets no further records. A chunk is what a topic sends in one turn.

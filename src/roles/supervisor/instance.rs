@@ -13,7 +13,8 @@ use crate::time::{FailureWindow, Instant, Now, WallTime, exponential_backoff};
 /// The maximum length of the reason in a claim, in bytes. Every member stores it.
 const MAX_FAILURE_REASON_BYTES: usize = 1024;
 
-/// How long a moved instance stays on its new node, unless that node is lost or may no longer host the role.
+/// How long a moved instance stays on its new node, unless that node is lost or may no longer host the role. A shard
+/// that has declined a move stays for as long.
 pub(super) const MOVED_INSTANCE_PIN_DURATION: Duration = Duration::from_secs(60);
 
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -205,7 +205,7 @@ impl StoreState {
     }
 
     /// Whether the context would grow beyond what can be sent. During a large session the context may be larger, and
-    /// then shrinks when the session ends.
+    /// then shrinks when the session ends. If it would, only the gapless prefix of each author is joined.
     fn would_overflow_context(&self, other: &CausalContext) -> bool {
         let (ours, theirs) = (self.context.interval_count(), other.interval_count());
         let most = ours.max(CausalContext::MAX_INTERVALS);

@@ -20,7 +20,7 @@ use crate::store::StoreStats;
 use crate::store::rows::row::TableName;
 use crate::time::Stamp;
 
-/// By how many rows, and how many bytes, the log may exceed the store.
+/// By how many rows, and how many bytes, the log may exceed the store. Beyond that, the next commit writes all rows.
 const MAX_SURPLUS_ROWS: u64 = 4_096;
 const MAX_SURPLUS_BYTES: u64 = 1 << 20;
 

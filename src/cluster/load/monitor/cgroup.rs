@@ -39,7 +39,7 @@ enum CgroupVersion {
     Two,
 }
 
-/// Maximum depth of a hierarchy. A deeper one is not made on purpose.
+/// Maximum depth of a hierarchy. A deeper one is not made on purpose. Further levels are ignored.
 const MAX_CGROUP_DEPTH: usize = 64;
 
 /// From this value on, in bytes, there is no limit: version 1 shows the largest possible number of pages instead.

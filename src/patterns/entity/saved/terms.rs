@@ -20,7 +20,7 @@ use crate::sabotage::{Rule, is_broken};
 use crate::sync::IgnorePoison as _;
 use crate::typed::saved::{Ballot, SavedVersion, StoredToken};
 
-/// How long a save may still take after its shard was asked to end.
+/// How long a save may still take after its shard was asked to end. After that, the callers repeat their calls.
 const LAST_SAVE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// After this time, a successor may have deleted an entity and removed its row. Nothing would then outrank a version of
