@@ -86,6 +86,8 @@ impl DiskCensus {
         let mut entries = Vec::new();
         for (directory, disk) in system.listed_disks().iter().take(MAX_MEMBERS) {
             let by_name = match roster.replica_holding_node_name(&disk.node) {
+                // This node may lack the writer's other rows. It would answer each removal with a new row.
+                _ if view.contains(&disk.writer) => Whereabouts::Present,
                 Some(holder) if view.contains(&holder) => Whereabouts::Replaced,
                 Some(holder) if roster.is_admitted(holder) => Whereabouts::InRoster,
                 _ => Whereabouts::Away,
@@ -132,5 +134,26 @@ impl DiskCensus {
     pub(super) fn nodes_counted_beside_roster(&self) -> impl Iterator<Item = &NodeId> {
         let away = self.entries.iter().filter(|entry| entry.whereabouts == Whereabouts::Away);
         away.filter(|entry| entry.counts() && !is_broken(Rule::MissingDisksNotCounted)).map(|entry| &entry.disk.node)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::engine::tests::{EngineParts, NOW, OWN, PEER, engine_parts};
+
+    #[test]
+    fn a_disk_is_present_while_the_writer_of_its_row_is() {
+        let EngineParts { cx, members, mut roles, .. } = engine_parts();
+        let node = members.node_id_of_replica(PEER).unwrap();
+        let standing = DiskStanding::Voter;
+        for (writer, expected) in [(PEER, Whereabouts::Present), (ReplicaId(77), Whereabouts::Replaced)] {
+            let disk = ListedDisk { node: node.clone(), writer, standing, is_list_complete: true, is_wait_over: true };
+            cx.store.put(NOW, &roles.system.tables.disks, &[0; 8], &crate::wire::encode(&disk)).unwrap();
+            roles.invalidate_system_tables();
+            roles.refresh_system_tables(&cx);
+            let census = DiskCensus::take(&roles.system, &members.roster, &[OWN, PEER].into());
+            assert_eq!(census.entries[0].whereabouts, expected);
+        }
     }
 }
