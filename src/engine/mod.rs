@@ -179,6 +179,9 @@ impl Engine {
         if stood_still && !self.cx.has_joined_or_founded_cluster() {
             self.join.restart_joining(&mut self.cx, &mut self.streams);
         }
+        if stood_still {
+            self.witnesses.on_process_paused();
+        }
         if let Some(stepped) = stepped {
             self.replication.on_wall_clock_step(&mut self.cx, &self.members, stepped);
         }

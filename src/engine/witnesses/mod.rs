@@ -23,7 +23,7 @@
 //! If one answer is enough, the first query to a caller's node carries its replies: see `requests.rs`.
 //!
 //! A process that has just started may have lost the promises and copies of its predecessor. So it confirms no copy
-//! before it has completed a takeover or a fetch with all members of its view.
+//! before it has completed a takeover or a fetch with all members of its view. The same holds after a pause.
 //!
 //! After a stop of all, nothing is granted before the listed disks are back. A witness reports to a newcomer only when
 //! its own disk lists that newcomer, so no later start overlooks the saves that the newcomer hosts or confirms. When
@@ -121,6 +121,12 @@ impl Witnesses {
     /// This node has merged its disk.
     pub(in crate::engine) fn on_restored(&mut self, cx: &Context) {
         self.past_context = PastContextWait::new(cx);
+    }
+
+    /// A takeover may have passed this node by, so it catches up again.
+    pub(in crate::engine) fn on_process_paused(&mut self) {
+        self.has_caught_up = false;
+        self.fetched_view.clear();
     }
 
     /// The writes of this node have new numbers, so all rounds begin anew.

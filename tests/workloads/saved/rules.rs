@@ -138,6 +138,21 @@ pub(crate) fn host_is_frozen(seed: u64) -> Result<(), String> {
     })
 }
 
+/// The witness has slept through the takeover too.
+pub(crate) fn host_and_witness_wake_together(seed: u64) -> Result<(), String> {
+    in_bank(seed, async |bank| {
+        bank.cluster.freeze("host");
+        bank.cluster.freeze("third");
+        bank.deposit("next", 2).await;
+        let _late = bank.cluster.network().add(NetworkRule::cut().from(&bank.at("next")));
+        bank.begin("host", Order::Deposit(3)).await;
+        bank.cluster.resume("third");
+        bank.cluster.resume("host");
+        bank.cluster.advance(50 * MS).await;
+        bank.audit_deposits().await;
+    })
+}
+
 /// No one repeats the call that the old instance takes, so its version stays the later one.
 pub(crate) fn caller_of_the_frozen_host_gives_up(seed: u64) -> Result<(), String> {
     in_bank(seed, async |bank| {
