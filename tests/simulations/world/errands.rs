@@ -288,7 +288,15 @@ impl World {
         let is_delivered_late = errand.kind == Kind::Posted && self.faults.hurts.iter().any(holds_delivery);
         // The former host has saved the job too, and no takeover could rule that version out.
         let churn = self.faults.risk(Harm::FalseConflict, errand.asked, errand.answered);
-        let churn = churn.filter(|_| errand.kind != Kind::Alarm && self.hurts_of(later).any(|it| it.began <= ended));
+        // Any worker may run the version that a paused keeper brings.
+        let sleeps_through_end = |hurt: &Hurt| {
+            hurt.kind == HurtKind::Pause
+                && hurt.began <= ended
+                && hurt.ended.is_some_and(|at| (ended..=later.began).contains(&at))
+        };
+        let has_former_host =
+            self.hurts_of(later).any(|it| it.began <= ended) || self.faults.hurts.iter().any(sleeps_through_end);
+        let churn = churn.filter(|_| errand.kind != Kind::Alarm && has_former_host);
         let excuse = risk.or(is_warned.then_some(excuses::EVICTED_MEMBER_HAS_JOBS)).or(churn);
         let brings_unanswered_save = |hurt: &Hurt| {
             let is_evicted = hurt.ended.is_some_and(|back| (hurt.began + EVICT_AFTER..=later.began).contains(&back));

@@ -271,14 +271,21 @@ impl World {
         self.cut_off_side();
     }
 
-    fn note_start(&mut self, host: usize) {
-        // Without a majority, the failover has waited for this start.
-        let healthy = self.processes().filter(|process| process.is_ready()).count();
-        let lacks_majority = self.setup.needs_majority && healthy > 0 && 2 * healthy <= self.hosts.len();
+    pub(super) fn lacks_majority(&self) -> bool {
+        self.setup.needs_majority && 2 * self.processes().filter(|it| it.is_ready()).count() <= self.hosts.len()
+    }
+
+    /// A node starts or is forgotten. Without a majority, a failover has waited for that.
+    pub(super) fn note_change_of_majority(&mut self) {
         let has_failed_node = self.faults.hurts.iter().any(|hurt| hurt.ended.is_none() && hurt.kind != HurtKind::Leave);
-        if lacks_majority && has_failed_node && self.cold_start.is_none() {
+        let is_running = self.cold_start.is_none() && self.processes().any(Process::is_ready);
+        if self.lacks_majority() && has_failed_node && is_running {
             self.faults.note_churn_in_failover();
         }
+    }
+
+    fn note_start(&mut self, host: usize) {
+        self.note_change_of_majority();
         self.faults.note_recovery(host);
         // A disk that is missing since a stop of all counts like a member that is Down.
         let is_awaited = self.cold_start.as_ref().is_some_and(|it| it.awaits(&self.setup, host, &self.hosts[host]));
@@ -333,8 +340,7 @@ impl World {
             self.observe_cold_start();
             let is_any_alone = self.processes().any(|it| it.is_ready() && it.node.status().members.len() == 1);
             self.faults.has_had_lone_node |= is_any_alone && !self.faults.hurts.is_empty();
-            let healthy = self.processes().filter(|process| process.is_ready()).count();
-            if self.setup.needs_majority && 2 * healthy <= self.hosts.len() {
+            if self.lacks_majority() {
                 self.faults.note_lost_majority();
             }
         }

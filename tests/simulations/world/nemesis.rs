@@ -211,6 +211,7 @@ impl World {
         let may_forget = !self.checks_entities || self.is_calm_within(10 * SECOND).await;
         let Some(host) = self.pick_host(Host::is_ready).filter(|_| may_forget) else { return };
         for stopped in self.hosts_where(|host| !host.runs()) {
+            self.note_change_of_majority();
             let result = self.node(host).forget(&NodeId::new(NAMES[stopped]).unwrap()).await;
             self.log(format_args!("n{host} forgets n{stopped}: {result:?}"));
         }
