@@ -10,7 +10,7 @@ use crate::store::{Row, RowGroups, TableName};
 use crate::wire::{self, Malformed};
 
 /// Up to this many peers, the author sends each row to all of them, and no member forwards it. Each hop would
-/// delay the row: `docs/performance.md` has the time of a direct send.
+/// delay the row. The scenario `visible-100` of `versus` measures a direct send.
 pub const MAX_PEERS_FOR_DIRECT_BROADCAST: usize = 256;
 
 /// The most authors that a repair request can list as pushing their rows to the requester over streams.

@@ -71,6 +71,7 @@ impl AdmissionTokens {
             cx.stats.late += 1;
         } else if !self.is_known(token) {
             if self.known.len() == MAX_TOKENS {
+                // Index 0 is this node's token.
                 self.known.remove(1);
             }
             self.known.push(token);

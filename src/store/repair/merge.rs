@@ -62,9 +62,11 @@ impl Store {
                 core.stats.forgotten += 1;
                 return false;
             }
-            let surplus = self.exceeded_eager_limit(now, core, row, table_exists);
-            surplus.into_iter().for_each(|surplus| core.stats.count_exceeded_limit(surplus));
-            surplus.is_none() && core.add_row_dots(row)
+            if let Some(limit) = self.exceeded_eager_limit(now, core, row, table_exists) {
+                core.stats.count_exceeded_limit(limit);
+                return false;
+            }
+            core.add_row_dots(row)
         })
     }
 

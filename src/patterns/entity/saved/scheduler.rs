@@ -48,8 +48,10 @@ pub(super) async fn schedule_due_work(shard: &Arc<SavedShard>, alarm_work: Alarm
     tokio::join!(
         biased;
         alarm_work(Arc::clone(shard)),
-        WorkScheduler::new(shard, WorkKind::Delivery, &saved.delivery_permits).serve(&|due| Box::pin(deliver_outbox(due))),
-        WorkScheduler::new(shard, WorkKind::Conflict, &saved.settle_permits).serve(&|due| Box::pin(settle_conflict(due))),
+        WorkScheduler::new(shard, WorkKind::Delivery, &saved.delivery_permits)
+            .serve(&|due| Box::pin(deliver_outbox(due))),
+        WorkScheduler::new(shard, WorkKind::Conflict, &saved.settle_permits)
+            .serve(&|due| Box::pin(settle_conflict(due))),
         WorkScheduler::new(shard, WorkKind::Removal, &saved.settle_permits).serve(&|due| Box::pin(remove_row(due))),
     );
 }
