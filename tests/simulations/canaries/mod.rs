@@ -129,15 +129,16 @@ const CANARIES: &[Canary] = &[
     canary(Rule::AllRolesWait, Workload::Scenario(handover_under_churn), "held up"),
     canary(Rule::AnswerBeforeCopy, Nodes(Entities, saved::host_dies_before_its_row_has_left), "is lost"),
     canary(Rule::WitnessNeverRefuses, Nodes(Entities, saved::host_is_frozen), "is lost"),
+    canary(Rule::GuardedReplyBeforeCopy, Nodes(Failover, guarded_replies::reply_arrives_without_its_row), "is lost"),
+    // These two show after a split, where the random trials allow a conflict.
     canary(
         Rule::ReplacedHostGuardsReply,
-        Nodes(Failover, guarded_replies::only_the_host_knows_of_its_successor),
+        Workload::Scenario(guarded_replies::only_the_host_knows_of_its_successor),
         "is lost",
     ),
-    canary(Rule::GuardedReplyBeforeCopy, Nodes(Failover, guarded_replies::reply_arrives_without_its_row), "is lost"),
     canary(
         Rule::CallerIgnoresToken,
-        Nodes(Failover, guarded_replies::only_the_caller_knows_of_the_successor),
+        Workload::Scenario(guarded_replies::only_the_caller_knows_of_the_successor),
         "is lost",
     ),
     canary(Rule::TakeoverWithoutFetch, Nodes(Failover, saved::successor_lacks_the_last_row), "is lost"),
