@@ -98,6 +98,7 @@
 //!
 //! - **A call outlives its host.** The library repeats it on the next host, and it changes the state once, except in
 //!   the losses above. But its code may run twice, so give a database write or a mail an idempotency key.
+//!   [`SavedRef::call`] waits for 5 s, including a failover. After a timeout, it has taken effect once or not at all.
 //! - **A call that fails or panics changes nothing.** Neither does one that makes the state larger than 62 KiB.
 //! - **A node that sees no other member answers with one copy**, because it cannot tell a split from being alone.
 //!   [`require_copy`](EntitySpec::require_copy) forbids that.

@@ -74,7 +74,7 @@
 //!
 //! - **Scores are one or two seconds old**, and the CPU and memory in them up to 30 seconds. So `allocate` sends a
 //!   whole burst to one node. For many requests, use [`Cluster::allocate_spread`], which takes the less busy of two
-//!   random nodes.
+//!   random nodes. The busiest node never gets a request, so with only two nodes both methods choose alike.
 //! - **Small changes are not published.** A part must change by about a quarter.
 //! - **A new node has the score 0**, so it is chosen first.
 //! - **A node that is leaving, or whose application hangs, is chosen last**, whatever its score.

@@ -104,7 +104,7 @@
 //! | `create_action`, `entry_point` | [`created`](crate::DistrServer::created), [`init`](crate::DistrServer::init) | Both methods are optional. |
 //! | `subscribe?: true` | [`ServerConfig::changes`](crate::server::ServerConfig::changes) | Changes arrive in `handle_change`. |
 //! | `signal` | [`signals!`](crate::signals!) | The generated functions are methods of a struct. |
-//! | `allocate`, `allocation_list` | [the same names](crate::load) | For many requests, use `allocate_spread`, so that they do not all go to one node. |
+//! | `allocate`, `allocation_list` | [the same names](crate::load) | `allocate_spread` spreads a burst of requests over all nodes but the busiest. |
 //!
 //! # libcluster and peerage
 //!
