@@ -115,7 +115,7 @@ async fn what_get_prints_changes_no_row_and_no_job() {
 async fn an_edit_of_a_job_keeps_the_parts_that_json_cannot_hold() {
     #[derive(Clone, PartialEq, Debug, serde::Serialize, serde::Deserialize)]
     struct Parcel {
-        id: uuid::Uuid,
+        id: u128,
         to: String,
         weight: f32,
         items: std::collections::BTreeMap<u32, u8>,
@@ -128,7 +128,7 @@ async fn an_edit_of_a_job_keeps_the_parts_that_json_cannot_hold() {
     let node = Cluster::builder().port(0).job_queue(QueueSpec::new("post").shards(1), run).start().await.unwrap();
     node.wait_ready(TIMEOUT).await.unwrap();
     let server = serve(Inspector::new(&node).token(TOKEN).show_rows().allow_changes());
-    let parcel = Parcel { id: uuid::Uuid::from_u128(99), to: "Ann".into(), weight: 0.1, items: [(7, 1)].into() };
+    let parcel = Parcel { id: 99, to: "Ann".into(), weight: 0.1, items: [(7, 1)].into() };
     assert_output(server.at(), "pause post", 0, "").await;
     node.jobs::<Parcel>("post").unwrap().enqueue_with(&parcel, JobOptions::new().key("p")).await.unwrap();
 
