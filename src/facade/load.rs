@@ -44,7 +44,7 @@
 //! # larry.wait_until(|_| larry.active_nodes().len() == 2, Duration::from_secs(10)).await?;
 //! # larry.converged().await?;
 //! # let load: Load = larry.signals()?;
-//! # (0..40).for_each(|_| { load.increment_requests(); });
+//! # for _ in 0..40 { load.increment_requests(); }
 //! # while larry.allocation_list().last().is_none_or(|busiest| busiest.score == 0.0) {
 //! #     tokio::time::sleep(Duration::from_millis(50)).await;
 //! # }
