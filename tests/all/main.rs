@@ -38,6 +38,7 @@ mod presence;
 mod process_harness;
 mod processes;
 mod pushes;
+mod readmission;
 mod recorder;
 mod recordings;
 mod roles;

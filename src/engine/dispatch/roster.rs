@@ -68,7 +68,7 @@ impl Engine {
         let Some(news) = self.members.drop_forged_name_entries(&self.cx) else { return };
         self.on_roster_changed(&news);
         if !was_admitted && self.members.roster.is_admitted(self.cx.own_id) {
-            self.replication.require_bucket_repair_with_all(&self.cx, &self.members);
+            self.replication.on_own_readmission(&self.cx, &self.members);
         }
     }
 
@@ -146,7 +146,7 @@ impl Engine {
             OwnRosterStatus::Kept => {}
             OwnRosterStatus::SupersededBy(holder) => self.yield_name_to(holder),
             OwnRosterStatus::ReadmittedAsIsland => {
-                self.replication.require_bucket_repair_with_all(&self.cx, &self.members);
+                self.replication.on_own_readmission(&self.cx, &self.members);
             }
         }
         let news = news?;
@@ -224,6 +224,6 @@ impl Engine {
     pub(in crate::engine) fn reclaim_name(&mut self, by: &Roster, proof: DepartureProof) {
         let back = self.members.name_reclaim_delta(&self.cx, by, proof);
         self.merge_and_broadcast_roster(None, &back);
-        self.replication.require_bucket_repair_with_all(&self.cx, &self.members);
+        self.replication.on_own_readmission(&self.cx, &self.members);
     }
 }

@@ -66,8 +66,10 @@ impl Replication {
         }
     }
 
-    /// Requires a comparison of buckets with each member before causal contexts count again.
-    pub(in crate::engine) fn require_bucket_repair_with_all(&mut self, cx: &Context, members: &Members) {
+    /// This node was out of the roster, and is back. The members have deleted its owner rows, and still know their
+    /// dots. Causal contexts count again after a comparison of buckets with each member.
+    pub(in crate::engine) fn on_own_readmission(&mut self, cx: &Context, members: &Members) {
+        cx.store.rewrite_own_rows(cx.now);
         self.needs_bucket_repair.extend(members.roster.members().filter(|replica| *replica != cx.own_id));
     }
 

@@ -40,7 +40,7 @@ impl Store {
             let former = core.switch_replica_id(replica, held);
             let mut wakes = false;
             for table in self.all_tables() {
-                for record in rows_to_rewrite_for_new_id(&table, former, held) {
+                for record in rows_to_rewrite(&table, former, held) {
                     wakes |= core.rewrite_for_new_id(now, &table, &record);
                 }
             }
@@ -50,6 +50,21 @@ impl Store {
         if wakes {
             self.wake_engine();
         }
+    }
+
+    /// Gives the owner rows of this replica new dots, and keeps the id. A closed store stays as it is.
+    pub(crate) fn rewrite_own_rows(&self, now: Now) {
+        let _ = self.run_local_write(now, |core| {
+            let mut rows = Vec::new();
+            for table in self.all_tables().into_iter().filter(|table| table.is_owner_table()) {
+                for record in rows_to_rewrite(&table, core.replica, 0) {
+                    let Some(value) = record.value() else { continue };
+                    let (_, row) = core.put(now, HashedTableKey::new(&table, record.key()), value);
+                    rows.extend(row);
+                }
+            }
+            ((), rows)
+        });
     }
 
     /// Deletes the owner rows of this replica, without a tombstone. For a replica that gives way to another process:
@@ -62,7 +77,7 @@ impl Store {
 }
 
 /// The rows that need a new key or a new dot, ordered by key.
-fn rows_to_rewrite_for_new_id(table: &StoredTable, former: ReplicaId, held: u64) -> Vec<Record> {
+fn rows_to_rewrite(table: &StoredTable, former: ReplicaId, held: u64) -> Vec<Record> {
     let is_due = |record: &&Record| {
         let meta = record.meta();
         if table.is_owner_table() {

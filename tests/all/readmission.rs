@@ -1,0 +1,47 @@
+//! A member that was evicted while it lived comes back.
+
+use std::time::Duration;
+
+use unisono::testkit::{Delay, NetworkRule, TestCluster};
+use unisono::{Cluster, Lww};
+
+use crate::workloads::SECOND;
+
+const MS: Duration = Duration::from_millis(1);
+
+async fn write_steadily(node: Cluster) {
+    let cars = node.table::<u32, Lww<u32>>("cars").unwrap();
+    for count in 0..u32::MAX {
+        cars.insert(&0, &count).unwrap();
+        tokio::time::sleep(10 * MS).await;
+    }
+}
+
+/// The sponsor has deleted the owner rows of that member, and still knows their dots. No comparison of buckets finds
+/// that while rows are in flight all the time.
+#[test]
+fn a_newcomer_sees_a_readmitted_member_under_steady_writes() {
+    TestCluster::run(1, |cluster| async move {
+        let [sponsor, evicted] = cluster.start_all(["sponsor", "evicted"], |builder| builder).await.unwrap();
+        cluster.settle().await.unwrap();
+        let split = cluster.partition(&[&["evicted"]]);
+        cluster.advance(5 * SECOND).await;
+        sponsor.forget(evicted.node()).await.unwrap();
+
+        let _distance = cluster.network().add(NetworkRule::delay(Delay::Fixed(10 * MS)));
+        let no_repair = cluster.network().add(NetworkRule::streams_unanswered().to(&[cluster.index("evicted")]));
+        split.heal();
+        cluster.advance(5 * SECOND).await;
+        let newcomer = cluster.start("newcomer", |builder| builder).await.unwrap();
+        newcomer.wait_ready(10 * SECOND).await.unwrap();
+        tokio::spawn(write_steadily(newcomer.clone()));
+        no_repair.heal();
+
+        cluster.advance(10 * SECOND).await;
+        for node in [sponsor, evicted, newcomer] {
+            let status = node.status();
+            let view = status.members.iter().filter(|member| member.in_view);
+            assert!(status.agreed && view.count() == 3, "{status:#?}");
+        }
+    });
+}
