@@ -270,3 +270,39 @@ fn a_job_runs_on_a_survivor_that_has_missed_a_step_of_the_time() {
         assert!(holds_within(30 * SECOND, || successes(1) == 1).await);
     });
 }
+
+#[test]
+fn a_job_that_can_begin_at_once_waits_until_it_is_safe() {
+    with_office(queue_spec(), async |cluster, _| {
+        let jobs = queue(&cluster.node("host"));
+        jobs.enqueue(&Work::new(1)).await.unwrap();
+        assert!(holds_within(SECOND, || successes(1) == 1).await);
+        cluster.advance(SECOND).await;
+        let no_witness = cluster.network().add(NetworkRule::no_datagrams().from(&[cluster.index("host")]));
+        let enqueued = tokio::spawn(async move { jobs.enqueue(&Work::new(2)).await });
+        cluster.advance(SECOND / 5).await;
+        assert_eq!(counts(&cluster.node("host")), [0, 1, 0], "the first save has counted the attempt");
+        assert!(runs(2).is_empty(), "it runs before it is safe");
+        no_witness.heal();
+        enqueued.await.unwrap().unwrap();
+        assert!(holds_within(SECOND, || successes(2) == 1).await);
+    });
+}
+
+#[test]
+fn a_job_that_arrives_while_its_worker_leaves_loses_no_attempt() {
+    for task_switches in 0..12 {
+        with_office(queue_spec().max_attempts(1), async |cluster, _| {
+            let host = cluster.node("host");
+            let jobs = queue(&host);
+            let enqueued = tokio::spawn(async move { jobs.enqueue(&Work::new(1)).await });
+            for _ in 0..task_switches {
+                tokio::task::yield_now().await;
+            }
+            host.leave().await.unwrap();
+            enqueued.await.unwrap().unwrap();
+            assert!(holds_within(5 * SECOND, || successes(1) == 1).await, "after {task_switches}");
+            assert_eq!(attempts(1), [1], "after {task_switches}");
+        });
+    }
+}
