@@ -56,3 +56,22 @@ fn the_file_after_a_stale_one_has_its_local_tables_and_the_rows_of_the_cluster()
         assert_eq!((settings(&old).get(&0), local(&old).get(&0)), (Some(1), Some(2)));
     });
 }
+
+#[test]
+fn a_disk_gets_stale_also_at_the_address_of_its_only_peer() {
+    TestCluster::run(1, |cluster| async move {
+        start(&cluster, "new").await;
+        start(&cluster, "old").await;
+        cluster.settle().await.unwrap();
+        flush_and_unplug(&cluster, &["new", "old"]).await;
+        let image = cluster.disk("new").copy();
+        cluster.disk("new").put_back(&cluster.disk("old").copy());
+        cluster.disk("old").put_back(&image);
+
+        settings(&start(&cluster, "old").await).insert(&1, &1).unwrap();
+        flush_and_unplug(&cluster, &["old"]).await;
+        start(&cluster, "new").await;
+        run_on(&cluster, "new", 11 * DAY).await;
+        assert_eq!(settings(&start(&cluster, "old").await).get(&1), None, "the stale disk is merged");
+    });
+}

@@ -108,7 +108,11 @@ impl Store {
         let mut core = self.lock();
         let time = core.clock.estimated_cluster_time(now);
         let Some(log) = &mut core.disk_log else { return };
-        let addresses = addresses();
+        let mut addresses = addresses();
+        if addresses.is_empty() {
+            // This node may have the address of its only former peer now. A disk without addresses is never stale.
+            addresses.clone_from(&log.addresses);
+        }
         if addresses != log.addresses || time.as_millis() >= log.last_checkpoint.as_millis() + CHECKPOINT_INTERVAL_MS {
             (log.addresses, log.last_checkpoint) = (addresses, time);
             log.mark_due();
