@@ -247,9 +247,14 @@ impl RepairScheduler {
         may
     }
 
+    /// Whether the session that is due with `peer` is over a mismatch that keeps changing.
+    pub(crate) fn is_mismatch_changing(&self, peer: ReplicaId) -> bool {
+        self.mismatches.get(&peer).is_some_and(|difference| difference.is_changing)
+    }
+
     /// Notes that a session with `peer` was started. Returns whether it is over a mismatch that keeps changing.
     pub fn on_session_started(&mut self, now: Instant, peer: ReplicaId) -> bool {
-        let restless = self.mismatches.get(&peer).is_some_and(|difference| difference.is_changing);
+        let restless = self.is_mismatch_changing(peer);
         if restless {
             self.last_changing_repair = Some(now);
         }

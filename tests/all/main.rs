@@ -38,7 +38,6 @@ mod presence;
 mod process_harness;
 mod processes;
 mod pushes;
-mod readmission;
 mod recorder;
 mod recordings;
 mod roles;
@@ -50,6 +49,7 @@ mod servers;
 #[cfg(feature = "storage")]
 mod sick_members;
 mod starts;
+mod steady_writes;
 #[path = "../support/mod.rs"]
 mod support;
 mod tables;

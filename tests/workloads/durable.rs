@@ -70,7 +70,7 @@ fn tombstones(cluster: &TestCluster, name: &str) -> u64 {
 }
 
 /// Leaves two nodes off. Both disks have the row 1. `old` has the row 0, of which `new` has not even a tombstone.
-async fn remove_a_row_that_an_old_disk_has(cluster: &TestCluster) {
+pub(crate) async fn remove_a_row_that_an_old_disk_has(cluster: &TestCluster) {
     let (new, _old) = (start(cluster, "new").await, start(cluster, "old").await);
     settings(&new).insert(&1, &1).unwrap();
     cluster.assert_converged().await;
@@ -85,7 +85,7 @@ async fn remove_a_row_that_an_old_disk_has(cluster: &TestCluster) {
     flush_and_unplug(cluster, &["new"]).await;
 }
 
-fn assert_row_is_removed(node: &Cluster) {
+pub(crate) fn assert_row_is_removed(node: &Cluster) {
     assert_eq!(settings(node).iter().collect::<Vec<_>>(), [(1, 1)], "the row came back at {}", node.node());
 }
 

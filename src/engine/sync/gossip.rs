@@ -252,6 +252,10 @@ impl Replication {
         let due = self.scheduler.compare_digests(net.cx.now.instant, sender, [own, theirs], knows_more);
         let due = due.or(is_broken(Rule::RestlessRepair).then_some(RepairKind::Rows));
         if let Some(due) = due {
+            if self.scheduler.is_mismatch_changing(sender) {
+                // Under steady writes, contexts are never equal, so no digest shows that only rows differ.
+                self.compare_rows_with_members(net);
+            }
             self.pull_from(net, sender, due);
         } else if own != theirs {
             self.request_resend(net, sender);

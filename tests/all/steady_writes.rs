@@ -1,4 +1,4 @@
-//! A member that was evicted while it lived comes back.
+//! Repairs of rows whose dots are known, while other rows are in flight all the time.
 
 use std::time::Duration;
 
@@ -17,10 +17,9 @@ async fn write_steadily(node: Cluster) {
     }
 }
 
-/// The sponsor has deleted the owner rows of that member, and still knows their dots. No comparison of buckets finds
-/// that while rows are in flight all the time.
+/// The sponsor has deleted the owner rows of that member, and still knows their dots.
 #[test]
-fn a_newcomer_sees_a_readmitted_member_under_steady_writes() {
+fn a_newcomer_sees_a_readmitted_member() {
     TestCluster::run(1, |cluster| async move {
         let [sponsor, evicted] = cluster.start_all(["sponsor", "evicted"], |builder| builder).await.unwrap();
         cluster.settle().await.unwrap();
@@ -42,6 +41,27 @@ fn a_newcomer_sees_a_readmitted_member_under_steady_writes() {
             let status = node.status();
             let view = status.members.iter().filter(|member| member.in_view);
             assert!(status.agreed && view.count() == 3, "{status:#?}");
+        }
+    });
+}
+
+#[cfg(feature = "storage")]
+#[test]
+fn an_old_disk_that_started_apart_loses_its_removed_row() {
+    use crate::workloads::durable::{assert_row_is_removed, remove_a_row_that_an_old_disk_has, start};
+
+    TestCluster::run(1, |cluster| async move {
+        remove_a_row_that_an_old_disk_has(&cluster).await;
+        let split = cluster.partition(&[&["old"], &["new"]]);
+        let nodes = [start(&cluster, "old").await, start(&cluster, "new").await];
+        let _distance = cluster.network().add(NetworkRule::delay(Delay::Fixed(10 * MS)));
+        for node in &nodes {
+            tokio::spawn(write_steadily(node.clone()));
+        }
+        split.heal();
+        cluster.advance(5 * SECOND).await;
+        for node in &nodes {
+            assert_row_is_removed(node);
         }
     });
 }
