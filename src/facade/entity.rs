@@ -176,7 +176,8 @@
 //!
 //! So each answered change is in some version, unless its only copy dies. A version may also contain a call that got no
 //! answer, or that was repeated on the other side. A conflict may be reported although nothing was lost, if members
-//! join or leave while a host is replaced. With `resolve`, a call then counts twice.
+//! come or go between the last save of a host and a takeover, and that save arrives afterwards. With `resolve`, a call
+//! then counts twice.
 //!
 //! # Operate saved entities
 //!

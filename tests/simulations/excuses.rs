@@ -62,6 +62,8 @@ excuses! {
     DISK_FAILS_IN_LEAVE = "disk-fails-in-leave", LEAVE, "The data directory lacks the last changes.";
     NO_MEMBER_TAKES_ROWS = "no-member-takes-rows", LEAVE,
         "Some rows that this node wrote reached no other member in time, although there are other members.";
+    ROW_WAS_IN_MEMORY = "row-was-in-memory", STORAGE,
+        "It can come back for good if it was written before its table was durable on all disks";
     STALE_DISK = "stale-disk", STORAGE, "A disk is set aside if the cluster ran for ten days without it.";
     CONCURRENT_SHARE = "concurrent-share", GUIDE, "The same holds for the other values that keep one share for each";
 

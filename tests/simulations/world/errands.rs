@@ -227,11 +227,14 @@ impl World {
             let may_have_founded = self.faults.hurts.iter().any(|hurt| is_stop(hurt) && hurt.began <= run.began);
             let steps_soon = |step: &Instant| run.began <= *step && *step <= run.began + RETURN_TIME;
             let has_met = self.faults.reunions.iter().any(|at| *at <= run.began && run.began <= *at + RETURN_TIME);
-            let is_small_lead = |(at, lead): &(Instant, Duration)| {
-                (errand.asked..run.began).contains(at) && *lead < MIN_STEP && run.began + *lead >= errand.due()
+            // All may stop before the step. And a node follows a small lead a moment after it has reported it.
+            let explains_run = |(at, lead): &(Instant, Duration)| {
+                let counts_from = if *lead < MIN_STEP { errand.asked } else { run.began };
+                let is_recent = *at < run.began && counts_from <= *at + SECOND;
+                is_recent && (has_met || *lead < MIN_STEP) && run.began + *lead + CLOCK_SLACK >= errand.due()
             };
             let is_ahead = (has_met && self.faults.time_steps.iter().any(steps_soon))
-                || self.faults.clock_leads.iter().any(is_small_lead);
+                || self.faults.clock_leads.iter().any(explains_run);
             let excuse = (has_had_wrong_time && may_have_founded).then_some(excuses::FOUNDER_IS_AHEAD);
             let excuse = excuse.or(is_ahead.then_some(excuses::SIDE_IS_AHEAD));
             self.faults.note_check("no job or alarm is early", excuse.is_none());

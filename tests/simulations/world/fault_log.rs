@@ -288,6 +288,23 @@ impl FaultLog {
         }
     }
 
+    /// A call of this time got no answer, and only a kept version has it. If its host crashed, and a second node failed
+    /// before that disk was back, the last takeover could not ask all that may have confirmed it.
+    pub(super) fn note_unanswered_version(&mut self, from: Instant, until: Instant) {
+        let outlasts_another = |crash: &Hurt| {
+            self.hurts.iter().any(|hurt| hurt.began > crash.began && crash.ended.is_some_and(|back| hurt.began < back))
+        };
+        let is_crash_in_call = |hurt: &Hurt| hurt.kind == HurtKind::Crash && (from..=until).contains(&hurt.began);
+        if self.hurts.iter().any(|hurt| is_crash_in_call(hurt) && outlasts_another(hurt)) {
+            self.risks.push(Risk {
+                excuse: excuses::MEMBERS_CHANGE,
+                harm: Harm::FalseConflict,
+                from,
+                until: Some(until),
+            });
+        }
+    }
+
     pub(super) fn note_lost_majority(&mut self) {
         self.open_risk(excuses::MAJORITY_IS_LOST, Harm::Repetition, self.period.began);
     }

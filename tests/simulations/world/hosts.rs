@@ -48,6 +48,7 @@ pub(super) struct Host {
 pub(super) struct Process {
     pub(super) node: Cluster,
     pub(super) number: u32,
+    pub(super) min_nodes: usize,
     pub(super) user: TableUser,
     /// Whether it has taken part in the last calm, and has not been hurt since.
     pub(super) holds_all: bool,
@@ -265,7 +266,7 @@ impl World {
             self.bystanders.subscribe(&node, number);
         }
         let user = self.open_tables(host, &node);
-        self.hosts[host].process = Some(Process { node, number, user, holds_all: false, pause: None });
+        self.hosts[host].process = Some(Process { node, number, min_nodes, user, holds_all: false, pause: None });
         self.hosts[host].has_run = true;
         self.hosts[host].has_left = false;
         self.cut_off_side();

@@ -114,10 +114,14 @@ impl World {
             let kept = kept_deposits(&node, key);
             self.log(format_args!("{key} has {held:?}, and keeps {kept:?}"));
             let calls: Vec<_> = calls.iter().filter(|call| call.key == key).collect();
+            let is_only_kept = |call: &Call| call.deposit.is_some_and(|id| kept.contains(&id) && !held.contains(&id));
             for call in &calls {
                 let first = call.answer.iter().flatten().next();
                 if first.is_some_and(|first| kept.contains(first) && held.first() != Some(first)) {
                     self.faults.note_fresh_version(call.began, call.ended);
+                }
+                if call.answer.is_err() && is_only_kept(call) {
+                    self.faults.note_unanswered_version(call.began, call.ended);
                 }
                 self.check_nothing_vanished(call, &held, &kept);
                 self.check_answer(call, &held);
@@ -132,7 +136,7 @@ impl World {
                 self.faults.require(conflict, failure);
             }
             for call in &calls {
-                if risk.is_none() && call.deposit.is_some_and(|id| kept.contains(&id) && !held.contains(&id)) {
+                if risk.is_none() && is_only_kept(call) {
                     self.faults.require(self.faults.risk(Harm::FalseConflict, call.began, call.ended), failure);
                 }
             }

@@ -128,6 +128,9 @@ impl History {
                 (!of_key.all(|write| was_seen(write) && had_share(write))).then_some(excuses::CONCURRENT_SHARE)
             }
             Kind::Leases => self.has_had_wrong_time().then_some(excuses::TTL_ROW_RETURNS),
+            Kind::Late => of_key
+                .any(|write| write.added == Some(item) && write.is_in_memory)
+                .then_some(excuses::ROW_WAS_IN_MEMORY),
             _ => None,
         }
     }

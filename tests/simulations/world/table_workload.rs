@@ -10,7 +10,7 @@ use unisono::testkit::TableName;
 use unisono::{Builder, Cluster, Lww, RoleContext, RoleSpec};
 
 use super::archive::Archive;
-use super::hosts::{Host, MS, Process, World};
+use super::hosts::{Host, MS, World};
 use super::setup::Setup;
 use super::table_history::{DiskAge, History, Promises, Write};
 use super::tables::{ITEMS_PER_COUNTER, Item, Kind, SHARED_KEYS, Tables, open_durable};
@@ -92,9 +92,10 @@ impl World {
                 && sponsors.iter().all(|it| it.user.tables.read(*kind).iter().all(|item| !removed.contains(item)))
         };
         let promised = sponsors.first().and(neighbours.clone().next()).map(|sponsor| &sponsor.promises.writes);
-        // A frozen node may wake in time to be the sponsor.
-        let is_any_frozen = self.processes().any(Process::is_frozen);
-        let are_united = !is_any_frozen && (sponsors.iter().all(|sponsor| sponsor.holds_all) || sponsors.len() == 1);
+        // A frozen node may wake in time to be the sponsor. One with `min_nodes` may found an island with this one.
+        let has_other_sponsor = self.processes().any(|it| it.is_frozen() || (it.min_nodes > 1 && !it.is_ready()));
+        let are_united =
+            !has_other_sponsor && (sponsors.iter().all(|sponsor| sponsor.holds_all) || sponsors.len() == 1);
         TableUser {
             known_removals: promised
                 .into_iter()
