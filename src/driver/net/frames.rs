@@ -438,4 +438,30 @@ mod tests {
         drop(next);
         assert_eq!(reserved_bytes(&limits), 0);
     }
+
+    #[cfg(feature = "encryption")]
+    #[tokio::test]
+    async fn records_without_data_do_not_hold_up_the_event_loop() {
+        use std::task::{Context, Waker};
+
+        use crate::seal::{HandshakeAcceptOutcome, HandshakeInitiator, Key, accept_handshake};
+
+        let keys = KeySet::empty("test").with_keys(vec![Key::generate().unwrap()]).unwrap();
+        let (initiator, offer) = HandshakeInitiator::new(&keys).unwrap();
+        let Ok(HandshakeAcceptOutcome::Chosen(responder, choice)) = accept_handshake(&keys, &offer, || true) else {
+            panic!("no key is chosen");
+        };
+        let (far, answer) = initiator.finish(&choice).unwrap().unwrap();
+        let (mut encryptor, ..) = far.split();
+        let (_, decryptor, _) = responder.finish(&answer).unwrap().split();
+        let mut records = Vec::new();
+        encryptor.append_key_proofs(&keys, &mut records);
+
+        let mut reader = FrameReader::new(&records[..]);
+        reader.enable_decryption(decryptor, watch::channel(keys).1);
+        let limits = limits();
+        let mut next = pin!(reader.next(&limits));
+        assert!(next.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+        assert!(matches!(next.await, Ok(None)));
+    }
 }

@@ -294,6 +294,7 @@ async fn shutdown_and_drain(mut read: impl AsyncRead + Unpin, mut write: impl As
 #[cfg(test)]
 mod tests {
     use std::sync::atomic::Ordering;
+    use std::task::{Context, Waker};
 
     use tokio::time::Instant;
 
@@ -442,5 +443,12 @@ mod tests {
             let _stream = connect_from_local_address(own, to).await.unwrap();
             assert_eq!(listener.accept().await.unwrap().1.ip(), own);
         }
+    }
+
+    #[tokio::test]
+    async fn a_peer_that_keeps_sending_after_the_close_does_not_hold_up_the_event_loop() {
+        let flood = vec![0; 1 << 20];
+        let drain = std::pin::pin!(shutdown_and_drain(&flood[..], tokio::io::sink()));
+        assert!(drain.poll(&mut Context::from_waker(Waker::noop())).is_pending());
     }
 }

@@ -311,8 +311,9 @@ mod tests {
             streams.accept(AcceptedStream { tcp, from });
         }
         assert_eq!((streams.tasks.len(), streams.slots.occupied_count()), (3, 3));
-        // The engine closes one, and the peers close all.
+        // The engine closes one, the task of one fails, and the peers close all.
         streams.close(StreamId(1));
+        streams.add_task(StreamId(3), async { panic!("on purpose") });
         drop(peers);
         std::future::poll_fn(|context| {
             streams.poll_tasks(context.waker());

@@ -8,6 +8,7 @@ mod process;
 mod runtimes;
 mod shutdown;
 mod signals;
+mod spinning;
 mod subscribers;
 mod user_code;
 
