@@ -315,8 +315,12 @@ impl World {
         let ended = earlier.end.map_or(later.began, |(ended, _)| ended);
         // Until then, the end of the earlier run may not have been safe.
         let is_unreported = errand.kind != Kind::Alarm && later.attempt > earlier.attempt;
-        let reported = if is_unreported { ended + MAX_REPORT_TIME } else { ended };
-        let safe = self.faults.calm_after(reported).min(later.began);
+        let mut safe = self.faults.calm_after(ended);
+        if is_unreported {
+            // The job may have had no keeper until that calm.
+            safe = self.faults.calm_after(ended + MAX_REPORT_TIME).max(safe + MAX_REPORT_TIME);
+        }
+        let safe = safe.min(later.began);
         let is_during_run = |hurt: &Hurt| hurt.began <= safe && hurt.ended.is_none_or(|ended| ended >= earlier.began);
         let may_lack_keeper = self.faults.hurts.iter().any(|hurt| hurt.kind != HurtKind::Leave && is_during_run(hurt));
         for hurt in self.hurts_of(earlier).filter(|hurt| is_during_run(hurt)) {
