@@ -319,6 +319,9 @@ impl World {
         if is_unreported {
             // The job may have had no keeper until that calm.
             safe = self.faults.calm_after(ended + MAX_REPORT_TIME).max(safe + MAX_REPORT_TIME);
+        } else if errand.kind == Kind::Alarm {
+            // Its end is written only when the save before it is confirmed.
+            safe = safe.max(ended + MAX_REPORT_TIME);
         }
         let safe = safe.min(later.began);
         let is_during_run = |hurt: &Hurt| hurt.began <= safe && hurt.ended.is_none_or(|ended| ended >= earlier.began);
