@@ -26,8 +26,10 @@ impl World {
         let witness = *self.rng.pick(&others);
         let is_lossy = self.rng.percent(if way == 1 { 80 } else { 20 });
         for &from in &others {
+            // If only the witness can pull, it may take over while the others lack the last save.
+            let percent_bad = if way == 4 && from == witness { 10 } else { 90 };
             for to in self.hosts_where(Host::is_ready).into_iter().filter(|to| *to != from) {
-                if self.rng.percent(90) {
+                if self.rng.percent(percent_bad) {
                     self.add_bad_link(no_repair.clone(), from, to);
                 }
                 if is_lossy && to == witness {
