@@ -455,7 +455,8 @@ mod tests {
         let (mut encryptor, ..) = far.split();
         let (_, decryptor, _) = responder.finish(&answer).unwrap().split();
         let mut records = Vec::new();
-        encryptor.append_key_proofs(&keys, &mut records);
+        // Only the byte that marks a record of data.
+        encryptor.append_record(&[0], &mut records);
 
         let mut reader = FrameReader::new(&records[..]);
         reader.enable_decryption(decryptor, watch::channel(keys).1);
