@@ -165,7 +165,7 @@ const CANARIES: &[Canary] = &[
     canary(Rule::LeftDiskVotes, Nodes(MajorityColdStart, starts::two_leave_together_and_return_first), "is lost"),
     canary(Rule::EmptyDiskVotes, Nodes(MajorityColdStart, starts::old_disk_meets_empty_ones), "is lost"),
     canary(Rule::FreshVersionWins, Nodes(Entities, starts::newcomer_is_behind_a_firewall), "is lost"),
-    canary(Rule::SurvivorIsFresh, Nodes(Entities, starts::two_of_three_fail_before_the_first_save), "is lost"),
+    canary(Rule::SurvivorIsFresh, Nodes(Failover, starts::two_of_three_fail_before_the_first_save), "is lost"),
     // As on release 0.1.2, whose survivors do not mark their versions.
     Canary {
         also_broken: &[Rule::SurvivorIsFresh],

@@ -5,12 +5,16 @@ use unisono::testkit::NetworkRule;
 use super::hosts::{Host, MS, World};
 use super::ledgers::KEYS;
 use super::nemesis::FIRST_SHARD;
+use super::setup::Focus;
 use crate::workloads::SECOND;
 use crate::workloads::saved::Order;
 
 impl World {
     /// Only some members have the last save of a host, and the others cannot fetch it at once.
     pub(super) async fn fail_over_with_bad_links(&mut self) {
+        if self.setup.focus == Focus::Failover && !self.setup.needs_majority && self.rng.percent(15) {
+            return self.wake_beside_lone_survivor().await;
+        }
         if let Some(host) = self.pick_host(Host::is_ready) {
             self.deposit_at_each_key(host, 15 * SECOND);
             self.cluster.advance(50 * MS).await;
@@ -126,6 +130,30 @@ impl World {
         self.deposit_at_each_key(host, 15 * SECOND);
         self.deposit_at_each_key(witness, 15 * SECOND);
         self.cluster.advance(100 * MS).await;
+    }
+
+    /// The host freezes with saves that no member has, perhaps the first of their keys. Then all others but one end.
+    async fn wake_beside_lone_survivor(&mut self) {
+        self.is_calm_within(10 * SECOND).await;
+        let Some(host) = self.healthy_shard_host().filter(|_| self.side.is_empty()) else { return };
+        let others = self.ready_neighbours(host);
+        let Some((&survivor, witnesses)) = others.split_first() else { return };
+        for &other in &others {
+            self.add_bad_link(NetworkRule::cut(), host, other);
+        }
+        self.deposit_at_each_key(host, 5 * MS);
+        self.cluster.advance(10 * MS).await;
+        self.freeze(host);
+        self.mend_network();
+        for &witness in witnesses {
+            if self.may_lose(witness, false) {
+                self.kill(witness);
+            }
+        }
+        self.await_successor().await;
+        self.deposit_at_each_key(survivor, 15 * SECOND);
+        self.cluster.advance(3 * SECOND).await;
+        self.resume(host);
     }
 
     /// A member restarts while the host is frozen. The new process meets the former host before the successor.
