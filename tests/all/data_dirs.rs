@@ -4,10 +4,10 @@
 //! format, and keep the others:
 //!
 //! ```text
-//! UNISONO_ACCEPT=1 cargo test --all-features --test all data_dirs::the_present_format
+//! UNISONO_ACCEPT=1 cargo test --test all data_dirs::the_present_format
 //! ```
 //!
-//! With `UNISONO_RELEASE=0.1.3`, that test writes the fixture of this release.
+//! With `UNISONO_RELEASE=VERSION`, that test writes the fixture of this release.
 //!
 //! A fixture has the label, and the data file in run-length encoding: pairs of a count and a byte. A count of 0 is
 //! followed by a length and that many bytes as they are.

@@ -38,6 +38,8 @@ mod presence;
 mod process_harness;
 mod processes;
 mod pushes;
+#[cfg(feature = "storage")]
+mod queue_fixtures;
 mod recorder;
 mod recordings;
 mod roles;

@@ -1,5 +1,5 @@
 //! What each release stored of saved entities and jobs opens, from its data directory and from its export. Never change
-//! the files in `saved_fixtures`. With `UNISONO_RELEASE=0.1.3`, the first test also writes those of this release.
+//! the files in `saved_fixtures`. With `UNISONO_RELEASE=VERSION`, the first test also writes those of this release.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,17 +19,17 @@ use crate::support::scratch::ScratchDir;
 use crate::workloads::LONG;
 use crate::workloads::jobs::holds_within;
 
-const RELEASES: [&str; 1] = ["0.1.2"];
+const RELEASES: [&str; 2] = ["0.1.2", "0.1.3"];
 /// The beginning of the year 2200.
 const FAR_FUTURE: WallTime = WallTime::from_millis(7_258_118_400_000);
 
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
-struct Account {
+pub(crate) struct Account {
     balance: u64,
 }
 
 #[derive(Serialize, Deserialize)]
-enum Order {
+pub(crate) enum Order {
     Deposit(u64),
     Remind,
     Mail(String),
@@ -58,7 +58,11 @@ fn builder(node: &str, storage: StorageConfig) -> Builder {
     let mut settings = Settings::default();
     settings.storage = storage;
     let builder = Cluster::builder().settings(settings).name("fixture").node(node).bind("127.0.0.1").port(0);
-    builder.saved_entity::<Account>(EntitySpec::new("account").shards(2))
+    builder.saved_entity::<Account>(account_spec())
+}
+
+pub(crate) fn account_spec() -> EntitySpec {
+    EntitySpec::new("account").shards(2)
 }
 
 fn in_directory(directory: &Path) -> StorageConfig {

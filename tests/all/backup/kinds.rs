@@ -1,6 +1,6 @@
 //! Every kind of table comes back, also from the files of earlier builds. Never change those files.
 //!
-//! With `UNISONO_RELEASE=0.1.3`, `every_kind_of_table_comes_back` writes the file of this release.
+//! With `UNISONO_RELEASE=VERSION`, `every_kind_of_table_comes_back` writes the file of this release.
 
 use std::io::Write as _;
 
@@ -16,7 +16,7 @@ use crate::workloads::folds::{UNTIL_FOLDED, add_and_leave, passages, start};
 use crate::workloads::sample;
 
 /// The committed files: one for each format, and one for each release that can export.
-const BACKUPS: [&str; 3] = ["format-1", "0.1.1", "0.1.2"];
+const BACKUPS: [&str; 4] = ["format-1", "0.1.1", "0.1.2", "0.1.3"];
 
 fn fixture(name: &str) -> String {
     format!("{}/all/backup/{name}.backup", env!("CARGO_MANIFEST_DIR"))
