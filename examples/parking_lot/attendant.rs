@@ -6,11 +6,13 @@
 //!           (calls wait)
 //! ```
 //!
-//! The attendant writes cars one by one and confirms them in batches: while one batch is sent to all nodes, the next
-//! one is collected. So a call takes one round trip, and a thousand calls at the same time take only a few more.
+//! The attendant reserves spaces one by one and confirms them in batches: while one batch is sent to all nodes, the
+//! next one is collected. So a call takes two round trips, and a thousand calls at the same time take only a few more.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
+use tokio::time::Instant;
 use unisono::Builder;
 use unisono::{
     RoleContext, RoleSpec,
@@ -26,6 +28,9 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long the nodes may take to hold the same rows before the log names what is missing. The wait then continues.
 const TABLE_SYNC_WARN_INTERVAL: Duration = Duration::from_secs(10);
+
+/// How often the attendant looks for reservations of former attendants.
+const RELEASE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The protocol between the gates and the attendant.
 pub(crate) struct Attendant;
@@ -47,7 +52,7 @@ pub(crate) fn register_role(builder: Builder, rules: Rules) -> Builder {
     builder.role_kind(ATTENDANT, move |context| run_attendant(context, rules)).role(spec)
 }
 
-/// A car that was written, and the caller that waits for the answer.
+/// A car with a reservation, and the caller that waits for the answer.
 struct Admission {
     plate: String,
     car: Car,
@@ -71,11 +76,12 @@ async fn run_attendant(context: RoleContext, rules: Rules) -> RoleResult {
     drop(starting);
     let mut mailbox = context.mailbox::<Attendant>();
     let mut is_open = true;
-    let mut written: Vec<Admission> = Vec::new();
+    let mut reserved: Vec<Admission> = Vec::new();
     let mut confirming = None;
-    while is_open || !written.is_empty() || confirming.is_some() {
-        if confirming.is_none() && !written.is_empty() {
-            confirming = Some(Box::pin(confirm_batch(&lot, std::mem::take(&mut written))));
+    let mut releasing = std::pin::pin!(release_abandoned_spaces(&lot));
+    while is_open || !reserved.is_empty() || confirming.is_some() {
+        if confirming.is_none() && !reserved.is_empty() {
+            confirming = Some(Box::pin(confirm_batch(&lot, std::mem::take(&mut reserved))));
         }
         let confirmed = async {
             match &mut confirming {
@@ -86,9 +92,10 @@ async fn run_attendant(context: RoleContext, rules: Rules) -> RoleResult {
         tokio::select! {
             biased;
             () = confirmed => confirming = None,
+            never = &mut releasing => match never {},
             message = mailbox.next(), if is_open => match message {
-                Some(Message::Call((plate, car), responder)) => match lot.admit(&plate, &car) {
-                    Ok(()) => written.push(Admission { plate, car, responder }),
+                Some(Message::Call((plate, car), responder)) => match lot.reserve(&plate, &car) {
+                    Ok(()) => reserved.push(Admission { plate, car, responder }),
                     Err(why) => responder.reply(Err(why)),
                 },
                 Some(Message::Cast(())) => {}
@@ -99,31 +106,55 @@ async fn run_attendant(context: RoleContext, rules: Rules) -> RoleResult {
     Ok(())
 }
 
-/// Waits until all nodes hold these cars, and tells the callers that they may come in.
+async fn release_abandoned_spaces(lot: &Lot) -> Infallible {
+    loop {
+        // A timeout means that a node is still away.
+        let _ = lot.release_abandoned(CONFIRM_TIMEOUT).await;
+        tokio::time::sleep(RELEASE_INTERVAL).await;
+    }
+}
+
+/// Writes these cars, and tells the callers whether they may come in.
 async fn confirm_batch(lot: &Lot, batch: Vec<Admission>) {
-    let visible = match lot.cluster().wait_replicated(ReplicateTo::All, CONFIRM_TIMEOUT).await {
-        // All live nodes have them. `check_may_admit` below checks whether the nodes that are Down are the larger side.
-        Ok(()) | Err(WaitError::Down { .. }) => Ok(()),
-        Err(why) => Err(why.to_string()),
-    };
-    let in_order = lot.check_may_admit();
+    let written = write_cars(lot, &batch).await;
     for Admission { plate, car, responder } in batch {
-        let refusal = match (&visible, &in_order) {
-            (Err(why), _) => Some(Refusal::Unconfirmed { plate: plate.clone(), why: why.clone() }),
-            (_, Err(why)) => Some(why.clone()),
-            _ => None,
-        };
-        match refusal {
-            Some(why) => {
-                lot.withdraw(&plate, &car);
-                responder.reply(Err(why));
-            }
+        let is_inside = lot.cars().get(&plate).is_some_and(|inside| inside.is_same_attempt(&car));
+        let unconfirmed = |why: &str| Refusal::Unconfirmed { plate: plate.clone(), why: why.to_owned() };
+        let answer = match &written {
+            Ok(()) if is_inside => Ok(()),
             // The car was let out meanwhile, or withdrawn in an earlier batch because the call came twice.
-            None if !lot.cars().get(&plate).is_some_and(|inside| inside.is_same_attempt(&car)) => {
-                let why = "it was taken out again".to_owned();
-                responder.reply(Err(Refusal::Unconfirmed { plate, why }));
-            }
-            None => responder.reply(Ok(())),
+            Ok(()) => Err(unconfirmed("it was taken out again")),
+            Err(BatchError::Unconfirmed(why)) => Err(unconfirmed(&why.to_string())),
+            Err(BatchError::Refused(why)) => Err(why.clone()),
+        };
+        if answer.is_err() {
+            lot.withdraw(&plate, &car);
         }
+        lot.release(&plate, &car);
+        responder.reply(answer);
+    }
+}
+
+/// Why no car of a batch comes in.
+enum BatchError {
+    Unconfirmed(WaitError),
+    Refused(Refusal),
+}
+
+/// Waits until all nodes hold the reservations, writes the cars, and waits for those too.
+async fn write_cars(lot: &Lot, batch: &[Admission]) -> Result<(), BatchError> {
+    let deadline = Instant::now() + CONFIRM_TIMEOUT;
+    wait_for_all_nodes(lot, deadline).await?;
+    for admission in batch {
+        lot.admit(&admission.plate, &admission.car).map_err(BatchError::Refused)?;
+    }
+    wait_for_all_nodes(lot, deadline).await
+}
+
+async fn wait_for_all_nodes(lot: &Lot, deadline: Instant) -> Result<(), BatchError> {
+    match lot.cluster().wait_replicated(ReplicateTo::All, deadline - Instant::now()).await {
+        // All live nodes have the rows. But the nodes that are Down may be the larger side.
+        Ok(()) | Err(WaitError::Down { .. }) => lot.check_may_admit().map_err(BatchError::Refused),
+        Err(why) => Err(BatchError::Unconfirmed(why)),
     }
 }

@@ -4,8 +4,8 @@
 //!   enter 1 "ABC 123", typed at harry
 //!     └─ call ─▶ role gate-1, wherever it runs
 //!                  └─ call ─▶ role attendant, the only one that admits cars
-//!                               1. checks for a free space, and writes the car into its copy of the table
-//!                               2. waits until every node in its view holds the row
+//!                               1. reserves a free space, and waits until every node in its view knows that
+//!                               2. writes the car into the table, and waits again
 //!                  ◀─ admitted ─┘
 //!     ◀─ opened ─┘
 //! ```
@@ -15,12 +15,15 @@
 //! **While the nodes see each other, gates open for no more cars than there are spaces.**
 //!
 //! - Two gates never take the last space together. The attendant is one role with one instance, and admits one car
-//!   after the other. A car takes its space when it is written, before the gate gets an answer.
+//!   after the other. A car takes its space when that is reserved, before the gate gets an answer.
 //! - The next attendant knows every admitted car. In a planned move, the old instance finishes its calls and ends
 //!   before the new one starts. If the node of the old one dies, the cars that it confirmed are on every other node. In
 //!   both cases the new one waits until all live nodes hold the same rows ([`Cluster::wait_tables`]), so that cars that
 //!   were written but not confirmed count too. This wait also ends while the lot is busy: no car is admitted meanwhile,
 //!   and only the cars inside can go out.
+//! - No disk brings back a car whose space was given away. A car can reach the disk of a dying attendant, and no other
+//!   node. But its reservation, which is not durable, was on all nodes before. The next attendant keeps that space for
+//!   the same car, until the dead node is back or forgotten.
 //! - A lost answer does no harm. The caller asks again with the same [`Car`]. If an attendant finds that car inside, it
 //!   was admitted. So a car is let in once, also if the gate or the attendant dies during the call.
 //! - If a node does not confirm in time, the car is removed again and the gate stays closed.
@@ -32,19 +35,19 @@
 //!   split the lot may hold more cars than spaces. It keeps them all, and every node reports it. The same happens if a
 //!   process is suspended until the others consider it dead: until it notices, there are two attendants. With
 //!   `--partition majority` the smaller side has no gates and admits no cars.
-//! - A row that was on its way when its attendant died may arrive after the next one opened. Its gate did not open, and
-//!   the caller asks the new attendant, but the row counts as a car until it is let out. The same holds for a car whose
-//!   terminal died before it got the answer.
+//! - If a terminal dies before it gets its answer, its car may be in the table although no gate opened. It counts until
+//!   it is let out.
 //! - With data directories, the cars outlast a stop of all nodes. But a gate does not wait for the disks. If all nodes
 //!   lose power at once, the changes of the last milliseconds are lost; [`Cluster::wait_durable`] would prevent that.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use unisono::{
     Cluster, Lww, ReplicaId, Status, Table, TableConfig,
-    error::{TableError, WriteError},
+    error::{TableError, WaitError, WriteError},
     role::PartitionPolicy,
 };
 
@@ -119,6 +122,8 @@ pub(crate) struct GateCounters {
 pub(crate) struct Lot {
     cluster: Cluster,
     cars: Table<String, Lww<Car>>,
+    /// The cars that are being admitted.
+    reservations: Table<String, Lww<Car>>,
     rules: Rules,
     passages: Arc<[GateCounters]>,
 }
@@ -128,7 +133,9 @@ impl Lot {
     pub(crate) fn open(cluster: Cluster, rules: Rules) -> Result<Self, TableError> {
         let config = TableConfig::new("cars");
         let cars = cluster.table(if cluster.storage().is_some() { config.durable() } else { config })?.readable();
-        Ok(Self { cluster, cars, rules, passages: (0..rules.gates).map(|_| GateCounters::default()).collect() })
+        let reservations = cluster.table("reservations")?.readable();
+        let passages = (0..rules.gates).map(|_| GateCounters::default()).collect();
+        Ok(Self { cluster, cars, reservations, rules, passages })
     }
 
     /// The calls to a gate that were made with this lot and its clones. The gate must exist.
@@ -151,16 +158,60 @@ impl Lot {
         self.rules
     }
 
-    /// Writes a car into the table, if there is space. Only the attendant calls this, from one task.
-    pub(crate) fn admit(&self, plate: &String, car: &Car) -> Result<(), Refusal> {
+    /// The number of spaces that have a car or a reservation.
+    pub(crate) fn taken_spaces(&self) -> usize {
+        self.cars.len() + self.reservations.iter().filter(|(plate, _)| !self.cars.contains_key(plate)).count()
+    }
+
+    /// Reserves a space for a car, if one is free. Only the attendant calls this, from one task.
+    pub(crate) fn reserve(&self, plate: &String, car: &Car) -> Result<(), Refusal> {
         self.check_may_admit()?;
-        match self.cars.get(plate) {
-            // The same call again, because the answer was lost. The car is written again, so that this row stays if the
-            // former attendant still lives on the other side of a split and withdraws its own row.
-            Some(inside) if inside.is_same_attempt(car) => {}
-            inside => self.rules.check_entry(plate, inside.is_some(), self.cars.len())?,
+        let inside = self.cars.get(plate);
+        let reserved = self.reservations.get(plate);
+        // The same call comes again if its answer was lost.
+        if !inside.as_ref().is_some_and(|inside| inside.is_same_attempt(car)) {
+            let is_entering = reserved.as_ref().is_some_and(|other| self.is_ours(other) && !other.is_same_attempt(car));
+            // The exact number reads each reservation, and matters only in a lot that is nearly full.
+            let mut taken = self.cars.len() + self.reservations.len();
+            if taken >= self.rules.spaces {
+                taken = self.taken_spaces().saturating_sub(usize::from(reserved.is_some()));
+            }
+            self.rules.check_entry(plate, inside.is_some() || is_entering, taken)?;
         }
-        Ok(self.cars.insert(plate, &Car { admitted_by: Some(self.cluster.replica()), ..car.clone() })?)
+        Ok(self.reservations.insert(plate, &Car { admitted_by: Some(self.cluster.replica()), ..car.clone() })?)
+    }
+
+    /// Writes the car that has a reservation. A repeated call writes it again, so that this row stays if the former
+    /// attendant still lives on the other side of a split and withdraws its own row.
+    pub(crate) fn admit(&self, plate: &String, car: &Car) -> Result<(), Refusal> {
+        if let Some(reserved) = self.reservations.get(plate).filter(|reserved| reserved.is_same_attempt(car)) {
+            self.cars.insert(plate, &reserved)?;
+        }
+        Ok(())
+    }
+
+    /// Ends the reservation that this attendant has made for a car.
+    pub(crate) fn release(&self, plate: &String, car: &Car) {
+        self.remove_own_row(&self.reservations, plate, car);
+    }
+
+    /// Ends the reservations of former attendants, once their disks can bring no more cars.
+    pub(crate) async fn release_abandoned(&self, timeout: Duration) -> Result<(), WaitError> {
+        let abandoned: Vec<_> = self.reservations.iter().filter(|(_, car)| !self.is_ours(car)).collect();
+        if abandoned.is_empty() {
+            return Ok(());
+        }
+        self.cluster.wait_until(|status| status.members.iter().all(|member| member.in_view), timeout).await?;
+        self.cluster.wait_tables(timeout).await?;
+        for (plate, car) in abandoned {
+            // An error means that this node has ended, and its attendant too.
+            let _ = self.reservations.update(&plate, |reserved| reserved.filter(|reserved| *reserved != car));
+        }
+        Ok(())
+    }
+
+    fn is_ours(&self, car: &Car) -> bool {
+        car.admitted_by == Some(self.cluster.replica())
     }
 
     /// Whether the attendant on this node may admit cars, according to what this node sees of the others.
@@ -176,10 +227,14 @@ impl Lot {
     /// Removes a car that was admitted here, if no gate opened for it. If another attendant has admitted the same
     /// attempt since, the car stays, because a gate may have opened for it.
     pub(crate) fn withdraw(&self, plate: &String, car: &Car) {
-        // An error means that this node has ended, and its attendant too.
-        let own = Some(self.cluster.replica());
-        let is_ours = |inside: &Car| inside.is_same_attempt(car) && inside.admitted_by == own;
-        let _ = self.cars.update(plate, |inside| inside.filter(|inside| !is_ours(inside)));
+        self.remove_own_row(&self.cars, plate, car);
+    }
+
+    fn remove_own_row(&self, table: &Table<String, Lww<Car>>, plate: &String, car: &Car) {
+        if table.get(plate).is_some_and(|row| row.is_same_attempt(car) && self.is_ours(&row)) {
+            // An error means that this node has ended, and its attendant too.
+            let _ = table.update(plate, |row| row.filter(|row| !self.is_ours(row)));
+        }
     }
 
     /// Lets a car out. If the call was sent `before`, the car may be out already.

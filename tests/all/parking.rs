@@ -19,7 +19,7 @@ use unisono::testkit::TestCluster;
 use gate::SharedLot;
 use lot::{ATTENDANT, Car, Lot, Refusal, Rules};
 
-use crate::workloads::sample;
+use crate::workloads::{LONG, SECOND, sample};
 
 const NODE_NAMES: [&str; 4] = ["larry", "gary", "mary", "harry"];
 const SPACES: usize = 7;
@@ -181,7 +181,7 @@ fn the_next_attendant_first_learns_what_other_nodes_know() {
         assert!(admitted <= SPACES && unsure == 0);
         cluster.settle().await.unwrap();
         for (lot, watch) in others.iter().zip(watches) {
-            assert_eq!(lot.cars().len(), SPACES, "{}", name_of(lot));
+            assert_eq!(lot.taken_spaces(), SPACES, "{}", name_of(lot));
             assert!(!watch.is_finished(), "{} was overfull for a while: {:?}", name_of(lot), watch.await);
         }
     });
@@ -251,5 +251,38 @@ fn with_a_majority_policy_an_undetected_cut_admits_no_car_too_many() {
                 Err(why) => assert!(!is_inside, "{} is inside, and was told: {why}", plate(at)),
             }
         }
+    });
+}
+
+/// The cut stands for rows that are still in the process when it dies. The moments cover each step of an admission.
+#[cfg(feature = "storage")]
+#[test]
+fn the_disk_of_a_dead_attendant_brings_back_no_car_too_many() {
+    TestCluster::run_seeds(sample(0..30), |cluster| async move {
+        let mut lots = Vec::new();
+        for name in &NODE_NAMES[..3] {
+            let setup = |builder| gate::register_car_park(builder, RULES, SharedLot::default()).data_dir("/data");
+            lots.push(Lot::open(cluster.start(name, setup).await.unwrap(), RULES).unwrap());
+        }
+        cluster.settle().await.unwrap();
+        let (host, others) = attendant_host_and_others(&cluster, &lots);
+        let watches = others.iter().map(watch_for_overfull).collect::<Vec<_>>();
+        drop(send_cars(std::slice::from_ref(&host), 6, Duration::from_millis(1)));
+        cluster.advance(Duration::from_millis(3 + cluster.seed() % 10)).await;
+        let split = cluster.partition(&[&[&name_of(&host)], &[&name_of(&others[0]), &name_of(&others[1])]]);
+        cluster.advance(Duration::from_millis(10)).await;
+        host.cluster().wait_durable(LONG).await.unwrap();
+        cluster.crash(&name_of(&host));
+        split.heal();
+        count(send_cars(&others, 4, Duration::ZERO)).await;
+
+        let returned = Lot::open(cluster.restart(&name_of(&host)).await.unwrap(), RULES).unwrap();
+        cluster.assert_converged().await;
+        assert_eq!(returned.overfull(), None);
+        assert!(watches.iter().all(|watch| !watch.is_finished()));
+
+        cluster.advance(3 * SECOND).await;
+        count(send_cars(&others, 8, Duration::ZERO)).await;
+        assert_eq!(returned.cars().len(), SPACES, "no space stays reserved");
     });
 }
