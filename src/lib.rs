@@ -109,6 +109,7 @@
 //! | `inspect --features inspector` | a node with the web page of the inspector |
 //! | `discover -- unisono.toml` | which nodes a configuration finds, without starting a node |
 
+#![cfg_attr(all(test, not(feature = "slow-tests")), allow(dead_code, unused_imports, reason = "slow tests use them"))]
 #![cfg_attr(
     not(feature = "testkit"),
     allow(dead_code, unreachable_pub, unused_imports, reason = "only with `testkit` does `internal` export all parts")

@@ -97,6 +97,7 @@ fn a_full_disk_ends_the_recording_and_the_file_replays() {
     assert_eq!(larry.writer.status(), recording);
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_file_stays_within_its_limit_and_replays_wherever_it_is_cut() {
     let mut larry = RecordingFixture::new(usize::MAX, 2_048);

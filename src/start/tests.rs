@@ -189,6 +189,7 @@ async fn the_last_node_names_the_rows_that_are_lost() {
 }
 
 /// The task never reaches an `await`, so it cannot be aborted.
+#[cfg(feature = "slow-tests")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leaving_does_not_wait_for_a_task_that_blocks() {
     static HAS_LEFT: AtomicBool = AtomicBool::new(false);
@@ -212,6 +213,7 @@ async fn leaving_does_not_wait_for_a_task_that_blocks() {
     assert!(role == "gate-1" && *after >= Duration::from_millis(200), "{error}");
 }
 
+#[cfg(feature = "slow-tests")]
 #[tokio::test]
 async fn a_timeout_names_its_cause_and_a_wait_can_be_dropped() {
     // With the preset `wan`, a node looks for others for at least a second before it founds a cluster.
@@ -341,6 +343,7 @@ async fn echo_role(context: RoleContext) -> RoleResult {
     Ok(())
 }
 
+#[cfg(feature = "slow-tests")]
 #[tokio::test]
 async fn messages_of_all_sizes_reach_other_nodes_until_these_end() {
     let role = |builder: Builder| builder.role(RoleSpec::new("echo"));

@@ -229,6 +229,7 @@ mod tests {
     }
 
     proptest! {
+        #[cfg(feature = "slow-tests")]
         #[test]
         fn pages_work_like_a_map_and_copies_do_not_change(
             steps in prop::collection::vec((any::<bool>(), 0_u16..900, 0_u16..40), 0..300),

@@ -54,6 +54,7 @@ fn timers_that_are_set_while_a_node_runs_count_from_then_on() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_operator_can_forget_a_node_that_will_not_return() {
     TestCluster::run_seeds(sample(0..5), |cluster| async move {

@@ -30,6 +30,7 @@ fn a_node_joins_whatever_year_its_clock_shows() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_clock_an_hour_behind_does_no_lasting_harm() {
     for seed in sample(5..10) {
@@ -80,6 +81,7 @@ fn stamp_error_ms(simulation: &Simulation, node: NodeIndex, right: NodeIndex) ->
     simulation.store(node).tick(simulation.now_at(node)).as_millis().abs_diff(simulation.now_at(right).wall_ms)
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_newcomer_whose_clock_is_ahead_expires_no_row() {
     for (seed, size) in (0..).zip([3, 3, 2, 2, 1, 1]) {
@@ -91,6 +93,7 @@ fn a_newcomer_whose_clock_is_ahead_expires_no_row() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_first_write_of_a_newcomer_lasts_as_long_as_it_should() {
     for (seed, (size, off_ms)) in (0..).zip([(3, -HOUR_MS), (2, -HOUR_MS), (1, -HOUR_MS), (3, HOUR_MS), (1, HOUR_MS)]) {
@@ -103,6 +106,7 @@ fn the_first_write_of_a_newcomer_lasts_as_long_as_it_should() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_time_of_a_cluster_outlasts_the_nodes_with_right_clocks() {
     for (seed, off_ms) in (0..).zip([HOUR_MS, -HOUR_MS]) {
@@ -132,6 +136,7 @@ fn a_node_that_is_cut_off_keeps_the_time_of_the_cluster() {
 }
 
 /// The larger island keeps its time. Of two equal ones, that with the slower clocks does.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_island_with_another_time_expires_no_row_of_the_cluster() {
     let cases =
@@ -149,6 +154,7 @@ fn an_island_with_another_time_expires_no_row_of_the_cluster() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_time_of_a_cluster_moves_slowly_to_that_of_most_clocks() {
     let mut simulation = Simulation::new(1);

@@ -15,6 +15,7 @@ async fn start(builder: Builder) -> Cluster {
     cluster
 }
 
+#[cfg(feature = "slow-tests")]
 #[tokio::test]
 async fn a_fixed_port_can_be_bound_again_right_after_the_handle_is_dropped() {
     let port = reserved_port(190);

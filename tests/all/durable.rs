@@ -62,6 +62,7 @@ fn of_nodes_that_start_together_the_newest_disk_founds() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_removed_row_stays_away_however_the_disks_meet() {
     for scenario in [
@@ -215,6 +216,7 @@ fn passages(node: &Cluster) -> Table<u8, Counter> {
     node.table(TableConfig::new("passages").durable()).unwrap()
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_removed_counter_stays_away_although_an_old_disk_has_folded_it() {
     TestCluster::run(1, |cluster| async move {
@@ -244,6 +246,7 @@ fn a_removed_counter_stays_away_although_an_old_disk_has_folded_it() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn counters_are_folded_across_stops_of_all_and_never_count_twice() {
     TestCluster::run(1, |cluster| async move {

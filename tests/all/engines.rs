@@ -73,6 +73,7 @@ fn a_killed_process_is_detected_at_once_and_its_role_moves() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_firewall_between_two_of_five_makes_no_member_down() {
     for seed in sample(0..10) {
@@ -202,6 +203,7 @@ fn islands_that_wrote_alone_merge_and_lose_nothing() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_same_seed_gives_the_same_run() {
     let run = |seed| {
@@ -259,6 +261,7 @@ fn removed_rows_are_kept_for_a_dead_member_only_up_to_the_quota() {
     assert_eq!(simulation.store(nodes[1]).stats().tombstones, 0);
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_newcomer_that_loses_its_sponsor_keeps_no_partial_pull() {
     let (mut simulation, nodes) = cluster(1, 1, |options| options);

@@ -30,6 +30,7 @@ fn sent_within(simulation: &mut Simulation, span: Duration) -> Sent {
     simulation.take_account()
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_idle_node_has_deadlines_only_for_its_probes() {
     for (timing, probes) in [(Timing::lan(), 30), (Timing::local(), 40)] {

@@ -140,6 +140,7 @@ fn a_newcomer_waits_while_no_member_has_a_stream_slot() {
 
 /// Answers take longer than the interval between two questions, and must count anyway. Otherwise no node
 /// ever becomes the first.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn nodes_that_start_at_once_on_slow_links_are_one_cluster() {
     for size in [2, 3, 9, 25] {
@@ -185,6 +186,7 @@ fn a_newcomer_joins_though_streams_break() {
 }
 
 /// The path drops datagrams above a size smaller than that of Ethernet, without an error, as a tunnel does.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn nodes_form_a_cluster_on_a_path_with_small_datagrams() {
     for (seed, most) in (0..).zip([1_200, 1_300, 1_399]) {

@@ -1,11 +1,12 @@
-//! The quick integration tests, which `cargo test --all-features` runs. They are one program, linked only once.
-//! A test that takes more than about two seconds here belongs in `tests/simulations` or `tests/realtime`.
+//! The integration tests, by subject. They are one program, linked only once. A test that takes over a second without
+//! the optimizer needs the feature `slow-tests`.
 //!
 //! ```text
-//! cargo test --all-features --test all    # the first seed of each test: see `workloads::sample`
-//! cargo test-long --test all              # all seeds
+//! cargo test --test all         # the quick tests, with the first seed of each: see `workloads::sample`
+//! cargo test-long --test all    # all tests, with all seeds
 //! ```
 
+#![cfg_attr(not(feature = "slow-tests"), allow(dead_code, unused_imports, reason = "slow tests use them"))]
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "tests")]
 #![allow(clippy::disallowed_methods, reason = "the ban on reading clocks is for the library's core")]
 

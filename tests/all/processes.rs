@@ -8,6 +8,7 @@ use crate::support::{parking_lot, run_async_test};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_script_of_the_example_succeeds_and_tells_every_step() {
     run_async_test(async {

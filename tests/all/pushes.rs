@@ -40,6 +40,7 @@ fn all_have_rows(simulation: &Simulation, nodes: &[NodeIndex], rows: usize) -> b
     nodes.iter().all(|node| simulation.store(*node).table(&lot()).len() == rows)
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_burst_goes_over_streams_without_repair_sessions() {
     let (mut simulation, nodes) = cluster(1, 3);
@@ -114,6 +115,7 @@ fn rows_above_the_push_limit_are_left_to_repair() {
 }
 
 /// All nodes write without a pause. The only differences are rows in flight, so repair sessions find nothing else.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn while_rows_are_pushed_sessions_find_nothing_else() {
     let (mut simulation, nodes) = cluster(5, 3);

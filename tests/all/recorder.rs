@@ -46,6 +46,7 @@ fn recorder_config(scratch: &ScratchDir) -> RecorderConfig {
     RecorderConfig { file: Some(scratch.join("{node}")), ..Default::default() }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn recording_changes_no_behaviour_and_survives_a_restart() {
     let scratch = ScratchDir::new("same");
@@ -55,6 +56,7 @@ fn recording_changes_no_behaviour_and_survives_a_restart() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_changed_value_diverges_at_the_step_that_writes_it() {
     let scratch = ScratchDir::new("changed");
@@ -71,6 +73,7 @@ fn a_changed_value_diverges_at_the_step_that_writes_it() {
     assert_eq!((steps.len() as u64, diverged.step as u64 + 1 + diverged.listed), (all, all));
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_file_with_hashed_values_holds_no_rows_and_is_only_listed() {
     let scratch = ScratchDir::new("hashed");

@@ -42,6 +42,7 @@ fn assert_arrive_whole(simulation: &mut Simulation, nodes: &[NodeIndex], groups:
     simulation.run_until(60 * SECOND, have_all).unwrap();
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_small_transaction_behind_other_writes_is_lost_or_arrives_as_a_whole() {
     let (mut simulation, nodes) = cluster(1, 3, |options| options);

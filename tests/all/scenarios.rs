@@ -81,6 +81,7 @@ fn a_node_that_leaves_does_not_rely_on_dead_members() {
 
 /// A node gives up a role and its claim is collected. A member that missed this must not bring the claim back:
 /// otherwise all nodes wait permanently for an instance that does not run. Found with seed 5179.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_claim_that_its_owner_gave_up_does_not_come_back() {
     for seed in sample(0..10) {
@@ -164,6 +165,7 @@ fn a_node_that_leaves_alone_hands_over_to_a_newcomer() {
 
 /// A newcomer is cut off in the middle of its join and evicted from the roster. It must be able to join again. Before
 /// the fix it asked for buckets like an island, and no member answered.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_newcomer_that_was_evicted_during_its_join_can_still_join() {
     for seed in sample(0..20) {
@@ -217,6 +219,7 @@ fn a_late_hello_of_a_dead_process_does_not_replace_the_living_one() {
 
 /// Two islands compare rows, and some rows are in flight for a long time. Meanwhile the same rows are removed, and
 /// their tombstones collected. The late rows must not count as new.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn rows_removed_while_islands_compare_stay_removed() {
     // Which node compares first decides when rows are in flight to only one node. So the test tries several seeds and
@@ -367,6 +370,7 @@ fn a_run_that_takes_its_name_back_comes_as_an_island() {
 
 /// A node restarts behind a cut and forms a cluster of its own. The others still give its name to its dead predecessor.
 /// The node must not leave before they have its rows. Found with seed 53004425.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_node_whose_dead_predecessor_has_its_name_leaves_without_loss() {
     for (seed, wait) in (0..20).map(|seed| (seed, seed * Duration::from_millis(30))) {
@@ -395,6 +399,7 @@ fn a_node_whose_dead_predecessor_has_its_name_leaves_without_loss() {
 
 /// A process is paused while several nodes start, and resumes when the others have a cluster. It must ask again before
 /// it forms a cluster of its own, because their old answers are out of date. Found with seed 1004497.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_newcomer_that_was_paused_asks_again_before_it_forms_a_cluster() {
     let mut met = 0;

@@ -21,10 +21,22 @@ macro_rules! scenarios {
 }
 
 scenarios! {
-    the_long_history_outranks_that_of_a_newcomer: starts::newcomer_is_behind_a_firewall,
     the_long_history_outranks_that_of_an_empty_disk: starts::empty_disk_starts_first,
     a_fresh_version_that_was_ruled_out_does_not_win: starts::founder_is_frozen_before_the_first_save,
     nodes_that_left_at_once_find_each_other_by_their_disks: addresses::all_leave_at_once,
+    a_newcomer_is_on_the_other_disks_before_it_saves: starts::power_fails_just_after_a_join,
+    a_lone_survivor_outranks_the_refused_version_of_a_paused_host: starts::two_of_three_fail_before_the_first_save,
+    stored_addresses_are_tried_until_they_answer: addresses::switch_is_up_after_the_hosts,
+    an_address_is_stored_at_once: addresses::cluster_stops_just_after_a_join,
+    a_majority_role_keeps_running_while_a_newcomer_pulls: newcomers::pull_outlasts_the_agreement,
+    a_majority_role_keeps_running_while_an_island_arrives: newcomers::island_arrives_from_afar,
+    a_majority_role_stops_when_the_newcomer_is_down: newcomers::newcomer_freezes,
+    a_majority_role_stops_when_the_newcomer_founds_a_cluster: newcomers::newcomer_gives_up_and_founds,
+}
+
+#[cfg(feature = "slow-tests")]
+scenarios! {
+    the_long_history_outranks_that_of_a_newcomer: starts::newcomer_is_behind_a_firewall,
     a_newcomer_does_not_wait_for_the_disk_of_a_dead_member: starts::node_joins_beside_a_dead_one,
     an_island_does_not_wait_for_the_disk_of_a_dead_member: starts::waiting_node_meets_a_cluster_with_a_dead_member,
     a_majority_waits_beyond_the_bound: starts::old_disk_starts_long_before_the_others,
@@ -38,18 +50,10 @@ scenarios! {
     an_old_disk_that_waited_apart_interrupts_no_job: finished_jobs::old_disk_arrives_during_jobs,
     no_job_finishes_twice_after_a_slow_start: finished_jobs::nodes_return_in_the_order_of_their_leaves,
     a_start_waits_for_the_disks_that_other_disks_name: starts::second_disk_names_a_third,
-    a_newcomer_is_on_the_other_disks_before_it_saves: starts::power_fails_just_after_a_join,
     a_second_restart_waits_for_the_same_disks: starts::waiting_nodes_restart,
     disks_that_have_left_are_no_majority: starts::two_leave_together_and_return_first,
     empty_disks_are_no_majority: starts::old_disk_meets_empty_ones,
-    a_lone_survivor_outranks_the_refused_version_of_a_paused_host: starts::two_of_three_fail_before_the_first_save,
     a_disk_that_the_others_have_unlisted_waits_for_no_address: addresses::unlisted_disk_restarts,
-    stored_addresses_are_tried_until_they_answer: addresses::switch_is_up_after_the_hosts,
-    an_address_is_stored_at_once: addresses::cluster_stops_just_after_a_join,
-    a_majority_role_keeps_running_while_a_newcomer_pulls: newcomers::pull_outlasts_the_agreement,
-    a_majority_role_keeps_running_while_an_island_arrives: newcomers::island_arrives_from_afar,
-    a_majority_role_stops_when_the_newcomer_is_down: newcomers::newcomer_freezes,
-    a_majority_role_stops_when_the_newcomer_founds_a_cluster: newcomers::newcomer_gives_up_and_founds,
 }
 
 #[test]
@@ -71,6 +75,7 @@ fn assert_no_alarm(site: &Site) {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_node_that_returns_to_an_idle_cluster_raises_no_alarm() {
     TestCluster::run_seeds(sample(0..5), |cluster| async move {
@@ -86,6 +91,7 @@ fn a_node_that_returns_to_an_idle_cluster_raises_no_alarm() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn nodes_that_start_one_after_the_other_raise_no_alarm() {
     TestCluster::run_seeds(sample(0..5), |cluster| async move {

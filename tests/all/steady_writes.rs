@@ -18,6 +18,7 @@ async fn write_steadily(node: Cluster) {
 }
 
 /// The sponsor has deleted the owner rows of that member, and still knows their dots.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_newcomer_sees_a_readmitted_member() {
     TestCluster::run(1, |cluster| async move {

@@ -37,7 +37,7 @@ pub(crate) const LONG: Duration = Duration::from_secs(60);
 /// The seeds or cases of a test in `all`. `cargo test-long` runs each of them. The quick tests, whose library is not
 /// optimized, run the first.
 pub(crate) fn sample<T>(cases: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
-    let count = if std::env::var_os("UNISONO_LONG").is_some() { usize::MAX } else { 1 };
+    let count = if std::env::var_os("UNISONO_LONG").is_some_and(|long| long == "1") { usize::MAX } else { 1 };
     cases.into_iter().take(count)
 }
 

@@ -91,6 +91,7 @@ fn the_maximum_length_of_a_key_depends_on_the_type_of_value() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[tokio::test]
 async fn cleared_and_dropped_tables_make_room_for_others() {
     let local = table_context();

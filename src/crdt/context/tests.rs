@@ -176,6 +176,7 @@ fn too_many_intervals_are_neither_sent_nor_accepted() {
 }
 
 /// Otherwise, a session could not send it, and would fail each time.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_encoded_context_fits_into_a_frame() {
     let mut holes = CausalContext::new();

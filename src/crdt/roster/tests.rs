@@ -235,6 +235,7 @@ fn joined_parts_equal_the_whole() {
 }
 
 /// As when a member is Down for an hour, and another node starts 20,000 times meanwhile.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_roster_that_takes_in_rosters_of_peers_stays_within_its_bound() {
     for names in [1, 20_000] {

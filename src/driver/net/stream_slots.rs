@@ -31,7 +31,9 @@ const MAX_MEMBER_STREAMS: usize = 1_024;
 const MAX_STREAMS_PER_MEMBER: usize = 8;
 
 /// Maximum number of all other incoming streams. Beyond it, an old one is closed.
-pub(in crate::driver) const MAX_NON_MEMBER_STREAMS: usize = 256;
+///
+/// Unit tests hold both ends of each stream, and share as few as 256 file descriptors.
+pub(in crate::driver) const MAX_NON_MEMBER_STREAMS: usize = if cfg!(test) { 16 } else { 256 };
 
 /// The incoming streams that are open.
 #[derive(Debug, Default)]

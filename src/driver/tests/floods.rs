@@ -76,7 +76,6 @@ async fn assert_newcomer_survives_flood(addresses: &[Ipv4Addr]) {
     assert_eq!(expect_frame(&mut node, stream).await, [7][..]);
 }
 
-/// One after the other: each takes 600 of the 1,024 file descriptors that a process usually has.
 #[tokio::test]
 async fn idle_streams_of_one_address_or_many_keep_no_newcomer_out() {
     assert_newcomer_survives_flood(&[Ipv4Addr::LOCALHOST]).await;
@@ -103,7 +102,7 @@ async fn a_first_frame_must_be_short() {
 async fn watch_streams_that_begin_long_frames_cost_no_memory() {
     let mut node = Node::start(free_cluster_port(), NodeSettings::default()).await;
     let (mut peers, mut open_streams) = (Vec::new(), BTreeSet::new());
-    for _ in 0..100 {
+    for _ in 0..MAX_NON_MEMBER_STREAMS {
         let mut peer = connect_from(Ipv4Addr::LOCALHOST, &node).await;
         peer.write_all(&ONE_BYTE_FRAME).await.unwrap();
         let stream = expect_stream_id(&mut node, &peer).await;
@@ -123,7 +122,7 @@ async fn watch_streams_that_begin_long_frames_cost_no_memory() {
         open_streams.remove(&node.expect_input("the end of all streams", end).await);
     }
     assert_eq!(load_counter(&node.driver.counters().frame_bytes), 0);
-    assert_eq!(load_counter(&node.driver.counters().frames_oversized), 100);
+    assert_eq!(load_counter(&node.driver.counters().frames_oversized), MAX_NON_MEMBER_STREAMS as u64);
 }
 
 /// A node with a stream on which long frames are due, and the other end of the stream.

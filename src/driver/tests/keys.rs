@@ -9,6 +9,7 @@ use tokio::sync::watch;
 
 use super::super::net::handshake::with_length_prefix;
 use super::*;
+use crate::driver::net::stream_slots::MAX_NON_MEMBER_STREAMS;
 use crate::engine::StreamId;
 use crate::seal::{HandshakeInitiator, Key, KeySet, Mode};
 use crate::wire::{self, Envelope, MAX_FRAME_BYTES};
@@ -78,6 +79,7 @@ async fn the_engine_hears_nothing_of_a_replayed_handshake() {
     assert!(!has_stream_inputs(&mut larry));
 }
 
+#[cfg(feature = "slow-tests")]
 #[tokio::test]
 async fn members_connect_beside_ten_thousand_half_open_streams() {
     let keys = key_set(&[&Key::generate().unwrap()]);
@@ -86,7 +88,7 @@ async fn members_connect_beside_ten_thousand_half_open_streams() {
     for _ in 0..10_000 {
         open.push_back(TcpStream::connect(larry.address).await.unwrap());
         // The node closes the oldest. This process may not have enough descriptors to keep those.
-        if open.len() > 270 {
+        if open.len() > MAX_NON_MEMBER_STREAMS {
             assert!(open.pop_front().unwrap().read_u8().await.is_err());
         }
     }

@@ -278,6 +278,7 @@ fn the_address_of_a_down_member_is_proved_for_30_seconds() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn no_other_datagram_is_amplified() {
     assert_eq!(

@@ -82,6 +82,7 @@ fn only_an_eviction_that_takes_effect_is_reported() {
     assert_eq!(evicted.collect::<Vec<_>>(), [PEER]);
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn forged_rosters_do_not_grow_beyond_the_bound() {
     for length in [1, 2] {

@@ -227,6 +227,7 @@ fn exchanges_member_lists(member: &mut Engine, answered_ms: u32, ms: u32) -> boo
     member.streams.find(true, StreamPurpose::Repair, peer).is_some()
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_very_large_cluster_exchanges_member_lists_after_a_burst_and_only_for_a_missing_newcomer() {
     // The members, since when a newcomer is missing, the time, and whether lists are exchanged then.

@@ -20,6 +20,7 @@ fn datagrams_sent_after_update(reaches_all: Option<bool>) -> u64 {
     network.sent - before
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn news_that_reaches_all_members_directly_costs_no_gossip() {
     let [idle, direct, gossiped] = [None, Some(true), Some(false)].map(datagrams_sent_after_update);
@@ -48,6 +49,7 @@ fn time_until_newcomer_is_known(is_direct: bool) -> Duration {
         .run_until(Duration::from_secs(10), |network| (0..30).all(|node| network.swim(node).member(newcomer).is_some()))
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_newcomer_without_a_sponsor_becomes_known_a_little_later() {
     let [direct, gossiped] = [true, false].map(time_until_newcomer_is_known);

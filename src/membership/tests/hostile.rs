@@ -141,6 +141,7 @@ fn a_member_survives_its_false_address() {
 }
 
 /// Nothing at that address can win against such a record. While it is remembered, the member there is out.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_forged_highest_identity_blocks_an_address_for_seconds_only() {
     for seed in 0..5 {

@@ -23,6 +23,7 @@ fn run_lossy_network(size: usize, seconds: u64, unfiltered: bool, seed: u64) -> 
     (rejoins, dropped, network.sent)
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_outbox_filter_prevents_needless_rejoins() {
     let (nodes, seconds) = if std::env::var_os("UNISONO_LONG").is_some() { (100, 120) } else { (25, 40) };

@@ -6,6 +6,7 @@ use super::network::{Network, identity};
 use crate::id::ReplicaId;
 use crate::membership::{SwimState, SwimTiming};
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn separated_halves_merge_within_five_seconds() {
     for (size, seed) in [(2, 1), (2, 2), (20, 1), (20, 2), (20, 3)] {

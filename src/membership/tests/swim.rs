@@ -46,6 +46,7 @@ fn a_node_without_news_wakes_only_for_its_probes() {
     assert!(woken > usual + 3, "{woken} deadlines, {usual} without news: it is gossiped again");
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_crash_is_known_everywhere_within_the_stated_time() {
     let timing = SwimTiming::lan();
@@ -75,6 +76,7 @@ fn a_node_cut_off_from_a_large_cluster_soon_knows_it() {
     assert!(network.swim(0).members().all(|(_, liveness)| liveness == SwimState::Down));
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn failed_probes_do_not_slow_a_node_that_hears_others() {
     let timing = SwimTiming::lan();

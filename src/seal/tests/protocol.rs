@@ -92,6 +92,7 @@ fn nodedb_36_a_restored_or_cloned_process_takes_a_new_id() {
     assert!(net.can_reach(LARRY, GARY) && net.can_reach(GARY, LARRY));
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn more_senders_than_can_be_remembered_let_no_replay_in() {
     let mut net = EndpointNetwork::connected();

@@ -147,6 +147,7 @@ mod tests {
         assert_eq!(store.merge_eager(Now::default(), vec![row("new", 0, 1)]).new_rows.len(), 1);
     }
 
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn eager_rows_fill_the_tables_of_the_system_to_a_limit() {
         let store = store();

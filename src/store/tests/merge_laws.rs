@@ -90,6 +90,7 @@ proptest! {
     }
 
     /// Two replicas write, push some of the rows, lose others, and pull.
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn writers_converge_by_sessions(steps in prop::collection::vec((0_usize..2, 0_u8..5, 0_u8..8), 0..60)) {
         let stores = [store(1), store(2)];

@@ -54,6 +54,7 @@ fn own_writes_are_never_learned_from_others() {
 }
 
 /// A faulty member may claim any number of writes that were never made.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn claimed_intervals_are_bounded_and_members_catch_up_nevertheless() {
     let store = store(1);

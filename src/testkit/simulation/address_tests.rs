@@ -45,6 +45,7 @@ fn has_merged_islands(simulation: &Simulation, node: NodeIndex) -> bool {
     simulation.events(node).iter().any(|event| matches!(event, Event::IslandsMerged { .. }))
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_seed_behind_a_virtual_ip_is_joined_at_once() {
     run_plain_and_keyed(|keys| {
@@ -82,6 +83,7 @@ fn a_seed_behind_a_virtual_ip_is_found_after_its_restart_before_it_founds_a_clus
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_node_says_once_why_it_cannot_join_a_seed_that_answers() {
     run_plain_and_keyed(|keys| {

@@ -60,6 +60,7 @@ fn a_group_of_unconfirmed_nodes_confirms_itself_a_minute_after_it_has_formed() {
     assert_eq!(instance_counts(&simulation), [1, 1]);
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_unconfirmed_node_that_meets_a_cluster_has_its_rows_before_it_is_confirmed() {
     let table = TableName::new("cars").unwrap();

@@ -34,6 +34,7 @@ fn join(simulation: &mut Simulation) -> impl Fn(&str) -> u64 + use<> {
     move |kind| sent.get(kind).map_or(0, |(count, _)| *count)
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn members_that_forward_rows_forward_no_join() {
     let sent = join(&mut cluster_at_rest(forwarding_node));
@@ -41,6 +42,7 @@ fn members_that_forward_rows_forward_no_join() {
     assert_eq!((sent("roster"), sent("news of members")), (0, 0));
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn members_forward_joins_while_one_of_them_lacks_the_feature() {
     let features = |number| if number == 7 { Features::NONE } else { Features::OURS };
@@ -48,6 +50,7 @@ fn members_forward_joins_while_one_of_them_lacks_the_feature() {
     assert!(sent("admission") <= 4 && sent("roster") >= MEMBERS);
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn members_that_forward_rows_forward_no_reports() {
     let sent = join(&mut cluster_at_rest(forwarding_node));
@@ -56,6 +59,7 @@ fn members_that_forward_rows_forward_no_reports() {
     assert!(sent("rows of @agree") <= 2 * 4 * MEMBERS);
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_newcomer_to_a_large_cluster_opens_few_streams() {
     let mut simulation = cluster_at_rest(forwarding_node);
@@ -67,6 +71,7 @@ fn a_newcomer_to_a_large_cluster_opens_few_streams() {
     assert!(vitals.tally.streams_connected <= 5, "{}", vitals.tally.streams_connected);
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_newcomer_in_a_burst_pulls_the_first_rows_that_it_missed() {
     for is_lost in [false, true] {
@@ -91,6 +96,7 @@ fn a_newcomer_in_a_burst_pulls_the_first_rows_that_it_missed() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_caller_that_waits_asks_no_member_before_they_agree() {
     let [periodic, with_caller] = [false, true].map(|has_caller| {
@@ -113,6 +119,7 @@ fn a_caller_that_waits_asks_no_member_before_they_agree() {
     assert_eq!(with_caller, periodic);
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_newcomer_in_a_burst_sends_no_declaration_to_hubs_if_a_member_lacks_the_feature() {
     let features = |number| if number == 7 { Features::NONE } else { Features::OURS };

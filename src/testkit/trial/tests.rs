@@ -2,6 +2,7 @@
 
 use super::*;
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn every_plan_heals_and_repeats() {
     for plan in Plan::all() {
@@ -12,6 +13,7 @@ fn every_plan_heals_and_repeats() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_recorded_trial_replays() {
     let (report, trace) = Trial::new(3).nodes(3).record();

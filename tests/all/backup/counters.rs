@@ -127,6 +127,7 @@ fn an_import_does_not_remove_a_counter_that_was_removed_before_the_export() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_restore_is_exact_beside_a_fold_that_it_has_not_seen() {
     for is_backup_folded in [false, true] {

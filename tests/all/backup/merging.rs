@@ -8,6 +8,7 @@ use unisono::table::MultiValue;
 use super::*;
 use crate::support::scratch::ScratchDir;
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn only_rows_that_outrank_the_held_ones_are_taken() {
     for config in [TableConfig::new("cars"), TableConfig::new("cars").durable()] {
@@ -55,6 +56,7 @@ fn backups_merge_to_the_newest_rows_in_any_order() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_imported_row_stays_if_another_member_still_has_its_tombstone() {
     for seed in 0..4 {
@@ -62,6 +64,7 @@ fn an_imported_row_stays_if_another_member_still_has_its_tombstone() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_imported_row_stays_if_a_node_returns_that_was_away() {
     use crate::workloads::durable::{flush_and_unplug, settings, start};
@@ -108,6 +111,7 @@ fn an_imported_row_keeps_its_time_so_a_later_backup_replaces_it() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_replaced_value_does_not_come_back_as_a_sibling() {
     TestCluster::run(1, |cluster| async move {

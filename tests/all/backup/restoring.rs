@@ -69,6 +69,7 @@ async fn assert_stays(cluster: &TestCluster, wanted: &[String; 3]) {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn later_writes_of_every_kind_are_undone_and_a_seed_repeats() {
     let run = |cluster: TestCluster| async move {
@@ -92,6 +93,7 @@ fn later_writes_of_every_kind_are_undone_and_a_seed_repeats() {
     assert_eq!(TestCluster::run(1, run), TestCluster::run(1, run));
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn cleared_tables_come_back_at_any_time_after_the_mistake() {
     for pause in [0, 3, 30] {
@@ -105,6 +107,7 @@ fn cleared_tables_come_back_at_any_time_after_the_mistake() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_node_that_was_away_undoes_nothing() {
     restore_beside_a_removal(0).unwrap();

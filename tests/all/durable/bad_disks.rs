@@ -43,6 +43,7 @@ fn cut_commits(seed: u64, rounds: u32) -> (DiskImage, u32) {
     })
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn after_a_power_cut_a_file_has_the_last_commit_or_the_one_in_progress() {
     let kept: u32 = (0..8).map(|seed| cut_commits(seed, 10).1).sum();

@@ -80,6 +80,7 @@ fn commits_go_on_while_the_file_shrinks_and_are_in_the_new_file() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_power_cut_in_a_compaction_loses_no_commit_and_the_file_shrinks_after_the_restart() {
     let mut interrupted = 0;
@@ -105,6 +106,7 @@ fn a_power_cut_in_a_compaction_loses_no_commit_and_the_file_shrinks_after_the_re
     assert!((1..12).contains(&interrupted), "{interrupted} of 12 cuts were within a compaction");
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_compaction_on_a_bad_disk_fails_no_caller_leaves_no_file_and_is_tried_again() {
     for fault in [DiskFault::Full, DiskFault::Failing, DiskFault::FailingRename] {
@@ -145,6 +147,7 @@ fn the_pause_doubles_while_compactions_fail_and_commits_go_on() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_commit_of_more_than_four_mebibytes_ends_a_compaction() {
     for (rows, goes_on) in [(400, true), (450, false)] {
@@ -159,6 +162,7 @@ fn a_commit_of_more_than_four_mebibytes_ends_a_compaction() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_failed_commit_and_a_leave_end_a_compaction() {
     TestCluster::run(1, |cluster| async move {
@@ -179,6 +183,7 @@ fn a_failed_commit_and_a_leave_end_a_compaction() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn large_commits_postpone_a_compaction() {
     TestCluster::run(1, |cluster| async move {
@@ -210,6 +215,7 @@ fn a_copy_that_fills_the_disk_gives_way_to_a_commit() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn rows_that_fill_half_a_page_are_not_copied_again_and_again() {
     TestCluster::run(1, |cluster| async move {
@@ -233,6 +239,7 @@ fn rows_that_fill_half_a_page_are_not_copied_again_and_again() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn damage_that_a_compaction_finds_is_repaired_from_memory() {
     TestCluster::run(1, |cluster| async move {

@@ -28,6 +28,7 @@ async fn set_aside_problems(node: &Cluster) -> Vec<String> {
     findings.filter(|it| it.check == Check::DataSetAside).map(|it| it.problem).collect()
 }
 
+#[cfg(feature = "slow-tests")]
 #[tokio::test]
 async fn a_damaged_file_is_a_finding_until_it_is_deleted() {
     let directory = ScratchDir::new("unused-damaged");

@@ -11,6 +11,7 @@ use crate::workloads::durable::{flush_and_unplug, settings, start, with_disk};
 use crate::workloads::wrong_clocks::*;
 use crate::workloads::{LONG, SECOND, sample};
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_founder_that_boots_in_1970_loses_no_row() {
     for seed in sample(1..9) {
@@ -30,6 +31,7 @@ fn one_boot_with_a_clock_that_is_ahead_leaves_no_error() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_cluster_follows_the_clocks_of_most_members() {
     for seed in sample(0..6) {
@@ -37,11 +39,13 @@ fn the_cluster_follows_the_clocks_of_most_members() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_smaller_side_of_a_split_does_not_follow_its_clocks() {
     assert_eq!(wrong_clock_is_cut_off(1), Ok(()));
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn islands_with_different_times_keep_their_ttls() {
     for seed in sample(0..6) {
@@ -49,6 +53,7 @@ fn islands_with_different_times_keep_their_ttls() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_member_that_misses_a_correction_keeps_its_ttls() {
     TestCluster::run_seeds(sample(0..4), |cluster| async move {
@@ -69,11 +74,13 @@ fn a_member_that_misses_a_correction_keeps_its_ttls() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_released_member_delays_a_correction_and_gets_the_extended_expiries() {
     assert_eq!(released_member_is_a_day_behind(1), Ok(()));
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_time_that_was_never_set_does_not_spread() {
     for seed in sample(0..6) {

@@ -23,6 +23,7 @@ async fn count(node: &Cluster, metric: &str) -> f64 {
     node.metrics().await.unwrap().get(metric, &["reminder"]).unwrap()
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_alarm_runs_once_at_its_time_and_has_no_task_before() {
     TestCluster::run(1, |cluster| async move {
@@ -148,6 +149,7 @@ fn a_restore_brings_back_an_alarm_of_an_equal_state() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn waiting_alarms_cause_no_traffic() {
     TestCluster::run(1, |cluster| async move {
@@ -168,6 +170,7 @@ fn waiting_alarms_cause_no_traffic() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_replaced_host_runs_no_alarm_that_was_cleared() {
     for seed in sample(0..5) {
@@ -175,6 +178,7 @@ fn a_replaced_host_runs_no_alarm_that_was_cleared() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_late_save_of_a_crashed_host_repeats_no_alarm() {
     TestCluster::run_seeds(0..3, |cluster| async move {

@@ -66,6 +66,7 @@ fn a_full_mailbox_refuses_and_delays_no_other_entity() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn idle_entities_cause_no_traffic() {
     TestCluster::run(1, |cluster| async move {

@@ -147,6 +147,7 @@ fn a_cast_to_a_saved_entity_is_saved() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn live_keys_are_those_of_all_nodes() {
     TestCluster::run(1, |cluster| async move {

@@ -58,6 +58,7 @@ fn entities_that_hang_in_their_start_are_named_and_let_others_start() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_entity_that_hangs_in_a_call_is_named() {
     TestCluster::run(1, |cluster| async move {
@@ -125,6 +126,7 @@ async fn tree_node(
     Ok(())
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn nodes_leave_cleanly_while_entities_call_their_parents() {
     for (shards, reports_end) in [(1, true), (6, false), (6, true)] {
@@ -186,6 +188,7 @@ fn a_cycle_of_calls_ends_in_a_timeout() {
 }
 
 /// Both shards are in a long call when balance wants one. One call began long before, and the other about then.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn balance_waits_for_long_calls_and_their_neighbours_go_on() {
     TestCluster::run_seeds(sample(0..8), |cluster| async move {

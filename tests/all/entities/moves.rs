@@ -8,11 +8,13 @@ use super::*;
 use crate::workloads::entities::{move_shards_for_balance, replace_all_nodes, split_and_heal};
 use crate::workloads::sample;
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn no_call_fails_runs_twice_or_meets_stale_state_while_all_nodes_are_replaced() {
     TestCluster::run_seeds(sample(0..4), |cluster| async { replace_all_nodes(cluster, 12, 0.2).await.unwrap() });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn no_call_fails_runs_twice_or_meets_stale_state_while_shards_move_for_balance() {
     TestCluster::run_seeds(sample(0..2), |cluster| async { move_shards_for_balance(cluster, 0.2).await.unwrap() });

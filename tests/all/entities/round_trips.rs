@@ -35,6 +35,7 @@ fn a_save_takes_one_round_trip_and_two_from_a_released_node() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_reply_arrives_if_it_fits_no_datagram_or_if_that_is_lost() {
     TestCluster::run(1, |cluster| async move {

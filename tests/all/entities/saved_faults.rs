@@ -31,6 +31,7 @@ async fn metric(node: &Cluster, name: &str) -> f64 {
     node.metrics().await.unwrap().get(name, &["ledger"]).unwrap()
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_crash_loses_nothing_and_doubles_nothing() {
     run(&[
@@ -45,6 +46,7 @@ fn a_crash_loses_nothing_and_doubles_nothing() {
     ]);
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_pause_loses_nothing() {
     run(&[
@@ -56,6 +58,7 @@ fn a_pause_loses_nothing() {
     ]);
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_evicted_member_brings_back_a_replaced_version_and_that_is_no_conflict() {
     TestCluster::run(1, |cluster| async move {

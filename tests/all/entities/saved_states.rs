@@ -293,6 +293,7 @@ fn a_call_whose_reply_is_too_large_to_remember_is_interrupted_and_not_repeated()
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_deleted_entity_begins_anew_and_then_has_no_row() {
     TestCluster::run(1, |cluster| async move {

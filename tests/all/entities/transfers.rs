@@ -67,6 +67,7 @@ fn neither_a_late_credit_nor_a_second_job_counts_after_the_id_is_forgotten() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn transfers_outlast_ten_minutes_without_their_accounts_or_their_queue() {
     for absent in sample(["bank", "worker"]) {
@@ -84,6 +85,7 @@ fn transfers_outlast_ten_minutes_without_their_accounts_or_their_queue() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_state_of_a_payee_does_not_grow_with_its_senders() {
     let senders = sample([100, 10_000]).last().unwrap();
@@ -101,6 +103,7 @@ fn the_state_of_a_payee_does_not_grow_with_its_senders() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn only_the_oldest_of_too_many_tickets_ends() {
     TestCluster::run(1, |cluster| async move {

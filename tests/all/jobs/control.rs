@@ -86,6 +86,7 @@ fn a_pause_outlasts_a_stop_of_all_and_ends_no_job() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn all_failed_jobs_are_retried_or_discarded_and_no_others() {
     with_office(queue_spec().shards(4).max_attempts(1), async |cluster, third| {

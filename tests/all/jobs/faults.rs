@@ -10,6 +10,7 @@ use unisono::testkit::{NetworkRule, NodeOptions, Skew};
 use super::*;
 use crate::workloads::backups::export;
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn each_rule_holds_in_its_history() {
     for seed in sample(0..5) {
@@ -69,6 +70,7 @@ fn a_node_that_leaves_begins_no_job() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn jobs_that_run_for_long_go_on_while_their_shards_move() {
     // The hour needs the optimizer.
@@ -90,6 +92,7 @@ fn jobs_that_run_for_long_go_on_while_their_shards_move() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn after_a_split_a_finished_job_stays_finished_and_a_new_one_with_its_key_runs() {
     with_office(queue_spec(), async |cluster, third| {
@@ -108,6 +111,7 @@ fn after_a_split_a_finished_job_stays_finished_and_a_new_one_with_its_key_runs()
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_return_of_an_evicted_member_is_reported() {
     TestCluster::run_seeds(sample(0..4), |cluster| async move {
@@ -132,11 +136,13 @@ fn the_return_of_an_evicted_member_is_reported() {
 }
 
 /// The evicted member hosts no shard, so only its rows could make a job run.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_evicted_member_brings_no_finished_job_back() {
     return_after_eviction(&[]);
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_evicted_member_brings_no_finished_job_back_after_a_rolling_restart() {
     return_after_eviction(&["larry", "gary"]);
@@ -168,6 +174,7 @@ fn return_after_eviction(restarted: &'static [&'static str]) {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_restore_runs_the_jobs_of_the_backup_again() {
     with_office(queue_spec(), async |cluster, third| {
@@ -198,6 +205,7 @@ fn jobs_that_were_due_before_the_clock_went_back_stay_due() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn of_two_different_jobs_with_one_key_one_runs_and_one_is_kept() {
     with_office(queue_spec(), async |cluster, third| {
@@ -213,6 +221,7 @@ fn of_two_different_jobs_with_one_key_one_runs_and_one_is_kept() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn jobs_run_once_beside_a_released_node_and_outlast_their_host() {
     with_office(queue_spec(), async |cluster, third| {
@@ -253,6 +262,7 @@ fn a_call_that_two_hosts_carry_out_enqueues_its_keyed_job_once() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_job_runs_on_a_survivor_that_has_missed_a_step_of_the_time() {
     with_office(queue_spec(), async |cluster, third| {
@@ -289,6 +299,7 @@ fn a_job_that_can_begin_at_once_waits_until_it_is_safe() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_job_that_arrives_while_its_worker_leaves_loses_no_attempt() {
     for task_switches in 0..12 {

@@ -7,6 +7,7 @@ use unisono::testkit::TableName;
 use super::*;
 use crate::workloads::durable::store_of;
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn jobs_run_once_at_their_time_and_leave_no_row() {
     with_office(queue_spec().shards(4), async |cluster, third| {
@@ -34,6 +35,7 @@ fn jobs_run_once_at_their_time_and_leave_no_row() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_key_is_unique_until_its_job_has_finished() {
     with_office(queue_spec(), async |cluster, third| {
@@ -51,6 +53,7 @@ fn a_key_is_unique_until_its_job_has_finished() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_job_that_has_failed_for_good_stays_until_it_is_retried_or_discarded() {
     with_office(queue_spec().max_attempts(3).backoff(SECOND, HOUR), async |cluster, third| {

@@ -18,6 +18,7 @@ fn the_job_runs_if_and_only_if_the_state_is_saved() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_entity_keeps_its_jobs_while_their_queue_is_full_also_if_it_is_deleted() {
     with_office(queue_spec().capacity(1), async |cluster, third| {
@@ -34,6 +35,7 @@ fn an_entity_keeps_its_jobs_while_their_queue_is_full_also_if_it_is_deleted() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_full_outbox_refuses_calls_and_loses_nothing() {
     TestCluster::run(1, |cluster| async move {
@@ -53,6 +55,7 @@ fn a_full_outbox_refuses_calls_and_loses_nothing() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_jobs_of_a_version_that_loses_a_conflict_still_run() {
     with_office(queue_spec().capacity(1), async |cluster, third| {
@@ -81,6 +84,7 @@ fn entities_that_hang_do_not_stop_the_outboxes_of_others() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn outboxes_that_do_not_fit_into_one_version_are_delivered_after_a_split() {
     TestCluster::run(1, |cluster| async move {

@@ -46,6 +46,7 @@ async fn assert_ends_like_ideal(jobs: u32, began: Instant, ideal: Duration) {
     assert_eq!(all_runs().len(), jobs as usize);
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn new_workers_take_from_the_backlog_at_once() {
     let concurrency = sample([5, 50]).last().unwrap();
@@ -70,6 +71,7 @@ fn new_workers_take_from_the_backlog_at_once() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_slow_worker_holds_up_no_job() {
     TestCluster::run(1, |cluster| async move {
@@ -87,6 +89,7 @@ fn a_slow_worker_holds_up_no_job() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_job_does_not_wait_behind_another_while_a_worker_is_free() {
     let jobs = sample([20, 200]).last().unwrap();
@@ -116,6 +119,7 @@ fn a_job_does_not_wait_behind_another_while_a_worker_is_free() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn idle_workers_rarely_ask_for_the_same_job() {
     let workers = sample([5, 20]).last().unwrap();
@@ -192,6 +196,7 @@ fn only_nodes_with_the_label_are_workers() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_worker_that_waits_for_its_long_jobs_to_end_holds_up_no_other_job() {
     with_office(queue_spec().shards(4).stop_grace(10 * LONG), async |cluster, third| {
@@ -210,6 +215,7 @@ fn a_worker_that_waits_for_its_long_jobs_to_end_holds_up_no_other_job() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn jobs_that_some_workers_cannot_decode_run_on_the_others() {
     TestCluster::run(1, |cluster| async move {

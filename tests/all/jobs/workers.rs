@@ -26,6 +26,7 @@ async fn open_workshop(cluster: &TestCluster, spec: QueueSpec, workers: &[&str])
     cluster.node("spare")
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn jobs_go_on_while_their_keeper_crashes_or_pauses_and_returns() {
     for crashes in [true, false] {
@@ -49,6 +50,7 @@ fn jobs_go_on_while_their_keeper_crashes_or_pauses_and_returns() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_worker_that_returns_from_a_pause_leaves_its_jobs_to_those_that_run_them() {
     TestCluster::run_seeds(sample(0..4), |cluster| async move {
@@ -68,6 +70,7 @@ fn a_worker_that_returns_from_a_pause_leaves_its_jobs_to_those_that_run_them() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_worker_that_returns_keeps_a_job_that_no_other_has_taken() {
     TestCluster::run(1, |cluster| async move {
@@ -83,6 +86,7 @@ fn a_worker_that_returns_keeps_a_job_that_no_other_has_taken() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_cancellation_and_a_minority_abort_an_attempt_on_another_node() {
     TestCluster::run(1, |cluster| async move {
@@ -100,6 +104,7 @@ fn a_cancellation_and_a_minority_abort_an_attempt_on_another_node() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn jobs_run_although_each_answer_of_their_keepers_is_slow() {
     TestCluster::run(1, |cluster| async move {
@@ -132,6 +137,7 @@ fn a_job_that_ran_during_its_backup_runs_after_the_restore() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_job_that_ends_its_process_costs_four_crashes_and_no_other_job() {
     const POISON: u32 = 1_000;
@@ -163,6 +169,7 @@ fn a_job_that_ends_its_process_costs_four_crashes_and_no_other_job() {
 }
 
 /// With one worker, all jobs share the first two crashes.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn suspects_run_one_at_a_time() {
     TestCluster::run(1, |cluster| async move {
@@ -196,6 +203,7 @@ fn the_last_nodes_save_the_ends_of_their_jobs_when_they_leave_at_once() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_deadline_shortens_the_stop_grace_and_the_attempt_does_not_count() {
     with_office(queue_spec().stop_grace(HOUR).max_attempts(1), async |cluster, third| {

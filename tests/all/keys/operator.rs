@@ -103,6 +103,7 @@ fn consul_719_a_restart_takes_only_the_configuration() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn consul_5059_a_key_file_switches_live_and_a_bad_one_keeps_the_keys() {
     TestCluster::run(1, |cluster| async move {

@@ -50,6 +50,7 @@ fn a_hundred_rotations_under_loss_keep_all_members_and_writes() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn cilium_44335_a_slow_installer_loses_nothing() {
     let (mut simulation, [larry, gary, harry]) = cluster(1);

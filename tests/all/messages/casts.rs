@@ -150,6 +150,7 @@ fn queued_casts_follow_to_a_node_that_has_no_stream_with_the_host() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn no_cast_is_lost_that_is_sent_during_a_move() {
     for handover in [Handover::BreakBeforeMake, Handover::MakeBeforeBreak] {

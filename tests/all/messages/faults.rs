@@ -55,6 +55,7 @@ fn the_successor_of_a_role_starts_calls_from_its_mailbox() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn after_a_panic_a_role_handles_the_waiting_calls() {
     TestCluster::run(1, |cluster| async move {
@@ -101,6 +102,7 @@ fn a_short_cut_delays_calls_and_a_long_one_ends_them() {
 }
 
 /// Nodes crash, return and are cut off, and the network loses packets, while all nodes call the role.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn no_call_runs_twice_and_each_outcome_is_true() {
     TestCluster::run_seeds(sample(0..10), |cluster| async move {

@@ -130,6 +130,7 @@ fn two_handlers_of_one_name_are_an_error() {
 }
 
 /// gary opened the stream and closes it when it is idle. The call of larry used the same stream.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_call_outlives_the_stream_that_carried_it() {
     TestCluster::run(1, |cluster| async move {

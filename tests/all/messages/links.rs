@@ -77,6 +77,7 @@ fn calls_and_casts_go_over_a_member_that_reaches_both() {
 }
 
 /// A message that was sent on a stream before its link broke may have arrived.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_broken_link_interrupts_a_call_and_the_next_uses_a_relay() {
     for way in CUT_DIRECTIONS {
@@ -125,6 +126,7 @@ fn without_a_relay_a_call_reports_an_unreachable_node() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn when_a_relay_dies_started_calls_are_not_sent_again() {
     TestCluster::run_seeds(sample(0..6), |cluster| async move {

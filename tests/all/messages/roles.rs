@@ -172,6 +172,7 @@ fn before_the_role_runs_calls_wait_for_it() {
 }
 
 /// A stream that is idle for a minute is closed. That must not end a call that is in progress.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_call_may_outlast_the_idle_timeout_of_its_stream() {
     TestCluster::run(1, |cluster| async move {

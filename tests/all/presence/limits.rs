@@ -88,6 +88,7 @@ async fn bytes_sent(all: &[Cluster]) -> u64 {
     sum
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn entries_cause_no_traffic_at_rest() {
     TestCluster::run(1, |cluster| async move {

@@ -187,6 +187,7 @@ fn only_a_break_before_make_handover_causes_a_gap() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_side_without_a_majority_reports_that_and_no_gap() {
     TestCluster::run_seeds(sample(0..5), |cluster| async move {

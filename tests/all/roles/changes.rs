@@ -106,6 +106,7 @@ fn a_removed_role_stays_removed_until_it_is_added_again() {
 }
 
 /// The absence is so long that the absent nodes are evicted and all tombstones are collected.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn changes_outlive_the_absence_of_a_node_of_any_length() {
     TestCluster::run_seeds(sample(0..2), |cluster| async move {
@@ -134,6 +135,7 @@ fn changes_outlive_the_absence_of_a_node_of_any_length() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_configuration_of_a_higher_revision_takes_over_node_by_node() {
     TestCluster::run_seeds(sample(0..3), |cluster| async move {
@@ -165,6 +167,7 @@ fn a_configuration_of_a_higher_revision_takes_over_node_by_node() {
 }
 
 /// During the upgrade the spec changes back and forth. In the end, the new one stands. The documentation says so.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_upgrade_with_the_same_revision_ends_with_the_last_start() {
     TestCluster::run_seeds(sample(0..3), |cluster| async move {
@@ -205,6 +208,7 @@ fn after_a_restart_of_all_nodes_the_configuration_holds() {
 }
 
 /// Three sides of a split change the role in different ways and meet in every order. The result is always the same.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn sides_that_meet_agree_whatever_their_order() {
     TestCluster::run_seeds(sample(0..3), |cluster| async move {
@@ -243,6 +247,7 @@ fn sides_that_meet_agree_whatever_their_order() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_change_that_others_hold_outlives_the_node_that_made_it() {
     TestCluster::run_seeds(sample(0..5), |cluster| async move {

@@ -8,6 +8,7 @@ use super::{LONG, SECOND, drain_events, with_gate_kind};
 use crate::workloads::majority::{EVICT_AFTER, absent_rows, gate, long_split, minority_waits, options};
 use crate::workloads::sample;
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_minority_keeps_counting_the_nodes_that_it_evicted() {
     for seed in sample(0..3) {
@@ -15,6 +16,7 @@ fn a_minority_keeps_counting_the_nodes_that_it_evicted() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_side_with_a_released_node_counts_as_that_node_does() {
     let (simulation, nodes, _cut) = long_split(1, Features::NONE);
@@ -22,6 +24,7 @@ fn a_side_with_a_released_node_counts_as_that_node_does() {
     assert_eq!((simulation.running("gate").len(), absent_rows(&simulation, nodes[1])), (2, 0));
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_majority_does_not_count_the_nodes_that_it_evicted() {
     let (mut simulation, nodes, _cut) = long_split(1, Features::OURS);
@@ -30,6 +33,7 @@ fn a_majority_does_not_count_the_nodes_that_it_evicted() {
     assert_eq!(simulation.running("gate").len(), 1, "two of three");
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_name_that_is_taken_counts_once_and_a_new_majority_drops_the_rest() {
     let (mut simulation, nodes, _cut) = long_split(1, Features::OURS);
@@ -41,6 +45,7 @@ fn a_name_that_is_taken_counts_once_and_a_new_majority_drops_the_rest() {
     assert_eq!(absent_rows(&simulation, nodes[0]), 0);
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_operator_is_told_and_can_forget_evicted_nodes() {
     TestCluster::run(1, |cluster| async move {

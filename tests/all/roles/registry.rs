@@ -75,6 +75,7 @@ fn an_invalid_role_is_refused_with_the_reason() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_node_with_a_lower_revision_does_not_overwrite_and_reports_it() {
     TestCluster::run_seeds(sample(0..5), |cluster| async move {
@@ -104,6 +105,7 @@ fn a_node_with_a_lower_revision_does_not_overwrite_and_reports_it() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn specs_of_two_islands_are_ordered_by_revision_and_then_time() {
     TestCluster::run_seeds(sample(0..6), |cluster| async move {
@@ -137,6 +139,7 @@ fn specs_of_two_islands_are_ordered_by_revision_and_then_time() {
 
 /// An upgraded node is cut off, and then an old node restarts. The old spec is written later, and still must not
 /// replace the one with the higher revision.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_lower_revision_that_was_written_later_does_not_win() {
     for seed in sample(0..10) {

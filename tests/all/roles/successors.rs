@@ -61,6 +61,7 @@ fn after_a_crash_the_successor_fetches_what_another_member_holds() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_successor_fetches_again_if_a_second_crash_leaves_the_same_view() {
     let mut simulation = Simulation::new(1);

@@ -54,6 +54,7 @@ fn changes_during_init_arrive_after_it() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_slow_server_gets_the_number_of_missed_changes() {
     TestCluster::run(1, |cluster| async move {

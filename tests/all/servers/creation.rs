@@ -229,6 +229,7 @@ fn each_table_is_created_by_itself() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_server_starts_while_other_nodes_write_all_the_time() {
     TestCluster::run(1, |cluster| async move {

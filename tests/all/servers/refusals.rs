@@ -95,6 +95,7 @@ fn answered_of_600_by_a_role(bad: &'static str, timeout: Duration) -> usize {
     })
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn refusals_cost_a_role_no_good_call_either() {
     let [refused, failed] = ["refuse", "fail"].map(|bad| answered_of_600_by_a_role(bad, Duration::from_secs(5)));

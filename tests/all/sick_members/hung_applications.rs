@@ -24,6 +24,7 @@ fn worker(builder: Builder) -> Builder {
     with_queue(builder, queue_spec().shards(6)).role_kind("echo", echo).role(RoleSpec::new("echo").count(3))
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_stalled_member_gets_no_calls_no_jobs_and_no_allocations() {
     TestCluster::run(1, |cluster| async move {

@@ -94,6 +94,7 @@ fn a_newcomer_does_not_wait_for_a_sponsor_that_has_ended() {
     assert!(after_crash.max(after_restart) < 15 * SECOND, "{after_crash:?}, {after_restart:?}");
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_burst_does_not_cross_a_thin_link_twice() {
     TestCluster::run(1, |cluster| async move {

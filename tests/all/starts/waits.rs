@@ -44,6 +44,7 @@ fn run_release_0_1_2(site: &Site, name: &str) {
     site.cluster.set_engine_options(name, NodeOptions::named(name).features(Features::RELEASE_0_1_2));
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_error_the_log_and_the_doctor_name_the_missing_nodes() {
     at_site(Site::patient, async |site| {
@@ -136,6 +137,7 @@ fn a_node_that_is_not_ready_forgets_a_listed_one() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_node_that_left_last_waits_for_no_one() {
     at_site(
@@ -156,6 +158,7 @@ fn the_node_that_left_last_waits_for_no_one() {
     );
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_disk_leaves_the_list_when_its_node_no_longer_counts() {
     at_site(
@@ -234,6 +237,7 @@ fn a_restart_beside_running_members_waits_for_no_one() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_first_node_without_a_disk_does_not_end_the_wait() {
     at_site(Site::patient, async |site| {
@@ -251,6 +255,7 @@ fn a_first_node_without_a_disk_does_not_end_the_wait() {
 }
 
 /// The recipe of the guide: empty nodes come first, then an old disk for longer than the bound.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_cluster_that_follows_the_guide_has_one_history() {
     at_site(
@@ -279,6 +284,7 @@ fn a_cluster_that_follows_the_guide_has_one_history() {
     );
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn dead_nodes_that_only_call_count_towards_a_majority() {
     at_site(Site::with_majority, async |site| {
@@ -323,6 +329,7 @@ fn a_stuck_disk_holds_up_a_newcomer_briefly_and_a_failed_one_not_at_all() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_rolling_restart_keeps_the_majority_while_a_disk_is_missing() {
     at_site(Site::with_majority, async |site| {
@@ -388,6 +395,7 @@ fn a_running_minority_regains_its_majority_by_a_new_node() {
 }
 
 /// Only members of the earlier release stay, and none of them removes its row.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_trial_of_this_release_does_not_hold_up_the_later_upgrade() {
     at_site(

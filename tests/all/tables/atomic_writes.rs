@@ -43,6 +43,7 @@ fn a_write_is_reported_once() {
 }
 
 /// A reader sees all rows of a bulk write, or none.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_bulk_write_is_visible_completely_or_not_at_all() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();

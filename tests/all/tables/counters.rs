@@ -61,6 +61,7 @@ fn a_fold_forgets_its_authors_after_the_grace() {
     assert!(bytes[0] == bytes[1] && bytes[2] < 50, "{bytes:?}");
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn nothing_is_folded_while_a_released_node_is_a_member() {
     let mut simulation = Simulation::new(1);
@@ -118,6 +119,7 @@ fn the_first_addition_sets_the_end_of_a_counter_on_all_nodes() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn concurrent_first_additions_all_count_and_expire_at_their_own_ends() {
     TestCluster::run(1, |cluster| async move {

@@ -109,6 +109,7 @@ fn the_rows_of_a_bag_are_found_watched_and_compacted() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn elements_that_are_inserted_after_each_restart_keep_one_row() {
     for has_fresh_names in [false, true] {
@@ -154,6 +155,7 @@ fn rows_are_compacted_after_their_last_author_has_left() {
 }
 
 /// `gary` holds both rows, and its own is newer. `mary` removes it without having seen the older row of `larry`.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_older_row_survives_a_removal_that_saw_only_the_newer_one() {
     TestCluster::run_seeds(sample(0..5), |cluster| async move {
@@ -177,6 +179,7 @@ fn an_older_row_survives_a_removal_that_saw_only_the_newer_one() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn two_islands_that_both_compact_keep_every_element() {
     TestCluster::run(1, |cluster| async move {
@@ -205,6 +208,7 @@ fn two_islands_that_both_compact_keep_every_element() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn under_loss_no_element_disappears_and_the_cluster_gets_quiet() {
     TestCluster::run_seeds(sample(0..3), |cluster| async move {

@@ -25,6 +25,7 @@ fn a_row_that_is_put_again_lives_on() {
 }
 
 /// An expired row must not come back from the other side of a split, and a wrong clock must be corrected.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn expired_rows_stay_away_after_a_split_and_with_a_wrong_clock() {
     TestCluster::run_seeds(sample(0..5), |cluster| async move {

@@ -12,6 +12,7 @@ fn bytes(stats: &EngineStats) -> u64 {
     stats.datagram_bytes + stats.stream_bytes
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn idle_traffic_does_not_depend_on_the_amount_of_data() {
     TestCluster::run(1, |cluster| async move {

@@ -43,6 +43,7 @@ fn a_counter_loses_nothing_in_a_split() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_node_that_starts_again_carries_on_its_own_count() {
     TestCluster::run_seeds(sample(0..2), |cluster| async move {

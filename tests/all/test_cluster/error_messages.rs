@@ -14,6 +14,7 @@ fn panic_message(body: impl FnOnce() + std::panic::UnwindSafe) -> String {
         .unwrap()
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn differences_between_nodes_are_described() {
     let text = panic_message(|| {

@@ -44,6 +44,7 @@ fn moved(before: &BTreeMap<String, NodeId>, after: &BTreeMap<String, NodeId>) ->
     changed.map(one).collect()
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn predicted_moves_are_the_moves_that_follow() {
     for seed in sample(1..=5) {

@@ -80,6 +80,7 @@ fn the_last_node_waits_only_for_silent_members_and_with_rows_to_save() {
 }
 
 /// In a cluster of six, two members do not watch the killed one, and only receive the news.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_last_node_does_not_wait_for_a_member_that_others_found_killed() {
     for last in 1..6 {
@@ -180,6 +181,7 @@ fn a_wrong_clock_affects_only_its_host() {
 
 /// Faults of streams alone and of datagrams alone work like other rules: the other kind still arrives, and all works
 /// again when the guard is dropped.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn faults_of_streams_or_datagrams_alone_end_with_their_guard() {
     let faults: [fn() -> NetworkRule; 6] = [

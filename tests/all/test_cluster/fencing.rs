@@ -105,6 +105,7 @@ fn host(cluster: &TestCluster) -> (String, InstanceId) {
     (name, started)
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn after_a_heal_the_longest_running_instance_is_accepted() {
     for seed in sample(0..30) {
@@ -204,6 +205,7 @@ fn run_with_faults(seed: u64, partition: PartitionPolicy) {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn under_any_faults_no_lower_token_is_accepted() {
     for seed in sample(0..15) {

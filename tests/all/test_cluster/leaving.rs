@@ -194,6 +194,7 @@ fn a_job_beyond_its_stop_grace_is_in_the_result_and_reported() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_deadline_cuts_the_grace_to_fit_and_says_what_it_cut() {
     for (deadline, seed) in [(10, 0), (10, 1), (5, 2), (2, 3)] {

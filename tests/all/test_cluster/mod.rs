@@ -56,6 +56,7 @@ fn with_gate(builder: Builder) -> Builder {
     builder.role_kind("gate", gate).role(RoleSpec::new("gate"))
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn nodes_share_a_table_on_virtual_time() {
     let began = std::time::Instant::now();

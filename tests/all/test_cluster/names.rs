@@ -29,6 +29,7 @@ async fn balance(cluster: &TestCluster, nodes: [&Cluster; 3]) {
     cluster.advance(Duration::from_secs(1)).await;
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn ready_fails_for_a_name_in_use_and_no_role_moves() {
     TestCluster::run_seeds(sample(0..10), |cluster| async move {
@@ -109,6 +110,7 @@ fn a_paused_node_that_was_replaced_stops_its_roles() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn of_two_started_on_two_sides_of_a_cut_the_earlier_stays() {
     TestCluster::run_seeds(sample(0..10), |cluster| async move {

@@ -116,6 +116,7 @@ fn a_partition_allocates_within_its_side() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_node_publishes_changed_loads_at_most_once_a_second() {
     TestCluster::run(1, |cluster| async move {

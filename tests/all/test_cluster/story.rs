@@ -65,6 +65,7 @@ fn run_scenario(seed: u64) -> (u64, Vec<String>) {
 /// If this variable is set, the test only runs that seed and prints the result.
 const SEED_ENV: &str = "UNISONO_TEST_STORY";
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_same_seed_tells_the_same_story_in_another_process_too() {
     if let Ok(seed) = std::env::var(SEED_ENV) {

@@ -26,6 +26,7 @@ fn three_nodes_with_a_key_run_each_slot_once() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_rolling_restart_during_the_work_repeats_no_slot_and_loses_none() {
     TestCluster::run_seeds(sample(0..3), |cluster| async move {
@@ -102,6 +103,7 @@ fn after_a_heal_the_newest_slot_counts_and_not_the_latest_write() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_clock_that_is_ten_minutes_off_repeats_no_slot_and_skips_none() {
     for skew in [Skew::ahead(600 * SECOND), Skew::behind(600 * SECOND)] {

@@ -36,6 +36,7 @@ fn a_timer_continues_when_it_is_opened_again_unless_it_was_removed() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_full_table_refuses_new_timers_until_a_role_is_removed() {
     TestCluster::run(1, |cluster| async move {

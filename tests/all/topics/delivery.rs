@@ -58,6 +58,7 @@ fn an_interested_node_gets_one_copy_and_others_none() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_subscription_is_not_lost_while_the_interest_of_its_node_ends() {
     TestCluster::run(1, |cluster| async move {
@@ -125,6 +126,7 @@ fn messages_published_just_before_leave_arrive_without_a_report() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn messages_go_over_a_relay_when_the_link_breaks() {
     TestCluster::run_seeds(sample(0..3), |cluster| async move {

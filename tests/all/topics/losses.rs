@@ -64,6 +64,7 @@ fn a_publisher_that_leaves_without_reaching_the_subscriber_is_reported() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn messages_of_a_netsplit_are_reported_after_it_and_not_replayed() {
     TestCluster::run_seeds(sample(0..3), |cluster| async move {

@@ -146,6 +146,7 @@ async fn run_with_faults(cluster: TestCluster) -> usize {
 }
 
 /// `UNISONO_ROUNDS` sets the number of seeds of `cargo test-long`.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn under_faults_messages_are_in_order_and_every_gap_is_reported() {
     let seeds = std::env::var("UNISONO_ROUNDS").map_or(12, |rounds| rounds.parse().unwrap());

@@ -39,6 +39,7 @@ fn a_burst_through_the_waiting_publish_loses_nothing_to_slow_subscribers() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_subscriber_that_never_reads_holds_up_only_the_waiting_publish_of_its_topic() {
     for (name, crashes) in [("larry", false), ("gary", false), ("gary", true)] {

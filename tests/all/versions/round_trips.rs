@@ -153,6 +153,7 @@ async fn check_stored_values(cluster: &TestCluster, writer: &Cluster, reader: &C
     check("state", &sent, saved.map(|_| state));
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn every_shape_arrives_equal_on_every_path_or_is_refused() {
     TestCluster::run_seeds(sample(0..20), |cluster| async move {

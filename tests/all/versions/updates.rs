@@ -82,6 +82,7 @@ impl Deployment {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_released_cluster_gets_names_and_then_a_field_and_rolls_back_without_a_failed_message() {
     for seed in sample(0..12) {
@@ -103,6 +104,7 @@ fn a_released_cluster_gets_names_and_then_a_field_and_rolls_back_without_a_faile
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn nodes_that_have_not_declared_names_read_them() {
     TestCluster::run(1, |cluster| async move {
@@ -125,6 +127,7 @@ fn without_names_a_new_field_breaks_every_way() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_released_node_that_has_crashed_does_not_hold_names_back() {
     TestCluster::run(1, |cluster| async move {

@@ -105,6 +105,7 @@ mod tests {
     }
 
     #[cfg(feature = "monitor")]
+    #[cfg(feature = "slow-tests")]
     #[tokio::test]
     async fn a_node_measures_its_host_unless_the_monitor_is_off() {
         use std::time::Duration;

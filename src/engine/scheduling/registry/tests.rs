@@ -225,6 +225,7 @@ fn differences_are_described_in_words() {
 }
 
 /// Members may add roles at the same time, and a faulty one may write any number.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn only_the_first_roles_by_name_count_if_there_are_too_many() {
     let EngineParts { mut cx, mut members, mut roles, .. } = engine_parts();

@@ -109,6 +109,7 @@ fn measure_algorithm(algorithm: PlacementAlgorithm) -> [usize; 5] {
     [bystanders, highest, to_busy, back, uneven]
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_table_in_the_documentation_matches_the_measurement() {
     let algorithms: [(&str, PlacementAlgorithm); 5] = [

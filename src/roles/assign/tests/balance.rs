@@ -213,6 +213,7 @@ fn a_busier_node_gets_no_role() {
 proptest! {
     /// Wherever the roles begin, in the end no node has two more than another. This takes the fewest possible moves, no
     /// role moves twice, and never more than the permitted number moves at a time.
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn a_calm_cluster_is_evened_out_with_the_fewest_moves(
         begin in prop::collection::vec(0_usize..25, 1..7),
@@ -235,6 +236,7 @@ proptest! {
     }
 
     /// The loads change at random at every step. The moves still end, and no role moves back.
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn changing_loads_do_not_move_roles_in_circles(
         begin in prop::collection::vec(0_usize..12, 2..6),

@@ -70,6 +70,7 @@ impl PlacementCase {
 }
 
 proptest! {
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn a_kept_assignment_equals_one_made_from_scratch(
         (mut world, other) in any::<(bool, bool)>().prop_flat_map(|(apart, spread)| (any_constrained_case(apart, spread, true), any_constrained_case(apart, spread, true))),
