@@ -111,3 +111,16 @@ optimized_simulator() {
 clippy_with() {
     cargo clippy --locked --package unisono --lib --bins --no-default-features --features "$1" -- -D warnings
 }
+
+# `conda_packages NAME ARGUMENT...` installs programs from conda-forge, once, and sets `programs` to where they are.
+conda_packages() {
+    local prefix=$PWD/target/$1
+    shift
+    # shellcheck disable=SC2034 # the caller uses it
+    programs=$prefix/bin
+    [[ $(cat "$prefix/packages" 2>/dev/null) != "$*" ]] || return 0
+    command -v micromamba >/dev/null || { echo "this step needs micromamba, to install $*" >&2 && false; }
+    rm -rf "$prefix"
+    micromamba create --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge "$@"
+    echo "$*" >"$prefix/packages"
+}
