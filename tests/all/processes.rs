@@ -8,6 +8,9 @@ use crate::support::{parking_lot, run_async_test};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
+/// With the timers for loopback, a node is suspected if it waits 150 ms for a busy processor.
+const SLOW_PROBES: &str = "--preset wan";
+
 #[cfg(feature = "slow-tests")]
 #[test]
 fn the_script_of_the_example_succeeds_and_tells_every_step() {
@@ -118,7 +121,7 @@ fn no_more_cars_than_spaces_and_mistakes_are_answered_in_words() {
 #[test]
 fn a_node_that_leaves_hands_over_its_gates_and_its_cars() {
     run_async_test(async {
-        let mut stage = pair("leave", 4, "").await?;
+        let mut stage = pair("leave", 4, SLOW_PROBES).await?;
         stage.execute("larry", "enter 1 \"A 1\"").await?;
         stage.leave("larry").await?;
         stage.wait_settled("gary runs every gate", TIMEOUT, &["gary"], 4).await?;
@@ -132,7 +135,7 @@ fn a_node_that_leaves_hands_over_its_gates_and_its_cars() {
 #[test]
 fn a_node_that_is_sent_sigterm_leaves_in_order() {
     run_async_test(async {
-        let mut stage = pair("terminate", 4, "").await?;
+        let mut stage = pair("terminate", 4, SLOW_PROBES).await?;
         stage.execute("larry", "enter 1 \"A 1\"").await?;
         stage.terminate("larry").await?;
         stage.wait_settled("gary runs every gate", TIMEOUT, &["gary"], 4).await?;
