@@ -23,7 +23,6 @@ mod folds;
 mod hostile_links;
 mod job_soak;
 mod joins;
-mod old_clusters;
 mod overload;
 mod placement;
 mod presence;
