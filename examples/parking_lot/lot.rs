@@ -23,7 +23,7 @@
 //!   and only the cars inside can go out.
 //! - No disk brings back a car whose space was given away. A car can reach the disk of a dying attendant, and no other
 //!   node. But its reservation, which is not durable, was on all nodes before. The next attendant keeps that space for
-//!   the same car, until the dead node is back or forgotten.
+//!   the same car, for as long as it lists a member that is away.
 //! - A lost answer does no harm. The caller asks again with the same [`Car`]. If an attendant finds that car inside, it
 //!   was admitted. So a car is let in once, also if the gate or the attendant dies during the call.
 //! - If a node does not confirm in time, the car is removed again and the gate stays closed.
