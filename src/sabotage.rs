@@ -301,6 +301,16 @@ rules! {
     StoredAddressesTriedOnce = "stored-addresses-tried-once", "engine/dispatch/restore.rs";
     /// The address of a new member reaches the disk only with the next housekeeping.
     AddressesStoredLate = "addresses-stored-late", "engine/dispatch/members.rs";
+    /// Members whose digests never match do not compare their buckets. Rule 30 of the map.
+    NoAudits = "no-audits", "engine/sync/audits.rs";
+    /// A newcomer counts the silence of a member from its own start. Rule 31 of the map.
+    AgesBeginAnew = "ages-begin-anew", "engine/sync/ages.rs";
+    /// An evicted member brings back the rows that were removed meanwhile. Rule 32 of the map.
+    RemovalsNotNoted = "removals-not-noted", "store/repair/merge.rs";
+    /// Also in memory, a row that is known but not held counts as removed. Rule 32 of the map.
+    RemovalsInferred = "removals-inferred", "store/repair/merge.rs";
+    /// A durable row counts as removed although its dot is known from another write. Rule 23 of the map.
+    ReusedDotsJudge = "reused-dots-judge", "store/repair/reused_dots.rs";
     /// A fencing token is not above the tokens that were seen.
     ///
     /// The rule: every start takes a fencing token above all tokens of the role that its node knows.

@@ -54,6 +54,6 @@ impl NetContext<'_> {
         address: SocketAddr,
         purpose: StreamPurpose,
     ) -> StreamId {
-        self.streams.open_stream(self.cx, self.members, peer, address, purpose, false)
+        self.streams.open_stream(self.cx, self.members, peer, address, purpose)
     }
 }

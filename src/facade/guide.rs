@@ -31,8 +31,9 @@
 //!   atomic only on their own node.
 //! - **A removed [`Counter`] can come back.** If another node adds to it at the same time, it returns with all that the
 //!   other node ever added. The same holds for the other values that keep one share for each writing node.
-//! - **A removed row can come back** with a node that kept running and returns after its eviction. The cluster *evicts*
-//!   a member that has been Down for [an hour](TimingConfig::evict_after).
+//! - **A removed row can come back** with a node that kept running and returns after its eviction. It stays away for
+//!   ten days, as long as a process runs that saw the removal. The cluster *evicts* a member that has been Down for [an
+//!   hour](TimingConfig::evict_after), and sooner if another process takes its name or 250,000 removals wait for it.
 //! - **A role is not exclusive.** By default, each side of a split runs it. Even without a split, an extra instance may
 //!   run until the members agree, or during a [`MakeBeforeBreak`](Handover::MakeBeforeBreak) handover.
 //! - **A call that failed may have been carried out**, but never twice. Casts and the messages of a topic can be lost.

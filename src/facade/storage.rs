@@ -95,6 +95,9 @@
 //! - **A removed row may be visible for a moment while an old disk joins.** It can come back for good if it was written
 //!   before its table was durable on all disks, or if the durable tables hold rows from more than 4,096 ended
 //!   processes.
+//! - **Stop the node before you take a snapshot of its machine's memory.** After a reset to such a snapshot, it numbers
+//!   new writes like those that it has lost. The cluster notices that and keeps both, unless all writes of one of the
+//!   two were overwritten before the machine is back. Then the other ones can be deleted.
 //! - **A ttl keeps running while all nodes are off.** If the first node starts with its clock ahead, rows expire early.
 //!
 //! # Backups

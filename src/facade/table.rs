@@ -77,7 +77,8 @@
 //! - **A write of several rows reaches other nodes in parts.** Another node may briefly see only some rows of a
 //!   [`Table::insert_many`].
 //! - **A removed row can come back when two clusters merge** that started separately or have evicted each other. If
-//!   only one of them still has the row, the merged cluster keeps it. Durable tables remember their removals.
+//!   only one of them still has the row, the merged cluster keeps it. Durable tables remember their removals. For other
+//!   tables, each process remembers those that it has seen, for ten days after an eviction.
 //! - **All nodes must use the same types for a table.** If they differ, both nodes report it
 //!   ([`Event::SchemaDiffers`]), and no data is damaged. For types that change between versions of your program, use
 //!   `Lww<V, Named>`: [`Named`] stores each field with its name.

@@ -59,6 +59,7 @@
 //! | Round trips are too slow. | Use the preset `wan` on all nodes. | `round_trip` |
 //! | This node was repeatedly taken for dead (`Unready`). | Check its load and its network link. | `unready` |
 //! | An application is blocked, so calls time out (`Stalled`). | Move blocking code into `spawn_blocking`, or add processor time. | `stalled` |
+//! | Two members keep different rows (`table_difference_seconds`). | Let TCP pass in both directions, and check that the link carries all writes. | `tables_differ` |
 //! | A member's clock is ahead (`ClockAhead`). | Run NTP there. | `clock` |
 //! | The cluster's time differs from most clocks (`clock_offset_seconds`). | Wait a minute for it to follow them. | `cluster_time` |
 //!

@@ -111,4 +111,8 @@ pub struct RepairRequester {
     pub resurrected: u64,
     /// How many of those the application had removed.
     pub removals_undone: u64,
+    /// How many differed from what was held, although their dots were known.
+    pub repaired: u64,
+    /// Whether they showed that another process has used dots of this replica.
+    pub has_duplicate_id: bool,
 }

@@ -1,6 +1,7 @@
 //! Corrections of the time of a running store. Each is a gap of the [`Timeline`], so no ttl and no grace ends by it.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::state::core::{HashedTableKey, StoreState};
 use super::state::gap_rows::TIME_GAPS;
@@ -113,6 +114,16 @@ impl Store {
         let mut core = self.lock();
         let end_ms = core.stamp_time_ms(now).saturating_add(length_ms);
         self.skip_to(&mut core, now, end_ms, None);
+    }
+
+    /// By how much the other members are ahead, while this replica waits to step to their time. That step will count as
+    /// elapsed time, so a delay that begins now has to be as much longer.
+    pub(crate) fn time_lag(&self) -> Duration {
+        self.lock().time_lag
+    }
+
+    pub(crate) fn set_time_lag(&self, lag: Duration) {
+        self.lock().time_lag = lag;
     }
 
     /// Takes a skip that another member has just made. Returns whether there was one.

@@ -49,6 +49,7 @@ pub use rows::row::{MAX_KEY, MAX_VALUE, Row, TableName, TableNameError, encode_o
 pub use rows::row_iter::{ChunkedRows, CpuPrefetch, RowIter, prefetch_rows};
 pub(crate) use rows::sweep::SweepSchedule;
 pub use rows::table::{ConflictSink, RowConflict, RowsSnapshot, StoredTable};
+pub(crate) use state::buckets::Bucket;
 pub use state::buckets::{BucketHashes, Digest};
 pub use state::disk_log::{Checkpoint, DiskChange, DiskChanges, DiskWaker, RowTypes, TypesByTable};
 pub(crate) use state::durable::DISK_LIST_TABLE;

@@ -82,7 +82,7 @@ impl ElementCompaction {
         rows_of: impl Fn(&ElementRow) -> &'a [LiveElementRow],
     ) -> Vec<RowKey> {
         let mut redundant = Vec::new();
-        let Some(stable) = writer.stable_time() else { return redundant };
+        let Some(stable) = writer.confirmed_time() else { return redundant };
         let due = if self.end <= stable { MAX_ELEMENTS_PER_COMPACTION } else { 0 };
         for _ in 0..due {
             let Some((prefix, mut queued)) = self.this_round.pop_first() else { break };
@@ -115,7 +115,7 @@ impl ElementCompaction {
         let Some((keeper, _)) = ranked.pop() else { return Vec::new() };
         ranked.retain(|(meta, _)| meta.stamp <= self.floor);
         let author = keeper.rank_author;
-        let is_ours = author == writer.replica() || writer.has_departed(author);
+        let is_ours = author == writer.replica() || !writer.is_present(author);
         if !is_ours && queued.rounds_left_to_author < MAX_ROUNDS_LEFT_TO_AUTHOR {
             queued.rounds_left_to_author += u8::from(!ranked.is_empty());
             return Vec::new();

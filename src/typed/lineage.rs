@@ -337,7 +337,10 @@ impl ReplicaSharesOfKey {
         let fold = self.folds.rows().find(|fold| fold.author == author);
         match fold.map(|fold| fold.version).or_else(|| Some(ordinary()?.1.version)) {
             Some(version) => version > up_to && is_version_seen_by_all(version, writer),
-            None => !writer.has_value_or_tombstone(table, &row) && is_version_seen_by_all(up_to, writer),
+            None if writer.has_value_or_tombstone(table, &row) => false,
+            None => {
+                is_version_seen_by_all(up_to, writer) || (writer.is_collected_past(up_to) && !writer.is_member(author))
+            }
         }
     }
 

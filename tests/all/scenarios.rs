@@ -335,8 +335,8 @@ fn a_second_process_with_an_earlier_clock_does_not_take_the_name() {
 }
 
 /// A node is cut off, and a second process takes its name and dies. Then the first one takes its name back. Meanwhile
-/// it was no member, so the others collected tombstones that it needs. It must return as an island, and all nodes must
-/// report that.
+/// it was no member, so the others collected tombstones that it needs. It must return as an island, and lose the rows
+/// that were removed.
 #[test]
 fn a_run_that_takes_its_name_back_comes_as_an_island() {
     for seed in sample(0..20) {
@@ -360,11 +360,11 @@ fn a_run_that_takes_its_name_back_comes_as_an_island() {
         simulation.run_until(3 * SECOND, Simulation::all_converged).unwrap();
         for &node in &nodes {
             let rows = simulation.store(node).table(&TableName::new("lot").unwrap()).len();
-            assert_eq!(rows, 20, "seed {seed}: {node:?}");
+            assert_eq!(rows, 10, "seed {seed}: {node:?}");
             assert_eq!(simulation.engine(node).unwrap().stats().bucket_pulls.min(1), 1, "seed {seed}: {node:?}");
         }
-        let told = |event: &Event| matches!(event, Event::IslandsMerged { resurrected: 10.. });
-        assert!(simulation.events(nodes[0]).iter().any(told), "seed {seed}");
+        let has_returned = |event: &Event| matches!(event, Event::IslandsMerged { resurrected: 1.. });
+        assert!(!simulation.events(nodes[0]).iter().any(has_returned), "seed {seed}");
     }
 }
 

@@ -23,6 +23,7 @@ mod folds;
 mod hostile_links;
 mod job_soak;
 mod joins;
+mod old_clusters;
 mod overload;
 mod placement;
 mod presence;

@@ -23,6 +23,7 @@ pub(crate) mod saved;
 pub(crate) mod scenarios;
 #[cfg(feature = "storage")]
 pub(crate) mod sickness;
+pub(crate) mod steady_writes;
 pub(crate) mod successors;
 pub(crate) mod tables;
 pub(crate) mod transfers;

@@ -104,8 +104,10 @@ impl Cluster {
     /// From 18 members on, the members agree only after a pause in joins. [`Event::Converged`](crate::Event::Converged)
     /// says less than this method: the members agree on members and roles, but their tables may still differ.
     ///
-    /// The error names the member or the condition that was waited for last. While all nodes write steadily, there may
-    /// be no moment at which all tables are equal. Cancel safe.
+    /// While nodes write steadily, there may be no moment at which all tables are equal. After a second of that, it is
+    /// enough that each member holds all writes that any of them made before this call.
+    ///
+    /// The error names the member or the condition that was waited for last. Cancel safe.
     pub async fn converged(&self) -> Result<(), WaitError> {
         self.wait_converged(self.node.timeouts.converge).await
     }
@@ -122,7 +124,7 @@ impl Cluster {
     /// Use it in a role that needs all of that before it begins, see
     /// [`RoleContext::starting`](crate::RoleContext::starting): [`Cluster::converged`] would wait for that role.
     ///
-    /// The error and the limit on open calls are the same as for [`Cluster::wait_converged`]. Cancel safe.
+    /// Steady writes, the error and the limit on open calls are as for [`Cluster::wait_converged`]. Cancel safe.
     pub async fn wait_tables(&self, timeout: Duration) -> Result<(), WaitError> {
         self.await_convergence(|request| Command::AwaitTables { request }, timeout).await
     }

@@ -683,4 +683,13 @@ pub enum Event {
         /// The name of the type.
         entity: String,
     },
+    /// Some rows have differed between this node and a live member for 30 s or more, and no repair has ended that. Only
+    /// the doctor reports this.
+    #[non_exhaustive]
+    TablesDiffer {
+        /// The member.
+        node: NodeId,
+        /// For how long at least.
+        lasted: Duration,
+    },
 }

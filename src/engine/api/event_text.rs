@@ -72,6 +72,17 @@ impl Event {
             Self::IslandsMerged { resurrected } => {
                 (INFO, format!("two parts of the cluster merged, and {resurrected} removed rows came back"))
             }
+            Self::TablesDiffer { node, lasted } => {
+                let text = format!(
+                    "some rows have differed between this node and {node} for {} s; check that TCP passes in both \
+                     directions, and that the link carries all writes",
+                    lasted.as_secs()
+                );
+                (WARN, text)
+            }
+            Self::Evicted { replica, why: why @ EvictionReason::Quota } => {
+                (WARN, format!("replica {replica} was evicted early: {why}; restart that node before it returns"))
+            }
             Self::Evicted { replica, why } => {
                 // `Event::Left` reports a member that left.
                 let level = if matches!(why, EvictionReason::Leaves | EvictionReason::Left) { DEBUG } else { INFO };
@@ -471,10 +482,11 @@ mod tests {
     }
 
     #[test]
-    fn an_eviction_is_information_unless_the_member_left() {
+    fn an_eviction_is_information_unless_it_is_early_or_the_member_left() {
         let evicted = |why| Event::Evicted { replica: REPLICA, why };
         let text = "replica 0000000000000bee was evicted: it was Down for too long";
         assert_logged(&evicted(EvictionReason::DownTooLong), Level::INFO, text);
+        assert_eq!(evicted(EvictionReason::Quota).log_level(), Level::WARN);
         let left = [EvictionReason::Leaves, EvictionReason::Left];
         assert_eq!(left.map(|why| evicted(why).log_level()), [Level::DEBUG; 2]);
     }

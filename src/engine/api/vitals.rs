@@ -52,6 +52,8 @@ pub struct MemberVitals {
     pub health: Option<&'static str>,
     /// The age of the oldest write of this node that it lacked at its last answer, less up to a second.
     pub lag: Duration,
+    /// For how long its audits have shown the same difference of rows.
+    pub difference_age: Duration,
 }
 
 /// Datagrams and their plain bytes, in the order of [`Self::KINDS`].

@@ -201,7 +201,7 @@ impl Engine {
     }
 
     fn on_message_from_member(&mut self, sender: ReplicaId, message: DatagramMessage) {
-        let Self { cx, members, transport, replication, messaging, names, .. } = self;
+        let Self { cx, members, transport, replication, messaging, names, roles, .. } = self;
         let now = cx.now.instant;
         match message {
             DatagramMessage::Digest(_)
@@ -233,6 +233,8 @@ impl Engine {
             DatagramMessage::TokenAnswer { nonce, token } => {
                 transport.admission_tokens.on_answer(cx, sender, nonce, token);
             }
+            DatagramMessage::AgesQuery => replication.on_ages_query(net!(self), roles, sender),
+            DatagramMessage::Ages(ages) => replication.on_ages(cx, members, roles, &ages),
             DatagramMessage::ConnectionRefused(about) => members.watchers.on_connect_refusal_report(now, sender, about),
             DatagramMessage::CheckMember(about) => members.watchers.on_liveness_check_request(now, sender, about),
             DatagramMessage::WitnessQuery(query) => self.witnesses.on_query(net!(self), replication, sender, query),

@@ -134,6 +134,9 @@ impl Engine {
             self.cx.store.tidy(self.cx.now);
             self.cx.store.collect(self.cx.now);
             self.replication.prune_departed_replicas(&self.cx, &mut self.members, &self.streams);
+            let Self { replication, roles, .. } = self;
+            replication.request_ages(net!(self), roles);
+            replication.request_audit(net!(self), roles);
         }
     }
 

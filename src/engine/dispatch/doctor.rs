@@ -20,6 +20,7 @@ impl Engine {
             problems.extend(members.down_in_roster(cx));
             problems.extend(wrong_time_problem(cx, members));
             problems.extend(roles.problems(cx));
+            problems.extend(self.replication.audits.problems(members));
             problems.extend(queries.schemas.differences_of_live_members(cx, members));
         }
         problems

@@ -126,6 +126,7 @@ impl Engine {
     fn on_member_up(&mut self, identity: Identity) {
         let replica = identity.replica;
         self.members.silent_since.remove(&replica);
+        self.members.inherited_silences.remove(&replica);
         self.members.known_dead.remove(&replica);
         self.members.reported_left.remove(&replica);
         let returns = self.members.down_since.remove(&replica).is_some();

@@ -6,9 +6,10 @@ use crate::engine::members::{Members, OwnRosterStatus, RosterChange};
 use crate::engine::net_context::net;
 use crate::engine::protocol::message::DatagramMessage;
 use crate::engine::transport::stream_table::MAX_SERVED_REPAIR_SESSIONS;
-use crate::engine::{Denial, Engine, Event, EvictionReason};
+use crate::engine::{Denial, Engine, Event, EvictionReason, Features};
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::{Identity, MemberRecord};
+use crate::store::GRACE;
 
 /// Maximum number of datagrams for one change of the roster. A session brings a larger change.
 const MAX_DATAGRAMS_PER_ROSTER_CHANGE: usize = 4;
@@ -161,6 +162,11 @@ impl Engine {
             self.members.leavers.remove(member);
         }
         self.replication.on_roster_changed(news);
+        let is_leaving = |replica| self.roles.member_info(replica).is_some_and(|info| info.is_leaving);
+        let may_return = |replica: &ReplicaId| self.members.may_return(*replica) && !is_leaving(*replica);
+        if self.cx.config.features.contains(Features::AGES) && news.evicted.iter().any(may_return) {
+            self.cx.store.note_removals_for(self.cx.now, GRACE);
+        }
         self.streams.notify_driver_of_admissions(&mut self.cx, &self.members, &news.members);
         if !news.evicted.is_empty() || !news.readmitted.is_empty() {
             self.cx.coalescer.on_urgent_change(self.cx.now.instant);

@@ -3,15 +3,15 @@
 use crate::crdt::{CausalContext, Roster};
 use crate::engine::cluster_size;
 use crate::engine::lifecycle::confirmation::is_founding_unconfirmed;
-use crate::engine::lifecycle::gathering::is_ready_within;
 use crate::engine::net_context::net;
 use crate::engine::protocol::message::StreamPurpose;
 use crate::engine::sync::sessions::PullOutcome;
 use crate::engine::transport::address_validation::NewcomerDissemination;
-use crate::engine::transport::stream_table::{JoinRequest, PullRequest, StreamPhase};
+use crate::engine::transport::stream_table::{JoinRequest, PullMode, PullRequest, StreamPhase};
 use crate::engine::{Engine, StreamId};
 use crate::id::ReplicaId;
 use crate::membership::MemberRecord;
+use crate::replication::RepairKind;
 use crate::time::Stamp;
 
 impl Engine {
@@ -103,7 +103,8 @@ impl Engine {
             purpose,
             has_duplicate_id: id_is_copied,
             all_rows_accepted: all_taken,
-            compared_buckets,
+            mode,
+            has_rows,
         }) = ended
         else {
             return;
@@ -112,6 +113,9 @@ impl Engine {
             self.names.on_duplicate_id_detected();
         }
         match purpose {
+            // An audit takes no row with an unknown dot, and only a sample of the others.
+            _ if mode == PullMode::Audit && has_rows => self.replication.pull_from(net!(self), peer, RepairKind::Rows),
+            _ if mode == PullMode::Audit => {}
             StreamPurpose::Join if !all_taken => {
                 self.cx.store.start_over();
                 self.join.on_join_failed(&mut self.cx, peer, None);
@@ -130,14 +134,17 @@ impl Engine {
                 if all_taken {
                     self.confirmation.on_pull_complete(&mut self.cx, &mut self.roles, peer);
                 }
-                if all_taken && self.gathering.is_some() && is_ready_within(&self.cx, peer, context) {
+                if all_taken
+                    && let Some(gathering) = &mut self.gathering
+                    && gathering.on_pull(&self.cx, &self.replication, peer, context)
+                {
                     self.end_gathering();
                 }
                 self.replication.request_digest(net!(self), peer, false);
             }
         }
         // A row of a bucket may win although its dot was known. All other rows of sessions are noted as they arrive.
-        if compared_buckets {
+        if mode == PullMode::Buckets {
             self.roles.invalidate_system_tables();
         }
         self.replication.schedule_gap_repair(&mut self.cx, &self.members);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::engine::admission::name_succession::ReceivedHello;
 use crate::engine::net_context::net;
 use crate::engine::protocol::message::{FrameBody, HelloRefusal, StreamMessage, StreamPurpose, decode_frame};
-use crate::engine::transport::stream_table::{PullRequest, Stream, StreamPhase};
+use crate::engine::transport::stream_table::{PullMode, PullRequest, Stream, StreamPhase};
 use crate::engine::{Engine, Output, StreamId};
 use crate::id::ReplicaId;
 use crate::wire::Malformed;
@@ -99,6 +99,7 @@ impl Engine {
                     self.join.on_connection_refused(peer);
                 }
             }
+            (StreamPurpose::Repair, _) if state.mode == PullMode::Audit => {}
             (StreamPurpose::Repair, _) => self.replication.scheduler.on_session_ended(peer),
             (StreamPurpose::Push, _) => self.replication.on_push_ended(&mut self.cx, &mut self.streams, peer),
             (StreamPurpose::LivenessProbe, _) => self.names.on_probe_stream_failed(peer, refused, refusal),

@@ -38,6 +38,7 @@ impl Engine {
             labels: info.map(|info| info.labels.clone()).unwrap_or_default(),
             health: info.filter(|_| is_live || own.is_some()).map(health_label),
             lag: peer.and_then(|peer| self.replication.replication_lag_of(peer)).unwrap_or_default(),
+            difference_age: self.replication.audits.difference_age(replica),
         }
     }
 }

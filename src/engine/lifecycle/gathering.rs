@@ -30,6 +30,10 @@ const GATHERING_ROW_KEY: &[u8] = b"gathering";
 
 const GATHERING_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// For how long a gathering island waits to hold the rows of a running cluster that it has met. That cluster removes
+/// the old rows of the island meanwhile. Under steady writes the rows are never equal.
+const MAX_ISLAND_COMPARISON_TIME: Duration = Duration::from_secs(3);
+
 /// The wait of a member for the disks of the others.
 #[derive(Debug)]
 pub(in crate::engine) struct Gathering {
@@ -37,6 +41,8 @@ pub(in crate::engine) struct Gathering {
     /// The other live members that gather, and since when they are these.
     peers: Vec<ReplicaId>,
     since: Instant,
+    /// When this node first pulled from a ready member that has not gathered with it.
+    met_cluster_at: Option<Instant>,
 }
 
 impl Gathering {
@@ -53,7 +59,7 @@ impl Gathering {
         cx.set_member_row(PROTOCOL_FEATURES_ROW_KEY, Some(&wire::encode(&cx.config.features)));
         cx.set_member_row(GATHERING_ROW_KEY, Some(&wire::encode(&needed)));
         cx.timers.set(EngineTimer::Join, cx.now.instant);
-        Some(Self { needed, peers: Vec::new(), since: cx.now.instant })
+        Some(Self { needed, peers: Vec::new(), since: cx.now.instant, met_cluster_at: None })
     }
 
     /// Takes the next step. Returns whether this node ends the wait.
@@ -76,11 +82,9 @@ impl Gathering {
         if self.peers.len() + 1 < self.needed || more_may_follow || self.peers[0] < net.cx.own_id {
             return false;
         }
-        let rows = net.cx.store.digest().root;
         let mut are_equal = true;
         for peer in &self.peers {
-            let answer = replication.peers.get(*peer).and_then(|peer| peer.last_answer.as_ref());
-            if !answer.is_some_and(|(asked, answer)| *asked >= self.since && answer.digest.root == rows) {
+            if !self.has_equal_rows(net.cx, replication, *peer) {
                 replication.request_digest(net, *peer, false);
                 are_equal = false;
             }
@@ -88,16 +92,34 @@ impl Gathering {
         are_equal
     }
 
+    /// Takes a complete pull from a member that had this context. Returns whether that ends the wait.
+    pub(in crate::engine) fn on_pull(
+        &mut self,
+        cx: &Context,
+        replication: &Replication,
+        member: ReplicaId,
+        context: &CausalContext,
+    ) -> bool {
+        // Its declaration may have overtaken the session.
+        if !cx.dot_of_declaration(member).is_some_and(|dot| context.contains(dot)) {
+            return false;
+        }
+        let now = cx.now.instant;
+        self.peers.contains(&member)
+            || self.has_equal_rows(cx, replication, member)
+            || now.since(*self.met_cluster_at.get_or_insert(now)) >= MAX_ISLAND_COMPARISON_TIME
+    }
+
+    fn has_equal_rows(&self, cx: &Context, replication: &Replication, member: ReplicaId) -> bool {
+        let answer = replication.peers.get(member).and_then(|peer| peer.last_answer.as_ref());
+        answer.is_some_and(|(asked, answer)| *asked >= self.since && answer.digest.root == cx.store.digest().root)
+    }
+
     /// Lets the application write.
     pub(in crate::engine) fn end(self, cx: &Context) {
         cx.set_member_row(GATHERING_ROW_KEY, None);
         cx.store.hold_application(false);
     }
-}
-
-/// Whether a member was ready when it had this context. Its declaration may have overtaken an earlier session.
-pub(in crate::engine) fn is_ready_within(cx: &Context, member: ReplicaId, context: &CausalContext) -> bool {
-    cx.dot_of_declaration(member).is_some_and(|dot| context.contains(dot))
 }
 
 /// Why a gathering node is not ready.

@@ -22,7 +22,7 @@ use crate::id::{NodeId, ReplicaId};
 use crate::membership::{Identity, MemberRecord, Swim, SwimState, TcpLivenessWatcher};
 use crate::replication;
 use crate::sorted_map::SortedMap;
-use crate::time::Instant;
+use crate::time::{Instant, Stopwatch};
 
 /// How many members pass on the reports of a group. There are two, in case one is lost.
 const HUBS_PER_GROUP: usize = 2;
@@ -46,6 +46,8 @@ pub(in crate::engine) struct Members {
     pub(in crate::engine) known_dead: BTreeSet<ReplicaId>,
     /// Since when each member of the roster has been Down or unknown to SWIM.
     pub(in crate::engine) silent_since: SortedMap<ReplicaId, Instant>,
+    /// The silences that began before this node joined. Only evictions count them.
+    pub(in crate::engine) inherited_silences: SortedMap<ReplicaId, Stopwatch>,
     /// Members that a datagram admitted, and that have neither been live since nor in a list on a stream. They may
     /// not exist.
     pub(in crate::engine) unverified: BTreeSet<ReplicaId>,
@@ -110,6 +112,7 @@ impl Members {
             down_since: SortedMap::new(),
             known_dead: BTreeSet::new(),
             silent_since: SortedMap::new(),
+            inherited_silences: SortedMap::new(),
             unverified: BTreeSet::new(),
             reported_down: BTreeSet::new(),
             reported_left: BTreeSet::new(),

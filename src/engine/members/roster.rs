@@ -141,7 +141,10 @@ impl Members {
         let now = cx.now.instant;
         let silent = &self.silent_admitted;
         self.silent_since.retain(|replica, _| silent.contains(replica));
-        let since = silent.iter().map(|replica| (*replica, *self.silent_since.entry(*replica).or_insert(now)));
+        self.inherited_silences.retain(|replica, _| silent.contains(replica));
+        for replica in silent {
+            self.silent_since.entry(*replica).or_insert(now);
+        }
         // Before its first pull is complete, this node knows no writes.
         let wrote_nothing =
             |replica: &&ReplicaId| cx.has_joined_or_founded_cluster() && cx.store.base_of(**replica) == 0;
@@ -155,9 +158,21 @@ impl Members {
                 usual
             }
         };
-        let too_long = |replica: ReplicaId, since: Instant| now.since(since) >= timeout(replica);
-        let long = since.filter(|(replica, since)| too_long(*replica, *since)).map(|(replica, _)| replica);
+        let long = silent.iter().copied().filter(|replica| self.silence_of(*replica, now) >= timeout(*replica));
         long.take(MAX_MEMBER_EVICTIONS_PER_SECOND).collect()
+    }
+
+    /// For how long a member of the roster has been silent, also before this node joined.
+    pub(in crate::engine) fn silence_of(&self, member: ReplicaId, now: Instant) -> Duration {
+        let observed = self.silent_since.get(&member).map(|since| now.since(*since));
+        let inherited = self.inherited_silences.get(&member).map(|silence| silence.elapsed(now));
+        observed.max(inherited).unwrap_or_default()
+    }
+
+    /// Whether a replica that was just evicted may still run. Refused connections alone may come from a firewall.
+    pub(in crate::engine) fn may_return(&self, replica: ReplicaId) -> bool {
+        let has_restarted = self.known_dead.contains(&replica) && self.roster.is_superseded(replica);
+        !has_restarted && !self.leavers.contains_key(&replica)
     }
 
     /// The member to evict if too many tombstones are kept: the one that has been Down for longest. It then takes a few

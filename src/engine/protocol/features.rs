@@ -63,11 +63,20 @@ impl Features {
     /// The member takes replies to its calls together with a query, and releases them when it confirms that.
     pub const GUARDED_REPLIES: Self = Self(16_384);
 
+    /// The member audits the buckets of members whose digests never match, and answers such audits.
+    pub const AUDITS: Self = Self(32_768);
+
+    /// The member tells a newcomer how long others have been away, and notes removals for those that were evicted.
+    pub const AGES: Self = Self(65_536);
+
     /// The features of a node of release 0.1.1.
     pub const RELEASE_0_1_1: Self = Self(63);
 
     /// The features of a node of release 0.1.2.
     pub const RELEASE_0_1_2: Self = Self(2_047);
+
+    /// The features of a node of release 0.1.3.
+    pub const RELEASE_0_1_3: Self = Self(32_767);
 
     /// The features of this build.
     pub const OURS: Self = Self(
@@ -85,7 +94,9 @@ impl Features {
             | Self::DISK_LIST.0
             | Self::READABLE_FORMS.0
             | Self::JOB_WORKERS.0
-            | Self::GUARDED_REPLIES.0,
+            | Self::GUARDED_REPLIES.0
+            | Self::AUDITS.0
+            | Self::AGES.0,
     );
 
     /// Whether this set has all features of the other one.

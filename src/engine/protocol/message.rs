@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -115,6 +116,28 @@ pub(in crate::engine) enum DatagramMessage {
     /// A query for a copy, with replies to calls of the witness. Only for members with
     /// [`Features::GUARDED_REPLIES`](super::features::Features).
     GuardedReplies(Box<WitnessQuery>, Vec<GuardedReply>),
+    /// A newcomer asks for [`Ages`]. Only for members with [`Features::AGES`](super::features::Features).
+    AgesQuery,
+    /// Its answer.
+    Ages(Box<Ages>),
+}
+
+/// So many replicas fit a datagram with their ages.
+pub(in crate::engine) const MAX_AGES_PER_DATAGRAM: usize = 48;
+
+/// How far the long timers of a member have run.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+pub(in crate::engine) struct Ages {
+    /// For how long members of the roster have been silent.
+    #[serde(deserialize_with = "codec::bounded::<_, _, MAX_AGES_PER_DATAGRAM>")]
+    pub(in crate::engine) silent: Vec<(ReplicaId, Duration)>,
+    /// How long ago replicas were evicted.
+    #[serde(deserialize_with = "codec::bounded::<_, _, MAX_AGES_PER_DATAGRAM>")]
+    pub(in crate::engine) evicted: Vec<(ReplicaId, Duration)>,
+    /// For how long the view has been a majority beside absent nodes.
+    pub(in crate::engine) majority: Option<Duration>,
+    /// For how much longer removals are noted.
+    pub(in crate::engine) removal_notes: Option<Duration>,
 }
 
 /// The state of a node.
@@ -237,6 +260,9 @@ pub(in crate::engine) enum PullRequesterState {
     Context(CausalContext),
     /// Buckets with these hashes; contexts are ignored.
     Buckets(BucketHashes),
+    /// The same, of which the responder serves only a few: see `sync/audits.rs`. Only for members with
+    /// [`Features::AUDITS`](super::features::Features).
+    Audit(BucketHashes),
 }
 
 /// Why a hello was refused.

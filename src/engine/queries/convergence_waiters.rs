@@ -9,6 +9,7 @@ use crate::engine::members::Members;
 use crate::engine::messaging::Messaging;
 use crate::engine::net_context::NetContext;
 use crate::engine::queries::Queries;
+use crate::engine::queries::write_barrier::{EQUALITY_TIMEOUT, WriteBarrier};
 use crate::engine::scheduling::RoleManager;
 use crate::engine::sync::Replication;
 use crate::engine::timers::EngineTimer;
@@ -35,6 +36,7 @@ pub(in crate::engine) struct ConvergenceWaiters {
     /// The position in the view of the member whose tables differed at the last check. The next check of a large
     /// cluster begins there. Otherwise each answer would make this node compare all members that answered before.
     last_differing: usize,
+    barrier: WriteBarrier,
 }
 
 /// A waiting caller.
@@ -63,6 +65,19 @@ pub(in crate::engine) fn reason_node_not_ready(
     Blocker::NotReady { why: why.unwrap_or(NotReady::NotAdmitted { known }) }
 }
 
+/// What keeps this node from agreeing with the other members.
+fn membership_blocker(net: &NetContext<'_>, roles: &RoleManager, names: &NameOwnership) -> Option<Blocker> {
+    if net.cx.has_left_or_been_replaced()
+        && let Some(Identity { node, address, .. }) = names.name_taken_by(net.cx)
+    {
+        return Some(Blocker::NameTaken { node: node.clone(), address: *address });
+    }
+    if !net.cx.is_ready() {
+        return Some(reason_node_not_ready(net.cx, net.members, net.transport, names));
+    }
+    roles.agreement_blocker()
+}
+
 impl Queries {
     pub(in crate::engine) fn add_convergence_waiter(&mut self, cx: &mut Context, request: RequestId, roles: bool) {
         self.convergence.waiters.push(ConvergenceWaiter { request, roles, since: cx.now.instant, last_blocker: None });
@@ -85,7 +100,10 @@ impl Queries {
         messaging: &mut Messaging,
     ) {
         self.query_replication_progress(net, replication);
-        if self.convergence.waiters.is_empty() {
+        let ConvergenceWaiters { waiters, barrier, .. } = &mut self.convergence;
+        let is_busy = waiters.first().is_some_and(|first| barrier.is_needed(net.cx, roles, replication, first.since));
+        replication.gossip.has_write_barrier = is_busy;
+        if waiters.is_empty() {
             return;
         }
         let now = net.cx.now.instant;
@@ -98,10 +116,11 @@ impl Queries {
         let behind: Vec<ReplicaId> = roles
             .view()
             .filter(|member| *member != net.cx.own_id)
-            .filter(|member| self.fresh_digest_of(replication, *member) != Some(own))
+            .filter(|member| is_busy || self.fresh_digest_of(replication, *member) != Some(own))
             .collect();
         for member in behind {
-            replication.poll_digest(net, member, true);
+            // An answer has either reports or the digests of tables.
+            replication.poll_digest(net, member, !is_busy);
             if !self.has_answered_recently(net.cx, replication, member) {
                 messaging.probe_link(net, member);
             }
@@ -149,6 +168,12 @@ impl Queries {
             return;
         }
         self.answer_earlier_waiters(net, roles, replication, messaging, names);
+        if let Some(passed) = self.convergence.barrier.take_passed(net.cx, roles, replication)
+            && membership_blocker(net, roles, names).is_none()
+        {
+            let until = passed.min(net.cx.now.instant - EQUALITY_TIMEOUT);
+            self.answer_waiters_until(net.cx, roles, until);
+        }
         let blocker = self.convergence_blocker(net, roles, replication, messaging, names);
         let role = if blocker.is_none() { roles.unsettled_role_blocker() } else { None };
         // An unconfirmed node holds roles back, so its lookup is the cause.
@@ -199,13 +224,17 @@ impl Queries {
         self.convergence.since = oldest;
         let blocker = self.convergence_blocker(net, roles, replication, messaging, names);
         self.convergence.since = last_since;
-        if blocker.is_some() {
-            return;
+        if blocker.is_none() {
+            self.answer_waiters_until(net.cx, roles, oldest);
         }
+    }
+
+    /// Answers the callers that began to wait up to this time, unless they still wait for roles.
+    fn answer_waiters_until(&mut self, cx: &mut Context, roles: &mut RoleManager, until: Instant) {
         let are_roles_settled = roles.unsettled_role_blocker().is_none();
-        let is_done = |waiter: &mut ConvergenceWaiter| waiter.since <= oldest && (are_roles_settled || !waiter.roles);
+        let is_done = |waiter: &mut ConvergenceWaiter| waiter.since <= until && (are_roles_settled || !waiter.roles);
         for waiter in self.convergence.waiters.extract_if(.., is_done) {
-            net.cx.reply_to_command(waiter.request, Reply::Converged);
+            cx.reply_to_command(waiter.request, Reply::Converged);
         }
     }
 
@@ -218,15 +247,7 @@ impl Queries {
         messaging: &Messaging,
         names: &NameOwnership,
     ) -> Option<Blocker> {
-        if net.cx.has_left_or_been_replaced()
-            && let Some(Identity { node, address, .. }) = names.name_taken_by(net.cx)
-        {
-            return Some(Blocker::NameTaken { node: node.clone(), address: *address });
-        }
-        if !net.cx.is_ready() {
-            return Some(reason_node_not_ready(net.cx, net.members, net.transport, names));
-        }
-        if let Some(blocker) = roles.agreement_blocker() {
+        if let Some(blocker) = membership_blocker(net, roles, names) {
             return Some(blocker);
         }
         let view = &roles.assignment_input().candidates;

@@ -4,6 +4,7 @@ pub(super) mod convergence_waiters;
 pub(super) mod replication_waiters;
 pub(super) mod schemas;
 pub(super) mod status;
+mod write_barrier;
 
 /// Callers that wait for a condition on all members, and the comparison of schemas.
 #[derive(Debug, Default)]

@@ -12,6 +12,7 @@
 //! A node whose disk is [listed](super::disk_list) counts in the same way while it is not in the roster.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use crate::engine::Event;
 use crate::engine::context::Context;
@@ -20,7 +21,7 @@ use crate::engine::scheduling::RoleManager;
 use crate::id::{NodeId, ReplicaId};
 use crate::roles::PartitionPolicy;
 use crate::store::RowKey;
-use crate::time::Instant;
+use crate::time::{Instant, Stopwatch};
 use crate::wire::MAX_MEMBERS;
 
 /// The absent nodes that count.
@@ -29,8 +30,8 @@ pub(super) struct EvictedNodesInQuorum {
     counted: Vec<NodeId>,
     /// The nodes that the last [`Event::EvictedStillCount`] named.
     reported: Vec<NodeId>,
-    /// Since when the view has been a majority, even with the absent nodes counted.
-    majority_since: Option<Instant>,
+    /// Runs while the view is a majority, even with the absent nodes counted.
+    majority: Option<Stopwatch>,
 }
 
 impl EvictedNodesInQuorum {
@@ -118,18 +119,30 @@ impl RoleManager {
         self.invalidate_members();
     }
 
+    /// For how long the view has been a majority beside absent nodes.
+    pub(in crate::engine) fn majority_age(&self, now: Instant) -> Option<Duration> {
+        self.absent.majority.map(|majority| majority.elapsed(now))
+    }
+
+    /// It counts only if this node has a majority at the next check.
+    pub(in crate::engine) fn inherit_majority_age(&mut self, now: Instant, age: Duration) {
+        if self.majority_age(now) < Some(age) {
+            self.absent.majority = Some(Stopwatch::resume(now, age));
+        }
+    }
+
     /// Reports absent nodes that keep a role from running, and removes obsolete rows. Called once a second.
     pub(in crate::engine) fn maintain_absent_nodes(&mut self, cx: &mut Context, members: &Members) {
         if (self.system.absent_nodes().is_empty() && !self.disks.has_missing()) || cx.is_leaving() {
             self.absent.reported.clear();
-            self.absent.majority_since = None;
+            self.absent.majority = None;
             return;
         }
         let (now, has_majority) = (cx.now.instant, self.has_majority(cx, members));
         let counted = &self.evicted_nodes_in_quorum();
-        let EvictedNodesInQuorum { reported: told, majority_since: outnumbered_since, .. } = &mut self.absent;
-        *outnumbered_since = has_majority.then(|| outnumbered_since.unwrap_or(now));
-        let is_over = outnumbered_since.is_some_and(|since| now.since(since) >= cx.config.timing.evict_after);
+        let EvictedNodesInQuorum { reported: told, majority, .. } = &mut self.absent;
+        *majority = has_majority.then(|| majority.unwrap_or(Stopwatch::start(now)));
+        let is_over = majority.is_some_and(|majority| majority.elapsed(now) >= cx.config.timing.evict_after);
         let needs_majority = || self.input.roles.iter().any(|spec| spec.partition == PartitionPolicy::Majority);
         told.retain(|node| counted.contains(node));
         if !has_majority && told.len() < counted.len() && needs_majority() {

@@ -60,6 +60,8 @@ pub(in crate::engine) struct DigestGossipState {
     pub(in crate::engine) slow_reports_at_hubs: Vec<(Instant, Row)>,
     /// When the member list was last exchanged.
     pub(in crate::engine) member_list_exchanged_at: Instant,
+    /// Whether a caller waits for stable time.
+    pub(in crate::engine) has_write_barrier: bool,
     busy_until: Instant,
     /// Whether an answer since the last round of questions showed the state of this node.
     has_equal_answer: bool,
@@ -79,6 +81,7 @@ impl DigestGossipState {
             reports_to_forward: Vec::new(),
             slow_reports_at_hubs: Vec::new(),
             member_list_exchanged_at: Instant::ZERO,
+            has_write_barrier: false,
             busy_until: Instant::ZERO,
             has_equal_answer: false,
             recheck: BTreeSet::new(),
@@ -152,7 +155,7 @@ impl Replication {
     pub(in crate::engine) fn request_digest(&mut self, net: &mut NetContext<'_>, peer: ReplicaId, detailed: bool) {
         let mut digest = self.build_digest(net, peer);
         digest.wants_table_digests = detailed;
-        if net.cx.store.awaits_stable_time() {
+        if net.cx.store.awaits_stable_time() || self.gossip.has_write_barrier {
             digest.reports = self.next_stability_reports(net.cx);
         }
         if net.members.roster.is_admitted(peer) {
@@ -225,9 +228,10 @@ impl Replication {
         }
         // A forged report of a Down member would let tombstones be collected that the member lacks.
         digest.reports.retain(|report| !net.members.down_or_unknown_roster_peers().contains(&report.replica));
-        net.cx.store.observe_reports(&std::mem::take(&mut digest.reports));
+        net.cx.store.observe_reports(&digest.reports);
         let (counts, known) = (net.members.live_roster_peers().contains(&sender), digest.known_writes);
         let outdated = self.peers.check_digest_outdated(sender, digest.sent);
+        self.note_time_lag(net.cx, sender, digest.wall_ms);
         self.peers.record_digest(net.cx.now, sender, net.cx.own_id, counts, digest);
         if outdated {
             net.cx.stats.late += 1;
@@ -235,6 +239,7 @@ impl Replication {
         }
         let own = self.own_digest_summary(net.cx, net.members);
         self.gossip.has_equal_answer |= is_answer && own == theirs;
+        self.audits.on_digest(net.cx.now.instant, sender, own == theirs);
         if own == theirs {
             self.uncompared_members.remove(&sender);
         }

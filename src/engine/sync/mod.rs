@@ -1,6 +1,8 @@
 //! Replication of rows between nodes: digests, eager push, push streams and repair sessions.
 
 mod acked_writes;
+mod ages;
+mod audits;
 pub(super) mod eager_rows;
 pub(super) mod gossip;
 mod hubs;
@@ -29,6 +31,8 @@ use crate::time::Instant;
 pub(in crate::engine) struct Replication {
     pub(in crate::engine) peers: peers::PeerSyncStates,
     pub(in crate::engine) scheduler: RepairScheduler,
+    pub(in crate::engine) audits: audits::Audits,
+    ages_query: ages::AgesQuery,
     pub(in crate::engine) gossip: gossip::DigestGossipState,
     pub(in crate::engine) pending: pending_rows::RowsAwaitingAdmission,
     /// When this node, a newcomer, checks that it has the first rows of the other members.
@@ -39,8 +43,9 @@ pub(in crate::engine) struct Replication {
     acked_writes: acked_writes::AckedWriteCheckpoints,
     timekeeping: timekeeping::Timekeeping,
     pub(in crate::engine) roster_pruner: roster_pruning::RosterPruner,
-    /// Members that were evicted from the roster and are back. Each side may hold rows whose tombstones the
-    /// other has collected meanwhile. So causal contexts prove nothing until the buckets were compared.
+    /// Members that were evicted from the roster and are back, or whose audit has shown a difference. Each side may
+    /// hold rows whose tombstones the other has collected. So causal contexts prove nothing until the buckets were
+    /// compared.
     pub(in crate::engine) needs_bucket_repair: BTreeSet<ReplicaId>,
     /// Members of former islands, or with news on their disks, and when they were met, until their rows were equal or
     /// compared bucket by bucket. They may hold durable rows that were removed here, which no causal context shows.
@@ -52,6 +57,8 @@ impl Replication {
         Self {
             peers: peers::PeerSyncStates::default(),
             scheduler: RepairScheduler::new(config.timing.min_digest_spacing()),
+            audits: audits::Audits::default(),
+            ages_query: ages::AgesQuery::default(),
             gossip: gossip::DigestGossipState::new(),
             pending: pending_rows::RowsAwaitingAdmission::default(),
             first_rows_check_at: None,
@@ -81,6 +88,11 @@ impl Replication {
             self.needs_bucket_repair.remove(replica);
             self.uncompared_members.remove(replica);
         }
+    }
+
+    /// Whether the rows of a member may differ in a way that no causal context shows.
+    pub(in crate::engine) fn awaits_bucket_repair(&self, member: ReplicaId) -> bool {
+        self.needs_bucket_repair.contains(&member) || self.uncompared_members.contains_key(&member)
     }
 
     /// Whether a member reported that it holds the first `until` writes of this

@@ -8,7 +8,7 @@ use crate::id::ReplicaId;
 use crate::replication::{ClusterTime, PeerClockEstimator};
 use crate::sorted_map::SortedMap;
 use crate::store::MIN_SKIP_MS;
-use crate::time::{Instant, Now};
+use crate::time::{Instant, Now, Stamp};
 
 /// No datagram is on its way for longer than this.
 const MAX_DATAGRAM_LIFETIME: Duration = Duration::from_secs(60);
@@ -18,7 +18,7 @@ const MAX_DATAGRAM_LIFETIME: Duration = Duration::from_secs(60);
 pub(in crate::engine) struct PeerSyncState {
     pub(in crate::engine) clock: PeerClockEstimator,
     /// Whether it has announced the time that this node kept, since the last skip.
-    has_shared_time: bool,
+    pub(super) has_shared_time: bool,
     /// When the last answered question was sent, and how many of this
     /// node's writes the peer held then. `None` if the peer was leaving.
     acked_writes: Option<(Instant, Option<u64>)>,
@@ -26,6 +26,8 @@ pub(in crate::engine) struct PeerSyncState {
     newest_digest_sent_at: Option<Instant>,
     /// The last answer, and when its question was sent.
     pub(in crate::engine) last_answer: Option<(Instant, DigestMessage)>,
+    /// The clock of its own report in the last answer that had one, and when that question was sent.
+    pub(in crate::engine) last_promise: Option<(Instant, Stamp)>,
     pub(in crate::engine) last_pull: Option<CompletePull>,
     pub(super) resend_requested_at: Option<Instant>,
 }
@@ -80,7 +82,7 @@ impl PeerSyncStates {
         from: ReplicaId,
         own: ReplicaId,
         counts: bool,
-        digest: DigestMessage,
+        mut digest: DigestMessage,
     ) {
         let peer = self.known.entry(from).or_default();
         if let Some((_, asked)) = digest.in_reply_to.filter(|(asker, asked)| *asker == own && *asked <= now.instant) {
@@ -93,6 +95,9 @@ impl PeerSyncStates {
                 peer.acked_writes = Some((asked, digest.base_of_receiver));
             }
             if peer.last_answer.as_ref().is_none_or(|(before, _)| asked >= *before) {
+                if let Some(report) = std::mem::take(&mut digest.reports).first().filter(|it| it.replica == from) {
+                    peer.last_promise = Some((asked, report.clock));
+                }
                 peer.last_answer = Some((asked, digest));
             }
         }

@@ -15,7 +15,7 @@ use crate::engine::transport::stream_table::StreamTable;
 use crate::id::{NodeId, ReplicaId};
 use crate::membership::SwimState;
 use crate::sorted_map::SortedMap;
-use crate::time::Instant;
+use crate::time::{Instant, Stopwatch};
 
 /// Maximum number of evicted replicas in the roster, however recent their eviction is.
 const MAX_REMEMBERED_EVICTIONS: usize = 1_024;
@@ -28,9 +28,16 @@ const ROSTER_PROPAGATION_DELAY: Duration = Duration::from_secs(60);
 struct MembershipPeriod {
     began: Instant,
     ended: Option<Instant>,
+    /// The time since an eviction from before this node joined.
+    inherited_eviction: Option<Stopwatch>,
 }
 
 impl MembershipPeriod {
+    fn eviction_age(&self, now: Instant) -> Option<Duration> {
+        let observed = now.since(self.ended?);
+        Some(self.inherited_eviction.map_or(observed, |inherited| inherited.elapsed(now).max(observed)))
+    }
+
     /// Whether any member that fell silent at one of these sorted times may still count the replica as admitted.
     fn may_be_member_to_silent_peers(&self, silences: &[Instant]) -> bool {
         let next = silences.get(silences.partition_point(|silent| *silent + ROSTER_PROPAGATION_DELAY < self.began));
@@ -44,6 +51,9 @@ pub(in crate::engine) struct RosterPruner {
     periods: SortedMap<ReplicaId, MembershipPeriod>,
     /// The fingerprint and the length of the roster that `periods` was taken from.
     roster: (u64, usize),
+    departed_hash: u64,
+    /// When a change of either was last seen.
+    changed_at: Instant,
 }
 
 impl RosterPruner {
@@ -53,10 +63,35 @@ impl RosterPruner {
         if std::mem::replace(&mut self.roster, present) == present {
             return;
         }
+        self.changed_at = now;
         self.periods.retain(|replica, _| roster.get(*replica).is_some());
         for (replica, _) in roster.iter() {
-            let stay = self.periods.entry(replica).or_insert(MembershipPeriod { began: now, ended: None });
+            let stay = self.periods.entry(replica).or_insert(MembershipPeriod {
+                began: now,
+                ended: None,
+                inherited_eviction: None,
+            });
             stay.ended = (!roster.is_admitted(replica)).then(|| stay.ended.unwrap_or(now));
+            if stay.ended.is_none() {
+                stay.inherited_eviction = None;
+            }
+        }
+    }
+
+    /// Notes a change of the writes that are known of departed authors, or of the authors to forget.
+    fn track_departed_authors(&mut self, now: Instant, hash: u64) {
+        if std::mem::replace(&mut self.departed_hash, hash) != hash {
+            self.changed_at = now;
+        }
+    }
+
+    pub(super) fn eviction_ages(&self, now: Instant) -> Vec<(ReplicaId, Duration)> {
+        self.periods.iter().filter_map(|(replica, stay)| Some((*replica, stay.eviction_age(now)?))).collect()
+    }
+
+    pub(super) fn inherit_eviction_age(&mut self, replica: ReplicaId, age: Stopwatch) {
+        if let Some(stay) = self.periods.get_mut(&replica).filter(|stay| stay.ended.is_some()) {
+            stay.inherited_eviction = Some(age);
         }
     }
 
@@ -95,8 +130,8 @@ impl RosterPruner {
 }
 
 impl Replication {
-    /// Forgets evicted replicas and departed authors that are no longer
-    /// needed. Waits while a session is open, because it may bring their rows.
+    /// Forgets evicted replicas and departed authors that are no longer needed. Waits for the sessions from before
+    /// their last change, because those may bring their rows. Under steady writes, some later session is always open.
     pub(in crate::engine) fn prune_departed_replicas(
         &mut self,
         cx: &Context,
@@ -109,8 +144,11 @@ impl Replication {
         if !cx.is_leaving() {
             cx.store.tend_departed(cx.now, cx.config.departed_authors);
         }
+        self.roster_pruner.track_departed_authors(now, cx.store.digest().departed);
         // Pushed rows are eager rows: the store drops those of forgotten authors.
-        if streams.open.values().any(|stream| matches!(stream.purpose, StreamPurpose::Join | StreamPurpose::Repair)) {
+        let open = streams.open.values();
+        let mut sessions = open.filter(|stream| matches!(stream.purpose, StreamPurpose::Join | StreamPurpose::Repair));
+        if sessions.any(|session| session.opened_at <= self.roster_pruner.changed_at) {
             return;
         }
         cx.store.forget_departed();
@@ -122,10 +160,11 @@ impl Replication {
             return;
         }
         let too_many = evicted.saturating_sub(MAX_REMEMBERED_EVICTIONS);
-        for (at, (since, replica)) in self.roster_pruner.prunable_evictions(cx, members).into_iter().enumerate() {
+        for (at, (_, replica)) in self.roster_pruner.prunable_evictions(cx, members).into_iter().enumerate() {
             let liveness = members.swim.member(replica).map(|(_, liveness)| liveness);
             // A Down member gets announcements while it is remembered. It may come back, and must not be unknown then.
-            let long_ago = liveness.is_none() && now.since(since) >= cx.config.timing.evict_after;
+            let age = self.roster_pruner.periods.get(&replica).and_then(|stay| stay.eviction_age(now));
+            let long_ago = liveness.is_none() && age >= Some(cx.config.timing.evict_after);
             let lives = replica == cx.own_id || liveness.is_some_and(|liveness| liveness != SwimState::Down);
             if (long_ago || at < too_many) && !lives {
                 members.roster.forget(replica);

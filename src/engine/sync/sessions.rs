@@ -17,7 +17,7 @@ use crate::engine::sync::Replication;
 use crate::engine::sync::eager_rows::EAGER_ROW_MERGE_BATCH;
 use crate::engine::sync::peers::CompletePull;
 use crate::engine::timers::EngineTimer;
-use crate::engine::transport::stream_table::{PullRequest, StreamPhase, StreamTable};
+use crate::engine::transport::stream_table::{PullMode, PullRequest, StreamPhase, StreamTable};
 use crate::engine::{Event, StreamId};
 use crate::id::ReplicaId;
 use crate::membership::SwimState;
@@ -39,7 +39,8 @@ pub(in crate::engine) struct PullOutcome {
     pub(in crate::engine) has_duplicate_id: bool,
     /// Whether no row was refused.
     pub(in crate::engine) all_rows_accepted: bool,
-    pub(in crate::engine) compared_buckets: bool,
+    pub(in crate::engine) mode: PullMode,
+    pub(in crate::engine) has_rows: bool,
 }
 
 impl Replication {
@@ -54,16 +55,12 @@ impl Replication {
         {
             let restless = self.scheduler.on_session_started(net.cx.now.instant, peer);
             net.cx.stats.pulls += 1;
-            let stream = net.streams.open_stream(
-                net.cx,
-                net.members,
-                peer,
-                address,
-                StreamPurpose::Repair,
-                due == RepairKind::Buckets,
-            );
+            let stream = net.open_stream(peer, address, StreamPurpose::Repair);
             if let Some(state) = net.streams.open.get_mut(&stream) {
                 state.has_changing_difference = restless;
+                if due == RepairKind::Buckets {
+                    state.mode = PullMode::Buckets;
+                }
             }
         }
     }
@@ -120,13 +117,17 @@ impl Replication {
         net: &mut NetContext<'_>,
         roles: &mut RoleManager,
         stream: StreamId,
-        rows: Vec<Row>,
+        mut rows: Vec<Row>,
     ) -> Result<(), Malformed> {
         let state = net.streams.open.get_mut(&stream).ok_or(Malformed)?;
         let StreamPhase::Pulling(pull) = &mut state.phase else {
             return Err(Malformed);
         };
         pull.rows += rows.len() as u64;
+        if state.mode == PullMode::Audit {
+            // The others are in flight, and may be parts of a transaction.
+            rows.retain(|row| net.cx.store.knows(row.entry.dot));
+        }
         let merged = if pull.bucket_repair_guard.is_some() {
             // A row may win although its dot was known. `merged.news` does not contain it then.
             roles.on_rows_changed(net.cx, &rows);
@@ -139,6 +140,8 @@ impl Replication {
         pull.new_rows += merged.new_rows.len() as u64;
         pull.resurrected += merged.resurrected;
         pull.removals_undone += merged.removals_undone;
+        pull.repaired += merged.repaired;
+        pull.has_duplicate_id |= merged.has_duplicate_id;
         pull.refused += merged.refused as u64;
         self.on_rows_merged(net.cx, net.members, roles, &merged);
         Ok(())
@@ -329,13 +332,15 @@ impl Replication {
         let knows = net.members.roster.fingerprint();
         let needs_buckets = self.needs_bucket_repair.contains(&peer);
         let Some(state) = net.streams.open.get_mut(&stream) else { return };
-        state.compares_buckets |= needs_buckets;
-        let buckets = state.compares_buckets.then(|| net.cx.store.hold_tombstones());
-        let have = if buckets.is_some() {
-            net.cx.stats.bucket_pulls += 1;
-            PullRequesterState::Buckets(net.cx.store.bucket_hashes())
-        } else {
-            PullRequesterState::Context(net.cx.store.context())
+        if needs_buckets && state.mode == PullMode::Contexts {
+            state.mode = PullMode::Buckets;
+        }
+        let buckets = (state.mode != PullMode::Contexts).then(|| net.cx.store.hold_tombstones());
+        net.cx.stats.bucket_pulls += u64::from(state.mode == PullMode::Buckets);
+        let have = match state.mode {
+            PullMode::Contexts => PullRequesterState::Context(net.cx.store.context()),
+            PullMode::Buckets => PullRequesterState::Buckets(net.cx.store.bucket_hashes()),
+            PullMode::Audit => PullRequesterState::Audit(net.cx.store.bucket_hashes()),
         };
         let restless = state.has_changing_difference;
         let pushing_authors = if restless { self.actively_pushing_authors(net.cx, net.streams) } else { Vec::new() };
@@ -370,34 +375,42 @@ impl Replication {
         let id_is_copied = context.highest_seq(cx.own_id) > cx.store.base_of(cx.own_id);
         let state = streams.close(cx, stream)?;
         let (Some(peer), StreamPhase::Pulling(pull)) = (state.peer, state.phase) else { return None };
-        if pull.refused == 0 || is_broken(Rule::CommitPastRefused) {
-            cx.store.raise_gc_floor(floor);
-            if pull.bucket_repair_guard.is_some() {
-                self.uncompared_members.remove(&peer);
-            }
-            if pull.bucket_repair_guard.is_none() {
+        let is_complete = pull.refused == 0 || is_broken(Rule::CommitPastRefused);
+        match state.mode {
+            PullMode::Audit => self.audits.on_session_ended(cx.now.instant, peer, pull.requested_at),
+            _ if !is_complete => {}
+            PullMode::Contexts => {
+                cx.store.raise_gc_floor(floor);
                 cx.store.join_context(context);
                 self.peers.record_pull(
                     peer,
                     CompletePull { requested_at: pull.requested_at, left_out: pull.pushing_authors },
                 );
-            } else if pull.new_rows + pull.resurrected == 0 {
-                self.needs_bucket_repair.remove(&peer);
-            } else {
-                cx.emit_event(Event::BucketsRepaired { replica: peer, rows: pull.new_rows + pull.resurrected });
+            }
+            PullMode::Buckets => {
+                cx.store.raise_gc_floor(floor);
+                self.uncompared_members.remove(&peer);
+                if pull.repaired == 0 {
+                    self.needs_bucket_repair.remove(&peer);
+                }
+            }
+        }
+        if pull.repaired > 0 {
+            cx.emit_event(Event::BucketsRepaired { replica: peer, rows: pull.new_rows + pull.repaired });
+            if state.mode == PullMode::Audit {
+                self.needs_bucket_repair.insert(peer);
             }
         }
         if state.is_with_island || pull.removals_undone > 0 {
             cx.emit_event(Event::IslandsMerged { resurrected: pull.removals_undone });
         }
-        let compared_buckets = pull.bucket_repair_guard.is_some();
-        let (purpose, all_taken) = (state.purpose, pull.refused == 0);
         Some(PullOutcome {
             peer,
-            purpose,
-            has_duplicate_id: id_is_copied,
-            all_rows_accepted: all_taken,
-            compared_buckets,
+            purpose: state.purpose,
+            has_duplicate_id: id_is_copied || pull.has_duplicate_id,
+            all_rows_accepted: pull.refused == 0,
+            mode: state.mode,
+            has_rows: pull.rows > 0,
         })
     }
 
@@ -416,6 +429,12 @@ impl Replication {
             }
             PullRequesterState::Buckets(hashes) => {
                 RepairResponder::new(net.cx.store.snapshot_for_bucket_repair(hashes), frame)
+            }
+            PullRequesterState::Audit(hashes) => {
+                match state.peer.and_then(|peer| self.audits.serve(net.cx, peer, hashes)) {
+                    Some(snapshot) => RepairResponder::new(snapshot, frame),
+                    None => RepairResponder::without_rows(crdt::CausalContext::new()),
+                }
             }
         };
         state.phase = StreamPhase::Serving(Box::new(serve));

@@ -17,6 +17,7 @@ use super::Replication;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::{Event, Features};
+use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
 use crate::store::MIN_SKIP_MS;
 use crate::time::span::saturating_millis;
@@ -34,6 +35,9 @@ const MAX_VOTE_SPREAD_MS: u64 = 2_000;
 
 /// Meanwhile a skip reaches all members, and a node that was away gets the gaps that it has missed.
 const STEP_DELAY: Duration = Duration::from_secs(3);
+
+/// A larger lag extends no delay. It may be a skip whose gap has not arrived yet, and that gap would extend it again.
+const MAX_TIME_LAG_MS: u64 = 60_000;
 
 /// Longer than [`STEP_DELAY`]: if this node's own time is behind, it steps instead.
 const CATCH_UP_DELAY: Duration = Duration::from_secs(5);
@@ -68,6 +72,8 @@ pub(super) struct Timekeeping {
     catch_up: Debounce,
     correction: Debounce,
     own_vote: Option<ClockVote>,
+    /// When a digest last showed that this node is behind.
+    lag_seen_at: Option<Instant>,
     /// The last reading of the time of day.
     last_reading: Option<Now>,
     /// The roster for whose members without the feature the expiries were last rewritten.
@@ -93,10 +99,24 @@ impl Replication {
                 cx.store.skip_time(cx.now, change_ms.unsigned_abs());
             }
             self.peers.time = next;
+            cx.store.set_time_lag(Duration::ZERO);
         } else if !is_far {
             self.peers.time = next;
+            if self.timekeeping.lag_seen_at.take_if(|at| cx.now.instant.since(*at) >= STEP_DELAY).is_some() {
+                cx.store.set_time_lag(Duration::ZERO);
+            }
         }
         cx.store.set_clock_offset_ms(cx.now, self.peers.time.offset_ms());
+    }
+
+    /// Takes the time in any digest of a member. However late that digest is, the member has reached this time.
+    pub(super) fn note_time_lag(&mut self, cx: &Context, member: ReplicaId, announced_ms: u64) {
+        let lag_ms = announced_ms.saturating_sub(cx.now.wall_ms.saturating_add_signed(self.peers.time.offset_ms()));
+        let has_shared_time = || self.peers.get(member).is_some_and(|peer| peer.has_shared_time);
+        if (MIN_SKIP_MS..=MAX_TIME_LAG_MS).contains(&lag_ms) && has_shared_time() {
+            self.timekeeping.lag_seen_at = Some(cx.now.instant);
+            cx.store.set_time_lag(Duration::from_millis(lag_ms));
+        }
     }
 
     /// Takes a skip that has arrived from another member.
@@ -113,6 +133,7 @@ impl Replication {
     pub(in crate::engine) fn adopt_time_of_store(&mut self, cx: &Context) {
         let offset_ms = cx.store.estimated(cx.now).as_millis().wrapping_sub(cx.now.wall_ms).cast_signed();
         self.peers.on_time_skipped(offset_ms);
+        cx.store.set_time_lag(Duration::ZERO);
     }
 
     /// The host's clock was set. Local tables, and a node without members, have no other clock to wait for.

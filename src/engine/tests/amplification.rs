@@ -146,6 +146,8 @@ fn sample_messages() -> Vec<DatagramMessage> {
         })),
         DatagramMessage::NewcomersValidated(roster, vec![alive_record(phantom_named_in_datagram())], 7),
         DatagramMessage::TokenQuery { nonce: 7 },
+        DatagramMessage::AgesQuery,
+        DatagramMessage::Ages(Box::default()),
         DatagramMessage::TokenAnswer { nonce: 7, token: 7 },
         DatagramMessage::GuardedReplies(
             Box::new(WitnessQuery {

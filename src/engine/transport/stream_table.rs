@@ -41,17 +41,26 @@ pub(in crate::engine) struct Stream {
     pub(in crate::engine) peer: Option<ReplicaId>,
     pub(in crate::engine) address: SocketAddr,
     pub(in crate::engine) phase: StreamPhase,
+    pub(in crate::engine) opened_at: Instant,
     pub(in crate::engine) last_activity_at: Instant,
     /// When the driver last reported the progress of a slow frame.
     pub(in crate::engine) slow_frame_at: Option<Instant>,
     pub(in crate::engine) slow_frame_reports: u32,
-    /// Whether the session is to compare buckets.
-    pub(in crate::engine) compares_buckets: bool,
+    pub(in crate::engine) mode: PullMode,
     /// Whether the other end was outside the roster when the session began.
     pub(in crate::engine) is_with_island: bool,
     /// Whether the session repairs a difference that keeps changing.
     pub(in crate::engine) has_changing_difference: bool,
     pub(in crate::engine) reassembler: RosterReassembler,
+}
+
+/// What the requester of a session compares.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(in crate::engine) enum PullMode {
+    Contexts,
+    Buckets,
+    /// A sample of the buckets. It proves nothing about the other rows, and runs beside other sessions.
+    Audit,
 }
 
 impl Stream {
@@ -63,10 +72,11 @@ impl Stream {
             peer: None,
             address,
             phase,
+            opened_at: now,
             last_activity_at: now,
             slow_frame_at: None,
             slow_frame_reports: 0,
-            compares_buckets: false,
+            mode: PullMode::Contexts,
             is_with_island: false,
             has_changing_difference: false,
             reassembler: RosterReassembler::default(),
@@ -76,6 +86,7 @@ impl Stream {
     pub(in crate::engine) fn is_slow_repair_pull(&self) -> bool {
         self.slow_frame_at.is_some()
             && self.purpose == StreamPurpose::Repair
+            && self.mode != PullMode::Audit
             && matches!(self.phase, StreamPhase::Pulling(_))
     }
 }
@@ -171,7 +182,6 @@ impl StreamTable {
         peer: ReplicaId,
         address: SocketAddr,
         purpose: StreamPurpose,
-        buckets: bool,
     ) -> StreamId {
         let stream = self.next_id();
         let island = cx.has_joined_or_founded_cluster() && !members.roster.is_admitted(peer);
@@ -179,10 +189,7 @@ impl StreamTable {
             self.unanswered.on_attempt(cx, members, peer, address);
         }
         let state = Stream::new(cx.now.instant, address, true, StreamPhase::Connecting);
-        self.open.insert(
-            stream,
-            Stream { purpose, peer: Some(peer), compares_buckets: buckets, is_with_island: island, ..state },
-        );
+        self.open.insert(stream, Stream { purpose, peer: Some(peer), is_with_island: island, ..state });
         cx.outputs.push_back(Output::Connect { stream, to: address });
         stream
     }

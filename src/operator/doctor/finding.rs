@@ -151,6 +151,8 @@ pub enum Check {
     DisksAwaited,
     /// The shortest round trip to a node is longer than the timers of the [preset](crate::config::Preset) allow.
     RoundTrip,
+    /// The rows of two live members differ, and repairs do not end that.
+    TablesDiffer,
 }
 
 impl Check {

@@ -42,6 +42,7 @@ pub(crate) fn problem_finding(event: &Event) -> Option<Finding> {
         Event::DisksAwaited { within: Some(_), .. } => from_text(Check::DisksAwaited, Severity::Warning),
         Event::DisksAwaited { within: None, .. } => from_text(Check::DisksAwaited, Severity::Error),
         Event::HostDiskFails { .. } => from_text(Check::DiskFails, Severity::Warning),
+        Event::TablesDiffer { .. } => from_text(Check::TablesDiffer, Severity::Warning),
         Event::EntityShardsDiffer { .. } => from_text(Check::SettingDiffers, Severity::Warning),
         Event::NoCommonProtocol { .. } => from_text(Check::NoCommonProtocol, Severity::Error),
         Event::AddressLost { .. } => from_text(Check::Subnet, Severity::Error),

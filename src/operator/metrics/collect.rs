@@ -193,6 +193,8 @@ impl Metrics {
         self.add("unisono_table_conflicts_total", "Concurrent writes that lost against one of this node.", conflicts);
         let lag = vitals.members.values().map(|member| member.lag).max().unwrap_or_default().as_secs_f64();
         self.add("unisono_replication_lag_seconds", "Age of the oldest own write that a live member lacks.", lag);
+        let age = vitals.members.values().map(|member| member.difference_age).max().unwrap_or_default().as_secs_f64();
+        self.add("unisono_table_difference_seconds", "Age of the oldest difference from a live member's rows.", age);
         self.add("unisono_repair_sessions_total", "Sessions that pulled missing rows.", vitals.stats.pulls as f64);
     }
 

@@ -59,10 +59,8 @@ pub trait DistrServer: Sized + Send + 'static {
     /// - A [local](crate::table::Scope::Local) table is created once in each process, or once for each data directory
     ///   if it is durable. The node need not be ready for that.
     ///
-    /// For a replicated table, this method begins when all members of the view hold the same data. While other nodes
-    /// keep writing, that may never be so. It then begins after the timeout of
-    /// [`Cluster::converged`](crate::Cluster::converged), and it is unlikely but possible that another server runs it
-    /// too.
+    /// For a replicated table, this method begins after [`Cluster::wait_tables`](crate::Cluster::wait_tables). If that
+    /// times out, it begins all the same, and it is unlikely but possible that another server runs it too.
     #[doc(alias = "on_table_created")]
     fn created(&mut self, context: &ServerContext<Self>) -> impl Future<Output = ServerResult> + Send {
         let _ = context;

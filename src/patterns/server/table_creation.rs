@@ -22,7 +22,7 @@
 //! If a node crashes before there is a record, it leaves the view, and the next node is first. So it is
 //! if its application hangs for the stall timeout.
 //!
-//! While other nodes write steadily, there may be no moment at which all members hold the same tables. Then the first
+//! A member may be too slow to get all earlier writes in time, or may have no working link to this node. Then the first
 //! node continues after the timeout of [`Cluster::converged`]: a server that does not start is worse than a table that
 //! is filled twice. `created` must tolerate that anyway, because two islands that meet have both filled the table.
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
@@ -78,7 +79,12 @@ impl Store {
     #[doc(alias("gc", "collect_tombstones"))]
     pub fn collect(&self, now: Now) -> usize {
         let mut core = self.lock();
-        if core.tombstones.is_empty() || self.gc_guards.load(Ordering::Acquire) > 0 {
+        if self.gc_guards.load(Ordering::Acquire) > 0 {
+            return 0;
+        }
+        core.removal_notes.expire(now.instant);
+        core.held_dots = None;
+        if core.tombstones.is_empty() {
             return 0;
         }
         let tombstones = self.collectable_tombstones(&core, now);
@@ -91,6 +97,23 @@ impl Store {
         }
         core.stats.collected += tombstones.len() as u64;
         tombstones.len()
+    }
+
+    /// Keeps [notes](crate::store::state::removal_notes) for this long of the rows that exist now and are removed.
+    pub fn note_removals_for(&self, now: Now, span: Duration) {
+        let mut core = self.lock();
+        let stamp = core.clock.estimated_cluster_time(now).max(core.clock.last_plus_max_drift());
+        core.removal_notes.extend_horizon(stamp, now.instant + span);
+    }
+
+    /// For how much longer removals are noted.
+    pub(crate) fn removal_notes_span(&self, now: Now) -> Option<Duration> {
+        self.lock().removal_notes.deadline().map(|until| until.since(now.instant))
+    }
+
+    /// As [`stable_time`](Self::stable_time), without the members that are absent.
+    pub(crate) fn stable_time_of_present(&self) -> Option<Stamp> {
+        self.lock().stable_time_of_present()
     }
 
     fn collectable_tombstones(&self, core: &StoreState, now: Now) -> Vec<TimeIndexEntry> {

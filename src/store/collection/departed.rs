@@ -82,7 +82,7 @@ impl Store {
     }
 
     /// Drops the authors that are being forgotten from the context, unless an entry needs them; returns how many. Do
-    /// not call this while a session is open here: it may bring rows of these authors.
+    /// not call this while a session from before their markers is open here: it may bring rows of these authors.
     pub fn forget_departed(&self) -> usize {
         let mut core = self.lock();
         if core.authors_being_forgotten.is_empty() {

@@ -99,7 +99,9 @@ impl Store {
         let earliest = Stamp(self.earliest_expiry.load(Ordering::Relaxed));
         let own = (earliest.0 < u64::MAX).then(|| {
             let time = self.lock().clock.estimated_cluster_time(now);
-            now.instant + Duration::from_millis(earliest.as_millis().saturating_sub(time.as_millis()))
+            // The end of a grace lies between two milliseconds.
+            let due_ms = earliest.as_millis() + u64::from(earliest > Stamp::from_millis(earliest.as_millis()));
+            now.instant + Duration::from_millis(due_ms.saturating_sub(time.as_millis()))
         });
         own.into_iter().chain(of_unsent).min()
     }

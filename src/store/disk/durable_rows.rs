@@ -22,13 +22,20 @@ const MAX_FORGOTTEN_BEYOND_GRACE: usize = 1_024;
 
 impl StoreState {
     /// Whether a row that is known here, but not held, was removed and its tombstone collected.
-    pub(in crate::store) fn was_collected(&self, row: &Row) -> bool {
+    pub(in crate::store) fn was_collected(&self, now: Now, row: &Row) -> bool {
         // A replica whose time was ahead may have expired a row that is still live.
         let may_have_expired = row.entry.expires.is_some_and(|end| end <= self.gc_floor);
+        // The row of `_restored` that tells of a lost memory lasts only for the grace.
+        let may_be_lost = || {
+            self.durability.is_saved_in_memory(row)
+                && row.entry.stamp <= self.start_of_grace(self.clock.estimated_cluster_time(now))
+        };
         row.entry.rank_time <= self.gc_floor
             && !row.entry.is_tombstone()
             && !may_have_expired
             && self.durability.is_never_lost(row)
+            && !may_be_lost()
+            && !self.authors_with_reused_dots.contains(&row.entry.dot.replica)
     }
 
     /// The known writes of an author, if `_forgotten` has to get them before the context drops them.

@@ -269,7 +269,7 @@ impl Store {
                     }
                     continue;
                 }
-                let is_removed = is_known && core.was_collected(row) && !is_broken(Rule::DiskRowsReturn);
+                let is_removed = is_known && core.was_collected(now, row) && !is_broken(Rule::DiskRowsReturn);
                 if !is_removed {
                     core.deferred_dots.push(row.entry.dot);
                 }
@@ -306,7 +306,7 @@ impl Store {
                 continue;
             }
             let is_known = disk.has_stored(&row) || core.durability.remembers(row.entry.dot);
-            let is_removed = is_known && core.was_collected(&row);
+            let is_removed = is_known && core.was_collected(now, &row);
             if is_removed && !is_broken(Rule::DiskRemovalsLost) {
                 // Repair brings this tombstone together with the newer rows of the disk. Alone, it could remove a share
                 // that hides an older one.

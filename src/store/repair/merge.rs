@@ -30,6 +30,10 @@ pub struct MergeOutcome {
     pub resurrected: u64,
     /// How many of those are rows that the application had removed.
     pub removals_undone: u64,
+    /// How many rows with known dots differed from what was held. No comparison of contexts finds these.
+    pub repaired: u64,
+    /// Whether another process has used dots of this replica.
+    pub has_duplicate_id: bool,
 }
 
 #[doc(hidden)]
@@ -91,11 +95,13 @@ impl Store {
     /// removed. If such a row comes back, this replica removes it again, for all replicas that hold it. A row that
     /// would replace one of its own is forged, and this replica writes over it.
     pub fn merge_buckets(&self, now: Now, rows: Vec<Row>) -> MergeOutcome {
+        let has_duplicate_id = self.detect_reused_dots(now, &rows);
         let mut wakes = false;
         let all = |_: &mut StoreState, _: &Row, _| true;
         let merged = self.merge_valid_rows(rows, StoredTable::prefetch_held_records, all, |core, slot, row, merged| {
             let own = row.owner() == Some(core.replica);
-            let was_absent = slot.meta().is_none();
+            let before = slot.meta();
+            let was_absent = before.is_none();
             if own && was_absent {
                 // A closed store draws no new dot, because no other replica would receive
                 // it; the row goes with its owner.
@@ -108,6 +114,8 @@ impl Store {
             if let Some(held) = held.filter(|_| !self.is_closed()) {
                 wakes |= core.rewrite_overwritten_own_row(now, slot, held);
             }
+            let has_value = !row.entry.is_tombstone() || before.is_some_and(|held| !held.is_tombstone);
+            merged.repaired += u64::from(!news && has_value && slot.meta() != before);
             if !news && was_absent && slot.meta().is_some_and(|meta| !meta.is_tombstone) {
                 merged.resurrected += 1;
                 merged.removals_undone += u64::from(core.durability.is_removed_by_application(row));
@@ -118,7 +126,7 @@ impl Store {
         if wakes {
             self.wake_engine();
         }
-        merged
+        MergeOutcome { has_duplicate_id, ..merged }
     }
 
     /// Joins a whole context. Call this only after the last row of the session that it belongs to.
@@ -165,7 +173,7 @@ impl Store {
 }
 
 impl StoreState {
-    fn is_acceptable_row(&self, row: &Row) -> bool {
+    pub(super) fn is_acceptable_row(&self, row: &Row) -> bool {
         let Dot { replica, seq } = row.entry.dot;
         // A write of this replica that it did not make: corrupt data, or another process uses the same replica id.
         let forged = replica == self.replica && seq > self.seq;
@@ -201,15 +209,20 @@ impl StoreState {
         }
     }
 
-    /// Merges a row, unless it is a durable one that was removed here. `was_known`: whether the context had its dot.
+    /// Merges a row, unless it was removed here. `was_known`: whether the context had its dot.
     fn merge_row(&mut self, now: Now, slot: HashedTableKey<'_>, row: &Row, was_known: bool, merged: &mut MergeOutcome) {
-        let has_returned = (was_known || self.durability.remembers(row.entry.dot))
-            && self.was_collected(row)
-            && slot.meta().is_none_or(|held| row.entry.rank() > held.rank());
-        if has_returned && !is_broken(Rule::DurableRowsReturn) {
+        let is_inferred = is_broken(Rule::RemovalsInferred)
+            && !row.entry.is_tombstone()
+            && self.durability.is_removed_by_application(row);
+        let is_collected = (was_known || self.durability.remembers(row.entry.dot))
+            && (self.was_collected(now, row) || is_inferred)
+            && !is_broken(Rule::DurableRowsReturn);
+        let is_noted =
+            self.removal_notes.covers(&row.table, &row.key, row.entry.rank()) && !is_broken(Rule::RemovalsNotNoted);
+        if (is_collected || is_noted) && slot.is_outranked_by(&row.entry) {
             self.remove_again(now, slot, row);
-        } else {
-            self.merge_by_rank(now, slot, row, merged);
+        } else if !self.merge_by_rank(now, slot, row, merged) && !was_known {
+            self.report_conflict(slot, row);
         }
     }
 
@@ -231,9 +244,6 @@ impl StoreState {
             is_broken(Rule::ArrivalWins) || core.resolve_expiry_conflict(now, theirs, ours).unwrap_or_else(outranks)
         };
         let has_won = self.set_record_if(slot, &record, Origin::Remote(meta.dot.replica), wins).is_ok();
-        if !has_won {
-            self.report_conflict(slot, row);
-        }
         has_won && record.is_tombstone() == meta.is_tombstone
     }
 

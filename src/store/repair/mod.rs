@@ -8,3 +8,4 @@ pub(super) mod merge;
 pub(super) mod newcomer;
 pub(super) mod repair_snapshot;
 pub(super) mod replica_id_change;
+mod reused_dots;

@@ -20,8 +20,11 @@ use crate::store::rows::hash;
 use crate::store::rows::row::{Row, TableName};
 use crate::store::rows::row_iter::{ROW_PREFETCH_BATCH, prefetch_rows};
 use crate::store::rows::shard::Shard;
-use crate::store::state::buckets::BucketHashes;
+use crate::store::state::buckets::{Bucket, BucketHashes, ROW_DIGEST_BUCKETS};
 use crate::store::state::gap_rows::TIME_GAPS;
+
+/// About what a row takes on the wire beside its key and its value.
+const ROW_OVERHEAD_BYTES: u64 = 16;
 
 /// Prevents the collection of tombstones while it exists.
 #[derive(Debug)]
@@ -46,19 +49,25 @@ impl Drop for TombstoneGcGuard {
 enum MissingRowFilter {
     /// Rows whose dots it does not know.
     Dots(CausalContext),
-    /// All rows in buckets that differ.
-    Buckets { ours: BucketHashes, theirs: BucketHashes },
+    /// All rows in these buckets, which are sorted.
+    Buckets(Vec<Bucket>),
 }
 
 impl MissingRowFilter {
     fn includes(&self, table: &TableName, table_hash: u64, dot: Dot, record: &Record) -> bool {
         match self {
             Self::Dots(have) => !have.contains(dot),
-            Self::Buckets { ours, theirs } => {
-                let (owner, place) = (table.is_owner(), hash::key_hash(table_hash, record.key()));
-                ours.get(owner, place) != theirs.get(owner, place)
+            Self::Buckets(buckets) => {
+                let bucket = Bucket::of_key_hash(table.is_owner(), hash::key_hash(table_hash, record.key()));
+                buckets.binary_search(&bucket).is_ok()
             }
         }
+    }
+
+    fn may_include_shard(&self, table: &TableName, shard: usize) -> bool {
+        let Self::Buckets(buckets) = self else { return true };
+        let range = Bucket::of_shard(table.is_owner(), shard);
+        buckets.get(buckets.partition_point(|bucket| bucket < range.start())).is_some_and(|next| range.contains(next))
     }
 }
 
@@ -85,7 +94,19 @@ impl Store {
     /// Starts a bucket repair with a replica that has the sums `have`. It sends every row, including
     /// tombstones, of the buckets that differ.
     pub fn snapshot_for_bucket_repair(self: &Arc<Self>, have: &BucketHashes) -> RepairSnapshot {
-        self.take_repair_snapshot(|ours| MissingRowFilter::Buckets { ours: ours.clone(), theirs: have.clone() })
+        self.take_repair_snapshot(|ours| {
+            MissingRowFilter::Buckets(ours.differences(have).map(|(bucket, _)| bucket).collect())
+        })
+    }
+
+    /// Starts an audit. It sends every row of the first of these buckets, and of as many more as fit about `max_bytes`.
+    pub(crate) fn snapshot_for_audit(&self, mut buckets: Vec<Bucket>, max_bytes: u64) -> RepairSnapshot {
+        let stats = self.lock().stats;
+        let total_bytes = stats.bytes + (stats.live + stats.tombstones) * ROW_OVERHEAD_BYTES;
+        let count = (max_bytes * ROW_DIGEST_BUCKETS as u64).div_ceil(total_bytes.max(1));
+        buckets.truncate(usize::try_from(count).unwrap_or(usize::MAX));
+        buckets.sort_unstable();
+        self.take_repair_snapshot(|_| MissingRowFilter::Buckets(buckets))
     }
 
     /// Keeps tombstones while this replica pulls a bucket repair. The sender's snapshot may still contain rows that are
@@ -104,14 +125,19 @@ impl Store {
             if let Some(gaps) = tables.iter().position(|table| table.name().as_str() == TIME_GAPS) {
                 tables[..=gaps].rotate_right(1);
             }
-            let shards = tables.into_iter().flat_map(|table| {
-                let snapshot = table.snapshot_shards();
-                snapshot.into_iter().map(move |shard| (table.name().clone(), shard))
-            });
+            let filter = lacking(&core.sums.buckets);
+            let mut shards = VecDeque::new();
+            for table in tables {
+                for (number, shard) in table.snapshot_shards().into_iter().enumerate() {
+                    if !shard.is_empty() && filter.may_include_shard(table.name(), number) {
+                        shards.push_back((table.name().clone(), shard));
+                    }
+                }
+            }
             RepairSnapshot {
                 context: core.context.clone(),
-                filter: lacking(&core.sums.buckets),
-                shards: shards.filter(|(_, shard)| !shard.is_empty()).collect(),
+                filter,
+                shards,
                 rows: Vec::new(),
                 table: None,
                 _gc_guard: hold,

@@ -5,10 +5,13 @@
 //! and a repair would bring back what was just collected. No difference is missed: a replica that missed a removal
 //! still has a live row, and that row counts.
 
+use std::ops::RangeInclusive;
+
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::crdt::codec;
 use crate::store::rows::hash;
+use crate::store::rows::shard::SHARD_COUNT;
 
 /// Buckets of ordinary rows.
 pub(in crate::store) const ROW_DIGEST_BUCKETS: usize = 1_024;
@@ -37,14 +40,33 @@ impl Default for BucketHashes {
 impl BucketHashes {
     /// How many buckets differ.
     pub fn count_differing(&self, other: &Self) -> usize {
-        let count =
-            |ours: &[u64], theirs: &[u64]| ours.iter().zip(theirs).filter(|(ours, theirs)| ours != theirs).count();
-        count(&self.rows, &other.rows) + count(&self.owners, &other.owners)
+        self.differences(other).count()
     }
 
-    pub(in crate::store) fn get(&self, owner: bool, place: u64) -> u64 {
-        let buckets = if owner { &self.owners } else { &self.rows };
-        buckets[digest_bucket_of_key_hash(owner, place)]
+    /// The buckets that differ, in order, each with this sum minus the other one.
+    pub(crate) fn differences(&self, other: &Self) -> impl Iterator<Item = (Bucket, u64)> {
+        let ours = self.rows.iter().chain(&self.owners);
+        let theirs = other.rows.iter().chain(&other.owners);
+        let differences = ours.zip(theirs).map(|(ours, theirs)| ours.wrapping_sub(*theirs));
+        (0..).map(Bucket).zip(differences).filter(|(_, difference)| *difference != 0)
+    }
+}
+
+/// The number of a bucket. Those of owner rows come last.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct Bucket(pub(crate) usize);
+
+impl Bucket {
+    pub(in crate::store) fn of_key_hash(owner: bool, key_hash: u64) -> Self {
+        let first = if owner { ROW_DIGEST_BUCKETS } else { 0 };
+        Self(first + digest_bucket_of_key_hash(owner, key_hash))
+    }
+
+    /// The buckets of the rows in this shard of a table.
+    pub(in crate::store) fn of_shard(owner: bool, shard: usize) -> RangeInclusive<Self> {
+        let span = u64::MAX / SHARD_COUNT as u64;
+        let lowest_hash = shard as u64 * (span + 1);
+        Self::of_key_hash(owner, lowest_hash)..=Self::of_key_hash(owner, lowest_hash + span)
     }
 }
 

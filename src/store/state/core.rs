@@ -1,6 +1,7 @@
 //! The state that changes under the store's one lock: clock, counter, context, sums, outbox, promises.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::buckets::{Digest, RowHashSums};
 use super::confirmations::Confirmations;
@@ -11,6 +12,7 @@ use super::gap_rows::GapRows;
 use super::journal_edit::JournalEdit;
 use super::outbox::OutboxQueue;
 use super::pending_changes::PendingChangeNotifications;
+use super::removal_notes::RemovalNotes;
 use super::stability::StableTimeTracker;
 use crate::crdt::{CausalContext, Dot, Entry, EntryMeta, RowKey};
 use crate::id::ReplicaId;
@@ -42,6 +44,11 @@ impl<'a> HashedTableKey<'a> {
         self.table.meta(self.key_hash, self.key)
     }
 
+    /// Whether the key has no entry, or one of a lower rank.
+    pub(in crate::store) fn is_outranked_by(&self, entry: &Entry) -> bool {
+        self.meta().is_none_or(|held| entry.rank() > held.rank())
+    }
+
     /// Checks that the table's quota allows this value instead of the current one. A smaller value always fits.
     #[inline]
     pub(in crate::store) fn check_quota(&self, value: &[u8]) -> Result<(), StoreWriteError> {
@@ -67,6 +74,8 @@ pub(in crate::store) struct StoreState {
     pub(in crate::store) replica: ReplicaId,
     pub(in crate::store) clock: HybridClock,
     pub(in crate::store) gaps: GapRows,
+    /// See [`Store::time_lag`](crate::store::Store::time_lag).
+    pub(in crate::store) time_lag: Duration,
     pub(in crate::store) seq: u64,
     pub(in crate::store) context: CausalContext,
     /// Dots of merged rows that are not in the context yet: see `deferred_dots`.
@@ -94,6 +103,11 @@ pub(in crate::store) struct StoreState {
     pub(in crate::store) has_too_many_authors: bool,
     pub(in crate::store) fold_schedule: FoldSchedule,
     pub(in crate::store) durability: Durability,
+    pub(in crate::store) removal_notes: RemovalNotes,
+    /// The authors that gave one dot to two writes: see `reused_dots`.
+    pub(in crate::store) authors_with_reused_dots: BTreeSet<ReplicaId>,
+    /// The sorted dots of all entries, from the first need in a comparison of buckets until the next collection.
+    pub(in crate::store) held_dots: Option<Vec<Dot>>,
     /// Set if the store has a disk.
     pub(in crate::store) disk_log: Option<DiskLog>,
     /// Changes that were not reported to the watchers yet.
@@ -130,6 +144,7 @@ impl StoreState {
             replica: config.replica,
             clock: HybridClock::default(),
             gaps: GapRows::default(),
+            time_lag: Duration::ZERO,
             seq: 0,
             context: CausalContext::new(),
             deferred_dots: DeferredDots::default(),
@@ -150,6 +165,9 @@ impl StoreState {
             has_too_many_authors: false,
             fold_schedule: FoldSchedule::default(),
             durability: Durability::default(),
+            removal_notes: RemovalNotes::new(config.hash_seed),
+            authors_with_reused_dots: BTreeSet::new(),
+            held_dots: None,
             disk_log: None,
             pending_changes: PendingChangeNotifications::default(),
             edits: None,

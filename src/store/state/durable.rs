@@ -179,6 +179,11 @@ impl Durability {
         is_broken(Rule::MemoryTablesJudged) || (is_judged && !self.may_have_lost(row, name))
     }
 
+    /// Whether this is a saved version of a table in memory.
+    pub(in crate::store) fn is_saved_in_memory(&self, row: &Row) -> bool {
+        row.table.as_str().ends_with(SAVED_TABLE_SUFFIX) && !self.is_durable(&row.table, &row.key)
+    }
+
     /// Whether a row that is known here, but not held, was removed by the application.
     pub(in crate::store) fn is_removed_by_application(&self, row: &Row) -> bool {
         let name = application_table(&row.table, &row.key);

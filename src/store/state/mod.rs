@@ -10,6 +10,7 @@ pub(super) mod gap_rows;
 pub(super) mod journal_edit;
 pub(super) mod outbox;
 pub(super) mod pending_changes;
+pub(super) mod removal_notes;
 pub(super) mod row_groups;
 pub(super) mod set_record;
 pub(super) mod stability;

@@ -70,6 +70,12 @@ impl StoreState {
             let is_added = former.and_then(live).is_none() && record.and_then(live).is_some();
             let is_added_by_peer = is_added && matches!(origin, Origin::Remote(_));
             self.on_system_row_changed(slot, record.and_then(Record::value), is_added_by_peer);
+        } else if self.removal_notes.deadline().is_some()
+            && let Some(former) = former
+            && let Some(rank) = self.removal_notes.rank_to_note(former.meta(), record.map(Record::meta))
+            && !self.durability.is_durable(name, slot.key)
+        {
+            self.removal_notes.insert(name, slot.key, rank);
         }
         self.log_for_disk(name, slot.key, record);
         if let Some(table) = slot.table.arc_if_watched()

@@ -194,6 +194,21 @@ impl StoreTransaction<'_> {
         self.core.confirmed_time().is_some_and(|stable| stamp <= stable)
     }
 
+    /// Whether tombstones were collected beyond this stamp. A newcomer knows that from its sponsor or its disk, before
+    /// it has a stable time of its own.
+    pub(crate) fn is_collected_past(&self, stamp: Stamp) -> bool {
+        stamp < self.core.gc_floor
+    }
+
+    /// Whether a replica is in the roster, and not absent.
+    pub(crate) fn is_present(&self, replica: ReplicaId) -> bool {
+        self.is_member(replica) && !self.core.stability.absent().contains(&replica)
+    }
+
+    pub(crate) fn is_member(&self, replica: ReplicaId) -> bool {
+        self.core.roster.contains(&replica)
+    }
+
     /// Whether an entry is held for a key: a value or a tombstone.
     pub fn has_value_or_tombstone(&self, table: &StoredTable, key: &[u8]) -> bool {
         HashedTableKey::new(table, key).meta().is_some()
@@ -206,8 +221,8 @@ impl StoreTransaction<'_> {
     }
 
     /// The time up to which every member has everything that was written, if it is known.
-    pub fn stable_time(&self) -> Option<Stamp> {
-        self.core.stable_time()
+    pub fn confirmed_time(&self) -> Option<Stamp> {
+        self.core.confirmed_time()
     }
 
     /// The stamp and the rank of the entry that is held for a key: a value or a tombstone.

@@ -239,6 +239,12 @@ impl TestCluster {
         self.shared.with_state(|stage| stage.engine_options.insert(host.to_owned(), options));
     }
 
+    /// Lets [`settle`](Self::settle) ignore an `Lww` table that is written all the time, and the causal contexts.
+    #[doc(hidden)]
+    pub fn set_busy_table(&self, table: Option<&str>) {
+        self.shared.with_state(|stage| stage.busy_table = table.map(str::to_owned));
+    }
+
     /// Panics with the names of the running nodes.
     #[track_caller]
     fn panic_not_running<T>(&self, name: &str) -> T {

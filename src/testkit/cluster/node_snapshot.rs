@@ -20,6 +20,7 @@ pub(super) struct NodeSnapshot {
     pub(super) digest: Digest,
     pub(super) store: Arc<Store>,
     pub(super) node: Cluster,
+    busy_table: Option<String>,
 }
 
 impl NodeSnapshot {
@@ -29,10 +30,13 @@ impl NodeSnapshot {
         members.map(|member| member.node.as_str()).collect()
     }
 
-    /// The digests of the application's tables.
+    /// The digests of the application's tables. Beside a busy one also those of the system, since no digest matches.
     pub(super) fn table_digests(&self) -> Vec<(TableName, u64)> {
         let mut tables = self.store.table_digests();
-        tables.retain(|(name, _)| !name.is_reserved());
+        tables.retain(|(name, _)| match &self.busy_table {
+            Some(busy) => name.as_str().split('|').next() != Some(busy),
+            None => !name.is_reserved(),
+        });
         tables.sort();
         tables
     }
@@ -60,6 +64,7 @@ impl TestClusterState {
                     digest: store.digest(),
                     store,
                     node: place.node.clone(),
+                    busy_table: self.busy_table.clone(),
                 })
             })
             .collect()
@@ -107,7 +112,7 @@ pub(super) fn convergence_blockers(looks: &[NodeSnapshot]) -> Vec<String> {
             let differ: BTreeSet<String> = differ.map(|(name, _)| format!("{:?}", name.as_str())).collect();
             let differ = differ.into_iter().collect::<Vec<_>>().join(", ");
             lags.push(format!("{both} hold different rows of {differ}"));
-        } else if first.digest != other.digest {
+        } else if first.digest != other.digest && first.busy_table.is_none() {
             lags.push(format!("{both} do not know the same writes"));
         }
     }

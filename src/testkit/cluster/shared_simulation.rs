@@ -41,6 +41,8 @@ pub(super) struct TestClusterState {
     pub(super) skews: BTreeMap<String, Skew>,
     /// By host: the options that a builder does not have.
     pub(super) engine_options: BTreeMap<String, NodeOptions>,
+    /// The table that is written all the time, and that no comparison of nodes includes.
+    pub(super) busy_table: Option<String>,
     #[cfg(feature = "storage")]
     disks: BTreeMap<String, super::SimulatedDisk>,
     task_waker: Option<Waker>,
@@ -64,6 +66,7 @@ impl SharedSimulation {
             begin: tokio::time::Instant::now(),
             processes: BTreeMap::new(),
             skews: BTreeMap::new(),
+            busy_table: None,
             engine_options: BTreeMap::new(),
             #[cfg(feature = "storage")]
             disks: BTreeMap::new(),

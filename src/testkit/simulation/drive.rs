@@ -193,7 +193,11 @@ impl Simulation {
             return;
         }
         there.next_beacon_at = None;
-        let sends = there.beacon_timer.poll_due(self.now, &mut there.beacon_rng) && !there.paused && there.is_powered;
+        if there.paused {
+            // The timer goes on with the process, so a long pause costs no events.
+            return;
+        }
+        let sends = there.beacon_timer.poll_due(self.now, &mut there.beacon_rng) && there.is_powered;
         if sends {
             self.broadcast_beacon(host);
         }

@@ -81,6 +81,7 @@ impl Simulation {
         // Schedule the wake-up again, since it may have passed during the pause.
         self.hosts[node.0].wake_at = None;
         self.schedule_wake(node.0);
+        self.schedule_beacon(node.0);
     }
 
     /// Sets the error of the wall clock of a node's host. On a running node, the clock jumps.

@@ -90,6 +90,7 @@ fn datagram_messages() -> Vec<Sample> {
         recoded_sample(WireMessageKind::DatagramMessage, &format!("message.{name}"), fields)
     }
     let absent = Some((71_u64, 72_u64));
+    let age = std::time::Duration::from_secs;
     vec![
         message("offer", &(1_u32, vec![Dot { replica: LARRY, seq: 300 }])),
         message("roster", &(2_u32, roster())),
@@ -107,6 +108,8 @@ fn datagram_messages() -> Vec<Sample> {
         message("admitted", &(14_u32, roster(), records().remove(0))),
         message("witness_query", &(16_u32, (LARRY, GARY, 7_u64), 300_u64, vec![("gate", Stamp(43), LARRY)], absent)),
         message("witness_answer", &(17_u32, (LARRY, GARY, 7_u64), vec![0_u8], 400_u64, absent)),
+        message("ages_query", &22_u32),
+        message("ages", &(23_u32, vec![(LARRY, age(81))], vec![(GARY, age(82))], Some(age(83)), Some(age(84)))),
     ]
 }
 
@@ -140,10 +143,12 @@ fn stream_messages() -> Vec<Sample> {
     };
     let mut samples: Vec<Sample> = (0..).zip(purposes).map(hello).collect();
     let (have_context, have_buckets) = ((0_u32, context()), (1_u32, BucketHashes::default()));
+    let audit = (2_u32, BucketHashes::default());
     samples.extend([
         control("welcome", &(1_u32, gary(), Some(roster()), Some(records()), VERSIONS)),
         control("pull", &(3_u32, Some(roster()), Some(records()), 73_u64, have_context, vec![GARY])),
         control("pull.buckets", &(3_u32, None::<Roster>, None::<Vec<MemberRecord>>, 73_u64, have_buckets, vec![GARY])),
+        control("pull.audit", &(3_u32, None::<Roster>, None::<Vec<MemberRecord>>, 73_u64, audit, vec![GARY])),
         control("roster", &(4_u32, roster())),
         control("end", &(5_u32, context(), Stamp(74))),
     ]);

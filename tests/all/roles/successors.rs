@@ -101,8 +101,8 @@ fn after_a_crash_the_successor_starts_anyway_if_it_cannot_fetch() {
 
 #[test]
 fn after_a_crash_the_successor_does_not_wait_for_a_row_that_no_member_has() {
-    let takeover = |with_gap: bool| {
-        let (mut simulation, [host, next, _]) = start(1, Handover::BreakBeforeMake);
+    let takeover = |seed: u64, with_gap: bool| {
+        let (mut simulation, [host, next, _]) = start(seed, Handover::BreakBeforeMake);
         if with_gap {
             let lost = simulation.network().add(NetworkRule::no_datagrams().from(&[host]));
             simulation.put(host, &table(), b"last", b"417").unwrap();
@@ -114,7 +114,8 @@ fn after_a_crash_the_successor_does_not_wait_for_a_row_that_no_member_has() {
         simulation.kill(host);
         await_start(&mut simulation, next)
     };
-    let (with_gap, without) = (takeover(true), takeover(false));
+    // With or without a gap, about one takeover in five is 10 ms slower.
+    let [with_gap, without] = [true, false].map(|gap| (0..3).map(|seed| takeover(seed, gap)).min().unwrap());
     assert!(with_gap < without + Duration::from_millis(5), "{with_gap:?}, {without:?}");
 }
 

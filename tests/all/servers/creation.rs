@@ -253,7 +253,7 @@ fn a_server_starts_while_other_nodes_write_all_the_time() {
         let server = Probe::new(&log).serve(&larry);
         running(&server).await;
         let took = cluster.elapsed() - begin;
-        assert!(took >= 3 * SECOND && took < 4 * SECOND, "{took:?}");
+        assert!(took >= SECOND && took < 2 * SECOND, "{took:?}");
         assert_eq!(log.count("created on larry"), 1);
         writers.iter().for_each(tokio::task::JoinHandle::abort);
         drop(slow);

@@ -22,6 +22,7 @@ use unisono::testkit::{Plan, Trial};
 use self::Workload::Nodes;
 use crate::churn::handover_under_churn;
 use crate::duplicate_replica_ids::forged_dots;
+use crate::old_clusters::{self, resets};
 use crate::rules::{fault_free, placement, scenarios};
 use crate::schedule;
 use crate::workloads::durable;
@@ -42,6 +43,8 @@ enum Workload {
     Map(u64),
     /// Whole engines in trials of this plan.
     Engines(Plan),
+    /// Trials of clusters that are old and busy.
+    OldClusters,
     /// A scenario, run with several seeds.
     Scenario(fn(u64) -> Result<(), String>),
     /// The same. The random trials of whole nodes must find the rule too, which takes longer: see `random`.
@@ -72,6 +75,11 @@ const CANARIES: &[Canary] = &[
     Canary { also_broken: &[Rule::CommitPastRefused], ..canary(Rule::BareSession, Workload::Map(0), "came back") },
     // A node that notices it takes a new id.
     Canary { also_broken: &[Rule::SharedIdKept], ..canary(Rule::ReuseId, Workload::Engines(Plan::Hurt), "heals") },
+    canary(Rule::NoAudits, Workload::OldClusters, "Unsettled"),
+    canary(Rule::AgesBeginAnew, Workload::OldClusters, "is not evicted"),
+    canary(Rule::RemovalsNotNoted, Workload::OldClusters, "came back"),
+    canary(Rule::RemovalsInferred, Workload::OldClusters, "a live row is deleted"),
+    canary(Rule::ReusedDotsJudge, Workload::Scenario(resets::machine_is_reset), "live rows are deleted"),
     canary(Rule::SharedIdKept, Workload::Scenario(forged_dots), "for good"),
     // Each of these two rules saves the rows that an error in the other would lose.
     Canary { also_broken: &[Rule::LastHolderGoes], ..canary(Rule::HastyFounding, DEPLOY, "no node holds") },
@@ -225,6 +233,10 @@ fn run(workload: Workload, seed: u64, broken: &[Rule]) -> Result<(), String> {
     let outcome = catch_unwind(AssertUnwindSafe(|| match workload {
         Workload::Map(first) => schedule::variants::run(first + seed).map(drop),
         Workload::Engines(plan) => engines(plan),
+        Workload::OldClusters => {
+            old_clusters::trial::run_trial(seed);
+            Ok(())
+        }
         Workload::Scenario(scenario) | Nodes(_, scenario) => scenario(seed),
     }));
     outcome.unwrap_or_else(|panic| Err(describe_panic(&*panic)))

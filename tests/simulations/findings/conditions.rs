@@ -10,6 +10,7 @@ use unisono::timer::Every;
 use unisono::{Event, Lww, Status};
 
 use super::*;
+use crate::workloads::durable::store_of;
 use crate::workloads::saved::{Ledger, Order, ledger, spec};
 
 /// The findings while the condition lasts, and after it.
@@ -59,6 +60,7 @@ async fn simulate(condition: &str, cluster: &TestCluster) -> DuringAndAfter {
             reconfigured(cluster, with(&ours), with(&other), with(&ours)).await
         }
         "HostDiskFails" => full_disk(cluster).await,
+        "table_difference_seconds" => row_that_cannot_be_fetched(cluster).await,
         "round_trip" => distant_regions(cluster).await,
         "KeyFileIgnored" => bad_key_file(cluster).await,
         "entities_active" => full_entity_type(cluster).await,
@@ -136,6 +138,22 @@ async fn distant_regions(cluster: &TestCluster) -> DuringAndAfter {
     }
     let [larry, ..] = cluster.start_all(names, |builder| builder.preset(Preset::Wan)).await.unwrap();
     [during, findings_after(30, &larry).await]
+}
+
+/// Gary's audits reach larry, but larry cannot open a stream.
+async fn row_that_cannot_be_fetched(cluster: &TestCluster) -> DuringAndAfter {
+    let [larry, gary] = cluster.start_all(["larry", "gary"], plain).await.unwrap();
+    cluster.settle().await.unwrap();
+    let firewall = cluster.network().add(NetworkRule::streams_unanswered().to(&[cluster.index("gary")]));
+    let cut = cluster.partition(&[&["gary"]]);
+    gary.table::<u32, Lww<u32>>("cars").unwrap().insert(&0, &0).unwrap();
+    cluster.advance(SECOND / 100).await;
+    store_of(cluster, "larry").join_context(&store_of(cluster, "gary").context());
+    cut.heal();
+    let during = findings_after(50, &larry).await;
+    assert!(larry.metrics().await.unwrap().get("unisono_table_difference_seconds", &[]) >= Some(30.0));
+    firewall.heal();
+    [during, findings_after(60, &larry).await]
 }
 
 async fn unready(cluster: &TestCluster) -> DuringAndAfter {

@@ -84,6 +84,7 @@ pub(super) struct FaultLog {
     needs_majority: bool,
     awaits_disk: bool,
     pub(super) hurts: Vec<Hurt>,
+    pub(super) crashes_of_ledger_hosts: Vec<(usize, Instant)>,
     risks: Vec<Risk>,
     period: Period,
     calms: Vec<Instant>,
@@ -124,6 +125,7 @@ impl FaultLog {
             needs_majority: setup.needs_majority,
             awaits_disk: setup.disks == Disks::Awaited,
             hurts: Vec::new(),
+            crashes_of_ledger_hosts: Vec::new(),
             risks: Vec::new(),
             period: Period::new(0),
             calms: Vec::new(),
@@ -294,7 +296,9 @@ impl FaultLog {
         let outlasts_another = |crash: &Hurt| {
             self.hurts.iter().any(|hurt| hurt.began > crash.began && crash.ended.is_some_and(|back| hurt.began < back))
         };
-        let is_crash_in_call = |hurt: &Hurt| hurt.kind == HurtKind::Crash && (from..=until).contains(&hurt.began);
+        let is_crash_in_call = |hurt: &Hurt| {
+            self.crashes_of_ledger_hosts.contains(&(hurt.host, hurt.began)) && (from..=until).contains(&hurt.began)
+        };
         if self.hurts.iter().any(|hurt| is_crash_in_call(hurt) && outlasts_another(hurt)) {
             self.risks.push(Risk {
                 excuse: excuses::MEMBERS_CHANGE,

@@ -22,6 +22,7 @@ use super::table_workload::{TableUser, TableWorkload};
 use super::transfers::Payments;
 use crate::excuses;
 use crate::workloads::jobs::forget_runs;
+use crate::workloads::steady_writes::{BUSY_TABLE, SteadyWrites};
 use crate::workloads::{LONG, SECOND};
 
 pub(super) const NAMES: [&str; 5] = ["n0", "n1", "n2", "n3", "n4"];
@@ -43,12 +44,13 @@ pub(super) struct Host {
     pub(super) has_left: bool,
     pub(super) has_disk_fault: bool,
     pub(super) has_wrong_clock: bool,
+    /// Whether it had a shard of the ledgers at the last look.
+    pub(super) hosts_ledgers: bool,
 }
 
 pub(super) struct Process {
     pub(super) node: Cluster,
     pub(super) number: u32,
-    pub(super) min_nodes: usize,
     pub(super) user: TableUser,
     /// Whether it has taken part in the last calm, and has not been hurt since.
     pub(super) holds_all: bool,
@@ -84,6 +86,8 @@ pub(super) struct World {
     pub(super) bystanders: Bystanders,
     /// Whether the entities are called, and their promise limits the nemesis.
     pub(super) checks_entities: bool,
+    /// From the last heal on, in a busy trial.
+    steady_writes: Option<SteadyWrites>,
     last_id: u32,
     events: (Sender<TimedEvent>, Receiver<TimedEvent>),
     /// For the log. Asking the cluster would run its due events, and so change the trial.
@@ -91,6 +95,12 @@ pub(super) struct World {
 }
 
 impl Process {
+    fn hosts_ledgers(&self) -> bool {
+        let status = self.node.status();
+        let shards = status.roles.iter().filter(|role| role.spec.name.starts_with("entity:ledger/"));
+        shards.flat_map(|shard| &shard.hosts).any(|host| host.replica == status.replica)
+    }
+
     pub(super) fn is_frozen(&self) -> bool {
         matches!(self.pause, Some(Pause::Frozen(_)))
     }
@@ -139,6 +149,7 @@ impl World {
             payments: Payments::default(),
             named_calls: NamedCalls::default(),
             bystanders: Bystanders::default(),
+            steady_writes: None,
             last_id: 0,
             events: channel(),
             began: Instant::now(),
@@ -242,6 +253,8 @@ impl World {
         let mut options = NodeOptions::named(NAMES[host]).departed_authors(self.setup.departed_authors);
         if host == 0 && self.setup.has_released_node {
             options = options.features(Features::RELEASE_0_1_2);
+        } else if host == 0 && self.setup.has_previous_release {
+            options = options.features(Features::RELEASE_0_1_3);
         }
         self.cluster.set_engine_options(&self.hosts[host].machine, options);
         let mut founding = FoundingConfig::default();
@@ -265,8 +278,11 @@ impl World {
         if self.setup.has_entities {
             self.bystanders.subscribe(&node, number);
         }
+        if let Some(writes) = &mut self.steady_writes {
+            writes.add(&node);
+        }
         let user = self.open_tables(host, &node);
-        self.hosts[host].process = Some(Process { node, number, min_nodes, user, holds_all: false, pause: None });
+        self.hosts[host].process = Some(Process { node, number, user, holds_all: false, pause: None });
         self.hosts[host].has_run = true;
         self.hosts[host].has_left = false;
         self.cut_off_side();
@@ -288,6 +304,9 @@ impl World {
     fn note_start(&mut self, host: usize) {
         self.note_change_of_majority();
         self.faults.note_recovery(host);
+        if self.setup.has_disk(host) && !self.tables.is_late_durable {
+            self.tables.history.last_start_without_late = self.cluster.elapsed();
+        }
         // A disk that is missing since a stop of all counts like a member that is Down.
         let is_awaited = self.cold_start.as_ref().is_some_and(|it| it.awaits(&self.setup, host, &self.hosts[host]));
         if is_awaited && self.setup.needs_majority && !self.setup.has_released_node {
@@ -339,6 +358,9 @@ impl World {
         self.observe_tables();
         if self.checks_entities {
             self.observe_cold_start();
+            for host in &mut self.hosts {
+                host.hosts_ledgers = host.process.as_ref().is_some_and(Process::hosts_ledgers);
+            }
             let is_any_alone = self.processes().any(|it| it.is_ready() && it.node.status().members.len() == 1);
             self.faults.has_had_lone_node |= is_any_alone && !self.faults.hurts.is_empty();
             if self.lacks_majority() {
@@ -418,6 +440,14 @@ impl World {
         }
         self.check_no_worker_idles().await;
         true
+    }
+
+    /// From now on, all processes write so often that no digests match.
+    pub(super) fn begin_steady_writes(&mut self) {
+        self.log(format_args!("all write steadily"));
+        let nodes: Vec<_> = self.processes().map(|process| process.node.clone()).collect();
+        self.cluster.set_busy_table(Some(BUSY_TABLE));
+        self.steady_writes = Some(SteadyWrites::start(&self.cluster, 30 * MS, &nodes));
     }
 
     /// Ends all faults, starts all nodes, waits until they have converged, and checks their tables.

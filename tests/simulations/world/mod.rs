@@ -55,7 +55,7 @@ pub(crate) fn run_trial(seed: u64) -> Outcome {
 fn run_trial_with(seed: u64, draw: fn(&mut Rng) -> Setup) -> Outcome {
     TestCluster::run(seed, |cluster| async move {
         let mut rng = Rng::new(seed);
-        let setup = draw(&mut rng);
+        let setup = draw(&mut rng).with_turn_of(seed);
         let mut world = World::new(cluster, setup, rng);
         world.run().await;
         Outcome {

@@ -102,6 +102,10 @@ impl World {
             }
         }
         drop(noise);
+        self.faults.note_check("all converge under steady writes", self.setup.is_busy);
+        if self.setup.is_busy {
+            self.begin_steady_writes();
+        }
         self.recover().await;
         self.check_entities().await;
         if !self.setup.kinds.is_empty() {

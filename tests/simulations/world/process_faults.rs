@@ -52,6 +52,9 @@ impl World {
 
     pub(super) fn note_crash(&mut self, host: usize) {
         self.hosts[host].process = None;
+        if self.hosts[host].hosts_ledgers {
+            self.faults.crashes_of_ledger_hosts.push((host, tokio::time::Instant::now()));
+        }
         if self.hosts.iter().any(Host::runs) {
             self.faults.note_loss(host, HurtKind::Crash);
             // Then only a new member can take over.

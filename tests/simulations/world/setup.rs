@@ -115,6 +115,10 @@ pub(crate) struct Setup {
     pub(super) has_wrong_clocks: bool,
     /// Whether n0 has the features of release 0.1.2.
     pub(super) has_released_node: bool,
+    /// Otherwise: whether it has those of 0.1.3.
+    pub(super) has_previous_release: bool,
+    /// Whether all nodes write through the last heal and the last checks.
+    pub(super) is_busy: bool,
     /// Whether `wait_for_disks` is longer than any start.
     pub(super) is_patient: bool,
     pub(super) evicts_soon: bool,
@@ -168,6 +172,8 @@ impl Setup {
             has_released_node: rng.percent(10),
             is_patient: rng.percent(if needs_majority { 20 } else { 75 }),
             evicts_soon: rng.percent(if has_entities { 65 } else { 20 }),
+            has_previous_release: false,
+            is_busy: false,
             faults: Vec::new(),
         };
         setup.faults = Fault::draw(&setup, rng);
@@ -179,6 +185,15 @@ impl Setup {
         setup.has_transfers = true;
         setup.faults.extend([Fault::TenMinutesAway; 4]);
         setup
+    }
+
+    /// These choices go by turns, so that each run has its share of them.
+    pub(super) fn with_turn_of(self, seed: u64) -> Self {
+        Self { is_busy: seed.is_multiple_of(2), has_previous_release: seed.is_multiple_of(7), ..self }
+    }
+
+    pub(super) fn is_mixed(&self) -> bool {
+        self.has_released_node || self.has_previous_release
     }
 
     pub(super) fn is_caller(&self, host: usize) -> bool {

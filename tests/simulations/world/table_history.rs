@@ -61,6 +61,8 @@ pub(super) enum DiskAge {
 #[derive(Debug, Default)]
 pub(super) struct History {
     pub(super) writes: Vec<Write>,
+    /// When a node last started from a disk that may lack [`Kind::Late`].
+    pub(super) last_start_without_late: Duration,
     /// The sum of the errors of the clocks that were set.
     pub(super) clock_errors: Duration,
     /// Since the time of a cluster was wrong: until when nodes may have had different times, at a founding or as
@@ -129,7 +131,9 @@ impl History {
             }
             Kind::Leases => self.has_had_wrong_time().then_some(excuses::TTL_ROW_RETURNS),
             Kind::Late => of_key
-                .any(|write| write.added == Some(item) && write.is_in_memory)
+                .any(|write| {
+                    write.added == Some(item) && write.is_in_memory && write.at <= self.last_start_without_late
+                })
                 .then_some(excuses::ROW_WAS_IN_MEMORY),
             _ => None,
         }
@@ -139,15 +143,16 @@ impl History {
     pub(super) fn check_new_item(
         &self,
         faults: &FaultLog,
-        kind: Kind,
-        item: Item,
+        (kind, item): (Kind, Item),
         process: ReplicaId,
         disk: &Promises,
+        keeps_notes: bool,
     ) {
         for (index, write) in self.writes.iter().enumerate() {
             let is_own = write.author == process || disk.writes.contains(&index);
-            if is_own && write.kind == kind && kind != Kind::Memory && write.removed.contains(&item) {
-                let was_missed = write.is_in_memory && faults.has_evicted_live_member;
+            let is_noted = keeps_notes && write.author == process;
+            if is_own && write.kind == kind && (kind != Kind::Memory || is_noted) && write.removed.contains(&item) {
+                let was_missed = write.is_in_memory && faults.has_evicted_live_member && !is_noted;
                 let excuse =
                     was_missed.then_some(excuses::EVICTED_MEMBER_RETURNS).or(self.excuse_for_return(write, item));
                 faults.require(excuse, || format!("{kind:?}: {item} came back after {write:?}"));

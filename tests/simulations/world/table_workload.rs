@@ -10,7 +10,7 @@ use unisono::testkit::TableName;
 use unisono::{Builder, Cluster, Lww, RoleContext, RoleSpec};
 
 use super::archive::Archive;
-use super::hosts::{Host, MS, World};
+use super::hosts::{Host, MS, Process, World};
 use super::setup::Setup;
 use super::table_history::{DiskAge, History, Promises, Write};
 use super::tables::{ITEMS_PER_COUNTER, Item, Kind, SHARED_KEYS, Tables, open_durable};
@@ -42,7 +42,7 @@ pub(super) struct TableWorkload {
     pub(super) has_stale_disks: bool,
     last_item: Item,
     /// Whether [`Kind::Late`] was durable on all disks, and no earlier copy exists.
-    is_late_durable: bool,
+    pub(super) is_late_durable: bool,
 }
 
 /// What one process has done with its tables.
@@ -92,10 +92,9 @@ impl World {
                 && sponsors.iter().all(|it| it.user.tables.read(*kind).iter().all(|item| !removed.contains(item)))
         };
         let promised = sponsors.first().and(neighbours.clone().next()).map(|sponsor| &sponsor.promises.writes);
-        // A frozen node may wake in time to be the sponsor. One with `min_nodes` may found an island with this one.
-        let has_other_sponsor = self.processes().any(|it| it.is_frozen() || (it.min_nodes > 1 && !it.is_ready()));
-        let are_united =
-            !has_other_sponsor && (sponsors.iter().all(|sponsor| sponsor.holds_all) || sponsors.len() == 1);
+        // A frozen node may wake in time to be the sponsor.
+        let is_any_frozen = self.processes().any(Process::is_frozen);
+        let are_united = !is_any_frozen && (sponsors.iter().all(|sponsor| sponsor.holds_all) || sponsors.len() == 1);
         TableUser {
             known_removals: promised
                 .into_iter()
@@ -154,6 +153,8 @@ impl World {
         for host in self.hosts_where(Host::runs) {
             self.note_stale_disk(host);
         }
+        // A released node takes no notes of removals, and tells no newcomer to. They last for the grace.
+        let keeps_notes = !self.setup.is_mixed() && !self.tables.has_stale_disks;
         for host in self.hosts_where(Host::is_ready) {
             self.check_first_look(host);
             let Host { machine, process: Some(process), promises, .. } = &mut self.hosts[host] else { continue };
@@ -168,7 +169,8 @@ impl World {
                 |kind: &Kind| process.user.tables.read(*kind).into_iter().map(|item| (*kind, item)).collect::<Vec<_>>();
             let shown: BTreeSet<_> = self.setup.kinds.iter().flat_map(read).collect();
             for (kind, item) in shown.difference(&process.user.shown) {
-                self.tables.history.check_new_item(&self.faults, *kind, *item, process.node.replica(), promises);
+                let replica = process.node.replica();
+                self.tables.history.check_new_item(&self.faults, (*kind, *item), replica, promises, keeps_notes);
             }
             for (kind, item) in process.user.shown.difference(&shown).filter(|(kind, _)| kind.replaces()) {
                 let key = kind.key_of(*item);

@@ -165,7 +165,9 @@ impl<E: SavedEntity> SavedContext<E> {
     /// time, and a correction of the clocks does not.
     #[doc(alias("reminder", "timer"))]
     pub fn set_alarm(&mut self, delay: Duration) {
-        self.replace_alarm(Some(RetryState::new(Due::after(self.cluster.node.stamp_time(), delay))));
+        let node = &self.cluster.node;
+        let delay = if delay.is_zero() { delay } else { delay.saturating_add(node.context.store.time_lag()) };
+        self.replace_alarm(Some(RetryState::new(Due::after(node.stamp_time(), delay))));
     }
 
     /// As [`set_alarm`](Self::set_alarm), at a [time of the cluster](Cluster::now).

@@ -1,0 +1,95 @@
+//! A newcomer inherits how far the long timers of a member have run. Otherwise none of them would end in a cluster
+//! whose processes are all replaced sooner.
+//!
+//! The ages are durations, and travel in a datagram: clocks jump, and rows return from islands.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use crate::engine::Features;
+use crate::engine::context::Context;
+use crate::engine::members::Members;
+use crate::engine::net_context::NetContext;
+use crate::engine::protocol::message::{Ages, DatagramMessage, MAX_AGES_PER_DATAGRAM};
+use crate::engine::scheduling::RoleManager;
+use crate::engine::sync::Replication;
+use crate::id::ReplicaId;
+use crate::sabotage::{Rule, is_broken};
+use crate::store::GRACE;
+use crate::time::Stopwatch;
+
+/// So many queries go to one member, before the next one is asked.
+const QUERIES_PER_MEMBER: usize = 4;
+
+#[derive(Debug, Default)]
+pub(super) struct AgesQuery {
+    sent: usize,
+    is_answered: bool,
+}
+
+impl Replication {
+    /// Asks the oldest member, until one has answered. Call this once a second.
+    pub(in crate::engine) fn request_ages(&mut self, net: &mut NetContext<'_>, roles: &RoleManager) {
+        if self.ages_query.is_answered || !net.cx.config.features.contains(Features::AGES) {
+            return;
+        }
+        let mut peers: Vec<_> = net.members.live_roster_peers().iter().copied().collect();
+        peers.retain(|peer| roles.system.protocol_features_of(*peer).contains(Features::AGES));
+        if peers.is_empty() {
+            return;
+        }
+        peers.sort_by_key(|peer| net.members.roster.get(*peer).map(|entry| entry.name_right.admitted));
+        net.send_to_member(peers[self.ages_query.sent / QUERIES_PER_MEMBER % peers.len()], &DatagramMessage::AgesQuery);
+        self.ages_query.sent += 1;
+    }
+
+    pub(in crate::engine) fn on_ages_query(&self, net: &mut NetContext<'_>, roles: &RoleManager, sender: ReplicaId) {
+        let now = net.cx.now.instant;
+        let silent = net.members.silent_since.keys().map(|member| (*member, net.members.silence_of(*member, now)));
+        let silent = oldest(silent.collect(), MAX_AGES_PER_DATAGRAM);
+        let ages = Ages {
+            evicted: oldest(self.roster_pruner.eviction_ages(now), MAX_AGES_PER_DATAGRAM - silent.len()),
+            silent,
+            majority: roles.majority_age(now),
+            removal_notes: net.cx.store.removal_notes_span(net.cx.now),
+        };
+        net.send_to_member(sender, &DatagramMessage::Ages(Box::new(ages)));
+    }
+
+    pub(in crate::engine) fn on_ages(
+        &mut self,
+        cx: &Context,
+        members: &mut Members,
+        roles: &mut RoleManager,
+        ages: &Ages,
+    ) {
+        if self.ages_query.sent == 0 || std::mem::replace(&mut self.ages_query.is_answered, true) {
+            return;
+        }
+        if let Some(span) = ages.removal_notes {
+            cx.store.note_removals_for(cx.now, span.min(GRACE));
+        }
+        if is_broken(Rule::AgesBeginAnew) {
+            return;
+        }
+        let now = cx.now.instant;
+        for (member, age) in &ages.silent {
+            if members.swim.last_heard_from(*member).is_none() {
+                members.inherited_silences.insert(*member, Stopwatch::resume(now, *age));
+            }
+        }
+        for (replica, age) in &ages.evicted {
+            self.roster_pruner.inherit_eviction_age(*replica, Stopwatch::resume(now, *age));
+        }
+        if let Some(age) = ages.majority {
+            roles.inherit_majority_age(now, age);
+        }
+    }
+}
+
+/// The others are passed on by a later generation, with less than their true age.
+fn oldest(mut ages: Vec<(ReplicaId, Duration)>, count: usize) -> Vec<(ReplicaId, Duration)> {
+    ages.sort_by_key(|(_, age)| Reverse(*age));
+    ages.truncate(count);
+    ages
+}

@@ -1,0 +1,228 @@
+//! Random trials: pods with fresh names come and go, one stays away, and all write through the heal and the checks.
+//!
+//! `UNISONO_SEEDS=5000 cargo test-long --test simulations old_clusters::trial` runs more of them.
+
+use std::collections::BTreeMap;
+
+use unisono::config::TimingConfig;
+use unisono::internal::engine::Features;
+use unisono::internal::store::GRACE;
+use unisono::testkit::{NetworkRule, NodeOptions, Rng};
+
+use super::*;
+use crate::workloads::durable::{settings, with_disk};
+use crate::workloads::steady_writes::{BUSY_TABLE, SteadyWrites};
+use crate::workloads::{LONG, SECOND};
+
+const EVICT_AFTER: Duration = Duration::from_secs(40);
+
+/// The horizons of `src/store/DESIGN.md`, in the order in which an absence crosses them.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Horizon {
+    Down,
+    Evicted,
+    Forgotten,
+    Grace,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Absence {
+    Cut,
+    Freeze,
+    RebootBehindCut,
+}
+
+struct Fleet {
+    cluster: TestCluster,
+    rng: Rng,
+    /// Those that are not away, oldest first.
+    pods: Vec<Cluster>,
+    has_disks: bool,
+    /// The pod with the features of release 0.1.3.
+    released: Option<String>,
+    last_number: u32,
+    live_rows: BTreeSet<u32>,
+    /// For each removed row, the processes that remember its removal.
+    removed_rows: BTreeMap<u32, Vec<ReplicaId>>,
+}
+
+impl Fleet {
+    fn next_number(&mut self) -> u32 {
+        self.last_number += 1;
+        self.last_number
+    }
+
+    fn is_released(&self, pod: &Cluster) -> bool {
+        self.released.as_deref() == Some(pod.node().as_str())
+    }
+
+    async fn start_pod(&mut self) {
+        let name = format!("pod-{}", self.next_number());
+        if self.released.is_none() && self.rng.percent(4) {
+            self.cluster.set_engine_options(&name, NodeOptions::named(&name).features(Features::RELEASE_0_1_3));
+            self.released = Some(name.clone());
+        }
+        let has_disk = self.has_disks;
+        let setup = move |builder| {
+            let builder = if has_disk { with_disk(builder) } else { builder };
+            with_roles(builder).timing(TimingConfig { evict_after: Some(EVICT_AFTER), ..TimingConfig::default() })
+        };
+        let pod = self.cluster.start(&name, setup).await.unwrap();
+        pod.wait_ready(LONG).await.unwrap();
+        self.pods.push(pod);
+    }
+
+    async fn replace_oldest_pod(&mut self) {
+        self.start_pod().await;
+        self.cluster.advance(3 * SECOND).await;
+        self.pods.remove(0).leave().await.unwrap();
+    }
+
+    fn add_rows(&mut self, pod: &Cluster) {
+        for _ in 0..5 {
+            let plate = self.next_number();
+            cars(pod).insert(&plate, &0).unwrap();
+            self.live_rows.insert(plate);
+        }
+        if self.has_disks {
+            // So the disk knows the dots of those rows.
+            settings(pod).insert(&0, &self.last_number).unwrap();
+        }
+    }
+
+    /// Adds some rows, overwrites some, and removes some.
+    async fn change_rows(&mut self) {
+        let pod = self.rng.pick(&self.pods).clone();
+        let witnesses: Vec<_> = self.pods.iter().filter(|it| !self.is_released(it)).map(Cluster::replica).collect();
+        for plate in plates(&pod) {
+            if self.rng.percent(20) {
+                if self.rng.percent(50) {
+                    cars(&pod).insert(&plate, &1).unwrap();
+                }
+                cars(&pod).remove(&plate).unwrap();
+                self.live_rows.remove(&plate);
+                self.removed_rows.insert(plate, witnesses.clone());
+            }
+        }
+        self.add_rows(&pod);
+        self.cluster.advance(2 * SECOND).await;
+    }
+
+    /// No process that has seen the crash lives until the eviction is due.
+    async fn crash_amid_short_lives(&mut self) {
+        let dead = self.pods.remove(self.rng.below(self.pods.len()));
+        println!("{} crashes", dead.node());
+        self.cluster.unplug(dead.node().as_str());
+        let crashed_at = self.cluster.elapsed();
+        self.start_pod().await;
+        while self.cluster.elapsed() < crashed_at + EVICT_AFTER + 10 * SECOND {
+            let is_member = roster(&self.cluster, &self.pods[0]).contains(&dead.replica());
+            assert!(is_member || self.cluster.elapsed() >= crashed_at + EVICT_AFTER, "it is evicted early");
+            self.replace_oldest_pod().await;
+            self.change_rows().await;
+        }
+        assert!(!roster(&self.cluster, &self.pods[0]).contains(&dead.replica()), "a dead pod is not evicted");
+        self.check_under_writes().await;
+    }
+
+    async fn keep_a_pod_away(&mut self) {
+        let mut absent = self.pods.remove(self.rng.below(self.pods.len()));
+        let name = absent.node().to_string();
+        let absence = *self.rng.pick(&[Absence::Cut, Absence::Cut, Absence::Freeze, Absence::RebootBehindCut]);
+        let horizons = [Horizon::Down, Horizon::Evicted, Horizon::Forgotten, Horizon::Grace];
+        let last = *self.rng.pick(&horizons);
+        println!("{name} is away: {absence:?} until {last:?}");
+        // Also from the pods that start later.
+        let host = [self.cluster.index(&name)];
+        let cuts =
+            [NetworkRule::cut().from(&host), NetworkRule::cut().to(&host)].map(|cut| self.cluster.network().add(cut));
+        match absence {
+            Absence::Cut => self.add_rows(&absent),
+            Absence::Freeze => self.cluster.freeze(&name),
+            Absence::RebootBehindCut => {
+                self.cluster.unplug(&name);
+                absent = self.cluster.restart(&name).await.unwrap();
+            }
+        }
+        for horizon in horizons.into_iter().filter(|horizon| *horizon <= last) {
+            self.cross(horizon, (absence != Absence::Freeze).then_some(&absent)).await;
+            self.change_rows().await;
+            while self.rng.percent(30) {
+                self.replace_oldest_pod().await;
+            }
+        }
+        self.cluster.advance(5 * SECOND).await;
+        if last == Horizon::Grace {
+            self.removed_rows.clear();
+        }
+        if absence == Absence::Freeze {
+            self.cluster.resume(&name);
+        }
+        drop(cuts);
+        self.pods.insert(0, absent);
+        self.check_under_writes().await;
+    }
+
+    async fn cross(&self, horizon: Horizon, running_apart: Option<&Cluster>) {
+        let running: Vec<_> = self.pods.iter().chain(running_apart).cloned().collect();
+        match horizon {
+            Horizon::Down => self.cluster.advance(5 * SECOND).await,
+            Horizon::Evicted => self.cluster.advance(EVICT_AFTER).await,
+            Horizon::Forgotten => skip_time(&self.cluster, &running, 60 * MINUTE).await,
+            Horizon::Grace => skip_time(&self.cluster, &running, GRACE).await,
+        }
+    }
+
+    async fn check_under_writes(&mut self) {
+        let writes = SteadyWrites::start(&self.cluster, 40 * MS, &self.pods);
+        let mut settled = self.cluster.settle_within(30 * SECOND).await;
+        if settled.is_err() && self.pods.iter().any(|pod| self.is_released(pod)) {
+            // That pod makes no audits.
+            drop(writes);
+            settled = self.cluster.settle_within(30 * SECOND).await;
+        }
+        println!("equal after {:?}", settled.unwrap());
+        let held = plates(&self.pods[0]);
+        assert_eq!(self.live_rows.difference(&held).next(), None, "a live row is deleted");
+        for plate in held.difference(&self.live_rows) {
+            let witnesses = self.removed_rows.remove(plate).unwrap_or_default();
+            assert!(!self.pods.iter().any(|pod| witnesses.contains(&pod.replica())), "the row {plate} came back");
+        }
+        self.live_rows = held;
+        assert_eq!(["gate", "desk"].map(|role| self.cluster.running(role).len()), [1, 1]);
+        self.rng.pick(&self.pods).wait_tables(10 * SECOND).await.unwrap();
+    }
+}
+
+pub(crate) fn run_trial(seed: u64) {
+    TestCluster::run(seed, |cluster| async move {
+        let mut rng = Rng::new(seed);
+        cluster.set_busy_table(Some(BUSY_TABLE));
+        let mut fleet = Fleet {
+            cluster,
+            has_disks: rng.percent(40),
+            rng,
+            pods: Vec::new(),
+            released: None,
+            last_number: 0,
+            live_rows: BTreeSet::new(),
+            removed_rows: BTreeMap::new(),
+        };
+        for _ in 0..fleet.rng.between(3, 5) {
+            fleet.start_pod().await;
+            fleet.change_rows().await;
+        }
+        for _ in 0..fleet.rng.between(1, 2) {
+            if fleet.rng.percent(25) {
+                fleet.crash_amid_short_lives().await;
+            } else {
+                fleet.keep_a_pod_away().await;
+            }
+        }
+    });
+}
+
+#[test]
+fn old_and_busy_clusters_converge() {
+    crate::seeds::run_all(100, run_trial);
+}
