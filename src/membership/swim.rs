@@ -121,7 +121,7 @@ impl Swim {
         }
         datagram.readdress_announcement(self.identity().address);
         // `foca` searches its whole list for each update, also for those that change nothing.
-        datagram.retain_updates(|update| !self.members.contains(&update.clone().into()));
+        datagram.retain_updates(|update| self.is_news(&update.clone().into()));
         self.filter_unconfirmed_updates(&mut datagram);
         if !self.drop_updates_over_capacity(&mut datagram) {
             return Ok(());
@@ -148,6 +148,16 @@ impl Swim {
             self.drop_death_proof_if_answered(&datagram.header);
         }
         outcome.map_err(|error| self.count_malformed(&error))
+    }
+
+    /// Members forget a forged identity at different times. If they took its Down record from each other again, it
+    /// would keep the address of a live member for good.
+    fn is_news(&self, record: &MemberRecord) -> bool {
+        let is_forgotten_forgery = record.state == SwimState::Down
+            && record.identity.has_impossible_boot_time()
+            && record.identity.replica != self.identity().replica
+            && self.members.by_replica_id(record.identity.replica).is_none();
+        !is_forgotten_forgery && !self.members.contains(record)
     }
 
     fn count_malformed(&mut self, error: &dyn std::fmt::Display) -> SwimDropReason {
@@ -279,7 +289,7 @@ impl Swim {
         self.runtime.last_heard = now;
         let accused = records.iter().any(|record| record.identity == own && record.state == SwimState::Suspect);
         // `foca` searches its whole list for each record.
-        records.retain(|record| !self.members.contains(record));
+        records.retain(|record| self.is_news(record));
         self.apply_to_foca(sender, records);
         if accused {
             // Without members to gossip to, `foca` raised the incarnation but sent no header that

@@ -215,7 +215,7 @@ where
             // The merged value contains all shares, so the new share replaces those whose authors write no more.
             let own = self.context.replica_share_author(writer);
             let mut former = decode_replica_shares::<Merge<C>>(&all.live)?;
-            former.retain(|share| share.author.node == own.node || writer.has_departed(share.author.replica));
+            former.retain(|share| share.author.node == own.node || !writer.is_member(share.author.replica));
             let replaces = |author| former.iter().any(|share| share.author.replica == author);
             self.replace_replica_shares(writer, key, all, replaces, &encode_compact_checked(&whole)?)?;
             Ok(result)

@@ -301,7 +301,7 @@ fn a_value_that_each_process_writes_at_its_start_stays_flat() {
             versions.update(&0, |seen| seen.insert(7)).unwrap();
             last_start.insert(&0, &number).unwrap();
             former.leave().await.unwrap();
-            cluster.advance(2 * MINUTE).await;
+            cluster.advance(10 * SECOND).await;
             let store = store_of(&cluster, pod.node().as_str());
             let tables = store.table_digests().into_iter().filter(|(name, _)| !name.is_reserved());
             sizes.push(tables.map(|(name, _)| store.table(&name).bytes()).sum::<u64>());
@@ -362,7 +362,8 @@ fn a_delay_that_a_woken_host_sets_before_its_step_is_not_early() {
         cluster.resume("host");
         cluster.settle().await.unwrap();
         queue(&host).enqueue_with(&Work::new(1), JobOptions::new().delay(8 * SECOND)).await.unwrap();
-        assert!(!holds_within(7_800 * MS, || successes(1) == 1).await, "it is early");
+        cluster.advance(7_900 * MS).await;
+        assert_eq!(successes(1), 0, "it is early");
         assert!(holds_within(SECOND, || successes(1) == 1).await, "it is late");
     });
 }
