@@ -309,6 +309,12 @@ rules! {
     RemovalsNotNoted = "removals-not-noted", "store/repair/merge.rs";
     /// Also in memory, a row that is known but not held counts as removed. Rule 32 of the map.
     RemovalsInferred = "removals-inferred", "store/repair/merge.rs";
+    /// The initial rows of a server rank as ordinary writes. Rule 33 of the map.
+    InitialRowsWin = "initial-rows-win", "store/writes/initial_rows.rs";
+    /// The initial rows of a second creation stay where the table has no row. Rule 33 of the map.
+    LateInitialRowsStay = "late-initial-rows-stay", "store/state/creations.rs";
+    /// A process uses one actor for all its operations on a value. Rule 34 of the map.
+    ActorsReused = "actors-reused", "typed/share_index.rs";
     /// A durable row counts as removed although its dot is known from another write. Rule 23 of the map.
     ReusedDotsJudge = "reused-dots-judge", "store/repair/reused_dots.rs";
     /// A fencing token is not above the tokens that were seen.

@@ -1,6 +1,7 @@
 //! The metadata of an entry, and the [`Rank`] by which one entry of a key wins.
 
 use super::Dot;
+use super::creation_time::{CreationTime, INITIAL_RANK_TIME};
 use crate::id::ReplicaId;
 use crate::time::{Stamp, Timeline};
 
@@ -60,7 +61,7 @@ impl EntryMeta {
     /// This entry as an import ranks it: above its own rank and above `floor`, at the last stamp of a millisecond. The
     /// time of its write takes the place of the author. So imported entries keep their order, and their time.
     pub(crate) fn imported_above(self, floor: Stamp) -> Self {
-        let rank_time = last_stamp_of_millisecond(self.rank_time.max(floor).next());
+        let rank_time = last_stamp_of_millisecond(self.rank_time.max(self.written_at()).max(floor).next());
         Self { rank_time, rank_author: ReplicaId(self.written_at().0), ..self }
     }
 
@@ -71,9 +72,23 @@ impl EntryMeta {
             && self.rank_author != self.dot.replica
     }
 
-    /// The time of the rank that the put had before any import.
+    /// The time of the rank that the put had before any import; for an initial row, its stamp.
     pub(crate) fn written_at(&self) -> Stamp {
+        if self.creation_time().is_some() {
+            return self.stamp;
+        }
         if self.is_imported() { Stamp(self.rank_author.0) } else { self.rank_time }
+    }
+
+    /// The author of the put, or of the dot if the rank has a time in that place.
+    pub(crate) fn written_by(&self) -> ReplicaId {
+        if self.is_imported() || self.creation_time().is_some() { self.dot.replica } else { self.rank_author }
+    }
+
+    /// `Some` for an initial row, and for its removal.
+    #[inline]
+    pub(crate) fn creation_time(&self) -> Option<CreationTime> {
+        (self.rank_time == INITIAL_RANK_TIME).then(|| CreationTime::from_rank_author(self.rank_author))
     }
 
     /// Whether the rank is that of a put at its own stamp, by its own author. Such a rank is not stored.

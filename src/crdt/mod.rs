@@ -5,6 +5,7 @@
 
 pub(crate) mod codec;
 mod context;
+mod creation_time;
 mod dot;
 mod entry;
 mod entry_meta;
@@ -12,6 +13,7 @@ mod record;
 mod roster;
 
 pub use context::{CausalContext, InfallibleMergeError};
+pub(crate) use creation_time::{CreationTime, INITIAL_RANK_TIME};
 pub use dot::Dot;
 pub(crate) use entry::EncodedEntry;
 pub use entry::Entry;

@@ -33,7 +33,7 @@
 //! | [`Counter`] | all additions count |
 //! | [`Set<T>`](Set), [`Bag<V>`](Bag) | an addition wins over a removal that did not see it |
 //! | [`MultiValue<V>`](MultiValue) | all values stay, until a write that saw them replaces them |
-//! | [`Merge<C>`](Merge) | your state-based CRDT `C` merges them; it can come from the crate `crdts` |
+//! | [`Merge<C>`](Merge) | your state-based CRDT `C` merges them; it can come from [the crate `crdts`](#the-crate-crdts) |
 //!
 //! ```
 //! # use std::time::Duration;
@@ -55,6 +55,46 @@
 //! # Ok(())
 //! # }
 //! ```
+//!
+//! # The crate `crdts`
+//!
+//! Its types change by operations, and most need an *actor*. [`Table::apply`] supplies one, and applies the operation.
+//!
+//! ```
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! # let cluster = unisono::Cluster::builder().name("doc-tables-3").port(0).start().await?;
+//! # cluster.wait_ready(std::time::Duration::from_secs(10)).await?;
+//! use unisono::{ReplicaId, crdts::Orswot, table::Merge};
+//!
+//! let free = cluster.table::<String, Merge<Orswot<u32, ReplicaId>>>("free-spaces")?;
+//! free.apply("deck-1", |spaces, actor| spaces.add_all([417, 418], spaces.read_ctx().derive_add_ctx(actor)))?;
+//! free.apply("deck-1", |spaces, _| spaces.rm(417, spaces.contains(&417).derive_rm_ctx()))?;
+//! assert_eq!(free.get("deck-1").unwrap().read().val, [418].into());
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! Each write sends the whole value. A clock grows by about 11 bytes with each process that writes the key, until the
+//! key is removed. If concurrent writes merge to more than 64 KiB, the value can be read, but the next write must bring
+//! it below that.
+//!
+//! | Type | Holds | Often better |
+//! |---|---|---|
+//! | `GSet` | the elements | [`Set`]: it sends one element, and can remove it |
+//! | `Orswot` | a clock, and an actor for each element | [`Set`], unless several elements must change together |
+//! | `GCounter`\*, `PNCounter`\*, `VClock` | one or two clocks | [`Counter`]: it folds the shares of ended processes |
+//! | `MVReg` | a clock for each concurrent value | [`MultiValue`]: it needs no clock |
+//! | `LWWReg` | the value, and a marker that you keep unique | [`Lww`] |
+//! | `Map` | a clock, and another for each entry | a table with a composite key |
+//! | `GList`\* | the elements, each with a position | |
+//! | `MerkleReg`\* | every value that was ever written | [`MultiValue`] |
+//! | `List`\* | cannot be merged, so no table takes it | `GList` |
+//!
+//! \* needs the feature `crdts-all`.
+//!
+//! **Do not use `Map<_, MVReg>`.** In `crdts` 7.3.2, its merge can bring an overwritten value back. Use
+//! `Table<(K, Field), MultiValue<V>>` instead.
 //!
 //! # Read, watch and wait
 //!
@@ -82,6 +122,8 @@
 //! - **All nodes must use the same types for a table.** If they differ, both nodes report it
 //!   ([`Event::SchemaDiffers`]), and no data is damaged. For types that change between versions of your program, use
 //!   `Lww<V, Named>`: [`Named`] stores each field with its name.
+//! - **Keys, and the elements of a [`Set`] or a [`Bag`], are compared by their bytes.** A `HashSet` or `HashMap` within
+//!   one has no fixed order, so it is not found again. A write logs a warning. Use a `BTreeSet` or `BTreeMap`.
 //! - **A slow watcher misses changes, and is told how many** ([`Lagged`]). It should then read the table again.
 
 #[cfg(doc)]

@@ -34,6 +34,9 @@
 //! You cannot add a field to a tuple, to a type with `deny_unknown_fields`, or to a variant without braces. So write
 //! `Ping {}` instead of `Ping`.
 //!
+//! If the old type collects unknown fields in a flattened map of `serde_json::Value`, a new field must be one that JSON
+//! can hold. With a `Uuid`, `Bytes` or a 128-bit integer, the old program cannot read the value. Write those as strings.
+//!
 //! # From positions to names
 //!
 //! Turn names on in one update, and change fields in a later one. No message fails meanwhile, because readers accept
@@ -55,9 +58,14 @@
 //! | variants of an untagged enum that look alike, such as `Name(String)` before `Ip(IpAddr)` | refused | becomes the first that fits, or is refused |
 //! | the scope of a `SocketAddrV6` | is dropped | may be dropped |
 //! | a field with `#[serde(skip)]` | becomes its default | becomes its default |
+//! | a variant behind one with `#[serde(skip)]` | refused | equal |
 //!
 //! "Refused" means that the writer gets an error, which names the place in the value and the remedy. A stored value
-//! stays as it was. Only the messages of handlers, and of topics without names, fail at the reader instead.
+//! stays as it was.
+//!
+//! The writer cannot decode the calls and answers of handlers, or the messages of topics without names. Those fail at
+//! the reader instead. **There, by position, a variant behind a skipped one arrives as the next variant, without an
+//! error.** Put skipped variants last, or use names.
 //!
 //! # When it goes wrong
 //!

@@ -16,7 +16,9 @@ pub(super) fn format_wall_time(wall_ms: u64) -> impl fmt::Display {
 /// Describes a step on one line. Keys and values of rows appear only as `show` gives them.
 pub(super) fn describe_recorded_step(step: &RecordedStep, show: impl Fn(&[u8]) -> String) -> String {
     let edit = |edit: &JournalEdit| match edit {
-        JournalEdit::Put { table, key, value, .. } => format!("puts {table}/{} = {}", show(key), show(value)),
+        JournalEdit::Put { table, key, value, .. } | JournalEdit::InitialPut { table, key, value, .. } => {
+            format!("puts {table}/{} = {}", show(key), show(value))
+        }
         JournalEdit::Remove { table, key } => format!("removes {table}/{}", show(key)),
         JournalEdit::Stamp => "draws a stamp".to_owned(),
     };

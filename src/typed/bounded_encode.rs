@@ -1,6 +1,7 @@
 //! Serializes a value of the application, but refuses what its encoding cannot carry. A deeply nested value would
 //! overflow the stack. And if a field is left out of an encoding without names, the reader takes the next one for it.
 
+use std::any::type_name;
 use std::cell::Cell;
 use std::fmt::Display;
 
@@ -8,6 +9,7 @@ use serde::ser::{
     Error, Serialize, SerializeMap, SerializeSeq, SerializeStruct, SerializeStructVariant, SerializeTuple,
     SerializeTupleStruct, SerializeTupleVariant, Serializer,
 };
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::form::Form;
 use super::shapes::{CollectionShape, ShapeToken, Shapes};
@@ -26,7 +28,11 @@ pub(super) struct EncodeGuard {
     form: Form,
     /// MessagePack writes `Some(None)` and `Some(())` as it writes `None`. Unless that is refused, it is logged.
     pub(super) refuses_null_in_option: bool,
+    /// Whether equal values must have equal bytes, as keys and elements do. A hash map in it is logged.
+    pub(super) needs_fixed_order: bool,
     pub(super) shapes: Shapes,
+    /// If set, the sum of the hashes of the variants' names.
+    pub(super) variants: Option<Cell<u64>>,
     /// How often a part has asked for the form, and how often it has then written a string of bytes.
     form_requests: Cell<usize>,
     byte_forms: Cell<usize>,
@@ -45,7 +51,9 @@ impl EncodeGuard {
             has_names,
             form,
             refuses_null_in_option: false,
+            needs_fixed_order: false,
             shapes: Shapes::default(),
+            variants: None,
             form_requests: Cell::new(0),
             byte_forms: Cell::new(0),
             shape_at_form_request: Cell::new(None),
@@ -78,6 +86,9 @@ impl EncodeGuard {
         let has_succeeded = serialize();
         if !has_succeeded {
             self.shapes.rewind(first_shape);
+            if let Some(sum) = &self.variants {
+                sum.set(0);
+            }
             self.failed_path.take();
         }
         has_succeeded
@@ -99,6 +110,14 @@ impl EncodeGuard {
 
     pub(super) fn has_wide_integer(&self) -> bool {
         self.has_wide_integer.get()
+    }
+
+    #[inline]
+    fn note_variant(&self, variant: &'static str) {
+        self.shapes.add_name(variant);
+        if let Some(sum) = &self.variants {
+            sum.update(|sum| sum.wrapping_add(xxh3_64(variant.as_bytes())));
+        }
     }
 
     fn note_wide_integer(&self) {
@@ -141,6 +160,14 @@ impl<'a> EncodeBudget<'a> {
     #[inline]
     fn wrap<T: ?Sized>(self, link: &'a PathLink<'a>, value: &'a T) -> GuardedValue<'a, T> {
         GuardedValue { value, budget: Self { in_option: InOption::No, path: link.path(), ..self } }
+    }
+
+    #[cold]
+    fn check_order(self, part_type: &str) {
+        let path = part_type.split('<').next().unwrap_or_default();
+        if path.ends_with("HashSet") || path.ends_with("HashMap") {
+            ValueError { path: self.path.describe(), cause: ValueCause::Unordered }.warn_once(self.guard.type_name);
+        }
     }
 
     /// Refuses or logs a null right inside a `Some`.
@@ -272,7 +299,7 @@ impl<'a, S: Serializer> Serializer for GuardedSerializer<'a, S> {
     }
 
     fn serialize_unit_variant(self, name: &'static str, at: u32, variant: &'static str) -> Result<S::Ok, S::Error> {
-        self.budget.guard.shapes.add_name(variant);
+        self.budget.guard.note_variant(variant);
         self.inner.serialize_unit_variant(name, at, variant)
     }
 
@@ -287,7 +314,7 @@ impl<'a, S: Serializer> Serializer for GuardedSerializer<'a, S> {
         variant: &'static str,
         value: &T,
     ) -> Result<S::Ok, S::Error> {
-        self.budget.guard.shapes.add_name(variant);
+        self.budget.guard.note_variant(variant);
         let link = self.budget.path.join(PathStep::Name(variant));
         self.inner.serialize_newtype_variant(name, at, variant, &self.budget.wrap(&link, value))
     }
@@ -316,7 +343,7 @@ impl<'a, S: Serializer> Serializer for GuardedSerializer<'a, S> {
         len: usize,
     ) -> Result<Self::SerializeTupleVariant, S::Error> {
         let Self { inner, budget } = self;
-        budget.guard.shapes.add_name(variant);
+        budget.guard.note_variant(variant);
         Ok(GuardedSerializer { inner: inner.serialize_tuple_variant(name, at, variant, len)?, budget })
     }
 
@@ -347,8 +374,35 @@ impl<'a, S: Serializer> Serializer for GuardedSerializer<'a, S> {
         len: usize,
     ) -> Result<Self::SerializeStructVariant, S::Error> {
         let Self { inner, budget } = self;
-        budget.guard.shapes.add_name(variant);
+        budget.guard.note_variant(variant);
         Ok(GuardedSerializer { inner: inner.serialize_struct_variant(name, at, variant, len)?, budget })
+    }
+
+    fn collect_seq<I: IntoIterator<Item: Serialize>>(self, elements: I) -> Result<S::Ok, S::Error> {
+        if self.budget.guard.needs_fixed_order {
+            self.budget.check_order(type_name::<I>());
+        }
+        let elements = elements.into_iter();
+        let mut list = self.serialize_seq(exact_len(elements.size_hint()))?;
+        for element in elements {
+            list.serialize_element(&element)?;
+        }
+        SerializeSeq::end(list)
+    }
+
+    fn collect_map<K: Serialize, V: Serialize, I: IntoIterator<Item = (K, V)>>(
+        self,
+        entries: I,
+    ) -> Result<S::Ok, S::Error> {
+        if self.budget.guard.needs_fixed_order {
+            self.budget.check_order(type_name::<I>());
+        }
+        let entries = entries.into_iter();
+        let mut map = self.serialize_map(exact_len(entries.size_hint()))?;
+        for (key, value) in entries {
+            map.serialize_entry(&key, &value)?;
+        }
+        SerializeMap::end(map)
     }
 
     fn collect_str<T: Display + ?Sized>(self, value: &T) -> Result<S::Ok, S::Error> {
@@ -362,6 +416,11 @@ impl<'a, S: Serializer> Serializer for GuardedSerializer<'a, S> {
         guard.shape_at_form_request.set(Some(guard.shapes.current()));
         guard.form == Form::Readable
     }
+}
+
+#[inline]
+fn exact_len((least, most): (usize, Option<usize>)) -> Option<usize> {
+    most.filter(|most| *most == least)
 }
 
 macro_rules! elements {

@@ -13,9 +13,9 @@ use serde::de::DeserializeOwned;
 use super::encoded_bytes::EncodedBytes;
 use super::format::{Format, MessagePack, Postcard};
 use super::msgpack::is_byte_permutation;
-use super::round_trip::{ValueUsage, compare_key, encode_checked, encode_for_comparison};
-use super::row_codec::{RowError, check_value_len, decode_key, decode_value};
-use super::unknown_fields::keep_unknown_fields;
+use super::round_trip::{ValueUsage, check_key, encode_checked, encode_for_comparison};
+use super::row_codec::{RowError, check_value_len, decode_value};
+use super::unknown_fields::{Misfits, keep_unknown_fields};
 
 /// How a table of [`Lww`](super::Lww) rows encodes its values: [`Compact`] or [`Named`].
 ///
@@ -48,8 +48,8 @@ pub trait Encoding: sealed::SealedEncoding + 'static {
 ///
 /// A value that [could not be read again](crate::versions#what-comes-back) is refused with [`RowError::OneWay`]. So
 /// every written value is decoded once. The first hundred writes of a node to a table, and one in sixteen after that,
-/// are also refused if the result differs. `insert` needs neither for a type that consists only of numbers, `bool`,
-/// `char`, `String`, `Vec`, `Box`, `Option`, tuples and arrays.
+/// are also refused if the result differs; all are if it has another variant. `insert` needs no check for a type that
+/// consists only of numbers, `bool`, `char`, `String`, `Vec`, `Box`, `Option`, tuples and arrays.
 #[doc(alias = "postcard")]
 #[derive(Debug)]
 pub enum Compact {}
@@ -128,20 +128,42 @@ impl Encoding for Named {
     }
 
     fn update<V: Serialize + DeserializeOwned>(old: &[u8], value: &V) -> Result<Vec<u8>, RowError> {
-        let new = encode_and_check::<V, Self>(value, true)?;
-        let as_known = |bytes: &[u8]| {
-            encode_for_comparison::<V, MessagePack>(&Self::value(bytes)?)
-                .map_err(|error| RowError::not_written("value", &error))
-        };
-        let known = as_known(old)?;
-        if is_byte_permutation(&known, old) {
-            return Ok(new.into_vec());
-        }
-        let reads_as = |bytes: &[u8], value: &[u8]| as_known(bytes).is_ok_and(|read| is_byte_permutation(&read, value));
-        let bytes = keep_unknown_fields(&new, old, &known, &reads_as)?;
-        check_value_len(&bytes)?;
-        Ok(bytes)
+        with_unknown_fields::<V>(old, &encode_and_check::<V, Self>(value, true)?, Misfits::Refuse)
     }
+}
+
+/// As [`Encoding::update`] of [`Named`], for a state that is encoded. It drops the unknown fields that have no place.
+pub(crate) fn update_state<V: Serialize + DeserializeOwned>(old: &[u8], new: &[u8]) -> Result<Vec<u8>, RowError> {
+    with_unknown_fields::<V>(old, new, Misfits::Drop)
+}
+
+fn with_unknown_fields<V>(old: &[u8], new: &[u8], misfits: Misfits) -> Result<Vec<u8>, RowError>
+where
+    V: Serialize + DeserializeOwned,
+{
+    let as_known = |bytes: &[u8]| {
+        encode_for_comparison::<V, MessagePack>(&Named::value(bytes)?)
+            .map_err(|error| RowError::not_written("value", &error))
+    };
+    let known = as_known(old)?;
+    if is_byte_permutation(&known, old) {
+        return Ok(new.to_vec());
+    }
+    let reads_as = |bytes: &[u8], value: &[u8]| {
+        let Ok(read) = as_known(bytes) else { return false };
+        // `value` itself need not come back equal.
+        is_byte_permutation(&read, value) || as_known(value).is_ok_and(|value| is_byte_permutation(&read, &value))
+    };
+    let bytes = keep_unknown_fields(new, old, &known, &reads_as, misfits)?;
+    check_value_len(&bytes)?;
+    Ok(bytes)
+}
+
+/// Encodes an element of a set or a bag.
+pub(crate) fn encode_element<V: Serialize + DeserializeOwned>(element: &V) -> Result<EncodedBytes, RowError> {
+    let mut bytes = EncodedBytes::new();
+    encode_row_value::<V, Postcard>(element, ValueUsage::Element, &mut bytes)?;
+    Ok(bytes)
 }
 
 /// As [`Encoding::bytes`] of [`Compact`], for the parts of values that consist of shares.
@@ -170,17 +192,13 @@ where
     check_value_len(bytes)
 }
 
-/// Checks that an encoded key can be decoded and, with `is_compared`, that the result is the same key. The key itself
-/// may have been of a borrowed type.
+/// As [`check_key`], with the error of a row.
 #[inline]
 pub(crate) fn check_key_round_trip<K>(bytes: &[u8], is_compared: bool) -> Result<(), RowError>
 where
     K: Serialize + DeserializeOwned,
 {
-    if !is_compared && decode_key::<K>(bytes).is_ok() {
-        return Ok(());
-    }
-    compare_key::<K>(bytes).map_err(|error| RowError::not_written("key", &error))
+    check_key::<K>(bytes, is_compared).map_err(|error| RowError::not_written("key", &error))
 }
 
 mod sealed {

@@ -14,6 +14,7 @@ use std::fmt;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::both_forms::BothForms;
 use super::bounded_decode::{DecodeState, ValueDecodeError};
 use super::encoded_bytes::EncodedBytes;
 use super::form::Form;
@@ -26,6 +27,9 @@ use super::value_error::{ValueCause, ValueError};
 /// It begins with a varint that postcard never writes. Only raw bytes or a float can begin alike, and such a value is
 /// marked too, so that no one can choose a value that is read as another.
 const MARK: [u8; 7] = *b"\x80\x00\xd7uNi\xb5";
+
+/// A larger value goes in one form, with which it may still fit into a message.
+const MAX_BOTH_FORMS_BYTES: usize = crate::wire::MAX_FRAME_BYTES - 2_048;
 
 const POSITION_LIMITS: &str = "without field names, a message cannot use `#[serde(tag)]`, `untagged`, `flatten`, \
                                `skip_serializing_if` or types such as `serde_json::Value`";
@@ -40,6 +44,8 @@ pub(crate) enum MessageEncoding {
     /// With names, and all parts but strings of bytes in their readable form. Only for the calls and answers of
     /// handlers: their senders cannot decode them, and so cannot mix the forms as `round_trip.rs` does.
     ReadableNames = 2,
+    /// The same, with the compact forms beside it: see `both_forms.rs`.
+    BothForms = 3,
 }
 
 /// The parts of an encoded message.
@@ -84,7 +90,9 @@ impl MessageEncoding {
         let mut bytes = EncodedBytes::new();
         let result = match self {
             Self::Positions => encode_checked::<T, Postcard>(value, usage, &mut bytes),
-            Self::Names | Self::ReadableNames => encode_checked::<T, MessagePack>(value, usage, &mut bytes),
+            Self::Names | Self::ReadableNames | Self::BothForms => {
+                encode_checked::<T, MessagePack>(value, usage, &mut bytes)
+            }
         };
         result.map_err(|error| describe_refusal(type_name::<T>(), &error))?;
         Ok(bytes)
@@ -93,8 +101,11 @@ impl MessageEncoding {
     pub(crate) fn decode_unmarked<T: DeserializeOwned>(self, bytes: &[u8]) -> Result<T, DecodeError> {
         let form = if self == Self::ReadableNames { Form::Readable } else { Form::Compact };
         let state = DecodeState::new(bytes, form);
-        let result =
-            if self == Self::Positions { Postcard::read(bytes, &state) } else { MessagePack::read(bytes, &state) };
+        let result = match self {
+            Self::Positions => Postcard::read(bytes, &state),
+            Self::Names | Self::ReadableNames => MessagePack::read(bytes, &state),
+            Self::BothForms => BothForms::decode(bytes),
+        };
         result.map_err(|failure| DecodeError::of::<T>(self.decode_cause(failure, bytes.len())))
     }
 
@@ -120,8 +131,8 @@ impl MessageEncoding {
         Ok(bytes)
     }
 
-    /// As [`encode`](Self::encode), for a type that may have no `Deserialize`. `ReadableNames` only says that the
-    /// reader knows this encoding: a value that does not need it gets `Names`.
+    /// As [`encode`](Self::encode), for a type that may have no `Deserialize`. This is only the last encoding with
+    /// names that the reader knows: a value that does not need it gets an earlier one.
     pub(crate) fn encode_unchecked<T: Serialize + ?Sized>(self, value: &T) -> Result<Vec<u8>, String> {
         if self == Self::Positions {
             return encode_by_position(value).map(mark_if_ambiguous);
@@ -129,14 +140,32 @@ impl MessageEncoding {
         let describe = |error| describe_refusal(type_name::<T>(), &error);
         let mut bytes = EncodedBytes::new();
         let needs_readable = encode_unchecked::<T, MessagePack>(value, Form::Compact, &mut bytes).map_err(describe)?;
-        let encoding = if needs_readable { self } else { Self::Names };
-        if encoding == Self::ReadableNames {
+        let mut encoding = Self::Names;
+        if needs_readable && self != Self::Names {
             let mut readable = EncodedBytes::new();
             encode_unchecked::<T, MessagePack>(value, Form::Readable, &mut readable).map_err(describe)?;
-            bytes.set_heap(mix_forms(&bytes, &readable, &|_, compact| is_binary(compact)));
+            encoding = self.choose_forms(&mut bytes, &readable);
         }
         encoding.mark(&mut bytes);
         Ok(bytes.into_vec())
+    }
+
+    /// Replaces the compact form in `bytes` by what is sent, and returns its encoding.
+    fn choose_forms(self, bytes: &mut EncodedBytes, readable: &[u8]) -> Self {
+        let readable = mix_forms(bytes, readable, &|_, compact| is_binary(compact));
+        let forms = BothForms::new(bytes, &readable);
+        if self == Self::BothForms && !forms.differs_only_in_addresses() {
+            let both = forms.encode();
+            if both.len() <= MAX_BOTH_FORMS_BYTES {
+                bytes.set_heap(both);
+                return Self::BothForms;
+            }
+            if !forms.has_address() {
+                return Self::Names;
+            }
+        }
+        bytes.set_heap(readable);
+        Self::ReadableNames
     }
 
     #[inline]
@@ -207,7 +236,12 @@ impl<'a> MessageParts<'a> {
 
     fn split_marked(bytes: &'a [u8]) -> Option<Self> {
         let (&[encoding, low, high], rest) = bytes.strip_prefix(&MARK)?.split_first_chunk()?;
-        let encodings = [MessageEncoding::Positions, MessageEncoding::Names, MessageEncoding::ReadableNames];
+        let encodings = [
+            MessageEncoding::Positions,
+            MessageEncoding::Names,
+            MessageEncoding::ReadableNames,
+            MessageEncoding::BothForms,
+        ];
         let encoding = *encodings.get(usize::from(encoding))?;
         let (trace_context, value) = rest.split_at_checked(u16::from_le_bytes([low, high]).into())?;
         Some(Self { encoding, trace_context, value })

@@ -12,6 +12,7 @@
 
 pub(crate) mod agenda;
 pub(crate) mod backup_shares;
+mod both_forms;
 mod bounded_decode;
 mod bounded_encode;
 mod cow_sorted_map;
@@ -59,8 +60,8 @@ pub use cow_sorted_map::CowSortedMap;
 pub(crate) use element_index::{ElementIndex, ElementSnapshot, WatchedElements};
 pub(crate) use element_log::ElementsVersion;
 pub use encoded_bytes::EncodedBytes;
-pub(crate) use encoding::check_key_round_trip;
 pub use encoding::{Compact, Encoding, Named, encode_compact_checked};
+pub(crate) use encoding::{check_key_round_trip, encode_element, update_state};
 pub(crate) use job_edit::keep_unchanged_job_parts;
 pub(crate) use json_codec::{EncodedParts, EncodedValue, KeyCodec, ValueCodec, group_shares};
 pub use key::BorrowKey;
@@ -81,3 +82,4 @@ pub use shares_snapshot::ReplicaShareSnapshot;
 pub use sorted_view::{SortedView, SortedViewRow};
 pub(crate) use to_json::{msgpack_to_json, plain_text, to_json};
 pub use value::{Bag, Counter, Lww, Merge, MultiValue, Set, TableValue};
+pub(crate) use value_error::is_first_warning;

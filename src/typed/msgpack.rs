@@ -1,5 +1,9 @@
 //! Compares and combines two encodings of a value in MessagePack, without its type.
 
+use std::ops::Range;
+
+use rmpv::Value;
+
 /// The header of an array or a map, and its parts: the elements, or each key and value.
 struct Container<'a> {
     header: &'a [u8],
@@ -65,6 +69,57 @@ fn append_mixed(
         append_mixed(mixed, compact, readable, offset, stays_compact);
         offset += readable.len();
     }
+}
+
+/// Adds the smallest parts that differ: where each is in `readable`, and its compact form.
+pub(super) fn find_differences<'a>(
+    found: &mut Vec<(Range<usize>, &'a [u8])>,
+    compact: &'a [u8],
+    readable: &'a [u8],
+    mut offset: usize,
+) {
+    if compact == readable {
+        return;
+    }
+    let Some((compact, readable)) = Container::split_alike(compact, readable) else {
+        return found.push((offset..offset + readable.len(), compact));
+    };
+    offset += readable.header.len();
+    for (compact, readable) in compact.parts.into_iter().zip(readable.parts) {
+        find_differences(found, compact, readable, offset);
+        offset += readable.len();
+    }
+}
+
+/// Calls `visit` with the entries of each map in a value.
+pub(super) fn for_each_map(value: &mut Value, visit: &mut dyn FnMut(&mut Vec<(Value, Value)>)) {
+    match value {
+        Value::Map(entries) => {
+            visit(entries);
+            for (_, part) in entries {
+                for_each_map(part, visit);
+            }
+        }
+        Value::Array(parts) => {
+            for part in parts {
+                for_each_map(part, visit);
+            }
+        }
+        _ => {}
+    }
+}
+
+/// As [`is_byte_permutation`], but a field that is null counts as absent: `Some(Null)` may come back as a `None` that
+/// is left out.
+pub(super) fn is_equal_but_for_nulls(one: &[u8], other: &[u8]) -> bool {
+    let without_nulls = |mut bytes: &[u8]| {
+        let mut value = rmpv::decode::read_value(&mut bytes).ok()?;
+        for_each_map(&mut value, &mut |fields| fields.retain(|(_, field)| !field.is_nil()));
+        let mut shorter = Vec::new();
+        rmpv::encode::write_value(&mut shorter, &value).ok().map(|()| shorter)
+    };
+    is_byte_permutation(one, other)
+        || without_nulls(one).zip(without_nulls(other)).is_some_and(|(one, other)| is_byte_permutation(&one, &other))
 }
 
 /// The offset in `one` of the smallest part that has the first difference.

@@ -19,6 +19,7 @@
 //! releases can read it.
 
 use std::any::type_name;
+use std::cell::Cell;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -28,7 +29,7 @@ use super::bounded_encode::EncodeGuard;
 use super::encoded_bytes::EncodedBytes;
 use super::form::Form;
 use super::format::{Format, Postcard};
-use super::msgpack::{is_byte_permutation, mix_forms, offset_of_difference};
+use super::msgpack::{is_byte_permutation, is_equal_but_for_nulls, mix_forms, offset_of_difference};
 use super::value_error::{ValueCause, ValueError};
 
 /// Where a value goes. That decides how much its check may cost, and what is refused.
@@ -40,6 +41,8 @@ pub enum ValueUsage {
     Stored,
     /// The same, but each is also compared, and refused if it differs.
     Compared,
+    /// An element of a set or a bag. It is compared, and found again by its bytes.
+    Element,
     /// A message whose reader reports a failure. Only new shapes are decoded.
     Message,
     /// A message whose reader cannot do that, or that stays on its node. Each is decoded.
@@ -49,6 +52,10 @@ pub enum ValueUsage {
 impl ValueUsage {
     pub(crate) fn stored(is_compared: bool) -> Self {
         if is_compared { Self::Compared } else { Self::Stored }
+    }
+
+    fn is_compared(self) -> bool {
+        matches!(self, Self::Compared | Self::Element)
     }
 
     /// The type of a message may have had positions, which keep `Some(None)` and `None` apart.
@@ -66,12 +73,13 @@ where
 {
     let mut guard = F::guard::<T>(Form::Compact);
     guard.refuses_null_in_option = usage.refuses_null_in_option();
+    guard.needs_fixed_order = usage == ValueUsage::Element;
     if usage == ValueUsage::StandardRow {
         return F::write(value, &guard, bytes);
     }
     guard.track_shapes();
     F::write(value, &guard, bytes)?;
-    let is_known = guard.shapes.are_all_known() && usage != ValueUsage::Compared;
+    let is_known = guard.shapes.are_all_known() && !usage.is_compared();
     if is_known && (usage == ValueUsage::Message || F::decode::<T>(bytes).is_ok()) {
         return Ok(());
     }
@@ -107,13 +115,43 @@ where
     }
 }
 
-/// Whether a key by positions decodes to one that has the same bytes.
-#[inline(never)]
-pub(super) fn compare_key<K: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<(), ValueError> {
-    compare::<K, Postcard>(bytes, bytes, None).map_err(|mismatch| {
-        let (_, _, cause) = mismatch.into_cause(false);
-        ValueError { path: String::new(), cause }
-    })
+/// Checks that a key by positions decodes, and to the same variants. With `is_compared`, it must have the same bytes
+/// again. The key itself may have been of a borrowed type.
+#[inline]
+pub(super) fn check_key<K: Serialize + DeserializeOwned>(bytes: &[u8], is_compared: bool) -> Result<(), ValueError> {
+    let refusal = |cause| ValueError { path: String::new(), cause };
+    let key = Postcard::decode::<K>(bytes).map_err(|failure| refusal(failure.cause))?;
+    let mut guard = Postcard::guard::<K>(Form::Compact);
+    guard.needs_fixed_order = is_compared;
+    let mut again = EncodedBytes::new();
+    Postcard::write(&key, &guard, &mut again)?;
+    if is_byte_permutation(bytes, &again) {
+        Ok(())
+    } else if has_shifted_variant(&key, &again) {
+        // A variant that another one has shifted to is behind the skipped one too.
+        Err(refusal(ValueCause::OtherVariant))
+    } else if is_compared {
+        Err(refusal(ValueCause::Differs))
+    } else {
+        Ok(())
+    }
+}
+
+/// Whether these positions of a value decode to other variants, or to none. serde counts a skipped variant when it
+/// writes, but not when it reads. A value that has only lost parts, as a list without its duplicates, does not count.
+#[cold]
+fn has_shifted_variant<T: Serialize + DeserializeOwned>(value: &T, bytes: &[u8]) -> bool {
+    let variants_and_len = |value: &T| {
+        let mut guard = Postcard::guard::<T>(Form::Compact);
+        guard.variants = Some(Cell::new(0));
+        let mut bytes = EncodedBytes::new();
+        let _ = Postcard::write(value, &guard, &mut bytes);
+        (guard.variants, bytes.len())
+    };
+    let Ok(decoded) = Postcard::decode::<T>(bytes) else { return true };
+    let (written, written_len) = variants_and_len(value);
+    let (read, read_len) = variants_and_len(&decoded);
+    written != read && read_len >= written_len
 }
 
 fn write<T: Serialize, F: Format>(value: &T, form: Form) -> Option<EncodedBytes> {
@@ -160,7 +198,10 @@ where
     }
     let (form, offset, cause) = mismatch.into_cause(guard.has_wide_integer());
     let error = ValueError { path: F::path_at(value, form, offset), cause };
-    if !is_decodable || (usage == ValueUsage::Compared && !is_compact_form_equal) {
+    if is_decodable && !F::HAS_NAMES && has_shifted_variant(value, compact) {
+        return Err(ValueError { cause: ValueCause::OtherVariant, ..error });
+    }
+    if !is_decodable || (usage.is_compared() && !is_compact_form_equal) {
         return Err(error);
     }
     error.warn_once(type_name::<T>());
@@ -178,7 +219,8 @@ where
     for (form, expected) in [(Form::Compact, Some(compact)), (Form::Readable, readable)] {
         let Some(expected) = expected else { continue };
         let found = write::<T, F>(&value, form).unwrap_or_else(EncodedBytes::new);
-        if !is_byte_permutation(expected, &found) {
+        let is_equal = if F::HAS_NAMES { is_equal_but_for_nulls } else { is_byte_permutation };
+        if !is_equal(expected, &found) {
             let offset = if F::HAS_NAMES { offset_of_difference(expected, &found) } else { usize::MAX };
             return Err(Mismatch::Differs(form, offset));
         }

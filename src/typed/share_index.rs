@@ -8,17 +8,19 @@ use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::task::Waker;
 
 use super::folding::fold_shares_of_key;
-use super::lineage::{ReplicaShareLineage, ReplicaSharesOfKey};
+use super::lineage::{ReplicaShareLineage, ReplicaSharesOfKey, decode_replica_share_lineage};
 use super::row_codec::RowError;
 use super::share::{self, DecodedReplicaShare, ReplicaShareLayout, ReplicaShareRows};
 use super::shares_snapshot::ReplicaShareSnapshot;
-use super::value::{Counter, TableValue};
+use super::value::{Counter, MERGE_LAYOUT, TableValue};
 use crate::crdt::Value;
 use crate::id::ReplicaId;
+use crate::sabotage::{Rule, is_broken};
 use crate::store::{
     ChangeSink, ChangeSinks, Compactor, RowChange, RowKey, StoreTransaction, StoreWriteError, StoredTable,
 };
 use crate::sync::IgnorePoison as _;
+use crate::time::Stamp;
 
 /// How many keys are compacted at a time.
 const KEYS_PER_COMPACTION_BATCH: usize = 10_000;
@@ -54,6 +56,21 @@ struct ReplicaShareIndexState {
     /// The keys that the present pass of folding has not checked yet.
     keys_to_fold: Vec<Arc<[u8]>>,
     secondary: Option<Box<dyn SecondaryIndex>>,
+    actors: BTreeMap<Box<[u8]>, ActorOfShare>,
+}
+
+/// An actor of this process, and the share that holds all its operations. It is dropped when that share is not live.
+struct ActorOfShare {
+    actor: ReplicaId,
+    author: ReplicaId,
+    version: Stamp,
+}
+
+impl ActorOfShare {
+    fn is_among(&self, shares: &ReplicaShareRows) -> bool {
+        let mut lineages = shares.iter().filter_map(|(key, value)| decode_replica_share_lineage(key, value));
+        lineages.any(|(author, lineage)| author == self.author && lineage.version == self.version)
+    }
 }
 
 impl ReplicaShareIndex {
@@ -90,6 +107,17 @@ impl ReplicaShareIndex {
     /// Up to `most` encoded keys in order, from `first` on. Some may have no value.
     pub(crate) fn keys_from(&self, first: &[u8], most: usize) -> Vec<Vec<u8>> {
         self.read_lock().snapshot.shares.keys_from(first, most)
+    }
+
+    /// The actor with which this replica may go on writing a key.
+    pub(crate) fn actor_of(&self, key: &[u8], replica: ReplicaId) -> Option<ReplicaId> {
+        self.read_lock().actors.get(key).filter(|held| held.author == replica).map(|held| held.actor)
+    }
+
+    /// Call this after the share of this lineage is put, in the same transaction.
+    pub(crate) fn set_actor(&self, key: &[u8], author: ReplicaId, lineage: &ReplicaShareLineage, actor: ReplicaId) {
+        let held = ActorOfShare { actor, author, version: lineage.version };
+        self.state.write().ignore_poison().actors.insert(key.into(), held);
     }
 
     /// Call this before the first row is added.
@@ -166,7 +194,7 @@ impl ReplicaShareIndexState {
         key: &[u8],
         changes: &[&RowChange],
     ) -> Option<RowChange<ReplicaShareRows>> {
-        let Self { snapshot: gathered, keys_to_compact: needing_compaction, .. } = self;
+        let Self { snapshot: gathered, keys_to_compact: needing_compaction, actors, .. } = self;
         let mut is_only_folded = true;
         let (old, new) = gathered.modify_crdt_shares_of_key(key, |shares| {
             let old = is_watched.then(|| shares.live.clone());
@@ -174,6 +202,9 @@ impl ReplicaShareIndexState {
                 is_only_folded &= shares.set_row(&change.key, change.new.as_ref());
             }
             shares.partition_live_and_obsolete();
+            if actors.get(key).is_some_and(|held| !held.is_among(&shares.live)) && !is_broken(Rule::ActorsReused) {
+                actors.remove(key);
+            }
             if shares.obsolete.is_empty() {
                 needing_compaction.remove(key);
             } else if !needing_compaction.contains(key) {
@@ -214,6 +245,9 @@ impl ChangeSink for ReplicaShareIndex {
                 keys.update_secondary_index(key, SecondaryIndex::insert);
             }
             unlock_and_wake(keys);
+            if self.layout == MERGE_LAYOUT {
+                told.retain(|change| distinct_payloads(change.old.as_ref()) != distinct_payloads(change.new.as_ref()));
+            }
             told
         };
         if !told.is_empty() {
@@ -221,6 +255,16 @@ impl ChangeSink for ReplicaShareIndex {
         }
         true
     }
+}
+
+/// A merged value depends on nothing else.
+fn distinct_payloads(shares: Option<&ReplicaShareRows>) -> BTreeSet<&[u8]> {
+    let mut payloads = BTreeSet::new();
+    for (key, value) in shares.into_iter().flatten() {
+        let share = share::decode_replica_share(key, value).and_then(ReplicaShareLineage::strip_from);
+        payloads.insert(share.map_or(&**value, |share| share.payload));
+    }
+    payloads
 }
 
 impl Compactor for ReplicaShareIndex {

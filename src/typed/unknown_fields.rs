@@ -1,13 +1,26 @@
 //! Keeps the fields of a stored value that this program does not know, when it writes a changed one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rmpv::Value;
 
+use super::msgpack::for_each_map;
 use super::row_codec::RowError;
 
-/// Encodes `new` with the parts of `old` that `known` lacks. `known` is `old` as this program writes it, and
-/// `reads_as` tells whether some bytes decode to the value of others.
+/// Each of these names costs a decoding of the whole value.
+const MAX_PROBED_NULL_FIELDS: usize = 32;
+
+/// Whether some bytes decode to the value of others.
+type ReadsAs<'a> = &'a dyn Fn(&[u8], &[u8]) -> bool;
+
+/// What becomes of unknown fields that have no place in the new value.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Misfits {
+    Refuse,
+    Drop,
+}
+
+/// Encodes `new` with the parts of `old` that `known` lacks. `known` is `old` as this program writes it.
 ///
 /// # Errors
 /// [`RowError::Unknown`] if an unknown part has no place in the new value.
@@ -15,28 +28,88 @@ pub(super) fn keep_unknown_fields(
     new: &[u8],
     old: &[u8],
     known: &[u8],
-    reads_as: &dyn Fn(&[u8], &[u8]) -> bool,
+    reads_as: ReadsAs<'_>,
+    misfits: Misfits,
 ) -> Result<Vec<u8>, RowError> {
     let mut whole = decode_untyped_msgpack(new)?;
     let mut held = decode_untyped_msgpack(old)?;
-    let known_value = decode_untyped_msgpack(known)?;
+    let mut known_value = decode_untyped_msgpack(known)?;
+    let is_unchanged = |value: &Value| reads_as(&encode_untyped_msgpack(value), known);
     if let (Value::Map(fields), Value::Map(known_fields)) = (&mut held, &known_value) {
         let all = fields.clone();
         let known_fields = MapIndex::of(known_fields);
         // Drops the fields that are known by an alias: without such a field, the row decodes to another value.
         fields.retain(|(name, _)| {
             let others = || all.iter().filter(|(other, _)| other != name).cloned().collect();
-            known_fields.find(name).is_some() || reads_as(&encode_untyped_msgpack(&Value::Map(others())), known)
+            known_fields.find(name).is_some() || is_unchanged(&Value::Map(others()))
         });
     }
-    copy_unknown_fields(&mut whole, &held, &known_value)?;
-    let bytes = encode_untyped_msgpack(&whole);
+    drop_known_nulls(&mut held, &mut known_value, &is_unchanged);
+    copy_unknown_fields(&mut whole, &held, &known_value, misfits)?;
+    let mut bytes = encode_untyped_msgpack(&whole);
     if !reads_as(&bytes, new) {
-        return Err(RowError::Unknown);
+        if misfits == Misfits::Refuse {
+            return Err(RowError::Unknown);
+        }
+        whole = with_fields_that_fit(whole, new, reads_as)?;
+        bytes = encode_untyped_msgpack(&whole);
     }
     leave_out_defaults(&mut whole, &held, &known_value);
     let shorter = encode_untyped_msgpack(&whole);
     Ok(if shorter.len() < bytes.len() && reads_as(&shorter, new) { shorter } else { bytes })
+}
+
+/// Takes each field of `whole` with which `new` still reads the same.
+fn with_fields_that_fit(whole: Value, new: &[u8], reads_as: ReadsAs<'_>) -> Result<Value, RowError> {
+    let (Value::Map(candidates), Value::Map(mut fields)) = (whole, decode_untyped_msgpack(new)?) else {
+        return Err(RowError::Unknown);
+    };
+    let places = MapIndex::of(&fields);
+    for candidate in candidates {
+        let place = places.find(&candidate.0);
+        if place.is_some_and(|at| fields[at] == candidate) {
+            continue;
+        }
+        let mut tried = fields.clone();
+        match place {
+            Some(at) => tried[at] = candidate,
+            None => tried.push(candidate),
+        }
+        if reads_as(&encode_untyped_msgpack(&Value::Map(tried.clone())), new) {
+            fields = tried;
+        }
+    }
+    Ok(Value::Map(fields))
+}
+
+/// A `Some(Null)` reads as `None`, which `skip_serializing_if` leaves out. Such a field only looks unknown: with another
+/// content, the value would read differently.
+fn drop_known_nulls(held: &mut Value, known: &mut Value, is_unchanged: &dyn Fn(&Value) -> bool) {
+    for name in names_of_nulls(held).difference(&names_of_nulls(known)).take(MAX_PROBED_NULL_FIELDS) {
+        let is_that_null = |(key, field): &(Value, Value)| field.is_nil() && key.as_str() == Some(name);
+        let mut probe = held.clone();
+        for_each_map(&mut probe, &mut |fields| {
+            for field in fields.iter_mut().filter(|field| is_that_null(field)) {
+                field.1 = Value::Boolean(true);
+            }
+        });
+        if !is_unchanged(&probe) {
+            let mut without = held.clone();
+            for_each_map(&mut without, &mut |fields| fields.retain(|field| !is_that_null(field)));
+            if is_unchanged(&without) {
+                *held = without;
+            }
+        }
+    }
+}
+
+fn names_of_nulls(value: &mut Value) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    for_each_map(value, &mut |fields| {
+        let nulls = fields.iter().filter(|(_, field)| field.is_nil());
+        names.extend(nulls.filter_map(|(key, _)| key.as_str().map(str::to_owned)));
+    });
+    names
 }
 
 pub(super) fn decode_untyped_msgpack(mut bytes: &[u8]) -> Result<Value, RowError> {
@@ -73,7 +146,7 @@ impl MapIndex {
 /// # Errors
 /// [`RowError::Unknown`]: an unknown part lies in a list that the update changed. It is not clear to which element of
 /// the new list it belongs.
-fn copy_unknown_fields(new: &mut Value, old: &Value, known: &Value) -> Result<(), RowError> {
+fn copy_unknown_fields(new: &mut Value, old: &Value, known: &Value, misfits: Misfits) -> Result<(), RowError> {
     if old == known {
         return Ok(());
     }
@@ -88,7 +161,9 @@ fn copy_unknown_fields(new: &mut Value, old: &Value, known: &Value) -> Result<()
             let new_keys = MapIndex::of(new);
             for (key, value) in old {
                 match (known_keys.find(key), new_keys.find(key)) {
-                    (Some(known_at), Some(at)) => copy_unknown_fields(&mut new[at].1, value, &known[known_at].1)?,
+                    (Some(known_at), Some(at)) => {
+                        copy_unknown_fields(&mut new[at].1, value, &known[known_at].1, misfits)?
+                    }
                     (None, None) => new.push((key.clone(), value.clone())),
                     // The update removed this field, or wrote it itself.
                     _ => {}
@@ -96,7 +171,11 @@ fn copy_unknown_fields(new: &mut Value, old: &Value, known: &Value) -> Result<()
             }
             Ok(())
         }
-        (Value::Array(_), Value::Array(_), Value::Array(_)) if has_unknown_fields(old, known) => Err(RowError::Unknown),
+        (Value::Array(_), Value::Array(_), Value::Array(_))
+            if misfits == Misfits::Refuse && has_unknown_fields(old, known) =>
+        {
+            Err(RowError::Unknown)
+        }
         // The update replaced this value as a whole.
         _ => Ok(()),
     }

@@ -142,6 +142,9 @@ pub struct MultiValue<V>(PhantomData<fn() -> V>);
 /// own replica. So a key takes as much space as its value for each replica that wrote to it. A write replaces the
 /// shares of replicas that have left the cluster. The merged value has at most 64 KiB, encoded.
 ///
+/// Write with [`Table::apply`](crate::Table::apply). The [page on tables](crate::table#the-crate-crdts) lists the types
+/// of `crdts`.
+///
 /// ```
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -150,7 +153,7 @@ pub struct MultiValue<V>(PhantomData<fn() -> V>);
 /// use unisono::{Table, crdts, table::Merge};
 ///
 /// let seen: Table<String, Merge<crdts::GSet<String>>> = cluster.table("seen")?;
-/// seen.update("gate-1", |cars| cars.insert("B-AB 123".into()))?;
+/// seen.apply("gate-1", |_, _| "B-AB 123".into())?; // the operation of a `GSet` is the element
 /// seen.update("gate-1", |cars| cars.insert("B-CD 456".into()))?;
 /// assert!(seen.get("gate-1").unwrap().contains(&"B-AB 123".to_owned()));
 /// # Ok(())
@@ -328,10 +331,12 @@ impl<V: Serialize + DeserializeOwned + 'static> TableValue for MultiValue<V> {
     }
 }
 
+pub(super) const MERGE_LAYOUT: ReplicaShareLayout =
+    ReplicaShareLayout { table_suffix: "merge", has_lineage: true, extra_key_bytes: 0 };
+
 impl<C: CvRDT + Serialize + DeserializeOwned + 'static> TableValue for Merge<C> {
     type Value = C;
-    const SHARES: Option<ReplicaShareLayout> =
-        Some(ReplicaShareLayout { table_suffix: "merge", has_lineage: true, extra_key_bytes: 0 });
+    const SHARES: Option<ReplicaShareLayout> = Some(MERGE_LAYOUT);
 
     fn value_to_json(value: &C) -> Result<serde_json::Value, String> {
         to_json(value)

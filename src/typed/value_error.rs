@@ -35,6 +35,8 @@ pub(super) enum ValueCause {
     SkippedField(&'static str),
     NullInOption,
     Differs,
+    OtherVariant,
+    Unordered,
 }
 
 impl ValueError {
@@ -64,20 +66,30 @@ impl ValueError {
             ValueCause::Differs => "it comes back as another value; put the most specific variant of an untagged enum \
                                     first, and a variant with `#[serde(skip)]` last"
                 .to_owned(),
+            ValueCause::OtherVariant => {
+                "it comes back as another value, with another variant; put a variant with `#[serde(skip)]` last"
+                    .to_owned()
+            }
+            ValueCause::Unordered => "a `HashSet` or `HashMap` has no fixed order, so an equal key or element is not \
+                                      found again; use a `BTreeSet` or `BTreeMap`"
+                .to_owned(),
         };
         if self.path.is_empty() { text } else { format!("at `{}`: {text}", excerpt(&self.path)) }
     }
 
     /// For a value that is accepted although it changes, because programs of earlier releases may write it.
     pub(super) fn warn_once(&self, type_name: &str) {
-        let mut warned = WARNED.lock().ignore_poison();
-        let is_first = warned.len() < MAX_WARNINGS && warned.insert(format!("{type_name} {}", self.path));
-        drop(warned);
-        if is_first {
+        if is_first_warning(format!("{type_name} {}", self.path)) {
             let why = self.describe("");
             tracing::warn!(parent: None, r#type = type_name, why = %Escaped(why), "a value does not come back equal");
         }
     }
+}
+
+/// Whether this process has not warned of this subject yet.
+pub(crate) fn is_first_warning(subject: String) -> bool {
+    let mut warned = WARNED.lock().ignore_poison();
+    warned.len() < MAX_WARNINGS && warned.insert(subject)
 }
 
 pub(super) fn too_deep_message() -> String {

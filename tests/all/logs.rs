@@ -75,6 +75,27 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Log {
     }
 }
 
+/// Collects whole lines, with all their fields.
+impl std::io::Write for Log {
+    fn write(&mut self, line: &[u8]) -> std::io::Result<usize> {
+        self.0.lock().unwrap().push(String::from_utf8_lossy(line).into_owned());
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
+}
+
+/// What this thread logs meanwhile at the level `warn`.
+pub(crate) fn warnings_of(run: impl FnOnce()) -> String {
+    let log = Log::default();
+    let _second = Dispatch::new(NoSubscriber::new());
+    let subscriber = tracing_subscriber::fmt().with_max_level(LevelFilter::WARN).with_writer(Mutex::new(log.clone()));
+    tracing::subscriber::with_default(subscriber.finish(), run);
+    log.0.lock().unwrap().concat()
+}
+
 async fn gate(context: RoleContext) -> Result<(), unisono::role::RoleError> {
     context.stopped().await;
     Ok(())

@@ -14,6 +14,7 @@ mod canaries;
 mod change_cost;
 mod churn;
 mod clocks;
+mod crdt_values;
 mod duplicate_replica_ids;
 mod engines;
 mod entities;

@@ -15,6 +15,7 @@ pub(crate) mod joining;
 pub(crate) mod keys;
 pub(crate) mod majority;
 pub(crate) mod messages;
+pub(crate) mod prices;
 pub(crate) mod recorder;
 pub(crate) mod returning_disks;
 pub(crate) mod roles;

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::engine::Features;
 use crate::typed::message::{DecodeCause, DecodeError, MessageEncoding, MessageParts, decode_message};
 use crate::typed::{EncodedBytes, ValueUsage};
 
@@ -52,6 +53,17 @@ impl MessageBody {
     pub(super) fn value<T: 'static>(&self) -> Result<&T, String> {
         let value = if let Self::Value(value) = self { value.downcast_ref() } else { None };
         value.ok_or_else(|| "a value changed its type".to_owned())
+    }
+}
+
+/// The best encoding with names in which a member reads the calls and answers of handlers.
+pub(super) fn named_encoding_for(reader: Features) -> MessageEncoding {
+    if reader.contains(Features::BOTH_FORMS) {
+        MessageEncoding::BothForms
+    } else if reader.contains(Features::READABLE_FORMS) {
+        MessageEncoding::ReadableNames
+    } else {
+        MessageEncoding::Names
     }
 }
 

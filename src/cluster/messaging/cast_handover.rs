@@ -176,7 +176,7 @@ mod tests {
             aliases: Vec::new(),
             member_sets: Default::default(),
             plain_readers: Default::default(),
-            readable_form_readers: Default::default(),
+            member_features: Default::default(),
             queue_hosts: Default::default(),
             awaited_disks: Default::default(),
         };

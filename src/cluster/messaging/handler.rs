@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use tokio::runtime::Handle as Runtime;
 use tokio::task::JoinSet;
 
-use super::body::MessageBody;
+use super::body::{MessageBody, named_encoding_for};
 use super::endpoint::EndpointKind;
 use super::error::HandlerError;
 use super::inbox::{Inbox, InboxItem};
@@ -110,8 +110,7 @@ async fn handle_call(item: InboxItem, handler: Arc<NamedHandler>) {
     let InboxItem { body: MessageBody::Bytes(request), caller: Some(caller), from, trace, .. } = item else { return };
     let endpoint = EndpointKind::Handler.named(&handler.name);
     let span = trace.map(|trace| MessageSpan::receive(&trace, true, endpoint)).unwrap_or_default();
-    let reads_readable = handler.router.local_node.statuses.get().reads_readable_forms(from);
-    let with_names = if reads_readable { MessageEncoding::ReadableNames } else { MessageEncoding::Names };
+    let with_names = named_encoding_for(handler.router.local_node.statuses.get().features_of(from));
     // The handler is called within the guard, so that its panic affects only this call.
     let handled = catch_future_panic(async {
         match (handler.function)(request, from, with_names) {

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use super::MessageError;
-use super::body::MessageBody;
+use super::body::{MessageBody, named_encoding_for};
 use super::call_metrics::count_call;
 use super::endpoint::EndpointKind;
 use super::error::{answer_not_understood, undelivered_message_error};
@@ -46,12 +46,12 @@ pub(super) struct HandlerCall {
 /// A request, encoded at most once in each encoding.
 pub(super) struct EncodedRequest<'a, Q: ?Sized> {
     request: &'a Q,
-    encoded: [Option<Result<Bytes, String>>; 3],
+    encoded: [Option<Result<Bytes, String>>; 4],
 }
 
 impl<'a, Q: Serialize + ?Sized> EncodedRequest<'a, Q> {
     pub(super) fn new(request: &'a Q) -> Self {
-        Self { request, encoded: [None, None, None] }
+        Self { request, encoded: Default::default() }
     }
 
     fn bytes(&mut self, encoding: MessageEncoding) -> Result<Bytes, String> {
@@ -123,8 +123,8 @@ impl NodeRef {
             span.set_server(&status, peer.replica);
             let is_marked = status.reads_marked_messages(peer.replica);
             let mut encoding = if is_marked { self.encoding } else { MessageEncoding::Positions };
-            if encoding == MessageEncoding::Names && status.reads_readable_forms(peer.replica) {
-                encoding = MessageEncoding::ReadableNames;
+            if encoding == MessageEncoding::Names {
+                encoding = named_encoding_for(status.features_of(peer.replica));
             }
             let mut bytes = request.bytes(encoding).map_err(|why| MessageError::NotUnderstood { why })?;
             is_guess = !peer.in_view && encoding == MessageEncoding::Names;

@@ -8,7 +8,6 @@
 //! ```
 
 mod aborted;
-mod creation_record;
 mod extensions;
 
 use std::net::SocketAddr;
@@ -19,7 +18,6 @@ use std::time::Duration;
 use tokio::sync::{broadcast, watch};
 
 pub use aborted::Aborted;
-pub(crate) use creation_record::TableCreationRecord;
 pub(crate) use extensions::{Extension, Extensions, LeaveFuture, LeaveLimits};
 
 use super::load::LoadTracker;

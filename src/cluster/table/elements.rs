@@ -10,8 +10,8 @@ use super::watch::{Change, UndecodedTableChange, Watch, WatchDetail};
 use super::{Rows, Table, WriteError};
 use crate::store::{RowChange, StoreTransaction};
 use crate::typed::{
-    Bag, BorrowKey, RowError, Set, TableValue, WatchedElements, decode_key, encode_compact_checked,
-    encode_key_for_layout, encode_key_inline, encode_value_inline,
+    Bag, BorrowKey, RowError, Set, TableValue, WatchedElements, decode_key, encode_element, encode_key_for_layout,
+    encode_key_inline, encode_value_inline,
 };
 
 impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
@@ -92,7 +92,7 @@ where
         K: BorrowKey<Q>,
         Q: Serialize + ?Sized,
     {
-        let element = encode_compact_checked(element)?;
+        let element = encode_element(element)?;
         self.update_elements(key, |key, writer| self.put_replica_share(writer, key, &element, &[]))
     }
 
@@ -105,7 +105,7 @@ where
         K: BorrowKey<Q>,
         Q: Serialize + ?Sized,
     {
-        let element = encode_compact_checked(element)?;
+        let element = encode_element(element)?;
         self.update_elements(key, |key, writer| self.remove_element_rows(writer, key, Some(&element)))
     }
 
@@ -194,7 +194,7 @@ where
         K: BorrowKey<Q>,
         Q: Serialize + ?Sized,
     {
-        let value = encode_compact_checked(value)?;
+        let value = encode_element(value)?;
         self.update_elements(key, |key, writer| {
             self.put_replica_share(writer, key, &multiset_element_hash(&value), &value)
         })
@@ -209,7 +209,7 @@ where
         K: BorrowKey<Q>,
         Q: Serialize + ?Sized,
     {
-        let value = encode_compact_checked(value)?;
+        let value = encode_element(value)?;
         self.update_elements(key, |key, writer| self.remove_element_rows(writer, key, Some(&value)))
     }
 

@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 
 use super::{Table, WriteError};
 use crate::crdt::Value;
-use crate::store::RowUpdate;
+use crate::store::{RowUpdate, StoreTransaction};
 use crate::typed::{BorrowKey, EncodedBytes, Encoding, Lww, RowError, ValueUsage, encode_key_inline};
 
 impl<K, V, E> Table<K, Lww<V, E>>
@@ -89,9 +89,22 @@ where
         let (mut key_bytes, mut value_bytes) = (EncodedBytes::new(), EncodedBytes::new());
         self.encode_row(key, value, &mut key_bytes, &mut value_bytes)?;
         let (key, value) = (&*key_bytes, &*value_bytes);
+        if self.creation.strong_count() > 0 {
+            return self.transact(|writer| Ok(writer.put(self.stored_table(), key, value, ttl)?));
+        }
         let now = self.context.now_if_running()?;
         self.shared.store.put_in_table(now, &self.shared.stored, key, value, ttl)?;
         Ok(())
+    }
+
+    fn transact<R>(
+        &self,
+        write: impl FnOnce(&mut StoreTransaction<'_>) -> Result<R, WriteError>,
+    ) -> Result<R, WriteError> {
+        self.shared.store.transact(self.context.now_if_running()?, |writer| {
+            writer.creation = self.creation.upgrade().as_deref().copied();
+            write(writer)
+        })
     }
 
     /// Puts a value that is encoded already.
@@ -166,8 +179,7 @@ where
             Ok((key_bytes.to_vec(), value_bytes.to_vec()))
         };
         let rows: Vec<_> = rows.into_iter().map(encode).collect::<Result<_, RowError>>()?;
-        let now = self.context.now_if_running()?;
-        self.shared.store.transact(now, |writer| {
+        self.transact(|writer| {
             for (key, value) in &rows {
                 writer.put(self.stored_table(), key, value, self.shared.config.ttl)?;
             }
@@ -205,8 +217,7 @@ where
         Q: Serialize + ?Sized + 'a,
     {
         let keys: Vec<_> = keys.into_iter().map(encode_key_inline).collect::<Result<_, RowError>>()?;
-        let now = self.context.now_if_running()?;
-        self.shared.store.transact(now, |writer| {
+        self.transact(|writer| {
             keys.iter().try_fold(0, |removed, key| {
                 Ok(removed + usize::from(writer.remove(self.stored_table(), key)?.is_some()))
             })
@@ -346,9 +357,8 @@ where
     ) -> Result<Option<V>, WriteError> {
         let key = encode_key_inline(key)?;
         self.check_key(&key, true)?;
-        let now = self.context.now_if_running()?;
         let stored = self.stored_table();
-        self.shared.store.transact(now, |writer| {
+        self.transact(|writer| {
             // A row that has expired is not renewed, even if it is still present for a moment.
             let old: Option<Value> = writer.get(stored, &key).filter(|_| !(renews && writer.is_expired(stored, &key)));
             let (mut update, new) = compute_row_update::<V, E>(old.as_deref(), change)?;

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   Table<K, T> ─┬─ reads, the same for every T     reads.rs                           on the caller's thread
-//!                ├─ writes, different for each T    lww.rs, shares.rs, elements.rs     on the caller's thread
+//!                ├─ writes, different for each T    lww.rs, shares.rs, merge.rs, ...   on the caller's thread
 //!                ├─ Ordered, Index                  sorted.rs                          views that the store updates
 //!                ├─ keys and values as JSON         readable/                          for operators and tests
 //!                └─ watch, wait_until, conflicts    watch.rs, waits.rs, conflicts.rs   everything that awaits
@@ -21,6 +21,7 @@ mod error;
 mod key_watchers;
 mod lagged;
 mod lww;
+mod merge;
 mod open_tables;
 mod panic_guard;
 mod queue;
@@ -42,7 +43,7 @@ mod elements;
 
 use std::fmt;
 use std::marker::PhantomData;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -69,6 +70,7 @@ pub use watch::{Change, Watch};
 
 use self::closed_tables::TableTypes;
 use self::open_tables::OpenTable;
+use crate::crdt::CreationTime;
 use crate::typed::{KeyCodec, RowError, TableValue, ValueCodec, check_key_round_trip, is_always_decodable};
 
 /// A table with a full copy on every node of the cluster.
@@ -124,6 +126,8 @@ pub struct Table<K, T> {
     checks_keys: bool,
     /// The same for the values of plain rows.
     checks_values: bool,
+    /// Alive while this handle writes initial rows. A clone that outlasts the creation writes ordinary ones.
+    creation: Weak<CreationTime>,
     types: PhantomData<fn() -> (K, T)>,
 }
 
@@ -141,8 +145,15 @@ impl<K, T: TableValue> Table<K, T> {
             shared: opened,
             checks_keys,
             checks_values,
+            creation: Weak::new(),
             types: PhantomData,
         })
+    }
+
+    /// The handle for `DistrServer::created`, and a guard that ends the creation.
+    pub(crate) fn begin_creation(&self) -> (Self, Option<Arc<CreationTime>>) {
+        let time = self.shared.store.begin_creation(self.context.now()).map(Arc::new);
+        (Self { creation: time.as_ref().map(Arc::downgrade).unwrap_or_default(), ..self.clone() }, time)
     }
 
     /// The node of this table.
@@ -207,6 +218,7 @@ impl<K, T> Clone for Table<K, T> {
             skipped: self.skipped.clone(),
             checks_keys: self.checks_keys,
             checks_values: self.checks_values,
+            creation: Weak::clone(&self.creation),
             types: PhantomData,
         }
     }

@@ -1,7 +1,7 @@
 //! [`SavedTable`]: the versions of saved entities, by encoded key. A write replaces only what its caller has read.
 
 use std::marker::PhantomData;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::task::Waker;
 
 use super::agenda_index::{AgendaIndex, WorkKind};
@@ -18,7 +18,15 @@ pub(crate) struct SavedTable(Table<(), Saved<()>>);
 impl<K, V> From<Table<K, Saved<V>>> for SavedTable {
     fn from(table: Table<K, Saved<V>>) -> Self {
         let Table { context, shared, skipped, .. } = table;
-        Self(Table { context, shared, skipped, checks_keys: false, checks_values: false, types: PhantomData })
+        Self(Table {
+            context,
+            shared,
+            skipped,
+            checks_keys: false,
+            checks_values: false,
+            creation: Weak::new(),
+            types: PhantomData,
+        })
     }
 }
 

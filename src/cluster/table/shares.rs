@@ -1,7 +1,6 @@
 //! Writes to tables whose values consist of shares. Each replica writes its own shares, and removes
 //! shares that it has seen.
 
-use crdts::CvRDT;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -9,9 +8,8 @@ use super::{Table, WriteError};
 use crate::id::ReplicaId;
 use crate::store::StoreTransaction;
 use crate::typed::{
-    BorrowKey, Counter, Merge, MultiValue, ReplicaSharesOfKey, TableValue, decode_replica_shares,
-    encode_compact_checked, encode_key_for_layout, merge_replica_shares, replica_share_row_key,
-    replica_share_row_value,
+    BorrowKey, Counter, MultiValue, ReplicaSharesOfKey, TableValue, encode_compact_checked, encode_key_for_layout,
+    merge_replica_shares, replica_share_row_key, replica_share_row_value,
 };
 
 impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
@@ -94,9 +92,11 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
                     lineage.into_removal_marker().encode_with_payload(&[])?,
                 );
                 let row = replica_share_row_key(key, &[], author.replica)?;
-                return Ok(writer
-                    .put_removal_marker(self.stored_table(), &row, &replica_share_row_value(author, &meta))
-                    .map(drop)?);
+                return Ok(writer.put_removal_marker(
+                    self.stored_table(),
+                    &row,
+                    &replica_share_row_value(author, &meta),
+                )?);
             }
         }
         for row in shares.live.keys() {
@@ -180,67 +180,6 @@ where
     /// # Errors
     /// [`WriteError`]; nothing was changed.
     pub fn remove<Q>(&self, key: &Q) -> Result<Option<Vec<V>>, WriteError>
-    where
-        K: BorrowKey<Q>,
-        Q: Serialize + ?Sized,
-    {
-        self.remove_replica_shares(key)
-    }
-}
-
-impl<K, C> Table<K, Merge<C>>
-where
-    K: Serialize + DeserializeOwned,
-    C: CvRDT + Default + Serialize + DeserializeOwned + 'static,
-{
-    /// Changes the value of a key with `change`, and returns the result of `change`.
-    ///
-    /// A key without a value starts with the default of `C`. No other write of this node comes
-    /// between the read and the write.
-    ///
-    /// `change` runs while the store is locked: it must be quick, and a write in it fails. If it panics, nothing is
-    /// changed. It may use only the update operations of the CRDT. Anything that it removes in another way comes back
-    /// from the shares of other nodes.
-    ///
-    /// # Errors
-    /// [`WriteError`]; nothing was changed.
-    pub fn update<Q, R>(&self, key: &Q, change: impl FnOnce(&mut C) -> R) -> Result<R, WriteError>
-    where
-        K: BorrowKey<Q>,
-        Q: Serialize + ?Sized,
-    {
-        self.update_replica_shares(key, |key, writer, all| {
-            let mut whole = merge_replica_shares::<Merge<C>>(&all.live)?.unwrap_or_default();
-            let result = change(&mut whole);
-            // The merged value contains all shares, so the new share replaces those whose authors write no more.
-            let own = self.context.replica_share_author(writer);
-            let mut former = decode_replica_shares::<Merge<C>>(&all.live)?;
-            former.retain(|share| share.author.node == own.node || !writer.is_member(share.author.replica));
-            let replaces = |author| former.iter().any(|share| share.author.replica == author);
-            self.replace_replica_shares(writer, key, all, replaces, &encode_compact_checked(&whole)?)?;
-            Ok(result)
-        })
-    }
-
-    /// Merges `value` into the value of a key.
-    ///
-    /// # Errors
-    /// [`WriteError`]; nothing was changed.
-    pub fn merge<Q>(&self, key: &Q, value: C) -> Result<(), WriteError>
-    where
-        K: BorrowKey<Q>,
-        Q: Serialize + ?Sized,
-    {
-        self.update(key, |whole| whole.merge(value))
-    }
-
-    /// Removes the shares of a key that this node has seen, and returns their merged value.
-    ///
-    /// If another node writes at the same time, everything that it knew comes back.
-    ///
-    /// # Errors
-    /// [`WriteError`]; nothing was changed.
-    pub fn remove<Q>(&self, key: &Q) -> Result<Option<C>, WriteError>
     where
         K: BorrowKey<Q>,
         Q: Serialize + ?Sized,

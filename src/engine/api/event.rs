@@ -692,4 +692,11 @@ pub enum Event {
         /// For how long at least.
         lasted: Duration,
     },
+    /// Two nodes that were apart have both run [`created`](crate::DistrServer#when-the-table-is-new), and their tables
+    /// have met.
+    #[non_exhaustive]
+    TableCreatedTwice {
+        /// The name of the table.
+        table: String,
+    },
 }

@@ -72,6 +72,13 @@ impl Event {
             Self::IslandsMerged { resurrected } => {
                 (INFO, format!("two parts of the cluster merged, and {resurrected} removed rows came back"))
             }
+            Self::TableCreatedTwice { table } => {
+                let text = format!(
+                    "nodes that were apart have both created the table {table:?}; check its rows, and set \
+                     `founding.min_nodes` or `founding.join_only` so that no node begins alone"
+                );
+                (WARN, text)
+            }
             Self::TablesDiffer { node, lasted } => {
                 let text = format!(
                     "some rows have differed between this node and {node} for {} s; check that TCP passes in both \

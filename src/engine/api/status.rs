@@ -8,6 +8,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::engine::MemberSets;
+use crate::engine::protocol::features::Features;
 use crate::id::{NodeId, ReplicaId};
 use crate::roles::{ClaimState, FencingToken, InstanceId, RoleOrigin, RoleSpec, first_shard_role_name, shard_count_of};
 use crate::seal::{KeyId, Protection};
@@ -248,9 +249,9 @@ pub struct Status {
     /// The members of the view that read neither field names nor a trace context in a message, in order.
     #[serde(skip)]
     pub(crate) plain_readers: Uncompared<Vec<ReplicaId>>,
-    /// Those that read the readable forms of values, in order.
+    /// The features of the members of the view, in order.
     #[serde(skip)]
-    pub(crate) readable_form_readers: Uncompared<Vec<ReplicaId>>,
+    pub(crate) member_features: Uncompared<Vec<(ReplicaId, Features)>>,
     #[serde(skip)]
     pub(crate) awaited_disks: Uncompared<AwaitedDisks>,
     /// In the order of `members`.
@@ -331,9 +332,10 @@ impl Status {
         self.plain_readers.0.is_empty()
     }
 
-    /// Whether this member is known to read the readable forms of values.
-    pub(crate) fn reads_readable_forms(&self, member: ReplicaId) -> bool {
-        self.readable_form_readers.0.binary_search(&member).is_ok()
+    /// The features that a member is known to have.
+    pub(crate) fn features_of(&self, member: ReplicaId) -> Features {
+        let all = &self.member_features.0;
+        all.binary_search_by_key(&member, |(replica, _)| *replica).map_or(Features::NONE, |place| all[place].1)
     }
 
     /// The name of a member, or else its replica id.
@@ -346,7 +348,7 @@ impl Status {
         self == other
             && self.member_sets.0 == other.member_sets.0
             && self.plain_readers.0 == other.plain_readers.0
-            && self.readable_form_readers.0 == other.readable_form_readers.0
+            && self.member_features.0 == other.member_features.0
             && self.awaited_disks.0 == other.awaited_disks.0
             && self.queue_hosts.0 == other.queue_hosts.0
     }

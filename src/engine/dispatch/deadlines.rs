@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::engine::net_context::net;
 use crate::engine::timers::EngineTimer;
-use crate::engine::{Engine, Features, HOUSEKEEPING_INTERVAL};
+use crate::engine::{Engine, Event, Features, HOUSEKEEPING_INTERVAL};
 use crate::id::ReplicaId;
 
 /// After this time, reports for stable time leave a silent member out. Each change of the absent members voids all
@@ -123,6 +123,9 @@ impl Engine {
             self.roles.prune_tokens_of_removed_roles(&mut self.cx);
             self.roles.maintain_absent_nodes(&mut self.cx, &self.members);
             self.roles.report_disk_wait(&mut self.cx);
+            for table in self.cx.store.remove_late_initial_rows(self.cx.now) {
+                self.cx.emit_event(Event::TableCreatedTwice { table });
+            }
         }
         if self.cx.has_joined_or_founded_cluster() {
             self.cx.store.confirm_present_members(self.absent_members());

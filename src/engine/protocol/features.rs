@@ -69,6 +69,9 @@ impl Features {
     /// The member tells a newcomer how long others have been away, and notes removals for those that were evicted.
     pub const AGES: Self = Self(65_536);
 
+    /// The member reads calls and answers of handlers that have both the readable and the compact forms.
+    pub const BOTH_FORMS: Self = Self(131_072);
+
     /// The features of a node of release 0.1.1.
     pub const RELEASE_0_1_1: Self = Self(63);
 
@@ -96,7 +99,8 @@ impl Features {
             | Self::JOB_WORKERS.0
             | Self::GUARDED_REPLIES.0
             | Self::AUDITS.0
-            | Self::AGES.0,
+            | Self::AGES.0
+            | Self::BOTH_FORMS.0,
     );
 
     /// Whether this set has all features of the other one.

@@ -76,7 +76,7 @@ pub(in crate::engine) fn build_status(
         aliases: transport.member_aliases(members).collect(),
         member_sets: Uncompared(input.member_sets),
         plain_readers: Uncompared(input.plain_readers.clone()),
-        readable_form_readers: Uncompared(input.readable_form_readers.clone()),
+        member_features: Uncompared(input.member_features.clone()),
         queue_hosts: Uncompared(input.queue_hosts.clone()),
         awaited_disks: Uncompared(roles.awaited_disks()),
     }

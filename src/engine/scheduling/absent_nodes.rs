@@ -5,8 +5,9 @@
 //! this side later count the same nodes.
 //!
 //! A row does not count while a member has that name, and is removed when that member is in the view. An operator can
-//! remove it with `forget`. A side that has a majority again removes all rows after `evict_after`, as it would evict
-//! Down members. No row is written or counted while a member of the view lacks
+//! remove it with `forget`. A side that has had a majority for `evict_after` removes all rows, as it would evict Down
+//! members. So the rows that a returning minority brings to such a side go at once: they may name nodes that have left
+//! long ago. No row is written or counted while a member of the view lacks
 //! [`Features::ROLE_AGREEMENT`](crate::engine::Features): that member would compute another assignment.
 //!
 //! A node whose disk is [listed](super::disk_list) counts in the same way while it is not in the roster.
@@ -24,6 +25,9 @@ use crate::store::RowKey;
 use crate::time::{Instant, Stopwatch};
 use crate::wire::MAX_MEMBERS;
 
+/// While two sides merge, one may get the rows of the other before its members. That does not end its majority.
+const MAX_MAJORITY_GAP: Duration = Duration::from_secs(30);
+
 /// The absent nodes that count.
 #[derive(Debug, Default)]
 pub(super) struct EvictedNodesInQuorum {
@@ -32,9 +36,29 @@ pub(super) struct EvictedNodesInQuorum {
     reported: Vec<NodeId>,
     /// Runs while the view is a majority, even with the absent nodes counted.
     majority: Option<Stopwatch>,
+    /// The last check with a majority.
+    majority_seen_at: Option<Instant>,
+    had_all_disks: bool,
 }
 
 impl EvictedNodesInQuorum {
+    /// Returns whether there is a majority, and has been for `evict_after`. A missing disk gets all of that time.
+    fn track_majority(&mut self, cx: &Context, has_majority: bool, has_all_disks: bool) -> bool {
+        let now = cx.now.instant;
+        let evict_after = cx.config.timing.evict_after;
+        let is_gap_short =
+            self.majority_seen_at.is_some_and(|at| now.since(at) < MAX_MAJORITY_GAP.min(evict_after / 2));
+        let has_lost_disk = std::mem::replace(&mut self.had_all_disks, has_all_disks) && !has_all_disks;
+        if has_lost_disk || !(has_majority || is_gap_short) {
+            self.majority = None;
+        }
+        if !has_majority {
+            return false;
+        }
+        self.majority_seen_at = Some(now);
+        self.majority.get_or_insert(Stopwatch::start(now)).elapsed(now) >= evict_after
+    }
+
     pub(super) fn len(&self) -> usize {
         self.counted.len()
     }
@@ -119,7 +143,7 @@ impl RoleManager {
         self.invalidate_members();
     }
 
-    /// For how long the view has been a majority beside absent nodes.
+    /// For how long the view has been a majority.
     pub(in crate::engine) fn majority_age(&self, now: Instant) -> Option<Duration> {
         self.absent.majority.map(|majority| majority.elapsed(now))
     }
@@ -133,30 +157,30 @@ impl RoleManager {
 
     /// Reports absent nodes that keep a role from running, and removes obsolete rows. Called once a second.
     pub(in crate::engine) fn maintain_absent_nodes(&mut self, cx: &mut Context, members: &Members) {
+        let has_majority = self.has_majority(cx, members);
+        let is_over = self.absent.track_majority(cx, has_majority, !self.disks.has_missing());
         if (self.system.absent_nodes().is_empty() && !self.disks.has_missing()) || cx.is_leaving() {
             self.absent.reported.clear();
-            self.absent.majority = None;
             return;
         }
-        let (now, has_majority) = (cx.now.instant, self.has_majority(cx, members));
         let counted = &self.evicted_nodes_in_quorum();
-        let EvictedNodesInQuorum { reported: told, majority, .. } = &mut self.absent;
-        *majority = has_majority.then(|| majority.unwrap_or(Stopwatch::start(now)));
-        let is_over = majority.is_some_and(|majority| majority.elapsed(now) >= cx.config.timing.evict_after);
+        let told = &mut self.absent.reported;
         let needs_majority = || self.input.roles.iter().any(|spec| spec.partition == PartitionPolicy::Majority);
         told.retain(|node| counted.contains(node));
         if !has_majority && told.len() < counted.len() && needs_majority() {
             told.clone_from(counted);
             cx.emit_event(Event::EvictedStillCount { nodes: counted.clone() });
         }
-        if self.view().next() == Some(cx.own_id) {
+        let is_first = self.view().next() == Some(cx.own_id);
+        // The first may be the member that has just returned.
+        if is_first || is_over {
             let is_back = |node: &NodeId| {
                 members.roster.replica_holding_node_name(node).is_some_and(|holder| self.is_in_view(holder))
             };
             let obsolete: Vec<NodeId> =
                 self.system.absent_nodes().iter().filter(|node| is_over || is_back(node)).cloned().collect();
             obsolete.iter().for_each(|node| self.write_absent_node_row(cx, node, false));
-            if is_over {
+            if is_first && is_over {
                 self.unlist_absent_disks(cx);
             }
         }

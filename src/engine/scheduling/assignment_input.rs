@@ -43,8 +43,8 @@ pub(in crate::engine) struct RoleAssignmentInput {
     pub(in crate::engine) member_sets: MemberSets,
     /// The members of the view that lack [`Features::MARKED_MESSAGES`], in order.
     pub(in crate::engine) plain_readers: Vec<ReplicaId>,
-    /// Those that have [`Features::READABLE_FORMS`], in order.
-    pub(in crate::engine) readable_form_readers: Vec<ReplicaId>,
+    /// The features of the members of the view, in order.
+    pub(in crate::engine) member_features: Vec<(ReplicaId, Features)>,
     pub(in crate::engine) queue_hosts: Arc<[QueueHost]>,
     pub(in crate::engine) balance: Balance,
     pub(in crate::engine) allows_rebalance: bool,
@@ -257,9 +257,8 @@ impl RoleManager {
         }
         self.input.member_sets = self.member_sets(members, &in_view);
         self.input.plain_readers = self.system.members_without(Features::MARKED_MESSAGES, &in_view);
-        let reads_both_forms =
-            |member: &ReplicaId| self.system.protocol_features_of(*member).contains(Features::READABLE_FORMS);
-        self.input.readable_form_readers = in_view.iter().copied().filter(reads_both_forms).collect();
+        self.input.member_features =
+            in_view.iter().map(|member| (*member, self.system.protocol_features_of(*member))).collect();
         self.input.queue_hosts = candidates.iter().filter_map(|candidate| self.queue_host(candidate)).collect();
         let input = &mut self.input;
         let is_same = (input.roster_size, input.balance, input.allows_rebalance) == (roster, balance, calm)

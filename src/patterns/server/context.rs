@@ -13,6 +13,7 @@ pub struct ServerContext<S: DistrServer> {
     pub(super) cluster: Cluster,
     pub(super) shared: Arc<SharedDistrServerState<S>>,
     pub(super) stop: DistrServerStopSignal,
+    table: Table<S::Key, S::Value>,
 }
 
 /// The source of the request to end.
@@ -25,9 +26,18 @@ pub(super) enum DistrServerStopSignal {
 }
 
 impl<S: DistrServer> ServerContext<S> {
+    pub(super) fn new(cluster: Cluster, shared: Arc<SharedDistrServerState<S>>, stop: DistrServerStopSignal) -> Self {
+        Self { table: shared.table().clone(), cluster, shared, stop }
+    }
+
+    /// This context with another handle to its table.
+    pub(super) fn with_table(&self, table: Table<S::Key, S::Value>) -> Self {
+        Self { cluster: self.cluster.clone(), shared: Arc::clone(&self.shared), stop: self.stop.clone(), table }
+    }
+
     /// The table that [`config`](DistrServer::config) names.
     pub fn table(&self) -> &Table<S::Key, S::Value> {
-        self.shared.table()
+        &self.table
     }
 
     /// The node that this server runs on. This handle and its clones do not keep the node alive.

@@ -8,9 +8,8 @@ use std::sync::{Arc, Weak};
 
 use tokio::sync::Notify;
 
-use crate::cluster::node::TableCreationRecord;
 use crate::id::{NodeId, ReplicaId};
-use crate::store::{ChangeSink, RowChange, Store, StoreWriteError, TableName, split_owner_key};
+use crate::store::{ChangeSink, RowChange, Store, StoreWriteError, TableCreationRecord, TableName, split_owner_key};
 use crate::time::{Now, Stamp};
 use crate::wire;
 
@@ -57,9 +56,7 @@ impl TableCreationCoordinator {
 
     /// Records that the table is created, by the writes of this replica until now.
     pub(super) fn write_creation_record(&self, now: Now, node: NodeId) -> Result<(), StoreWriteError> {
-        let replica = self.store.replica();
-        let record = TableCreationRecord { node, replica, writes: self.store.base_of(replica), wall_ms: now.wall_ms };
-        self.store.put(now, &self.tables, &self.key, &wire::encode(&record)).map(drop)
+        self.store.finish_creation(now, &self.key, node)
     }
 
     /// Adds this replica to the queue for the table, after all replicas that are known to be in it.
@@ -206,9 +203,9 @@ mod tests {
         let cars = TableCreationCoordinator::new(Arc::clone(&store), "cars");
         visits.join_queue(at_wall_ms(1)).unwrap();
         assert!(visits.is_first_in_queue(|_| true) && !cars.is_first_in_queue(|_| true));
-        visits.write_creation_record(at_wall_ms(7), NodeId::new("larry").unwrap()).unwrap();
+        visits.write_creation_record(at_wall_ms(1 << 41), NodeId::new("larry").unwrap()).unwrap();
         let TableCreationStatus::By(record) = visits.creation_status() else { panic!("not recorded") };
-        assert_eq!((record.node.as_str(), record.replica, record.wall_ms), ("larry", ReplicaId(1), 7));
+        assert_eq!((record.node.as_str(), record.replica, record.wall_ms), ("larry", ReplicaId(1), 1 << 41));
         assert_eq!(cars.creation_status(), TableCreationStatus::No);
     }
 

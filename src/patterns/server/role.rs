@@ -108,7 +108,7 @@ where
     );
     let receiver = DistrServerMailbox::open(&shared, &node.router)
         .with_role_message_source(reached.map(|RoleMessageSourceFactory(reached)| reached(&context)));
-    let context = ServerContext { cluster: cluster.clone(), shared, stop: DistrServerStopSignal::Role(context) };
+    let context = ServerContext::new(cluster.clone(), shared, DistrServerStopSignal::Role(context));
     let judge = |why: &str| ServerState::Restarting { why: why.to_owned() };
     let endpoints = context.shared.watch_state_and_mailbox();
     let up = async {

@@ -55,7 +55,8 @@ async fn run_distr_server_lifecycle<S: DistrServer>(
         right = wait_for_table_or_creation_lock(context) => right?,
     };
     if let Some(right) = right {
-        server.created(context).await.map_err(|error| format_error_chain(&*error))?;
+        let (table, _creation) = context.table().begin_creation();
+        server.created(&context.with_table(table)).await.map_err(|error| format_error_chain(&*error))?;
         right.mark_created()?;
     }
     if context.stop.is_requested() {

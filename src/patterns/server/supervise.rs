@@ -86,7 +86,7 @@ impl Cluster {
         let shared = SharedDistrServerState::new(config, table, None, node.context.node_gone_signal());
         let stop =
             DistrServerStopSignal::Standalone { server: shared.stop_signal(), node: node.is_leaving.subscribe() };
-        let context = ServerContext { cluster: self.clone_non_owning(), shared: Arc::clone(&shared), stop };
+        let context = ServerContext::new(self.clone_non_owning(), Arc::clone(&shared), stop);
         let counted = RunningDistrServerGuard::new(node, number, context.table().name());
         // From now on, calls wait for the server.
         let receiver = DistrServerMailbox::open(&shared, &node.router);

@@ -34,10 +34,11 @@ use tokio::sync::{Notify, OwnedMutexGuard};
 
 use super::creation_records::{TableCreationCoordinator, TableCreationStatus};
 use super::node_servers::DistrServerRegistry;
-use crate::cluster::node::{Node, TableCreationRecord};
+use crate::cluster::node::Node;
 use crate::cluster::{Cluster, WaitError};
 use crate::engine::{Phase, Status};
 use crate::id::ReplicaId;
+use crate::store::TableCreationRecord;
 use crate::text::Escaped;
 
 /// How often to check whether the initial rows have arrived, which were written before the creation record. Eager rows

@@ -219,7 +219,8 @@ impl StoreState {
             && !is_broken(Rule::DurableRowsReturn);
         let is_noted =
             self.removal_notes.covers(&row.table, &row.key, row.entry.rank()) && !is_broken(Rule::RemovalsNotNoted);
-        if (is_collected || is_noted) && slot.is_outranked_by(&row.entry) {
+        let is_late = self.creations.is_late_row(&row.table, row.entry.meta());
+        if (is_collected || is_noted || is_late) && slot.is_outranked_by(&row.entry) {
             self.remove_again(now, slot, row);
         } else if !self.merge_by_rank(now, slot, row, merged) && !was_known {
             self.report_conflict(slot, row);
@@ -244,6 +245,14 @@ impl StoreState {
             is_broken(Rule::ArrivalWins) || core.resolve_expiry_conflict(now, theirs, ours).unwrap_or_else(outranks)
         };
         let has_won = self.set_record_if(slot, &record, Origin::Remote(meta.dot.replica), wins).is_ok();
+        let is_of_other_creation = if has_won {
+            self.creations.is_late_row(&row.table, meta)
+        } else {
+            row.is_creation_record() && slot.entry().is_some_and(|held| held.value != row.entry.value)
+        };
+        if is_of_other_creation {
+            self.creations.note_duplicate(&row.table, &row.key);
+        }
         has_won && record.is_tombstone() == meta.is_tombstone
     }
 

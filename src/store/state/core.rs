@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::buckets::{Digest, RowHashSums};
 use super::confirmations::Confirmations;
+use super::creations::Creations;
 use super::disk_log::DiskLog;
 use super::durable::Durability;
 use super::ended::FoldSchedule;
@@ -103,6 +104,7 @@ pub(in crate::store) struct StoreState {
     pub(in crate::store) has_too_many_authors: bool,
     pub(in crate::store) fold_schedule: FoldSchedule,
     pub(in crate::store) durability: Durability,
+    pub(in crate::store) creations: Creations,
     pub(in crate::store) removal_notes: RemovalNotes,
     /// The authors that gave one dot to two writes: see `reused_dots`.
     pub(in crate::store) authors_with_reused_dots: BTreeSet<ReplicaId>,
@@ -165,6 +167,7 @@ impl StoreState {
             has_too_many_authors: false,
             fold_schedule: FoldSchedule::default(),
             durability: Durability::default(),
+            creations: Creations::default(),
             removal_notes: RemovalNotes::new(config.hash_seed),
             authors_with_reused_dots: BTreeSet::new(),
             held_dots: None,

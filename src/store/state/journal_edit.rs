@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::crdt::CreationTime;
 use crate::store::rows::row::TableName;
 use crate::time::Stamp;
 
@@ -12,4 +13,5 @@ pub(crate) enum JournalEdit {
     Put { table: TableName, key: Bytes, value: Bytes, expires: Option<Stamp> },
     Remove { table: TableName, key: Bytes },
     Stamp,
+    InitialPut { table: TableName, key: Bytes, value: Bytes, expires: Option<Stamp>, time: CreationTime },
 }

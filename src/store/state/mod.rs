@@ -3,6 +3,7 @@
 pub(super) mod buckets;
 pub(super) mod confirmations;
 pub(super) mod core;
+pub(super) mod creations;
 pub(super) mod disk_log;
 pub(super) mod durable;
 pub(super) mod ended;

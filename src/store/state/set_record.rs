@@ -4,7 +4,7 @@
 use std::sync::atomic::Ordering;
 
 use super::core::{HashedTableKey, StoreState, TimeIndexEntry};
-use super::durable::DISK_LIST_TABLE;
+use super::durable::{CREATION_RECORDS, DISK_LIST_TABLE};
 use super::gap_rows::TIME_GAPS;
 use crate::crdt::{EntryMeta, Record, RowKey};
 use crate::id::ReplicaId;
@@ -70,6 +70,13 @@ impl StoreState {
             let is_added = former.and_then(live).is_none() && record.and_then(live).is_some();
             let is_added_by_peer = is_added && matches!(origin, Origin::Remote(_));
             self.on_system_row_changed(slot, record.and_then(Record::value), is_added_by_peer);
+            if name.as_str() == CREATION_RECORDS {
+                self.creations.on_record_changed(
+                    slot.key,
+                    former.and_then(Record::value),
+                    record.and_then(Record::value),
+                );
+            }
         } else if self.removal_notes.deadline().is_some()
             && let Some(former) = former
             && let Some(rank) = self.removal_notes.rank_to_note(former.meta(), record.map(Record::meta))

@@ -195,6 +195,9 @@ impl Store {
             JournalEdit::Put { table, key, value, expires } => {
                 core.put_with_expiry(now, HashedTableKey::new(&self.table(table), key), value, *expires).1
             }
+            JournalEdit::InitialPut { table, key, value, expires, time } => {
+                core.put_initial(now, HashedTableKey::new(&self.table(table), key), value, *expires, *time)
+            }
             JournalEdit::Remove { table, key } => core.remove(now, HashedTableKey::new(&self.table(table), key)).1,
             JournalEdit::Stamp => {
                 core.next_stamp(now);

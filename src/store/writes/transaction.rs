@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::write::{RowUpdate, check_table_and_key, check_value_len};
-use crate::crdt::{Dot, EntryMeta, Value};
+use crate::crdt::{CreationTime, EntryMeta, Value};
 use crate::id::ReplicaId;
 use crate::store::rows::row::Row;
 use crate::store::rows::table::StoredTable;
@@ -17,6 +17,8 @@ pub struct StoreTransaction<'a> {
     core: &'a mut StoreState,
     now: Now,
     rows: Vec<Row>,
+    /// While this is set, puts write the initial rows of a server's table.
+    pub(crate) creation: Option<CreationTime>,
 }
 
 #[doc(hidden)]
@@ -33,7 +35,7 @@ impl Store {
             return Err(StoreWriteError::NotReady.into());
         }
         self.run_local_write(now, |core| {
-            let mut writer = StoreTransaction { core, now, rows: Vec::new() };
+            let mut writer = StoreTransaction { core, now, rows: Vec::new(), creation: None };
             let result = write(&mut writer);
             (result, writer.rows)
         })?
@@ -56,7 +58,7 @@ impl StoreTransaction<'_> {
         key: &[u8],
         value: &[u8],
         ttl: Option<Duration>,
-    ) -> Result<Dot, StoreWriteError> {
+    ) -> Result<(), StoreWriteError> {
         self.put_until(table, key, value, ttl.map(|ttl| self.expiry_for_ttl(ttl)))
     }
 
@@ -70,7 +72,7 @@ impl StoreTransaction<'_> {
         key: &[u8],
         value: &[u8],
         expires: Option<Stamp>,
-    ) -> Result<Dot, StoreWriteError> {
+    ) -> Result<(), StoreWriteError> {
         self.put_checked(table, key, value, expires, false)
     }
 
@@ -83,12 +85,7 @@ impl StoreTransaction<'_> {
     ///
     /// # Errors
     /// Those of [`Store::put_in_table`].
-    pub fn put_removal_marker(
-        &mut self,
-        table: &StoredTable,
-        key: &[u8],
-        value: &[u8],
-    ) -> Result<Dot, StoreWriteError> {
+    pub fn put_removal_marker(&mut self, table: &StoredTable, key: &[u8], value: &[u8]) -> Result<(), StoreWriteError> {
         self.put_checked(table, key, value, None, true)
     }
 
@@ -99,7 +96,7 @@ impl StoreTransaction<'_> {
         key: &[u8],
         value: &[u8],
         expires: Option<Stamp>,
-    ) -> Result<Dot, StoreWriteError> {
+    ) -> Result<(), StoreWriteError> {
         self.put_checked(table, key, value, expires, true)
     }
 
@@ -130,16 +127,19 @@ impl StoreTransaction<'_> {
         value: &[u8],
         expires: Option<Stamp>,
         makes_room: bool,
-    ) -> Result<Dot, StoreWriteError> {
+    ) -> Result<(), StoreWriteError> {
         check_table_and_key(table.name(), false, key.len())?;
         check_value_len(value)?;
         let slot = HashedTableKey::new(table, key);
         if !makes_room {
             slot.check_quota(value)?;
         }
-        let (dot, row) = self.core.put_with_expiry(self.now, slot, value, expires);
+        let row = match self.creation {
+            Some(time) => self.core.put_initial(self.now, slot, value, expires, time),
+            None => self.core.put_with_expiry(self.now, slot, value, expires).1,
+        };
         self.rows.extend(row);
-        Ok(dot)
+        Ok(())
     }
 
     /// Removes a key; returns what was there.
@@ -167,8 +167,8 @@ impl StoreTransaction<'_> {
     ) -> Result<(), StoreWriteError> {
         match update {
             RowUpdate::Keep => Ok(()),
-            RowUpdate::Put(value) if ttl.is_some() => self.put(table, key, &value, ttl).map(drop),
-            RowUpdate::Put(value) => self.put_checked(table, key, &value, self.expiry_of(table, key), false).map(drop),
+            RowUpdate::Put(value) if ttl.is_some() => self.put(table, key, &value, ttl),
+            RowUpdate::Put(value) => self.put_checked(table, key, &value, self.expiry_of(table, key), false),
             RowUpdate::Remove => self.remove(table, key).map(drop),
         }
     }

@@ -6,6 +6,8 @@ mod changes;
 mod creation;
 mod failures;
 mod islands;
+#[cfg(feature = "storage")]
+mod lone_starts;
 mod numbers;
 mod refusals;
 mod roles;

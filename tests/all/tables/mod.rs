@@ -4,6 +4,7 @@ mod atomic_writes;
 mod counters;
 mod elements;
 mod keys;
+mod operations;
 mod panicking_types;
 mod panics;
 mod rows;

@@ -1,6 +1,7 @@
 //! Versions of one application in one cluster, whose messages have other types.
 
 mod app;
+mod exact_values;
 mod findings;
 mod foreign;
 mod round_trips;

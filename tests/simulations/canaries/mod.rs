@@ -43,8 +43,8 @@ enum Workload {
     Map(u64),
     /// Whole engines in trials of this plan.
     Engines(Plan),
-    /// Trials of clusters that are old and busy.
-    OldClusters,
+    /// Random trials that panic when they fail.
+    Trials(fn(u64)),
     /// A scenario, run with several seeds.
     Scenario(fn(u64) -> Result<(), String>),
     /// The same. The random trials of whole nodes must find the rule too, which takes longer: see `random`.
@@ -67,6 +67,7 @@ const fn canary(rule: Rule, workload: Workload, expected_message: &'static str) 
 }
 
 const DEPLOY: Workload = Workload::Engines(Plan::Deploy);
+const OLD_CLUSTERS: Workload = Workload::Trials(old_clusters::trial::run_trial);
 
 const CANARIES: &[Canary] = &[
     canary(Rule::ChunkContext, Workload::Map(0), "came back"),
@@ -75,10 +76,13 @@ const CANARIES: &[Canary] = &[
     Canary { also_broken: &[Rule::CommitPastRefused], ..canary(Rule::BareSession, Workload::Map(0), "came back") },
     // A node that notices it takes a new id.
     Canary { also_broken: &[Rule::SharedIdKept], ..canary(Rule::ReuseId, Workload::Engines(Plan::Hurt), "heals") },
-    canary(Rule::NoAudits, Workload::OldClusters, "Unsettled"),
-    canary(Rule::AgesBeginAnew, Workload::OldClusters, "is not evicted"),
-    canary(Rule::RemovalsNotNoted, Workload::OldClusters, "came back"),
-    canary(Rule::RemovalsInferred, Workload::OldClusters, "a live row is deleted"),
+    canary(Rule::NoAudits, OLD_CLUSTERS, "Unsettled"),
+    canary(Rule::AgesBeginAnew, OLD_CLUSTERS, "is not evicted"),
+    canary(Rule::RemovalsNotNoted, OLD_CLUSTERS, "came back"),
+    canary(Rule::RemovalsInferred, OLD_CLUSTERS, "a live row is deleted"),
+    canary(Rule::InitialRowsWin, OLD_CLUSTERS, "table is reset"),
+    canary(Rule::LateInitialRowsStay, OLD_CLUSTERS, "table is reset"),
+    canary(Rule::ActorsReused, Workload::Trials(crate::crdt_values::run_trial), "differs from the model"),
     canary(Rule::ReusedDotsJudge, Workload::Scenario(resets::machine_is_reset), "live rows are deleted"),
     canary(Rule::SharedIdKept, Workload::Scenario(forged_dots), "for good"),
     // Each of these two rules saves the rows that an error in the other would lose.
@@ -233,8 +237,8 @@ fn run(workload: Workload, seed: u64, broken: &[Rule]) -> Result<(), String> {
     let outcome = catch_unwind(AssertUnwindSafe(|| match workload {
         Workload::Map(first) => schedule::variants::run(first + seed).map(drop),
         Workload::Engines(plan) => engines(plan),
-        Workload::OldClusters => {
-            old_clusters::trial::run_trial(seed);
+        Workload::Trials(trial) => {
+            trial(seed);
             Ok(())
         }
         Workload::Scenario(scenario) | Nodes(_, scenario) => scenario(seed),

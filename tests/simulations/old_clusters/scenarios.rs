@@ -134,6 +134,28 @@ fn pods_that_live_less_than_an_hour_stop_counting_what_a_minority_evicted() {
     });
 }
 
+/// It has evicted them without a majority, and knows nothing of their goodbyes.
+#[test]
+fn a_pod_that_returns_after_a_rollout_does_not_let_the_former_pods_count() {
+    TestCluster::run_seeds(0..3, |cluster| async move {
+        let [_away, b, c] = cluster.start_all(["away", "b", "c"], wan).await.unwrap();
+        cluster.settle().await.unwrap();
+        let host = [cluster.index("away")];
+        let cuts = [NetworkRule::cut().from(&host), NetworkRule::cut().to(&host)].map(|cut| cluster.network().add(cut));
+        cluster.advance(62 * MINUTE).await;
+        for (number, former) in (0..).zip([b, c]) {
+            start_pod(&cluster, number).await;
+            cluster.advance(MINUTE).await;
+            former.leave().await.unwrap();
+        }
+        drop(cuts);
+        cluster.advance(2 * MINUTE).await;
+        cluster.unplug("pod-0");
+        cluster.advance(2 * MINUTE).await;
+        assert_eq!(cluster.running("desk").len(), 1);
+    });
+}
+
 #[test]
 fn a_frozen_process_whose_name_was_taken_brings_no_removed_row_back() {
     TestCluster::run_seeds(0..6, |cluster| async move {

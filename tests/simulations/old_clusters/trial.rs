@@ -11,6 +11,7 @@ use unisono::testkit::{NetworkRule, NodeOptions, Rng};
 
 use super::*;
 use crate::workloads::durable::{settings, with_disk};
+use crate::workloads::prices::{INITIAL_PRICES, Prices, price_table, prices_on};
 use crate::workloads::steady_writes::{BUSY_TABLE, SteadyWrites};
 use crate::workloads::{LONG, SECOND};
 
@@ -44,6 +45,8 @@ struct Fleet {
     live_rows: BTreeSet<u32>,
     /// For each removed row, the processes that remember its removal.
     removed_rows: BTreeMap<u32, Vec<ReplicaId>>,
+    /// What the table of the server must hold.
+    prices: BTreeMap<u32, u32>,
 }
 
 impl Fleet {
@@ -69,7 +72,18 @@ impl Fleet {
         };
         let pod = self.cluster.start(&name, setup).await.unwrap();
         pod.wait_ready(LONG).await.unwrap();
+        self.serve_prices(&pod).await;
         self.pods.push(pod);
+    }
+
+    async fn serve_prices(&self, pod: &Cluster) {
+        let is_durable = self.has_disks && self.cluster.seed().is_multiple_of(2);
+        Prices { is_durable, ..Prices::default() }.serve(pod).await;
+    }
+
+    fn set_price(&mut self, pod: &Cluster, key: u32) {
+        price_table(pod).insert(&key, &self.last_number).unwrap();
+        self.prices.insert(key, self.last_number);
     }
 
     async fn replace_oldest_pod(&mut self) {
@@ -105,6 +119,7 @@ impl Fleet {
             }
         }
         self.add_rows(&pod);
+        self.set_price(&pod, 100);
         self.cluster.advance(2 * SECOND).await;
     }
 
@@ -142,6 +157,8 @@ impl Fleet {
             Absence::RebootBehindCut => {
                 self.cluster.unplug(&name);
                 absent = self.cluster.restart(&name).await.unwrap();
+                self.serve_prices(&absent).await;
+                self.set_price(&absent, 102);
             }
         }
         for horizon in horizons.into_iter().filter(|horizon| *horizon <= last) {
@@ -189,6 +206,7 @@ impl Fleet {
             assert!(!self.pods.iter().any(|pod| witnesses.contains(&pod.replica())), "the row {plate} came back");
         }
         self.live_rows = held;
+        assert_eq!(prices_on(&self.pods[0]), self.prices, "the server's table is reset");
         assert_eq!(["gate", "desk"].map(|role| self.cluster.running(role).len()), [1, 1]);
         self.rng.pick(&self.pods).wait_tables(10 * SECOND).await.unwrap();
     }
@@ -207,9 +225,11 @@ pub(crate) fn run_trial(seed: u64) {
             last_number: 0,
             live_rows: BTreeSet::new(),
             removed_rows: BTreeMap::new(),
+            prices: INITIAL_PRICES.into(),
         };
         for _ in 0..fleet.rng.between(3, 5) {
             fleet.start_pod().await;
+            assert_eq!(price_table(&fleet.pods[0]).remove(&101).unwrap(), fleet.prices.remove(&101));
             fleet.change_rows().await;
         }
         for _ in 0..fleet.rng.between(1, 2) {

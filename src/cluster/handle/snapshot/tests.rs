@@ -53,7 +53,7 @@ fn example_snapshot() -> ClusterSnapshot {
         aliases: Vec::new(),
         member_sets: Default::default(),
         plain_readers: Default::default(),
-        readable_form_readers: Default::default(),
+        member_features: Default::default(),
         queue_hosts: Default::default(),
         awaited_disks: Default::default(),
     };

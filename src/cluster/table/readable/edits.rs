@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::marker::PhantomData;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use serde::ser::{Serialize, SerializeTuple, Serializer};
@@ -132,7 +132,15 @@ impl JsonTable {
     /// A handle for writes that decode nothing of the application. `T` only selects how shares are stored.
     fn handle<T>(&self, open: &Arc<OpenTable>) -> Table<(), T> {
         let (context, shared, skipped) = (Arc::clone(&self.context), Arc::clone(open), open.skipped.clone());
-        Table { context, shared, skipped, checks_keys: false, checks_values: true, types: PhantomData }
+        Table {
+            context,
+            shared,
+            skipped,
+            checks_keys: false,
+            checks_values: true,
+            creation: Weak::new(),
+            types: PhantomData,
+        }
     }
 
     fn remove_shares<T: TableValue>(&self, open: &Arc<OpenTable>, key: &[u8]) -> Result<(), WriteError> {

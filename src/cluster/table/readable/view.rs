@@ -145,8 +145,7 @@ impl JsonTable {
             EncodedValue::Row(_) => entry.meta.into_iter().collect(),
             EncodedValue::Shares(rows) => rows.keys().filter_map(|row| Some(self.stored.record(row)?.meta())).collect(),
         };
-        let author_of = |meta: &EntryMeta| if meta.is_imported() { meta.dot.replica } else { meta.rank_author };
-        let last = metas.iter().map(|meta| (meta.written_at(), author_of(meta))).max();
+        let last = metas.iter().map(|meta| (meta.written_at(), meta.written_by())).max();
         let timeline = self.store.timeline();
         let wall_time = |stamp: Stamp| timeline.time_of_day(stamp);
         ReadableRow {

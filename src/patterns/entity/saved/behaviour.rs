@@ -19,7 +19,7 @@ use crate::typed::agenda::{Due, OutboxEntry, RetryState};
 ///
 /// A key without a state begins with `Default`. The state is stored with field names, so serde's rules for changes
 /// apply: `#[serde(default)]`, `alias`, new variants. A save keeps the fields that this program does not know. It drops
-/// them if one is in a list that the call has changed, or if a nested field was read by an alias. Calls and
+/// only those within a list that the call has changed, or within a field in which it has read an alias. Calls and
 /// replies [have names](crate::versions) too, and keys have none: see the [limits](crate::role::RoleProtocol#limits).
 #[doc(alias("durable_object", "persistent_actor"))]
 pub trait SavedEntity: Default + Serialize + DeserializeOwned + Send + 'static {

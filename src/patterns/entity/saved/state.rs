@@ -7,7 +7,7 @@ use super::draft::{DraftContent, MAX_STATE_BYTES};
 use super::protocol::Answer;
 use crate::driver::panic_guard::catch_panic;
 use crate::time::Timeline;
-use crate::typed::{Encoding, Named, RowError};
+use crate::typed::{Encoding, Named, RowError, update_state};
 
 /// The state of a draft, decoded.
 pub(super) struct LoadedState<E> {
@@ -35,9 +35,7 @@ impl<E: SavedEntity> LoadedState<E> {
             return Ok(false);
         }
         let stored = match &self.stored {
-            Some(stored) if *stored != self.encoded => {
-                with_unknown_fields(stored, &self.value).unwrap_or(encoded.clone())
-            }
+            Some(stored) if *stored != self.encoded => with_unknown_fields::<E>(stored, &encoded),
             _ => encoded.clone(),
         };
         self.encoded = encoded;
@@ -69,7 +67,7 @@ fn resolved_state<E: SavedEntity>(content: &DraftContent) -> Option<Option<Bytes
     if states().any(|state| state.is_none()) && encoded == encode_state(&E::default()).ok()? {
         return Some(None);
     }
-    let complete = content.version.state.as_ref().and_then(|stored| with_unknown_fields(stored, &resolved));
+    let complete = content.version.state.as_ref().map(|stored| with_unknown_fields::<E>(stored, &encoded));
     Some(complete.unwrap_or(encoded)).filter(|state| state.len() <= MAX_STATE_BYTES).map(Some)
 }
 
@@ -81,9 +79,9 @@ fn encode_state<E: SavedEntity>(state: &E) -> Result<Bytes, RowError> {
     Named::bytes(state, false).map(|bytes| Bytes::copy_from_slice(&bytes))
 }
 
-/// Encodes a state together with the fields of `stored` that `E` does not know. `None` if they have no place in it.
-fn with_unknown_fields<E: SavedEntity>(stored: &[u8], state: &E) -> Option<Bytes> {
-    Named::update(stored, state).ok().map(Bytes::from)
+/// An encoded state together with the fields of `stored` that `E` does not know, unless they make it too large.
+fn with_unknown_fields<E: SavedEntity>(stored: &[u8], encoded: &Bytes) -> Bytes {
+    update_state::<E>(stored, encoded).map_or_else(|_| encoded.clone(), Bytes::from)
 }
 
 fn state_not_saved(why: RowError) -> Answer {

@@ -1,0 +1,63 @@
+//! The creations of servers' tables that this replica knows of: rule 33 of `DESIGN.md`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::durable::application_table;
+use crate::crdt::{CreationTime, EntryMeta};
+use crate::id::{NodeId, ReplicaId};
+use crate::sabotage::{Rule, is_broken};
+use crate::store::rows::row::TableName;
+
+/// The value of a row of `_tables`. Servers write it, and an import brings it along.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct TableCreationRecord {
+    /// The node that created it.
+    pub(crate) node: NodeId,
+    /// The replica id of the process that created or imported it.
+    pub(crate) replica: ReplicaId,
+    /// The number of writes of that replica until the record. All rows that `DistrServer::created` wrote are among
+    /// them.
+    pub(crate) writes: u64,
+    /// When it was created, in milliseconds since the Unix epoch by the clock of that node.
+    pub(crate) wall_ms: u64,
+}
+
+/// By the name that the application gave the table.
+#[derive(Debug, Default)]
+pub(in crate::store) struct Creations {
+    /// From the values of the records: those of imports and of earlier releases have ordinary ranks.
+    recorded_at: BTreeMap<Box<[u8]>, CreationTime>,
+    /// The tables of which a second creation has shown, until the next housekeeping.
+    pub(in crate::store) duplicates: BTreeSet<Box<[u8]>>,
+}
+
+impl Creations {
+    pub(super) fn on_record_changed(&mut self, name: &[u8], former: Option<&[u8]>, record: Option<&[u8]>) {
+        if former.is_some() && record.is_some() && former != record {
+            self.duplicates.insert(name.into());
+        }
+        match record.and_then(|record| postcard::from_bytes::<TableCreationRecord>(record).ok()) {
+            Some(record) => self.recorded_at.insert(name.into(), CreationTime::from_wall_ms(record.wall_ms)),
+            None => self.recorded_at.remove(name),
+        };
+    }
+
+    /// Whether a creation of this time began when the table had been created already.
+    pub(in crate::store) fn is_late(&self, table: &TableName, time: CreationTime) -> bool {
+        let recorded_at = application_table(table, &[]).and_then(|name| self.recorded_at.get(name));
+        recorded_at.is_some_and(|recorded_at| *recorded_at < time) && !is_broken(Rule::LateInitialRowsStay)
+    }
+
+    /// Whether this is a live initial row of such a creation.
+    #[inline]
+    pub(in crate::store) fn is_late_row(&self, table: &TableName, entry: EntryMeta) -> bool {
+        entry.creation_time().is_some_and(|time| !entry.is_tombstone && self.is_late(table, time))
+    }
+
+    /// Takes a row or a record of a second creation.
+    pub(in crate::store) fn note_duplicate(&mut self, table: &TableName, key: &[u8]) {
+        self.duplicates.extend(application_table(table, key).map(Box::from));
+    }
+}
