@@ -57,7 +57,7 @@ pub(crate) struct TrialGroundTruth {
     /// How many processes were started.
     pub(crate) processes: u64,
     /// At some time, parts of the cluster did not know each other.
-    pub(super) islands: bool,
+    pub(crate) islands: bool,
     pub(super) has_evicted_live_member: bool,
     pub(crate) tally: RefCell<CheckTally>,
     /// Nodes that founded their own cluster since the last tick of the invariants, and when.
