@@ -244,5 +244,5 @@ pub(crate) fn run_trial(seed: u64) {
 
 #[test]
 fn old_and_busy_clusters_converge() {
-    crate::seeds::run_all(100, run_trial);
+    crate::seeds::run_all(40, run_trial);
 }

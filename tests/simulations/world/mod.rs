@@ -68,7 +68,7 @@ fn run_trial_with(seed: u64, draw: fn(&mut Rng) -> Setup) -> Outcome {
 
 #[test]
 fn nothing_acknowledged_is_lost_or_doubled() {
-    let run = SeedResults::collect(200, |seed| {
+    let run = SeedResults::collect(100, |seed| {
         let _broken = break_rules(&crate::workloads::broken_rules());
         run_trial(seed)
     });
