@@ -96,8 +96,8 @@
 //!   before its table was durable on all disks, or if the durable tables hold rows from more than 4,096 ended
 //!   processes.
 //! - **Stop the node before you take a snapshot of its machine's memory.** After a reset to such a snapshot, it numbers
-//!   new writes like those that it has lost. The cluster notices that and keeps both, unless all writes of one of the
-//!   two were overwritten before the machine is back. Then the other ones can be deleted.
+//!   new writes like those that it has lost. The cluster notices that and keeps both. But a durable row can be
+//!   deleted if the other write with its number was overwritten before the machine is back.
 //! - **A ttl keeps running while all nodes are off.** If the first node starts with its clock ahead, rows expire early.
 //!
 //! # Backups

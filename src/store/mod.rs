@@ -51,7 +51,7 @@ pub(crate) use rows::sweep::SweepSchedule;
 pub use rows::table::{ConflictSink, RowConflict, RowsSnapshot, StoredTable};
 pub(crate) use state::buckets::Bucket;
 pub use state::buckets::{BucketHashes, Digest};
-pub(crate) use state::creations::TableCreationRecord;
+pub(crate) use state::creations::{LoneCreation, TableCreationRecord};
 pub use state::disk_log::{Checkpoint, DiskChange, DiskChanges, DiskWaker, RowTypes, TypesByTable};
 pub(crate) use state::durable::DISK_LIST_TABLE;
 pub(crate) use state::journal_edit::JournalEdit;

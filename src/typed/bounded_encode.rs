@@ -38,6 +38,7 @@ pub(super) struct EncodeGuard {
     byte_forms: Cell<usize>,
     shape_at_form_request: Cell<Option<u64>>,
     has_wide_integer: Cell<bool>,
+    pub(super) has_null_in_option: Cell<bool>,
     refusal: Cell<Option<ValueCause>>,
     /// Of the innermost part that has failed.
     failed_path: Cell<Option<String>>,
@@ -58,6 +59,7 @@ impl EncodeGuard {
             byte_forms: Cell::new(0),
             shape_at_form_request: Cell::new(None),
             has_wide_integer: Cell::new(false),
+            has_null_in_option: Cell::new(false),
             refusal: Cell::new(None),
             failed_path: Cell::new(None),
         }
@@ -176,6 +178,7 @@ impl<'a> EncodeBudget<'a> {
         if may_refuse && self.guard.refuses_null_in_option {
             return Err(self.guard.refuse(ValueCause::NullInOption));
         }
+        self.guard.has_null_in_option.set(true);
         ValueError { path: self.path.describe(), cause: ValueCause::NullInOption }.warn_once(self.guard.type_name);
         Ok(())
     }

@@ -160,6 +160,8 @@ fn write<T: Serialize, F: Format>(value: &T, form: Form) -> Option<EncodedBytes>
     Some(bytes)
 }
 
+type EncodingEquality = fn(&[u8], &[u8]) -> bool;
+
 /// How an encoding fails to come back.
 enum Mismatch {
     /// With the form in which the offset counts.
@@ -181,7 +183,8 @@ where
 {
     let readable = if F::HAS_NAMES && guard.has_two_forms() { write::<T, F>(value, Form::Readable) } else { None };
     let readable = readable.as_deref();
-    let Err(mut mismatch) = compare::<T, F>(compact, compact, readable) else {
+    let is_equal = if guard.has_null_in_option.get() { is_equal_but_for_nulls } else { is_byte_permutation };
+    let Err(mut mismatch) = compare::<T, F>(compact, compact, readable, is_equal) else {
         guard.shapes.remember();
         return Ok(None);
     };
@@ -189,7 +192,7 @@ where
     // The compact form itself may lack something, as the scope of a socket address. No writer can change that.
     let is_compact_form_equal = matches!(mismatch, Mismatch::Differs(Form::Readable, _));
     if let Some(readable) = readable {
-        match mix_and_compare::<T, F>(compact, readable) {
+        match mix_and_compare::<T, F>(compact, readable, is_equal) {
             Ok(mixed) => return Ok(Some(mixed)),
             // The first failure may be one that mixing has removed.
             Err(remaining) if !is_decodable => mismatch = remaining,
@@ -210,7 +213,12 @@ where
 
 /// Whether `bytes` decode to the value that has these forms. One form is not enough: the variants of an untagged enum
 /// may look alike in it.
-fn compare<T, F>(bytes: &[u8], compact: &[u8], readable: Option<&[u8]>) -> Result<(), Mismatch>
+fn compare<T, F>(
+    bytes: &[u8],
+    compact: &[u8],
+    readable: Option<&[u8]>,
+    is_equal: EncodingEquality,
+) -> Result<(), Mismatch>
 where
     T: Serialize + DeserializeOwned,
     F: Format,
@@ -219,7 +227,6 @@ where
     for (form, expected) in [(Form::Compact, Some(compact)), (Form::Readable, readable)] {
         let Some(expected) = expected else { continue };
         let found = write::<T, F>(&value, form).unwrap_or_else(EncodedBytes::new);
-        let is_equal = if F::HAS_NAMES { is_equal_but_for_nulls } else { is_byte_permutation };
         if !is_equal(expected, &found) {
             let offset = if F::HAS_NAMES { offset_of_difference(expected, &found) } else { usize::MAX };
             return Err(Mismatch::Differs(form, offset));
@@ -228,7 +235,7 @@ where
     Ok(())
 }
 
-fn mix_and_compare<T, F>(compact: &[u8], readable: &[u8]) -> Result<Vec<u8>, Mismatch>
+fn mix_and_compare<T, F>(compact: &[u8], readable: &[u8], is_equal: EncodingEquality) -> Result<Vec<u8>, Mismatch>
 where
     T: Serialize + DeserializeOwned,
     F: Format,
@@ -237,7 +244,7 @@ where
     F::read::<T>(readable, &state).map_err(|failure| Mismatch::NotDecoded(Form::Readable, failure))?;
     let unbuffered = state.into_offsets_that_asked();
     let mixed = mix_forms(compact, readable, &|offset, _| unbuffered.binary_search(&offset).is_ok());
-    match compare::<T, F>(&mixed, compact, Some(readable)) {
+    match compare::<T, F>(&mixed, compact, Some(readable), is_equal) {
         Ok(()) => Ok(mixed),
         // No serialization has the offsets of mixed bytes.
         Err(Mismatch::NotDecoded(form, failure)) if mixed != compact => {

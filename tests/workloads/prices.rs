@@ -45,10 +45,12 @@ impl DistrServer for Prices {
     /// Uses each way to put a row, and writes some keys twice.
     async fn created(&mut self, context: &ServerContext<Self>) -> ServerResult {
         let table = self.kept_handle.insert(context.table().clone());
+        table.insert(&100, &9)?;
+        tokio::time::sleep(self.pause).await;
+        table.clear()?;
         table.insert_many([(100, 9), (102, 9), (103, 1)])?;
         table.remove(&102)?;
         table.insert(&102, &1)?;
-        tokio::time::sleep(self.pause).await;
         table.update(&100, |_| Some(1))?;
         Ok(table.insert(&101, &1)?)
     }

@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 
 use super::{Table, WriteError};
 use crate::crdt::Value;
-use crate::store::{RowUpdate, StoreTransaction};
+use crate::store::RowUpdate;
 use crate::typed::{BorrowKey, EncodedBytes, Encoding, Lww, RowError, ValueUsage, encode_key_inline};
 
 impl<K, V, E> Table<K, Lww<V, E>>
@@ -95,16 +95,6 @@ where
         let now = self.context.now_if_running()?;
         self.shared.store.put_in_table(now, &self.shared.stored, key, value, ttl)?;
         Ok(())
-    }
-
-    fn transact<R>(
-        &self,
-        write: impl FnOnce(&mut StoreTransaction<'_>) -> Result<R, WriteError>,
-    ) -> Result<R, WriteError> {
-        self.shared.store.transact(self.context.now_if_running()?, |writer| {
-            writer.creation = self.creation.upgrade().as_deref().copied();
-            write(writer)
-        })
     }
 
     /// Puts a value that is encoded already.
@@ -200,8 +190,11 @@ where
         Q: Serialize + ?Sized,
     {
         let key = encode_key_inline(key)?;
-        let now = self.context.now_if_running()?;
-        let old = self.shared.store.remove_from_table(now, &self.shared.stored, &key)?;
+        let old = if self.creation.strong_count() > 0 {
+            self.transact(|writer| Ok(writer.remove(self.stored_table(), &key)?))?
+        } else {
+            self.shared.store.remove_from_table(self.context.now_if_running()?, &self.shared.stored, &key)?
+        };
         Ok(old.and_then(|bytes| self.skipped.decode_removed_value(|| E::value(&bytes))))
     }
 

@@ -70,7 +70,7 @@ pub use watch::{Change, Watch};
 
 use self::closed_tables::TableTypes;
 use self::open_tables::OpenTable;
-use crate::crdt::CreationTime;
+use crate::store::{LoneCreation, StoreTransaction};
 use crate::typed::{KeyCodec, RowError, TableValue, ValueCodec, check_key_round_trip, is_always_decodable};
 
 /// A table with a full copy on every node of the cluster.
@@ -127,7 +127,7 @@ pub struct Table<K, T> {
     /// The same for the values of plain rows.
     checks_values: bool,
     /// Alive while this handle writes initial rows. A clone that outlasts the creation writes ordinary ones.
-    creation: Weak<CreationTime>,
+    creation: Weak<LoneCreation>,
     types: PhantomData<fn() -> (K, T)>,
 }
 
@@ -151,9 +151,20 @@ impl<K, T: TableValue> Table<K, T> {
     }
 
     /// The handle for `DistrServer::created`, and a guard that ends the creation.
-    pub(crate) fn begin_creation(&self) -> (Self, Option<Arc<CreationTime>>) {
-        let time = self.shared.store.begin_creation(self.context.now()).map(Arc::new);
-        (Self { creation: time.as_ref().map(Arc::downgrade).unwrap_or_default(), ..self.clone() }, time)
+    pub(crate) fn begin_creation(&self) -> (Self, Option<Arc<LoneCreation>>) {
+        let creation =
+            self.shared.store.begin_creation(self.context.now()).filter(|_| T::SHARES.is_none()).map(Arc::new);
+        (Self { creation: creation.as_ref().map(Arc::downgrade).unwrap_or_default(), ..self.clone() }, creation)
+    }
+
+    fn transact<R>(
+        &self,
+        write: impl FnOnce(&mut StoreTransaction<'_>) -> Result<R, WriteError>,
+    ) -> Result<R, WriteError> {
+        self.shared.store.transact(self.context.now_if_running()?, |writer| {
+            writer.creation = self.creation.upgrade();
+            write(writer)
+        })
     }
 
     /// The node of this table.

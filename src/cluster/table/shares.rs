@@ -27,8 +27,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     /// # Errors
     /// [`WriteError`]; rows that were removed before it stay removed.
     pub fn clear(&self) -> Result<usize, WriteError> {
-        let now = self.context.now_if_running()?;
-        self.shared.store.transact(now, |writer| {
+        self.transact(|writer| {
             let held = self.len();
             // The snapshot is dropped before the first removal. Otherwise the removals would copy what
             // it shares with the table.
@@ -113,8 +112,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
     ) -> Result<R, WriteError> {
         let key = encode_key_for_layout(key, T::SHARES)?;
         self.check_key(&key, true)?;
-        let now = self.context.now_if_running()?;
-        self.shared.store.transact(now, |writer| {
+        self.transact(|writer| {
             // Read under the lock, so that no share changes before the write.
             write(&key, writer, &self.replica_shares_of_key(&key))
         })

@@ -72,6 +72,21 @@ fn is_name_admitted(members: &Members, node: &NodeId) -> bool {
     members.roster.replica_holding_node_name(node).is_some_and(|holder| members.roster.is_admitted(holder))
 }
 
+/// The nodes that this one would not evict yet. A minority that it meets may have evicted them, and must still count them
+/// if the link fails again.
+fn recently_alive<'a>(cx: &Context, members: &'a Members) -> BTreeSet<&'a NodeId> {
+    let is_gone = |replica: &ReplicaId| {
+        let Some(since) = members.down_since.get(replica) else { return false };
+        members.leavers.contains_key(replica) || cx.now.instant.since(*since) >= cx.config.timing.evict_after
+    };
+    members
+        .swim
+        .members()
+        .filter(|(identity, _)| !is_gone(&identity.replica))
+        .map(|(identity, _)| &identity.node)
+        .collect()
+}
+
 impl RoleManager {
     /// Updates which absent nodes count. Returns the number of nodes of which a majority needs more than half.
     pub(super) fn update_quorum_denominator(&mut self, members: &Members, view_size: usize) -> usize {
@@ -177,8 +192,14 @@ impl RoleManager {
             let is_back = |node: &NodeId| {
                 members.roster.replica_holding_node_name(node).is_some_and(|holder| self.is_in_view(holder))
             };
-            let obsolete: Vec<NodeId> =
-                self.system.absent_nodes().iter().filter(|node| is_over || is_back(node)).cloned().collect();
+            let recent = recently_alive(cx, members);
+            let obsolete: Vec<NodeId> = self
+                .system
+                .absent_nodes()
+                .iter()
+                .filter(|node| is_back(node) || (is_over && !recent.contains(node)))
+                .cloned()
+                .collect();
             obsolete.iter().for_each(|node| self.write_absent_node_row(cx, node, false));
             if is_first && is_over {
                 self.unlist_absent_disks(cx);

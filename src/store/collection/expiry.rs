@@ -86,7 +86,12 @@ impl Store {
         }
         for (table, record) in &extended {
             // Just above the tombstone that the row has become on a member that knows no gaps.
-            let meta = EntryMeta { rank_time: record.meta().rank_time.next().min(Row::MAX_RANK), ..record.meta() };
+            let mut meta = record.meta();
+            if meta.creation_time().is_some() {
+                meta.rank_author.0 = meta.rank_author.0.saturating_add(1);
+            } else {
+                meta.rank_time = meta.rank_time.next().min(Row::MAX_RANK);
+            }
             let raised = Record::new(record.key(), meta, record.value().unwrap_or_default());
             core.rewrite_with_own_dot(now, HashedTableKey::new(table, record.key()), &raised);
         }

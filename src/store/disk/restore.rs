@@ -269,6 +269,7 @@ impl Store {
                     }
                     continue;
                 }
+                self.detect_reused_dot(core, now, row);
                 let is_removed = is_known && core.was_collected(now, row) && !is_broken(Rule::DiskRowsReturn);
                 if !is_removed {
                     core.deferred_dots.push(row.entry.dot);

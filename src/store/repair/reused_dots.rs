@@ -7,28 +7,30 @@ use crate::crdt::{Dot, Record};
 use crate::sabotage::{Rule, is_broken};
 use crate::store::Store;
 use crate::store::rows::row::Row;
-use crate::store::state::core::HashedTableKey;
+use crate::store::state::core::{HashedTableKey, StoreState};
 use crate::time::Now;
 
 impl Store {
     /// Notes the authors of the rows that look removed, and share their dots with entries here. Returns whether this
     /// replica is such an author.
     pub(super) fn detect_reused_dots(&self, now: Now, rows: &[Row]) -> bool {
-        if is_broken(Rule::ReusedDotsJudge) {
-            return false;
-        }
         let mut core = self.lock();
         for row in rows {
-            let dot = row.entry.dot;
-            let looks_removed = core.context.contains(dot)
-                && core.was_collected(now, row)
-                && core.is_acceptable_row(row)
-                && HashedTableKey::new(&self.table(&row.table), &row.key).is_outranked_by(&row.entry);
-            if looks_removed && core.held_dots.get_or_insert_with(|| self.sorted_dots()).binary_search(&dot).is_ok() {
-                core.authors_with_reused_dots.insert(dot.replica);
-            }
+            self.detect_reused_dot(&mut core, now, row);
         }
         core.authors_with_reused_dots.contains(&core.replica)
+    }
+
+    pub(in crate::store) fn detect_reused_dot(&self, core: &mut StoreState, now: Now, row: &Row) {
+        let dot = row.entry.dot;
+        let looks_removed = core.context.contains(dot)
+            && core.was_collected(now, row)
+            && core.is_acceptable_row(row)
+            && HashedTableKey::new(&self.table(&row.table), &row.key).is_outranked_by(&row.entry)
+            && !is_broken(Rule::ReusedDotsJudge);
+        if looks_removed && core.held_dots.get_or_insert_with(|| self.sorted_dots()).binary_search(&dot).is_ok() {
+            core.authors_with_reused_dots.insert(dot.replica);
+        }
     }
 
     fn sorted_dots(&self) -> Vec<Dot> {

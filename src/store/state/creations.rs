@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::durable::application_table;
-use crate::crdt::{CreationTime, EntryMeta};
+use crate::crdt::{CausalContext, CreationTime, EntryMeta};
 use crate::id::{NodeId, ReplicaId};
 use crate::sabotage::{Rule, is_broken};
 use crate::store::rows::row::TableName;
@@ -22,6 +22,13 @@ pub(crate) struct TableCreationRecord {
     pub(crate) writes: u64,
     /// When it was created, in milliseconds since the Unix epoch by the clock of that node.
     pub(crate) wall_ms: u64,
+}
+
+/// A creation that runs on this node, and began without other members.
+pub(crate) struct LoneCreation {
+    pub(in crate::store) time: CreationTime,
+    /// The writes that were known at its beginning.
+    pub(in crate::store) context: CausalContext,
 }
 
 /// By the name that the application gave the table.
@@ -44,16 +51,15 @@ impl Creations {
         };
     }
 
-    /// Whether a creation of this time began when the table had been created already.
-    pub(in crate::store) fn is_late(&self, table: &TableName, time: CreationTime) -> bool {
-        let recorded_at = application_table(table, &[]).and_then(|name| self.recorded_at.get(name));
-        recorded_at.is_some_and(|recorded_at| *recorded_at < time) && !is_broken(Rule::LateInitialRowsStay)
+    pub(in crate::store) fn time_of_record(&self, table: &TableName) -> Option<CreationTime> {
+        self.recorded_at.get(application_table(table, &[])?).copied()
     }
 
-    /// Whether this is a live initial row of such a creation.
+    /// Whether this is a live initial row of a creation that began when the table had been created already.
     #[inline]
     pub(in crate::store) fn is_late_row(&self, table: &TableName, entry: EntryMeta) -> bool {
-        entry.creation_time().is_some_and(|time| !entry.is_tombstone && self.is_late(table, time))
+        let Some(time) = entry.creation_time().filter(|_| !entry.is_tombstone) else { return false };
+        self.time_of_record(table).is_some_and(|recorded| recorded < time) && !is_broken(Rule::LateInitialRowsStay)
     }
 
     /// Takes a row or a record of a second creation.

@@ -12,18 +12,18 @@ use crate::store::rows::changes::Origin;
 use crate::store::rows::row::{Row, TableName};
 use crate::store::rows::table::StoredTable;
 use crate::store::state::core::{HashedTableKey, StoreState};
-use crate::store::state::creations::TableCreationRecord;
+use crate::store::state::creations::{LoneCreation, TableCreationRecord};
 use crate::store::state::durable::{CREATION_RECORDS, application_table};
 use crate::store::state::journal_edit::JournalEdit;
 use crate::time::{Now, Stamp};
 
 impl Store {
-    /// The time for the initial rows of a creation that begins now. `None` if they need ordinary ranks: another member
-    /// may hold a tombstone that was collected here.
-    pub(crate) fn begin_creation(&self, now: Now) -> Option<CreationTime> {
+    /// `None` if the initial rows need ordinary ranks: another member may hold a tombstone that was collected here.
+    pub(crate) fn begin_creation(&self, now: Now) -> Option<LoneCreation> {
         let core = self.lock();
         let ranks_lowest = core.is_replicated && core.roster.len() == 1 && !is_broken(Rule::InitialRowsWin);
-        ranks_lowest.then(|| CreationTime::from_wall_ms(now.wall_ms))
+        ranks_lowest
+            .then(|| LoneCreation { time: CreationTime::from_wall_ms(now.wall_ms), context: core.context.clone() })
     }
 
     /// Records that a table is created, by the writes of this replica until now.
@@ -72,7 +72,13 @@ impl Store {
 }
 
 impl StoreState {
-    /// Puts an initial row or a creation record, unless another creation has come first. Returns the row to queue.
+    /// Whether a creation must leave a key alone, because the record or a write of other nodes has arrived meanwhile.
+    pub(super) fn is_overtaken(&self, creation: &LoneCreation, slot: HashedTableKey<'_>) -> bool {
+        let has_arrived = |held: EntryMeta| held.dot.replica != self.replica && !creation.context.contains(held.dot);
+        self.creations.time_of_record(slot.table.name()).is_some() || slot.meta().is_some_and(has_arrived)
+    }
+
+    /// Puts an initial row, or a creation record if there is none. Returns the row to queue.
     pub(in crate::store) fn put_initial(
         &mut self,
         now: Now,
@@ -84,8 +90,7 @@ impl StoreState {
         let table = slot.table.name();
         let held = slot.meta();
         let is_second_record = table.as_str() == CREATION_RECORDS && held.is_some_and(|held| !held.is_tombstone);
-        let is_late = is_second_record || self.creations.is_late(table, time);
-        if !is_late && held.is_some_and(|held| held.creation_time().is_none()) {
+        if !is_second_record && held.is_some_and(|held| held.creation_time().is_none()) {
             return self.put_with_expiry(now, slot, value, expires).1;
         }
         self.append_edit_to_journal(|| JournalEdit::InitialPut {
@@ -97,8 +102,6 @@ impl StoreState {
         });
         if is_second_record {
             self.creations.note_duplicate(table, slot.key);
-        }
-        if is_late {
             return None;
         }
         let above_held = ReplicaId(held.map_or(0, |held| held.rank_author.0.saturating_add(1)));

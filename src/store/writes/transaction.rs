@@ -1,13 +1,15 @@
 //! Several writes in one batch.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::write::{RowUpdate, check_table_and_key, check_value_len};
-use crate::crdt::{CreationTime, EntryMeta, Value};
+use crate::crdt::{EntryMeta, Value};
 use crate::id::ReplicaId;
 use crate::store::rows::row::Row;
 use crate::store::rows::table::StoredTable;
 use crate::store::state::core::{HashedTableKey, StoreState};
+use crate::store::state::creations::LoneCreation;
 use crate::store::state::journal_edit::JournalEdit;
 use crate::store::{Store, StoreWriteError};
 use crate::time::{Now, Stamp};
@@ -18,7 +20,7 @@ pub struct StoreTransaction<'a> {
     now: Now,
     rows: Vec<Row>,
     /// While this is set, puts write the initial rows of a server's table.
-    pub(crate) creation: Option<CreationTime>,
+    pub(crate) creation: Option<Arc<LoneCreation>>,
 }
 
 #[doc(hidden)]
@@ -134,8 +136,9 @@ impl StoreTransaction<'_> {
         if !makes_room {
             slot.check_quota(value)?;
         }
-        let row = match self.creation {
-            Some(time) => self.core.put_initial(self.now, slot, value, expires, time),
+        let row = match &self.creation {
+            Some(creation) if self.core.is_overtaken(creation, slot) => None,
+            Some(creation) => self.core.put_initial(self.now, slot, value, expires, creation.time),
             None => self.core.put_with_expiry(self.now, slot, value, expires).1,
         };
         self.rows.extend(row);
@@ -148,7 +151,11 @@ impl StoreTransaction<'_> {
     /// Those of [`Store::remove`].
     pub fn remove(&mut self, table: &StoredTable, key: &[u8]) -> Result<Option<Value>, StoreWriteError> {
         check_table_and_key(table.name(), false, key.len())?;
-        let (removed, row) = self.core.remove(self.now, HashedTableKey::new(table, key));
+        let slot = HashedTableKey::new(table, key);
+        if self.creation.as_ref().is_some_and(|creation| self.core.is_overtaken(creation, slot)) {
+            return Ok(None);
+        }
+        let (removed, row) = self.core.remove(self.now, slot);
         self.rows.extend(row);
         Ok(removed)
     }

@@ -187,3 +187,14 @@ fn an_address_in_the_call_of_a_handler_does_not_turn_an_id_into_text() {
     let call = (Host::Ip(IP), Who::Id(Lenient(bytes::Bytes::from_static(b"\xff"))));
     assert_eq!(decode_message(&MessageEncoding::ReadableNames.encode_unchecked(&call).unwrap()), Ok(call));
 }
+
+#[test]
+fn a_variant_that_differs_from_an_earlier_one_only_by_a_none_is_refused() {
+    #[derive(Serialize, Deserialize)]
+    #[serde(untagged)]
+    enum Edit {
+        Keep { id: u32 },
+        Set { id: u32, note: Option<String> },
+    }
+    assert!(encode::<_, MessagePack>(&Edit::Set { id: 1, note: None }, ValueUsage::Compared).is_err());
+}

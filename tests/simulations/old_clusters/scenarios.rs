@@ -157,6 +157,29 @@ fn a_pod_that_returns_after_a_rollout_does_not_let_the_former_pods_count() {
 }
 
 #[test]
+fn a_short_meeting_with_one_node_of_the_majority_makes_no_second_majority() {
+    TestCluster::run_seeds(0..8, |cluster| async move {
+        let setup =
+            |builder| with_roles(builder).timing(TimingConfig { evict_after: Some(MINUTE), ..TimingConfig::default() });
+        let names = ["a", "b", "c", "d", "e"];
+        let [bridge, _, _, minority, _] = cluster.start_all(names, setup).await.unwrap();
+        cluster.settle().await.unwrap();
+        let [a, b, c, d, e] = names.map(|name| cluster.index(name));
+        let split = cluster.network().cut(&[a, b, c], &[d, e]);
+        cluster.advance(90 * SECOND).await;
+        let _still_apart = cluster.network().cut(&[b, c], &[d, e]);
+        let moved_over = cluster.network().cut(&[a], &[b, c]);
+        split.heal();
+        minority.wait_until(|_| minority.active_nodes().contains(bridge.node()), LONG).await.unwrap();
+        cluster.advance(5 * SECOND).await;
+        let _split = cluster.network().cut(&[a], &[d, e]);
+        moved_over.heal();
+        cluster.advance(40 * SECOND).await;
+        assert_eq!(cluster.running("desk").len(), 1);
+    });
+}
+
+#[test]
 fn a_frozen_process_whose_name_was_taken_brings_no_removed_row_back() {
     TestCluster::run_seeds(0..6, |cluster| async move {
         let [a, b, _] = cluster.start_all(["a", "b", "c"], with_roles).await.unwrap();
