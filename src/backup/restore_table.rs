@@ -9,7 +9,9 @@ use super::held_rows::HeldRows;
 use super::restore_report::RestoreCounts;
 use crate::store::{Record, Row, Store, StoreTransaction, StoredTable};
 use crate::time::{Now, Stamp};
+use crate::typed::agenda::PAUSED_QUEUES_TABLE;
 use crate::typed::backup_shares::{entry_key, has_elements, has_lineage};
+use crate::typed::decode_value;
 use crate::typed::restored_shares::{RestoreWriteError, comparable_value, restore_shares};
 
 /// How many held rows one step of the removals looks at.
@@ -37,7 +39,8 @@ pub(super) struct TableRestore {
 
 impl TableRestore {
     pub(super) fn new(held: HeldRows) -> Self {
-        let is_replaced = vec![false; held.records.len()];
+        // A restore never resumes a queue.
+        let is_replaced = vec![held.table.as_str() == PAUSED_QUEUES_TABLE; held.records.len()];
         Self { counts: RestoreCounts::default(), held, is_replaced, counted_elements: BTreeSet::new(), next_removal: 0 }
     }
 
@@ -89,6 +92,9 @@ impl TableRestore {
         row: &Row,
     ) -> Result<(), RestoreWriteError> {
         let value = row.entry.value.as_deref().unwrap_or_default();
+        if row.table.as_str() == PAUSED_QUEUES_TABLE && decode_value(value) == Ok(false) {
+            return Ok(());
+        }
         let held_value = self.held.records[positions.clone()].iter().find_map(Record::value);
         if !has_elements(&row.table) {
             self.counts.count(held_value, Some(value));

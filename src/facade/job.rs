@@ -88,7 +88,9 @@
 //! - **A job runs at least once**, and not before its time. Jobs have no fixed order.
 //! - **The jobs of a dead worker run again as soon as it is found Down.** On a live worker, a job may run for any time,
 //!   whatever happens to the node that keeps it.
-//! - **A job that kills its process causes at most four crashes.** Then it has failed for good.
+//! - **A job that kills its process within 90 s causes at most four crashes**, with the default
+//!   [attempts](QueueSpec::max_attempts). Then it has failed for good.
+//! - **A retry prefers a worker on which the job has not failed**, and waits up to 3 s for one.
 //! - **A job that has failed for good stays**, with its error, until you retry or discard it. A crash just before the
 //!   handler starts also uses up an [attempt](QueueSpec::max_attempts).
 //! - **After [`cancel`](Jobs::cancel) has found a job, no attempt begins**, except as the next table says. One that has
@@ -125,6 +127,7 @@
 //! ```
 //!
 //! - **Alert** on the metrics `unisono_jobs_failed` and `unisono_jobs_longest_wait_seconds`.
+//! - **A pause outlasts a restore**, and a stop of all nodes if its disk is back within `wait_for_disks`.
 //! - **Give a worker time to leave.** It begins no further job, gives the running ones the
 //!   [stop grace](QueueSpec::stop_grace), and only then moves its roles. An attempt that it aborts does not count.
 //! - **To drop a queue**, deploy your program without it, and run `unisono remove-entity-type jobs:webhooks`. Its jobs

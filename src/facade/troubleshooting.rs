@@ -78,6 +78,9 @@
 //! | A saved entity lacks updates after a conflict (`EntityConflicts`). | Repeat them from the [kept version](crate::entity), then dismiss that version. | `kept_versions` |
 //! | An entity's alarm fails, or its job is refused (`EntityRetries`). | Remove the cause that the event names. | `entities_retry` |
 //! | A job has failed for good (`JobFailed`). | Read its error with `unisono jobs QUEUE`, then `retry` or `discard` it. | `jobs_failed` |
+//! | The workers of some jobs keep dying. | Find out why. If no job is the cause, raise `max_attempts`. | `jobs_suspect` |
+//! | A queue has jobs and no worker. | Start a node with its handler and its labels. | `no_worker` |
+//! | A mailbox gets more calls than it can answer in time. | Spread them over more keys or instances, or let callers back off. | `mailbox_overload` |
 //!
 //! ## Disks and memory
 //!

@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 use crate::text::elide_middle;
 use crate::time::{MAX_ACCEPTED_PEER_TIME_MS, Stamp, Timeline, WallTime, exponential_backoff};
 
+/// It has the value `true` for each queue that is paused. No entity type has this table: their names have no `/`.
+pub(crate) const PAUSED_QUEUES_TABLE: &str = "entity:jobs/paused";
+
 /// The first and the longest pause after an alarm or a delivery has failed.
 const RETRY_BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(300));
 /// The errors of an alarm and a delivery fit into the header of a row.
@@ -71,6 +74,15 @@ pub(crate) struct RetryState {
 impl RetryState {
     pub(crate) fn new(due: Due) -> Self {
         Self { due, failures: 0, error: String::new() }
+    }
+
+    /// The alarm of a job that may end its process: it has an error, but no failure.
+    pub(crate) fn suspect(due: Due) -> Self {
+        Self { due, failures: 0, error: "suspect".to_owned() }
+    }
+
+    pub(crate) fn is_suspect(&self) -> bool {
+        self.failures == 0 && !self.error.is_empty()
     }
 
     /// Counts a failure, and lets the next try wait.

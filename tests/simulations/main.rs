@@ -37,6 +37,7 @@ mod schedule;
 mod scratch;
 #[cfg(feature = "storage")]
 mod seeds;
+mod shedding;
 mod sick_members;
 mod soak;
 mod stale_disks;

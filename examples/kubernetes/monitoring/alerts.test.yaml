@@ -424,3 +424,69 @@ tests:
         values: "0+5x20"
     alert_rule_test:
       - { eval_time: 20m, alertname: UnisonoNotAuthentic, exp_alerts: [] }
+
+  - name: UnisonoJobsFailed fires
+    interval: 1m
+    input_series:
+      - series: unisono_jobs_failed{unisono_cluster="lot",instance="a",queue="mail"}
+        values: "2x20"
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: UnisonoJobsFailed
+        exp_alerts:
+          - exp_labels: { severity: warning, unisono_cluster: lot, queue: mail }
+            exp_annotations:
+              summary: "Jobs of the queue mail have failed for good."
+              action: >-
+                Read their errors with `unisono jobs QUEUE`, and `retry` or `discard` them.
+  - name: UnisonoJobsFailed is silent
+    interval: 1m
+    input_series:
+      - series: unisono_jobs_failed{unisono_cluster="lot",instance="a",queue="mail"}
+        values: "0x20"
+    alert_rule_test:
+      - { eval_time: 20m, alertname: UnisonoJobsFailed, exp_alerts: [] }
+
+  - name: UnisonoJobsWait fires
+    interval: 1m
+    input_series:
+      - series: unisono_jobs_longest_wait_seconds{unisono_cluster="lot",instance="a",queue="mail"}
+        values: "0+60x20"
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: UnisonoJobsWait
+        exp_alerts:
+          - exp_labels: { severity: warning, unisono_cluster: lot, queue: mail }
+            exp_annotations:
+              summary: "A job of the queue mail has been due for ten minutes."
+              action: >-
+                `unisono jobs` shows whether the queue is paused or has no worker. Otherwise add workers.
+  - name: UnisonoJobsWait is silent
+    interval: 1m
+    input_series:
+      - series: unisono_jobs_longest_wait_seconds{unisono_cluster="lot",instance="a",queue="mail"}
+        values: "30x20"
+    alert_rule_test:
+      - { eval_time: 20m, alertname: UnisonoJobsWait, exp_alerts: [] }
+
+  - name: UnisonoJobsSuspect fires
+    interval: 1m
+    input_series:
+      - series: unisono_jobs_suspect{unisono_cluster="lot",instance="a",queue="mail"}
+        values: "1x20"
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: UnisonoJobsSuspect
+        exp_alerts:
+          - exp_labels: { severity: warning, unisono_cluster: lot, queue: mail }
+            exp_annotations:
+              summary: "Workers of the queue mail keep dying."
+              action: >-
+                Find out why. A job that ends its process fails at its next attempt.
+  - name: UnisonoJobsSuspect is silent
+    interval: 1m
+    input_series:
+      - series: unisono_jobs_suspect{unisono_cluster="lot",instance="a",queue="mail"}
+        values: "0x20"
+    alert_rule_test:
+      - { eval_time: 20m, alertname: UnisonoJobsSuspect, exp_alerts: [] }

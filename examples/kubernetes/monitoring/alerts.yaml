@@ -158,3 +158,30 @@ groups:
           summary: "{{ $labels.instance }} keeps getting datagrams without the right key."
           action: >-
             Run `unisono doctor` there. Give the sender the key if it is yours, and otherwise block it.
+
+      - alert: UnisonoJobsFailed
+        expr: max without (instance, pod) (unisono_jobs_failed) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Jobs of the queue {{ $labels.queue }} have failed for good."
+          action: >-
+            Read their errors with `unisono jobs QUEUE`, and `retry` or `discard` them.
+
+      - alert: UnisonoJobsWait
+        expr: max without (instance, pod) (unisono_jobs_longest_wait_seconds) > 600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A job of the queue {{ $labels.queue }} has been due for ten minutes."
+          action: >-
+            `unisono jobs` shows whether the queue is paused or has no worker. Otherwise add workers.
+
+      - alert: UnisonoJobsSuspect
+        expr: max without (instance, pod) (unisono_jobs_suspect) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Workers of the queue {{ $labels.queue }} keep dying."
+          action: >-
+            Find out why. A job that ends its process fails at its next attempt.

@@ -16,6 +16,7 @@ use super::packet::{MAX_TRACED_BODY_BYTES, MessageTarget, UndeliveredReason};
 use super::protocol::{RoleProtocol, encode_cast};
 use super::route::{Destination, Route};
 use super::router::{MAX_CALL_TIMEOUT, PendingCall};
+use super::shedding::CallTime;
 use super::span::MessageSpan;
 use crate::engine::Status;
 use crate::id::ReplicaId;
@@ -192,7 +193,10 @@ impl<'a> Delivery<'a> {
         };
         let is_final = matches!(
             why,
-            UndeliveredReason::TooLarge(_) | UndeliveredReason::NotUnderstood(_) | UndeliveredReason::Gone
+            UndeliveredReason::TooLarge(_)
+                | UndeliveredReason::NotUnderstood(_)
+                | UndeliveredReason::Gone
+                | UndeliveredReason::Overloaded
         );
         if is_final || !has_value {
             return Err(route.undelivered_error(&why, node.as_str(), Duration::ZERO));
@@ -212,7 +216,7 @@ impl<'a> Delivery<'a> {
             DeliveryKind::Call { value, encoding } => {
                 let body = value.take_checked(*encoding).map_err(|why| MessageError::NotUnderstood { why })?;
                 let (caller, answer) = CallReplyGuard::for_local_caller();
-                (InboxItem::call(body, caller, from, Some(self.until)), Some(answer))
+                (InboxItem::call(body, caller, from, Some(CallTime::until(Instant::now(), self.until))), Some(answer))
             }
             DeliveryKind::Cast { body, encoded, .. } => {
                 let Some(body) = body.take() else { return Ok(None) };

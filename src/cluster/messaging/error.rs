@@ -61,6 +61,8 @@ pub enum MessageError {
         node: String,
     },
     /// Too many messages wait already: in the mailbox of the role or handler, or on the way to its node. Not begun.
+    ///
+    /// Once a call has expired in a mailbox, that also refuses calls which have waited for three quarters of their time.
     #[error("too many messages wait for {to} already; send fewer at once, or try again later", to = Escaped(.to))]
     Full {
         /// The receiver.
@@ -216,7 +218,9 @@ pub(super) fn undelivered_message_error(
         UndeliveredReason::NoReceiver | UndeliveredReason::Ended => {
             MessageError::NoInstance { role: role.to_owned(), after }
         }
-        UndeliveredReason::Full => MessageError::Full { to: format!("the role {role:?} on {node}") },
+        UndeliveredReason::Full | UndeliveredReason::Overloaded => {
+            MessageError::Full { to: format!("the role {role:?} on {node}") }
+        }
         UndeliveredReason::NotReachable => MessageError::NotReachable { node: node.to_owned() },
         UndeliveredReason::TooLarge(bytes) => {
             MessageError::TooLarge { bytes: usize::try_from(*bytes).unwrap_or(usize::MAX), limit: MAX_BODY_BYTES }

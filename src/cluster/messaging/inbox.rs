@@ -19,6 +19,7 @@ use tokio::time::Instant;
 use super::body::MessageBody;
 use super::message_key::MessageKey;
 use super::packet::UndeliveredReason;
+use super::shedding::{CallTime, OverloadLog, Shedder};
 use super::span::{MessageSpan, WaitingTrace};
 use crate::driver::panic_guard::catch_panic;
 use crate::id::ReplicaId;
@@ -62,8 +63,8 @@ pub(super) struct InboxItem {
     /// `None` for a cast.
     pub(super) caller: Option<CallReplyGuard>,
     pub(super) from: ReplicaId,
-    /// When the caller stops waiting.
-    pub(super) deadline: Option<Instant>,
+    /// `None` if it waits for ever.
+    pub(super) time: Option<CallTime>,
     /// The encoded value of a cast that any instance may take. A broadcast has none: the other instances have their own
     /// copies.
     pub(super) forwardable: Option<Bytes>,
@@ -87,6 +88,8 @@ pub(super) trait CallDispatcher: Send + Sync {
 pub(crate) struct Inbox {
     state: Mutex<InboxState>,
     filled: Notify,
+    name: String,
+    overloads: OverloadLog,
 }
 
 struct InboxState {
@@ -94,6 +97,7 @@ struct InboxState {
     bytes: usize,
     capacity: usize,
     open: bool,
+    shedder: Shedder,
     dispatcher: Option<Arc<dyn CallDispatcher>>,
 }
 
@@ -202,12 +206,12 @@ impl Drop for CallReplyGuard {
 }
 
 impl InboxItem {
-    pub(super) fn call(body: MessageBody, caller: CallReplyGuard, from: ReplicaId, until: Option<Instant>) -> Self {
-        Self { body, caller: Some(caller), from, deadline: until, forwardable: None, trace: None }
+    pub(super) fn call(body: MessageBody, caller: CallReplyGuard, from: ReplicaId, time: Option<CallTime>) -> Self {
+        Self { body, caller: Some(caller), from, time, forwardable: None, trace: None }
     }
 
     pub(super) fn cast(body: MessageBody, from: ReplicaId, portable: Option<Bytes>) -> Self {
-        Self { body, caller: None, from, deadline: None, forwardable: portable, trace: None }
+        Self { body, caller: None, from, time: None, forwardable: portable, trace: None }
     }
 
     /// For a value that stays on this node. An encoded one has its trace context in its bytes.
@@ -227,7 +231,7 @@ impl InboxItem {
 
     /// Whether the message should still be processed: its timeout has not passed, and its caller is not gone.
     pub(super) fn should_process(&self, now: Instant) -> bool {
-        self.deadline.is_none_or(|until| until > now)
+        self.time.is_none_or(|time| !time.left(now).is_zero())
             && !self.caller.as_ref().is_some_and(CallReplyGuard::is_caller_gone)
     }
 
@@ -248,15 +252,21 @@ impl InboxItem {
 
 #[expect(clippy::result_large_err, reason = "a box would cost an allocation for each refused message")]
 impl Inbox {
-    pub(super) fn new() -> Arc<Self> {
+    pub(super) fn new(name: &str, overloads: &OverloadLog) -> Arc<Self> {
         let state = InboxState {
             items: VecDeque::new(),
             bytes: 0,
             capacity: DEFAULT_INBOX_CAPACITY,
             open: true,
+            shedder: Shedder::default(),
             dispatcher: None,
         };
-        Arc::new(Self { state: Mutex::new(state), filled: Notify::new() })
+        Arc::new(Self {
+            state: Mutex::new(state),
+            filled: Notify::new(),
+            name: name.to_owned(),
+            overloads: overloads.clone(),
+        })
     }
 
     pub(super) fn set_capacity(&self, messages: usize) {
@@ -304,7 +314,10 @@ impl Inbox {
         }
         let bytes = item.body.encoded_len();
         if state.items.len() >= state.capacity.saturating_mul(times) || state.bytes + bytes > MAX_INBOX_BYTES * times {
-            return Err((UndeliveredReason::Full, item));
+            if item.caller.is_some() {
+                self.overloads.note(&self.name);
+            }
+            return Err((state.shedder.refusal_when_full(item.time), item));
         }
         item.read_trace_context();
         state.bytes += bytes;
@@ -331,7 +344,17 @@ impl Inbox {
         let mut state = self.lock();
         while let Some(item) = state.items.pop_front() {
             state.bytes -= item.body.encoded_len();
-            if item.should_process(Instant::now()) {
+            let now = Instant::now();
+            if !item.should_process(now) {
+                state.shedder.on_abandoned(item.time, now);
+                // The `Drop` of the value may send to this inbox.
+                drop(state);
+                item.drop_without_reply();
+            } else if state.shedder.refuses(item.time, now) {
+                drop(state);
+                self.overloads.note(&self.name);
+                item.reject_as_undelivered(UndeliveredReason::Overloaded);
+            } else {
                 let more = !state.items.is_empty();
                 drop(state);
                 if more {
@@ -339,11 +362,9 @@ impl Inbox {
                 }
                 return Poll::Ready(Some(item));
             }
-            // The `Drop` of the value may send to this inbox.
-            drop(state);
-            item.drop_without_reply();
             state = self.lock();
         }
+        state.shedder.on_empty();
         if state.open { Poll::Pending } else { Poll::Ready(None) }
     }
 
@@ -357,6 +378,7 @@ impl Inbox {
             let place = state.items.iter().position(is);
             let item = place.and_then(|place| state.items.remove(place));
             state.bytes -= item.as_ref().map_or(0, |item| item.body.encoded_len());
+            state.shedder.on_abandoned(item.as_ref().and_then(|item| item.time), Instant::now());
             item
         };
         if let Some(caller) = found.and_then(|item| item.caller) {

@@ -99,7 +99,7 @@ impl CallDispatcher for KeyedInbox {
         if let Some(queue) = state.queues.get_mut(key) {
             let now = Instant::now();
             state.bytes -= queue.take_abandoned_calls(now, &mut abandoned);
-            if call.deadline.is_some() && queue.calls.front().is_some_and(|first| first.deadline.is_none()) {
+            if call.time.is_some() && queue.calls.front().is_some_and(|first| first.time.is_none()) {
                 state.bytes -= queue.take_all_abandoned_calls(now, &mut abandoned);
             }
         }
@@ -107,7 +107,12 @@ impl CallDispatcher for KeyedInbox {
             return Err((UndeliveredReason::Full, call));
         }
         let queue = match state.queues.get_mut(key) {
-            Some(queue) if queue.calls.len() >= self.calls_per_key => return Err((UndeliveredReason::Full, call)),
+            Some(queue) if queue.calls.len() >= self.calls_per_key => {
+                if call.caller.is_some() {
+                    self.router.overloads.note(&self.role);
+                }
+                return Err((queue.shedder.refusal_when_full(call.time), call));
+            }
             Some(queue) => queue,
             None => {
                 let Ok(room) = Arc::clone(&self.room).try_acquire_owned() else {

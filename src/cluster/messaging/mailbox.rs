@@ -227,7 +227,7 @@ mod tests {
         for trace_context in [&[1][..], &[0; 25], &[0xff; 60_000]] {
             let bytes = MessageParts { encoding: MessageEncoding::Positions, trace_context, value: &[7] }.join();
             let (caller, _outcome) = CallReplyGuard::for_local_caller();
-            let inbox = Inbox::new();
+            let inbox = Inbox::new("gate", &Default::default());
             assert!(inbox.push(InboxItem::call(MessageBody::Bytes(bytes.into()), caller, ReplicaId(1), None)).is_ok());
             let Poll::Ready(Some(item)) = inbox.try_next() else { panic!("no call") };
             let _span = item.trace.map(|trace| MessageSpan::receive(&trace, true, Endpoint::of_role("gate")));

@@ -16,6 +16,7 @@ use super::error::{answer_not_understood, undelivered_message_error};
 use super::inbox::{CallOutcome, CallReplyGuard, InboxItem};
 use super::packet::{MAX_TRACED_BODY_BYTES, MessageTarget, UndeliveredReason};
 use super::router::{MAX_CALL_TIMEOUT, MessageRouter};
+use super::shedding::CallTime;
 use super::span::MessageSpan;
 use crate::configuration::MAX_HANDLER_NAME;
 use crate::engine::{Liveness, Member, Status};
@@ -169,7 +170,12 @@ impl NodeRef {
         let outcome = async {
             if peer == self.router.local_node.replica() {
                 let (caller, outcome) = CallReplyGuard::for_local_caller();
-                let item = InboxItem::call(MessageBody::Bytes(bytes), caller, peer, Some(until));
+                let item = InboxItem::call(
+                    MessageBody::Bytes(bytes),
+                    caller,
+                    peer,
+                    Some(CallTime::until(Instant::now(), until)),
+                );
                 let Some(inbox) = self.router.inbox(target) else {
                     return Some(CallOutcome::NotBegun(UndeliveredReason::NoReceiver, None));
                 };
@@ -212,7 +218,9 @@ impl NodeRef {
                 MessageError::NoSuchHandler { node: self.node.clone(), handler: handler.to_owned() }
             }
             UndeliveredReason::Ended => MessageError::NotReachable { node: self.node.to_string() },
-            UndeliveredReason::Full => MessageError::Full { to: format!("the handler {handler:?} on {}", self.node) },
+            UndeliveredReason::Full | UndeliveredReason::Overloaded => {
+                MessageError::Full { to: format!("the handler {handler:?} on {}", self.node) }
+            }
             why => undelivered_message_error(
                 why,
                 "",

@@ -89,6 +89,8 @@ pub(super) enum UndeliveredReason {
     TooLarge(u64),
     /// This node is gone. Never sent between nodes.
     Gone,
+    /// The mailbox sheds calls. Nodes up to release 0.1.3 drop this answer, and time out.
+    Overloaded,
 }
 
 impl UndeliveredReason {
@@ -96,7 +98,7 @@ impl UndeliveredReason {
     pub(super) fn to_cast_drop_reason(&self) -> CastDropReason {
         match self {
             Self::NoReceiver | Self::Ended | Self::Gone => CastDropReason::Ended,
-            Self::Full | Self::TooLarge(_) => CastDropReason::Full,
+            Self::Full | Self::Overloaded | Self::TooLarge(_) => CastDropReason::Full,
             Self::NotUnderstood(_) => CastDropReason::NotUnderstood,
             Self::NotReachable => CastDropReason::NotReachable,
         }

@@ -18,6 +18,7 @@ use super::error::{HandlerError, MessageError};
 use super::inbox::{CallOutcome, Inbox, RemoteReplySender};
 use super::packet::{self, AppMessageHeader, MAX_BODY_BYTES, MessageTarget, UndeliveredReason};
 use super::pending_casts::PendingCasts;
+use super::shedding::OverloadLog;
 use super::topic_transport::TopicTransport;
 use super::undecoded::{DecodeFailure, UndecodedMessages};
 use crate::driver::channels::end_state::NodeShutdownState;
@@ -71,6 +72,7 @@ pub(crate) struct MessageRouter {
     started: Instant,
     calls: Mutex<PendingCalls>,
     pub(crate) call_metrics: Mutex<CallMetrics>,
+    pub(crate) overloads: OverloadLog,
     pub(crate) undecoded: UndecodedMessages,
     roles: Mutex<BTreeMap<String, Arc<Inbox>>>,
     pub(super) pending_casts: Mutex<PendingCasts>,
@@ -138,6 +140,7 @@ impl MessageRouter {
             started: Instant::now(),
             calls,
             call_metrics: measured,
+            overloads: OverloadLog::default(),
             undecoded: UndecodedMessages::default(),
             roles,
             pending_casts: leftovers,
@@ -155,7 +158,7 @@ impl MessageRouter {
 
     /// Opens the inbox of a role whose task starts here.
     pub(crate) fn open_role_inbox(self: &Arc<Self>, role: &str, line: RoleTaskControl) -> RoleInboxGuard {
-        let inbox = Inbox::new();
+        let inbox = Inbox::new(role, &self.overloads);
         self.roles.lock().ignore_poison().insert(role.to_owned(), Arc::clone(&inbox));
         RoleInboxGuard { router: Arc::clone(self), role: role.to_owned(), inbox, control: line }
     }
@@ -173,11 +176,11 @@ impl MessageRouter {
             .entry(name.to_owned())
         {
             Entry::Occupied(mut place) if !place.get().is_open() => {
-                place.insert(Inbox::new());
+                place.insert(Inbox::new(name, &self.overloads));
                 Ok(Arc::clone(place.get()))
             }
             Entry::Occupied(_) => Err(HandlerError::Twice { handler: name.to_owned() }),
-            Entry::Vacant(place) => Ok(Arc::clone(place.insert(Inbox::new()))),
+            Entry::Vacant(place) => Ok(Arc::clone(place.insert(Inbox::new(name, &self.overloads)))),
         }
     }
 

@@ -30,10 +30,12 @@ pub(crate) enum WorkKind {
     Removal,
     /// An alarm or a delivery has failed. This is no work, but a list for operators.
     Failed,
+    /// The alarms of the jobs that may end their processes. This is only a list too.
+    Suspect,
 }
 
 impl WorkKind {
-    const ALL: [Self; 5] = [Self::Alarm, Self::Delivery, Self::Conflict, Self::Removal, Self::Failed];
+    const ALL: [Self; 6] = [Self::Alarm, Self::Delivery, Self::Conflict, Self::Removal, Self::Failed, Self::Suspect];
 }
 
 /// When a key is due for each of [`WorkKind::ALL`].
@@ -113,6 +115,9 @@ impl AgendaIndex {
         } else if let Some(Ok(head)) = live.first_key_value().map(|(key, value)| VersionHead::decode(key, value)) {
             if let Some(alarm) = &head.agenda.alarm {
                 set(WorkKind::Alarm, alarm.due);
+                if alarm.is_suspect() {
+                    set(WorkKind::Suspect, alarm.due);
+                }
             }
             if let Some(delivery) = &head.agenda.delivery {
                 set(WorkKind::Delivery, delivery.due);

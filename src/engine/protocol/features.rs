@@ -72,6 +72,9 @@ impl Features {
     /// The member reads calls and answers of handlers that have both the readable and the compact forms.
     pub const BOTH_FORMS: Self = Self(131_072);
 
+    /// As a keeper, the member clears the deaths of a job whose worker reports that it has survived it.
+    pub const JOB_SURVIVAL: Self = Self(262_144);
+
     /// The features of a node of release 0.1.1.
     pub const RELEASE_0_1_1: Self = Self(63);
 
@@ -100,7 +103,8 @@ impl Features {
             | Self::GUARDED_REPLIES.0
             | Self::AUDITS.0
             | Self::AGES.0
-            | Self::BOTH_FORMS.0,
+            | Self::BOTH_FORMS.0
+            | Self::JOB_SURVIVAL.0,
     );
 
     /// Whether this set has all features of the other one.

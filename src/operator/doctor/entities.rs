@@ -22,6 +22,7 @@ pub(crate) fn diagnose_entities(cluster: &Cluster) -> Vec<Finding> {
     }
     for queue in HostedQueues::of(&cluster.node).all() {
         findings.extend(failed_jobs_finding(cluster, queue.name()));
+        findings.extend(stuck_jobs_finding(cluster, queue.name(), queue.worker_count(cluster)));
     }
     findings
 }
@@ -80,4 +81,20 @@ fn failed_jobs_finding(cluster: &Cluster, queue: &str) -> Option<Finding> {
         format!("jobs of the queue {queue} have failed for good, {count} in all, the first with {}", oldest.error);
     let remedy = "list them with `unisono jobs QUEUE`, and `retry` or `discard` them";
     Some(Check::JobsFailed.finding(Severity::Warning, problem, remedy))
+}
+
+fn stuck_jobs_finding(cluster: &Cluster, queue: &str, workers: usize) -> Option<Finding> {
+    let status = cluster.jobs::<()>(queue).ok()?.status().ok()?;
+    if workers == 0 && status.waiting > 0 && !status.is_paused {
+        let problem = format!("the queue {queue} has no worker, and waiting jobs: {}", status.waiting);
+        let remedy = "start a node that has its handler, and the labels that the queue asks for";
+        return Some(Check::NoWorker.finding(Severity::Warning, problem, remedy));
+    }
+    if status.suspects == 0 {
+        return None;
+    }
+    let problem =
+        format!("jobs of the queue {queue} run one at a time, because their workers keep dying: {}", status.suspects);
+    let remedy = "find out why the workers died; if no job is the cause, raise `max_attempts`";
+    Some(Check::JobsSuspect.finding(Severity::Warning, problem, remedy))
 }

@@ -153,6 +153,12 @@ pub enum Check {
     RoundTrip,
     /// The rows of two live members differ, and repairs do not end that.
     TablesDiffer,
+    /// A queue has jobs that may end their processes.
+    JobsSuspect,
+    /// A queue has jobs, and no member has its handler.
+    NoWorker,
+    /// A mailbox on this node has refused calls for 30 s, because it gets more than it can answer in time.
+    MailboxOverload,
 }
 
 impl Check {

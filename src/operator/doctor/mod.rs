@@ -6,6 +6,7 @@ mod local_setup;
 mod memory;
 mod message_types;
 mod network_paths;
+mod overload;
 mod peers;
 mod problems;
 mod roles;
@@ -23,6 +24,7 @@ pub(crate) use local_setup::{
 pub(crate) use memory::diagnose_memory;
 pub(crate) use message_types::diagnose_message_types;
 pub(crate) use network_paths::DoctorLocalNode;
+pub(crate) use overload::diagnose_overload;
 pub(crate) use peers::{diagnose_peers, duplicate_name_finding};
 pub(crate) use problems::{diagnose_members, overdue_timer_finding, presence_full_finding, problem_finding};
 pub(crate) use roles::diagnose_roles;

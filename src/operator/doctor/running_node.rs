@@ -82,6 +82,7 @@ impl Cluster {
             findings.extend(doctor::presence_full_finding(presence.name(), presence.bytes_and_quota()));
         }
         findings.extend(doctor::diagnose_entities(self));
+        findings.extend(doctor::diagnose_overload(self));
         findings.extend(doctor::diagnose_message_types(self));
         findings
     }

@@ -47,6 +47,7 @@ impl Metrics {
         add("unisono_jobs_waiting", "Jobs in the cluster that wait for an attempt.", |it| it.waiting as f64);
         add("unisono_jobs_running", "Jobs that run in the cluster.", |it| it.running as f64);
         add("unisono_jobs_failed", "Jobs in the cluster that have failed for good.", |it| it.failed as f64);
+        add("unisono_jobs_suspect", "Jobs in the cluster that may end their processes.", |it| it.suspects as f64);
         add("unisono_jobs_longest_wait_seconds", "For how long the oldest waiting job has been due.", |it| {
             it.longest_wait_ms as f64 / 1_000.0
         });

@@ -21,7 +21,7 @@ const MAX_ENTITY_BOUND: usize = 100_000_000;
 #[non_exhaustive]
 pub struct EntitySpec {
     pub(crate) name: String,
-    shards: u32,
+    pub(crate) shards: u32,
     pub(super) idle: Duration,
     pub(super) max_active: usize,
     pub(super) max_starting: usize,

@@ -1,5 +1,6 @@
 //! One attempt of a worker: it takes a job from its keeper, runs the handler, and reports the end.
 
+use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,6 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use super::calls::{AttemptEnd, JobAssignment, JobCall, JobReply};
 use super::context::{HandlerRequest, JobContext};
+use super::deaths::SURVIVAL_TIME;
 use super::due_job::{DirectStart, DueJob};
 use super::hosted::Worker;
 use super::ids::new_number;
@@ -21,7 +23,7 @@ use crate::cluster::messaging::{EndpointKind, MessageError, MessageSpan};
 use crate::cluster::role::format_error_chain;
 use crate::cluster::table::agenda_index::WorkKind;
 use crate::driver::panic_guard::catch_future_panic;
-use crate::engine::Event;
+use crate::engine::{Event, Features};
 use crate::patterns::entity::HostedEntityTypes;
 use crate::patterns::entity::saved::{SavedRef, Wakeup};
 use crate::sync::IgnorePoison as _;
@@ -123,7 +125,11 @@ impl<'a> Attempt<'a> {
         let mut end = AttemptEnd::Interrupted;
         if permit.is_some() && !cluster.node.is_leaving.get() {
             queue.rescued.fetch_add(is_rescue.into(), Ordering::Relaxed);
-            end = self.run_in_span(shard, &job, attempt, trace_context).await?;
+            end = tokio::select! {
+                biased;
+                end = self.run_in_span(shard, &job, attempt, trace_context) => end?,
+                never = self.report_survival(shard), if is_rescue => match never {},
+            };
         }
         drop(permit);
         let is_not_understood = matches!(end, AttemptEnd::NotUnderstood(..));
@@ -133,6 +139,22 @@ impl<'a> Attempt<'a> {
         }
         queue.report_if_given_up(cluster, &reply);
         Some(reply)
+    }
+
+    /// Only the worker can say this: the keeper may have died too, and hears of a leave only after the stop grace.
+    async fn report_survival(&self, shard: u32) -> Infallible {
+        let Worker { cluster, queue, .. } = self.worker;
+        let _ = timeout(SURVIVAL_TIME, cluster.node.is_leaving.subscribe().wait_for(|is_leaving| *is_leaving)).await;
+        loop {
+            let status = cluster.status();
+            let keeper = QueueMembers { status: &status, entity: &queue.saved.name }.keeper_of(shard);
+            let is_understood =
+                keeper.is_some_and(|keeper| status.features_of(keeper).contains(Features::JOB_SURVIVAL));
+            if is_understood && Box::pin(self.call(&JobCall::Survived(self.run))).await.is_ok() {
+                return std::future::pending().await;
+            }
+            sleep(SLOW_ANSWER).await;
+        }
     }
 
     /// If the keeper is slow, the permit is left to other jobs.
@@ -191,13 +213,15 @@ impl<'a> Attempt<'a> {
         let handled = async {
             let error = match handler(job, context) {
                 Ok(handled) => handled.await.err(),
+                // No other worker would take it.
+                Err(why) if queue.spec.is_serial() => return self.ordinary_failure(&job_not_understood(&why), attempt),
                 Err(why) => return AttemptEnd::NotUnderstood(job_not_understood(&why), self.next_pause(attempt)),
             };
             let Some(error) = error else {
                 queue.succeeded.fetch_add(1, Ordering::Relaxed);
                 return AttemptEnd::Succeeded;
             };
-            match error.downcast_ref() {
+            match HandlerRequest::find_in(error.as_ref()) {
                 Some(HandlerRequest::Snooze(delay)) => AttemptEnd::Snoozed(*delay),
                 Some(HandlerRequest::GiveUp(why)) => self.failure(why, None),
                 None => self.ordinary_failure(&format_error_chain(error.as_ref()), attempt),

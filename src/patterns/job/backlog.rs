@@ -46,7 +46,7 @@ impl<'a> Backlog<'a> {
             }
             let permit = Arc::clone(permits).acquire_owned().await.ok()?;
             let status = self.follow_status();
-            let wait = if queue.is_paused() {
+            let wait = if queue.is_paused() || self.awaits_former_worker() {
                 is_idle.store(false, Ordering::Relaxed);
                 PAUSE_POLL_INTERVAL
             } else {
@@ -70,6 +70,16 @@ impl<'a> Backlog<'a> {
         }
     }
 
+    /// Whether a job of a serial queue still runs on another node.
+    fn awaits_former_worker(&self) -> bool {
+        let Worker { queue, taken, .. } = self.worker;
+        let has_foreign_job = |agenda: &mut AgendaIndex| {
+            let taken = taken.lock().ignore_poison();
+            agenda.keys_before(WorkKind::Alarm, FIRST_WAITING_TIME).any(|key| !taken.contains(key))
+        };
+        queue.spec.is_serial() && !self.shards.is_empty() && queue.saved.states.with_agenda(has_foreign_job)
+    }
+
     fn follow_status(&mut self) -> Arc<Status> {
         let Worker { cluster, queue, .. } = self.worker;
         let status = cluster.status();
@@ -78,6 +88,10 @@ impl<'a> Backlog<'a> {
             let members = QueueMembers { status: &status, entity: &queue.saved.name };
             self.shards = members.open_shards();
             self.worker_count = members.workers().len();
+            if queue.spec.is_serial() {
+                self.shards.retain(|_| members.sole_worker() == Some(status.replica));
+                self.worker_count = 1;
+            }
             self.takes_direct_starts = !self.shards.is_empty() && !members.has_released_keeper();
             self.status = Some(Arc::clone(&status));
         }

@@ -28,6 +28,8 @@ pub(crate) enum JobCall {
     End(u64, AttemptEnd),
     /// From the shard itself: the worker of the job may be gone.
     Rescue,
+    /// From a worker: this attempt has not ended its process.
+    Survived(u64),
 }
 
 /// An attempt and its worker. Data directories and backups have these names.

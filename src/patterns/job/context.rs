@@ -1,5 +1,6 @@
 //! [`JobContext`]: what the handler of a job knows and can use.
 
+use std::error::Error;
 use std::fmt;
 use std::time::Duration;
 
@@ -22,6 +23,22 @@ pub(super) enum HandlerRequest {
     GiveUp(String),
     #[error("the job is to run again after {0:?}")]
     Snooze(Duration),
+}
+
+/// `anyhow` hides the type of a boxed error, but not its source.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct RequestCarrier(#[source] HandlerRequest);
+
+/// A chain of sources may have no end.
+const MAX_SOURCE_DEPTH: usize = 64;
+
+impl HandlerRequest {
+    pub(super) fn find_in<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a Self> {
+        std::iter::successors(Some(error), |&error| error.source())
+            .take(MAX_SOURCE_DEPTH)
+            .find_map(|it| it.downcast_ref())
+    }
 }
 
 impl JobContext {
@@ -48,17 +65,17 @@ impl JobContext {
         self.cluster.node.is_leaving.subscribe().wait_for(|is_leaving| *is_leaving).await;
     }
 
-    /// An error for the handler to return as it is: the job fails for good, whatever attempts it has left.
+    /// An error for the handler to return: the job fails for good, whatever attempts it has left.
     #[doc(alias("discard", "permanent"))]
     pub fn give_up(&self, why: impl Into<RoleError>) -> RoleError {
-        Box::new(HandlerRequest::GiveUp(format_error_chain(why.into().as_ref())))
+        Box::new(RequestCarrier(HandlerRequest::GiveUp(format_error_chain(why.into().as_ref()))))
     }
 
-    /// An error for the handler to return as it is: the job runs again after this time, with all its attempts. That is
-    /// no failure, so it also makes a job that repeats.
+    /// An error for the handler to return: the job runs again after this time, with all its attempts. That is
+    /// no failure, so it also makes a job that repeats. It may pass through `anyhow`, or be the source of another error.
     #[doc(alias("reschedule", "retry_after", "periodic"))]
     pub fn snooze(&self, delay: Duration) -> RoleError {
-        Box::new(HandlerRequest::Snooze(delay))
+        Box::new(RequestCarrier(HandlerRequest::Snooze(delay)))
     }
 }
 

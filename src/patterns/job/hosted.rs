@@ -13,6 +13,7 @@ use tokio::time::timeout;
 use super::calls::JobReply;
 use super::context::JobContext;
 use super::due_job::PermittedJob;
+use super::members::QueueMembers;
 use super::pause::PausedQueues;
 use super::payload::Payload;
 use super::spec::{QueueSpec, entity_type_of};
@@ -87,8 +88,6 @@ pub(crate) struct HostedQueue {
     pub(super) is_working: WatchSender<bool>,
     /// Aborts the attempts of a node that leaves.
     pub(super) is_grace_over: WatchSender<bool>,
-    /// The key of the suspect that was last seen to run. It saves a search.
-    pub(super) running_suspect: Mutex<Option<Arc<[u8]>>>,
     /// Counted on this node since its start: the attempts that succeeded, failed, and followed one whose host ended.
     pub(crate) succeeded: AtomicU64,
     pub(crate) failed: AtomicU64,
@@ -102,6 +101,10 @@ pub(crate) struct HostedQueue {
 impl HostedQueue {
     pub(crate) fn name(&self) -> &str {
         &self.spec.name
+    }
+
+    pub(crate) fn worker_count(&self, cluster: &Cluster) -> usize {
+        QueueMembers { status: &cluster.status(), entity: &self.saved.name }.workers().len()
     }
 
     pub(super) fn is_paused(&self) -> bool {
@@ -185,7 +188,6 @@ pub(super) fn host_queue(cluster: &Cluster, spec: &QueueSpec, is_durable: bool) 
         worker: OnceLock::new(),
         is_working: WatchSender::new(false),
         is_grace_over: WatchSender::new(false),
-        running_suspect: Mutex::default(),
         succeeded: AtomicU64::new(0),
         failed: AtomicU64::new(0),
         rescued: AtomicU64::new(0),

@@ -52,6 +52,16 @@ impl<'a> QueueMembers<'a> {
         self.shard(shard).is_none_or(is_held_back)
     }
 
+    pub(super) fn keeper_of(self, shard: u32) -> Option<ReplicaId> {
+        Some(self.shard(shard)?.running().max_by_key(|host| host.token)?.replica)
+    }
+
+    /// The one worker of a serial queue.
+    pub(super) fn sole_worker(self) -> Option<ReplicaId> {
+        let workers = self.workers();
+        self.keeper_of(0).filter(|keeper| workers.contains(keeper)).or(workers.into_iter().min())
+    }
+
     /// Empty if this node is no worker.
     pub(super) fn open_shards(self) -> Vec<ShardAccess> {
         let workers = self.workers();

@@ -12,6 +12,7 @@ mod attempt;
 mod backlog;
 mod calls;
 mod context;
+mod deaths;
 mod direct_start;
 mod due_job;
 mod error;

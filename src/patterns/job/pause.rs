@@ -3,9 +3,7 @@
 use crate::cluster::handle::Cluster;
 use crate::cluster::table::{Table, TableConfig, TableError, WriteError};
 use crate::typed::Lww;
-
-/// No entity type has this table, since the name of a saved type has no `/`.
-const PAUSED_QUEUES_TABLE: &str = "entity:jobs/paused";
+use crate::typed::agenda::PAUSED_QUEUES_TABLE;
 
 pub(super) struct PausedQueues(Table<String, Lww<bool>>);
 

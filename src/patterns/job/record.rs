@@ -6,13 +6,14 @@
 //! | at once | runs |
 //! | never | has failed for good |
 
-use std::sync::Arc;
+use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::calls::{AttemptEnd, JobAssignment, JobCall, JobReply, NewJob, is_default};
+use super::deaths::SUSPECT_TURN_WAIT;
 use super::direct_start::reserve_worker;
 use super::due_job::DirectStart;
 use super::hosted::{HostedQueue, HostedQueues};
@@ -28,7 +29,6 @@ use crate::cluster::table::agenda_index::WorkKind;
 use crate::id::ReplicaId;
 use crate::patterns::entity::saved::{SavedContext, SavedEntity};
 use crate::sabotage::{Rule, is_broken};
-use crate::sync::IgnorePoison as _;
 use crate::time::WallTime;
 use crate::typed::agenda::{Due, RetryState};
 use crate::typed::{Encoding, Named};
@@ -36,12 +36,9 @@ use crate::typed::{Encoding, Named};
 /// The alarm of a job that runs is before this time, and that of any other job is not.
 pub(super) const FIRST_WAITING_TIME: WallTime = WallTime::from_millis(1);
 
-/// After so many deaths of its workers in a row, a job may be their cause. Such suspects run one at a time.
-const DEATHS_UNTIL_SUSPECT: u32 = 2;
-const DEATHS_UNTIL_FAILURE: u32 = 4;
-/// The shortest and the longest wait of a suspect: after a death, and while another suspect runs.
-const SUSPECT_WAIT_MS: (u64, u64) = (60_000, 90_000);
-const SUSPECT_TURN_WAIT_MS: (u64, u64) = (1_000, 10_000);
+/// For so long after a retry is due, it waits for a worker on which it has not failed.
+const MAX_WAIT_FOR_OTHER_WORKER: Duration = Duration::from_secs(3);
+const MAX_AVOIDED_WORKERS: usize = 8;
 
 /// Data directories and backups have these names.
 #[derive(Default, Serialize, Deserialize)]
@@ -69,6 +66,9 @@ pub(crate) struct JobRecord {
     /// The workers that could not decode it since its last failure.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     declined_by: Vec<ReplicaId>,
+    /// The workers of its last failures, oldest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    failed_on: Vec<ReplicaId>,
 }
 
 type RecordContext = SavedContext<JobRecord>;
@@ -93,7 +93,8 @@ impl SavedEntity for JobRecord {
             JobCall::Retry => self.retry(context),
             JobCall::ReadState => JobReply::State(self.state(context.alarm(), status.replica, context.cluster())),
             JobCall::Take(assignment) => self.take(assignment, &queue, members, context),
-            JobCall::Confirm(run) => self.confirm(run, members, context),
+            JobCall::Confirm(run) => self.confirm(run, &queue, members, context),
+            JobCall::Survived(run) => self.clear_deaths(run, &queue, context),
             JobCall::End(run, end) => self.end(run, end, &queue, members, context),
             JobCall::Rescue => self.rescue(&queue, members, context),
         })
@@ -171,7 +172,7 @@ impl JobRecord {
         }
         self.attempts += 1;
         self.assignment = Some(JobAssignment { run, worker: context.cluster().replica() });
-        self.mark_running(run, context);
+        self.mark_running(run, queue, context);
         context.changes.save_waiter = Some(waiter);
         true
     }
@@ -214,17 +215,21 @@ impl JobRecord {
             if is_taken || !context.is_alarm_due() || members.is_gone(taker.worker) {
                 return JobReply::Unchanged;
             }
+            // The worker may have asked before the disk with the pause was back.
+            if queue.is_paused() || self.prefers_other_worker(taker.worker, context) {
+                return JobReply::Unchanged;
+            }
             if self.declined_by.contains(&taker.worker) && self.has_untried_worker(members) {
                 return JobReply::LeftToOthers;
             }
-            if self.deaths >= DEATHS_UNTIL_SUSPECT && is_any_suspect_running(queue) {
-                wait_between(SUSPECT_TURN_WAIT_MS, context);
+            if queue.spec.is_suspect(self.deaths) && is_any_suspect_running(queue) {
+                self.wait_between(SUSPECT_TURN_WAIT, queue, context);
                 return JobReply::Unchanged;
             }
             self.attempts = self.attempts.saturating_add(1);
             self.assignment = Some(taker);
         }
-        self.mark_running(taker.run, context);
+        self.mark_running(taker.run, queue, context);
         self.begun(job, self.attempts)
     }
 
@@ -233,9 +238,43 @@ impl JobRecord {
         JobReply::Begun { job, attempt, is_rescue: self.deaths > 0, trace_context }
     }
 
-    fn mark_running(&mut self, run: u64, context: &mut RecordContext) {
+    fn mark_running(&mut self, run: u64, queue: &HostedQueue, context: &mut RecordContext) {
         self.run = Some(run);
-        context.replace_alarm((!is_broken(Rule::RunningJobNotDue)).then(|| RetryState::new(Due::AT_ONCE)));
+        context.replace_alarm((!is_broken(Rule::RunningJobNotDue)).then(|| self.alarm_at(Due::AT_ONCE, queue)));
+    }
+
+    fn alarm_at(&self, due: Due, queue: &HostedQueue) -> RetryState {
+        if queue.spec.is_suspect(self.deaths) { RetryState::suspect(due) } else { RetryState::new(due) }
+    }
+
+    fn wait_between(&self, wait: Range<Duration>, queue: &HostedQueue, context: &mut RecordContext) {
+        let node = &context.cluster().node;
+        let delay = wait.start + (wait.end - wait.start) / 10_000 * (new_number(node) % 10_000) as u32;
+        let due = Due::after(node.stamp_time(), delay);
+        context.replace_alarm(Some(self.alarm_at(due, queue)));
+    }
+
+    fn clear_deaths(&mut self, run: u64, queue: &HostedQueue, context: &mut RecordContext) -> JobReply {
+        if self.run != Some(run) {
+            return JobReply::Unchanged;
+        }
+        self.deaths = 0;
+        self.mark_running(run, queue, context);
+        JobReply::Done
+    }
+
+    /// Forgets the oldest failures, so that some worker is not avoided.
+    fn avoid_worker(&mut self, failed: ReplicaId, workers: &[ReplicaId]) {
+        self.failed_on.retain(|worker| *worker != failed && workers.contains(worker));
+        self.failed_on.push(failed);
+        while self.failed_on.len() > MAX_AVOIDED_WORKERS.min(workers.len().saturating_sub(1)) {
+            self.failed_on.remove(0);
+        }
+    }
+
+    fn prefers_other_worker(&self, taker: ReplicaId, context: &RecordContext) -> bool {
+        self.failed_on.contains(&taker)
+            && context.alarm().is_some_and(|due| context.cluster().now().since(due) < MAX_WAIT_FOR_OTHER_WORKER)
     }
 
     /// The assignment of this attempt, unless the job has had a later one. The job may have been rescued from it.
@@ -244,11 +283,17 @@ impl JobRecord {
     }
 
     /// A worker that was taken for gone keeps a job that no other one has taken.
-    fn confirm(&mut self, run: u64, members: QueueMembers<'_>, context: &mut RecordContext) -> JobReply {
+    fn confirm(
+        &mut self,
+        run: u64,
+        queue: &HostedQueue,
+        members: QueueMembers<'_>,
+        context: &mut RecordContext,
+    ) -> JobReply {
         let Some(assignment) = self.latest_assignment(run) else { return JobReply::Unchanged };
         if self.run.is_none() && !members.is_gone(assignment.worker) {
             self.deaths = self.deaths.saturating_sub(1);
-            self.mark_running(run, context);
+            self.mark_running(run, queue, context);
         }
         JobReply::Done
     }
@@ -270,9 +315,15 @@ impl JobRecord {
             AttemptEnd::Succeeded => context.delete(),
             AttemptEnd::Interrupted => {
                 self.attempts = self.attempts.saturating_sub(1);
+                self.failed_on.clear();
                 put_first(queue, context);
             }
-            AttemptEnd::Failed(error, pause) => return self.fail(error, pause, context),
+            AttemptEnd::Failed(error, pause) => {
+                if !queue.spec.is_serial() && !members.has_released_keeper() {
+                    self.avoid_worker(assignment.worker, &members.workers());
+                }
+                return self.fail(error, pause, context);
+            }
             AttemptEnd::NotUnderstood(error, pause) => {
                 self.declined_by.retain(|worker| !members.is_gone(*worker));
                 self.declined_by.push(assignment.worker);
@@ -280,6 +331,7 @@ impl JobRecord {
                     return self.fail(error, pause, context);
                 }
                 self.attempts = self.attempts.saturating_sub(1);
+                self.failed_on.clear();
                 put_first(queue, context);
                 return JobReply::LeftToOthers;
             }
@@ -287,6 +339,7 @@ impl JobRecord {
                 self.attempts = 0;
                 self.deaths = 0;
                 self.error = None;
+                self.failed_on.clear();
                 context.set_alarm(delay);
             }
         }
@@ -312,12 +365,13 @@ impl JobRecord {
             return JobReply::Done;
         }
         self.deaths += 1;
+        self.failed_on.clear();
         if self.attempts >= queue.spec.max_attempts {
             return self.give_up("its host ended during its last attempt".to_owned(), context);
-        } else if self.deaths >= DEATHS_UNTIL_FAILURE {
+        } else if self.deaths >= queue.spec.deaths_until_failure() {
             return self.give_up(format!("its host ended during {} attempts in a row", self.deaths), context);
-        } else if self.deaths >= DEATHS_UNTIL_SUSPECT {
-            wait_between(SUSPECT_WAIT_MS, context);
+        } else if let Some(wait) = queue.spec.wait_after_deaths(self.deaths) {
+            self.wait_between(wait, queue, context);
         } else if !self.try_direct_start(queue, context) {
             put_first(queue, context);
         }
@@ -360,51 +414,10 @@ fn put_first(queue: &HostedQueue, context: &mut RecordContext) {
     }
 }
 
-fn wait_between((shortest_ms, longest_ms): (u64, u64), context: &mut RecordContext) {
-    let delay_ms = shortest_ms + new_number(&context.cluster().node) % (longest_ms - shortest_ms);
-    context.set_alarm(Duration::from_millis(delay_ms));
-}
-
 /// As far as this node knows. Suspects wait for random times, so two rarely begin within one round trip.
 fn is_any_suspect_running(queue: &HostedQueue) -> bool {
-    let states = &queue.saved.states;
-    let is_suspect = |key: &Arc<[u8]>| {
-        JobRecord::read(states, key).is_some_and(|job| job.run.is_some() && job.deaths >= DEATHS_UNTIL_SUSPECT)
-    };
-    let mut suspect = queue.running_suspect.lock().ignore_poison();
-    if !suspect.as_ref().is_some_and(is_suspect) {
-        let running: Vec<_> =
-            states.with_agenda(|it| it.keys_before(WorkKind::Alarm, FIRST_WAITING_TIME).cloned().collect());
-        *suspect = running.into_iter().find(is_suspect);
-    }
-    suspect.is_some()
+    queue.saved.states.with_agenda(|agenda| agenda.keys_before(WorkKind::Suspect, FIRST_WAITING_TIME).next().is_some())
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::typed::to_json;
-
-    #[test]
-    fn the_stored_forms_stay() {
-        let job = Payload::encode(&7_u8).unwrap();
-        let record =
-            JobRecord { job: Some(job.clone()), has_key: true, attempts: 2, run: Some(3), ..JobRecord::default() };
-        let stored = b"\x85\xa3job\xc4\x01\x07\xa7has_key\xc3\xa8attempts\x02\xa3run\x03\xa5error\xc0";
-        assert_eq!(*Named::bytes(&record, true).unwrap(), *stored);
-        assert_eq!(to_json(&record).unwrap()["job"], 7);
-        let assignment = Some(JobAssignment { run: 3, worker: ReplicaId(4) });
-        let rescued = JobRecord { assignment, deaths: 1, declined_by: vec![ReplicaId(5)], ..record };
-        let added = b"\xaaassignment\x82\xa3run\x03\xa6worker\x04\xa6deaths\x01\xabdeclined_by\x91\x05";
-        assert_eq!(Named::bytes(&rescued, true).unwrap()[stored.len()..], *added);
-        let start = JobStart::After(Duration::from_secs(5));
-        let new = NewJob { job, start, has_key: true, trace_context: None };
-        let posted =
-            b"\x81\xa4Post\x83\xa3job\xc4\x01\x07\xa5start\x81\xa5After\x82\xa4secs\x05\xa5nanos\x00\xa7has_key\xc3";
-        assert_eq!(*Named::bytes(&JobCall::Post(new), true).unwrap(), *posted);
-        let replies = [JobReply::Done, JobReply::Unchanged, JobReply::Full { capacity: 9 }, JobReply::Aborted];
-        let names =
-            serde_json::json!([["Cancel", "Retry"], ["Done", "Unchanged", { "Full": { "capacity": 9 } }, "Aborted"]]);
-        assert_eq!(to_json(&([JobCall::Cancel, JobCall::Retry], replies)).unwrap(), names);
-    }
-}
+mod tests;

@@ -56,6 +56,9 @@ impl QueueSpec {
     }
 
     /// Sets how many jobs of this queue run at once on this node: 1 to 100,000, by default 10.
+    ///
+    /// With `shards(1).concurrency(1)`, a single worker takes the jobs, so one runs at a time in the cluster. That is no
+    /// lock: two can run while the worker changes, is paused, or is cut off.
     pub fn concurrency(mut self, jobs: usize) -> Self {
         self.concurrency = jobs;
         self
@@ -66,8 +69,9 @@ impl QueueSpec {
     /// An attempt counts before it runs. So with one attempt, a job whose worker dies just then has failed without
     /// running.
     ///
-    /// After two of its workers have died in a row, a job waits for at least a minute, and such jobs run one at a time.
-    /// After two more deaths, it has failed for good.
+    /// A job also fails when its workers have died four times in a row, or a fifth of `attempts` times if that is more.
+    /// From the second death on it waits, at first for 15 to 25 s. Before the last one it is a *suspect*: it waits for 60
+    /// to 90 s, and suspects run one at a time. The count begins anew when an attempt has run for 90 s, or its node leaves.
     pub fn max_attempts(mut self, attempts: u32) -> Self {
         self.max_attempts = attempts;
         self
@@ -138,6 +142,10 @@ impl QueueSpec {
     pub fn wait_for_disk(mut self) -> Self {
         self.entities = self.entities.wait_for_disk();
         self
+    }
+
+    pub(super) fn is_serial(&self) -> bool {
+        self.entities.shards == 1 && self.concurrency == 1
     }
 
     /// The entity type of the jobs, if the settings of the queue are valid.

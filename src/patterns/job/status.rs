@@ -30,6 +30,8 @@ pub struct QueueStatus {
     pub longest_wait: Duration,
     /// Whether the queue is [paused](super::Jobs::pause).
     pub is_paused: bool,
+    /// The waiting and running jobs that fail if [one more worker dies](super::QueueSpec::max_attempts).
+    pub suspects: usize,
 }
 
 /// A job that has failed for good; from [`Jobs::failed`](super::Jobs::failed).
@@ -77,6 +79,7 @@ impl<'a> JobTable<'a> {
                 failed: agenda.len(WorkKind::Failed),
                 longest_wait: oldest.map_or(Duration::ZERO, |(due, _)| now.since(due)),
                 is_paused: self.is_paused,
+                suspects: agenda.len(WorkKind::Suspect),
             }
         })
     }

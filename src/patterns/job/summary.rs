@@ -5,7 +5,6 @@ use std::sync::atomic::Ordering;
 use serde::Serialize;
 
 use super::hosted::HostedQueues;
-use super::members::QueueMembers;
 use super::status::JobTable;
 use crate::cluster::handle::Cluster;
 use crate::time::span::saturating_millis;
@@ -20,6 +19,7 @@ pub(crate) struct QueueSummary {
     pub(crate) waiting: usize,
     pub(crate) running: usize,
     pub(crate) failed: usize,
+    pub(crate) suspects: usize,
     pub(crate) longest_wait_ms: u64,
     pub(crate) successes: u64,
     pub(crate) failures: u64,
@@ -36,11 +36,12 @@ pub(crate) fn queue_summaries(cluster: &Cluster) -> Vec<QueueSummary> {
         summaries.push(QueueSummary {
             name: queue.spec.name.clone(),
             capacity: queue.spec.capacity,
-            workers: QueueMembers { status: &cluster.status(), entity: &queue.saved.name }.workers().len(),
+            workers: queue.worker_count(cluster),
             is_paused: status.is_paused,
             waiting: status.waiting,
             running: status.running,
             failed: status.failed,
+            suspects: status.suspects,
             longest_wait_ms: saturating_millis(status.longest_wait),
             successes: queue.succeeded.load(Ordering::Relaxed),
             failures: queue.failed.load(Ordering::Relaxed),

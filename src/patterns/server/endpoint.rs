@@ -19,12 +19,13 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::{CallError, CastError, DistrServer, ServerConfig, ServerState};
 use crate::cluster::Table;
+use crate::cluster::messaging::CallTime;
 use crate::driver::{WatchReceiver, WatchSender};
 
 /// The receiver of the answer to a call.
 pub(super) enum ReplyTo<R> {
     /// A caller with a handle.
-    Handle(oneshot::Sender<Result<R, CallError>>),
+    Handle(oneshot::Sender<Result<R, CallError>>, CallTime),
     /// The sender of a message to the role.
     Role(Box<dyn RoleCallResponder<R>>),
 }
@@ -39,15 +40,20 @@ impl<R> ReplyTo<R> {
     /// Whether the caller no longer waits.
     pub(super) fn is_closed(&self) -> bool {
         match self {
-            Self::Handle(sender) => sender.is_closed(),
+            Self::Handle(sender, _) => sender.is_closed(),
             Self::Role(answers) => answers.is_gone(),
         }
+    }
+
+    /// `None` if the call has passed the mailbox of a role, which sheds by itself.
+    pub(super) fn time(&self) -> Option<CallTime> {
+        if let Self::Handle(_, time) = self { Some(*time) } else { None }
     }
 
     pub(super) fn send(self, answer: Result<R, CallError>) {
         match self {
             // An error means that the caller no longer waits.
-            Self::Handle(sender) => drop(sender.send(answer)),
+            Self::Handle(sender, _) => drop(sender.send(answer)),
             Self::Role(answers) => answers.answer(answer),
         }
     }

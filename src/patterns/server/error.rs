@@ -31,10 +31,10 @@ pub enum CallError {
         /// The failure.
         why: String,
     },
-    /// The mailbox is full.
+    /// The mailbox is full, or has more calls than the server can answer in time. The call was not begun.
     #[error("{capacity} messages wait for the server already; ask again later, or give it a larger mailbox")]
     Full {
-        /// The capacity of the mailbox.
+        /// The capacity of the mailbox; under overload, the number of messages in it.
         capacity: usize,
     },
     /// The server has ended, or is about to, and did not begin this call.

@@ -8,6 +8,7 @@ use tokio::sync::oneshot;
 
 use super::endpoint::{DistrServerMailboxMessage, ReplyTo, SharedDistrServerState};
 use super::{CallError, CastError, DistrServer, ServerState, StopError};
+use crate::cluster::messaging::CallTime;
 use crate::cluster::table::{Table, WaitError};
 use crate::driver::WatchReceiver;
 use crate::engine::Blocker;
@@ -55,7 +56,8 @@ impl<S: DistrServer> LocalServer<S> {
     /// [`LocalServer::call`] with this timeout.
     pub async fn call_within(&self, call: S::Call, timeout: Duration) -> Result<S::Reply, CallError> {
         let (answer, reply) = oneshot::channel();
-        self.shared.send(DistrServerMailboxMessage::Call(call, ReplyTo::Handle(answer)))?;
+        let time = CallTime { arrived: tokio::time::Instant::now(), timeout };
+        self.shared.send(DistrServerMailboxMessage::Call(call, ReplyTo::Handle(answer, time)))?;
         match tokio::time::timeout(timeout, reply).await {
             Ok(Ok(outcome)) => outcome,
             Ok(Err(_)) => Err(self.shared.rejection_error().into()),

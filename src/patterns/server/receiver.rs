@@ -5,10 +5,11 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 
 use super::endpoint::{DistrServerMailboxMessage, ReplyTo, SharedDistrServerState};
 use super::{CallError, DistrServer, ServerState};
-use crate::cluster::messaging::{MessageRouter, MessageSpan};
+use crate::cluster::messaging::{MessageRouter, MessageSpan, Shedder};
 use crate::engine::CastDropReason;
 
 /// The mailbox of one start, and the call that is being processed.
@@ -21,6 +22,7 @@ pub(super) struct DistrServerMailbox<S: DistrServer> {
     mailbox: mpsc::Receiver<DistrServerMailboxMessage<S>>,
     current_caller: Option<ReplyTo<S::Reply>>,
     open: bool,
+    shedder: Shedder,
     /// The messages to the server's role, if other nodes can send them.
     role_source: Option<Box<dyn RoleMessageSource<S>>>,
     role_source_first: bool,
@@ -50,6 +52,7 @@ impl<S: DistrServer> DistrServerMailbox<S> {
             mailbox,
             current_caller: None,
             open: true,
+            shedder: Shedder::default(),
             role_source: outside,
             role_source_first: outside_first,
         }
@@ -63,7 +66,8 @@ impl<S: DistrServer> DistrServerMailbox<S> {
 
     /// The next message. Calls whose callers no longer wait are skipped. Cancel safe.
     pub(super) async fn next(&mut self) -> DistrServerMailboxMessage<S> {
-        let Self { mailbox, role_source: outside, role_source_first: outside_first, .. } = self;
+        let Self { mailbox, shedder, shared, router, role_source: outside, role_source_first: outside_first, .. } =
+            self;
         // The two sources take turns, so that neither blocks the other permanently.
         *outside_first = !*outside_first;
         let outside = async {
@@ -77,8 +81,19 @@ impl<S: DistrServer> DistrServerMailbox<S> {
         };
         let inside = async {
             loop {
+                if mailbox.is_empty() {
+                    shedder.on_empty();
+                }
                 match mailbox.recv().await {
-                    Some(DistrServerMailboxMessage::Call(_, answer)) if answer.is_closed() => {}
+                    Some(DistrServerMailboxMessage::Call(_, answer)) if answer.is_closed() => {
+                        shedder.on_abandoned(answer.time(), Instant::now());
+                    }
+                    Some(DistrServerMailboxMessage::Call(_, answer))
+                        if shedder.refuses(answer.time(), Instant::now()) =>
+                    {
+                        router.overloads.note(shared.name());
+                        answer.send(Err(CallError::Full { capacity: mailbox.len() }));
+                    }
                     Some(message) => return message,
                     // The mailbox was closed, and no more messages are needed.
                     None => std::future::pending().await,

@@ -1,6 +1,9 @@
 //! Job queues, on simulated networks. The suite `simulations` has them in its trials.
 
+mod choice_of_worker;
 mod control;
+#[cfg(feature = "slow-tests")]
+mod deaths;
 mod faults;
 mod lifecycle;
 mod outbox;
@@ -35,4 +38,8 @@ fn counts(node: &Cluster) -> [usize; 3] {
 
 fn attempts(id: u32) -> Vec<u32> {
     runs(id).iter().map(|run| run.attempt).collect()
+}
+
+async fn has_finding(node: &Cluster, check: Check) -> bool {
+    node.doctor().await.unwrap().iter().any(|finding| finding.check == check)
 }

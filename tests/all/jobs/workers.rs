@@ -11,7 +11,7 @@ use super::*;
 use crate::workloads::backups::export;
 
 /// Starts `web` and `spare`, of which the first keeps all jobs, and these workers. Returns `spare`.
-async fn open_workshop(cluster: &TestCluster, spec: QueueSpec, workers: &[&str]) -> Cluster {
+pub(super) async fn open_workshop(cluster: &TestCluster, spec: QueueSpec, workers: &[&str]) -> Cluster {
     forget_runs();
     for name in ["web", "spare"].iter().chain(workers) {
         let spec = spec.clone();
@@ -161,37 +161,16 @@ fn a_job_that_ends_its_process_costs_four_crashes_and_no_other_job() {
         }
         let pauses: Vec<_> = crashes.windows(2).map(|pair| (pair[1] - pair[0]).as_secs()).collect();
         println!("between the crashes: {pauses:?} s");
-        assert!(matches!(pauses[..], [0..25, (60..), (60..)]), "{pauses:?}");
+        assert!(matches!(pauses[..], [0..25, (15..), (60..)]), "{pauses:?}");
         let failed = queue(&spare).failed(9).unwrap();
         assert_eq!((failed.len(), &*failed[0].error), (1, "its host ended during 4 attempts in a row"));
         assert!((0..300).all(|id| successes(id) >= 1));
     });
 }
 
-/// With one worker, all jobs share the first two crashes.
-#[cfg(feature = "slow-tests")]
-#[test]
-fn suspects_run_one_at_a_time() {
-    TestCluster::run(1, |cluster| async move {
-        let spare = open_workshop(&cluster, queue_spec().shards(4), &["worker"]).await;
-        for id in 0..5 {
-            queue(&spare).enqueue(&Work::new(id).taking(20 * SECOND)).await.unwrap();
-        }
-        for round in 1..=2 {
-            assert!(holds_within(5 * SECOND, || all_runs().len() == 5 * round).await);
-            cluster.crash("worker");
-            cluster.restart("worker").await.unwrap();
-        }
-        assert!(holds_within(5 * LONG, || (0..5).all(|id| successes(id) == 1)).await);
-        for pair in all_runs()[10..].windows(2) {
-            assert!(pair[0].end.unwrap().0 <= pair[1].began, "{pair:?}");
-        }
-    });
-}
-
 #[test]
 fn the_last_nodes_save_the_ends_of_their_jobs_when_they_leave_at_once() {
-    with_office(queue_spec().concurrency(1), async |cluster, third| {
+    with_office(queue_spec().shards(2).concurrency(1), async |cluster, third| {
         for id in [1, 3] {
             queue(&third).enqueue(&Work::new(id).taking(id * SECOND)).await.unwrap();
         }

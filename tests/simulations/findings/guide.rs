@@ -6,7 +6,10 @@ use super::*;
 const GUIDE: &str = include_str!("../../../src/facade/troubleshooting.rs");
 
 /// The conditions that need real time, the feature `storage` or a real interface, and the test that provokes each.
-const PROVOKED_ELSEWHERE: [(&str, Check, &str); 14] = [
+const PROVOKED_ELSEWHERE: [(&str, Check, &str); 17] = [
+    ("jobs_suspect", Check::JobsSuspect, include_str!("../../all/jobs/deaths.rs")),
+    ("no_worker", Check::NoWorker, include_str!("../../all/jobs/choice_of_worker.rs")),
+    ("mailbox_overload", Check::MailboxOverload, include_str!("../shedding.rs")),
     ("DisksAwaited", Check::DisksAwaited, include_str!("../../all/starts/waits.rs")),
     ("memory_limit", Check::MemoryLimit, include_str!("../../hosts/memory.rs")),
     ("NotUnderstood", Check::UndecodableMessages, include_str!("../../all/versions/mod.rs")),

@@ -16,7 +16,7 @@ fn body_as_u32(body: MessageBody) -> u32 {
 
 #[tokio::test]
 async fn a_full_inbox_gives_messages_back() {
-    let inbox = Inbox::new();
+    let inbox = Inbox::new("gate", &Default::default());
     inbox.set_capacity(2);
     let kept: Vec<_> = (0..2).map(call_item).collect();
     let (items, _outcomes): (Vec<_>, Vec<_>) = kept.into_iter().unzip();
@@ -39,9 +39,12 @@ async fn a_full_inbox_gives_messages_back() {
 
 #[tokio::test(start_paused = true)]
 async fn a_call_whose_caller_is_gone_is_not_begun() {
-    let inbox = Inbox::new();
+    let inbox = Inbox::new("gate", &Default::default());
     let (late, late_outcome) = call_item(1);
-    inbox.push(InboxItem { deadline: Some(Instant::now() + Duration::from_secs(1)), ..late }).ok().unwrap();
+    inbox
+        .push(InboxItem { time: Some(CallTime { arrived: Instant::now(), timeout: Duration::from_secs(1) }), ..late })
+        .ok()
+        .unwrap();
     let (dropped, outcome) = call_item(2);
     inbox.push(dropped).ok().unwrap();
     drop(outcome);
@@ -54,7 +57,7 @@ async fn a_call_whose_caller_is_gone_is_not_begun() {
 
 #[tokio::test]
 async fn closing_gives_back_the_calls_that_were_not_begun() {
-    let inbox = Inbox::new();
+    let inbox = Inbox::new("gate", &Default::default());
     let (first, begun) = call_item(1);
     let (second, waits) = call_item(2);
     inbox.push(first).ok().unwrap();

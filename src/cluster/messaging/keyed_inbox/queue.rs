@@ -9,6 +9,8 @@ use tokio::time::Instant;
 
 use super::recent_calls::RecentCalls;
 use crate::cluster::messaging::inbox::InboxItem;
+use crate::cluster::messaging::packet::UndeliveredReason;
+use crate::cluster::messaging::shedding::Shedder;
 use crate::driver::panic_guard::catch_panic;
 
 pub(super) struct KeyQueue {
@@ -30,6 +32,7 @@ pub(super) struct KeyQueue {
     /// Whether an operator has ended the receiver.
     pub(super) is_aborted: bool,
     pub(super) recent_calls: RecentCalls,
+    pub(super) shedder: Shedder,
     pub(super) room: OwnedSemaphorePermit,
 }
 
@@ -55,6 +58,7 @@ impl KeyQueue {
             until_ended: None,
             is_aborted: false,
             recent_calls: RecentCalls::default(),
+            shedder: Shedder::default(),
             room,
         }
     }
@@ -75,12 +79,24 @@ impl KeyQueue {
         while self.calls.front().is_some_and(|call| !call.should_process(now)) {
             let Some(call) = self.calls.pop_front() else { break };
             bytes += call.body.encoded_len();
-            abandoned.0.push(call);
+            self.shedder.on_abandoned(call.time, now);
+            abandoned.expired.push(call);
         }
         bytes
     }
 
-    /// The same for all calls, also those behind a message that waits for ever.
+    /// The same, also for the first calls that an overloaded receiver refuses.
+    pub(super) fn take_hopeless_calls(&mut self, now: Instant, abandoned: &mut AbandonedCalls) -> usize {
+        let mut bytes = self.take_abandoned_calls(now, abandoned);
+        while self.calls.front().is_some_and(|call| self.shedder.refuses(call.time, now)) {
+            let Some(call) = self.calls.pop_front() else { break };
+            bytes += call.body.encoded_len() + self.take_abandoned_calls(now, abandoned);
+            abandoned.shed.push(call);
+        }
+        bytes
+    }
+
+    /// As [`take_abandoned_calls`](Self::take_abandoned_calls), also behind a message that waits for ever.
     pub(super) fn take_all_abandoned_calls(&mut self, now: Instant, abandoned: &mut AbandonedCalls) -> usize {
         let mut bytes = 0;
         for call in std::mem::take(&mut self.calls) {
@@ -88,21 +104,28 @@ impl KeyQueue {
                 self.calls.push_back(call);
             } else {
                 bytes += call.body.encoded_len();
-                abandoned.0.push(call);
+                self.shedder.on_abandoned(call.time, now);
+                abandoned.expired.push(call);
             }
         }
         bytes
     }
 }
 
-/// Calls whose callers no longer wait. Declare this before the lock is taken, so that it is dropped after the lock is
+/// Calls that will not be begun. Declare this before the lock is taken, so that it is dropped after the lock is
 /// released: the `Drop` of a value may call an entity.
 #[derive(Default)]
-pub(super) struct AbandonedCalls(Vec<InboxItem>);
+pub(super) struct AbandonedCalls {
+    expired: Vec<InboxItem>,
+    pub(super) shed: Vec<InboxItem>,
+}
 
 impl Drop for AbandonedCalls {
     fn drop(&mut self) {
-        for call in self.0.drain(..) {
+        for call in self.shed.drain(..) {
+            run_catching_drop_panic(|| call.reject_as_undelivered(UndeliveredReason::Overloaded));
+        }
+        for call in self.expired.drain(..) {
             run_catching_drop_panic(|| call.drop_without_reply());
         }
     }

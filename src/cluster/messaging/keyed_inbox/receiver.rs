@@ -69,7 +69,10 @@ impl KeyReceiver {
         let Some(queue) = queue else { return Poll::Ready(None) };
         queue.until_started = None;
         queue.busy_since = None;
-        state.bytes -= queue.take_abandoned_calls(now, &mut abandoned);
+        state.bytes -= queue.take_hopeless_calls(now, &mut abandoned);
+        if !abandoned.shed.is_empty() {
+            self.inbox.router.overloads.note(&self.inbox.role);
+        }
         if queue.calls.is_empty() && state.drain_stage.is_stopping() {
             queue.phase = KeyQueuePhase::Ending;
         }
@@ -78,6 +81,7 @@ impl KeyReceiver {
             return Poll::Ready(None);
         }
         let Some(call) = queue.calls.pop_front() else {
+            queue.shedder.on_empty();
             queue.calls.shrink_to_fit();
             queue.waker = Some(context.waker().clone());
             return Poll::Pending;

@@ -12,6 +12,7 @@ use crate::cluster::messaging::cast_offer::{CAST_HANDOVER_CALL_TARGET, CastHando
 use crate::cluster::messaging::inbox::{CallOutcome, CallReplyGuard, InboxItem};
 use crate::cluster::messaging::message_key::MessageKey;
 use crate::cluster::messaging::packet::{self, AppMessageHeader, MessageTarget, UndeliveredReason};
+use crate::cluster::messaging::shedding::CallTime;
 use crate::driver::IncomingMessageHandler;
 use crate::engine::{AppMessage, Arrived, CastDropReason, MessageEvent, Unsent};
 use crate::id::ReplicaId;
@@ -94,7 +95,7 @@ impl MessageRouter {
             tracing::trace!(%from, "an invalid application message was dropped");
             return;
         };
-        let until = message.left.map(|left| now + left);
+        let time = message.left.map(|timeout| CallTime { arrived: now, timeout });
         match head {
             AppMessageHeader::Call { call, to } => {
                 let answers: Weak<Self> = Arc::downgrade(self);
@@ -102,13 +103,13 @@ impl MessageRouter {
                 if to == CAST_HANDOVER_CALL_TARGET {
                     self.on_cast_handover_batch(from, &body, caller);
                 } else if let Err((why, InboxItem { caller: Some(caller), .. })) =
-                    self.push_to_inbox(to, InboxItem::call(MessageBody::Bytes(body), caller, from, until))
+                    self.push_to_inbox(to, InboxItem::call(MessageBody::Bytes(body), caller, from, time))
                 {
                     caller.reply_undelivered(why, None);
                 }
             }
             AppMessageHeader::Cast { to: to @ MessageTarget::Role(role) } => {
-                let portable = until.is_none().then(|| body.clone());
+                let portable = time.is_none().then(|| body.clone());
                 match self.push_to_inbox(to, InboxItem::cast(MessageBody::Bytes(body), from, portable)) {
                     Ok(()) => {}
                     Err((why @ (UndeliveredReason::Full | UndeliveredReason::NotUnderstood(_)), _)) => {
