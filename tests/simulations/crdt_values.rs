@@ -152,7 +152,11 @@ pub(crate) fn run_trial(seed: u64) {
             let node = cluster.node(name);
             let table = values(&node, is_durable);
             let seen = read(name).numbers();
-            match rng.below(20) {
+            let step = rng.below(20);
+            if crate::seeds::is_single_seed() {
+                println!("{:?}: operation {number} is step {step} on {name}, which has {seen:?}", cluster.elapsed());
+            }
+            match step {
                 0 | 1 => split = Some(cluster.partition(&[&[name]])),
                 2 | 3 => split = None,
                 4 | 5 => {

@@ -115,7 +115,7 @@ async fn offer(
     calls.join_all().await
 }
 
-fn check_overload(target: Target, cost_ms: u32, percent: u32) {
+fn holds_up(target: Target, cost_ms: u32, percent: u32) -> bool {
     TestCluster::run(1, |cluster| async move {
         let nodes = open_office(&cluster).await;
         let cost = SECOND / 1_000 * cost_ms;
@@ -126,20 +126,17 @@ fn check_overload(target: Target, cost_ms: u32, percent: u32) {
         let [answered, refused, late] = [None, Some(Failure::NotBegun), Some(Failure::Timeout)].map(count);
         let share = (cost * answered).div_duration_f64(began.elapsed());
         println!("{target:?}, {cost_ms} ms, {percent} %: {share:.3} of the capacity; {refused} not begun, {late} late");
-        assert!(share >= 0.9);
-        assert!(refused > late);
         let begun = call(nodes, target, Duration::ZERO).await.unwrap() - 1;
         assert!(begun <= answered + late, "a refused call has taken effect");
-    });
+        share >= 0.9 && refused > late
+    })
 }
 
 #[test]
 fn an_overloaded_mailbox_answers_nine_tenths_of_its_capacity_in_time() {
-    for target in TARGETS {
-        for (cost_ms, percent) in [(500, 110), (500, 150), (500, 500), (100, 110), (100, 500), (20, 150), (4, 200)] {
-            check_overload(target, cost_ms, percent);
-        }
-    }
+    let loads = [(500, 110), (500, 150), (500, 500), (100, 110), (100, 500), (20, 150), (4, 200)];
+    let results = TARGETS.map(|target| loads.map(|(cost_ms, percent)| holds_up(target, cost_ms, percent)));
+    assert!(!results.as_flattened().contains(&false), "{results:?}");
 }
 
 #[test]

@@ -35,9 +35,13 @@ impl CallTime {
     }
 }
 
-/// The state of one mailbox. It is boxed because each entity has one.
+/// The state of one mailbox. Its parts are boxed because each entity has one, and few need them.
 #[derive(Default)]
-pub(crate) struct Shedder(Option<Box<Expiry>>);
+pub(crate) struct Shedder {
+    expiry: Option<Box<Expiry>>,
+    /// The call that was begun last, if it had little time left.
+    late_start: Option<Box<CallTime>>,
+}
 
 struct Expiry {
     at: Instant,
@@ -49,18 +53,26 @@ impl Shedder {
     pub(crate) fn on_abandoned(&mut self, call: Option<CallTime>, now: Instant) {
         if let Some(call) = call.filter(|call| call.left(now) <= call.timeout / 16) {
             let timeout = self.expiry(now).map_or(call.timeout, |earlier| earlier.timeout.max(call.timeout));
-            self.0 = Some(Box::new(Expiry { at: now, timeout }));
+            self.expiry = Some(Box::new(Expiry { at: now, timeout }));
         }
     }
 
     pub(crate) fn on_empty(&mut self) {
-        self.0 = None;
+        *self = Self::default();
     }
 
-    /// Whether to refuse the first message. Casts are spared, and so are callers with much more patience.
-    pub(crate) fn refuses(&self, call: Option<CallTime>, now: Instant) -> bool {
-        let Some((expiry, call)) = self.expiry(now).zip(call) else { return false };
-        call.timeout / 2 <= expiry.timeout && call.left(now) < call.timeout / 4
+    /// Whether to refuse the first message; otherwise it is begun now. Casts are spared, and so are callers with much
+    /// more patience.
+    pub(crate) fn refuses(&mut self, call: Option<CallTime>, now: Instant) -> bool {
+        if let Some(ended_late) = self.late_start.take().filter(|begun| begun.left(now).is_zero()) {
+            self.on_abandoned(Some(*ended_late), now);
+        }
+        let Some(call) = call.filter(|call| call.left(now) < call.timeout / 4) else { return false };
+        if self.expiry(now).is_some_and(|expiry| call.timeout / 2 <= expiry.timeout) {
+            return true;
+        }
+        self.late_start = Some(Box::new(call));
+        false
     }
 
     /// Under overload, a call that is sent again would get in with little time left. The one that expired may be such a
@@ -75,7 +87,7 @@ impl Shedder {
     }
 
     fn expiry(&self, now: Instant) -> Option<&Expiry> {
-        self.0
+        self.expiry
             .as_deref()
             .filter(|expiry| now.saturating_duration_since(expiry.at) / TIMEOUTS_OF_SHEDDING < expiry.timeout)
     }

@@ -338,6 +338,11 @@ impl Status {
         all.binary_search_by_key(&member, |(replica, _)| *replica).map_or(Features::NONE, |place| all[place].1)
     }
 
+    /// Whether a worker may tell this keeper that it has survived a job.
+    pub(crate) fn clears_job_deaths(&self, keeper: ReplicaId) -> bool {
+        self.features_of(keeper).contains(Features::JOB_SURVIVAL)
+    }
+
     /// The name of a member, or else its replica id.
     pub(crate) fn name_of(&self, replica: ReplicaId) -> String {
         let member = self.members.iter().find(|member| member.replica == replica);

@@ -23,7 +23,7 @@ use crate::cluster::messaging::{EndpointKind, MessageError, MessageSpan};
 use crate::cluster::role::format_error_chain;
 use crate::cluster::table::agenda_index::WorkKind;
 use crate::driver::panic_guard::catch_future_panic;
-use crate::engine::{Event, Features};
+use crate::engine::Event;
 use crate::patterns::entity::HostedEntityTypes;
 use crate::patterns::entity::saved::{SavedRef, Wakeup};
 use crate::sync::IgnorePoison as _;
@@ -148,8 +148,7 @@ impl<'a> Attempt<'a> {
         loop {
             let status = cluster.status();
             let keeper = QueueMembers { status: &status, entity: &queue.saved.name }.keeper_of(shard);
-            let is_understood =
-                keeper.is_some_and(|keeper| status.features_of(keeper).contains(Features::JOB_SURVIVAL));
+            let is_understood = keeper.is_some_and(|keeper| status.clears_job_deaths(keeper));
             if is_understood && Box::pin(self.call(&JobCall::Survived(self.run))).await.is_ok() {
                 return std::future::pending().await;
             }
