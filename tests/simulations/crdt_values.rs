@@ -177,6 +177,8 @@ pub(crate) fn run_trial(seed: u64) {
                     Some(backup) => {
                         node.restore(Cursor::new(backup), &[]).await.unwrap();
                         owed.clear();
+                        // It wins over each write with an earlier stamp, and clocks differ a little.
+                        cluster.advance(Duration::from_millis(5)).await;
                     }
                 },
                 _ => {

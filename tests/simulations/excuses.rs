@@ -64,6 +64,8 @@ excuses! {
         "Some rows that this node wrote reached no other member in time, although there are other members.";
     ROW_WAS_IN_MEMORY = "row-was-in-memory", STORAGE,
         "It can come back for good if it was written before its table was durable on all disks";
+    RELEASED_NODE_MAKES_NO_AUDITS = "released-node-makes-no-audits", "CHANGELOG.md",
+        "A node of an earlier release finds rows that only it lacks when writes pause.";
     STALE_DISK = "stale-disk", STORAGE, "A disk is set aside if the cluster ran for ten days without it.";
     CONCURRENT_SHARE = "concurrent-share", GUIDE, "The same holds for the other values that keep one share for each";
 

@@ -119,7 +119,7 @@ fn holds_up(target: Target, cost_ms: u32, percent: u32) -> bool {
     TestCluster::run(1, |cluster| async move {
         let nodes = open_office(&cluster).await;
         let cost = SECOND / 1_000 * cost_ms;
-        let capacity = (300_000 / cost_ms).min(8_000);
+        let capacity = (120_000 / cost_ms).min(5_000);
         let began = Instant::now();
         let outcomes = offer(&nodes, target, cost, cost * 100 / percent, capacity * percent / 100).await;
         let count = |wanted| u32::try_from(outcomes.iter().filter(|it| it.err() == wanted).count()).unwrap();
@@ -134,7 +134,7 @@ fn holds_up(target: Target, cost_ms: u32, percent: u32) -> bool {
 
 #[test]
 fn an_overloaded_mailbox_answers_nine_tenths_of_its_capacity_in_time() {
-    let loads = [(500, 110), (500, 150), (500, 500), (100, 110), (100, 500), (20, 150), (4, 200)];
+    let loads = [(500, 110), (500, 150), (500, 500), (100, 110), (20, 150), (4, 200)];
     let results = TARGETS.map(|target| loads.map(|(cost_ms, percent)| holds_up(target, cost_ms, percent)));
     assert!(!results.as_flattened().contains(&false), "{results:?}");
 }

@@ -467,6 +467,12 @@ impl World {
             if self.is_calm_within(step).await && self.hosts.iter().all(Host::runs) {
                 break;
             }
+            let has_old_node = self.setup.has_released_node || self.setup.has_previous_release;
+            if began.elapsed() >= 2 * LONG && has_old_node && self.steady_writes.take().is_some() {
+                self.faults.require(Some(excuses::RELEASED_NODE_MAKES_NO_AUDITS), String::new);
+                self.cluster.settle_within(5 * SECOND).await.unwrap();
+                continue;
+            }
             assert!(began.elapsed() < 2 * LONG, "{:?}", self.cluster.settle_within(Duration::ZERO).await);
             self.cluster.advance(SECOND / 10).await;
             for host in 0..self.hosts.len() {
