@@ -275,7 +275,10 @@ fn the_return_of_an_evicted_node_is_no_conflict() {
         park(&cluster, &a, 0..2_000).await;
         let split = cluster.partition(&[&["b"]]);
         park(&cluster, &a, 1_500..2_500).await;
+        park(&cluster, &b, 3_000..3_500).await;
         a.forget(b.node()).await.unwrap();
+        remove(&a, 0..100);
+        cluster.advance(MINUTE).await;
         split.heal();
         cluster.settle().await.unwrap();
         assert_eq!(["a", "b"].map(|name| store_of(&cluster, name).stats().conflicts), [0, 0]);
