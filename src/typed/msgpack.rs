@@ -91,8 +91,10 @@ pub(super) fn find_differences<'a>(
     }
 }
 
+type MapEntries = Vec<(Value, Value)>;
+
 /// Calls `visit` with the entries of each map in a value.
-pub(super) fn for_each_map(value: &mut Value, visit: &mut dyn FnMut(&mut Vec<(Value, Value)>)) {
+pub(super) fn for_each_map(value: &mut Value, visit: &mut dyn FnMut(&mut MapEntries)) {
     match value {
         Value::Map(entries) => {
             visit(entries);

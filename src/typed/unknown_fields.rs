@@ -162,7 +162,7 @@ fn copy_unknown_fields(new: &mut Value, old: &Value, known: &Value, misfits: Mis
             for (key, value) in old {
                 match (known_keys.find(key), new_keys.find(key)) {
                     (Some(known_at), Some(at)) => {
-                        copy_unknown_fields(&mut new[at].1, value, &known[known_at].1, misfits)?
+                        copy_unknown_fields(&mut new[at].1, value, &known[known_at].1, misfits)?;
                     }
                     (None, None) => new.push((key.clone(), value.clone())),
                     // The update removed this field, or wrote it itself.

@@ -141,6 +141,9 @@ impl Engine {
     pub(super) fn merge_roster(&mut self, other: &Roster) -> Option<Roster> {
         let sound = self.members.without_forged_name_entries(&self.cx, other);
         let other = sound.as_ref().unwrap_or(other);
+        if self.roles.majority_age(self.cx.now.instant) >= Some(self.cx.config.timing.evict_after) {
+            self.members.note_revived_members(&self.cx, other);
+        }
         let rest = self.names.withhold_rival_roster_entries(net!(self), other);
         let (place, news) = self.members.merge_roster(&self.cx, rest.as_ref().unwrap_or(other));
         match place {

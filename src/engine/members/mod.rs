@@ -48,6 +48,8 @@ pub(in crate::engine) struct Members {
     pub(in crate::engine) silent_since: SortedMap<ReplicaId, Instant>,
     /// The silences that began before this node joined. Only evictions count them.
     pub(in crate::engine) inherited_silences: SortedMap<ReplicaId, Stopwatch>,
+    /// Departed replicas that an old roster has brought back, and when. They stay here until they are heard.
+    pub(in crate::engine) revived: SortedMap<ReplicaId, Instant>,
     /// Members that a datagram admitted, and that have neither been live since nor in a list on a stream. They may
     /// not exist.
     pub(in crate::engine) unverified: BTreeSet<ReplicaId>,
@@ -113,6 +115,7 @@ impl Members {
             known_dead: BTreeSet::new(),
             silent_since: SortedMap::new(),
             inherited_silences: SortedMap::new(),
+            revived: SortedMap::new(),
             unverified: BTreeSet::new(),
             reported_down: BTreeSet::new(),
             reported_left: BTreeSet::new(),

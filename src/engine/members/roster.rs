@@ -142,6 +142,9 @@ impl Members {
         let silent = &self.silent_admitted;
         self.silent_since.retain(|replica, _| silent.contains(replica));
         self.inherited_silences.retain(|replica, _| silent.contains(replica));
+        self.revived.retain(|replica, since| {
+            self.roster.is_admitted(*replica) && self.swim.last_heard_from(*replica) <= Some(*since)
+        });
         for replica in silent {
             self.silent_since.entry(*replica).or_insert(now);
         }
@@ -152,7 +155,7 @@ impl Members {
         let timeout = |replica: ReplicaId| {
             let usual = cx.config.timing.evict_after;
             let is_unready = wrote_nothing(&&replica) && (are_many || self.swim.member(replica).is_none());
-            if is_unready || self.unverified.contains(&replica) {
+            if is_unready || self.unverified.contains(&replica) || self.revived.contains_key(&replica) {
                 usual.min(UNVERIFIED_MEMBER_EVICTION_TIMEOUT)
             } else {
                 usual
@@ -160,6 +163,18 @@ impl Members {
         };
         let long = silent.iter().copied().filter(|replica| self.silence_of(*replica, now) >= timeout(*replica));
         long.take(MAX_MEMBER_EVICTIONS_PER_SECOND).collect()
+    }
+
+    /// Finds the members of another roster that this one has evicted and forgotten: their writes are still known. A
+    /// node that was frozen brings them. If they counted for another `evict_after`, one crash could end the majority.
+    pub(in crate::engine) fn note_revived_members(&mut self, cx: &Context, other: &Roster) {
+        for replica in other.members().filter(|replica| self.roster.get(*replica).is_none()) {
+            let admitted_ms = other.get(replica).map_or(u64::MAX, |entry| entry.name_right.admitted.as_millis());
+            let age = Duration::from_millis(cx.store.estimated(cx.now).as_millis().saturating_sub(admitted_ms));
+            if age >= cx.config.timing.evict_after && cx.store.base_of(replica) > 0 {
+                self.revived.insert(replica, cx.now.instant);
+            }
+        }
     }
 
     /// For how long a member of the roster has been silent, also before this node joined.

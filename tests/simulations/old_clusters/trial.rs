@@ -11,6 +11,7 @@ use unisono::testkit::{NetworkRule, NodeOptions, Rng};
 
 use super::*;
 use crate::workloads::durable::{settings, with_disk};
+use crate::workloads::jobs::holds_within;
 use crate::workloads::prices::{INITIAL_PRICES, Prices, price_table, prices_on};
 use crate::workloads::steady_writes::{BUSY_TABLE, SteadyWrites};
 use crate::workloads::{LONG, SECOND};
@@ -199,6 +200,8 @@ impl Fleet {
             settled = self.cluster.settle_within(30 * SECOND).await;
         }
         println!("equal after {:?}", settled.unwrap());
+        let counts_only_pods = || roster(&self.cluster, &self.pods[0]).len() == self.pods.len();
+        assert!(holds_within(30 * SECOND, counts_only_pods).await, "pods that have left count again");
         let held = plates(&self.pods[0]);
         assert_eq!(self.live_rows.difference(&held).next(), None, "a live row is deleted");
         for plate in held.difference(&self.live_rows) {
