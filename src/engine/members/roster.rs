@@ -29,6 +29,9 @@ const TOMBSTONE_QUOTA_EVICTION_INTERVAL: Duration = Duration::from_secs(30);
 /// they are not in the member list, or if there are more than [`MAX_SILENT_MEMBERS_WITHOUT_WRITES`] of them.
 const UNVERIFIED_MEMBER_EVICTION_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// The same for a departed replica that an old roster has brought back. One that lives is heard sooner.
+const REVIVED_MEMBER_EVICTION_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// Above this many silent members without a known write, [`UNVERIFIED_MEMBER_EVICTION_TIMEOUT`] applies to all of them.
 const MAX_SILENT_MEMBERS_WITHOUT_WRITES: usize = 16;
 
@@ -155,7 +158,9 @@ impl Members {
         let timeout = |replica: ReplicaId| {
             let usual = cx.config.timing.evict_after;
             let is_unready = wrote_nothing(&&replica) && (are_many || self.swim.member(replica).is_none());
-            if is_unready || self.unverified.contains(&replica) || self.revived.contains_key(&replica) {
+            if self.revived.contains_key(&replica) {
+                usual.min(REVIVED_MEMBER_EVICTION_TIMEOUT)
+            } else if is_unready || self.unverified.contains(&replica) {
                 usual.min(UNVERIFIED_MEMBER_EVICTION_TIMEOUT)
             } else {
                 usual

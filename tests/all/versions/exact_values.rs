@@ -1,5 +1,7 @@
 //! Values that an encoding could change without an error.
 
+#![allow(clippy::disallowed_types, reason = "applications have hash maps")]
+
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::net::IpAddr;
 
