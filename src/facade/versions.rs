@@ -35,7 +35,8 @@
 //! `Ping {}` instead of `Ping`.
 //!
 //! If the old type collects unknown fields in a flattened map of `serde_json::Value`, a new field must be one that JSON
-//! can hold. With a `Uuid`, `Bytes` or a 128-bit integer, the old program cannot read the value. Write those as strings.
+//! can hold. With a `Uuid`, `Bytes` or a 128-bit integer, the old program cannot read the value. Write those as
+//! strings.
 //!
 //! # From positions to names
 //!

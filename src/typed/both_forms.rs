@@ -1,8 +1,8 @@
 //! A value in its readable form, with the compact form of each part that differs.
 //!
-//! The sender of a handler's call or answer cannot decode it, and so cannot mix the forms as `round_trip.rs` does. But a
-//! readable form may round, as "1.2 MiB" does. So the reader chooses: it takes the compact form wherever its type reads
-//! that.
+//! The sender of a handler's call or answer cannot decode it, and so cannot mix the forms as `round_trip.rs` does. But
+//! a readable form may round, as "1.2 MiB" does. So the reader chooses: it takes the compact form wherever its type
+//! reads that.
 
 use std::net::{IpAddr, SocketAddr};
 use std::ops::Range;

@@ -31,8 +31,8 @@ pub enum RowError {
     },
     /// The value is too long.
     #[error(
-        "the value has {bytes} bytes encoded and {MAX_VALUE} fit; split it over several rows, or keep a reference; if a \
-         merge has made it so large, shrink it enough in one write, or remove its key"
+        "the value has {bytes} bytes encoded and {MAX_VALUE} fit; split it over several rows, or keep a reference; if \
+         a merge has made it so large, shrink it enough in one write, or remove its key"
     )]
     ValueTooLong {
         /// Its encoded length.

@@ -82,8 +82,8 @@ fn with_fields_that_fit(whole: Value, new: &[u8], reads_as: ReadsAs<'_>) -> Resu
     Ok(Value::Map(fields))
 }
 
-/// A `Some(Null)` reads as `None`, which `skip_serializing_if` leaves out. Such a field only looks unknown: with another
-/// content, the value would read differently.
+/// A `Some(Null)` reads as `None`, which `skip_serializing_if` leaves out. Such a field only looks unknown: with
+/// another content, the value would read differently.
 fn drop_known_nulls(held: &mut Value, known: &mut Value, is_unchanged: &dyn Fn(&Value) -> bool) {
     for name in names_of_nulls(held).difference(&names_of_nulls(known)).take(MAX_PROBED_NULL_FIELDS) {
         let is_that_null = |(key, field): &(Value, Value)| field.is_nil() && key.as_str() == Some(name);

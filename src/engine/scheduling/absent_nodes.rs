@@ -72,8 +72,8 @@ fn is_name_admitted(members: &Members, node: &NodeId) -> bool {
     members.roster.replica_holding_node_name(node).is_some_and(|holder| members.roster.is_admitted(holder))
 }
 
-/// The nodes that this one would not evict yet. A minority that it meets may have evicted them, and must still count them
-/// if the link fails again.
+/// The nodes that this one would not evict yet. A minority that it meets may have evicted them, and must still count
+/// them if the link fails again.
 fn recently_alive<'a>(cx: &Context, members: &'a Members) -> BTreeSet<&'a NodeId> {
     let is_gone = |replica: &ReplicaId| {
         let Some(since) = members.down_since.get(replica) else { return false };

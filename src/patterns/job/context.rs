@@ -72,7 +72,8 @@ impl JobContext {
     }
 
     /// An error for the handler to return: the job runs again after this time, with all its attempts. That is
-    /// no failure, so it also makes a job that repeats. It may pass through `anyhow`, or be the source of another error.
+    /// no failure, so it also makes a job that repeats. It may pass through `anyhow`, or be the source of another
+    /// error.
     #[doc(alias("reschedule", "retry_after", "periodic"))]
     pub fn snooze(&self, delay: Duration) -> RoleError {
         Box::new(RequestCarrier(HandlerRequest::Snooze(delay)))

@@ -57,8 +57,8 @@ impl QueueSpec {
 
     /// Sets how many jobs of this queue run at once on this node: 1 to 100,000, by default 10.
     ///
-    /// With `shards(1).concurrency(1)`, a single worker takes the jobs, so one runs at a time in the cluster. That is no
-    /// lock: two can run while the worker changes, is paused, or is cut off.
+    /// With `shards(1).concurrency(1)`, a single worker takes the jobs, so one runs at a time in the cluster. That is
+    /// no lock: two can run while the worker changes, is paused, or is cut off.
     pub fn concurrency(mut self, jobs: usize) -> Self {
         self.concurrency = jobs;
         self
@@ -70,8 +70,9 @@ impl QueueSpec {
     /// running.
     ///
     /// A job also fails when its workers have died four times in a row, or a fifth of `attempts` times if that is more.
-    /// From the second death on it waits, at first for 15 to 25 s. Before the last one it is a *suspect*: it waits for 60
-    /// to 90 s, and suspects run one at a time. The count begins anew when an attempt has run for 90 s, or its node leaves.
+    /// From the second death on it waits, at first for 15 to 25 s. Before the last one it is a *suspect*: it waits for
+    /// 60 to 90 s, and suspects run one at a time. The count begins anew when an attempt has run for 90 s, or its node
+    /// leaves.
     pub fn max_attempts(mut self, attempts: u32) -> Self {
         self.max_attempts = attempts;
         self
