@@ -146,8 +146,6 @@ fn sample_messages() -> Vec<DatagramMessage> {
         })),
         DatagramMessage::NewcomersValidated(roster, vec![alive_record(phantom_named_in_datagram())], 7),
         DatagramMessage::TokenQuery { nonce: 7 },
-        DatagramMessage::AgesQuery,
-        DatagramMessage::Ages(Box::default()),
         DatagramMessage::TokenAnswer { nonce: 7, token: 7 },
         DatagramMessage::GuardedReplies(
             Box::new(WitnessQuery {
@@ -158,6 +156,8 @@ fn sample_messages() -> Vec<DatagramMessage> {
             }),
             Vec::new(),
         ),
+        DatagramMessage::AgesQuery,
+        DatagramMessage::Ages(Box::default()),
     ]
 }
 
