@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::packet::UndeliveredReason;
 use crate::sync::IgnorePoison as _;
 
-/// A mailbox sheds for so many timeouts of the expired call. Then it finds out whether its queue fits again.
+/// After a call has expired, its mailbox sheds for this many times the timeout of that call.
 const TIMEOUTS_OF_SHEDDING: u32 = 6;
 
 /// An overload lasts if calls were shed for this long, and has ended after as long without any.
