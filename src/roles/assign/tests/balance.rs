@@ -262,7 +262,17 @@ proptest! {
     #[test]
     fn balance_respects_the_constraints(world in super::properties::any_constrained_case(false, true, false)) {
         let input = PlacementInput { balance: Balance::Even, ..world.placement_input() };
-        let (assignment, ..) = assign_until_stable(&input);
+        let (mut assignment, ..) = assign_until_stable(&input);
+        // A pin can hold a move back, also of an instance that has returned to its first node. So the pins end.
+        for minute in 0.. {
+            prop_assert!(minute < 100, "no rest");
+            let holdings = claims_after_assignment(&assignment, &world.roles, &world.holdings);
+            let (later, moves, _) = assign_until_stable(&PlacementInput { holdings: &holdings, ..input });
+            assignment = later;
+            if moves == 0 {
+                break;
+            }
+        }
         let loads = instance_counts(&assignment, &world.roles);
         let load = |replica: ReplicaId| loads.get(&replica).copied().unwrap_or(0);
         for spec in &world.roles {
@@ -271,8 +281,7 @@ proptest! {
             if spec.spread_over.is_some() {
                 continue;
             }
-            let began = |host: &&ReplicaId| world.holds_role(&spec.name, **host);
-            for host in hosts.iter().filter(began) {
+            for host in hosts {
                 let from = world.candidates.iter().find(|c| c.replica == *host).unwrap();
                 for to in world.eligible_candidates(spec).iter().filter(|to| to.load <= from.load && !hosts.contains(&to.replica)) {
                     prop_assert!(load(*host) < load(to.replica) + 2, "{} from {host:?} to {:?}", spec.name, to.replica);
