@@ -65,7 +65,8 @@ pub(in crate::engine) enum OwnDepartureState {
 }
 
 impl Context {
-    pub(in crate::engine) fn new(now: Now, config: EngineConfig, store: Arc<Store>) -> Self {
+    pub(in crate::engine) fn new(now: Now, mut config: EngineConfig, store: Arc<Store>) -> Self {
+        config.apply_non_voting();
         Self {
             now,
             own_id: config.identity.replica,

@@ -89,7 +89,7 @@ impl FoundingState {
             now.since(self.since) < MIN_WAIT_BEFORE_FOUNDING || self.discovery_lookup_with_no_results().is_some();
         if let Some(lookup) = self.unanswered_lookup_reason().filter(|_| is_waiting) {
             Some(lookup)
-        } else if self.config.join_only {
+        } else if self.config.join_only || self.config.non_voting {
             Some(NotReady::JoinOnly)
         } else if others + 1 < self.config.min_nodes {
             Some(NotReady::TooFewNodes { known: others + 1, needed: self.config.min_nodes })

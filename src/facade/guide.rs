@@ -59,8 +59,20 @@
 //! call `forget` there for nodes that still run, or restart all its nodes at once without disks. This can also happen
 //! if the majority evicts the minority, and some of its nodes then change sides.
 //!
-//! Nodes that only make calls count too: three crashed web nodes stop the `Majority` entities of three healthy hosts.
-//! So let web nodes leave properly, and run fewer of them than hosts.
+//! # Non-voting members
+//!
+//! By default all members count, so three crashed web nodes stop the `Majority` entities of three healthy hosts. Set
+//! [`founding.non_voting`](FoundingConfig::non_voting) on nodes that come and go. Such a node holds the tables, makes
+//! calls, runs ordinary roles and works on jobs. It can run the same program as the hosts, without a disk. But:
+//!
+//! - It counts in no majority or quorum, and confirms no save of a `Majority` type.
+//! - It hosts no `Majority` role, and no shard of a type with `Majority` or `wait_for_disk`.
+//! - It founds no cluster, and no start waits for its disk. The end of the last voter is a stop of all.
+//!
+//! The others learn the setting when the node is ready. One that crashes while it joins counts as a Down voter.
+//!
+//! Upgrade all nodes to 0.1.4 first, and then give the setting to one at a time. While a member has an earlier release,
+//! all vote, and the doctor says so. To start such a node during a split is like adding nodes to a minority.
 //!
 //! # One history
 //!
@@ -78,8 +90,10 @@
 //! 2. **Raise [`founding.wait_for_disks`](FoundingConfig::wait_for_disks) from 10 s to five minutes.** After that time,
 //!    the cluster goes on without the remaining disks. States that only such a disk holds become
 //!    [conflicts](crate::entity).
-//! 3. **Set [`founding.join_only`](FoundingConfig::join_only) on nodes with no disk or an empty one**, except at the
-//!    very first start. Otherwise such a node founds a new cluster if it finds no other.
+//! 3. **Make each node without a disk a [non-voting member](#non-voting-members).**
+//! 4. **Set [`founding.join_only`](FoundingConfig::join_only) on a host with an empty disk**, except at the very first
+//!    start. Otherwise it founds a new cluster if it finds no other. If it has the name of an awaited disk, it ends the
+//!    wait for that one, and all members report [`Event::DiskReplaced`].
 
 #[cfg(doc)]
 use crate::{

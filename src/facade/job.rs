@@ -37,7 +37,8 @@
 //!
 //! Each node that registers a queue *keeps* a share of its jobs. A node that also has the handler is a *worker*. A free
 //! worker takes one of the oldest due jobs, wherever it is kept. Register the queue on your web nodes too, so that they
-//! can enqueue while no worker runs:
+//! can enqueue while no worker runs. If the queue has `wait_for_disk` or `Majority`, make them
+//! [non-voting members](crate::guide#non-voting-members): they then keep no jobs, and need no disk.
 //!
 //! ```no_run
 //! # use unisono::{Cluster, job::{JobContext, QueueSpec}, role::RoleResult};

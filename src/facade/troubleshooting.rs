@@ -71,7 +71,8 @@
 //! | Too few or too many instances run (`RoleGap`, `RoleOverlap`). | `unisono explain ROLE` says why. | `role_count` |
 //! | A role keeps failing (`RoleGaveUp`). | Read its error. Returning `Ok` too early is a failure too. | `role_fails` |
 //! | A role hangs in its start (`RoleStartSlow`). | Find what it waits for, or set `role_start_deadline`. | `role_start_slow` |
-//! | Missing nodes prevent a majority (`EvictedStillCount`). | Start them, or forget those that are gone for good. | `evicted_still_count` |
+//! | Missing nodes prevent a majority (`MajorityLost`, `EvictedStillCount`). | Start them, or forget those that are gone for good. | `majority_lost`, `evicted_still_count` |
+//! | Web nodes vote (`VotersWithoutDisk`, `NonVotersVote`). | Upgrade all nodes, and set `founding.non_voting` on those without a disk. | `unwanted_voters` |
 //! | A timer does not tick (`timer_overdue_seconds`). | Look for work that hangs, or never calls `done`. | `timer_overdue` |
 //! | A node has no room for more entities (`entities_active`). | Raise `max_active`, or add nodes. | `entities_full` |
 //! | An entity hangs (`EntityStartSlow`). | Run `unisono end-entity TYPE KEY`. Look for entities that call each other, and set timeouts and `start_deadline`. | `entities_hang` |
@@ -87,6 +88,7 @@
 //! | Problem | Remedy | Check |
 //! |---|---|---|
 //! | Calls wait for disks after all nodes restarted (`DisksAwaited`). | Start the named nodes. If one is lost, forget it, or start a node with its name and an empty disk. | `disks_awaited` |
+//! | An awaited node is back without its disk (`DiskReplaced`). | If the volume exists, restart the node with it, and look for kept versions. | `disk_replaced` |
 //! | A disk is full or fails (`StorageFailed`, `HostDiskFails`). | Free space, or repair the disk. To make room, clear a table or remove neighbouring keys. Keep the node running: it tries again. | `disk_fails` |
 //! | A damaged or stale data file was renamed (`DataSetAside`). | Check the disk. If no rows are missing, delete the file. Otherwise [import a backup, or adopt the stale file](crate::storage). | `data_set_aside` |
 //! | The container has too little memory for a restart. | Raise its limit. A start needs up to twice the memory of the rows. | `memory_limit` |

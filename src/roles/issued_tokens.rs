@@ -204,6 +204,7 @@ mod tests {
             kinds: ["r".to_owned()].into(),
             labels: BTreeMap::new(),
             load: 0,
+            is_voter: true,
         };
         let roles = [RoleSpec::new("r").count(count)];
         let (candidates, balance) = ([1, 2, 3].map(node), Balance::Sticky);

@@ -22,13 +22,16 @@ pub struct Candidate {
     pub labels: BTreeMap<String, String>,
     /// The load that the node reported, without hosted roles. Each bucket is a quarter above the one below; 0 is idle.
     pub load: u8,
+    /// Whether it counts for a majority or a quorum, and may host what needs a majority.
+    pub is_voter: bool,
 }
 
 impl Candidate {
     /// Whether the assignment treats both candidates as equal. `uses_loads`: whether it reads loads.
     pub(crate) fn is_equal_for_placement(&self, other: &Self, uses_loads: bool) -> bool {
-        let Self { node, replica, kinds, labels, load } = self;
+        let Self { node, replica, kinds, labels, load, is_voter } = self;
         (node, replica, kinds, labels) == (&other.node, &other.replica, &other.kinds, &other.labels)
+            && *is_voter == other.is_voter
             && (!uses_loads || *load == other.load)
     }
 }
@@ -53,7 +56,7 @@ pub struct PlacementInput<'a> {
     pub roles: &'a [RoleSpec],
     /// Every claim of a member of the view, sorted by (role, holder), and no other claims.
     pub holdings: &'a [ClaimWithHolder],
-    /// The number of nodes in the cluster, including those that are Down, and evicted ones that still count.
+    /// The number of voters in the cluster, including those that are Down, and evicted ones that still count.
     pub roster: usize,
     /// Whether running roles are moved for balance.
     pub balance: Balance,
@@ -81,6 +84,9 @@ impl<'a> PlacementInput<'a> {
             for (label, value) in &candidate.labels {
                 piece(false, label.as_bytes());
                 piece(false, value.as_bytes());
+            }
+            if !candidate.is_voter {
+                piece(true, b"non-voter");
             }
         }
         // The roster changes more often than the view, and only this policy depends on it.

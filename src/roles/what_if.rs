@@ -216,7 +216,7 @@ impl OwnedPlacementInput {
                 }
                 let NewNode { node, kinds, labels, load } = new.clone();
                 let replica = self.unused_replica_id();
-                self.candidates.push(Candidate { node, replica, kinds, labels, load });
+                self.candidates.push(Candidate { node, replica, kinds, labels, load, is_voter: true });
                 self.candidates.sort_by(|a, b| (&a.node, a.replica).cmp(&(&b.node, b.replica)));
                 self.roster += 1;
             }

@@ -49,6 +49,8 @@ pub(crate) struct NodeStartupPlan {
     pub(crate) lookups: Option<LookupProgress>,
     /// The kinds of roles that it can build.
     pub(crate) kinds: BTreeSet<String>,
+    /// Its entity types that wait for the disk.
+    pub(crate) disk_types: BTreeSet<String>,
     /// Its labels.
     pub(crate) labels: BTreeMap<String, String>,
     /// Whether running roles are moved for balance.
@@ -120,6 +122,7 @@ impl NodeStartupPlan {
             founding: FoundingConfig::default(),
             lookups: None,
             kinds: factories.kinds(),
+            disk_types: factories.disk_types.clone(),
             labels: config.labels.clone(),
             balance: config.balance,
             roles: config.roles.iter().chain(&factories.shards).cloned().collect(),
@@ -158,6 +161,7 @@ impl NodeStartupPlan {
     pub(crate) fn engine_config(&self, identity: Identity, seed: u64) -> EngineConfig {
         EngineConfig {
             kinds: self.kinds.clone(),
+            disk_types: self.disk_types.clone(),
             labels: self.labels.clone(),
             balance: self.balance,
             roles: self.roles.clone(),

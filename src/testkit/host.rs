@@ -56,6 +56,7 @@ pub struct NodeOptions {
     pub(super) habits: Habits,
     pub(super) keys: KeySet,
     pub(super) founding: FoundingConfig,
+    pub(super) disk_types: BTreeSet<String>,
     pub(super) lookup: Option<SimulatedSeedLookup>,
     /// The replica id of the next process, instead of a random one.
     pub(super) next_replica: Option<ReplicaId>,
@@ -87,6 +88,7 @@ impl NodeOptions {
             habits: Habits::default(),
             keys: KeySet::empty("simulated"),
             founding: FoundingConfig::default(),
+            disk_types: BTreeSet::new(),
             lookup: None,
             next_replica: None,
         }
@@ -369,6 +371,7 @@ impl SimulatedHost {
             balance: self.options.balance,
             roles: self.options.roles.clone(),
             founding: self.options.founding.clone(),
+            disk_types: self.options.disk_types.clone(),
             lookups: self.options.lookup.as_ref().map(SimulatedSeedLookup::initial_progress),
             tombstone_quota: self.options.tombstone_quota,
             eager_to_all: self.options.eager_to_all,

@@ -22,6 +22,8 @@ pub(crate) fn this_build() -> PathBuf {
 pub(crate) struct Fleet {
     /// The executable of the nodes that start from now on.
     pub(crate) program: PathBuf,
+    /// This node has no disk, and does not vote.
+    pub(crate) web_node: Option<usize>,
     nodes: BTreeMap<usize, Process>,
     directory: ScratchDir,
     ports: Vec<u16>,
@@ -41,7 +43,7 @@ impl Fleet {
     pub(crate) fn new(first_port: u16, environment: &'static [(&'static str, &'static str)]) -> Self {
         let ports = (first_port..first_port + MAX_NODES).map(reserved_port).collect();
         let directory = ScratchDir::new(&format!("bank-{first_port}"));
-        Self { program: this_build(), nodes: BTreeMap::new(), directory, ports, environment }
+        Self { program: this_build(), web_node: None, nodes: BTreeMap::new(), directory, ports, environment }
     }
 
     fn spawn(&mut self, node: usize) {
@@ -51,7 +53,11 @@ impl Fleet {
         command.envs([("UNISONO_BIND", "127.0.0.1"), ("UNISONO_PORT", "0"), ("UNISONO_PRESET", "lan")]);
         command.env("UNISONO_NODE", format!("n{node}")).env("UNISONO_OWN_PORT", self.ports[node].to_string());
         command.env("UNISONO_PEERS", peers.join(",")).env("BANK_RECEIPTS", self.directory.join("receipts"));
-        command.env("UNISONO_STORAGE_DATA_DIR", self.directory.join(node.to_string()));
+        if self.web_node == Some(node) {
+            command.env("UNISONO_FOUNDING_NON_VOTING", "true");
+        } else {
+            command.env("UNISONO_STORAGE_DATA_DIR", self.directory.join(node.to_string()));
+        }
         self.nodes.insert(node, Process::spawn_piped(&mut command).unwrap());
     }
 

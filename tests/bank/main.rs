@@ -88,6 +88,27 @@ fn an_operator_ends_the_wait_for_a_lost_node() {
 }
 
 #[test]
+fn a_web_node_neither_costs_the_majority_nor_keeps_the_cluster_open() {
+    let mut fleet = Fleet::new(20, &[("BANK_MAJORITY", "1"), ("UNISONO_FOUNDING_WAIT_FOR_DISKS", "5m")]);
+    fleet.web_node = Some(3);
+    fleet.start_all(&[0, 1, 2, 3]);
+    fleet.deposit(3);
+    fleet.kill(3);
+    fleet.kill(2);
+    fleet.deposit(0);
+    fleet.start_all(&[2, 3]);
+    for node in [2, 1, 0] {
+        fleet.deposit(3);
+        fleet.stop(node);
+    }
+    fleet.start_all(&[1, 2]);
+    let refused = fleet.ask(3, "deposit 0 2000");
+    assert!(refused["error"].to_string().contains("the disks of n0; start"), "{refused}");
+    fleet.start_all(&[0]);
+    assert_eq!(fleet.total(3), 5 * ACCOUNTS);
+}
+
+#[test]
 fn deposits_and_jobs_outlast_an_upgrade_and_a_downgrade() {
     let released = std::env::var_os("UNISONO_RELEASED_BANK").map_or_else(this_build, PathBuf::from);
     let mut fleet = Fleet::new(16, &[]);

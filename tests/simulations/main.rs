@@ -45,6 +45,7 @@ mod tables;
 mod takeovers;
 mod trials;
 mod upstream_bugs;
+mod web_nodes;
 #[path = "../workloads/mod.rs"]
 mod workloads;
 mod world;

@@ -7,13 +7,15 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 use unisono::doctor::Check;
 use unisono::entity::{EntitySpec, SavedContext, SavedEntity};
-use unisono::error::{CallError, MessageError};
+use unisono::error::{CallError, JobError, MessageError};
+use unisono::job::QueueSpec;
 use unisono::role::RoleError;
 use unisono::server::{ServerConfig, ServerContext, ServerResult};
 use unisono::testkit::TestCluster;
 use unisono::{Builder, Cluster, DistrServer, Lww, RoleSpec};
 
 use crate::workloads::SECOND;
+use crate::workloads::sickness::ThinLink;
 
 /// A message says how long it takes. The answer is the number of the messages so far.
 #[derive(Default, Serialize, Deserialize)]
@@ -65,6 +67,9 @@ enum Target {
     Entity,
     Role,
     LocalServer,
+    Handler,
+    /// The cost is the time that the job takes on a link of one megabyte a second.
+    Queue,
 }
 
 const TARGETS: [Target; 3] = [Target::Entity, Target::Role, Target::LocalServer];
@@ -79,6 +84,8 @@ enum Failure {
 async fn open_office(cluster: &TestCluster) -> [Cluster; 2] {
     let setup = |builder: Builder| {
         let builder = builder.reachable_server_kind("clerk", |_| Clerk::default()).role(RoleSpec::new("clerk"));
+        let builder = builder.handler("clerk", |cost: Duration, _| async move { Clerk::default().serve(cost).await });
+        let builder = builder.job_queue_without_handler(QueueSpec::new("clerk").shards(2));
         builder.saved_entity::<Clerk>(EntitySpec::new("clerk").shards(1))
     };
     let nodes = [cluster.start("host", setup).await.unwrap(), cluster.start("caller", |it| it).await.unwrap()];
@@ -91,6 +98,14 @@ async fn call([host, caller]: [Cluster; 2], target: Target, cost: Duration) -> R
     let reply = match target {
         Target::Entity => caller.saved_entity::<Clerk>("clerk", &0).unwrap().call(cost).await,
         Target::Role => caller.role::<Clerk>("clerk").call(cost).await,
+        Target::Handler => caller.on_node(host.node()).call("clerk", &cost).await,
+        Target::Queue => {
+            let job = "x".repeat(cost.as_micros().try_into().unwrap());
+            match caller.jobs::<String>("clerk").unwrap().enqueue(&job).await {
+                Err(JobError::Message(error)) => Err(error),
+                reply => Ok(reply.unwrap().is_duplicate.into()),
+            }
+        }
         Target::LocalServer => {
             let reply = host.server::<Clerk>("clerk").unwrap().call(cost).await;
             return reply.map_err(|error| failure(matches!(error, CallError::Full { .. })));
@@ -119,14 +134,21 @@ fn holds_up(target: Target, cost_ms: u32, percent: u32) -> bool {
     TestCluster::run(1, |cluster| async move {
         let nodes = open_office(&cluster).await;
         let cost = SECOND / 1_000 * cost_ms;
-        let capacity = (120_000 / cost_ms).min(5_000);
+        let link = ThinLink { bytes_per_second: 1_000_000, round_trip: SECOND / 500 };
+        let _link = matches!(target, Target::Queue).then(|| link.attach(&cluster, "host"));
+        let (turn, capacity) = match target {
+            // It runs 256 calls at a time.
+            Target::Handler => (cost / 256, 10_000),
+            Target::Queue => (cost, 1_000),
+            _ => (cost, (120_000 / cost_ms).min(5_000)),
+        };
         let began = Instant::now();
-        let outcomes = offer(&nodes, target, cost, cost * 100 / percent, capacity * percent / 100).await;
+        let outcomes = offer(&nodes, target, cost, turn * 100 / percent, capacity * percent / 100).await;
         let count = |wanted| u32::try_from(outcomes.iter().filter(|it| it.err() == wanted).count()).unwrap();
         let [answered, refused, late] = [None, Some(Failure::NotBegun), Some(Failure::Timeout)].map(count);
-        let share = (cost * answered).div_duration_f64(began.elapsed());
+        let share = (turn * answered).div_duration_f64(began.elapsed());
         println!("{target:?}, {cost_ms} ms, {percent} %: {share:.3} of the capacity; {refused} not begun, {late} late");
-        let begun = call(nodes, target, Duration::ZERO).await.unwrap() - 1;
+        let begun = call(nodes, target, Duration::ZERO).await.unwrap().saturating_sub(1);
         assert!(begun <= answered + late, "a refused call has taken effect");
         share >= 0.9 && refused > late
     })
@@ -137,6 +159,16 @@ fn an_overloaded_mailbox_answers_nine_tenths_of_its_capacity_in_time() {
     let loads = [(500, 110), (500, 150), (500, 500), (100, 110), (20, 150), (4, 200)];
     let results = TARGETS.map(|target| loads.map(|(cost_ms, percent)| holds_up(target, cost_ms, percent)));
     assert!(!results.as_flattened().contains(&false), "{results:?}");
+}
+
+#[test]
+fn so_does_a_handler() {
+    assert_eq!([120, 500].map(|percent| holds_up(Target::Handler, 500, percent)), [true; 2]);
+}
+
+#[test]
+fn so_does_enqueue_behind_a_thin_link() {
+    assert_eq!([120, 500].map(|percent| holds_up(Target::Queue, 40, percent)), [true; 2]);
 }
 
 #[test]

@@ -2,6 +2,9 @@
 # `Deployment`: each pod is a new node without a volume. When the last one ends, the cars are gone.
 kind: StatefulSet
 replicas: 3
+# Sets `min_nodes` to a majority of the replicas, so that a pod with a new volume founds no cluster by itself.
+# After a stop of all, no pod is ready before that many run. A change of the majority restarts the pods.
+foundWithMajority: false
 
 image:
   repository: parking-lot

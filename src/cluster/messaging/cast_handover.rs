@@ -179,6 +179,7 @@ mod tests {
             member_features: Default::default(),
             queue_hosts: Default::default(),
             awaited_disks: Default::default(),
+            missing_voters: Default::default(),
         };
         let (mut port, _orders, parts) = EngineChannels::new("parking", Arc::new(status), clock.clone());
         let driver = parts.into_driver(Arc::default(), Arc::default(), ());

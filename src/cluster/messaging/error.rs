@@ -146,6 +146,18 @@ pub enum MessageError {
         /// Whether a host has the call. As after a [`Timeout`](Self::Timeout), it may then be carried out.
         is_sent: bool,
     },
+    /// The saved entity or queue needs a majority, and too many voters are missing. Not begun.
+    #[error(
+        "not begun within {after:?}, because there is no majority without {}; {AWAITED_DISKS_REMEDY}",
+        Escaped(format_node_name_list(.nodes))
+    )]
+    #[non_exhaustive]
+    NoMajority {
+        /// The voters that are missing.
+        nodes: Vec<NodeId>,
+        /// How long the caller waited.
+        after: Duration,
+    },
 }
 
 impl MessageError {
@@ -165,6 +177,7 @@ impl MessageError {
         match self {
             Self::NoSuchRole { .. }
             | Self::NoInstance { .. }
+            | Self::NoMajority { .. }
             | Self::NoSuchNode { .. }
             | Self::NoSuchHandler { .. }
             | Self::NotReachable { .. }

@@ -40,8 +40,8 @@ pub(crate) struct RoleFactories {
     pub(crate) start_deadline: Option<Duration>,
     /// What the types of saved entities do before the first role starts.
     pub(crate) on_start: Vec<StartHook>,
-    /// The first entity type that waits for the disk.
-    pub(crate) needs_data_dir: Option<String>,
+    /// The entity types that wait for the disk.
+    pub(crate) disk_types: BTreeSet<String>,
     /// Set when the node starts.
     pub(crate) has_data_dir: bool,
 }

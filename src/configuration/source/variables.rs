@@ -60,6 +60,7 @@ pub(super) fn apply_to_settings(settings: &mut Settings, variable: &EnvVariable<
         "FOUNDING_WAIT" => settings.founding.wait = variable.duration()?,
         "FOUNDING_WAIT_FOR_DISKS" => settings.founding.wait_for_disks = variable.duration()?,
         "FOUNDING_JOIN_ONLY" => settings.founding.join_only = variable.boolean()?,
+        "FOUNDING_NON_VOTING" => settings.founding.non_voting = variable.boolean()?,
         "FOUNDING_MIN_NODES" => settings.founding.min_nodes = variable.parse("a number of nodes")?,
         "FOUNDING_CONFIRM_ALONE" => settings.founding.confirm_alone = variable.boolean()?,
         "STORAGE_DATA_DIR" => settings.storage.data_dir = Some(variable.value.into()),
@@ -117,6 +118,7 @@ pub(super) fn apply_to_config(config: &mut Config, variable: &EnvVariable<'_>) -
         "FOUNDING_WAIT"
         | "FOUNDING_WAIT_FOR_DISKS"
         | "FOUNDING_JOIN_ONLY"
+        | "FOUNDING_NON_VOTING"
         | "FOUNDING_MIN_NODES"
         | "FOUNDING_CONFIRM_ALONE"
         | "STORAGE_DATA_DIR"

@@ -150,6 +150,7 @@ fn joining_status(replica: ReplicaId) -> Arc<Status> {
         member_features: Default::default(),
         queue_hosts: Default::default(),
         awaited_disks: Default::default(),
+        missing_voters: Default::default(),
     })
 }
 

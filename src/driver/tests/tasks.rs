@@ -283,6 +283,7 @@ async fn a_panic_of_the_engine_ends_all_waits_and_dumps_the_event_log() {
         in_view: true,
         stalled: false,
         leaving: false,
+        non_voting: false,
         hung: false,
         since: Default::default(),
     });

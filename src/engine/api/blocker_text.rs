@@ -60,9 +60,10 @@ impl fmt::Display for NotReady {
             Self::AwaitsMembers { .. } => {
                 f.write_str("it has found no other node, and waits for the members of a cluster to find it")
             }
-            Self::JoinOnly => {
-                f.write_str("it has joined no cluster, and founding.join_only is set; start a node that may found one")
-            }
+            Self::JoinOnly => f.write_str(
+                "it has joined no cluster, and founding.join_only is set, or founding.non_voting; start a node that \
+                 may found one",
+            ),
             Self::TooFewNodes { known, needed } => {
                 write!(f, "it knows {known} of the {needed} nodes that founding.min_nodes asks for; start the others")
             }

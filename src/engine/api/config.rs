@@ -9,7 +9,7 @@ use crate::engine::api::founding::{FoundingConfig, LookupProgress};
 use crate::engine::protocol::features::Features;
 use crate::membership::{self, TimingError};
 use crate::replication;
-use crate::roles::{Balance, RoleSpec};
+use crate::roles::{Balance, PartitionPolicy, RoleSpec, ShardName};
 use crate::wire::Versions;
 
 /// The configuration of an engine.
@@ -63,6 +63,9 @@ pub struct EngineConfig {
     #[serde(default)]
     #[doc(hidden)]
     pub lookups: Option<LookupProgress>,
+    /// The entity types that this node has registered, and that wait for the disk.
+    #[serde(default)]
+    pub(crate) disk_types: BTreeSet<String>,
 }
 
 impl EngineConfig {
@@ -97,6 +100,21 @@ impl EngineConfig {
             features: Features::OURS,
             founding: FoundingConfig::default(),
             lookups: None,
+            disk_types: BTreeSet::new(),
+        }
+    }
+
+    /// A non-voting node announces that, and offers no shards that need a majority or wait for the disk.
+    pub(in crate::engine) fn apply_non_voting(&mut self) {
+        if !self.founding.non_voting {
+            return;
+        }
+        self.features = self.features.union(Features::IS_NON_VOTER).union(Features::HAS_MET_NON_VOTER);
+        for spec in &self.roles {
+            let Some(shard) = ShardName::parse(&spec.name) else { continue };
+            if spec.partition == PartitionPolicy::Majority || self.disk_types.contains(shard.entity) {
+                self.kinds.remove(shard.kind);
+            }
         }
     }
 }

@@ -699,4 +699,32 @@ pub enum Event {
         /// The name of the table.
         table: String,
     },
+    /// Too many voters are Down, so the roles, entities and queues that need a majority do not run on this side.
+    #[non_exhaustive]
+    MajorityLost {
+        /// The voters that are missing.
+        nodes: Vec<NodeId>,
+    },
+    /// After a stop of all, a node has come back without the disk that was awaited. What only that disk has is missing.
+    /// The doctor reports this until the disk is back, for at most `evict_after`.
+    #[non_exhaustive]
+    DiskReplaced {
+        /// The node.
+        node: NodeId,
+    },
+    /// Members without a data directory vote, beside a type that needs a majority and waits for the disk. Only the
+    /// doctor of a node with that type reports this.
+    #[non_exhaustive]
+    VotersWithoutDisk {
+        /// These members.
+        nodes: Vec<NodeId>,
+        /// The name of one such type.
+        entity: String,
+    },
+    /// [Non-voting members](crate::guide#non-voting-members) vote all the same. Only the doctor reports this.
+    #[non_exhaustive]
+    NonVotersVote {
+        /// The nodes of releases before 0.1.4, which count all members.
+        released: Vec<NodeId>,
+    },
 }

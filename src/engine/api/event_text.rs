@@ -164,6 +164,32 @@ impl Event {
                 );
                 (WARN, text)
             }
+            Self::MajorityLost { nodes } => {
+                let nodes = format_node_name_list(nodes);
+                (WARN, format!("this side has no majority without {nodes}; {AWAITED_DISKS_REMEDY}"))
+            }
+            Self::DiskReplaced { node } => {
+                let text = format!(
+                    "{node} is back without the disk that was awaited, so the last saves may be missing; if its \
+                     volume is not mounted, restart it with that volume, and look for kept versions"
+                );
+                (WARN, text)
+            }
+            Self::VotersWithoutDisk { nodes, entity } => {
+                let text = format!(
+                    "members without a disk vote, so {entity} can get a second history after a stop of all; set \
+                     `founding.non_voting` or `storage.data_dir` on {}",
+                    format_node_name_list(nodes)
+                );
+                (WARN, text)
+            }
+            Self::NonVotersVote { released } => {
+                let text = format!(
+                    "non-voting members vote as long as a node has a release before 0.1.4; upgrade {}",
+                    format_node_name_list(released)
+                );
+                (WARN, text)
+            }
             Self::DiskListLags { waited } => {
                 (WARN, format!("the disk of this node has not stored a new member within {waited:?}; check its load"))
             }

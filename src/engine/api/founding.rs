@@ -39,7 +39,7 @@ pub struct FoundingConfig {
     /// The minimum number of new nodes, this node included, that this node must know before it founds a cluster: 1 to
     /// 4,096. Default: 1. The node joins a running cluster of any size.
     ///
-    /// No member of the new cluster is ready before that many have joined, and their disks are merged.
+    /// No member of the new cluster is ready before that many voters have joined, and their disks are merged.
     #[doc(alias = "bootstrap_expect")]
     pub min_nodes: usize,
     /// Whether an unconfirmed node also confirms itself after 60 s if it is alone. Default: false, so that a rollout
@@ -51,6 +51,10 @@ pub struct FoundingConfig {
     /// What needs a [`Majority`](crate::role::PartitionPolicy::Majority) never goes on without most of the disks.
     #[serde(with = "crate::time::span")]
     pub wait_for_disks: Duration,
+    /// Whether this node is a [non-voting member](crate::guide#non-voting-members), as a web node should be: it counts
+    /// in no majority, and hosts nothing that needs one or waits for a disk. It implies `join_only`. Default: false.
+    #[doc(alias = "learner")]
+    pub non_voting: bool,
 }
 
 impl Default for FoundingConfig {
@@ -61,6 +65,7 @@ impl Default for FoundingConfig {
             min_nodes: 1,
             confirm_alone: false,
             wait_for_disks: Duration::from_secs(10),
+            non_voting: false,
         }
     }
 }

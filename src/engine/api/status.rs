@@ -64,6 +64,9 @@ pub struct Member {
     /// Whether it has begun to leave. It stays in the view until its roles have ended.
     #[serde(default)]
     pub leaving: bool,
+    /// Whether it is a [non-voting member](crate::guide#non-voting-members), and that is in force.
+    #[serde(default)]
+    pub non_voting: bool,
     /// Whether its stall has lasted so long that other members take over its work.
     #[serde(skip)]
     pub(crate) hung: bool,
@@ -254,6 +257,9 @@ pub struct Status {
     pub(crate) member_features: Uncompared<Vec<(ReplicaId, Features)>>,
     #[serde(skip)]
     pub(crate) awaited_disks: Uncompared<AwaitedDisks>,
+    /// The voters whose absence costs this side the majority.
+    #[serde(skip)]
+    pub(crate) missing_voters: Uncompared<Vec<NodeId>>,
     /// In the order of `members`.
     #[serde(skip)]
     pub(crate) queue_hosts: Uncompared<Arc<[QueueHost]>>,
@@ -355,6 +361,7 @@ impl Status {
             && self.plain_readers.0 == other.plain_readers.0
             && self.member_features.0 == other.member_features.0
             && self.awaited_disks.0 == other.awaited_disks.0
+            && self.missing_voters.0 == other.missing_voters.0
             && self.queue_hosts.0 == other.queue_hosts.0
     }
 

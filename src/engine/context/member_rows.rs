@@ -38,14 +38,27 @@ impl Context {
         Some(self.store.table(&members_table()).record(&encode_owner_row_key(member, b""))?.dot())
     }
 
+    pub(in crate::engine) fn features_of(&self, member: ReplicaId) -> Features {
+        let row = self.store.get(&members_table(), &encode_owner_row_key(member, PROTOCOL_FEATURES_ROW_KEY));
+        row.and_then(|row| wire::decode(&row).ok()).unwrap_or_default()
+    }
+
+    /// Takes [`Features::HAS_MET_NON_VOTER`] from any member. Returns whether it is new, and must be announced.
+    pub(in crate::engine) fn inherit_non_voter_flag(&mut self) -> bool {
+        let flag = Features::HAS_MET_NON_VOTER;
+        let is_new = self.config.features.contains(Features::NON_VOTERS)
+            && !self.config.features.contains(flag)
+            && self.declared_members().into_iter().any(|member| self.features_of(member).contains(flag));
+        if is_new {
+            self.config.features = self.config.features.union(flag);
+        }
+        is_new
+    }
+
     /// The declared members that lack a feature.
     pub(in crate::engine) fn members_without(&self, feature: Features) -> Vec<ReplicaId> {
-        let table = members_table();
         let mut members = self.declared_members();
-        members.retain(|member| {
-            let row = self.store.get(&table, &encode_owner_row_key(*member, PROTOCOL_FEATURES_ROW_KEY));
-            !row.and_then(|row| wire::decode::<Features>(&row).ok()).unwrap_or_default().contains(feature)
-        });
+        members.retain(|member| !self.features_of(*member).contains(feature));
         members
     }
 

@@ -5,6 +5,7 @@ use crate::engine::lifecycle::gathering::Gathering;
 use crate::engine::lifecycle::join::JoinState;
 use crate::engine::lifecycle::leave::LeaveStep;
 use crate::engine::net_context::net;
+use crate::engine::protocol::message::DIRECTORY_ROW_KEY;
 use crate::engine::sync::pending_rows::FIRST_ROWS_TIMEOUT;
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Engine, Event, EvictionReason, Features};
@@ -69,6 +70,10 @@ impl Engine {
         if is_unconfirmed {
             self.confirmation.mark_unconfirmed(&mut self.cx, &mut self.roles);
         }
+        // Before the declaration, so that no member takes this node for one without a disk.
+        if let Some(directory) = self.roles.disks.announced_directory {
+            self.cx.set_member_row(DIRECTORY_ROW_KEY, Some(&directory.to_be_bytes()));
+        }
         if self.gathering.is_none() {
             self.become_ready();
         }
@@ -102,15 +107,15 @@ impl Engine {
 
     /// Takes the next steps of leaving, as far as they are possible now.
     pub(in crate::engine) fn advance_leave(&mut self) {
-        let Self { roles, replication, messaging, leave, .. } = self;
-        let step = leave.advance(net!(self), roles, replication, messaging);
+        let Self { roles, replication, messaging, witnesses, leave, .. } = self;
+        let step = leave.advance(net!(self), roles, replication, witnesses, messaging);
         self.apply_leave_step(step);
     }
 
     /// Ends the current stage of leaving, because its timeout is over.
     pub(in crate::engine) fn on_leave_timeout(&mut self) {
-        let Self { roles, replication, messaging, leave, .. } = self;
-        let step = leave.on_stage_timeout(net!(self), roles, replication, messaging);
+        let Self { roles, replication, messaging, witnesses, leave, .. } = self;
+        let step = leave.on_stage_timeout(net!(self), roles, replication, witnesses, messaging);
         self.apply_leave_step(step);
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::engine::api::disk::{DiskInput, DiskSummary};
 use crate::engine::lifecycle::past::Past;
 use crate::engine::net_context::net;
-use crate::engine::protocol::message::{DIRECTORY_ROW_KEY, DatagramMessage};
+use crate::engine::protocol::message::DatagramMessage;
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Engine, Event, Features};
 use crate::id::ReplicaId;
@@ -65,6 +65,7 @@ impl Engine {
                 if self.cx.is_leaving() {
                     return;
                 }
+                self.cx.inherit_non_voter_flag();
                 past.rival = past.find_rival(&self.cx, &self.members);
                 if let Some(rival) = past.rival {
                     self.replication.request_digest(net!(self), rival, false);
@@ -87,10 +88,12 @@ impl Engine {
         if let Some((path, reason)) = set_aside {
             self.cx.emit_event(Event::DataSetAside { path, reason });
         }
-        self.roles.disks.own_directory = directory.filter(|_| self.cx.config.features.contains(Features::DISK_LIST));
+        let is_listed = self.cx.config.features.contains(Features::DISK_LIST) && !self.cx.config.founding.non_voting;
+        self.roles.disks.own_directory = directory.filter(|_| is_listed);
+        let announced = directory.filter(|_| self.cx.config.features.contains(Features::DIRECTORY_IDS));
+        self.roles.disks.announced_directory = announced;
         self.become_member(is_unconfirmed);
-        if let Some(directory) = directory.filter(|_| self.cx.config.features.contains(Features::DIRECTORY_IDS)) {
-            self.cx.set_member_row(DIRECTORY_ROW_KEY, Some(&directory.to_be_bytes()));
+        if announced.is_some() {
             self.roles.invalidate_system_tables();
             self.tend_disk();
         }

@@ -15,7 +15,7 @@ use crate::engine::NotReady;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::net_context::NetContext;
-use crate::engine::protocol::features::PROTOCOL_FEATURES_ROW_KEY;
+use crate::engine::protocol::features::{Features, PROTOCOL_FEATURES_ROW_KEY};
 use crate::engine::sync::Replication;
 use crate::engine::timers::EngineTimer;
 use crate::id::ReplicaId;
@@ -79,7 +79,7 @@ impl Gathering {
         // Nodes beyond `min_nodes` have disks too, but one that cannot join must not hold up the others.
         let more_may_follow = net.members.live_peers_incl_unadmitted().len() > self.peers.len()
             && now.since(self.since) < net.cx.config.founding.wait;
-        if self.peers.len() + 1 < self.needed || more_may_follow || self.peers[0] < net.cx.own_id {
+        if count_voters(net.cx, &self.peers) < self.needed || more_may_follow || self.peers[0] < net.cx.own_id {
             return false;
         }
         let mut are_equal = true;
@@ -124,7 +124,13 @@ impl Gathering {
 
 /// Why a gathering node is not ready.
 pub(in crate::engine) fn gathering_reason(cx: &Context, members: &Members) -> NotReady {
-    NotReady::MergesDisks { members: gathering_peers(cx, members).len() + 1 }
+    NotReady::MergesDisks { members: count_voters(cx, &gathering_peers(cx, members)) }
+}
+
+/// Among these peers and this node.
+fn count_voters(cx: &Context, peers: &[ReplicaId]) -> usize {
+    let members = peers.iter().chain([&cx.own_id]);
+    members.filter(|member| !cx.features_of(**member).contains(Features::IS_NON_VOTER)).count()
 }
 
 fn gathering_peers(cx: &Context, members: &Members) -> Vec<ReplicaId> {

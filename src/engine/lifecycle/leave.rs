@@ -11,6 +11,7 @@ use crate::engine::net_context::NetContext;
 use crate::engine::scheduling::RoleManager;
 use crate::engine::sync::Replication;
 use crate::engine::timers::EngineTimer;
+use crate::engine::witnesses::Witnesses;
 use crate::engine::{Event, Output, Reply, RequestId};
 use crate::id::ReplicaId;
 use crate::time::Instant;
@@ -174,6 +175,7 @@ impl LeaveState {
         net: &mut NetContext<'_>,
         roles: &mut RoleManager,
         replication: &mut Replication,
+        witnesses: &mut Witnesses,
         messaging: &Messaging,
     ) -> Option<LeaveStep> {
         loop {
@@ -196,7 +198,8 @@ impl LeaveState {
                         || held >= until
                         || (self.are_all_live_members_leaving(net.members, replication)
                             && !net.cx.store.holds_anything());
-                    return is_saved.then(|| self.enter_goodbye_stage(net.cx, net.members, replication));
+                    let may_go = is_saved && witnesses.hand_over(net, roles);
+                    return may_go.then(|| self.enter_goodbye_stage(net.cx, net.members, replication));
                 }
                 LeaveStage::Goodbye { until, acknowledged_at: noted, .. } => {
                     let (until, noted) = (*until, *noted);
@@ -221,6 +224,7 @@ impl LeaveState {
         net: &mut NetContext<'_>,
         roles: &mut RoleManager,
         replication: &mut Replication,
+        witnesses: &mut Witnesses,
         messaging: &Messaging,
     ) -> Option<LeaveStep> {
         match &self.progress.as_ref()?.stage {
@@ -241,7 +245,7 @@ impl LeaveState {
             }
             LeaveStage::Goodbye { .. } | LeaveStage::Gone => {}
         }
-        self.advance(net, roles, replication, messaging)
+        self.advance(net, roles, replication, witnesses, messaging)
     }
 
     /// Asks again for what the present stage waits for.

@@ -29,12 +29,24 @@ impl LeaveHarness {
 
     fn advance(&mut self) -> Option<LeaveStep> {
         let parts = &mut self.parts;
-        self.leave.advance(net!(parts), &mut parts.roles, &mut parts.replication, &parts.messaging)
+        self.leave.advance(
+            net!(parts),
+            &mut parts.roles,
+            &mut parts.replication,
+            &mut Default::default(),
+            &parts.messaging,
+        )
     }
 
     fn on_stage_timeout(&mut self) -> Option<LeaveStep> {
         let parts = &mut self.parts;
-        self.leave.on_stage_timeout(net!(parts), &mut parts.roles, &mut parts.replication, &parts.messaging)
+        self.leave.on_stage_timeout(
+            net!(parts),
+            &mut parts.roles,
+            &mut parts.replication,
+            &mut Default::default(),
+            &parts.messaging,
+        )
     }
 
     /// Does what the engine does when a node says goodbye.

@@ -75,6 +75,16 @@ impl Features {
     /// As a keeper, the member clears the deaths of a job whose worker reports that it has survived it.
     pub const JOB_SURVIVAL: Self = Self(262_144);
 
+    /// The member leaves non-voting members out of each majority.
+    pub const NON_VOTERS: Self = Self(524_288);
+
+    /// A state of the member: it is set not to vote.
+    pub(in crate::engine) const IS_NON_VOTER: Self = Self(1 << 20);
+
+    /// A state of the member: it does not vote, or has met a member with this flag before its wait for disks was over.
+    /// So its roster may have outlived all voters.
+    pub(in crate::engine) const HAS_MET_NON_VOTER: Self = Self(1 << 21);
+
     /// The features of a node of release 0.1.1.
     pub const RELEASE_0_1_1: Self = Self(63);
 
@@ -104,12 +114,17 @@ impl Features {
             | Self::AUDITS.0
             | Self::AGES.0
             | Self::BOTH_FORMS.0
-            | Self::JOB_SURVIVAL.0,
+            | Self::JOB_SURVIVAL.0
+            | Self::NON_VOTERS.0,
     );
 
     /// Whether this set has all features of the other one.
     pub fn contains(self, other: Self) -> bool {
         self.0 & other.0 == other.0
+    }
+
+    pub(in crate::engine) fn union(self, other: Self) -> Self {
+        Self(self.0 | other.0)
     }
 
     /// The features that both sets have.

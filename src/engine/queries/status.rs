@@ -28,6 +28,7 @@ pub(in crate::engine) fn build_status(
         in_view: roles.is_in_view(own.replica),
         stalled: roles.system.is_member_app_stalled(own.replica),
         leaving: roles.system.is_member_leaving(own.replica),
+        non_voting: !roles.is_voter(own.replica),
         hung: roles.system.is_member_app_hung(own.replica),
         since: WallTime::from_millis(cx.now.wall_ms),
     };
@@ -49,6 +50,7 @@ pub(in crate::engine) fn build_status(
         in_view: roles.is_in_view(identity.replica),
         stalled: roles.system.is_member_app_stalled(identity.replica),
         leaving: roles.system.is_member_leaving(identity.replica),
+        non_voting: !roles.is_voter(identity.replica),
         hung: roles.system.is_member_app_hung(identity.replica),
         since: WallTime::from_millis(cx.now.wall_ms),
     });
@@ -78,6 +80,7 @@ pub(in crate::engine) fn build_status(
         plain_readers: Uncompared(input.plain_readers.clone()),
         member_features: Uncompared(input.member_features.clone()),
         queue_hosts: Uncompared(input.queue_hosts.clone()),
+        missing_voters: Uncompared(input.missing_voters.clone()),
         awaited_disks: Uncompared(roles.awaited_disks()),
     }
 }

@@ -8,17 +8,18 @@
 //! remove it with `forget`. A side that has had a majority for `evict_after` removes all rows, as it would evict Down
 //! members. So the rows that a returning minority brings to such a side go at once: they may name nodes that have left
 //! long ago. No row is written or counted while a member of the view lacks
-//! [`Features::ROLE_AGREEMENT`](crate::engine::Features): that member would compute another assignment.
+//! [`Features::ROLE_AGREEMENT`]: that member would compute another assignment.
 //!
 //! A node whose disk is [listed](super::disk_list) counts in the same way while it is not in the roster.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::engine::Event;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::scheduling::RoleManager;
+use crate::engine::scheduling::system_table_cache::KNOWS_NON_VOTERS;
+use crate::engine::{Event, Features};
 use crate::id::{NodeId, ReplicaId};
 use crate::roles::PartitionPolicy;
 use crate::store::RowKey;
@@ -89,13 +90,13 @@ fn recently_alive<'a>(cx: &Context, members: &'a Members) -> BTreeSet<&'a NodeId
 
 impl RoleManager {
     /// Updates which absent nodes count. Returns the number of nodes of which a majority needs more than half.
-    pub(super) fn update_quorum_denominator(&mut self, members: &Members, view_size: usize) -> usize {
+    pub(super) fn update_quorum_denominator(&mut self, members: &Members, voters_in_view: usize) -> usize {
         let mut counted = self.nodes_counted_beside_roster(members, self.input.has_disk_list);
         counted.retain(|_| self.input.has_role_agreement);
         self.absent.counted = counted.into_iter().take(MAX_MEMBERS).cloned().collect();
-        let nodes = members.roster.member_count() + self.absent.len();
+        let nodes = self.voters(members).count() + self.absent.len();
         // No number of other members makes up for the missing disks.
-        if self.lacks_disk_quorum() { nodes.max(2 * view_size) } else { nodes }
+        if self.lacks_disk_quorum() { nodes.max(2 * voters_in_view) } else { nodes }
     }
 
     fn nodes_counted_beside_roster(&self, members: &Members, with_disks: bool) -> BTreeSet<&NodeId> {
@@ -110,12 +111,13 @@ impl RoleManager {
         self.absent.counted.iter().filter(is_evicted).cloned().collect()
     }
 
-    /// Whether the live members of the view are a majority.
+    /// Whether the live voters of the view are a majority.
     pub(super) fn has_majority(&mut self, cx: &Context, members: &Members) -> bool {
         self.refresh_system_tables(cx);
-        let present = 1 + members.live_roster_peers().iter().filter(|member| self.is_in_view(**member)).count();
+        let peers = members.live_roster_peers().iter().filter(|member| self.is_in_view(**member));
+        let present = peers.chain([&cx.own_id]).filter(|member| self.is_voter(**member)).count();
         let absent = self.nodes_counted_beside_roster(members, true).len();
-        2 * present > members.roster.member_count() + absent && !self.lacks_disk_quorum()
+        2 * present > self.voters(members).count() + absent && !self.lacks_disk_quorum()
     }
 
     /// Lets a Down member count after its eviction, if this side has no majority. Call this before the eviction.
@@ -125,14 +127,16 @@ impl RoleManager {
         members: &Members,
         replica: ReplicaId,
     ) {
-        let applies = cx.is_ready() && self.input.has_role_agreement;
+        let applies = cx.is_ready() && self.input.has_role_agreement && self.is_voter(replica);
         if !applies || self.has_majority(cx, members) || self.system.absent_nodes().len() >= MAX_MEMBERS {
             return;
         }
         // A member that never declared itself ready, or that only a datagram names, may not exist.
         let exists = self.member_info(replica).is_some() && !members.unverified.contains(&replica);
         if let Some(admission) = members.roster.get(replica).filter(|_| exists) {
-            self.write_absent_node_row(cx, &admission.node, true);
+            let knows_non_voters = self.system.protocol_features_of(replica).contains(Features::NON_VOTERS);
+            let value = if knows_non_voters { KNOWS_NON_VOTERS } else { &[] };
+            self.write_absent_node_row(cx, &admission.node, Some(value));
         }
     }
 
@@ -141,15 +145,15 @@ impl RoleManager {
         self.refresh_system_tables(cx);
         let is_absent = self.system.absent_nodes().contains(node);
         if is_absent {
-            self.write_absent_node_row(cx, node, false);
+            self.write_absent_node_row(cx, node, None);
         }
         is_absent
     }
 
-    fn write_absent_node_row(&mut self, cx: &mut Context, node: &NodeId, is_absent: bool) {
+    fn write_absent_node_row(&mut self, cx: &mut Context, node: &NodeId, value: Option<&[u8]>) {
         let (table, key) = (self.system.tables.absent.clone(), node.as_str().as_bytes());
-        let wrote = if is_absent {
-            cx.store.put(cx.now, &table, key, &[]).is_ok()
+        let wrote = if let Some(value) = value {
+            cx.store.put(cx.now, &table, key, value).is_ok()
         } else {
             cx.store.remove(cx.now, &table, key).is_ok()
         };
@@ -186,7 +190,7 @@ impl RoleManager {
             told.clone_from(counted);
             cx.emit_event(Event::EvictedStillCount { nodes: counted.clone() });
         }
-        let is_first = self.view().next() == Some(cx.own_id);
+        let is_first = self.view().find(|member| self.is_voter(*member)) == Some(cx.own_id);
         // The first may be the member that has just returned.
         if is_first || is_over {
             let is_back = |node: &NodeId| {
@@ -200,7 +204,7 @@ impl RoleManager {
                 .filter(|node| is_back(node) || (is_over && !recent.contains(node)))
                 .cloned()
                 .collect();
-            obsolete.iter().for_each(|node| self.write_absent_node_row(cx, node, false));
+            obsolete.iter().for_each(|node| self.write_absent_node_row(cx, node, None));
             if is_first && is_over {
                 self.unlist_absent_disks(cx);
             }

@@ -14,7 +14,7 @@ use crate::engine::scheduling::RoleManager;
 use crate::engine::scheduling::fingerprints::PlacementFingerprints;
 use crate::engine::scheduling::system_table_cache::SystemTableCache;
 use crate::engine::{Event, MemberSets};
-use crate::id::{MemberSetId, ReplicaId};
+use crate::id::{MemberSetId, NodeId, ReplicaId};
 use crate::membership::SwimState;
 use crate::roles::{
     self, AffectedRoles, Assignment, AssignmentComputationInfo, Balance, Candidate, Claim, ClaimWithHolder,
@@ -35,7 +35,12 @@ pub(in crate::engine) struct RoleAssignmentInput {
     pub(in crate::engine) stalled: BTreeSet<ReplicaId>,
     pub(in crate::engine) roles: Vec<RoleSpec>,
     pub(in crate::engine) holdings: Vec<ClaimWithHolder>,
+    /// The number of voters, of which a majority needs more than half.
     pub(in crate::engine) roster_size: usize,
+    /// The members of the roster that do not vote.
+    pub(in crate::engine) non_voters: BTreeSet<ReplicaId>,
+    /// The voters whose absence costs this side the majority.
+    pub(in crate::engine) missing_voters: Vec<NodeId>,
     /// The members outside the view that belong to another island, and since when that is known.
     pub(in crate::engine) islanders: SortedMap<ReplicaId, Instant>,
     /// Whether the view lacks a majority, but has one with the live members that still pull the rows.
@@ -190,7 +195,7 @@ impl RoleManager {
     /// How many of the live members outside the view are on their way into it.
     fn count_newcomers(&self, cx: &Context, members: &Members, outside: &BTreeSet<ReplicaId>) -> usize {
         let admitted = outside.iter().filter(|member| members.roster.is_admitted(**member));
-        admitted.filter(|member| !self.stays_apart(cx, **member)).count()
+        admitted.filter(|member| self.is_voter(**member) && !self.stays_apart(cx, **member)).count()
     }
 
     fn do_newcomers_make_majority(&self, in_view: usize, newcomers: usize, roster: usize) -> bool {
@@ -213,6 +218,7 @@ impl RoleManager {
     /// Builds the list of candidates from membership and from what the
     /// members declare. Returns whether a change concerns every role.
     fn update_candidates(&mut self, cx: &mut Context, members: &mut Members) -> bool {
+        self.update_non_voters();
         let system = &self.system;
         let alive = |replica: ReplicaId| {
             replica == cx.own_id
@@ -222,14 +228,16 @@ impl RoleManager {
         };
         let living: Vec<(&ReplicaId, &MemberInfo)> =
             system.members().iter().filter(|(owner, _)| alive(**owner)).collect();
-        // An unready member builds only the kinds that no other member can build.
+        // An unready member builds only the kinds that no other voter can build.
         let ready = living.iter().filter(|(_, info)| !info.unready && !info.is_leaving && !info.late);
+        let ready = ready.filter(|(member, _)| self.is_voter(**member));
         let offered: BTreeSet<&String> = ready.flat_map(|(_, info)| &info.kinds).collect();
         let candidate = |(replica, info): &(&ReplicaId, &MemberInfo)| {
             let builds = |kind: &&String| !info.is_leaving && !info.late && (!info.unready || !offered.contains(kind));
             let kinds = info.kinds.iter().filter(builds).cloned().collect();
             let (node, labels) = (info.node.clone(), info.labels.clone());
-            Candidate { node, replica: **replica, kinds, labels, load: system.member_load_bucket(**replica) }
+            let load = system.member_load_bucket(**replica);
+            Candidate { node, replica: **replica, kinds, labels, load, is_voter: self.is_voter(**replica) }
         };
         let mut candidates: Vec<Candidate> = living.iter().map(candidate).collect();
         candidates.sort_by(|one, other| (&one.node, one.replica).cmp(&(&other.node, other.replica)));
@@ -248,10 +256,11 @@ impl RoleManager {
             self.system.common_protocol_features(self.system.members().keys()).contains(Features::DISK_LIST);
         members.common_features = common;
         self.take_disk_census(cx, members, &in_view);
-        let roster = self.update_quorum_denominator(members, in_view.len());
+        let voters = candidates.iter().filter(|candidate| candidate.is_voter).count();
+        let roster = self.update_quorum_denominator(members, voters);
         self.input.islanders.retain(|member, _| outside.contains(member));
         let newcomers = self.count_newcomers(cx, members, &outside);
-        let has_majority_only_with_newcomers = self.do_newcomers_make_majority(in_view.len(), newcomers, roster);
+        let has_majority_only_with_newcomers = self.do_newcomers_make_majority(voters, newcomers, roster);
         if in_view != self.input.in_view {
             self.absent_hosts.on_view_changed();
         }
@@ -289,12 +298,13 @@ impl RoleManager {
                 cx.emit_event(Event::Joined { node, replica });
             }
         }
+        self.input.missing_voters = self.voters_missing_for_majority(members);
         !is_same
     }
 
     fn member_sets(&self, members: &Members, in_view: &BTreeSet<ReplicaId>) -> MemberSets {
         let view = in_view.iter().copied().fold(MemberSetId::default(), MemberSetId::with);
-        let mut roster = members.roster.members().fold(MemberSetId::empty_roster(), MemberSetId::with);
+        let mut roster = self.voters(members).fold(MemberSetId::empty_roster(), MemberSetId::with);
         for node in self.absent.nodes() {
             roster = roster.with_named(node.as_str().as_bytes());
         }

@@ -70,13 +70,21 @@ pub(super) struct DiskCensus {
 }
 
 impl DiskCensus {
-    pub(super) fn take(system: &SystemTableCache, roster: &Roster, view: &BTreeSet<ReplicaId>) -> Self {
+    /// `has_stopped`: the roster has outlived the last voter, so the rows of ended processes are from before a stop.
+    pub(super) fn take(
+        system: &SystemTableCache,
+        roster: &Roster,
+        view: &BTreeSet<ReplicaId>,
+        non_voters: &BTreeSet<ReplicaId>,
+        has_stopped: bool,
+    ) -> Self {
         if system.listed_disks().is_empty() {
             return Self::default();
         }
         let mut holders = SortedMap::new();
         for (member, directory) in system.directories() {
-            let keeps_list = system.protocol_features_of(*member).contains(Features::DISK_LIST);
+            let keeps_list =
+                system.protocol_features_of(*member).contains(Features::DISK_LIST) && !non_voters.contains(member);
             if keeps_list && view.contains(member) {
                 holders.insert(*directory, Whereabouts::Present);
             } else if keeps_list && roster.is_admitted(*member) {
@@ -92,12 +100,13 @@ impl DiskCensus {
                 Some(holder) if roster.is_admitted(holder) => Whereabouts::InRoster,
                 _ => Whereabouts::Away,
             };
+            // The roster forgets an evicted replica after a while.
+            let is_known = roster.get(disk.writer).is_some() || system.absent_nodes().contains(&disk.node);
             entries.push(CensusEntry {
                 directory: *directory,
                 disk: disk.clone(),
                 whereabouts: holders.get(directory).copied().unwrap_or(by_name),
-                // The roster forgets an evicted replica after a while.
-                is_current: roster.get(disk.writer).is_some() || system.absent_nodes().contains(&disk.node),
+                is_current: if has_stopped { view.contains(&disk.writer) } else { is_known },
             });
         }
         Self { entries }
@@ -152,7 +161,7 @@ mod tests {
             cx.store.put(NOW, &roles.system.tables.disks, &[0; 8], &crate::wire::encode(&disk)).unwrap();
             roles.invalidate_system_tables();
             roles.refresh_system_tables(&cx);
-            let census = DiskCensus::take(&roles.system, &members.roster, &[OWN, PEER].into());
+            let census = DiskCensus::take(&roles.system, &members.roster, &[OWN, PEER].into(), &BTreeSet::new(), false);
             assert_eq!(census.entries[0].whereabouts, expected);
         }
     }

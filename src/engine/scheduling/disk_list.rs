@@ -91,6 +91,7 @@ impl RoleManager {
     fn may_remove_disks(&self, cx: &Context) -> bool {
         let keeps_list = |member: &ReplicaId| {
             self.system.protocol_features_of(*member).contains(Features::DISK_LIST)
+                && self.is_voter(*member)
                 && self.member_info(*member).is_some_and(|info| !info.is_leaving)
         };
         self.disks.stage > WaitStage::Waiting

@@ -8,6 +8,9 @@
 //!
 //! The bound is `wait_for_disks` after the last disk that arrived. A node writes its row when it is no longer
 //! `Waiting`, and all other members then take the same step.
+//!
+//! The end of the last voter is a stop of all, although non-voting members keep the roster. Beside these, a newcomer
+//! takes the step of the others only when they have answered it: a voter that has just died is still in the view.
 
 use std::collections::BTreeSet;
 
@@ -16,9 +19,10 @@ use crate::engine::context::Context;
 use crate::engine::members::Members;
 use crate::engine::scheduling::RoleManager;
 use crate::engine::{AwaitedDisks, Event, Features, HOUSEKEEPING_INTERVAL};
-use crate::id::ReplicaId;
+use crate::id::{NodeId, ReplicaId};
 use crate::roles::PartitionPolicy;
 use crate::sabotage::{Rule, is_broken};
+use crate::sorted_map::SortedMap;
 use crate::time::Instant;
 
 /// Which terms the witnesses may grant.
@@ -37,12 +41,19 @@ pub(super) enum WaitStage {
 pub(in crate::engine) struct DiskWait {
     /// The id of this node's data directory, if it has one and keeps the list.
     pub(in crate::engine) own_directory: Option<u64>,
+    /// The same, also if it is not to be listed.
+    pub(in crate::engine) announced_directory: Option<u64>,
     /// The number of own writes up to the first row of this process in the list.
     pub(in crate::engine) writes_until_listed: u64,
     /// Whether a takeover has had to wait in the present stage.
     pub(in crate::engine) has_held_takeover: bool,
     pub(super) census: DiskCensus,
+    /// Whether this node is no longer a newcomer that may follow its sponsor at once.
     has_taken_census: bool,
+    /// Whether it would follow the others, and waits for their answers.
+    checks_others: bool,
+    /// The awaited disks in whose place another one or none has come, and when.
+    replaced: SortedMap<u64, (NodeId, Instant)>,
     pub(super) stage: WaitStage,
     /// Whether this node holds the lists that the members of the present view have brought.
     pub(super) has_fetched_lists: bool,
@@ -68,11 +79,17 @@ impl DiskWait {
 
     /// Whether only a fetch is needed to end the wait.
     pub(in crate::engine) fn needs_fetch(&self) -> bool {
-        self.is_majority_waiting() && !self.has_fetched_lists && !self.census.has_missing()
+        self.is_majority_waiting() && !self.has_fetched_lists && (self.checks_others || !self.census.has_missing())
     }
 
     pub(in crate::engine) fn has_missing(&self) -> bool {
         self.census.has_missing()
+    }
+
+    /// Such a disk is a problem for as long as a Down member would be awaited.
+    pub(super) fn replaced_disk_problems(&self, cx: &Context) -> impl Iterator<Item = Event> {
+        let recent = self.replaced.values().filter(|(_, at)| cx.now.instant.since(*at) < cx.config.timing.evict_after);
+        recent.map(|(node, _)| Event::DiskReplaced { node: node.clone() })
     }
 
     /// The stage that another member has reached.
@@ -103,13 +120,47 @@ impl RoleManager {
         if !cx.config.features.contains(Features::DISK_LIST) {
             return;
         }
-        self.disks.census = DiskCensus::take(&self.system, &members.roster, view);
+        let has_stopped = self.has_outlived_last_voter(cx, view);
+        self.disks.census = DiskCensus::take(&self.system, &members.roster, view, &self.input.non_voters, has_stopped);
+        self.note_replaced_disks(cx, members);
         self.disks.has_fetched_lists &= *view == self.input.in_view;
         self.disks.wake_at = None;
         if self.disks.is_majority_waiting() {
+            if self.system.members_with(Features::HAS_MET_NON_VOTER).next().is_some() && cx.inherit_non_voter_flag() {
+                self.publish_features(cx);
+            }
             self.advance_disk_wait(cx, members, view);
         }
-        self.disks.has_taken_census = true;
+        self.disks.has_taken_census |= !self.disks.checks_others;
+    }
+
+    /// Whether the cluster has had non-voting members, and no voter in the view has finished its wait.
+    fn has_outlived_last_voter(&self, cx: &Context, view: &BTreeSet<ReplicaId>) -> bool {
+        let system = &self.system;
+        if system.members_with(Features::HAS_MET_NON_VOTER).next().is_none() || !self.nodes_that_count_all().is_empty()
+        {
+            return false;
+        }
+        let has_finished = |member: ReplicaId| {
+            !system.directories().contains_key(&member)
+                || (member == cx.own_id && self.disks.stage == WaitStage::Over)
+                || system.listed_disks().values().any(|disk| disk.writer == member && disk.is_wait_over)
+        };
+        !view.iter().any(|member| self.is_voter(*member) && has_finished(*member))
+    }
+
+    fn note_replaced_disks(&mut self, cx: &mut Context, members: &Members) {
+        let DiskWait { census, replaced, .. } = &mut self.disks;
+        replaced.retain(|directory, _| !self.system.directories().values().any(|held| held == directory));
+        for entry in census.entries.iter().filter(|it| it.whereabouts == Whereabouts::Replaced && !it.is_current) {
+            let node = &entry.disk.node;
+            let Some(holder) = members.roster.replica_holding_node_name(node) else { continue };
+            let has_other_disk = self.system.protocol_features_of(holder).contains(Features::DISK_LIST)
+                && self.system.directories().get(&holder) != Some(&entry.directory);
+            if has_other_disk && replaced.insert(entry.directory, (node.clone(), cx.now.instant)).is_none() {
+                cx.emit_event(Event::DiskReplaced { node: node.clone() });
+            }
+        }
     }
 
     fn advance_disk_wait(&mut self, cx: &mut Context, members: &Members, view: &BTreeSet<ReplicaId>) {
@@ -131,9 +182,14 @@ impl RoleManager {
         // A newcomer has the rows of its sponsor, and has not been an island.
         let follows_others = is_view_complete || !disks.has_taken_census;
         let mut stage = if follows_others { disks.stage.max(disks.stage_of_others(members)) } else { disks.stage };
+        let needs_answers = disks.own_directory.is_some() && cx.config.features.contains(Features::HAS_MET_NON_VOTER);
+        disks.checks_others = needs_answers && stage > disks.stage && !disks.has_fetched_lists;
+        if disks.checks_others {
+            stage = disks.stage;
+        }
         if has_no_list || (is_view_complete && disks.has_all_disks()) || is_broken(Rule::TakeoverBeforeDisks) {
             stage = WaitStage::Over;
-        } else if deadline <= now && stage < stage_at_bound {
+        } else if deadline <= now && !disks.checks_others && stage < stage_at_bound {
             stage = if is_broken(Rule::MajorityBoundUsedUp) { WaitStage::Over } else { stage_at_bound };
             if disks.has_held_takeover && disks.census.has_missing() {
                 cx.emit_event(Event::DisksGivenUp { nodes: disks.census.missing_nodes(), waited: bound });
@@ -187,9 +243,9 @@ impl RoleManager {
         }
     }
 
-    /// Reports a wait that is the same as a second ago. Nodes that start together report none.
-    pub(in crate::engine) fn report_disk_wait(&mut self, cx: &mut Context) {
-        let problem = self.disk_wait_problem(cx).filter(|_| !cx.is_leaving());
+    /// Reports a wait for disks or voters that is the same as a second ago. Nodes that start together report none.
+    pub(in crate::engine) fn report_lasting_wait(&mut self, cx: &mut Context) {
+        let problem = self.disk_wait_problem(cx).or_else(|| self.lost_majority_problem()).filter(|_| !cx.is_leaving());
         match &mut self.disks.last_seen {
             Some((seen, is_reported)) if problem.as_ref() == Some(seen) => {
                 if !std::mem::replace(is_reported, true) {

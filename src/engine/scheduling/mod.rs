@@ -28,6 +28,7 @@ pub(super) mod role_rows;
 pub(super) mod signals;
 mod statuses;
 pub(super) mod system_table_cache;
+mod voters;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -129,7 +129,7 @@ impl RoleManager {
         }
     }
 
-    fn needs_majority(&self, role: &str) -> bool {
+    pub(super) fn needs_majority(&self, role: &str) -> bool {
         self.input.placement_input().spec(role).is_some_and(|spec| spec.partition == PartitionPolicy::Majority)
     }
 
@@ -167,6 +167,7 @@ impl RoleManager {
     pub(super) fn update_majority_loss(&mut self, cx: &Context, members: &Members) {
         let is_down = |member: &&ReplicaId| {
             members.swim.member(**member).is_some_and(|(_, liveness)| liveness == SwimState::Down)
+                && self.is_voter(**member)
                 && !self.member_info(**member).is_some_and(|info| info.is_leaving)
         };
         let lost = members.down_or_unknown_roster_peers().iter().filter(is_down).count() + self.absent.len();

@@ -25,7 +25,8 @@ pub(in crate::engine) struct PlacementNotifier {
 
 /// Whether a member can host a role at all: it can build it and has the labels that it asks for.
 fn is_eligible_to_host_role(candidate: &Candidate, spec: &RoleSpec) -> bool {
-    candidate.kinds.contains(&spec.kind) && spec.accepts_labels(&candidate.labels)
+    let may_host = candidate.is_voter || spec.partition != PartitionPolicy::Majority;
+    may_host && candidate.kinds.contains(&spec.kind) && spec.accepts_labels(&candidate.labels)
 }
 
 impl RoleAssignmentInput {
@@ -55,8 +56,13 @@ impl RoleAssignmentInput {
     pub(in crate::engine) fn unplaced_reason(&self, spec: &RoleSpec) -> Option<Unplaced> {
         let mut able = self.candidates.iter().filter(|candidate| is_eligible_to_host_role(candidate, spec)).peekable();
         if able.peek().is_none() {
-            let builds = self.candidates.iter().any(|candidate| candidate.kinds.contains(&spec.kind));
-            return Some(if builds { Unplaced::NoLabels } else { Unplaced::NoKind });
+            let mut builders = self.candidates.iter().filter(|candidate| candidate.kinds.contains(&spec.kind));
+            let has_builder = builders.clone().next().is_some();
+            // Such a member does not vote.
+            if builders.any(|candidate| spec.accepts_labels(&candidate.labels)) {
+                return Some(Unplaced::Partition);
+            }
+            return Some(if has_builder { Unplaced::NoLabels } else { Unplaced::NoKind });
         }
         if !self.assignment().hosts(&spec.name).is_empty() {
             return None;
@@ -169,6 +175,7 @@ mod tests {
             kinds: kinds.iter().map(|kind| (*kind).to_owned()).collect(),
             labels: [("zone".to_owned(), zone.to_owned())].into(),
             load: 0,
+            is_voter: true,
         }
     }
 

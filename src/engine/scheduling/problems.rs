@@ -21,6 +21,9 @@ impl RoleManager {
             problems.push(Event::EvictedStillCount { nodes: evicted });
         }
         problems.extend(self.disk_wait_problem(cx));
+        problems.extend(self.lost_majority_problem());
+        problems.extend(self.unwanted_voter_problem(cx));
+        problems.extend(self.disks.replaced_disk_problems(cx));
         problems.extend(self.failing_disk_problems());
         problems
     }

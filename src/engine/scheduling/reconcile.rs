@@ -28,15 +28,15 @@ impl RoleManager {
             members.common_features = members.common_features.intersection(common);
         }
         if cx.config.features != Features::NONE {
-            self.write_own_system_row(
-                cx,
-                self.system.tables.members.clone(),
-                PROTOCOL_FEATURES_ROW_KEY,
-                &wire::encode(&cx.config.features),
-            );
+            self.publish_features(cx);
         }
         self.publish_member_info(cx, members);
         self.publish_configured_roles(cx);
+    }
+
+    pub(super) fn publish_features(&mut self, cx: &mut Context) {
+        let value = wire::encode(&cx.config.features);
+        self.write_own_system_row(cx, self.system.tables.members.clone(), PROTOCOL_FEATURES_ROW_KEY, &value);
     }
 
     /// Declares the name of this node, the role kinds that it can build, and its state.

@@ -28,8 +28,11 @@ use crate::wire;
 pub(in crate::engine) const ROLE_PROPOSAL_ROW_KEY: &[u8] = b"proposal";
 pub(in crate::engine) const ROLE_VOTES_ROW_KEY: &[u8] = b"votes";
 
-/// The name of the table of evicted nodes that still count for a majority. The key is the name, the value is empty.
+/// The name of the table of evicted nodes that still count for a majority. The key is the name.
 const ABSENT_NODES_TABLE: &str = "_absent";
+
+/// The value of such a row if the node has [`Features::NON_VOTERS`]. Otherwise it is empty.
+pub(super) const KNOWS_NON_VOTERS: &[u8] = &[1];
 
 /// The names of the system tables.
 pub(in crate::engine) struct SystemTableNames {
@@ -93,6 +96,7 @@ struct DecodedSystemRows {
     proposals: SortedMap<ReplicaId, RoleStepsProposal>,
     votes: SortedMap<ReplicaId, VotesByProposer>,
     absent: BTreeSet<NodeId>,
+    absent_that_count_all: BTreeSet<NodeId>,
     disks: SortedMap<u64, ListedDisk>,
     directories: SortedMap<ReplicaId, u64>,
     failing_disks: SortedMap<ReplicaId, BTreeSet<String>>,
@@ -208,6 +212,11 @@ impl SystemTableCache {
         features.fold(Features::OURS, Features::intersection)
     }
 
+    /// The members of the roster that announce a feature.
+    pub(super) fn members_with(&self, feature: Features) -> impl Iterator<Item = ReplicaId> {
+        self.decoded.features.iter().filter(move |(_, features)| features.contains(feature)).map(|(member, _)| *member)
+    }
+
     /// Those of these members that do not announce a feature.
     pub(in crate::engine) fn members_without(&self, feature: Features, among: &BTreeSet<ReplicaId>) -> Vec<ReplicaId> {
         among.iter().copied().filter(|member| !self.protocol_features_of(*member).contains(feature)).collect()
@@ -231,6 +240,11 @@ impl SystemTableCache {
     /// The nodes that a side without a majority has evicted.
     pub(in crate::engine) fn absent_nodes(&self) -> &BTreeSet<NodeId> {
         &self.decoded.absent
+    }
+
+    /// Those of them that may lack [`Features::NON_VOTERS`].
+    pub(super) fn absent_nodes_that_count_all(&self) -> &BTreeSet<NodeId> {
+        &self.decoded.absent_that_count_all
     }
 
     /// The list of disks, by the id of the directory.
@@ -373,6 +387,10 @@ impl DecodedSystemRows {
         if *table == tables.absent {
             let Some(node) = std::str::from_utf8(key).ok().and_then(|name| NodeId::new(name).ok()) else { return };
             self.absent.remove(&node);
+            self.absent_that_count_all.remove(&node);
+            if value.is_some_and(<[u8]>::is_empty) {
+                self.absent_that_count_all.insert(node.clone());
+            }
             return self.absent.extend(value.map(|_| node));
         }
         if *table == tables.disks {

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use super::handover::{ConfirmedWrites, is_handover};
 use super::knowledge::{absent_writes, first_pause, is_superseded};
 use crate::engine::net_context::NetContext;
 use crate::engine::protocol::message::DatagramMessage;
@@ -90,15 +91,20 @@ impl HeldQueries {
         roles: &RoleManager,
         replication: &mut Replication,
         readiness: Readiness,
+        confirmed: &mut ConfirmedWrites,
     ) {
         self.0.retain(|held| {
             if is_broken(Rule::GuardedReplyBeforeCopy) {
                 held.release_replies(net, &held.superseded_terms(roles));
             }
-            if !held.can_be_answered(net, roles, readiness) {
+            let is_refused = held.query.absent.is_none() && confirmed.refuses(net.cx, roles, held.query.id.asker);
+            if is_refused || !held.can_be_answered(net, roles, readiness) {
                 return net.cx.now.instant.since(held.since) < MAX_HOLD_TIME;
             }
             held.answer(net, roles, replication);
+            if held.query.absent.is_none() {
+                confirmed.note(net, held.query.id.asker, held.query.writes);
+            }
             false
         });
     }
@@ -115,6 +121,9 @@ impl HeldQuery {
             return false;
         }
         let holds_writes = net.cx.store.base_of(query.id.asker) >= query.writes;
+        if is_handover(query.id) {
+            return holds_writes && !net.cx.is_leaving();
+        }
         if query.absent.is_none() {
             return holds_writes && (readiness.has_caught_up || is_broken(Rule::NewWitnessConfirms));
         }

@@ -30,6 +30,7 @@
 //! islands have met, a takeover waits until the rows that one of them had removed are gone from the other one too.
 
 mod answering;
+mod handover;
 mod knowledge;
 mod own_disk;
 mod requests;
@@ -39,6 +40,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use self::answering::{HeldQueries, Readiness};
+use self::handover::{ConfirmedWrites, is_handover};
 use self::own_disk::{AwaitedAddresses, ListingWait, PastContextWait};
 use self::round::{Purpose, Round};
 use crate::engine::context::Context;
@@ -65,6 +67,7 @@ pub(in crate::engine) struct Witnesses {
     quickest: Option<ReplicaId>,
     confirmed_replies: Vec<AppMessage>,
     held: HeldQueries,
+    confirmed: ConfirmedWrites,
     /// The view of the last takeover or fetch that this process has completed.
     fetched_view: BTreeSet<ReplicaId>,
     /// Whether that had covered the view when a copy was asked for.
@@ -116,6 +119,11 @@ impl Witnesses {
     /// Lets takeovers wait for the members at these addresses, if the cluster is new: their disks may be newer.
     pub(in crate::engine) fn await_addresses(&mut self, cx: &Context, addresses: Vec<SocketAddr>) {
         self.awaited_addresses = AwaitedAddresses::new(cx, addresses);
+    }
+
+    /// For a leave. Returns whether staying members hold what this node has confirmed, as far as there are any.
+    pub(in crate::engine) fn hand_over(&mut self, net: &mut NetContext<'_>, roles: &RoleManager) -> bool {
+        self.confirmed.hand_over(net, roles)
     }
 
     /// This node has merged its disk.
@@ -172,6 +180,9 @@ impl Witnesses {
         answer: Box<WitnessAnswer>,
     ) {
         let id = answer.id;
+        if is_handover(id) {
+            return self.confirmed.on_answer(id);
+        }
         if id.asker != net.cx.own_id {
             if id.witness == sender {
                 net.send_to_member(id.asker, &DatagramMessage::WitnessAnswer(answer));
@@ -220,7 +231,7 @@ impl Witnesses {
         let lacks_listing = self.held.has_query_for_report() && self.listing.poll(net.cx);
         self.has_caught_up = self.has_caught_up || (self.held.has_query_for_copy() && self.has_fetched_view(roles));
         let readiness = Readiness { has_caught_up: self.has_caught_up, awaits_disks, lacks_listing };
-        self.held.answer(net, roles, replication, readiness);
+        self.held.answer(net, roles, replication, readiness, &mut self.confirmed);
         let has_sent_rows = self.ask_due_rounds(net, roles, replication);
         if has_fetched {
             roles.on_absent_writes_fetched();

@@ -147,7 +147,8 @@ impl Round {
 
     fn has_quorum(&self, roles: &RoleManager, quorum: Quorum, counts: impl Fn(&ReceivedAnswer) -> bool) -> bool {
         let needed = needed_answers(roles, quorum);
-        self.answers.iter().filter(|(member, answer)| is_witness(roles, **member) && counts(answer)).count() >= needed
+        self.answers.iter().filter(|(member, answer)| may_confirm(roles, quorum, **member) && counts(answer)).count()
+            >= needed
     }
 
     fn has_fetched(&self, cx: &Context, roles: &RoleManager, peers: &PeerSyncStates) -> bool {
@@ -191,6 +192,9 @@ impl Round {
             self.reply_to_superseded(net.cx, roles);
         }
         let mut witnesses: Vec<_> = other_witnesses(net.cx, roles).collect();
+        if let Purpose::Terms(WitnessGoal::Copy(_), quorum) = self.purpose {
+            witnesses.retain(|witness| may_confirm(roles, quorum, *witness));
+        }
         let absent = (!self.is_copy()).then(|| absent_writes(net.cx, roles));
         let needs_one = matches!(self.purpose, Purpose::Terms(_, Quorum::OneUnlessAlone | Quorum::One));
         let only = quickest.filter(|it| self.is_copy() && needs_one && !self.was_asked() && witnesses.contains(it));
@@ -283,6 +287,11 @@ impl Round {
     pub(super) fn reply_to_superseded(&mut self, cx: &mut Context, roles: &RoleManager) {
         self.requests.supersede(cx, |_, term| is_superseded(roles, term));
     }
+}
+
+/// A takeover asks all witnesses, but only voters make a majority.
+fn may_confirm(roles: &RoleManager, quorum: Quorum, member: ReplicaId) -> bool {
+    is_witness(roles, member) && (roles.is_voter(member) || matches!(quorum, Quorum::OneUnlessAlone | Quorum::One))
 }
 
 fn needed_answers(roles: &RoleManager, quorum: Quorum) -> usize {

@@ -159,6 +159,12 @@ pub enum Check {
     NoWorker,
     /// A mailbox on this node has refused calls for 30 s, because it gets more than it can answer in time.
     MailboxOverload,
+    /// Too many voters are Down for what needs a majority.
+    MajorityLost,
+    /// After a stop of all, a node has come back without the disk that was awaited.
+    DiskReplaced,
+    /// Members vote that have no disk, or are set not to vote.
+    UnwantedVoters,
 }
 
 impl Check {

@@ -41,6 +41,11 @@ pub(crate) fn problem_finding(event: &Event) -> Option<Finding> {
         Event::EvictedStillCount { .. } => from_text(Check::EvictedStillCount, Severity::Error),
         Event::DisksAwaited { within: Some(_), .. } => from_text(Check::DisksAwaited, Severity::Warning),
         Event::DisksAwaited { within: None, .. } => from_text(Check::DisksAwaited, Severity::Error),
+        Event::MajorityLost { .. } => from_text(Check::MajorityLost, Severity::Error),
+        Event::DiskReplaced { .. } => from_text(Check::DiskReplaced, Severity::Warning),
+        Event::VotersWithoutDisk { .. } | Event::NonVotersVote { .. } => {
+            from_text(Check::UnwantedVoters, Severity::Warning)
+        }
         Event::HostDiskFails { .. } => from_text(Check::DiskFails, Severity::Warning),
         Event::TablesDiffer { .. } => from_text(Check::TablesDiffer, Severity::Warning),
         Event::EntityShardsDiffer { .. } => from_text(Check::SettingDiffers, Severity::Warning),

@@ -100,6 +100,10 @@ impl Cluster {
         if let Some(storage) = self.storage() {
             return doctor::diagnose_disk(&storage);
         }
+        let status = self.status();
+        if status.members.iter().any(|member| member.replica == status.replica && member.non_voting) {
+            return Vec::new();
+        }
         let store = &self.node.context.store;
         let durable = [store, store.unsent()].into_iter().flat_map(|store| {
             let tables = store.all_tables().into_iter();

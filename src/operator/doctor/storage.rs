@@ -55,7 +55,7 @@ pub(crate) fn no_data_dir_finding(tables: &BTreeSet<String>) -> Option<Finding> 
     let mut names: Vec<_> = tables.iter().take(MAX_NAMED_TABLES).map(|name| format!("{name:?}")).collect();
     names.extend((tables.len() > MAX_NAMED_TABLES).then(|| format!("and {} more", tables.len() - MAX_NAMED_TABLES)));
     let problem = format!("this node has no data directory, so it stores no durable table: {}", names.join(", "));
-    let remedy = "set `storage.data_dir`. If only other nodes are to store rows, set `founding.join_only` here";
+    let remedy = "set `storage.data_dir`. If only other nodes are to store rows, set `founding.non_voting` here";
     (!tables.is_empty()).then(|| Check::NoDataDir.finding(Severity::Warning, problem, remedy))
 }
 

@@ -52,10 +52,15 @@ pub enum Obstacle {
     SameNode,
     /// The role waits for the disk, and the disk of this node fails or hangs.
     Disk,
+    /// The role needs a majority, and this is a [non-voting member](crate::guide#non-voting-members).
+    NonVoting,
 }
 
 /// Why a candidate cannot host a role, without regard to claims.
 pub(crate) fn unmet_requirement(spec: &RoleSpec, candidate: &Candidate) -> Option<Obstacle> {
+    if spec.partition == PartitionPolicy::Majority && !candidate.is_voter {
+        return Some(Obstacle::NonVoting);
+    }
     if !candidate.kinds.contains(&spec.kind) {
         return Some(Obstacle::Kind);
     }
@@ -69,8 +74,8 @@ pub(crate) fn unmet_requirement(spec: &RoleSpec, candidate: &Candidate) -> Optio
     })
 }
 
-/// The kind and the labels that a role asks for.
-type RoleHostRequirements<'a> = (&'a str, &'a BTreeMap<String, String>);
+/// The kind and the labels that a role asks for, and whether it needs a voter.
+type RoleHostRequirements<'a> = (&'a str, &'a BTreeMap<String, String>, bool);
 
 /// For each role, the candidates that can host it, without regard to claims, and the lowest load among them. Roles with
 /// the same kind and labels are computed once.
@@ -80,7 +85,8 @@ pub(super) fn eligible_candidates<'a>(
 ) -> Vec<(Vec<CandidateIndex>, u8)> {
     let mut known: SortedMap<RoleHostRequirements<'a>, (Vec<CandidateIndex>, u8)> = SortedMap::new();
     let one = |spec: &&'a RoleSpec| {
-        let found = known.entry((&spec.kind, &spec.requires)).or_insert_with(|| {
+        let needs_voter = spec.partition == PartitionPolicy::Majority;
+        let found = known.entry((&spec.kind, &spec.requires, needs_voter)).or_insert_with(|| {
             let candidate_indexes = (0..candidates.len())
                 .filter(|candidate_index| unmet_requirement(spec, candidates[*candidate_index]).is_none());
             let candidate_indexes: Vec<CandidateIndex> = candidate_indexes.collect();
@@ -101,7 +107,7 @@ pub(super) fn replicas_that_gave_up_role(claims: &[ClaimWithHolder]) -> BTreeSet
     claims.iter().filter(|h| matches!(h.claim.state, ClaimState::Failed { .. })).map(|h| h.holder).collect()
 }
 
-/// Whether a side with this number of nodes, out of the roster, may run a role with this policy.
+/// Whether a side with this number of voters, out of the roster, may run a role with this policy.
 pub(super) fn is_allowed_by_partition_policy(policy: PartitionPolicy, nodes: usize, roster: usize) -> bool {
     match policy {
         PartitionPolicy::Overlap => true,

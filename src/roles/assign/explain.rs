@@ -23,7 +23,7 @@ pub struct Explanation {
     pub converged: bool,
     /// The nodes in view, by name.
     pub view: Vec<NodeId>,
-    /// The number of nodes in the cluster, including those that are Down.
+    /// The number of voting nodes in the cluster, including those that are Down.
     pub roster: usize,
     /// The number of instances that can run: the count of the spec, or fewer if fewer nodes can host the role or its
     /// partition policy is not met.
@@ -52,9 +52,9 @@ pub struct Explanation {
 pub struct PolicyBlock {
     /// The policy.
     pub policy: PartitionPolicy,
-    /// How many nodes are in view.
+    /// How many voting nodes are in view.
     pub nodes: usize,
-    /// The number of nodes in the roster.
+    /// The number of voting nodes in the roster.
     pub roster: usize,
 }
 
@@ -117,7 +117,7 @@ impl PlacementPlanner<'_> {
         let row = &self.rows[index];
         let mut view: Vec<NodeId> = self.candidates.iter().map(|candidate| candidate.node.clone()).collect();
         view.dedup();
-        let policy_block = PolicyBlock { policy: row.spec.partition, nodes: self.nodes, roster: input.roster };
+        let policy_block = PolicyBlock { policy: row.spec.partition, nodes: self.voters, roster: input.roster };
         let counts = self.instances_per_zone(index);
         let mut candidate_indexes: Vec<CandidateIndex> = (0..self.candidates.len()).collect();
         // The hosts first, then the others in the order in which they would get the next instance.

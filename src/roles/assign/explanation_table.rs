@@ -46,6 +46,7 @@ impl fmt::Display for Obstacle {
             Self::Failed { why, until } => write!(f, "failed ({why}), is not asked until {until}"),
             Self::Beside { role } => write!(f, "must not be beside {role}"),
             Self::Disk => write!(f, "has a disk that fails or hangs"),
+            Self::NonVoting => write!(f, "is a non-voting member"),
             Self::SameNode => write!(f, "another run of the node has it"),
         }
     }
@@ -102,7 +103,8 @@ impl fmt::Display for Explanation {
             writeln!(f, "held back: {policy_block}")?;
         }
         let names: Vec<&str> = view.iter().map(|node| node.as_str()).collect();
-        writeln!(f, "view {fingerprint}, {state}, {} nodes of {roster}: {}", view.len(), Escaped(names.join(" ")))?;
+        let of = if (1..view.len()).contains(roster) { format!(", {roster} voting") } else { format!(" of {roster}") };
+        writeln!(f, "view {fingerprint}, {state}, {} nodes{of}: {}", view.len(), Escaped(names.join(" ")))?;
         let state = match (balance, uneven) {
             (Balance::Even, true) => ", roles move once no node has come or gone for a while",
             _ => "",

@@ -32,7 +32,8 @@ pub(super) struct PlacementPlanner<'a> {
     /// A node without the label is a zone of its own.
     pub(super) zones: Vec<Vec<usize>>,
     pub(super) cap: usize,
-    pub(super) nodes: usize,
+    /// The number of nodes that vote.
+    pub(super) voters: usize,
     /// The nodes that can host at least one role.
     pub(super) eligible_nodes: BTreeSet<usize>,
     pub(super) balance: Balance,
@@ -53,6 +54,8 @@ impl<'a> PlacementPlanner<'a> {
             node_of.push(last);
         }
         let nodes = node_of.last().map_or(0, |last| last + 1);
+        let voting: Vec<_> = (0..candidates.len()).filter(|index| candidates[*index].is_voter).collect();
+        let voters = count_distinct_nodes(&voting, &node_of);
         let seat_of: SortedMap<ReplicaId, CandidateIndex> =
             candidates.iter().enumerate().map(|(s, c)| (c.replica, s)).collect();
         let apart = AntiAffinity::new(roles, input, nodes, |holder| {
@@ -63,7 +66,7 @@ impl<'a> PlacementPlanner<'a> {
         let mut rows = Vec::with_capacity(roles.len());
         for (spec, (suited, base)) in roles.iter().zip(eligibility::eligible_candidates(roles, candidates)) {
             let spread = spec.spread_over.as_deref().and_then(|own| labels.iter().position(|label| *label == own));
-            let policy_block = !eligibility::is_allowed_by_partition_policy(spec.partition, nodes, input.roster);
+            let policy_block = !eligibility::is_allowed_by_partition_policy(spec.partition, voters, input.roster);
             let claims = input.claims_on_role(&spec.name);
             rows.push(RolePlacementPlan {
                 spread_label: spread,
@@ -87,7 +90,7 @@ impl<'a> PlacementPlanner<'a> {
             anti_affinity: apart,
             zones,
             cap,
-            nodes,
+            voters,
             eligible_nodes: useful,
             balance: input.balance,
             uneven: false,

@@ -24,6 +24,7 @@ impl InputFixture {
             kinds: BTreeSet::from(["k".to_owned()]),
             labels: BTreeMap::from([("zone".to_owned(), "a".to_owned())]),
             load: 0,
+            is_voter: true,
         };
         let token = FencingToken { stamp: Stamp(5), replica: ReplicaId(1) };
         let started = InstanceId { stamp: Stamp(5), replica: ReplicaId(1) };

@@ -9,6 +9,7 @@ fn node(n: u64) -> Candidate {
         kinds: BTreeSet::from(["k".to_owned()]),
         labels: BTreeMap::new(),
         load: 0,
+        is_voter: true,
     }
 }
 

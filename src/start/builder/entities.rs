@@ -123,7 +123,7 @@ impl Builder {
             return self;
         }
         if spec.waits_for_disk {
-            self.factories.needs_data_dir.get_or_insert_with(|| spec.name.clone());
+            self.factories.disk_types.insert(spec.name.clone());
         }
         spec.is_saved = true;
         let spec = Arc::new(spec);

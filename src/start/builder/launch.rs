@@ -77,9 +77,11 @@ impl Builder {
         if let Some(error) = self.factories.handlers.first_error.as_ref().or(self.factories.entity_error.as_ref()) {
             return Err(error.clone());
         }
-        if let Some(entity) = self.factories.needs_data_dir.clone().filter(|_| !self.factories.has_data_dir) {
-            let why = "it waits for the disk, and this node has no data directory; set `data_dir`".to_owned();
-            return Err(ConfigError::Entity { entity, why });
+        let lacks_disk = !self.factories.has_data_dir && !self.founding.non_voting;
+        if let Some(entity) = self.factories.disk_types.first().filter(|_| lacks_disk) {
+            let why = "it waits for the disk, and this node has no data directory; set `data_dir`, or \
+                       `founding.non_voting` on a web node";
+            return Err(ConfigError::Entity { entity: entity.clone(), why: why.to_owned() });
         }
         if !self.factories.shards.is_empty() {
             RoleSpec::validate_all(&[&self.config.roles[..], &self.factories.shards[..]].concat())?;

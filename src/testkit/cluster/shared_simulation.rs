@@ -161,6 +161,7 @@ impl TestClusterState {
             keys: plan.handle.keys.borrow().clone(),
             timing: plan.timing.clone(),
             founding: plan.founding.clone(),
+            disk_types: plan.disk_types.clone(),
             kinds: plan.kinds.clone(),
             labels: plan.labels.clone(),
             balance: plan.balance,

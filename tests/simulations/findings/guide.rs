@@ -6,7 +6,11 @@ use super::*;
 const GUIDE: &str = include_str!("../../../src/facade/troubleshooting.rs");
 
 /// The conditions that need real time, the feature `storage` or a real interface, and the test that provokes each.
-const PROVOKED_ELSEWHERE: [(&str, Check, &str); 17] = [
+const PROVOKED_ELSEWHERE: [(&str, Check, &str); 21] = [
+    ("MajorityLost", Check::MajorityLost, include_str!("../web_nodes.rs")),
+    ("DiskReplaced", Check::DiskReplaced, include_str!("../web_nodes.rs")),
+    ("VotersWithoutDisk", Check::UnwantedVoters, include_str!("../web_nodes.rs")),
+    ("NonVotersVote", Check::UnwantedVoters, include_str!("../web_nodes.rs")),
     ("jobs_suspect", Check::JobsSuspect, include_str!("../../all/jobs/deaths.rs")),
     ("no_worker", Check::NoWorker, include_str!("../../all/jobs/choice_of_worker.rs")),
     ("mailbox_overload", Check::MailboxOverload, include_str!("../shedding.rs")),

@@ -20,6 +20,7 @@ use super::starts::ColdStart;
 use super::table_history::Promises;
 use super::table_workload::{TableUser, TableWorkload};
 use super::transfers::Payments;
+use super::web_nodes::WebNode;
 use crate::excuses;
 use crate::workloads::jobs::forget_runs;
 use crate::workloads::steady_writes::{BUSY_TABLE, SteadyWrites};
@@ -70,6 +71,7 @@ pub(super) struct World {
     pub(super) rng: Rng,
     pub(super) setup: Setup,
     pub(super) hosts: Vec<Host>,
+    pub(super) web_nodes: Vec<WebNode>,
     pub(super) faults: FaultLog,
     /// The hosts that are cut off from the others.
     pub(super) side: Vec<usize>,
@@ -138,6 +140,7 @@ impl World {
             rng,
             setup,
             hosts,
+            web_nodes: Vec::new(),
             side: Vec::new(),
             split: Vec::new(),
             bad_links: Vec::new(),
@@ -382,6 +385,7 @@ impl World {
                 let host = self.rng.below(self.hosts.len());
                 self.call_from(host);
             }
+            self.call_from_web_node();
         }
         let delay = Duration::from_millis(self.rng.below(4) as u64);
         self.cluster.advance(delay).await;
@@ -418,8 +422,9 @@ impl World {
         self.observe();
         // Each side settles by itself while a crashing node is cut off.
         let awake = || self.processes().filter(|process| !process.is_frozen());
-        let sees_all =
-            |process: &Process| process.node.status().members.iter().filter(|it| it.in_view).count() >= awake().count();
+        let sees_all = |process: &Process| {
+            process.node.status().members.iter().filter(|it| it.in_view && !it.non_voting).count() >= awake().count()
+        };
         let is_settled = is_settled && awake().all(sees_all);
         if !is_settled || (self.checks_entities && self.cold_start.is_some() && !are_all_there) {
             return false;

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 use tokio::time::Instant;
+use unisono::Cluster;
 use unisono::error::MessageError;
 use unisono::member::ReplicateTo;
 
@@ -72,9 +73,14 @@ impl World {
     }
 
     pub(super) fn call_ledger_with(&mut self, host: usize, key: u32, order: Order, timeout: Duration) {
-        self.log(format_args!("n{host} calls {key}: {order:?}"));
-        let Some(process) = &self.hosts[host].process else { return };
-        let ledger = ledger(&process.node, key);
+        if let Some(process) = &self.hosts[host].process {
+            self.call_ledger_from(&process.node.clone(), key, order, timeout);
+        }
+    }
+
+    pub(super) fn call_ledger_from(&mut self, node: &Cluster, key: u32, order: Order, timeout: Duration) {
+        self.log(format_args!("{} calls {key}: {order:?}", node.node()));
+        let ledger = ledger(node, key);
         let clock = Arc::clone(&self.ledgers.clock);
         self.ledgers.calls.spawn(async move {
             let began = Instant::now();
@@ -168,6 +174,9 @@ impl World {
             }
             return;
         };
+        if matches!(error, MessageError::Full { .. }) {
+            self.faults.note_check("a call that was shed has no effect", true);
+        }
         assert!(!(is_there && error.is_safe_to_retry()), "{} was carried out", self.describe_call(call));
     }
 

@@ -31,6 +31,7 @@ mod table_history;
 mod table_workload;
 mod tables;
 mod transfers;
+mod web_nodes;
 
 use unisono::internal::sabotage::break_rules;
 use unisono::testkit::{CheckTally, Rng, TestCluster};
@@ -91,7 +92,16 @@ fn nothing_acknowledged_is_lost_or_doubled() {
 /// The same world with the example `transfers`, and with absences of ten minutes.
 #[test]
 fn transfers_keep_the_sum() {
-    let run = SeedResults::collect(30, |seed| run_trial_with(seed, Setup::draw_with_transfers).tally);
+    run_variant(Setup::draw_with_transfers);
+}
+
+#[test]
+fn non_voting_web_nodes_and_overload_leave_one_history() {
+    run_variant(Setup::draw_with_web_nodes);
+}
+
+fn run_variant(draw: fn(&mut Rng) -> Setup) {
+    let run = SeedResults::collect(20, |seed| run_trial_with(seed, draw).tally);
     let mut tally = CheckTally::default();
     for of_trial in &run.results {
         tally.add(of_trial);

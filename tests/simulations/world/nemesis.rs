@@ -94,6 +94,8 @@ impl World {
             None => self.rng.between(3, if self.setup.has_entities { 8 } else { 12 }),
         };
         for _ in 0..steps {
+            self.change_web_nodes().await;
+            self.overload_sometimes().await;
             self.write_some().await;
             self.pass(10 * MS).await;
             self.step().await;

@@ -48,10 +48,15 @@ impl World {
 
     /// A machine has a place in the network only from its first start on.
     pub(super) fn cut_off_side(&mut self) {
-        for one in self.hosts_where(Host::runs) {
-            for other in self.hosts_where(Host::runs) {
-                if self.side.contains(&one) && !self.side.contains(&other) {
-                    self.split.push(self.cluster.network().cut(&self.index(one), &self.index(other)));
+        if self.side.is_empty() {
+            return;
+        }
+        let mut machines: Vec<_> = self.hosts_where(Host::runs).into_iter().map(|it| (it, self.index(it))).collect();
+        machines.extend(self.web_nodes.iter().map(|web| (web.beside, [self.cluster.index(web.node.node().as_str())])));
+        for (one, from) in &machines {
+            for (other, to) in &machines {
+                if self.side.contains(one) && !self.side.contains(other) {
+                    self.split.push(self.cluster.network().cut(from, to));
                 }
             }
         }

@@ -105,6 +105,8 @@ pub(crate) struct Setup {
     /// Whether saved entities, alarms and jobs run, beside messages and a timer.
     pub(super) has_entities: bool,
     pub(super) has_transfers: bool,
+    /// Whether non-voting nodes run beside the hosts.
+    pub(super) has_web_nodes: bool,
     pub(super) needs_majority: bool,
     pub(super) ledger_shards: u32,
     pub(super) job_concurrency: usize,
@@ -162,6 +164,7 @@ impl Setup {
             disks,
             has_entities,
             has_transfers: false,
+            has_web_nodes: false,
             needs_majority,
             ledger_shards: *rng.pick(&[1, 3]),
             job_concurrency: *rng.pick(&[2, 20]),
@@ -187,9 +190,17 @@ impl Setup {
         setup
     }
 
+    /// The recipe "One history". Beside a released node, all would vote.
+    pub(super) fn draw_with_web_nodes(rng: &mut Rng) -> Self {
+        let fits = |setup: &Self| setup.disks == Disks::Awaited && setup.nodes >= 3 && setup.kinds.is_empty();
+        let setup = std::iter::repeat_with(|| Self::draw(rng)).find(|it| it.needs_majority && fits(it)).unwrap();
+        Self { has_web_nodes: true, has_released_node: false, callers: 0, ..setup }
+    }
+
     /// These choices go by turns, so that each run has its share of them.
     pub(super) fn with_turn_of(self, seed: u64) -> Self {
-        Self { is_busy: seed.is_multiple_of(2), has_previous_release: seed.is_multiple_of(7), ..self }
+        let has_previous_release = seed.is_multiple_of(7) && !self.has_web_nodes;
+        Self { is_busy: seed.is_multiple_of(2), has_previous_release, ..self }
     }
 
     pub(super) fn is_mixed(&self) -> bool {
@@ -231,6 +242,11 @@ impl Setup {
         }
         let timing = TimingConfig { evict_after: self.evicts_soon.then_some(EVICT_AFTER), ..TimingConfig::default() };
         builder.timing(timing).stall_timeout(STALL_TIMEOUT).founding(founding)
+    }
+
+    pub(super) fn configure_web_node(&self, builder: Builder, founding: FoundingConfig) -> Builder {
+        let builder = self.with_entities(with_gate(builder), Program::WithoutJobHandler);
+        self.configure(builder, self.nodes, Program::WithoutJobHandler, founding)
     }
 
     fn with_entities(&self, mut builder: Builder, program: Program) -> Builder {

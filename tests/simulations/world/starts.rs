@@ -314,6 +314,7 @@ impl World {
                 self.restart_waiting_nodes_sometimes().await;
             }
             self.wait().await;
+            self.change_web_nodes().await;
             self.write_some().await;
             self.check_majority_role();
         }

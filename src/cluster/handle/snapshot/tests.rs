@@ -15,6 +15,7 @@ fn member(name: &str, replica: u64, liveness: Liveness) -> Member {
         in_view: liveness != Liveness::Down,
         stalled: false,
         leaving: false,
+        non_voting: false,
         hung: false,
         since: Default::default(),
     }
@@ -56,6 +57,7 @@ fn example_snapshot() -> ClusterSnapshot {
         member_features: Default::default(),
         queue_hosts: Default::default(),
         awaited_disks: Default::default(),
+        missing_voters: Default::default(),
     };
     let content = Some(BTreeMap::from([("0a".into(), "ff".into())]));
     let vehicles = TableSummary {

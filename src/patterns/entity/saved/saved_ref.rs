@@ -22,6 +22,7 @@ use crate::driver::WatchReceiver;
 use crate::engine::{Phase, Status};
 use crate::id::ReplicaId;
 use crate::patterns::entity::EntityRef;
+use crate::roles::PartitionPolicy;
 use crate::sabotage::{Rule, is_broken};
 use crate::sync::IgnorePoison as _;
 use crate::time::Stamp;
@@ -269,7 +270,17 @@ impl UntypedRef {
     fn explain(&self, error: MessageError) -> MessageError {
         let status = self.statuses.get();
         let awaited = &status.awaited_disks.0;
-        if awaited.holds_saved { error.blaming_disks(awaited) } else { error }
+        let missing = &status.missing_voters.0;
+        let policy = status.role(self.entity.role()).map(|shard| shard.spec.partition);
+        match error {
+            _ if awaited.holds_saved => error.blaming_disks(awaited),
+            MessageError::NoInstance { after, .. }
+                if policy == Some(PartitionPolicy::Majority) && !missing.is_empty() =>
+            {
+                MessageError::NoMajority { nodes: missing.clone(), after }
+            }
+            other => other,
+        }
     }
 
     fn open_call(&self, timeout: Duration) -> (OpenCall<'_>, CallId) {

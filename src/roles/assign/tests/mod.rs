@@ -29,6 +29,7 @@ fn candidate(n: u64, kinds: &[&str]) -> Candidate {
         kinds: kinds.iter().map(|kind| (*kind).to_owned()).collect(),
         labels: BTreeMap::new(),
         load: 0,
+        is_voter: true,
     }
 }
 

@@ -69,6 +69,7 @@ impl SupervisorHarness {
                 kinds: if self.ineligible.contains(replica) { [].into() } else { ["r".to_owned()].into() },
                 labels: BTreeMap::new(),
                 load: 0,
+                is_voter: true,
             })
             .collect();
         let seen = self.claims.iter().filter(|((_, owner), _)| self.view.contains(owner));

@@ -1,0 +1,91 @@
+//! Non-voting web nodes that come, call, go and crash, and overload an entity.
+//!
+//! The [`FaultLog`](super::fault_log::FaultLog) learns nothing of them, so they give no check an excuse. They outlive
+//! each stop of all hosts.
+
+use unisono::Cluster;
+use unisono::config::FoundingConfig;
+
+use super::hosts::{Host, MS, World};
+use super::ledgers::KEYS;
+use crate::workloads::SECOND;
+use crate::workloads::saved::Order;
+
+const MAX_WEB_NODES: usize = 3;
+
+pub(super) struct WebNode {
+    pub(super) node: Cluster,
+    /// In a split, it is on the side of this host.
+    pub(super) beside: usize,
+}
+
+impl World {
+    pub(super) async fn change_web_nodes(&mut self) {
+        if !self.setup.has_web_nodes {
+            return;
+        }
+        for _ in 0..self.rng.between(1, 3) {
+            if self.rng.below(MAX_WEB_NODES) >= self.web_nodes.len() {
+                self.start_web_node().await;
+            } else {
+                self.stop_web_node().await;
+            }
+        }
+    }
+
+    async fn start_web_node(&mut self) {
+        let name = format!("web{}", self.next_id());
+        let mut founding = FoundingConfig::default();
+        founding.non_voting = true;
+        let node = self.setup.configure_web_node(self.cluster.builder(&name), founding).start().await.unwrap();
+        let beside = self.rng.below(self.hosts.len());
+        self.log(format_args!("{name} starts as {} beside n{beside}", node.replica()));
+        self.follow_events(&node);
+        self.web_nodes.push(WebNode { node: node.clone(), beside });
+        self.cut_off_side();
+        let _ = node.wait_ready(SECOND).await;
+    }
+
+    /// Until the hosts have its first rows, a node counts as a voter.
+    async fn stop_web_node(&mut self) {
+        let place = self.rng.below(self.web_nodes.len());
+        let replica = self.web_nodes[place].node.replica();
+        let knows_it = |host: &Cluster| host.status().members.iter().any(|it| it.replica == replica && it.non_voting);
+        if self.processes().next().is_none() || !self.processes().all(|process| knows_it(&process.node)) {
+            return;
+        }
+        let WebNode { node, .. } = self.web_nodes.remove(place);
+        let way = *self.rng.pick(&["leaves", "crashes", "loses its power"]);
+        self.log(format_args!("{} {way}", node.node()));
+        match way {
+            "leaves" => drop(node.leave().await),
+            "crashes" => self.cluster.crash(node.node().as_str()),
+            _ => self.cluster.unplug(node.node().as_str()),
+        }
+    }
+
+    pub(super) fn call_from_web_node(&mut self) {
+        if self.web_nodes.is_empty() {
+            return;
+        }
+        let node = self.rng.pick(&self.web_nodes).node.clone();
+        let key = *self.rng.pick(&KEYS);
+        let order = Order::Deposit(self.next_id());
+        self.call_ledger_from(&node, key, order, 15 * SECOND);
+    }
+
+    /// An entity gets four times what it can do. The next fault meets its full mailbox.
+    pub(super) async fn overload_sometimes(&mut self) {
+        if !self.setup.has_web_nodes || !self.rng.percent(30) {
+            return;
+        }
+        let Some(host) = self.pick_host(Host::is_ready) else { return };
+        let key = *self.rng.pick(&KEYS);
+        for _ in 0..80 {
+            let order = Order::Slow(self.next_id(), 100 * MS);
+            self.call_ledger_with(host, key, order, SECOND);
+            self.cluster.advance(25 * MS).await;
+        }
+        self.observe();
+    }
+}
