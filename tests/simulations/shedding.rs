@@ -68,7 +68,7 @@ enum Target {
     Role,
     LocalServer,
     Handler,
-    /// The cost is the time that the job takes on a link of one megabyte a second.
+    /// The cost is the time that the job takes on a link of 250 kB a second.
     Queue,
 }
 
@@ -100,7 +100,7 @@ async fn call([host, caller]: [Cluster; 2], target: Target, cost: Duration) -> R
         Target::Role => caller.role::<Clerk>("clerk").call(cost).await,
         Target::Handler => caller.on_node(host.node()).call("clerk", &cost).await,
         Target::Queue => {
-            let job = "x".repeat(cost.as_micros().try_into().unwrap());
+            let job = "x".repeat((cost.as_micros() / 4).try_into().unwrap());
             match caller.jobs::<String>("clerk").unwrap().enqueue(&job).await {
                 Err(JobError::Message(error)) => Err(error),
                 reply => Ok(reply.unwrap().is_duplicate.into()),
@@ -134,12 +134,11 @@ fn holds_up(target: Target, cost_ms: u32, percent: u32) -> bool {
     TestCluster::run(1, |cluster| async move {
         let nodes = open_office(&cluster).await;
         let cost = SECOND / 1_000 * cost_ms;
-        let link = ThinLink { bytes_per_second: 1_000_000, round_trip: SECOND / 500 };
+        let link = ThinLink { bytes_per_second: 250_000, round_trip: SECOND / 500 };
         let _link = matches!(target, Target::Queue).then(|| link.attach(&cluster, "host"));
         let (turn, capacity) = match target {
             // It runs 256 calls at a time.
-            Target::Handler => (cost / 256, 10_000),
-            Target::Queue => (cost, 1_000),
+            Target::Handler => (cost / 256, 12_000),
             _ => (cost, (120_000 / cost_ms).min(5_000)),
         };
         let began = Instant::now();
@@ -163,12 +162,12 @@ fn an_overloaded_mailbox_answers_nine_tenths_of_its_capacity_in_time() {
 
 #[test]
 fn so_does_a_handler() {
-    assert_eq!([120, 500].map(|percent| holds_up(Target::Handler, 500, percent)), [true; 2]);
+    assert_eq!([110, 500].map(|percent| holds_up(Target::Handler, 500, percent)), [true; 2]);
 }
 
 #[test]
 fn so_does_enqueue_behind_a_thin_link() {
-    assert_eq!([120, 500].map(|percent| holds_up(Target::Queue, 40, percent)), [true; 2]);
+    assert_eq!([110, 500].map(|percent| holds_up(Target::Queue, 100, percent)), [true; 2]);
 }
 
 #[test]

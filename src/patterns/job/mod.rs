@@ -8,6 +8,7 @@
 //! The shard is the *keeper*: it runs no code of the application, and moves while its jobs run.
 //! `src/patterns/job/DESIGN.md` has the rules.
 
+mod admission;
 mod attempt;
 mod backlog;
 mod calls;

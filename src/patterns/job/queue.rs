@@ -7,6 +7,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 
+use super::admission::Admission;
 use super::calls::{JobCall, JobReply, NewJob};
 use super::error::JobError;
 use super::ids::{new_job_id, new_number};
@@ -82,6 +83,7 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
     /// # Errors
     ///
     /// [`JobError`]. To try again after a timeout without a second job, give it a [key](JobOptions::key).
+    /// Under overload, the calls that would be too late fail at once with [`MessageError::Full`].
     pub fn enqueue(&self, job: &J) -> impl Future<Output = Result<Enqueued, JobError>> + use<'_, J> {
         self.enqueue_with(job, JobOptions::new())
     }
@@ -97,7 +99,14 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
         let new = new_job(&self.cluster, &self.entity, job, options, &span);
         let enqueued = async move {
             let (id, new) = new?;
-            match self.call(&id, JobCall::Enqueue(new)).await? {
+            let admission = self.cluster.node.extensions.get_or_default::<Admission>();
+            let Some(ticket) = admission.admit(&self.queue) else {
+                self.cluster.node.router.overloads.note(&self.entity);
+                return Err(MessageError::Full { to: format!("the queue {:?}", self.queue) }.into());
+            };
+            let reply = self.call(&id, JobCall::Enqueue(new)).await?;
+            ticket.finish();
+            match reply {
                 JobReply::Full { capacity } => Err(JobError::Full {
                     queue: self.queue.clone(),
                     capacity: capacity.try_into().unwrap_or(usize::MAX),
