@@ -24,7 +24,8 @@ const SIGTERM_WAIT_AFTER_DRAIN: Duration = Duration::from_secs(3);
 pub(crate) async fn start(name: &str, options: &Options) -> Result<Lot, Box<dyn Error>> {
     let rules = Rules { gates: options.gates, spaces: options.spaces, partition: options.partition };
     let here = SharedLot::default();
-    let settings = Settings::from(Config { cluster: "parking".to_owned(), ..Config::default() });
+    let mut settings = Settings::from(Config { cluster: "parking".to_owned(), ..Config::default() });
+    settings.declarative_roles = true;
     let mut builder = Cluster::builder().settings(settings.with_env(std::env::vars_os())?).node(name);
     if let Some(cluster) = &options.cluster {
         builder = builder.name(cluster);
@@ -42,7 +43,9 @@ pub(crate) async fn start(name: &str, options: &Options) -> Result<Lot, Box<dyn 
         builder = builder.data_dir(directory);
     }
     builder = gate::register_car_park(builder, rules, here.clone());
-    if options.spread {
+    if options.rendezvous {
+        builder = builder.balance(unisono::role::Balance::Rendezvous);
+    } else if options.spread {
         builder = builder.balance(unisono::role::Balance::Sticky);
     }
     let cluster = builder.start().await?;

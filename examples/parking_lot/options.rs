@@ -22,6 +22,7 @@ Options
   --spaces N       the number of spaces (100; load: 30000); the same on all nodes
   --partition HOW  when the network is cut: `overlap`, each side lets cars in (the default), or
                    `majority`, only the larger side does; the same on all nodes
+  --rendezvous     places each gate by the hash of its name and the names of the nodes; the same on all nodes
   --net CIDR       the subnet on which nodes look for each other (127.0.0.0/8: this computer)
   --port N         the port on which they do so (node: 4870; script: a free port)
   --preset NAME    the timers: local, lan or wan (default: by the subnet)
@@ -90,6 +91,7 @@ pub(crate) struct Options {
     pub(crate) json: bool,
     pub(crate) quiet: bool,
     pub(crate) spread: bool,
+    pub(crate) rendezvous: bool,
     pub(crate) traffic: bool,
     pub(crate) inspector: Option<SocketAddr>,
     pub(crate) link: Option<String>,
@@ -114,6 +116,7 @@ impl Options {
             json: false,
             quiet: false,
             spread: false,
+            rendezvous: false,
             traffic: false,
             inspector: None,
             link: None,
@@ -139,6 +142,7 @@ impl Options {
                 "--json" => options.json = true,
                 "--quiet" => options.quiet = true,
                 "--spread" => options.spread = true,
+                "--rendezvous" => options.rendezvous = true,
                 "--traffic" => options.traffic = true,
                 "--web" | "--inspector" if cfg!(not(feature = "inspector")) => {
                     return Err(format!("{argument} is not in this build; give cargo `--features inspector`"));

@@ -48,7 +48,7 @@ pub(crate) fn shared_options(options: &Options, run: usize) -> Result<Vec<String
         options.gates,
         options.spaces
     );
-    Ok(shared.split(' ').map(str::to_owned).collect())
+    Ok(shared.split(' ').chain(options.rendezvous.then_some("--rendezvous")).map(str::to_owned).collect())
 }
 
 /// The path of this program.

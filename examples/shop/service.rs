@@ -41,7 +41,8 @@ pub(crate) async fn run(
     let builder = Cluster::builder().name(cluster).node(node).port(0).preset(Preset::Lan).data_dir(data_dir);
     let builder = peers.iter().fold(builder, Builder::peer).saved_entity::<Cart>(EntitySpec::new(CARTS).shards(16));
     let builder = builder.role_kind("registrar", registrar).role(RoleSpec::new("registrar").on_every_node());
-    let cluster = builder.role_kind("report", run_report).role(RoleSpec::new("report")).start().await?;
+    let builder = builder.role_kind("report", run_report).role(RoleSpec::new("report"));
+    let cluster = builder.declarative_roles(true).start().await?;
     cluster.wait_ready(TIMEOUT).await?;
     let inspector = Inspector::new(&cluster).show_rows().allow_changes().serve((Ipv4Addr::LOCALHOST, 0).into())?;
     let (inspector_url, address) = (inspector.at(), cluster.address());

@@ -14,7 +14,9 @@ pub(super) fn toml_error_hint(key: &str, message: &str) -> String {
         let meant = names.next().and_then(|unknown| {
             closest_name(
                 unknown,
-                names.chain(["founding", "storage"].into_iter().filter(|_| message.contains("`cluster`"))),
+                names.chain(
+                    ["declarative_roles", "founding", "storage"].into_iter().filter(|_| message.contains("`cluster`")),
+                ),
             )
         });
         return meant.map_or_else(String::new, |meant| format!("\ndid you mean `{meant}`?"));

@@ -11,7 +11,7 @@ use crate::wire::MAX_MEMBERS;
 
 /// All settings of a node. New settings are added here, because a new field of [`Config`] would break programs.
 ///
-/// In a file, the keys of [`Config`] stand at the top level, and each other field is a table of its name.
+/// In a file, the keys of [`Config`] and `declarative_roles` stand at the top level. Each other field is a table.
 ///
 /// ```
 /// use unisono::{Cluster, Config, config::Settings};
@@ -29,6 +29,10 @@ pub struct Settings {
     /// Names, addresses, discovery, roles, timers and keys.
     #[serde(flatten)]
     pub config: Config,
+    /// Whether [the configurations of the members decide](crate::role#deployments) which roles run, so that a
+    /// deployment can drop a role, and a rollback undoes a change. Recommended. Default: false.
+    #[doc(alias = "prune")]
+    pub declarative_roles: bool,
     /// When a node that finds no cluster founds one.
     pub founding: FoundingConfig,
     /// Where the node keeps its durable tables.

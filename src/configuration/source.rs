@@ -22,8 +22,8 @@ use document::{deserialize_toml_table, parse_toml_table, toml_error, warn_of_mis
 use substitution::substitute_variables;
 use variables::{apply_to_config, apply_to_settings, read_env_variables};
 
-/// The tables of [`Settings::founding`] and [`Settings::storage`].
-const SETTINGS_TOML_SECTIONS: [&str; 2] = ["founding", "storage"];
+/// The keys that only [`Settings`] has.
+const SETTINGS_TOML_KEYS: [&str; 3] = ["declarative_roles", "founding", "storage"];
 
 impl Config {
     /// Reads a configuration from a TOML text.
@@ -55,10 +55,10 @@ impl Config {
         Self::from_toml(text, "from_toml_str")
     }
 
-    /// `loader` is the method of [`Settings`] that the caller needs if the text has one of its tables.
+    /// `loader` is the method of [`Settings`] that the caller needs if the text has one of its keys.
     fn from_toml(text: &str, loader: &'static str) -> Result<Self, ConfigError> {
         let table = parse_toml_table(text)?;
-        if let Some(key) = SETTINGS_TOML_SECTIONS.into_iter().find(|key| table.get_ref().contains_key(*key)) {
+        if let Some(key) = SETTINGS_TOML_KEYS.into_iter().find(|key| table.get_ref().contains_key(*key)) {
             return Err(ConfigError::NeedsSettings { key: key.to_owned(), loader });
         }
         deserialize_toml_table(text, table).inspect(|config| warn_of_missing_units(text, config))
@@ -88,7 +88,7 @@ impl Config {
     ///
     /// - `UNISONO_CLUSTER`, `_NODE`, `_NET`, `_PORT`, `_OWN_PORT`, `_BIND`, `_ADVERTISE`
     /// - `_PRESET`: `local`, `lan` or `wan`
-    /// - `_BALANCE`: `even`, `sticky` or `off`
+    /// - `_BALANCE`: `even`, `rendezvous`, `sticky` or `off`
     /// - `_PEERS`: separated by commas, semicolons or white space, as the subnets of `_NET` are
     /// - `_LABELS`: as in `zone=a,disk=ssd`; only commas separate them, and they replace all labels set before
     /// - `_BROADCAST`, `_OWN_THREAD`: `true` or `false`; also `yes`, `on`, `1` and `no`, `off`, `0`
@@ -124,7 +124,7 @@ impl Config {
 }
 
 impl Settings {
-    /// Reads all settings from a TOML text: the keys of [`Config::from_toml_str`], `[founding]` and `[storage]`.
+    /// Reads all settings from a TOML text: the keys of [`Config::from_toml_str`], and the other fields.
     ///
     /// ```
     /// use unisono::{Config, config::Settings};
@@ -140,12 +140,18 @@ impl Settings {
     pub fn from_toml_str(text: &str) -> Result<Self, ConfigError> {
         // Read as one flattened struct, an error would not name its line.
         let mut table = parse_toml_table(text)?;
-        let [founding, storage] =
-            SETTINGS_TOML_SECTIONS.map(|key| table.get_mut().remove(key).map(ValueDeserializer::from));
+        let [declarative, founding, storage] =
+            SETTINGS_TOML_KEYS.map(|key| table.get_mut().remove(key).map(ValueDeserializer::from));
+        let declarative = declarative.map(bool::deserialize).transpose().map_err(|error| toml_error(text, error))?;
         let founding = founding.map(Deserialize::deserialize).transpose().map_err(|error| toml_error(text, error))?;
         let storage = storage.map(Deserialize::deserialize).transpose().map_err(|error| toml_error(text, error))?;
         let config = deserialize_toml_table(text, table)?;
-        let settings = Self { config, founding: founding.unwrap_or_default(), storage: storage.unwrap_or_default() };
+        let settings = Self {
+            config,
+            declarative_roles: declarative.unwrap_or_default(),
+            founding: founding.unwrap_or_default(),
+            storage: storage.unwrap_or_default(),
+        };
         warn_of_missing_units(text, &settings);
         Ok(settings)
     }
@@ -158,7 +164,7 @@ impl Settings {
     /// Applies the environment variables of [`Config::with_env`], and those for [`founding`](Self::founding):
     /// `UNISONO_FOUNDING_WAIT`, `_FOUNDING_WAIT_FOR_DISKS`, `_FOUNDING_JOIN_ONLY`, `_FOUNDING_NON_VOTING`,
     /// `_FOUNDING_MIN_NODES` and `_FOUNDING_CONFIRM_ALONE`; and for [`storage`](Self::storage):
-    /// `UNISONO_STORAGE_DATA_DIR`, `_STORAGE_ADOPT_STALE` and `_STORAGE_DETACH`.
+    /// `UNISONO_STORAGE_DATA_DIR`, `_STORAGE_ADOPT_STALE` and `_STORAGE_DETACH`; and `UNISONO_DECLARATIVE_ROLES`.
     pub fn with_env<N, V>(mut self, variables: impl IntoIterator<Item = (N, V)>) -> Result<Self, ConfigError>
     where
         N: AsRef<OsStr>,

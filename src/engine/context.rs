@@ -66,7 +66,8 @@ pub(in crate::engine) enum OwnDepartureState {
 
 impl Context {
     pub(in crate::engine) fn new(now: Now, mut config: EngineConfig, store: Arc<Store>) -> Self {
-        config.apply_non_voting();
+        config.add_flags();
+        config.withhold_kinds_if_non_voting();
         Self {
             now,
             own_id: config.identity.replica,

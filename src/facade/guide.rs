@@ -21,7 +21,8 @@
 //!    [troubleshooting](crate::troubleshooting).
 //! 10. **Encode rows and messages [with field names](crate::versions) from the start**, so that their types can change.
 //!     Upgrade one node at a time, and wait until the new one [is ready](Cluster::is_ready).
-//! 11. **Test a split and a crash** with the feature `testkit`. The [tutorial](crate::tutorial) has such a test.
+//! 11. **Set [`declarative_roles`](crate::role#deployments)**, so that a deployment can drop a role or be rolled back.
+//! 12. **Test a split and a crash** with the feature `testkit`. The [tutorial](crate::tutorial) has such a test.
 //!
 //! # What is not promised
 //!

@@ -25,7 +25,7 @@
 //! | read `/metrics` | the [metrics token](Inspector::metrics_token), or the token | |
 //! | read members, roles, events, findings and the event log, which [may have personal data](Inspector::show_rows) | the [token](Inspector::token) | |
 //! | read rows, states and jobs, list entities, `export` | the token | [`show_rows`](Inspector::show_rows) |
-//! | `set`, `remove`, `import`, `restore`, `drain`, `forget`, `retry`, `discard`, `pause`, `resume`, `end-entity`, `remove-entity-type` | the token | [`allow_changes`](Inspector::allow_changes) |
+//! | `set`, `remove`, `import`, `restore`, `drain`, `forget`, `retry`, `discard`, `pause`, `resume`, `end-entity`, `reset-role`, `remove-entity-type` | the token | [`allow_changes`](Inspector::allow_changes) |
 //!
 //! If the inspector has no token, every program on its host can do all that it allows. A token is required for an
 //! address other than loopback, and for a [router](Inspector::router) that you add to your own web server.

@@ -70,6 +70,9 @@
 //!
 //! CPU and memory are measured against the limits of the cgroup. [`MonitorConfig`] sets how often, or turns that off.
 //!
+//! Roles are placed by the same score, except that CPU and memory add only what they exceed their scores at 80 %. So
+//! without your own signals, nodes with room get equal numbers of roles. That needs release 0.1.4 on all members.
+//!
 //! # Rules that surprise
 //!
 //! - **Scores are one or two seconds old**, and the CPU and memory in them up to 30 seconds. So `allocate` sends a

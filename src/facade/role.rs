@@ -96,6 +96,31 @@
 //! # }
 //! ```
 //!
+//! # Where roles run
+//!
+//! | [`Balance`] | A role runs on | You get | You accept |
+//! |---|---|---|---|
+//! | `Even`, the default | the least busy node | even numbers, and none on a node that is [short of CPU or memory](crate::load) | The places depend on the order of starts and crashes. |
+//! | `Rendezvous` | the node with the highest hash of both names | the same places for the same names of nodes | The numbers are even only on average, and loads do not count. |
+//!
+//! To shard a cache or work by the same hash, use [`Cluster::rendezvous_ranking`] or [`rendezvous_ranking`].
+//!
+//! # Deployments
+//!
+//! By default, the cluster keeps a spec after the nodes that declared it have gone. So a role that you drop goes on,
+//! and a rollback does not undo a higher [revision](field@RoleSpec::revision). The log and the doctor report that, once
+//! all members have release 0.1.4. `unisono reset-role NAME` mends it.
+//!
+//! With [`Builder::declarative_roles`], the configurations of the members decide:
+//!
+//! - **A node starts its instances with the arguments that it declares itself**, if the kind is the same. So old code
+//!   gets no new arguments. The count and the other fields are those of the highest revision that a member declares.
+//! - **A spec that no member declares gives way** after ten seconds to one that is declared.
+//! - **A role that no member declares ends** after five minutes, and returns with a node that declares it.
+//!
+//! Members that are Down count until they are evicted. The first rule holds on each node with the setting, and the
+//! others once all members have it. Changes at run time, and the shards of entities, are not affected.
+//!
 //! # Rules that surprise
 //!
 //! - **When the network splits, each side runs the role.** With [`PartitionPolicy::Majority`], at most one side does,
@@ -135,7 +160,7 @@
 //! | see what would move if a node left | [`Cluster::what_if`] |
 //!
 //! A change that you make while the cluster runs overrides the configurations of all nodes. To let a configuration
-//! apply again, give the role a higher [revision](field@RoleSpec::revision) in it.
+//! apply again, give the role a higher [revision](field@RoleSpec::revision) in it, or call [`Cluster::reset_role`].
 
 #[cfg(doc)]
 use crate::{
@@ -150,5 +175,5 @@ pub use crate::engine::{RoleHost, RoleStatus, StopReason, Unplaced};
 pub use crate::roles::{
     Balance, ClaimInfo, ClaimState, Explanation, FencingToken, Handover, InstanceId, Move, NewNode, Obstacle,
     Outranked, PartitionPolicy, PlacementReason, PolicyBlock, RankedCandidate, RemovalReason, Restarts, RoleChange,
-    RoleOrigin, RoleSpec, WhatIf,
+    RoleOrigin, RoleSpec, WhatIf, rendezvous_ranking,
 };

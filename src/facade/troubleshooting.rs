@@ -100,6 +100,7 @@
 //! |---|---|---|
 //! | Two versions share no protocol (`NoCommonProtocol`). | Upgrade the older nodes. | `no_common_protocol` |
 //! | A setting has no effect (`RoleSpecDiffers`, `RoleRemoved`, `BalanceDiffers`). | Make it equal on all nodes. To change a role, raise its `revision`. | `setting_differs` |
+//! | A dropped role still runs, or a rollback has no effect (`RolesUndeclared`). | Run `unisono reset-role NAME`. Set `declarative_roles` on all nodes. | `role_undeclared` |
 //! | Nodes differ in their number of shards (`EntityShardsDiffer`). | Correct this node. To change the number, stop all nodes. | `setting_differs` |
 //! | Nodes use different types for a table (`SchemaDiffers`). | Finish or undo the upgrade. | `schema_differs` |
 //! | Messages or presence entries do not decode (`NotUnderstood`). | Finish or undo the upgrade. In future, use [field names](crate::versions). | `undecodable_messages` |

@@ -118,6 +118,7 @@ impl EventLogBuffer {
             Command::Evict { node, .. } => format!("forget {node}"),
             Command::AddRole { spec, .. } => format!("add the role {}", spec.name),
             Command::RemoveRole { role, .. } => format!("remove the role {role}"),
+            Command::ResetRole { role, .. } => format!("reset the role {role}"),
             Command::RemoveEntityType { entity, .. } => format!("remove the entity type {entity}"),
             _ => return,
         };

@@ -8,14 +8,14 @@ use serde::{Deserialize, Serialize};
 /// Whether the cluster moves running roles so that its nodes host similar numbers:
 /// [`Config::balance`](crate::Config::balance).
 ///
-/// It never affects where a *new* instance goes: always to the least busy node that can take it. It does not prevent
-/// necessary moves either: a role always moves if its node leaves, can no longer run it, or hosts a role that it must
+/// A *new* instance goes to the least busy node that can take it, except with [`Rendezvous`](Self::Rendezvous). No value
+/// prevents necessary moves: a role always moves if its node leaves, can no longer run it, or hosts a role that it must
 /// be kept apart from.
 ///
 /// One value applies to all nodes: the value of the member in view that moves the least, in the order
-/// [`Off`](Self::Off), [`Sticky`](Self::Sticky), [`Even`](Self::Even). So the moves stop when the first node restarts
-/// with `Off`, and begin when the last node has restarted with `Even`. A node whose own value does not apply reports
-/// this ([`Event::BalanceDiffers`](crate::Event::BalanceDiffers)).
+/// `Off`, `Sticky`, `Even`, `Rendezvous`. So the moves stop when the first node restarts with `Off`, and begin when the
+/// last node has restarted with `Even`. A node whose own value does not apply reports this
+/// ([`Event::BalanceDiffers`](crate::Event::BalanceDiffers)).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
@@ -36,6 +36,13 @@ pub enum Balance {
     /// once a minute.
     #[default]
     Even,
+    /// A role runs on the first eligible nodes in the [`rendezvous_ranking`](crate::role::rendezvous_ranking) of its
+    /// name, whatever the history and the loads. Zones come before the ranking, and a stalled node gets no new instance.
+    /// Roles with `apart_from` can block each other, so their places also depend on the history.
+    ///
+    /// Running roles move under the conditions of [`Even`](Self::Even), so the last move can come over a minute after
+    /// a join. Each time that a role returns to a node and fails there again, its exclusion doubles, up to an hour.
+    Rendezvous,
 }
 
 impl Balance {
@@ -59,6 +66,7 @@ impl Balance {
             Self::Off => "off",
             Self::Sticky => "sticky",
             Self::Even => "even",
+            Self::Rendezvous => "rendezvous",
         }
     }
 }
@@ -73,8 +81,9 @@ impl FromStr for Balance {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let found = [Self::Off, Self::Sticky, Self::Even].into_iter().find(|balance| balance.name() == text);
-        found.ok_or("no such balance; there are `even`, `sticky` and `off`")
+        let found =
+            [Self::Off, Self::Sticky, Self::Even, Self::Rendezvous].into_iter().find(|balance| balance.name() == text);
+        found.ok_or("no such balance; there are `rendezvous`, `even`, `sticky` and `off`")
     }
 }
 
@@ -84,7 +93,7 @@ mod tests {
 
     #[test]
     fn values_round_trip_and_off_is_the_lowest() {
-        let all = [Balance::Off, Balance::Sticky, Balance::Even];
+        let all = [Balance::Off, Balance::Sticky, Balance::Even, Balance::Rendezvous];
         assert!(all.is_sorted());
         for balance in all {
             assert_eq!(balance.to_string().parse(), Ok(balance));

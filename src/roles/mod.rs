@@ -32,7 +32,7 @@ pub(crate) use assign::AssignmentComputationInfo;
 pub(crate) use assign::RoleAssignmentCache;
 pub use assign::{
     Assignment, ClaimInfo, Explanation, Obstacle, PlacementReason, PolicyBlock, RankedCandidate, RemovalReason,
-    assign_roles,
+    assign_roles, rendezvous_ranking,
 };
 pub(crate) use assign::{explain_placement, unmet_requirement};
 pub use balance::Balance;

@@ -32,6 +32,8 @@ pub struct LoadPublisher {
     /// The load that was published with them.
     load: u8,
     last_published_at: Option<Instant>,
+    /// Whether CPU and memory count only when they run short. The first member to count so would look idle.
+    pub(crate) allows_headroom: bool,
 }
 
 impl LoadPublisher {
@@ -41,7 +43,12 @@ impl LoadPublisher {
     /// to publish if it differs by more than a bucket.
     pub fn load_to_publish(&self, now: Instant, parts: &[Part], holds: bool) -> Option<u8> {
         let rested = self.last_published_at.is_none_or(|last| now.since(last) >= MIN_LOAD_PUBLISH_INTERVAL);
-        let load = if holds { self.load } else { load_bucket(total_load_score(parts)) };
+        let score = if self.allows_headroom {
+            parts.iter().map(Part::score_beyond_headroom).sum()
+        } else {
+            total_load_score(parts)
+        };
+        let load = if holds { self.load } else { load_bucket(score) };
         let far = load.abs_diff(self.load) > 1
             || parts.iter().any(|part| self.bucket_change_since_publish(part) > LOAD_PUBLISH_THRESHOLD_BUCKETS);
         (rested && far).then_some(load)

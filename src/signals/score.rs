@@ -27,6 +27,9 @@ const HOSTED_ROLES_SIGNAL: SignalSpec = SignalSpec::built_in("roles", SignalKind
 /// How steeply the score of a percentage rises.
 const PERCENT_LOAD_SCORE_EXPONENT: f64 = 0.05;
 
+/// Below this percentage of CPU or memory, a node has room for roles.
+const BUSY_HARDWARE_PERCENT: f64 = 80.0;
+
 /// The smallest difference that is worth publishing: the score of one hosted role.
 const MIN_LOAD_CHANGE_TO_PUBLISH: f64 = 0.1;
 
@@ -53,6 +56,15 @@ impl Part {
             SignalKind::Count | SignalKind::Amount => self.value * self.weight,
         };
         score.min(f64::MAX)
+    }
+
+    /// Its score for the placement of roles. A few points of memory would otherwise weigh as much as dozens of roles.
+    pub(super) fn score_beyond_headroom(&self) -> f64 {
+        if !matches!(&*self.name, "cpu" | "memory") {
+            return self.score();
+        }
+        let busy = Self { value: BUSY_HARDWARE_PERCENT, ..self.clone() };
+        (self.score() - busy.score()).max(0.0)
     }
 
     /// Whether a correct node can have published it.

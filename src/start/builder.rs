@@ -63,6 +63,7 @@ use crate::seal::{Key, Mode};
 #[must_use = "a builder does nothing before `start`"]
 pub struct Builder {
     config: Config,
+    declarative_roles: bool,
     founding: FoundingConfig,
     spin: Duration,
     storage: StorageConfig,
@@ -83,9 +84,9 @@ impl Builder {
     /// Replaces all settings made so far, but not the role factories and strategies. Keys, their mode and the data
     /// directory stay unless `settings` has its own, so that the order of calls cannot leave a node unprotected.
     pub fn settings(self, settings: Settings) -> Self {
-        let Settings { config, founding, mut storage } = settings;
+        let Settings { config, declarative_roles, founding, mut storage } = settings;
         storage.data_dir = storage.data_dir.or_else(|| self.storage.data_dir.clone());
-        Self { storage, ..self.config(config).founding(founding) }
+        Self { declarative_roles, storage, ..self.config(config).founding(founding) }
     }
 
     /// When this node founds a cluster if it finds none, see [`FoundingConfig`].
@@ -235,6 +236,12 @@ impl Builder {
     /// One more role that the cluster should keep running.
     pub fn role(mut self, spec: RoleSpec) -> Self {
         self.config.roles.push(spec);
+        self
+    }
+
+    /// Whether the configurations of the members decide which roles run, see [`Settings::declarative_roles`].
+    pub fn declarative_roles(mut self, declarative: bool) -> Self {
+        self.declarative_roles = declarative;
         self
     }
 

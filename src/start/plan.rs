@@ -57,6 +57,7 @@ pub(crate) struct NodeStartupPlan {
     pub(crate) balance: Balance,
     /// The roles that it asks for.
     pub(crate) roles: Vec<RoleSpec>,
+    pub(crate) declarative_roles: bool,
     /// Builds the tasks of its roles. The tasks wait for the handle.
     pub(crate) runner: Box<dyn RoleRunner>,
     /// The stop grace of tasks whose role sets none.
@@ -120,6 +121,7 @@ impl NodeStartupPlan {
             node: settings.node.clone(),
             timing: settings.timing.clone(),
             founding: FoundingConfig::default(),
+            declarative_roles: false,
             lookups: None,
             kinds: factories.kinds(),
             disk_types: factories.disk_types.clone(),
@@ -165,6 +167,7 @@ impl NodeStartupPlan {
             labels: self.labels.clone(),
             balance: self.balance,
             roles: self.roles.clone(),
+            declarative_roles: self.declarative_roles,
             founding: self.founding.clone(),
             lookups: self.lookups.clone(),
             ..EngineConfig::new(&self.cluster, identity, self.timing.clone(), seed)

@@ -57,6 +57,7 @@ pub struct NodeOptions {
     pub(super) keys: KeySet,
     pub(super) founding: FoundingConfig,
     pub(super) disk_types: BTreeSet<String>,
+    pub(super) declarative_roles: bool,
     pub(super) lookup: Option<SimulatedSeedLookup>,
     /// The replica id of the next process, instead of a random one.
     pub(super) next_replica: Option<ReplicaId>,
@@ -89,6 +90,7 @@ impl NodeOptions {
             keys: KeySet::empty("simulated"),
             founding: FoundingConfig::default(),
             disk_types: BTreeSet::new(),
+            declarative_roles: false,
             lookup: None,
             next_replica: None,
         }
@@ -372,6 +374,7 @@ impl SimulatedHost {
             roles: self.options.roles.clone(),
             founding: self.options.founding.clone(),
             disk_types: self.options.disk_types.clone(),
+            declarative_roles: self.options.declarative_roles,
             lookups: self.options.lookup.as_ref().map(SimulatedSeedLookup::initial_progress),
             tombstone_quota: self.options.tombstone_quota,
             eager_to_all: self.options.eager_to_all,

@@ -169,7 +169,13 @@ fn every_variable_is_read_in_its_usual_spellings() {
     cases.extend(durations.map(|key| (key, "7s", &["7S", "7 s", "7 Seconds", "7000"][..])));
     cases.extend(["FOUNDING_WAIT", "FOUNDING_WAIT_FOR_DISKS"].map(|key| (key, "7s", &["7S"][..])));
     cases.extend(["BROADCAST", "OWN_THREAD", "MONITOR"].map(|key| (key, "false", &["False", "0", "no", "OFF"][..])));
-    let switches = ["RECORD_HASH_VALUES", "FOUNDING_JOIN_ONLY", "FOUNDING_NON_VOTING", "FOUNDING_CONFIRM_ALONE"];
+    let switches = [
+        "DECLARATIVE_ROLES",
+        "RECORD_HASH_VALUES",
+        "FOUNDING_JOIN_ONLY",
+        "FOUNDING_NON_VOTING",
+        "FOUNDING_CONFIRM_ALONE",
+    ];
     cases.extend(switches.map(|key| (key, "true", &["TRUE", "1", "Yes", "on"][..])));
     for (key, clean, spellings) in cases {
         let expected = load_variable(key, clean).unwrap();

@@ -34,10 +34,14 @@ async fn an_entity_type_is_one_line() {
     assert_eq!(unplaced.count(), 1);
 
     assert_output(server.at(), "remove-entity-type cart", 1, "read-only").await;
+    assert_output(server.at(), "reset-role biller", 1, "read-only").await;
     let server = serve(Inspector::new(&larry).allow_changes());
     assert_output(server.at(), "remove-entity-type cart", 0, "is removed").await;
     assert_output(server.at(), "remove-entity-type cart", 1, "has no entity type").await;
     larry.wait_until(|status| status.roles.len() == 1, TIMEOUT).await.unwrap();
+    larry.add_role(unisono::RoleSpec::new("biller")).await.unwrap();
+    assert_output(server.at(), "reset-role biller", 0, "follows the configurations").await;
+    assert_output(server.at(), "reset-role biller", 1, "has no role").await;
 }
 
 #[derive(Default, serde::Serialize, serde::Deserialize)]

@@ -15,6 +15,7 @@ mod change_cost;
 mod churn;
 mod clocks;
 mod crdt_values;
+mod deployments;
 mod duplicate_replica_ids;
 mod engines;
 mod entities;

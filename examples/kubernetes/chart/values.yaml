@@ -81,3 +81,5 @@ env:
   UNISONO_NET: "0.0.0.0/0, ::/0"
   UNISONO_OWN_PORT: 4871
   UNISONO_BROADCAST: false
+  # A role ends when no pod declares it any more, and a rollback undoes a change. The example sets it in its code.
+  # UNISONO_DECLARATIVE_ROLES: true

@@ -148,6 +148,13 @@ pub(crate) enum InspectorCliCommand {
         /// Its name; that of a job queue is jobs:QUEUE
         name: String,
     },
+    /// Let the configurations of the present members apply to a role; the inspector must allow changes
+    ///
+    /// The role ends if no member has it. This also undoes changes at run time.
+    ResetRole {
+        /// Its name
+        name: String,
+    },
     /// List the last events
     Events {
         /// Go on with new events

@@ -7,7 +7,8 @@ use super::Cluster;
 use super::error::OperateError;
 use crate::driver::Ended;
 use crate::engine::{Command, Denial, Reply, RequestId, RoleHost, RoleStatus};
-use crate::roles::{RoleChange, RoleSpec, RoleSpecError};
+use crate::id::NodeId;
+use crate::roles::{RoleChange, RoleSpec, RoleSpecError, rendezvous_ranking};
 
 /// Why [`Cluster::add_role`] did nothing.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -205,7 +206,36 @@ impl Cluster {
     /// [`OperateError::Gone`]. Not cancel safe: afterwards the type may or may not be removed.
     pub async fn remove_entity_type(&self, entity: &str) -> Result<bool, OperateError> {
         let entity = entity.to_owned();
-        match self.send_role_change_command(|request| Command::RemoveEntityType { request, entity }).await {
+        self.delete_role_rows(|request| Command::RemoveEntityType { request, entity }).await
+    }
+
+    /// Makes the cluster forget all that it was told about a role, so that the configurations of its present members
+    /// apply. If none has the role, it ends. Returns whether the cluster knew the role; a shard is not reset.
+    ///
+    /// Use it after a [deployment](crate::role#deployments) has dropped a role or was rolled back, or to undo a change
+    /// at run time. The role may restart. A node of a release before 0.1.4 declares it again only at its next start.
+    ///
+    /// # Errors
+    ///
+    /// [`OperateError::Denied`] if this node is not ready. [`OperateError::Gone`]. Not cancel safe: afterwards the role
+    /// may or may not be reset.
+    pub async fn reset_role(&self, role: &str) -> Result<bool, OperateError> {
+        let role = role.to_owned();
+        self.delete_role_rows(|request| Command::ResetRole { request, role }).await
+    }
+
+    /// The [active nodes](Self::active_nodes) in their [`rendezvous_ranking`] for a key. Members that see the same nodes
+    /// get the same order. Give the key to the first, and its copies to the next ones.
+    #[doc(alias("consistent_hashing", "hash_ring", "owner"))]
+    pub fn rendezvous_ranking(&self, key: impl AsRef<[u8]>) -> Vec<NodeId> {
+        rendezvous_ranking(key, self.active_nodes())
+    }
+
+    async fn delete_role_rows(
+        &self,
+        command: impl FnOnce(RequestId) -> Command + Send + 'static,
+    ) -> Result<bool, OperateError> {
+        match self.send_role_change_command(command).await {
             Some(Ok(change)) => Ok(change.changed),
             Some(Err(why)) => Err(OperateError::Denied(why)),
             None => Err(OperateError::Gone(self.node.context.node_end_reason())),

@@ -184,11 +184,13 @@ fn a_wrong_variable_is_named_and_an_empty_one_is_unset() {
 
 #[test]
 fn settings_have_the_keys_of_a_config_and_their_own() {
-    let text = "port = 21000\n[founding]\nwait = '8s'\nmin_nodes = 3\n[[roles]]\nname = 'gate'\n";
+    let text =
+        "port = 21000\ndeclarative_roles = true\n[founding]\nwait = '8s'\nmin_nodes = 3\n[[roles]]\nname = 'gate'\n";
     let variables =
         [("UNISONO_NODE", "larry"), ("UNISONO_FOUNDING_JOIN_ONLY", "true"), ("UNISONO_FOUNDING_WAIT", "2s")];
     let settings = Settings::from_toml_str(text).unwrap().with_env(variables).unwrap();
     let Settings { config, founding, .. } = &settings;
+    assert!(settings.declarative_roles);
     assert_eq!((config.port, config.node.as_deref(), config.roles[0].kind.as_str()), (21_000, Some("larry"), "gate"));
     assert_eq!((founding.wait.as_secs(), founding.min_nodes, founding.join_only), (2, 3, true));
     assert_eq!(serde_json::from_str::<Settings>(&serde_json::to_string(&settings).unwrap()).unwrap(), settings);
@@ -210,6 +212,7 @@ fn a_wrong_founding_setting_is_named() {
         ("port = 1\n[founding]\nmin_node = 3", "min_node", "did you mean `min_nodes`"),
         ("port = 1\n[founding]\nwait = 'soon'", "wait", "line 3"),
         ("[foundng]\nwait = 0", "foundng", "did you mean `founding`"),
+        ("declarative_role = true", "declarative_role", "did you mean `declarative_roles`"),
         ("founding.min_nodes = 0", "founding.min_nodes", "give it 1 to 4096"),
         ("founding.wait = '2days'", "founding.wait", "out of bounds"),
     ] {

@@ -57,6 +57,7 @@ pub(super) fn read_env_variables<N: AsRef<OsStr>, V: AsRef<OsStr>>(
 
 pub(super) fn apply_to_settings(settings: &mut Settings, variable: &EnvVariable<'_>) -> Result<(), ConfigError> {
     match variable.key {
+        "DECLARATIVE_ROLES" => settings.declarative_roles = variable.boolean()?,
         "FOUNDING_WAIT" => settings.founding.wait = variable.duration()?,
         "FOUNDING_WAIT_FOR_DISKS" => settings.founding.wait_for_disks = variable.duration()?,
         "FOUNDING_JOIN_ONLY" => settings.founding.join_only = variable.boolean()?,
@@ -88,7 +89,7 @@ pub(super) fn apply_to_config(config: &mut Config, variable: &EnvVariable<'_>) -
         "BIND" => config.bind = Some(value.to_owned()),
         "ADVERTISE" => config.advertise = Some(value.to_owned()),
         "PRESET" => config.preset = Some(variable.parse("`local`, `lan` or `wan`")?),
-        "BALANCE" => config.balance = variable.parse("`even`, `sticky` or `off`")?,
+        "BALANCE" => config.balance = variable.parse("`rendezvous`, `even`, `sticky` or `off`")?,
         "PEERS" => config.peers = split_list(value).map(str::to_owned).collect(),
         "ROLES" => config.roles = fill_default_role_kinds(variable.toml()?),
         "DISCOVERY" => config.discovery = variable.toml()?,
@@ -115,7 +116,8 @@ pub(super) fn apply_to_config(config: &mut Config, variable: &EnvVariable<'_>) -
         "STORY_DIR" => config.recorder.story_dir = Some(value.into()),
         "KEY_FILE" => config.security.key_file = Some(value.into()),
         "KEY_MODE" => config.security.mode = Some(variable.parse("`require` or `prefer`")?),
-        "FOUNDING_WAIT"
+        "DECLARATIVE_ROLES"
+        | "FOUNDING_WAIT"
         | "FOUNDING_WAIT_FOR_DISKS"
         | "FOUNDING_JOIN_ONLY"
         | "FOUNDING_NON_VOTING"

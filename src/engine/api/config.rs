@@ -66,6 +66,9 @@ pub struct EngineConfig {
     /// The entity types that this node has registered, and that wait for the disk.
     #[serde(default)]
     pub(crate) disk_types: BTreeSet<String>,
+    /// Whether the configurations of the members decide which roles run.
+    #[serde(default)]
+    pub(crate) declarative_roles: bool,
 }
 
 impl EngineConfig {
@@ -101,15 +104,36 @@ impl EngineConfig {
             founding: FoundingConfig::default(),
             lookups: None,
             disk_types: BTreeSet::new(),
+            declarative_roles: false,
         }
     }
 
-    /// A non-voting node announces that, and offers no shards that need a majority or wait for the disk.
-    pub(in crate::engine) fn apply_non_voting(&mut self) {
+    /// The roles of the configuration: those without the shards of entities.
+    pub(in crate::engine) fn configured_roles(&self) -> impl Iterator<Item = &RoleSpec> {
+        let has_feature = self.features.contains(Features::CONFIGURED_ROLES);
+        self.roles.iter().filter(move |spec| has_feature && ShardName::parse(&spec.name).is_none())
+    }
+
+    /// Adds the settings that travel with the features.
+    pub(in crate::engine) fn add_flags(&mut self) {
+        let flags = [
+            (self.founding.non_voting, Features::IS_NON_VOTER.union(Features::HAS_MET_NON_VOTER)),
+            (self.configured_roles().next().is_some(), Features::HAS_CONFIGURED_ROLES),
+            (self.declarative_roles, Features::HAS_DECLARATIVE_ROLES),
+            (self.balance == Balance::Rendezvous, Features::PLACES_BY_HASH),
+        ];
+        for (is_set, flag) in flags {
+            if is_set {
+                self.features = self.features.union(flag);
+            }
+        }
+    }
+
+    /// A non-voting node offers no shards that need a majority or wait for the disk.
+    pub(in crate::engine) fn withhold_kinds_if_non_voting(&mut self) {
         if !self.founding.non_voting {
             return;
         }
-        self.features = self.features.union(Features::IS_NON_VOTER).union(Features::HAS_MET_NON_VOTER);
         for spec in &self.roles {
             let Some(shard) = ShardName::parse(&spec.name) else { continue };
             if spec.partition == PartitionPolicy::Majority || self.disk_types.contains(shard.entity) {

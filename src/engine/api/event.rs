@@ -727,4 +727,13 @@ pub enum Event {
         /// The nodes of releases before 0.1.4, which count all members.
         released: Vec<NodeId>,
     },
+    /// The specs in force of these roles are from a configuration that no member has any more: a
+    /// [deployment](crate::role#deployments) has dropped them, or was rolled back.
+    #[non_exhaustive]
+    RolesUndeclared {
+        /// Their names.
+        roles: Vec<String>,
+        /// Whether all members have `declarative_roles`, so that this ends by itself.
+        ends: bool,
+    },
 }

@@ -26,7 +26,9 @@ const DEBUG: Level = Level::DEBUG;
 /// Planned moves and restarts cause shorter gaps. Only longer ones are logged as information.
 const MIN_ROLE_GAP_FOR_INFO_LOG: Duration = Duration::from_secs(10);
 
-/// The way out of a wait for disks.
+const MAX_NAMED_ROLES: usize = 5;
+
+/// The way out of a wait for disks or voters.
 pub(crate) const AWAITED_DISKS_REMEDY: &str =
     "start these nodes, or run `unisono forget NAME` for each that is gone for good";
 
@@ -163,6 +165,20 @@ impl Event {
                     format_node_name_list(nodes)
                 );
                 (WARN, text)
+            }
+            Self::RolesUndeclared { roles, ends } => {
+                let (level, remedy) = if *ends {
+                    (INFO, "wait up to five minutes for its end")
+                } else {
+                    (WARN, "set `declarative_roles` on all nodes")
+                };
+                let (named, others) = roles.split_at(roles.len().min(MAX_NAMED_ROLES));
+                let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+                let text = format!(
+                    "no member declares the spec in force of {}{more}; run `unisono reset-role NAME`, or {remedy}",
+                    named.join(", ")
+                );
+                (level, text)
             }
             Self::MajorityLost { nodes } => {
                 let nodes = format_node_name_list(nodes);

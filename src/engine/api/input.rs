@@ -319,6 +319,13 @@ pub enum Command {
         /// Whether the disk works.
         works: bool,
     },
+    /// Delete all rows of a role, so that the configurations apply.
+    ResetRole {
+        /// The number that the reply carries.
+        request: RequestId,
+        /// Its name.
+        role: String,
+    },
 }
 
 /// Which members must hold the writes.

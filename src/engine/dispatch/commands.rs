@@ -74,6 +74,10 @@ impl Engine {
                 let done = self.roles.remove_role(&mut self.cx, &role);
                 self.reply_with_role_change(request, &role, done);
             }
+            Command::ResetRole { request, role } => {
+                let done = self.roles.reset_role(&mut self.cx, &role);
+                self.reply_with_role_change(request, &role, done);
+            }
             Command::RemoveEntityType { request, entity } => {
                 let done = self.roles.remove_entity_type(&mut self.cx, &entity);
                 self.reply_with_role_change(request, &first_shard_role_name(&entity), done);

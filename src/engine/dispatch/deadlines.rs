@@ -122,6 +122,7 @@ impl Engine {
         if self.cx.is_ready() {
             self.roles.prune_tokens_of_removed_roles(&mut self.cx);
             self.roles.maintain_absent_nodes(&mut self.cx, &self.members);
+            self.roles.follow_configurations(&mut self.cx);
             self.roles.report_lasting_wait(&mut self.cx);
             for table in self.cx.store.remove_late_initial_rows(self.cx.now) {
                 self.cx.emit_event(Event::TableCreatedTwice { table });

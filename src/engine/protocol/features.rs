@@ -85,6 +85,21 @@ impl Features {
     /// So its roster may have outlived all voters.
     pub(in crate::engine) const HAS_MET_NON_VOTER: Self = Self(1 << 21);
 
+    /// The member publishes which specs its configuration has, and declares them again if their rows are deleted.
+    pub const CONFIGURED_ROLES: Self = Self(1 << 22);
+
+    /// The load of the member counts CPU and memory only above 80 %, while all members of the view have this feature.
+    pub const HEADROOM: Self = Self(1 << 23);
+
+    /// A setting of the member: its configuration has roles, so a row with their hashes follows.
+    pub(in crate::engine) const HAS_CONFIGURED_ROLES: Self = Self(1 << 24);
+
+    /// A setting of the member: `declarative_roles`.
+    pub(in crate::engine) const HAS_DECLARATIVE_ROLES: Self = Self(1 << 25);
+
+    /// A setting of the member: `Balance::Rendezvous`. Earlier releases cannot decode that, so it declares `Even`.
+    pub(in crate::engine) const PLACES_BY_HASH: Self = Self(1 << 26);
+
     /// The features of a node of release 0.1.1.
     pub const RELEASE_0_1_1: Self = Self(63);
 
@@ -115,7 +130,9 @@ impl Features {
             | Self::AGES.0
             | Self::BOTH_FORMS.0
             | Self::JOB_SURVIVAL.0
-            | Self::NON_VOTERS.0,
+            | Self::NON_VOTERS.0
+            | Self::CONFIGURED_ROLES.0
+            | Self::HEADROOM.0,
     );
 
     /// Whether this set has all features of the other one.

@@ -168,6 +168,8 @@ impl RoleManager {
         if whole && self.update_candidates(cx, members) {
             affected = AffectedRoles::All;
         }
+        self.configured.is_stale |= whole || !specs.is_empty();
+        self.update_own_arguments(cx, &specs);
         self.input.refresh_specs(&self.system, &specs);
         self.input.refresh_claims(&self.system, &affected);
         affected.merge(&specs);
@@ -242,8 +244,12 @@ impl RoleManager {
         let mut candidates: Vec<Candidate> = living.iter().map(candidate).collect();
         candidates.sort_by(|one, other| (&one.node, one.replica).cmp(&(&other.node, other.replica)));
         let in_view: BTreeSet<ReplicaId> = candidates.iter().map(|candidate| candidate.replica).collect();
+        let balance_of = |(member, info): &(&ReplicaId, &MemberInfo)| {
+            let is_by_hash = system.protocol_features_of(**member).contains(Features::PLACES_BY_HASH);
+            if is_by_hash { Balance::Rendezvous } else { info.balance }
+        };
         // Of all members' settings, the one that moves the least applies.
-        let balance = living.iter().map(|(_, info)| info.balance).min().unwrap_or(cx.config.balance);
+        let balance = living.iter().map(balance_of).min().unwrap_or(cx.config.balance);
         let first = candidates.first().map(|candidate| candidate.replica);
         let told = first.and_then(|first| system.members().get(&first)).is_some_and(|info| info.allows_rebalance);
         let calm = self.track_view_stability(cx, members, &candidates) && told;

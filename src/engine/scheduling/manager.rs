@@ -13,6 +13,7 @@ use crate::engine::scheduling::absent_hosts::AwaitedAbsentHosts;
 use crate::engine::scheduling::absent_nodes::EvictedNodesInQuorum;
 use crate::engine::scheduling::assignment_input::RoleAssignmentInput;
 use crate::engine::scheduling::availability::RoleAvailabilityTracker;
+use crate::engine::scheduling::configured_roles::ConfiguredRoles;
 use crate::engine::scheduling::disk_wait::DiskWait;
 use crate::engine::scheduling::failing_disk::FailingDisk;
 use crate::engine::scheduling::flapping::FlapDetector;
@@ -70,6 +71,7 @@ impl RoleManager {
             system: SystemTableCache::new(),
             rebalance_delay: RebalanceDelay::default(),
             registry: DeclaredRoles::new(&config.roles),
+            configured: ConfiguredRoles::new(config),
             availability: RoleAvailabilityTracker::default(),
             flapping: FlapDetector::default(),
             pulse: Pulse::default(),

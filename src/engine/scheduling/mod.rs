@@ -5,6 +5,7 @@ mod absent_nodes;
 mod application_stall;
 pub(super) mod assignment_input;
 pub(super) mod availability;
+mod configured_roles;
 mod disk_census;
 mod disk_list;
 mod disk_wait;
@@ -63,6 +64,7 @@ pub(in crate::engine) struct RoleManager {
     pub(in crate::engine) system: system_table_cache::SystemTableCache,
     pub(in crate::engine) rebalance_delay: rebalance_delay::RebalanceDelay,
     pub(in crate::engine) registry: registry::DeclaredRoles,
+    configured: configured_roles::ConfiguredRoles,
     pub(in crate::engine) availability: availability::RoleAvailabilityTracker,
     pub(in crate::engine) flapping: flapping::FlapDetector,
     /// Whether the application's runtime responds.

@@ -9,6 +9,7 @@ impl RoleManager {
     /// Each problem as the event that reports it.
     pub(in crate::engine) fn problems(&self, cx: &Context) -> Vec<Event> {
         let mut problems: Vec<_> = cx.config.roles.iter().filter_map(|spec| self.spec_not_in_force(spec)).collect();
+        problems.extend(self.undeclared_roles_problem());
         problems.extend(self.availability.lasting_gaps_and_overlaps(cx.now.instant));
         problems.extend(self.flapping.unready_wait().map(|wait| Event::Unready { wait }));
         let (standing, declared) = (self.input.balance, cx.config.balance);

@@ -12,7 +12,7 @@ use crate::engine::scheduling::report_throttle::FINGERPRINT_INTERVAL_PER_MEMBER;
 use crate::engine::timers::EngineTimer;
 use crate::engine::{Event, Output, Pulse, StopReason};
 use crate::id::ReplicaId;
-use crate::roles::{Claim, ClaimState, InstanceId, RoleReport, SupervisorOutput};
+use crate::roles::{Balance, Claim, ClaimState, InstanceId, RoleReport, SupervisorOutput};
 use crate::store::{RowKey, TableName, encode_owner_row_key};
 use crate::wire;
 
@@ -30,6 +30,7 @@ impl RoleManager {
         if cx.config.features != Features::NONE {
             self.publish_features(cx);
         }
+        self.publish_hashes_of_configured_roles(cx);
         self.publish_member_info(cx, members);
         self.publish_configured_roles(cx);
     }
@@ -45,7 +46,7 @@ impl RoleManager {
             node: members.swim.identity().node.clone(),
             kinds: cx.config.kinds.difference(&self.failing_disk.withdrawn_kinds).cloned().collect(),
             labels: cx.config.labels.clone(),
-            balance: cx.config.balance,
+            balance: cx.config.balance.min(Balance::Even),
             allows_rebalance: self.rebalance_delay.is_declared,
             unready: self.flapping.should_avoid_hosting_roles(),
             is_leaving: cx.is_leaving(),

@@ -1,8 +1,8 @@
 //! The roles that the cluster has to run: what this node declares, what changes at run time, and events where they
 //! differ. [`role_rows`](crate::engine::scheduling::role_rows) decides which spec is effective.
 //!
-//! A node declares its configuration once, when it becomes ready. It writes no row if the effective row outranks its
-//! own. It never has to repeat this, because rows of different rank do not overwrite each other.
+//! A node declares its configuration when it becomes ready. It writes no row if the effective row outranks its own.
+//! Rows of different rank do not overwrite each other, so it repeats this only after a deletion: `configured_roles`.
 
 use std::collections::BTreeSet;
 
@@ -142,8 +142,13 @@ impl RoleManager {
         };
         let declared = self.registry.declared.values().map(|declared| &declared.spec);
         for spec in declared.filter(is_due).cloned().collect::<Vec<_>>() {
-            self.write_role_row(cx, &spec.name.clone(), rank(&spec), Some(spec), true);
+            self.declare_configured_role(cx, spec);
         }
+    }
+
+    pub(super) fn declare_configured_role(&mut self, cx: &mut Context, spec: RoleSpec) {
+        self.write_role_row(cx, &spec.name, (spec.revision, RoleOrigin::Configuration), Some(spec.clone()), true);
+        self.registry.declare(spec);
     }
 
     /// Reports what became of the roles that this node declared.
@@ -253,8 +258,13 @@ impl RoleManager {
         }
         self.refresh_system_tables(cx);
         let keys = self.system.role_rows().keys_of_shards(entity);
+        self.delete_role_rows(cx, &keys)
+    }
+
+    pub(super) fn delete_role_rows(&mut self, cx: &mut Context, keys: &[RowKey]) -> Result<RoleChange, Denial> {
+        check_can_change_roles(cx)?;
         let table = self.roles_table().clone();
-        for key in &keys {
+        for key in keys {
             cx.store.remove(cx.now, &table, key).map_err(|_| Denial::Leaving)?;
             self.on_role_row_changed(&table, key);
         }

@@ -122,6 +122,16 @@ impl RoleSpecRows {
         self.spec_count > RoleSpec::MAX_ROLES
     }
 
+    /// Whether roles that a configuration names have so many removals that the oldest may have been dropped.
+    pub(super) fn has_most_removals(&self) -> bool {
+        let removals = self.effective_rows().filter(|(_, _, row)| row.spec.is_none() && row.configured);
+        removals.count() >= MAX_KEPT_ROLE_REMOVALS
+    }
+
+    pub(super) fn keys_of(&self, role: &str) -> Vec<RowKey> {
+        self.rows.get(role).into_iter().flat_map(SortedMap::keys).map(|rank| role_row_key(role, *rank)).collect()
+    }
+
     /// The keys of all rows of the shards of an entity type.
     pub(in crate::engine) fn keys_of_shards(&self, entity: &str) -> Vec<RowKey> {
         let mut keys = Vec::new();

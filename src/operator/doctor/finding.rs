@@ -165,6 +165,8 @@ pub enum Check {
     DiskReplaced,
     /// Members vote that have no disk, or are set not to vote.
     UnwantedVoters,
+    /// The spec of a role is from a configuration that no member has any more.
+    RoleUndeclared,
 }
 
 impl Check {

@@ -41,6 +41,8 @@ pub(crate) fn problem_finding(event: &Event) -> Option<Finding> {
         Event::EvictedStillCount { .. } => from_text(Check::EvictedStillCount, Severity::Error),
         Event::DisksAwaited { within: Some(_), .. } => from_text(Check::DisksAwaited, Severity::Warning),
         Event::DisksAwaited { within: None, .. } => from_text(Check::DisksAwaited, Severity::Error),
+        Event::RolesUndeclared { ends: true, .. } => from_text(Check::RoleUndeclared, Severity::Note),
+        Event::RolesUndeclared { ends: false, .. } => from_text(Check::RoleUndeclared, Severity::Warning),
         Event::MajorityLost { .. } => from_text(Check::MajorityLost, Severity::Error),
         Event::DiskReplaced { .. } => from_text(Check::DiskReplaced, Severity::Warning),
         Event::VotersWithoutDisk { .. } | Event::NonVotersVote { .. } => {

@@ -84,6 +84,7 @@ pub(super) fn inspector_api_router(shared: Arc<InspectorState>) -> Router {
         .route("/api/entity-type", get(entities::get_entity_type))
         .route("/api/entity", get(entities::get_entity))
         .route("/api/end-entity", post(entities::post_end_entity))
+        .route("/api/reset-role", post(post_reset_role))
         .route("/api/remove-entity-type", post(post_remove_entity_type))
         .route("/api/drain", post(post_drain_node))
         .route("/api/forget", post(post_forget_node))
@@ -204,6 +205,14 @@ async fn post_forget_node(shared: InspectorStateExtractor, parameters: UrlQueryP
     let node = parse_node_id(required_query_parameter(&parameters, "node")?)?;
     shared.cluster.forget(&node).await.map_err(InspectorApiError::bad_request)?;
     Ok(Json(json!({ "text": format!("{node} is forgotten") })))
+}
+
+async fn post_reset_role(shared: InspectorStateExtractor, parameters: UrlQueryPairs) -> JsonResult {
+    let role = required_query_parameter(&parameters, "role")?;
+    if !shared.cluster.reset_role(role).await.map_err(InspectorApiError::bad_request)? {
+        return Err(InspectorApiError(StatusCode::NOT_FOUND, format!("the cluster has no role {role:?} to reset")));
+    }
+    Ok(Json(json!({ "text": format!("the role {role:?} follows the configurations of the members") })))
 }
 
 async fn post_remove_entity_type(shared: InspectorStateExtractor, parameters: UrlQueryPairs) -> JsonResult {

@@ -62,7 +62,7 @@ const HTTP_REQUEST_READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// | `/api/entity-type?type=NAME` | its ten busiest entities, ten that are stuck, and ten whose alarm or outbox fails |
 /// | `/api/entity?type=NAME&key=KEY` | the shard, host, activity, alarm and conflicts of one; its state if rows are shown |
 /// | `POST /api/end-entity?type=NAME&key=KEY` | ends it, also if it hangs |
-/// | `POST /api/retry-job?queue=NAME&id=ID`, `POST /api/discard-job?queue=NAME&id=ID`, `POST /api/remove-entity-type?type=NAME` | what was done |
+/// | `POST /api/retry-job?queue=NAME&id=ID`, `POST /api/discard-job?queue=NAME&id=ID`, `POST /api/remove-entity-type?type=NAME`, `POST /api/reset-role?role=NAME` | what was done |
 /// | `/api/export?table=NAME&table=NAME` | a [backup](crate::Cluster::export) of these tables or of all |
 /// | `POST /api/import` | [imports](crate::Cluster::import) the body |
 /// | `POST /api/restore?table=NAME&dry_run=true` | [restores](crate::Cluster::restore) these tables of the body or all, or only counts the changes |
@@ -169,7 +169,7 @@ impl Inspector {
     }
 
     /// Allows [all changes](crate::inspector#who-can-do-what): the commands `set`, `remove`, `import`, `restore`,
-    /// `drain`, `forget`, `retry`, `discard`, `pause`, `resume`, `end-entity` and `remove-entity-type`.
+    /// `drain`, `forget`, `retry`, `discard`, `pause`, `resume`, `end-entity`, `reset-role` and `remove-entity-type`.
     ///
     /// `import` and `restore` store the backup in the temporary directory while they read it.
     pub fn allow_changes(mut self) -> Self {

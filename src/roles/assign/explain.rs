@@ -37,8 +37,8 @@ pub struct Explanation {
     pub cap: usize,
     /// Whether running roles are moved for balance.
     pub balance: Balance,
-    /// Whether no member has joined or left for [`Balance::CALM`]. This is only determined with [`Balance::Even`],
-    /// while there is a role to move.
+    /// Whether no member has joined or left for [`Balance::CALM`]. This is only determined with [`Balance::Even`]
+    /// or [`Balance::Rendezvous`], while there is a role to move.
     pub calm: bool,
     /// Whether any role, not necessarily this one, would be moved for balance if the cluster were calm.
     pub uneven: bool,
@@ -98,6 +98,7 @@ pub struct RankedCandidate {
     /// the emptiest zone gets the next instance. A load within one bucket of the lowest counts as the lowest.
     pub busy: u64,
     /// The hash of both names. Among equally busy nodes, the one with the highest hash gets the next instance.
+    /// With [`Balance::Rendezvous`], all count as equally busy.
     pub score: u64,
     /// The value of the label that the role is spread over. `None` if the role is not spread, or the node has
     /// no such label.

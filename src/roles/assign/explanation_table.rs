@@ -15,6 +15,7 @@ impl fmt::Display for PlacementReason {
             Self::Reserved => write!(f, "the role is being handed over to it"),
             Self::Placed => write!(f, "the best place for a missing instance"),
             Self::Evened { from } => write!(f, "relieves {from}, which has two more or above"),
+            Self::Outranks { from } => write!(f, "instead of {from}, which has a lower hash"),
             Self::Shed { from } => write!(f, "relieves {from}, which has too much"),
             Self::Spread { from } => write!(f, "instead of {from}, whose zone has more of them"),
             Self::MadeWay { from, role } => write!(f, "instead of {from}, where it makes way for {role}"),
@@ -28,6 +29,7 @@ impl fmt::Display for RemovalReason {
             Self::TooMany => write!(f, "gives it up: there are more than wanted"),
             Self::Beside { role } => write!(f, "gives it up: must not be beside {role}, which is older"),
             Self::Evened { to } => write!(f, "gives it to {to}, which has two fewer or less"),
+            Self::Outranked { to } => write!(f, "gives it to {to}, which has a higher hash"),
             Self::Shed { to } => write!(f, "gives it to {to}: has too much"),
             Self::Spread { to } => write!(f, "gives it to {to}: its zone has more of them"),
             Self::MakesWay { to, role } => write!(f, "gives it to {to}: makes way for {role}"),
@@ -106,7 +108,8 @@ impl fmt::Display for Explanation {
         let of = if (1..view.len()).contains(roster) { format!(", {roster} voting") } else { format!(" of {roster}") };
         writeln!(f, "view {fingerprint}, {state}, {} nodes{of}: {}", view.len(), Escaped(names.join(" ")))?;
         let state = match (balance, uneven) {
-            (Balance::Even, true) => ", roles move once no node has come or gone for a while",
+            (Balance::Even | Balance::Rendezvous, true) => ", roles move once no node has come or gone for a while",
+            (Balance::Rendezvous, false) => ", the highest hashes of role and node decide",
             _ => "",
         };
         writeln!(f, "balance {balance}{state}")?;

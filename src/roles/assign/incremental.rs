@@ -3,7 +3,7 @@
 //! A role is *settled* if its claims are exactly the instances that it wants, and it is not spread over zones. If no
 //! roles exclude each other, only a move for balance changes a settled role, and other roles see only how many
 //! instances it adds to each node. So the planner gets these numbers instead of the settled roles. If it then looks for
-//! a role to move for balance, its result is discarded.
+//! a role to move for balance, its result is discarded. A role that may move to a higher hash is not settled.
 
 use std::collections::BTreeSet;
 
@@ -69,7 +69,9 @@ impl SummarizedPlan {
     }
 
     fn run(mut planner: PlacementPlanner<'_>, input: &PlacementInput<'_>) -> Self {
-        let were_settled: Vec<bool> = planner.rows.iter().map(is_settled).collect();
+        let were_settled: Vec<bool> = (0..planner.rows.len())
+            .map(|row| is_settled(&planner.rows[row]) && planner.candidates_with_higher_hash(row).is_empty())
+            .collect();
         run_placement_steps(&mut planner, input);
         let unsettled = planner.rows.iter().zip(were_settled).filter(|(row, was)| !was || !row.given_up.is_empty());
         let summary = PlanSummary {

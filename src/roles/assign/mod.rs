@@ -4,7 +4,7 @@
 //! Rendezvous hashing (Thaler and Ravishankar, 1998) ranks the candidates of each role by a hash of both names, so a
 //! lost node moves only the roles that it hosted. Bounded loads (Mirrokni, Thorup and Zadimoghaddam, "Consistent
 //! Hashing with Bounded Loads", 2016) even the loads out but also move roles of other nodes; stickiness prevents that.
-//! Both leave loads uneven, so here the hash only breaks ties between equally busy nodes.
+//! Both leave loads uneven, so by default the hash only breaks ties between equally busy nodes.
 //!
 //! The table compares algorithms in a cluster of 50 nodes with 200 instances (a mean of 4). Each node is lost once,
 //! with 4 orphans on average, and then returns empty. Every fifth node is about four times as busy as the others (a
@@ -41,8 +41,10 @@
 //! 6. [`Balance::Sticky`]: **nodes above the cap** of ⌈1.25 · mean⌉ give up the roles that suit them least, if the new
 //!    host then has a quarter less than the old one had. Above the cap plus one, they give roles up whenever that evens
 //!    the loads. Orphans go to nodes below the cap first. A stalled node (load 255) never counts as below the cap.
+//! 7. [`Balance::Rendezvous`]: step 3 ignores how busy a node is. Under the conditions of step 5, an instance moves to
+//!    a node with a **higher hash**.
 //!
-//! Steps 4 to 6 do not move instances that were moved a short time ago (*pinned*) or are being handed over. So,
+//! Steps 4 to 7 do not move instances that were moved a short time ago (*pinned*) or are being handed over. So,
 //! after an assignment is carried out, the next assignment is the same, except for the next tenth of the instances
 //! to even out.
 //!
@@ -64,6 +66,7 @@ mod planner;
 mod reasons;
 mod rebalance;
 mod remove_surplus;
+mod rendezvous;
 mod role_plan;
 mod score;
 
@@ -77,6 +80,7 @@ pub(crate) use explain::explain_placement;
 pub use explain::{ClaimInfo, Explanation, PolicyBlock, RankedCandidate};
 use planner::PlacementPlanner;
 pub use reasons::{PlacementReason, RemovalReason};
+pub use score::rendezvous_ranking;
 
 use super::placement_input::has_successor_taken_over;
 use super::{
@@ -195,7 +199,7 @@ fn run_placement_steps(board: &mut PlacementPlanner<'_>, input: &PlacementInput<
         Balance::Sticky => {
             while (board.rebalance_zones() | board.shed_overloaded_nodes()) && board.place_missing_instances() {}
         }
-        Balance::Even => {
+        Balance::Even | Balance::Rendezvous => {
             while board.rebalance_zones() && board.place_missing_instances() {}
             board.rebalance_nodes(input.calm);
         }

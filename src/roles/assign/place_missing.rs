@@ -54,13 +54,17 @@ impl PlacementPlanner<'_> {
         counts: &[usize],
         candidate_index: CandidateIndex,
     ) -> CandidateRank {
-        let full = self.balance == Balance::Sticky
-            && (self.instance_counts[self.node_of[candidate_index]] >= self.cap
-                || self.is_candidate_stalled(candidate_index));
+        let full = match self.balance {
+            Balance::Sticky if self.instance_counts[self.node_of[candidate_index]] >= self.cap => true,
+            Balance::Sticky | Balance::Rendezvous => self.is_candidate_stalled(candidate_index),
+            Balance::Off | Balance::Even => false,
+        };
+        let busy =
+            if self.balance == Balance::Rendezvous { 0 } else { self.effective_load_of_node(row, candidate_index) };
         (
             self.instances_in_zone(row, counts, candidate_index),
             full,
-            self.effective_load_of_node(row, candidate_index),
+            busy,
             self.rendezvous_rank(row, candidate_index),
             candidate_index,
         )

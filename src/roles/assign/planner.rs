@@ -233,7 +233,7 @@ impl<'a> PlacementPlanner<'a> {
 /// See [`Assignment::cap`].
 pub(super) fn fair_share(balance: Balance, instances: usize, nodes: usize) -> usize {
     match balance {
-        Balance::Even => instances.div_ceil(nodes.max(1)),
+        Balance::Even | Balance::Rendezvous => instances.div_ceil(nodes.max(1)),
         Balance::Sticky | Balance::Off => (5 * instances).div_ceil(4 * nodes.max(1)),
     }
 }

@@ -38,6 +38,11 @@ pub enum PlacementReason {
         /// The role that it made room for.
         role: String,
     },
+    /// It has a higher rendezvous hash for the role than a host, and the cluster is calm.
+    Outranks {
+        /// That host.
+        from: NodeId,
+    },
 }
 
 /// Why a node must give a role up.
@@ -75,5 +80,10 @@ pub enum RemovalReason {
         to: NodeId,
         /// The role that it makes room for.
         role: String,
+    },
+    /// Another node has a higher rendezvous hash for the role, and the cluster is calm.
+    Outranked {
+        /// The node that gets the role.
+        to: NodeId,
     },
 }

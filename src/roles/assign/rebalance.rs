@@ -76,6 +76,9 @@ impl PlacementPlanner<'_> {
         let hosts = self.rows.iter().flat_map(|row| row.hosts.values());
         let on_the_way = hosts.filter(|host| host.why == PlacementReason::Reserved).count();
         let at_once = Balance::at_once(self.instance_counts.iter().sum()).saturating_sub(on_the_way);
+        if self.balance == Balance::Rendezvous {
+            return self.move_to_higher_hashes(calm, at_once);
+        }
         if !calm {
             self.uneven = self.next_rebalance_move().is_some();
             return;
@@ -157,14 +160,18 @@ impl PlacementPlanner<'_> {
             .find(|candidate_index| own.hosts.get(candidate_index).is_some_and(PlacedInstance::can_rebalance))?;
         let target =
             self.candidates_of_node(to).find(|candidate_index| own.eligible.binary_search(candidate_index).is_ok())?;
-        let zones = self.candidate_zones(row).is_none_or(|zones| {
-            let counts = self.instances_per_zone(row);
-            zones[candidate_index] == zones[target] || counts[zones[target]] < counts[zones[candidate_index]]
-        });
-        let may = zones
-            && self.anti_affinity_conflict(row, target).is_none()
+        let may = self.allows_move(row, candidate_index, target)
             && self.effective_load_of_node(row, target) + 2 <= self.effective_load_of_node(row, candidate_index);
         may.then_some((row, candidate_index, target))
+    }
+
+    /// Whether the zones stay as even, and no role that must be kept apart is in the way.
+    pub(super) fn allows_move(&self, row: usize, from: CandidateIndex, to: CandidateIndex) -> bool {
+        let keeps_zones = self.candidate_zones(row).is_none_or(|zones| {
+            let counts = self.instances_per_zone(row);
+            zones[from] == zones[to] || counts[zones[to]] < counts[zones[from]]
+        });
+        keeps_zones && self.anti_affinity_conflict(row, to).is_none()
     }
 
     /// Nodes above the cap give up the roles that suit them least, as long as a move is worthwhile. Returns
@@ -248,7 +255,7 @@ impl PlacementPlanner<'_> {
     }
 
     /// Moves an instance. An instance that does not run yet is simply placed elsewhere.
-    fn move_instance(
+    pub(super) fn move_instance(
         &mut self,
         row: usize,
         candidate_index: CandidateIndex,

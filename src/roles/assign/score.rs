@@ -34,7 +34,30 @@ pub(super) fn load_in_role_units(load: u8, base: u8) -> u64 {
 
 /// The rendezvous hash of a role and a node: the highest is the best.
 pub(super) fn rendezvous_hash(role: &str, node: &NodeId) -> u64 {
-    xxh3_64(&[role.as_bytes(), &[0], node.as_str().as_bytes()].concat())
+    hash_of_key_and_node(role.as_bytes(), node.as_str())
+}
+
+fn hash_of_key_and_node(key: &[u8], node: &str) -> u64 {
+    xxh3_64(&[key, &[0], node.as_bytes()].concat())
+}
+
+/// Orders the names of nodes for a key, by rendezvous hashing. If a node comes or goes, the others keep their order.
+///
+/// The order is a stable format. It is by the 64-bit XXH3 of the key, a zero byte and the name, the highest first, and
+/// then by name. A name that is given twice counts once.
+///
+/// ```
+/// use unisono::role::rendezvous_ranking;
+///
+/// assert_eq!(rendezvous_ranking("cart-1", ["gary", "harry", "larry"]), ["larry", "gary", "harry"]);
+/// ```
+#[doc(alias("consistent_hashing", "hrw"))]
+pub fn rendezvous_ranking<N: AsRef<str>>(key: impl AsRef<[u8]>, nodes: impl IntoIterator<Item = N>) -> Vec<N> {
+    let mut nodes = Vec::from_iter(nodes);
+    nodes.sort_by(|one, other| one.as_ref().cmp(other.as_ref()));
+    nodes.dedup_by(|one, other| one.as_ref() == other.as_ref());
+    nodes.sort_by_cached_key(|node| std::cmp::Reverse(hash_of_key_and_node(key.as_ref(), node.as_ref())));
+    nodes
 }
 
 #[cfg(test)]

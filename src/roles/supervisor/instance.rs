@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::super::{Claim, ClaimState, FencingToken, InstanceId, Restarts, RoleSpec};
+use super::repeated_exclusions::MAX_DOUBLED_EXCLUSION;
 use crate::id::ReplicaId;
 use crate::time::span::saturating_millis;
 use crate::time::{FailureWindow, Instant, Now, WallTime, exponential_backoff};
@@ -52,6 +53,8 @@ pub(super) struct RoleInstance {
     /// While the instance starts: the data from the previous instance. When it has stopped: the data for the successor.
     pub(super) handed: Option<Bytes>,
     failures: FailureWindow,
+    /// The length of the exclusion after which the hash has moved the role back here, or zero.
+    pub(super) last_exclusion: Duration,
     /// The claim as last written.
     pub(super) published_claim: Option<Claim>,
     /// The entry of this instance in the supervisor's set of deadlines.
@@ -69,6 +72,7 @@ impl RoleInstance {
             pinned_until: None,
             handed: None,
             failures: FailureWindow::default(),
+            last_exclusion: Duration::ZERO,
             published_claim: None,
             scheduled_deadline: None,
         }
@@ -113,6 +117,11 @@ impl RoleInstance {
         other
     }
 
+    /// For how long this node does not get the role if it gives up.
+    pub(super) fn exclusion(&self) -> Duration {
+        self.last_exclusion.saturating_mul(2).min(MAX_DOUBLED_EXCLUSION).max(self.spec.restarts.exclusion)
+    }
+
     /// Handles a task that ended by itself: backs off, or gives up after too many failures in the window. `chance` is a
     /// random number.
     pub(super) fn on_task_failed(&mut self, now: Now, why: &str, chance: u8) {
@@ -121,10 +130,8 @@ impl RoleInstance {
         self.phase = if failures > restarts.max_failures as usize {
             self.pinned_until = None;
             RoleInstancePhase::Excluded {
-                until: now.instant + restarts.exclusion,
-                until_wall_time: WallTime::from_millis(
-                    now.wall_ms.saturating_add(saturating_millis(restarts.exclusion)),
-                ),
+                until: now.instant + self.exclusion(),
+                until_wall_time: WallTime::from_millis(now.wall_ms.saturating_add(saturating_millis(self.exclusion()))),
                 why: truncate_failure_reason(why),
             }
         } else {

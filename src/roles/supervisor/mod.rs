@@ -2,6 +2,8 @@
 
 mod declined_moves;
 mod instance;
+mod own_specs;
+mod repeated_exclusions;
 mod replica_id_change;
 mod required_permit;
 mod token_issuing;
@@ -15,14 +17,16 @@ use token_issuing::HighestSeenRoleStamps;
 pub(crate) use token_issuing::FENCING_TOKEN_RETENTION;
 
 use instance::{MOVED_INSTANCE_PIN_DURATION, RoleInstance, RoleInstancePhase};
+use own_specs::OwnSpecs;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
+use repeated_exclusions::RepeatedExclusions;
 
 pub use types::{AllowedRoleActions, RoleReport, RoleStart, SupervisorInput, SupervisorOutput};
 
 use super::handover_plan::HandoverPlan;
 use super::placement_input::has_successor_taken_over;
-use super::{FencingToken, Handover, InstanceId, RoleSpec};
+use super::{Balance, FencingToken, Handover, InstanceId, RoleSpec};
 use crate::id::ReplicaId;
 use crate::sabotage::{Rule, is_broken};
 use crate::sorted_map::SortedMap;
@@ -57,6 +61,8 @@ use crate::time::{Instant, Now, Stamp};
 pub struct RoleSupervisor {
     own: ReplicaId,
     instances: SortedMap<String, RoleInstance>,
+    own_specs: OwnSpecs,
+    exclusions: RepeatedExclusions,
     /// The highest stamps seen of each role, as long as the clock may be below them.
     highest_stamps: SortedMap<String, HighestSeenRoleStamps>,
     /// The size of `highest_stamps` at which old entries are removed.
@@ -75,6 +81,8 @@ impl RoleSupervisor {
         Self {
             own,
             instances: SortedMap::new(),
+            own_specs: OwnSpecs::default(),
+            exclusions: RepeatedExclusions::default(),
             highest_stamps: SortedMap::new(),
             prune_threshold: token_issuing::MIN_ROLES_BEFORE_STAMP_PRUNING,
             outputs: VecDeque::new(),
@@ -112,7 +120,10 @@ impl RoleSupervisor {
         for spec in affected.matching_entries(input.roles, |spec| &spec.name) {
             if let Some(moved) = self.should_start(&spec.name, supervisor_input) {
                 let (started, token) = self.issue_instance_id(&spec.name, stamps());
-                let mut instance = RoleInstance::new(Arc::new(spec.clone()), started, token);
+                let mut instance = RoleInstance::new(Arc::new(self.own_specs.instead_of(spec).clone()), started, token);
+                if moved && input.balance == Balance::Rendezvous {
+                    instance.last_exclusion = self.exclusions.last(now.instant, &spec.name);
+                }
                 instance.pinned_until = moved.then(|| now.instant + MOVED_INSTANCE_PIN_DURATION);
                 instance.handed = input.handover_data_for(&spec.name, self.own);
                 self.instances.insert(spec.name.clone(), instance);
@@ -212,10 +223,18 @@ impl RoleSupervisor {
                     let (started, token) = self.issue_instance_id(&role, stamps());
                     self.launch_task(&role, started, token);
                 }
-                RoleInstancePhase::Excluded { until, .. } if until <= now.instant => self.remove_instance(&role),
+                RoleInstancePhase::Excluded { until, .. } if until <= now.instant => {
+                    self.exclusions.note_end(now.instant, &role, instance.exclusion());
+                    self.remove_instance(&role);
+                }
                 _ => self.publish_claim(&role),
             }
         }
+    }
+
+    /// Sets the spec with which this node runs a role, if that is not the one in force.
+    pub(crate) fn set_own_spec(&mut self, role: String, spec: Option<RoleSpec>) {
+        self.own_specs.set(role, spec);
     }
 
     /// The current token of an instance of this node.
@@ -287,7 +306,7 @@ impl RoleSupervisor {
             RoleInstancePhase::Yielding { .. } | RoleInstancePhase::Draining { to: None } => {}
             _ if !settled => {}
             RoleInstancePhase::Excluded { .. } => {
-                if input.spec(role).is_none_or(|spec| instance.replace_spec(spec)) {
+                if input.spec(role).is_none_or(|spec| instance.replace_spec(self.own_specs.instead_of(spec))) {
                     self.remove_instance(role);
                 }
             }
@@ -296,7 +315,7 @@ impl RoleSupervisor {
             phase => {
                 let runs = matches!(phase, RoleInstancePhase::Starting | RoleInstancePhase::Running);
                 let started = instance.task;
-                if input.spec(role).is_some_and(|spec| instance.replace_spec(spec)) && runs {
+                if input.spec(role).is_some_and(|spec| instance.replace_spec(self.own_specs.instead_of(spec))) && runs {
                     instance.phase = RoleInstancePhase::Restarting;
                     self.publish_claim(role);
                     self.outputs.push_back(SupervisorOutput::Stop { role: role.to_owned(), started });

@@ -15,7 +15,7 @@ impl RoleSupervisor {
         let Some(instance) = self.instances.get(role) else {
             return self.should_start(role, placement_input).map(|_| AllowedRoleActions::Start);
         };
-        let has_other_spec = || input.spec(role) != Some(&*instance.spec);
+        let has_other_spec = || input.spec(role).map(|spec| self.own_specs.instead_of(spec)) != Some(&*instance.spec);
         let is_misplaced = || !assignment.wants(role, self.own) || has_other_spec();
         let is_due = match instance.phase {
             RoleInstancePhase::Stopped { to }

@@ -46,11 +46,12 @@ impl Builder {
         #[cfg(feature = "storage")]
         let volume = crate::start::storage::open_data_dir(&self.storage, &self.config.cluster).await?;
         let bound = home.bind(config).await?;
-        let Self { config, founding, factories, mut strategies, .. } = self;
+        let Self { config, declarative_roles, founding, factories, mut strategies, .. } = self;
         let starts_at_once = strategies.is_empty() && config.can_found_cluster_immediately();
         strategies.extend(config.strategies()?);
         let lookups = (!starts_at_once).then(|| initial_lookup_progress(&strategies));
         let plan = NodeStartupPlan {
+            declarative_roles,
             founding,
             lookups,
             #[cfg(feature = "storage")]
@@ -109,6 +110,7 @@ impl Builder {
         self.check_role_factories()?;
         self.storage.check()?;
         let plan = NodeStartupPlan {
+            declarative_roles: self.declarative_roles,
             founding: self.founding,
             ..NodeStartupPlan::new(&self.config, &settings, self.factories)
         };

@@ -18,6 +18,8 @@ mod differences;
 #[cfg(feature = "storage")]
 mod disk;
 mod faults;
+#[cfg(test)]
+mod monitor_tests;
 mod node_snapshot;
 mod partition;
 mod run;

@@ -162,6 +162,7 @@ impl TestClusterState {
             timing: plan.timing.clone(),
             founding: plan.founding.clone(),
             disk_types: plan.disk_types.clone(),
+            declarative_roles: plan.declarative_roles,
             kinds: plan.kinds.clone(),
             labels: plan.labels.clone(),
             balance: plan.balance,

@@ -36,6 +36,20 @@ pub(crate) fn start(setup: HardwareMonitorSetup) {
     }
 }
 
+/// A monitor on a host with these percentages of CPU and memory.
+#[cfg(all(test, feature = "testkit"))]
+pub(crate) fn start_with_fixed_usage(setup: HardwareMonitorSetup, usage: (f64, f64)) {
+    struct FixedUsage((f64, f64));
+
+    impl super::usage_source::CpuAndMemoryUsageSource for FixedUsage {
+        fn sample_usage(&mut self, _: crate::time::Instant) -> Option<(f64, f64)> {
+            Some(self.0)
+        }
+    }
+
+    measuring::spawn(setup, move || FixedUsage(usage));
+}
+
 #[cfg(any(test, feature = "monitor"))]
 pub(super) mod measuring {
     use std::time::Duration;

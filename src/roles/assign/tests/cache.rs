@@ -76,7 +76,7 @@ proptest! {
         (mut world, other) in any::<(bool, bool)>().prop_flat_map(|(apart, spread)| (any_constrained_case(apart, spread, true), any_constrained_case(apart, spread, true))),
         steps in prop::collection::vec(any_role_mutation(), 1..60),
         calm in any::<bool>(),
-        balance in prop::sample::select(vec![Balance::Off, Balance::Sticky, Balance::Even]),
+        balance in prop::sample::select(vec![Balance::Off, Balance::Sticky, Balance::Even, Balance::Rendezvous]),
     ) {
         let mut kept = RoleAssignmentCache::default();
         kept.update(&PlacementInput { balance, calm, ..world.placement_input() }, &AffectedRoles::All, &AffectedRoles::All);

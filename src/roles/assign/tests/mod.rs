@@ -6,6 +6,7 @@ mod cache;
 mod constraints;
 mod explain;
 mod properties;
+mod rendezvous;
 
 use proptest::prelude::*;
 use xxhash_rust::xxh3::xxh3_64;

@@ -1,0 +1,187 @@
+//! Compares the table of roles with the configurations of the members.
+//!
+//! Each member publishes a hash of each spec in its configuration. A row from a configuration is *undeclared* if no
+//! member of the roster has its hash. That is reported. If all members have `declarative_roles`, a node that declares
+//! the name puts its own spec in its place, or else the role ends.
+//!
+//! Rows are deleted for that, because a removal would outrank the configuration of a rollback. A node writes its spec
+//! again whenever the table has neither that nor a higher one. So a deletion that was wrong, as in a long split, mends.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::engine::context::Context;
+use crate::engine::scheduling::RoleManager;
+use crate::engine::{Denial, EngineConfig, Event, Features};
+use crate::roles::{AffectedRoles, RoleChange, RoleOrigin, RoleSpec, ShardName};
+use crate::sorted_map::SortedMap;
+use crate::time::Instant;
+use crate::wire;
+
+/// The name of the owner row, in the table of members. It holds the hashes, one after the other.
+const CONFIGURED_ROLES_ROW_KEY: &[u8] = b"roles";
+
+/// After this time, an undeclared spec is reported or replaced. The row of its member may be on its way.
+const UNDECLARED_SPEC_GRACE: Duration = Duration::from_secs(10);
+
+/// After this time, an undeclared role ends. Its only node may be restarting.
+const UNDECLARED_ROLE_GRACE: Duration = Duration::from_secs(300);
+
+type SpecHash = [u8; 4];
+
+#[derive(Debug)]
+pub(super) struct ConfiguredRoles {
+    own: SortedMap<String, RoleSpec>,
+    undeclared: SortedMap<String, Undeclared>,
+    /// Whether specs or members have changed since the last comparison.
+    pub(super) is_stale: bool,
+}
+
+#[derive(Debug)]
+struct Undeclared {
+    hash: SpecHash,
+    since: Instant,
+    is_reported: bool,
+}
+
+impl ConfiguredRoles {
+    pub(super) fn new(config: &EngineConfig) -> Self {
+        let specs = config.configured_roles().map(|spec| spec.clone().truncate_durations_to_millis());
+        let own = specs.map(|spec| (spec.name.clone(), spec)).collect();
+        Self { own, undeclared: SortedMap::new(), is_stale: true }
+    }
+}
+
+fn hash_of(spec: &RoleSpec) -> SpecHash {
+    let [hash @ .., _, _, _, _] = xxh3_64(&wire::encode(spec)).to_be_bytes();
+    hash
+}
+
+impl RoleManager {
+    pub(super) fn publish_hashes_of_configured_roles(&self, cx: &Context) {
+        let hashes: Vec<u8> = self.configured.own.values().flat_map(hash_of).collect();
+        if !hashes.is_empty() {
+            cx.set_member_row(CONFIGURED_ROLES_ROW_KEY, Some(&hashes));
+        }
+    }
+
+    /// Tells the supervisor where the arguments of this node differ from those of another configuration in force.
+    pub(super) fn update_own_arguments(&mut self, cx: &Context, specs: &AffectedRoles) {
+        if !cx.config.declarative_roles {
+            return;
+        }
+        for role in specs.matching_keys(&self.configured.own) {
+            let own = &self.configured.own[&role];
+            let other =
+                self.configured_spec_in_force(&role).filter(|it| it.kind == own.kind && it.arguments != own.arguments);
+            let spec = other.map(|other| RoleSpec { arguments: own.arguments.clone(), ..other.clone() });
+            self.supervisor.set_own_spec(role, spec);
+        }
+    }
+
+    fn configured_spec_in_force(&self, role: &str) -> Option<&RoleSpec> {
+        let ((_, origin), row) = self.system.role_rows().effective_row(role)?;
+        row.spec.as_ref().filter(|_| origin == RoleOrigin::Configuration && ShardName::parse(role).is_none())
+    }
+
+    /// Called once a second.
+    pub(in crate::engine) fn follow_configurations(&mut self, cx: &mut Context) {
+        if cx.is_leaving() {
+            return;
+        }
+        self.refresh_system_tables(cx);
+        if std::mem::take(&mut self.configured.is_stale) || self.has_unprocessed_changes() {
+            self.declare_missing_specs(cx);
+            self.find_undeclared_specs(cx);
+        }
+        if self.configured.undeclared.is_empty() {
+            return;
+        }
+        let ends = self.have_all_members(Features::HAS_DECLARATIVE_ROLES);
+        // The first member may have just started, and so have a late timer.
+        let delay = if self.view().next() == Some(cx.own_id) { Duration::ZERO } else { UNDECLARED_SPEC_GRACE };
+        let mut obsolete = Vec::new();
+        let mut roles = Vec::new();
+        for (role, undeclared) in &mut self.configured.undeclared {
+            let lasted = cx.now.instant.since(undeclared.since);
+            if lasted < UNDECLARED_SPEC_GRACE {
+                continue;
+            }
+            if ends && (self.configured.own.contains_key(role) || lasted >= UNDECLARED_ROLE_GRACE + delay) {
+                obsolete.push(role.clone());
+            } else if !std::mem::replace(&mut undeclared.is_reported, true) {
+                roles.push(role.clone());
+            }
+        }
+        if !roles.is_empty() {
+            cx.emit_event(Event::RolesUndeclared { roles, ends });
+        }
+        for role in obsolete {
+            // Only a node that leaves is denied.
+            let _ = self.reset_role(cx, &role);
+        }
+    }
+
+    /// Deletes all rows of a role, so that the configurations apply.
+    pub(in crate::engine) fn reset_role(&mut self, cx: &mut Context, role: &str) -> Result<RoleChange, Denial> {
+        self.refresh_system_tables(cx);
+        let keys = if ShardName::parse(role).is_some() { Vec::new() } else { self.system.role_rows().keys_of(role) };
+        let change = self.delete_role_rows(cx, &keys)?;
+        self.configured.undeclared.remove(role);
+        if let Some(own) = self.configured.own.get(role).cloned() {
+            self.declare_configured_role(cx, own);
+        }
+        Ok(change)
+    }
+
+    fn declare_missing_specs(&mut self, cx: &mut Context) {
+        let rows = self.system.role_rows();
+        let may_have_dropped_removals = rows.has_most_removals();
+        let is_missing = |spec: &&RoleSpec| match rows.effective_row(&spec.name) {
+            Some((standing, _)) => rows.outranks((spec.revision, RoleOrigin::Configuration), standing),
+            None => !may_have_dropped_removals,
+        };
+        let missing: Vec<_> = self.configured.own.values().filter(is_missing).cloned().collect();
+        for spec in missing {
+            self.declare_configured_role(cx, spec);
+        }
+    }
+
+    fn find_undeclared_specs(&mut self, cx: &Context) {
+        let mut before = std::mem::take(&mut self.configured.undeclared);
+        let rows = cx.member_rows(CONFIGURED_ROLES_ROW_KEY);
+        let has_row = |member| rows.binary_search_by_key(&member, |(owner, _)| *owner).is_ok();
+        if !self.have_all_members(Features::CONFIGURED_ROLES)
+            || !self.system.members_with(Features::HAS_CONFIGURED_ROLES).all(has_row)
+        {
+            return;
+        }
+        // Most members have the same configuration.
+        let lists: BTreeSet<&[u8]> = rows.iter().map(|(_, hashes)| &hashes[..]).collect();
+        let declared: BTreeSet<&SpecHash> = lists.iter().flat_map(|hashes| hashes.as_chunks().0).collect();
+        let mut undeclared = SortedMap::new();
+        for RoleSpec { name, .. } in self.system.role_rows().effective_specs() {
+            let Some(hash) = self.configured_spec_in_force(name).map(hash_of) else { continue };
+            if !declared.contains(&hash) {
+                let known = before.remove(name).filter(|known| known.hash == hash);
+                let new = Undeclared { hash, since: cx.now.instant, is_reported: false };
+                undeclared.insert(name.clone(), known.unwrap_or(new));
+            }
+        }
+        self.configured.undeclared = undeclared;
+    }
+
+    /// Those that are Down count too.
+    fn have_all_members(&self, feature: Features) -> bool {
+        self.system.members().keys().all(|member| self.system.protocol_features_of(*member).contains(feature))
+    }
+
+    pub(super) fn undeclared_roles_problem(&self) -> Option<Event> {
+        let reported = self.configured.undeclared.iter().filter(|(_, undeclared)| undeclared.is_reported);
+        let roles: Vec<_> = reported.map(|(role, _)| role.clone()).collect();
+        let ends = self.have_all_members(Features::HAS_DECLARATIVE_ROLES);
+        (!roles.is_empty()).then_some(Event::RolesUndeclared { roles, ends })
+    }
+}

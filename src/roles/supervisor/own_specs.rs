@@ -1,0 +1,20 @@
+//! The specs that this node runs with its own arguments. The assignment and its fingerprint keep those in force.
+
+use crate::roles::RoleSpec;
+use crate::sorted_map::SortedMap;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct OwnSpecs(SortedMap<String, RoleSpec>);
+
+impl OwnSpecs {
+    pub(super) fn set(&mut self, role: String, spec: Option<RoleSpec>) {
+        match spec {
+            Some(spec) => self.0.insert(role, spec),
+            None => self.0.remove(&role),
+        };
+    }
+
+    pub(super) fn instead_of<'a>(&'a self, in_force: &'a RoleSpec) -> &'a RoleSpec {
+        self.0.get(&in_force.name).unwrap_or(in_force)
+    }
+}

@@ -1,0 +1,283 @@
+//! Deployments that change the configured roles, rollbacks, and placement by hash.
+
+use std::cell::RefCell;
+
+use unisono::config::TimingConfig;
+use unisono::doctor::Check;
+use unisono::entity::EntitySpec;
+use unisono::internal::engine::Features;
+use unisono::role::{Balance, WhatIf, rendezvous_ranking};
+use unisono::testkit::{NodeOptions, Rng, TestCluster};
+use unisono::{Builder, Cluster, RoleContext, RoleSpec};
+
+use crate::workloads::saved::Ledger;
+use crate::workloads::{LONG, SECOND};
+
+const NAMES: [&str; 3] = ["a", "b", "c"];
+
+thread_local! {
+    /// For each start of an instance, whether its program has understood the arguments.
+    static STARTS: RefCell<Vec<bool>> = const { RefCell::new(Vec::new()) };
+}
+
+/// A version of the program with its configuration.
+#[derive(Clone, Debug, Default)]
+struct Release {
+    roles: Vec<RoleSpec>,
+    is_declarative: bool,
+    balance: Balance,
+    has_disk: bool,
+}
+
+fn role(name: &str, revision: u64) -> RoleSpec {
+    RoleSpec::new(name).kind("work").revision(revision).arguments(format!("v{revision}"))
+}
+
+impl Release {
+    fn new(roles: &[RoleSpec], is_declarative: bool) -> Self {
+        Self { roles: roles.to_vec(), is_declarative, ..Self::default() }
+    }
+
+    /// Its tasks refuse other arguments than those in its configuration.
+    fn builder(&self, cluster: &TestCluster, name: &str) -> Builder {
+        let known = self.roles.clone();
+        let mut builder = cluster.builder(name).role_kind("work", move |context: RoleContext| {
+            let understands = known.iter().all(|it| it.name != context.role() || it.arguments == context.arguments());
+            STARTS.with_borrow_mut(|starts| starts.push(understands));
+            async move {
+                understands.then_some(()).ok_or("unknown arguments")?;
+                context.stopped().await;
+                Ok(())
+            }
+        });
+        for spec in &self.roles {
+            builder = builder.role(spec.clone());
+        }
+        if self.has_disk {
+            builder = builder.data_dir("/data");
+        }
+        let timing = TimingConfig { evict_after: Some(7 * LONG), ..TimingConfig::default() };
+        builder.declarative_roles(self.is_declarative).balance(self.balance).timing(timing)
+    }
+
+    async fn start(&self, cluster: &TestCluster, names: &[&str]) {
+        for name in names {
+            self.builder(cluster, name).start().await.unwrap().wait_ready(LONG).await.unwrap();
+            cluster.advance(2 * SECOND).await;
+        }
+    }
+
+    async fn roll_out(&self, cluster: &TestCluster, names: &[&str]) {
+        for name in names {
+            cluster.node(name).leave().await.unwrap();
+            self.start(cluster, &[name]).await;
+        }
+    }
+
+    fn assert_applies(&self, cluster: &TestCluster, node: &str) {
+        let node = cluster.node(node);
+        assert_eq!(Vec::from_iter(node.roles().iter().map(|role| role.spec.clone())), self.roles);
+        for spec in &self.roles {
+            let hosts = cluster.running(&spec.name);
+            assert_eq!(hosts.len(), spec.count as usize, "{spec:?}");
+            let best = &node.rendezvous_ranking(&spec.name)[..hosts.len()];
+            assert!(self.balance != Balance::Rendezvous || best.iter().all(|it| hosts.contains(it)), "{spec:?}");
+        }
+    }
+}
+
+async fn finding(node: &Cluster) -> Option<String> {
+    node.doctor().await.unwrap().iter().find(|it| it.check == Check::RoleUndeclared).map(ToString::to_string)
+}
+
+#[test]
+fn without_the_setting_on_all_nodes_a_stale_spec_stays_and_is_reported_until_it_is_reset() {
+    TestCluster::run(1, |cluster| async move {
+        let new = Release::new(&[role("mailer", 1)], false);
+        Release::new(&[role("biller", 1), role("mailer", 2)], false).start(&cluster, &NAMES).await;
+        cluster.set_engine_options("old", NodeOptions::named("old").features(Features::RELEASE_0_1_3));
+        let old = cluster.start("old", |builder| builder).await.unwrap();
+        new.roll_out(&cluster, &NAMES).await;
+        let web = cluster.start("web", |builder| builder.declarative_roles(true)).await.unwrap();
+        cluster.advance(LONG).await;
+        assert_eq!(finding(&web).await, None, "the released node may declare them");
+        old.leave().await.unwrap();
+        cluster.advance(15 * SECOND).await;
+        let warning = "no member declares the spec in force of biller, mailer; run `unisono reset-role NAME`, or set";
+        assert_eq!(web.story().to_string().matches(warning).count(), 1);
+        cluster.advance(6 * LONG).await;
+        assert!(finding(&web).await.unwrap().contains(warning));
+        assert_eq!(cluster.running("biller").len(), 1);
+        for (role, is_known) in [("biller", true), ("mailer", true), ("other", false)] {
+            assert_eq!(web.reset_role(role).await, Ok(is_known));
+        }
+        cluster.advance(3 * SECOND).await;
+        new.assert_applies(&cluster, "a");
+        assert!(finding(&web).await.is_none() && cluster.running("biller").is_empty());
+    });
+}
+
+#[test]
+fn a_dropped_role_ends_five_minutes_after_its_last_member_and_returns_with_a_rollback() {
+    TestCluster::run(1, |cluster| async move {
+        let old = Release::new(&[role("biller", 1)], true);
+        let new = Release::new(&[role("billing", 1)], true);
+        old.start(&cluster, &NAMES).await;
+        new.roll_out(&cluster, &["a", "b"]).await;
+        cluster.unplug("c");
+        cluster.advance(6 * LONG).await;
+        new.start(&cluster, &["c"]).await;
+        for _ in 0..4 {
+            // The timer of the first member begins anew each time.
+            new.roll_out(&cluster, &["a"]).await;
+            cluster.advance(70 * SECOND).await;
+            assert_eq!(cluster.running("biller").len(), 1);
+        }
+        cluster.advance(25 * SECOND).await;
+        new.assert_applies(&cluster, "a");
+        old.roll_out(&cluster, &["b"]).await;
+        assert_eq!(cluster.running("biller").len(), 1);
+    });
+}
+
+#[test]
+fn new_arguments_and_their_rollback_restart_no_instance_on_an_old_node() {
+    TestCluster::run(1, |cluster| async move {
+        let old = Release::new(&[role("biller", 1)], true);
+        STARTS.take();
+        old.start(&cluster, &NAMES).await;
+        Release::new(&[role("biller", 2)], true).roll_out(&cluster, &["c"]).await;
+        cluster.advance(LONG).await;
+        assert_eq!(cluster.node("a").roles()[0].spec.revision, 2);
+        old.roll_out(&cluster, &["c"]).await;
+        cluster.advance(10 * SECOND).await;
+        old.assert_applies(&cluster, "a");
+        assert_eq!(STARTS.take(), [true]);
+    });
+}
+
+#[test]
+fn changes_at_run_time_and_shards_stay() {
+    TestCluster::run(1, |cluster| async move {
+        let release = Release::new(&[role("changed", 1), role("removed", 1)], true);
+        release.start(&cluster, &["a"]).await;
+        let host = release.builder(&cluster, "b").saved_entity::<Ledger>(EntitySpec::new("ledger").shards(1));
+        host.start().await.unwrap().wait_ready(LONG).await.unwrap();
+        let a = cluster.node("a");
+        a.add_role(role("added", 0)).await.unwrap();
+        a.add_role(role("changed", 1).arguments("other")).await.unwrap();
+        a.remove_role("removed").await.unwrap();
+        release.roll_out(&cluster, &["b"]).await;
+        assert_eq!(a.reset_role("entity:ledger/0").await, Ok(false));
+        cluster.advance(6 * LONG).await;
+        assert_eq!(Vec::from_iter(a.roles().iter().map(|it| &it.spec.name)), ["added", "changed", "entity:ledger/0"]);
+        assert_eq!(STARTS.take().last(), Some(&false), "the task gets the arguments of the change");
+    });
+}
+
+#[test]
+fn a_role_that_one_side_of_a_long_split_has_deleted_comes_back() {
+    TestCluster::run(1, |cluster| async move {
+        let release = Release::new(&[role("biller", 1)], true);
+        release.start(&cluster, &["c"]).await;
+        Release::new(&[], true).start(&cluster, &["a", "b"]).await;
+        let split = cluster.partition(&[&["c"]]);
+        cluster.advance(13 * LONG).await;
+        assert!(cluster.node("a").roles().is_empty());
+        split.heal();
+        cluster.advance(LONG).await;
+        release.assert_applies(&cluster, "a");
+    });
+}
+
+#[test]
+fn the_hash_decides_once_all_have_the_mode_and_what_if_knows_it() {
+    TestCluster::run(1, |cluster| async move {
+        let even = Release::new(&Vec::from_iter((10..22).map(|n| role(&format!("role-{n}"), 0))), false);
+        let hashed = Release { balance: Balance::Rendezvous, ..even.clone() };
+        hashed.start(&cluster, &["b", "a"]).await;
+        even.start(&cluster, &["c"]).await;
+        let a = cluster.node("a");
+        assert_eq!(a.explain("role-10").await.unwrap().balance, Balance::Even);
+        hashed.roll_out(&cluster, &["c"]).await;
+        cluster.advance(2 * LONG).await;
+        hashed.assert_applies(&cluster, "a");
+        let explained = a.explain("role-10").await.unwrap().candidates.into_iter().map(|it| it.node);
+        assert_eq!(Vec::from_iter(explained), a.rendezvous_ranking("role-10"));
+        let moves = a.what_if(WhatIf::new().without_node("c".parse().unwrap())).await.unwrap();
+        assert!(!moves.is_empty());
+        for step in moves {
+            let nodes = [step.from, step.to].map(|node| node.unwrap().to_string());
+            assert_eq!(nodes, rendezvous_ranking(&step.role, NAMES)[..2]);
+        }
+    });
+}
+
+#[test]
+fn a_role_returns_ever_more_rarely_to_the_node_on_which_it_fails() {
+    TestCluster::run(1, |cluster| async move {
+        let ranking = rendezvous_ranking("biller", ["a", "b"]);
+        for (revision, node) in [(1, ranking[0]), (2, ranking[1])] {
+            let release = Release { balance: Balance::Rendezvous, ..Release::new(&[role("biller", revision)], false) };
+            release.start(&cluster, &[node]).await;
+        }
+        cluster.advance(30 * SECOND).await;
+        STARTS.take();
+        cluster.advance(20 * LONG).await;
+        // After 1, 3, 7 and 15 minutes.
+        assert_eq!(STARTS.take().iter().filter(|understood| **understood).count(), 4);
+    });
+}
+
+fn draw_roles(rng: &mut Rng) -> Vec<RoleSpec> {
+    let mut roles = Vec::new();
+    for name in ["biller", "mailer", "reporter", "sweeper"] {
+        if rng.percent(70) {
+            let spec = role(name, *rng.pick(&[0, 1, 2])).count(*rng.pick(&[1, 2]));
+            roles.push(spec.arguments(*rng.pick(&["x", "y"])));
+        }
+    }
+    roles
+}
+
+/// Each deployment reaches some nodes, under crashes, pauses, splits and stops of all. The last one reaches all.
+#[test]
+fn the_last_of_random_deployments_and_rollbacks_applies() {
+    crate::seeds::run_all(20, |seed| {
+        TestCluster::run(seed, |cluster| async move {
+            let mut rng = Rng::new(seed);
+            let balance = *rng.pick(&[Balance::Even, Balance::Rendezvous]);
+            let has_disk = rng.percent(30);
+            let releases =
+                [(); 3].map(|()| Release { roles: draw_roles(&mut rng), is_declarative: true, balance, has_disk });
+            STARTS.take();
+            releases[0].start(&cluster, &NAMES).await;
+            for _ in 0..rng.between(1, 6) {
+                let release = rng.pick(&releases);
+                let name = *rng.pick(&NAMES);
+                let span = *rng.pick(&[SECOND, 9 * SECOND, 20 * SECOND, 20 * SECOND, 5 * LONG]);
+                let way = rng.below(6);
+                let _split = (way == 0).then(|| cluster.partition(&[&[*rng.pick(&NAMES)]]));
+                match way {
+                    0..=2 => {
+                        let lost: &[&str] = if way == 2 { &NAMES } else { &[name] };
+                        for name in lost {
+                            cluster.unplug(name);
+                        }
+                        release.start(&cluster, lost).await;
+                    }
+                    3 => cluster.freeze(name),
+                    _ => release.roll_out(&cluster, &[name]).await,
+                }
+                cluster.advance(span).await;
+                cluster.resume(name);
+            }
+            let last = rng.pick(&releases);
+            last.roll_out(&cluster, &NAMES).await;
+            cluster.advance(5 * LONG + 30 * SECOND).await;
+            cluster.assert_converged().await;
+            last.assert_applies(&cluster, "a");
+            assert!(!STARTS.take().contains(&false), "a node got the arguments of another");
+        });
+    });
+}
