@@ -7,6 +7,9 @@ use std::task::{Context, Poll};
 
 use tokio::task::JoinHandle;
 
+/// Begins the error that a panic becomes.
+pub(crate) const PANIC_PREFIX: &str = "panicked: ";
+
 /// Runs a future to its end. A panic becomes an error with the panic's message, and the future is not polled again. A
 /// panic while the future is dropped is caught and logged.
 pub(crate) fn catch_future_panic<F: Future>(future: F) -> CatchPanic<F> {
@@ -65,7 +68,7 @@ pub(crate) fn catch_panic<T>(function: impl FnOnce() -> T) -> Result<T, String> 
 
 fn panic_message(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().copied().or_else(|| panic.downcast_ref::<String>().map(String::as_str));
-    format!("panicked: {}", text.unwrap_or("without a message"))
+    format!("{PANIC_PREFIX}{}", text.unwrap_or("without a message"))
 }
 
 /// A task that ends when this is dropped.

@@ -9,9 +9,10 @@
 //!     └ invariants     │        └ Trace     the inputs of each engine, for a replay without a simulation
 //! ```
 //!
-//! There are three entry points:
+//! There are four entry points:
 //!
 //! - [`TestCluster`] tests an application with its own roles and handles. Its page is a tutorial.
+//! - [`LoopbackCluster`] starts real nodes, for an application that needs sockets or threads.
 //! - [`Simulation`] tests single nodes, step by step.
 //! - [`Trial`] injects faults that follow from a seed, ends them, and requires that the cluster heals. It checks
 //!   invariants all the time. `examples/simulate` runs thousands of trials.
@@ -47,7 +48,10 @@ mod skew;
 mod trace;
 mod trial;
 
-pub use cluster::{Differences, Partition, TestCluster, Unsettled};
+pub use cluster::{
+    ConvergedState, Convergence, Differences, LoopbackCluster, Partition, StateError, TestCluster, Unsettled,
+    converged_state,
+};
 #[cfg(feature = "storage")]
 pub use cluster::{DiskFault, DiskImage, SimulatedDisk};
 pub use fake_tasks::Habits;

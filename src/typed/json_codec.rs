@@ -32,6 +32,14 @@ pub(crate) enum EncodedValue {
 }
 
 impl EncodedValue {
+    pub(crate) fn decode<T: TableValue>(&self) -> Result<Option<T::Value>, String> {
+        let decoded = match self {
+            Self::Row(row) => T::read_row(row).map(Some),
+            Self::Shares(rows) => merge_replica_shares::<T>(rows),
+        };
+        decoded.map_err(decode_error_text)
+    }
+
     /// The MessagePack of a `Named` value or a saved state.
     pub(crate) fn named_bytes(&self) -> Result<Bytes, String> {
         match self {
@@ -104,23 +112,15 @@ impl ValueCodec {
     pub(crate) fn of<T: TableValue>() -> Self {
         Self {
             layout: T::SHARES,
-            to_json: |value| decode::<T>(value)?.as_ref().map_or(Ok(Json::Null), T::value_to_json),
+            to_json: |value| value.decode::<T>()?.as_ref().map_or(Ok(Json::Null), T::value_to_json),
             is_changed_by_json: |value| is_changed_by_json::<T>(value) == Ok(true),
             encode: Some(T::encode_json),
         }
     }
 }
 
-fn decode<T: TableValue>(value: &EncodedValue) -> Result<Option<T::Value>, String> {
-    let decoded = match value {
-        EncodedValue::Row(row) => T::read_row(row).map(Some),
-        EncodedValue::Shares(rows) => merge_replica_shares::<T>(rows),
-    };
-    decoded.map_err(decode_error_text)
-}
-
 fn is_changed_by_json<T: TableValue>(value: &EncodedValue) -> Result<bool, String> {
-    let Some(value) = decode::<T>(value)? else { return Ok(false) };
+    let Some(value) = value.decode::<T>()? else { return Ok(false) };
     let from_json = T::encode_json(&T::value_to_json(&value)?.to_string())?;
     Ok(!is_byte_permutation(&from_json.concat(), &T::encode_value(&value)?.concat()))
 }

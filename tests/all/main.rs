@@ -15,6 +15,7 @@ mod architecture;
 mod backup;
 mod clocks;
 mod config_files;
+mod converged_state;
 #[cfg(feature = "storage")]
 mod data_dirs;
 mod doctor;
@@ -41,6 +42,7 @@ mod processes;
 mod pushes;
 #[cfg(feature = "storage")]
 mod queue_fixtures;
+mod readme;
 mod recorder;
 mod recordings;
 mod roles;

@@ -118,7 +118,8 @@ impl ClusterSnapshot {
         }
     }
 
-    /// The rows of a table in [`readable`](Self::readable); empty if it is not there.
+    /// The rows of a table in [`readable`](Self::readable); **empty also if the table is not readable**, or if this is
+    /// no snapshot with rows. In tests, `testkit::ConvergedState::rows` has an error for what it cannot show.
     pub fn rows(&self, table: &str) -> &[ReadableRow] {
         self.readable.get(table).map_or(&[], Vec::as_slice)
     }

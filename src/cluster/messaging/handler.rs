@@ -121,6 +121,7 @@ async fn handle_call(item: InboxItem, handler: Arc<NamedHandler>) {
     match span.instrument(handled).await {
         Ok(Ok(Ok(reply))) => caller.reply_encoded(reply),
         Ok(Ok(Err(why))) | Err(why) => {
+            handler.router.failures.note_if_panic("handler", &handler.name, &why);
             span.fail("Refused");
             caller.refuse(&why);
         }

@@ -33,6 +33,7 @@ mod cast_offer;
 mod delivery;
 mod endpoint;
 mod error;
+mod failures;
 mod handler;
 mod inbox;
 mod keyed_inbox;
@@ -53,6 +54,8 @@ mod undecoded;
 pub use all_nodes::AllNodes;
 pub(crate) use endpoint::EndpointKind;
 pub use error::{HandlerError, MessageError};
+#[cfg(feature = "testkit")]
+pub(crate) use failures::FailureLog;
 pub(crate) use handler::{ErasedHandler, erase_handler_types, spawn_handler};
 pub(crate) use inbox::Inbox;
 pub(crate) use keyed_inbox::{

@@ -15,6 +15,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::call_metrics::CallMetrics;
 use super::endpoint::Endpoint;
 use super::error::{HandlerError, MessageError};
+use super::failures::FailureLog;
 use super::inbox::{CallOutcome, Inbox, RemoteReplySender};
 use super::packet::{self, AppMessageHeader, MAX_BODY_BYTES, MessageTarget, UndeliveredReason};
 use super::pending_casts::PendingCasts;
@@ -73,6 +74,7 @@ pub(crate) struct MessageRouter {
     calls: Mutex<PendingCalls>,
     pub(crate) call_metrics: Mutex<CallMetrics>,
     pub(crate) overloads: OverloadLog,
+    pub(crate) failures: FailureLog,
     pub(crate) undecoded: UndecodedMessages,
     roles: Mutex<BTreeMap<String, Arc<Inbox>>>,
     pub(super) pending_casts: Mutex<PendingCasts>,
@@ -141,6 +143,7 @@ impl MessageRouter {
             calls,
             call_metrics: measured,
             overloads: OverloadLog::default(),
+            failures: FailureLog::default(),
             undecoded: UndecodedMessages::default(),
             roles,
             pending_casts: leftovers,

@@ -14,6 +14,7 @@ use super::handler::CallHandlerFactories;
 use super::slow_start::watch_role_start;
 use crate::cluster::Cluster;
 use crate::configuration::ConfigError;
+use crate::driver::panic_guard::catch_future_panic;
 use crate::driver::panic_guard::drop_catching_panics;
 use crate::driver::{self, RoleRunner, RoleTaskControl, WatchReceiver};
 use crate::roles::{RoleSpec, RoleStart};
@@ -112,7 +113,10 @@ impl RoleRunner for FactoryRoleRunner {
             let context =
                 RoleContext { spec: Arc::clone(&spec), control: line.clone(), cluster: cluster.clone(), inbox };
             // The factory is called within the task, so that its panic fails the task and not the driver.
-            let mut task = pin!(cluster.node.spawner.freezable(factory(context)));
+            let mut task = pin!(catch_future_panic(async {
+                let ended = cluster.node.spawner.freezable(factory(context)).await;
+                ended.map_err(|error| format_error_chain(error.as_ref()))
+            }));
             let polled = poll_fn(|context| Poll::Ready(task.as_mut().poll(context))).await;
             drop(not_ready);
             let ended = match polled {
@@ -120,10 +124,17 @@ impl RoleRunner for FactoryRoleRunner {
                 Poll::Pending => tokio::select! {
                     biased;
                     ended = task => ended,
-                    why = watch_role_start(&cluster.node, &spec.name, &line, deadline) => Err(why.into()),
+                    why = watch_role_start(&cluster.node, &spec.name, &line, deadline) => Err(why),
                 },
             };
-            ended.map_err(|error| format_error_chain(error.as_ref()))
+            let ended = ended.and_then(|ended| ended);
+            let why = ended.as_ref().err().map_or("returned without being asked to", String::as_str);
+            if line.is_stop_requested() {
+                cluster.node.router.failures.note_if_panic("role", &spec.name, why);
+            } else {
+                cluster.node.router.failures.note("role", &spec.name, why);
+            }
+            ended
         })
     }
 }

@@ -54,6 +54,8 @@ pub(crate) use context::TableContext;
 pub use error::{TableError, WaitError, WriteError};
 pub use lagged::Lagged;
 pub(crate) use open_tables::split_table_name_and_crdt_suffix;
+#[cfg(feature = "testkit")]
+pub(crate) use open_tables::table_name_in_store;
 pub(crate) use queue::{LossyReceiver, LossySender, lossy_channel};
 pub(crate) use readable::JsonTable;
 pub use readable::ReadableRow;

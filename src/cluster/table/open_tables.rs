@@ -219,7 +219,7 @@ impl OpenTables {
 }
 
 /// The name of the table in the store; an error if the configuration is not valid.
-fn table_name_in_store<T: TableValue>(config: &TableConfig) -> Result<TableName, TableError> {
+pub(crate) fn table_name_in_store<T: TableValue>(config: &TableConfig) -> Result<TableName, TableError> {
     let wrong = |_| TableError::Name { name: config.name.clone() };
     let name = TableName::new(&config.name).map_err(wrong)?;
     if config.name.len() > TableConfig::MAX_NAME {

@@ -192,6 +192,7 @@ impl RunningShard {
         self.hosted.failures.fetch_add(1, Ordering::Relaxed);
         let entity = self.spec.name.as_str();
         let role = self.context.role();
+        self.context.cluster().node.router.failures.note_if_panic("entity", entity, why);
         if self.hosted.failure_reports.is_due() {
             tracing::warn!(target: "unisono", role, "an entity of type {} failed: {}", Escaped(entity), Escaped(why));
         } else {

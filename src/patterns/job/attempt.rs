@@ -228,7 +228,10 @@ impl<'a> Attempt<'a> {
         };
         match timeout(queue.spec.timeout, catch_future_panic(handled)).await {
             Ok(Ok(end)) => end,
-            Ok(Err(panic)) => self.ordinary_failure(&panic, attempt),
+            Ok(Err(panic)) => {
+                self.worker.cluster.node.router.failures.note("queue", &queue.spec.name, &panic);
+                self.ordinary_failure(&panic, attempt)
+            }
             Err(_) => self.ordinary_failure(&format!("it did not finish within {:?}", queue.spec.timeout), attempt),
         }
     }

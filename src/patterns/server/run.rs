@@ -31,6 +31,11 @@ pub(super) async fn run_distr_server_without_restart<S: DistrServer>(
     let ended =
         catch_future_panic(run_distr_server_lifecycle(context, build, &mut receiver)).await.and_then(|ended| ended);
     let table = context.table().name();
+    if let Err(why) = &ended
+        && !matches!(context.stop, DistrServerStopSignal::Role(_))
+    {
+        context.cluster().node.router.failures.note_if_panic("server", table, why);
+    }
     match &ended {
         Ok(()) => receiver.close(ServerState::Stopped, ""),
         Err(why) if context.stop.is_requested() => {

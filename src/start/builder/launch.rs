@@ -93,6 +93,15 @@ impl Builder {
         Ok(())
     }
 
+    /// The node takes any free port, and looks only for these peers.
+    #[cfg(feature = "testkit")]
+    pub(crate) fn only_on_loopback(mut self, peers: &[std::net::SocketAddr]) -> Self {
+        let peers = peers.iter().map(ToString::to_string).collect();
+        self.config = Config { peers, own_port: None, advertise: None, discovery: Vec::new(), ..self.config };
+        self.strategies.clear();
+        self.net("127.0.0.0/8").bind("127.0.0.1").port(0)
+    }
+
     /// A builder whose node runs on a simulated host.
     #[cfg(feature = "testkit")]
     pub(crate) fn on_simulated_host(host: Box<dyn SimulatedNodeStarter>) -> Self {

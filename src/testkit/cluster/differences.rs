@@ -39,7 +39,8 @@ impl TestCluster {
     }
 
     /// Waits until all running nodes are one converged cluster, for at most [`TestCluster::TIMEOUT`]. Unlike
-    /// [`TestCluster::settle`], it does not accept the sides of a partition as separate clusters.
+    /// [`TestCluster::settle`], it does not accept the sides of a partition as separate clusters. Like that, it only
+    /// prints panics and missing instances; [`TestCluster::converged_state`] fails for them.
     ///
     /// # Panics
     ///

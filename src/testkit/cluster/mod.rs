@@ -11,13 +11,16 @@
 //! Input: the calls of the application, and the faults of the test. Output: the results that production would
 //! give. One task runs the whole simulation. This module must not open sockets, read clocks of the host, or
 //! use randomness that does not come from the seed. The only differences to production are the network
-//! between the engines and tokio's paused time.
+//! between the engines and tokio's paused time. `loopback` and `watchdog` are outside the simulation.
 
 mod application;
+mod convergence;
 mod differences;
 #[cfg(feature = "storage")]
 mod disk;
 mod faults;
+mod health;
+mod loopback;
 #[cfg(test)]
 mod monitor_tests;
 mod node_snapshot;
@@ -26,6 +29,10 @@ mod run;
 mod settle;
 mod shared_simulation;
 mod simulation_task;
+mod state;
+mod state_error;
+mod table_state;
+mod watchdog;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -34,12 +41,16 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use convergence::{Convergence, converged_state};
 pub use differences::Differences;
 #[cfg(feature = "storage")]
 pub use disk::{DiskFault, DiskImage, SimulatedDisk};
+pub use loopback::LoopbackCluster;
 pub use partition::Partition;
 pub use settle::Unsettled;
 use shared_simulation::{SharedSimulation, SimulatedHostHandle};
+pub use state::ConvergedState;
+pub use state_error::StateError;
 
 use super::{Network, NodeIndex, NodeOptions, Simulation};
 use crate::cluster::Cluster;

@@ -24,6 +24,21 @@ pub(super) struct NodeSnapshot {
 }
 
 impl NodeSnapshot {
+    /// Of any node, also a real one. It has no place in the simulated network.
+    pub(super) fn of(node: &Cluster) -> Self {
+        let store = Arc::clone(&node.node.context.store);
+        Self {
+            name: node.node().to_string(),
+            host: 0,
+            cluster: String::new(),
+            status: node.status(),
+            digest: store.digest(),
+            store,
+            node: node.clone_non_owning(),
+            busy_table: None,
+        }
+    }
+
     /// The names of the members in the node's view.
     pub(super) fn view(&self) -> BTreeSet<&str> {
         let members = self.status.members.iter().filter(|member| member.in_view);

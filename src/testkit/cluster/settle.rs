@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::TestCluster;
 use super::node_snapshot::{NodeSnapshot, convergence_blockers};
 use super::shared_simulation::TestClusterState;
+use crate::text::Escaped;
 
 /// The nodes of a [`TestCluster`] did not settle in time.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -30,9 +31,12 @@ impl TestCluster {
 
     /// Waits until the nodes that can reach each other have converged. Returns the virtual time that this took.
     ///
-    /// Converged means that all of these nodes see exactly each other and hold equal tables, and that every role runs
-    /// as often as it should, with no task starting or stopping. Each side of a partition settles by itself. Nodes
-    /// that are paused or do not run are ignored.
+    /// Converged means that all of these nodes see exactly each other and hold equal tables, with no task of a role
+    /// starting or stopping. Each side of a partition settles by itself. Nodes that are paused or do not run are
+    /// ignored.
+    ///
+    /// **It also succeeds if tasks have panicked or instances are missing**, and only prints that. Roles may still move
+    /// for balance. [`TestCluster::converged_state`] fails for the former, and waits for the latter.
     ///
     /// The check compares all nodes from outside, at one moment, while
     /// [`Cluster::converged`](crate::Cluster::converged) reports what one node knows. It cannot
@@ -56,6 +60,19 @@ impl TestCluster {
         self.wait_until_settled(within, all).await.map_err(|lags| Unsettled { seed: self.seed(), within, lags })
     }
 
+    #[expect(clippy::print_stderr, reason = "the output of the test")]
+    fn print_problems(&self, groups: &[Vec<NodeSnapshot>]) {
+        self.shared.with_state(|stage| {
+            let mut problems = stage.health.panics();
+            for node in groups.iter().filter_map(|group| group.first()) {
+                problems.extend(stage.health.missing_instances(&node.status));
+            }
+            for problem in problems.into_iter().filter(|problem| stage.printed.insert(problem.clone())) {
+                eprintln!("unisono: the cluster has settled, but: {}", Escaped(problem));
+            }
+        });
+    }
+
     /// Waits until each of these groups is settled.
     pub(super) async fn wait_until_settled(
         &self,
@@ -70,6 +87,7 @@ impl TestCluster {
             let lags: Vec<String> = groups.iter().flat_map(|group| convergence_blockers(group)).collect();
             let took = begin.elapsed();
             if lags.is_empty() {
+                self.print_problems(&groups);
                 return Ok(took);
             }
             if took >= within {

@@ -3,12 +3,14 @@
 //!
 //! Every access first runs the simulation up to tokio's clock, so that the access happens at the current time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Waker};
 use std::time::Duration;
 
 use super::application::TestClusterApp;
+use super::health::Health;
+use super::watchdog::{MAX_STANDSTILL, Watchdog};
 use crate::cluster::Cluster;
 use crate::driver::clock::SimulatedWallClock;
 use crate::driver::{Clock, WatchSender};
@@ -46,6 +48,10 @@ pub(super) struct TestClusterState {
     #[cfg(feature = "storage")]
     disks: BTreeMap<String, super::SimulatedDisk>,
     task_waker: Option<Waker>,
+    pub(super) health: Health,
+    /// The problems that were printed.
+    pub(super) printed: BTreeSet<String>,
+    watchdog: Watchdog,
 }
 
 /// A host of the simulation, and the process on it.
@@ -71,6 +77,9 @@ impl SharedSimulation {
             #[cfg(feature = "storage")]
             disks: BTreeMap::new(),
             task_waker: None,
+            health: Health::default(),
+            printed: BTreeSet::new(),
+            watchdog: Watchdog::start(MAX_STANDSTILL, std::io::stderr()),
         };
         Self {
             state: Mutex::new(stage),
@@ -130,6 +139,7 @@ impl SharedSimulation {
 impl TestClusterState {
     fn run_until_now(&mut self) {
         let elapsed = self.begin.elapsed();
+        self.watchdog.note(elapsed);
         self.simulation.run_to(Instant::ZERO + elapsed);
     }
 
@@ -209,6 +219,7 @@ impl TestClusterState {
             let writing = write_behind(&cluster, writer, clock);
             self.disk(name).spawn_writer(cluster.node.spawner.freezer().hold_while_frozen(writing, false));
         }
+        self.health.watch(&cluster);
         self.processes.insert(
             name.to_owned(),
             HostProcess { index, wall, node: cluster.clone_non_owning(), keep_alive: Some(cluster.clone()) },

@@ -40,8 +40,8 @@ struct ActiveNetworkRules {
     last: u64,
     /// Counts the changes of the rules.
     version: u64,
-    /// Until when each slow link is busy.
-    busy_until: BTreeMap<(u64, DirectedLink), Instant>,
+    /// Until when each slow link is busy, and until when with datagrams.
+    busy_until: BTreeMap<(u64, DirectedLink), (Instant, Instant)>,
     /// Arrival time of the last packet in the queues of slow links, including links whose rules have ended.
     backlog: Instant,
     /// The delay of every packet. Rules can add more.
@@ -331,22 +331,25 @@ impl ActiveNetworkRules {
         now: Instant,
         link: DirectedLink,
         bytes: usize,
-        may_drop: bool,
+        is_datagram: bool,
     ) -> Option<Duration> {
         let mut takes = Duration::ZERO;
         for (number, rule) in &self.rules {
-            let NetworkEffect::Slow { bytes_per_second, queue } = rule.effect else { continue };
+            let NetworkEffect::Slow { bytes_per_second, queue, is_fair } = rule.effect else { continue };
             if !rule.applies(link.from, link.to) {
                 continue;
             }
             let time_of = |bytes: usize| Duration::from_secs_f64(bytes as f64 / bytes_per_second as f64);
-            let busy = self.busy_until.entry((*number, link)).or_insert(now);
-            let waits = busy.since(now);
-            if may_drop && waits > time_of(queue) {
-                return None;
+            let (busy, with_datagrams) = self.busy_until.entry((*number, link)).or_insert((now, now));
+            let waits = if is_datagram && is_fair { with_datagrams.since(now) } else { busy.since(now) };
+            if is_datagram {
+                if waits > time_of(queue) {
+                    return None;
+                }
+                *with_datagrams = now + waits + time_of(bytes);
             }
-            *busy = now + waits + time_of(bytes);
-            takes += busy.since(now);
+            *busy = now.max(*busy) + time_of(bytes);
+            takes += waits + time_of(bytes);
         }
         if !takes.is_zero() {
             self.backlog = self.backlog.max(now + takes);

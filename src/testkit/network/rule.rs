@@ -42,7 +42,7 @@ pub(super) enum NetworkEffect {
     Cut,
     Rejection,
     NoBroadcast,
-    Slow { bytes_per_second: u64, queue: usize },
+    Slow { bytes_per_second: u64, queue: usize, is_fair: bool },
     SlowStreams { bytes_per_second: u64 },
     NoDatagrams,
     NoStreams,
@@ -154,11 +154,17 @@ impl NetworkRule {
         Self::new(NetworkEffect::NoBroadcast)
     }
 
-    /// Makes the link between each two nodes slow: bytes wait for those before them. `queue` is in bytes. A datagram
-    /// that does not fit the queue is lost; a stream waits.
+    /// Makes the link between each two nodes slow. Datagrams wait only for each other, and streams get the rest of the
+    /// bandwidth. `queue` is in bytes. A datagram that does not fit the queue is lost; a stream waits.
     #[doc(alias = "bandwidth_limit")]
     pub fn slow(bytes_per_second: u64, queue: usize) -> Self {
-        Self::new(NetworkEffect::Slow { bytes_per_second: bytes_per_second.max(1), queue })
+        Self::new(NetworkEffect::Slow { bytes_per_second: bytes_per_second.max(1), queue, is_fair: true })
+    }
+
+    /// As [`slow`](Self::slow), with streams that never back off: they starve all datagrams.
+    #[doc(hidden)]
+    pub fn congested(bytes_per_second: u64, queue: usize) -> Self {
+        Self::new(NetworkEffect::Slow { bytes_per_second: bytes_per_second.max(1), queue, is_fair: false })
     }
 
     /// Makes each stream slow by itself, and no datagram. Models a thin link with fair queueing.

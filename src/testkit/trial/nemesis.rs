@@ -278,7 +278,9 @@ impl TrialRun {
             TrialAction::Bridge => (NetworkRule::cut().between(one, &other[..other.len() - 1]), true),
             TrialAction::Reject => (NetworkRule::rejection().between(&one[..1], &other[..1]), true),
             TrialAction::Mute => (NetworkRule::no_broadcast().between(one, other), false),
-            TrialAction::Slow => (NetworkRule::slow(*rng.pick(&[20_000, 200_000, 2_000_000]), 20_000).from(one), true),
+            TrialAction::Slow => {
+                (NetworkRule::congested(*rng.pick(&[20_000, 200_000, 2_000_000]), 20_000).from(one), true)
+            }
             TrialAction::Loss => (NetworkRule::loss(share(rng, if gentle { 3 } else { 40 })), !gentle),
             TrialAction::Duplicate => (NetworkRule::duplication(share(rng, 30)), false),
             TrialAction::Reorder => {

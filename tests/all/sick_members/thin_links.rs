@@ -50,7 +50,7 @@ fn a_node_that_leaves_during_its_first_pull_loses_no_row() {
 fn a_first_pull_goes_on_although_it_starves_the_probes() {
     TestCluster::run(1, |cluster| async move {
         let (newcomer, rows) = begin_join(&cluster, Preset::Wan, 400_000).await;
-        let _link = cluster.network().add(NetworkRule::slow(MODEM.bytes_per_second, 8_000));
+        let _link = cluster.network().add(NetworkRule::congested(MODEM.bytes_per_second, 8_000));
         newcomer.wait_ready(LONG).await.unwrap();
         assert_eq!(archive(&newcomer).len(), rows);
         cluster.settle_within(2 * LONG).await.unwrap();

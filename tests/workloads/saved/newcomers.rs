@@ -16,7 +16,7 @@ fn during_pull(seed: u64, rows: u32, story: impl AsyncFnOnce(&Site)) -> Result<(
         for key in 0..rows {
             table.insert(&key, &"x".repeat(2_000)).unwrap();
         }
-        let slow = site.cluster.network().add(NetworkRule::slow(200_000, 64_000));
+        let slow = site.cluster.network().add(NetworkRule::congested(200_000, 64_000));
         let newcomer = site.host("b").start().await.unwrap();
         site.cluster.advance(SECOND / 2).await;
         assert!(!newcomer.is_ready());

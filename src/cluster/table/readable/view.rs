@@ -99,6 +99,11 @@ impl JsonTable {
         self.keys.is_some() && self.values.is_some_and(|values| values.encode.is_some())
     }
 
+    #[cfg(feature = "testkit")]
+    pub(crate) fn has_key_type(&self) -> bool {
+        self.keys.is_some()
+    }
+
     /// Decodes with the types that another node has for its copy of the table.
     #[cfg(feature = "testkit")]
     pub(crate) fn with_types_of(self, other: &Self) -> Self {

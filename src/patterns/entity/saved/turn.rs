@@ -66,6 +66,9 @@ impl<E: SavedEntity> TurnRunner<E> {
         })?;
         self.context.changes = TurnChanges { alarm, ..TurnChanges::default() };
         let outcome = catch_future_panic(self.run_application(generation, stored, turn)).await;
+        if let Err(panic) = &outcome {
+            self.context.cluster().node.router.failures.note("entity", saver.shard.entity(), panic);
+        }
         let outcome = outcome.unwrap_or_else(|panic| Err(Answer::Failed(panic)));
         if let Err(Answer::StateNotUnderstood(why)) = &outcome {
             saver.shard.saved.states.note_undecodable(why);

@@ -1,0 +1,52 @@
+//! [`FailureLog`]: the tasks of the application that have failed on a node, for its tests.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use tokio::time::Instant;
+
+use crate::sync::IgnorePoison as _;
+
+const MAX_FAILED_TASKS: usize = 1_024;
+
+/// By the sort of the task, such as `role`, and its name. It stays empty without the feature `testkit`.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct FailureLog(Arc<Mutex<BTreeMap<(&'static str, String), Failure>>>);
+
+/// The first panic of a task, or else its last error.
+#[derive(Clone, Debug)]
+#[cfg_attr(not(feature = "testkit"), expect(dead_code, reason = "only tests read it"))]
+pub(crate) struct Failure {
+    pub(crate) why: String,
+    pub(crate) is_panic: bool,
+    pub(crate) at: Instant,
+}
+
+impl FailureLog {
+    pub(crate) fn note(&self, sort: &'static str, name: &str, why: &str) {
+        if cfg!(not(feature = "testkit")) {
+            return;
+        }
+        let mut failures = self.0.lock().ignore_poison();
+        let task = (sort, name.to_owned());
+        if failures.get(&task).map_or(failures.len() < MAX_FAILED_TASKS, |first| !first.is_panic) {
+            failures.insert(task, Failure { why: why.to_owned(), is_panic: is_panic(why), at: Instant::now() });
+        }
+    }
+
+    /// For tasks whose errors are ordinary, and reach their callers.
+    pub(crate) fn note_if_panic(&self, sort: &'static str, name: &str, why: &str) {
+        if is_panic(why) {
+            self.note(sort, name, why);
+        }
+    }
+
+    #[cfg(feature = "testkit")]
+    pub(crate) fn all(&self) -> BTreeMap<(&'static str, String), Failure> {
+        self.0.lock().ignore_poison().clone()
+    }
+}
+
+fn is_panic(why: &str) -> bool {
+    why.starts_with(crate::driver::panic_guard::PANIC_PREFIX)
+}
