@@ -253,7 +253,7 @@ fn the_state_is_a_snapshot_for_insta() {
     TestCluster::run(1, |cluster| async move {
         let [larry, _] = cluster.start_all(["larry", "gary"], with_gate(gate_that(""))).await.unwrap();
         cluster.settle().await.unwrap();
-        larry.table::<String, Lww<u32>>("cars").unwrap().readable().insert("ABC 1", &3).unwrap();
+        larry.table::<String, Lww<u32>>("cars").unwrap().readable().insert("ABC 1", &2).unwrap();
         let state = cluster.converged_state().await.unwrap();
         insta::assert_snapshot!(state, @r#"
         members: gary, larry

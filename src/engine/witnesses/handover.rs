@@ -3,7 +3,7 @@
 //! It asks staying members in the name of each author, as if it passed a query on. Witnesses of all releases answer
 //! that when they hold the writes, and pull from the sender if the query comes again.
 
-use rand::seq::IndexedRandom;
+use rand::seq::SliceRandom;
 
 use super::knowledge::{first_pause, is_witness};
 use crate::engine::context::Context;
@@ -61,8 +61,9 @@ impl ConfirmedWrites {
         if self.ask_at.is_none_or(|at| at <= now) {
             self.ask_at = Some(now + first_pause(net.cx));
             for (&author, &writes) in &self.by_author {
-                let recipients: Vec<_> = recipients(net.cx, roles, author).collect();
-                for &witness in recipients.sample(&mut net.cx.random, RECIPIENTS_PER_QUERY) {
+                let mut recipients: Vec<_> = recipients(net.cx, roles, author).collect();
+                recipients.shuffle(&mut net.cx.random);
+                for witness in recipients.into_iter().take(RECIPIENTS_PER_QUERY) {
                     let id = QueryId { asker: author, witness, number: HANDOVER_BIT | writes };
                     let query = WitnessQuery { id, writes, terms: Vec::new(), absent: None };
                     net.send_to_member(witness, &DatagramMessage::WitnessQuery(Box::new(query)));

@@ -18,10 +18,10 @@ const TIMEOUT: Duration = NodeRef::CALL_TIMEOUT;
 
 /// The queues to which this node has open calls.
 #[derive(Default)]
-pub(super) struct Admission(Mutex<BTreeMap<String, OpenCalls>>);
+pub(super) struct EnqueueLimits(Mutex<BTreeMap<String, OpenEnqueues>>);
 
 #[derive(Default)]
-struct OpenCalls {
+struct OpenEnqueues {
     count: usize,
     /// How many were open when a call began that was answered late. Half as many are answered in half the time.
     too_many: Option<usize>,
@@ -30,16 +30,16 @@ struct OpenCalls {
 
 /// An open call.
 pub(super) struct Ticket<'a> {
-    admission: &'a Admission,
+    admission: &'a EnqueueLimits,
     queue: &'a str,
     began: Instant,
     open_at_start: usize,
     is_answered: bool,
 }
 
-impl Extension for Admission {}
+impl Extension for EnqueueLimits {}
 
-impl Admission {
+impl EnqueueLimits {
     pub(super) fn admit<'a>(&'a self, queue: &'a str) -> Option<Ticket<'a>> {
         let mut queues = self.0.lock().ignore_poison();
         let open = queues.entry(queue.to_owned()).or_default();

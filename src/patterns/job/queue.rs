@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 
-use super::admission::Admission;
+use super::admission::EnqueueLimits;
 use super::calls::{JobCall, JobReply, NewJob};
 use super::error::JobError;
 use super::ids::{new_job_id, new_number};
@@ -99,7 +99,7 @@ impl<J: Serialize + DeserializeOwned> Jobs<J> {
         let new = new_job(&self.cluster, &self.entity, job, options, &span);
         let enqueued = async move {
             let (id, new) = new?;
-            let admission = self.cluster.node.extensions.get_or_default::<Admission>();
+            let admission = self.cluster.node.extensions.get_or_default::<EnqueueLimits>();
             let Some(ticket) = admission.admit(&self.queue) else {
                 self.cluster.node.router.overloads.note(&self.entity);
                 return Err(MessageError::Full { to: format!("the queue {:?}", self.queue) }.into());

@@ -68,7 +68,7 @@ fn describe_gap(role: &RoleStatus) -> String {
         }
     }
     if causes.is_empty() {
-        let few = || format!("too few nodes can host it; {} have its kind and labels", role.candidates);
+        let few = || format!("too few nodes can host it (with its kind and labels: {})", role.candidates);
         causes.push(role.unplaced.map_or_else(few, |why| why.to_string()));
         causes.extend(role.meant.iter().map(|meant| format!("did you mean {meant:?} for {:?}?", role.spec.kind)));
         causes.extend(role.spec.requires.iter().map(|(label, value)| format!("it needs {label}={value}")));

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::application::TestClusterApp;
 use super::health::Health;
-use super::watchdog::{MAX_STANDSTILL, Watchdog};
+use super::watchdog::{MAX_STANDSTILL, StandstillWatchdog};
 use crate::cluster::Cluster;
 use crate::driver::clock::SimulatedWallClock;
 use crate::driver::{Clock, WatchSender};
@@ -51,7 +51,7 @@ pub(super) struct TestClusterState {
     pub(super) health: Health,
     /// The problems that were printed.
     pub(super) printed: BTreeSet<String>,
-    watchdog: Watchdog,
+    watchdog: StandstillWatchdog,
 }
 
 /// A host of the simulation, and the process on it.
@@ -79,7 +79,7 @@ impl SharedSimulation {
             task_waker: None,
             health: Health::default(),
             printed: BTreeSet::new(),
-            watchdog: Watchdog::start(MAX_STANDSTILL, std::io::stderr()),
+            watchdog: StandstillWatchdog::start(MAX_STANDSTILL, std::io::stderr()),
         };
         Self {
             state: Mutex::new(stage),

@@ -11,13 +11,13 @@ pub(super) const MAX_STANDSTILL: Duration = Duration::from_secs(5);
 
 /// Its thread ends when this is dropped, or after one report.
 #[derive(Debug)]
-pub(super) struct Watchdog {
+pub(super) struct StandstillWatchdog {
     virtual_time: Duration,
     has_advanced: Arc<AtomicBool>,
     _keep_alive: Sender<()>,
 }
 
-impl Watchdog {
+impl StandstillWatchdog {
     /// The test runner captures only what the macros for printing write.
     #[expect(clippy::disallowed_methods, reason = "the thread of the test is the one that hangs")]
     pub(super) fn start(limit: Duration, mut output: impl Write + Send + 'static) -> Self {
@@ -57,7 +57,7 @@ mod tests {
     fn a_standstill_is_reported_once_and_the_end_of_a_test_is_not() {
         for (limit, reports) in [(Duration::from_millis(1), 1), (Duration::from_secs(3_600), 0)] {
             let (reader, writer) = std::io::pipe().unwrap();
-            let _watchdog = Some(Watchdog::start(limit, writer)).filter(|_| reports > 0);
+            let _watchdog = Some(StandstillWatchdog::start(limit, writer)).filter(|_| reports > 0);
             let text = std::io::read_to_string(reader).unwrap();
             assert_eq!(text.matches("a `spawn_blocking` does not end").count(), reports);
         }
