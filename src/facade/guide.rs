@@ -70,10 +70,12 @@
 //! - It hosts no `Majority` role, and no shard of a type with `Majority` or `wait_for_disk`.
 //! - It founds no cluster, and no start waits for its disk. The end of the last voter is a stop of all.
 //!
-//! The others learn the setting when the node is ready. One that crashes while it joins counts as a Down voter.
+//! The others learn the setting when the node is ready. Until then it counts as a missing voter, also if it crashes. So
+//! saves pause while as many web nodes fetch their first rows as there are hosts.
 //!
 //! Upgrade all nodes to 0.1.4 first, and then give the setting to one at a time. While a member has an earlier release,
-//! all vote, and the doctor says so. To start such a node during a split is like adding nodes to a minority.
+//! all vote, and the doctor says so. So do not start the first such node, or end the last, during a split: the two
+//! sides would count different voters.
 //!
 //! # One history
 //!

@@ -70,8 +70,9 @@
 //!
 //! CPU and memory are measured against the limits of the cgroup. [`MonitorConfig`] sets how often, or turns that off.
 //!
-//! Roles are placed by the same score, except that CPU and memory add only what they exceed their scores at 80 %. So
-//! without your own signals, nodes with room get equal numbers of roles. That needs release 0.1.4 on all members.
+//! Roles are placed by the same score, except that CPU and memory add nothing up to 80 %. At 85 % they weigh as much as
+//! five roles, and at 95 % as 600. So without your own signals, nodes with room get equal numbers of roles. That needs
+//! release 0.1.4 on all members.
 //!
 //! # Rules that surprise
 //!

@@ -79,7 +79,7 @@
 //! |---|---|---|
 //! | [`min_nodes`](crate::config::FoundingConfig::min_nodes) | No node is ready until this many have joined and merged their disks. | The first node is ready after about 3 s. It shows its own rows, which may be old, until the others join. |
 //! | [`wait_for_disks`](crate::config::FoundingConfig::wait_for_disks) | Saved entities and jobs wait this long for a missing disk. Meanwhile, calls fail with `AwaitsDisks`, which names the missing nodes. | They go on after 10 s. The states on a disk that arrives later are [conflicts](crate::entity). |
-//! | [`join_only`](crate::config::FoundingConfig::join_only) | The node never founds a cluster. Set it on nodes with no disk or an empty one, except at the very first start. | Such a node can start alone with empty tables, and runs [`DistrServer::created`] again. |
+//! | [`join_only`](crate::config::FoundingConfig::join_only) | The node never founds a cluster. Set it on nodes with an empty disk, except at the very first start. Make those without one [non-voting](crate::guide#non-voting-members), which implies it. | Such a node can start alone with empty tables, and runs [`DistrServer::created`] again. |
 //!
 //! Roles, entities and jobs with the policy [`Majority`](crate::role::PartitionPolicy::Majority) wait for most of the
 //! disks, without a time limit. If all nodes left at once, they wait for all disks.

@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 /// Whether the cluster moves running roles so that its nodes host similar numbers:
 /// [`Config::balance`](crate::Config::balance).
 ///
-/// A *new* instance goes to the least busy node that can take it, except with [`Rendezvous`](Self::Rendezvous). No value
-/// prevents necessary moves: a role always moves if its node leaves, can no longer run it, or hosts a role that it must
-/// be kept apart from.
+/// A *new* instance goes to the least busy node that can take it, except with [`Rendezvous`](Self::Rendezvous). No
+/// value prevents necessary moves: a role always moves if its node leaves, can no longer run it, or hosts a role that
+/// it must be kept apart from.
 ///
 /// One value applies to all nodes: the value of the member in view that moves the least, in the order
 /// `Off`, `Sticky`, `Even`, `Rendezvous`. So the moves stop when the first node restarts with `Off`, and begin when the
@@ -37,8 +37,8 @@ pub enum Balance {
     #[default]
     Even,
     /// A role runs on the first eligible nodes in the [`rendezvous_ranking`](crate::role::rendezvous_ranking) of its
-    /// name, whatever the history and the loads. Zones come before the ranking, and a stalled node gets no new instance.
-    /// Roles with `apart_from` can block each other, so their places also depend on the history.
+    /// name, whatever the history and the loads. Zones come before the ranking, and a stalled node gets no new
+    /// instance. Roles with `apart_from` can block each other, so their places also depend on the history.
     ///
     /// Running roles move under the conditions of [`Even`](Self::Even), so the last move can come over a minute after
     /// a join. Each time that a role returns to a node and fails there again, its exclusion doubles, up to an hour.

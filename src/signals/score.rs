@@ -30,6 +30,9 @@ const PERCENT_LOAD_SCORE_EXPONENT: f64 = 0.05;
 /// Below this percentage of CPU or memory, a node has room for roles.
 const BUSY_HARDWARE_PERCENT: f64 = 80.0;
 
+/// From this one on, the excess counts in full. Before that it fades in, so that 81 % is no worse than 79 %.
+const FULL_HARDWARE_PERCENT: f64 = 95.0;
+
 /// The smallest difference that is worth publishing: the score of one hosted role.
 const MIN_LOAD_CHANGE_TO_PUBLISH: f64 = 0.1;
 
@@ -64,7 +67,8 @@ impl Part {
             return self.score();
         }
         let busy = Self { value: BUSY_HARDWARE_PERCENT, ..self.clone() };
-        (self.score() - busy.score()).max(0.0)
+        let share = (self.value - BUSY_HARDWARE_PERCENT) / (FULL_HARDWARE_PERCENT - BUSY_HARDWARE_PERCENT);
+        (self.score() - busy.score()).max(0.0) * share.clamp(0.0, 1.0).powi(3)
     }
 
     /// Whether a correct node can have published it.

@@ -31,6 +31,10 @@ async fn gate(context: RoleContext) -> RoleResult {
             tokio::time::sleep(2 * SECOND).await;
             Err("connection reset".into())
         }
+        "times out" => {
+            tokio::time::sleep(15 * SECOND).await;
+            Err("no database".into())
+        }
         fault => {
             context.stopped().await;
             if fault == "panics at its end" { out_of_paper() } else { Ok(()) }
@@ -66,8 +70,9 @@ fn gate_that(fault: &str) -> RoleSpec {
 
 fn assert_fails(spec: RoleSpec, cause: &str) {
     TestCluster::run(1, |cluster| async move {
+        let seconds = if spec.arguments == "times out" { 42 } else { 3 };
         cluster.start("a", with_gate(spec)).await.unwrap();
-        cluster.advance(3 * SECOND).await;
+        cluster.advance(seconds * SECOND).await;
         let error = cluster.converged_state().within(8 * SECOND).await.unwrap_err();
         println!("{error}");
         assert!(error.to_string().contains(cause), "{error}");
@@ -84,6 +89,7 @@ fn a_broken_role_fails_the_test_with_its_cause() {
     assert_fails(gate_that("fails"), r#"role "gate" has 0 of 1 instances: it failed on a: no power"#);
     assert_fails(gate_that("returns"), "it failed on a: returned without being asked to");
     assert_fails(gate_that("flaps"), r#"role "gate" on a: connection reset"#);
+    assert_fails(gate_that("times out"), r#"role "gate" on a: no database"#);
     assert_fails(gate_that("hangs"), r#"the role "gate" is starting on a"#);
 }
 
@@ -91,6 +97,7 @@ fn a_broken_role_fails_the_test_with_its_cause() {
 fn so_does_a_wrong_spec() {
     assert_fails(gate_that("").kind("gates"), r#"no member registered this kind; did you mean "gate""#);
     assert_fails(gate_that("").only_on("disk", "ssd"), "it needs disk=ssd");
+    assert_fails(gate_that("").on_every_node().only_on("disk", "sdd"), "it needs disk=sdd");
     assert_fails(gate_that("").count(2), "1 of 2 instances: too few nodes can host it");
 }
 
@@ -197,7 +204,7 @@ fn a_table_that_cannot_be_shown_is_an_error() {
         for (error, cause) in [
             (state.rows_as_text("cars").unwrap_err().to_string(), "call `readable()`"),
             (serde_json::to_string(&state).unwrap_err().to_string(), "call `readable()`"),
-            (state.to_string(), "call `readable()`"),
+            (state.to_string(), "call `readable()` on it\n  \\x01 = \\x02"),
             (state.rows::<u8, Lww<u8>>("carz").unwrap_err().to_string(), r#"did you mean "cars""#),
             (state.rows::<u8, Counter>("cars").unwrap_err().to_string(), "the form `lww`"),
             (state.rows::<u8, Lww<String>>("cars").unwrap_err().to_string(), "cannot be shown"),

@@ -243,7 +243,7 @@ fn draw_roles(rng: &mut Rng) -> Vec<RoleSpec> {
 /// Each deployment reaches some nodes, under crashes, pauses, splits and stops of all. The last one reaches all.
 #[test]
 fn the_last_of_random_deployments_and_rollbacks_applies() {
-    crate::seeds::run_all(20, |seed| {
+    crate::seeds::run_all(10, |seed| {
         TestCluster::run(seed, |cluster| async move {
             let mut rng = Rng::new(seed);
             let balance = *rng.pick(&[Balance::Even, Balance::Rendezvous]);

@@ -133,6 +133,19 @@ fn a_witness_that_leaves_hands_over_what_it_has_confirmed() {
 }
 
 #[test]
+fn a_witness_that_cannot_hand_over_says_so() {
+    TestCluster::run(1, |cluster| async move {
+        let bank = Bank::open(cluster, spec(), false).await;
+        let _cut = bank.cluster.network().add(NetworkRule::cut().from(&bank.at("host")).to(&bank.at("next")));
+        bank.deposit("third", 2).await;
+        bank.cluster.unplug("host");
+        let _firewall = bank.cluster.network().add(NetworkRule::no_streams());
+        let error = bank.node("third").leave().await.unwrap_err();
+        assert!(format!("{error:?}").contains("entity:ledger"), "{error:?}");
+    });
+}
+
+#[test]
 fn a_witness_leaves_quickly_under_steady_saves() {
     TestCluster::run(1, |cluster| async move {
         let bank = Bank::open(cluster, spec().partition(PartitionPolicy::Majority), false).await;

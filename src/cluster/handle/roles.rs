@@ -224,8 +224,8 @@ impl Cluster {
         self.delete_role_rows(|request| Command::ResetRole { request, role }).await
     }
 
-    /// The [active nodes](Self::active_nodes) in their [`rendezvous_ranking`] for a key. Members that see the same nodes
-    /// get the same order. Give the key to the first, and its copies to the next ones.
+    /// The [active nodes](Self::active_nodes) in their [`rendezvous_ranking`] for a key. Members that see the same
+    /// nodes get the same order. Give the key to the first, and its copies to the next ones.
     #[doc(alias("consistent_hashing", "hash_ring", "owner"))]
     pub fn rendezvous_ranking(&self, key: impl AsRef<[u8]>) -> Vec<NodeId> {
         rendezvous_ranking(key, self.active_nodes())

@@ -256,7 +256,8 @@ fn describe_missing_role(role: &str) -> String {
 
 fn describe_missing_instance(role: &str, after: Duration) -> String {
     let text = format!(
-        "no instance of the role {role:?} took this within {after:?}; `Cluster::roles` tells what it waits for"
+        "no instance of the role {role:?} took this within {after:?}; `Cluster::roles` tells what it waits for, and \
+         the doctor names the nodes that a majority lacks"
     );
     match queue_of_shard(role) {
         Some(queue) => {

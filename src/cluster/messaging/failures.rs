@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use tokio::time::Instant;
 
@@ -20,6 +21,8 @@ pub(crate) struct Failure {
     pub(crate) why: String,
     pub(crate) is_panic: bool,
     pub(crate) at: Instant,
+    /// Since the failure before it, or zero.
+    pub(crate) interval: Duration,
 }
 
 impl FailureLog {
@@ -30,7 +33,9 @@ impl FailureLog {
         let mut failures = self.0.lock().ignore_poison();
         let task = (sort, name.to_owned());
         if failures.get(&task).map_or(failures.len() < MAX_FAILED_TASKS, |first| !first.is_panic) {
-            failures.insert(task, Failure { why: why.to_owned(), is_panic: is_panic(why), at: Instant::now() });
+            let interval = failures.get(&task).map_or(Duration::ZERO, |before| before.at.elapsed());
+            failures
+                .insert(task, Failure { why: why.to_owned(), is_panic: is_panic(why), at: Instant::now(), interval });
         }
     }
 

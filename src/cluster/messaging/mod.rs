@@ -55,7 +55,7 @@ pub use all_nodes::AllNodes;
 pub(crate) use endpoint::EndpointKind;
 pub use error::{HandlerError, MessageError};
 #[cfg(feature = "testkit")]
-pub(crate) use failures::FailureLog;
+pub(crate) use failures::{Failure, FailureLog};
 pub(crate) use handler::{ErasedHandler, erase_handler_types, spawn_handler};
 pub(crate) use inbox::Inbox;
 pub(crate) use keyed_inbox::{

@@ -29,12 +29,18 @@ impl LeaveState {
         cx: &mut Context,
         members: &Members,
         replication: &Replication,
+        orphaned: &[ReplicaId],
     ) -> LeaveStep {
         cx.store.close();
         let alone = self.are_all_live_members_leaving(members, replication)
             || self.are_all_others_leaving_or_dead(cx, members, replication);
-        let unsaved =
-            find_unreplicated_rows(cx, members, self.most_own_writes_held_by_a_peer(members, replication), alone);
+        let unsaved = find_unreplicated_rows(
+            cx,
+            members,
+            self.most_own_writes_held_by_a_peer(members, replication),
+            alone,
+            orphaned,
+        );
         if let Some(leaving) = &mut self.progress {
             let until = cx.now.instant + GOODBYE_ACK_TIMEOUT;
             let until = leaving.deadline.map_or(until, |deadline| deadline.min(until));

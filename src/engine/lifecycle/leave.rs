@@ -64,6 +64,7 @@ impl LeaveState {
                     members,
                     self.most_own_writes_held_by_a_peer(members, replication),
                     false,
+                    &[],
                 ));
                 return cx.reply_to_command(request, reply);
             }
@@ -199,7 +200,7 @@ impl LeaveState {
                         || (self.are_all_live_members_leaving(net.members, replication)
                             && !net.cx.store.holds_anything());
                     let may_go = is_saved && witnesses.hand_over(net, roles);
-                    return may_go.then(|| self.enter_goodbye_stage(net.cx, net.members, replication));
+                    return may_go.then(|| self.enter_goodbye_stage(net.cx, net.members, replication, &[]));
                 }
                 LeaveStage::Goodbye { until, acknowledged_at: noted, .. } => {
                     let (until, noted) = (*until, *noted);
@@ -239,7 +240,11 @@ impl LeaveState {
                 self.enter_handover_stage(net.cx);
             }
             LeaveStage::HandingOver => self.enter_replicate_writes_stage(net, replication),
-            LeaveStage::SavingRows(_) => return Some(self.enter_goodbye_stage(net.cx, net.members, replication)),
+            LeaveStage::SavingRows(_) => {
+                let down = net.members.down_or_unknown_roster_peers();
+                let orphaned: Vec<_> = witnesses.authors_not_handed_over().filter(|it| down.contains(it)).collect();
+                return Some(self.enter_goodbye_stage(net.cx, net.members, replication, &orphaned));
+            }
             LeaveStage::YieldingName { .. } => {
                 return Some(self.finish_yielding_name(net.cx, net.members, replication));
             }

@@ -28,7 +28,7 @@ impl LeaveState {
     pub(super) fn close_store_and_await_last_writes(&mut self, cx: &Context, members: &Members, held: u64) -> bool {
         cx.store.close();
         let written = cx.store.base_of(cx.own_id);
-        let has_more = written > held && !find_unreplicated_rows(cx, members, held, false).is_empty();
+        let has_more = written > held && !find_unreplicated_rows(cx, members, held, false, &[]).is_empty();
         if has_more && let Some(leaving) = &mut self.progress {
             leaving.stage = LeaveStage::SavingRows(written);
         }

@@ -3,6 +3,7 @@
 use crate::engine::Unsaved;
 use crate::engine::context::Context;
 use crate::engine::members::Members;
+use crate::id::ReplicaId;
 use crate::store::Row;
 
 /// Maximum number of unsaved rows that are named. The rest is only counted.
@@ -14,7 +15,14 @@ const MAX_UNREPLICATED_ROWS_LISTED: usize = 1_000;
 /// writes. If no other member is left, or all others leave (`alone`) or are Down, the rows of authors that do
 /// not live count too, because they exist only here. System rows do not count: a node's rows about itself leave
 /// with it, and its roles are in its configuration. Nor do the durable rows of the last node, if it has a disk.
-pub(super) fn find_unreplicated_rows(cx: &Context, members: &Members, held: u64, alone: bool) -> Unsaved {
+/// `orphaned` are Down authors whose last writes only this node may hold.
+pub(super) fn find_unreplicated_rows(
+    cx: &Context,
+    members: &Members,
+    held: u64,
+    alone: bool,
+    orphaned: &[ReplicaId],
+) -> Unsaved {
     // A newcomer has written nothing. The context lacks the rows that it has pulled so far.
     if cx.store.has_deferred_dots() {
         return Unsaved::default();
@@ -28,6 +36,9 @@ pub(super) fn find_unreplicated_rows(cx: &Context, members: &Members, held: u64,
         for gone in known.replicas().filter(|author| !members.live_roster_peers().contains(author)) {
             have.remove_replica(gone);
         }
+    }
+    for author in orphaned {
+        have.remove_replica(*author);
     }
     if held > 0 {
         have.add_range(cx.own_id, 1, held);

@@ -56,7 +56,7 @@ impl LeaveState {
         });
         LeaveStep::Withdraw(asked.map(|request| {
             let held = self.most_own_writes_held_by_a_peer(members, replication);
-            (request, Reply::LeftWithUnsaved(find_unreplicated_rows(cx, members, held, false)))
+            (request, Reply::LeftWithUnsaved(find_unreplicated_rows(cx, members, held, false, &[])))
         }))
     }
 }

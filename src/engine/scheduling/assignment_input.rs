@@ -230,12 +230,15 @@ impl RoleManager {
         };
         let living: Vec<(&ReplicaId, &MemberInfo)> =
             system.members().iter().filter(|(owner, _)| alive(**owner)).collect();
-        // An unready member builds only the kinds that no other voter can build.
+        // An unready member builds only the kinds that no other member can build. Only a voter replaces a voter.
         let ready = living.iter().filter(|(_, info)| !info.unready && !info.is_leaving && !info.late);
-        let ready = ready.filter(|(member, _)| self.is_voter(**member));
-        let offered: BTreeSet<&String> = ready.flat_map(|(_, info)| &info.kinds).collect();
+        let is_offered = |kind: &String, unready: ReplicaId| {
+            let mut others = ready.clone().filter(|(other, _)| self.is_voter(**other) || !self.is_voter(unready));
+            others.any(|(_, info)| info.kinds.contains(kind))
+        };
         let candidate = |(replica, info): &(&ReplicaId, &MemberInfo)| {
-            let builds = |kind: &&String| !info.is_leaving && !info.late && (!info.unready || !offered.contains(kind));
+            let builds =
+                |kind: &&String| !info.is_leaving && !info.late && (!info.unready || !is_offered(kind, **replica));
             let kinds = info.kinds.iter().filter(builds).cloned().collect();
             let (node, labels) = (info.node.clone(), info.labels.clone());
             let load = system.member_load_bucket(**replica);

@@ -52,6 +52,10 @@ impl ConfiguredRoles {
         let own = specs.map(|spec| (spec.name.clone(), spec)).collect();
         Self { own, undeclared: SortedMap::new(), is_stale: true }
     }
+
+    pub(super) fn has(&self, role: &str) -> bool {
+        self.own.contains_key(role)
+    }
 }
 
 fn hash_of(spec: &RoleSpec) -> SpecHash {
@@ -183,5 +187,17 @@ impl RoleManager {
         let roles: Vec<_> = reported.map(|(role, _)| role.clone()).collect();
         let ends = self.have_all_members(Features::HAS_DECLARATIVE_ROLES);
         (!roles.is_empty()).then_some(Event::RolesUndeclared { roles, ends })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// With another hash, a later release would end the roles that this one declares.
+    #[test]
+    fn the_hash_is_part_of_the_protocol() {
+        let spec = RoleSpec::new("gate");
+        assert_eq!(hash_of(&spec), xxh3_64(&wire::encode(&spec)).to_be_bytes()[..4]);
     }
 }

@@ -239,7 +239,7 @@ impl RoleManager {
         let Some(((revision, origin), row)) = standing else { return Ok(RoleChange::default()) };
         let change =
             RoleChange { changed: true, outranked: Some(describe_outranked_role_spec((revision, origin), row)) };
-        let configured = row.configured;
+        let configured = row.configured || self.configured.has(role);
         let wrote = self.write_role_row(cx, role, (revision, RoleOrigin::RunTime), None, configured);
         if wrote { Ok(change) } else { Err(Denial::Leaving) }
     }

@@ -47,6 +47,10 @@ impl ConfirmedWrites {
         self.ask_at.is_some() && recipients(cx, roles, author).next().is_some()
     }
 
+    pub(super) fn authors(&self) -> impl Iterator<Item = ReplicaId> {
+        self.by_author.keys().copied()
+    }
+
     pub(super) fn on_answer(&mut self, id: QueryId) {
         if self.by_author.get(&id.asker).is_some_and(|writes| *writes <= id.number & !HANDOVER_BIT) {
             self.by_author.remove(&id.asker);

@@ -126,6 +126,11 @@ impl Witnesses {
         self.confirmed.hand_over(net, roles)
     }
 
+    /// The authors of the confirmed writes that no other witness has taken.
+    pub(in crate::engine) fn authors_not_handed_over(&self) -> impl Iterator<Item = ReplicaId> {
+        self.confirmed.authors()
+    }
+
     /// This node has merged its disk.
     pub(in crate::engine) fn on_restored(&mut self, cx: &Context) {
         self.past_context = PastContextWait::new(cx);

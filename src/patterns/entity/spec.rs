@@ -137,7 +137,8 @@ impl EntitySpec {
         self
     }
 
-    /// Forbids answers with only one copy: a saved entity on a node that sees no other member takes no calls.
+    /// Forbids answers with only one copy: a saved entity on a node that sees no other member takes no calls. With
+    /// `Majority`, that member must be a voter.
     pub fn require_copy(mut self) -> Self {
         self.requires_copy = true;
         self

@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::cluster::messaging::NodeRef;
 use crate::cluster::node::Extension;
 use crate::sync::IgnorePoison as _;
 
-const TIMEOUT: Duration = NodeRef::CALL_TIMEOUT;
+/// A call that ends without an answer after this long has timed out, by its own limit or by that of its caller.
+const MIN_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The queues to which this node has open calls.
 #[derive(Default)]
@@ -23,9 +23,11 @@ pub(super) struct EnqueueLimits(Mutex<BTreeMap<String, OpenEnqueues>>);
 #[derive(Default)]
 struct OpenEnqueues {
     count: usize,
-    /// How many were open when a call began that was answered late. Half as many are answered in half the time.
-    too_many: Option<usize>,
+    /// How long the last answer took, and how many calls were open when it began.
+    last_answer: Option<(Duration, usize)>,
     limit: Option<usize>,
+    /// That of the call which has set the limit.
+    timeout: Duration,
 }
 
 /// An open call.
@@ -65,15 +67,17 @@ impl Drop for Ticket<'_> {
         open.count -= 1;
         if open.count == 0 {
             queues.remove(self.queue);
-        } else if !self.is_answered {
-            if let Some(too_many) = open.too_many.take_if(|_| took >= TIMEOUT) {
-                open.limit = Some(too_many.div_ceil(2));
+        } else if self.is_answered {
+            open.last_answer = Some((took, self.open_at_start));
+            if took < open.timeout / 4 {
+                open.limit = open.limit.map(|limit| limit.saturating_add(1));
             }
-        } else if took > TIMEOUT * 3 / 4 {
-            open.too_many = Some(self.open_at_start);
-        } else if took < TIMEOUT / 4 {
-            open.too_many = None;
-            open.limit = open.limit.map(|limit| limit.saturating_add(1));
+        } else if took >= MIN_TIMEOUT
+            && let Some((_, too_many)) = open.last_answer.take_if(|(late, _)| late.abs_diff(took) < took / 4)
+        {
+            // Half as many are answered in half the time.
+            open.limit = Some(too_many.div_ceil(2));
+            open.timeout = took;
         }
     }
 }

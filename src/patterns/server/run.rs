@@ -34,7 +34,7 @@ pub(super) async fn run_distr_server_without_restart<S: DistrServer>(
     if let Err(why) = &ended
         && !matches!(context.stop, DistrServerStopSignal::Role(_))
     {
-        context.cluster().node.router.failures.note_if_panic("server", table, why);
+        context.cluster().node.router.failures.note("server", table, why);
     }
     match &ended {
         Ok(()) => receiver.close(ServerState::Stopped, ""),

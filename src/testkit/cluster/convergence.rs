@@ -7,12 +7,13 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::TestCluster;
-use super::health::Health;
+use super::health::{Health, lacks_instances};
 use super::node_snapshot::{NodeSnapshot, convergence_blockers};
 use super::state::ConvergedState;
 use super::state_error::StateError;
 use crate::cluster::Cluster;
-use crate::roles::{Balance, WhatIf};
+use crate::engine::Status;
+use crate::roles::{Balance, Obstacle, WhatIf};
 
 /// It covers a failover, the calm before roles move, and a role that has just moved and must wait to move again.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(180);
@@ -23,7 +24,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(13);
 /// A wait for the [`ConvergedState`]; from [`TestCluster::converged_state`] or [`converged_state`].
 ///
 /// Awaiting it returns when the nodes see exactly each other and hold equal tables, no role is left to move, and no
-/// role has failed for 10 s. Roles move only after [`Balance::CALM`], also on real nodes.
+/// role has failed lately: for 10 s, or twice the time between its failures. Roles move only after [`Balance::CALM`],
+/// also on real nodes. It lets no more time pass than that needs. So first let the time pass after which your task
+/// would fail, or a [dropped role](crate::role#deployments) ends.
 ///
 /// It fails with [`StateError::Broken`] if instances are missing, except those that their partition policy holds back.
 /// It also does if a role, server, handler, entity or job has ever panicked. It does not see tasks of `tokio::spawn`.
@@ -59,7 +62,8 @@ impl TestCluster {
 }
 
 impl Convergence {
-    /// Accepts the panics, errors and missing instances of the role, server, handler, entity type or queue with this name.
+    /// Accepts the panics, errors and missing instances of the role, server, handler, entity type or queue with this
+    /// name.
     #[doc(alias = "expect_failure")]
     pub fn allow_failure(mut self, name: impl Into<String>) -> Self {
         self.health.allowed.insert(name.into());
@@ -87,16 +91,27 @@ impl Convergence {
     async fn check(&self) -> Result<ConvergedState, StateError> {
         let before = self.settled_nodes()?;
         let NodeSnapshot { node, status, .. } = &before[0];
+        let problems = self.health.missing_instances(status);
+        if !problems.is_empty() {
+            let is_passing = awaits_unready_node(node, status).await;
+            return Err(if is_passing { self.unsettled(problems) } else { StateError::Broken { problems } });
+        }
         let moves = node.what_if(WhatIf::new()).await.map_err(|why| self.unsettled(vec![why.to_string()]))?;
-        if !moves.is_empty() {
-            return Err(
-                self.unsettled(moves.iter().map(|it| format!("the role {:?} is yet to move", it.role)).collect())
-            );
+        let mut lags = self.health.recent_errors();
+        let moving = status.roles.iter().filter(|role| !role.is_settled()).map(|role| &role.spec.name);
+        for role in moving.chain(moves.iter().map(|planned| &planned.role)) {
+            lags.push(format!("the role {role:?} is yet to move"));
         }
         let is_placed_by_hash = match status.roles.first() {
             Some(role) => node.explain(&role.spec.name).await.is_ok_and(|it| it.balance == Balance::Rendezvous),
             None => false,
         };
+        if is_placed_by_hash {
+            lags.extend(self.health.exclusions(status));
+        }
+        if !lags.is_empty() {
+            return Err(self.unsettled(lags));
+        }
         let state = ConvergedState::capture(&before, is_placed_by_hash);
         // Real nodes have gone on meanwhile.
         let after = self.settled_nodes()?;
@@ -108,24 +123,28 @@ impl Convergence {
 
     fn settled_nodes(&self) -> Result<Vec<NodeSnapshot>, StateError> {
         let nodes: Vec<_> = self.nodes.iter().map(NodeSnapshot::of).collect();
-        let Some(first) = nodes.first() else { return Err(self.unsettled(vec!["no node runs".to_owned()])) };
-        let mut lags = convergence_blockers(&nodes);
-        let mut problems = self.health.panics();
-        if lags.is_empty() {
-            problems.extend(self.health.missing_instances(&first.status));
-            let moving = first.status.roles.iter().filter(|role| !role.is_settled());
-            lags.extend(moving.map(|role| format!("the role {:?} moves", role.spec.name)));
-        }
+        let problems = self.health.panics();
         if !problems.is_empty() {
             return Err(StateError::Broken { problems });
         }
-        lags.extend(self.health.recent_errors());
-        if lags.is_empty() { Ok(nodes) } else { Err(self.unsettled(lags)) }
+        let lags = if nodes.is_empty() { vec!["no node runs".to_owned()] } else { convergence_blockers(&nodes) };
+        if lags.is_empty() { Ok(nodes) } else { Err(self.unsettled([lags, self.health.recent_errors()].concat())) }
     }
 
     fn unsettled(&self, lags: Vec<String>) -> StateError {
         StateError::Unsettled { within: self.timeout, lags }
     }
+}
+
+/// A node that was Down too often takes no roles for a while.
+async fn awaits_unready_node(node: &Cluster, status: &Status) -> bool {
+    for role in status.roles.iter().filter(|role| lacks_instances(role)) {
+        let Ok(explanation) = node.explain(&role.spec.name).await else { continue };
+        if explanation.candidates.iter().any(|candidate| candidate.obstacle == Some(Obstacle::Unready)) {
+            return true;
+        }
+    }
+    false
 }
 
 impl IntoFuture for Convergence {

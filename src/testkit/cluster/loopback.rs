@@ -23,8 +23,8 @@ static CLUSTERS: AtomicU64 = AtomicU64::new(0);
 /// # }
 /// ```
 ///
-/// It replaces the names, addresses, ports and discovery of your set-up. By default the nodes have the preset `lan`, and
-/// do not measure the machine, so that the load of other tests moves no role.
+/// It replaces the names, addresses, ports and discovery of your set-up. By default the nodes have the preset `lan`,
+/// and do not measure the machine, so that the load of other tests moves no role.
 #[derive(Debug)]
 pub struct LoopbackCluster {
     /// A node keeps asking at the ports of former members, which another test may have got.

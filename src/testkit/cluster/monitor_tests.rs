@@ -48,6 +48,7 @@ fn shares(memory: [f64; 3], features: Features) -> [usize; 3] {
 #[test]
 fn nodes_with_room_get_equal_shares() {
     assert_eq!(shares([50.0, 58.0, 79.0], Features::OURS), [10; 3]);
+    assert_eq!(shares([79.0, 81.0, 82.0], Features::OURS), [10; 3]);
 }
 
 #[test]

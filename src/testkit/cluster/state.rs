@@ -25,7 +25,7 @@ use crate::typed::TableValue;
 /// - the rows of the application's replicated tables, and the states of saved entities.
 ///
 /// Text needs tables that are [readable](crate::Table::readable) on some node. For any other table with rows, `Display`
-/// says so, `Serialize` fails, and `==` compares the bytes. [`rows`](Self::rows) works without that.
+/// says so and shows bytes, `==` compares them, and `Serialize` fails. [`rows`](Self::rows) works without that.
 #[derive(Clone)]
 pub struct ConvergedState {
     members: Vec<String>,
@@ -150,9 +150,10 @@ impl fmt::Display for ConvergedState {
                 Placement::Nodes(nodes) => write!(f, "\nrole {}: {}", Escaped(role), Escaped(nodes.join(", ")))?,
             }
         }
-        for table in tables.keys() {
+        for (table, rows) in tables {
             write!(f, "\ntable {}:", Escaped(table))?;
-            for line in self.rows_as_text(table).unwrap_or_else(|error| vec![error.to_string()]) {
+            let encoded = |error: StateError| [vec![error.to_string()], rows.encoded_rows_as_text()].concat();
+            for line in self.rows_as_text(table).unwrap_or_else(encoded) {
                 write!(f, "\n  {}", Escaped(line))?;
             }
         }

@@ -20,11 +20,12 @@ pub(super) struct TableState {
     pub(super) json: Result<Vec<(Json, Json)>, String>,
 }
 
-/// Jobs, timers and presences hold ids and times, and have their own calls.
+/// Jobs, kept versions, timers and presences hold ids and times, and have their own calls.
 fn belongs_to_library(table: &TableName) -> bool {
     let name = table.as_str();
     let is_of_pattern = ["entity:jobs:", "entity:jobs/", "unisono."].iter().any(|prefix| name.starts_with(prefix));
-    table.is_reserved() || is_of_pattern || name.ends_with(TableName::PRESENCE_SUFFIX)
+    let is_kept = name.starts_with("entity:") && split_table_name_and_crdt_suffix(name).0.ends_with("/kept");
+    table.is_reserved() || is_kept || is_of_pattern || name.ends_with(TableName::PRESENCE_SUFFIX)
 }
 
 /// The tables of the application, also the empty ones that a node has open.
@@ -57,6 +58,15 @@ impl TableState {
             None => Err(unreadable()),
         };
         Some(Self { name_in_store, encoded, json })
+    }
+
+    /// The rows as escaped bytes, in order. The shares of other forms have ids, so they are only counted.
+    pub(super) fn encoded_rows_as_text(&self) -> Vec<String> {
+        let rows = BTreeMap::from_iter(self.encoded.iter());
+        if !matches!(split_table_name_and_crdt_suffix(self.name_in_store.as_str()).1, "lww" | "named") {
+            return vec![format!("{} shares", rows.len())];
+        }
+        rows.iter().map(|(key, value)| format!("{} = {}", key.escape_ascii(), value.escape_ascii())).collect()
     }
 
     pub(super) fn is_empty(&self) -> bool {

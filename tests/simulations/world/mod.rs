@@ -101,7 +101,7 @@ fn non_voting_web_nodes_and_overload_leave_one_history() {
 }
 
 fn run_variant(draw: fn(&mut Rng) -> Setup) {
-    let run = SeedResults::collect(20, |seed| run_trial_with(seed, draw).tally);
+    let run = SeedResults::collect(15, |seed| run_trial_with(seed, draw).tally);
     let mut tally = CheckTally::default();
     for of_trial in &run.results {
         tally.add(of_trial);

@@ -45,8 +45,8 @@ impl<E: SavedEntity> LoadedState<E> {
 }
 
 /// Lets the type make one state of the winner and the losers. If it cannot, they stay as they are.
-pub(super) fn resolve<E: SavedEntity>(content: &mut DraftContent, timeline: &Timeline) {
-    let Ok(Some(state)) = catch_panic(|| resolved_state::<E>(content)) else { return };
+pub(super) fn resolve<E: SavedEntity>(content: &mut DraftContent, timeline: &Timeline, on_panic: impl FnOnce(String)) {
+    let Ok(Some(state)) = catch_panic(|| resolved_state::<E>(content)).map_err(on_panic) else { return };
     let version = &mut content.version;
     let alarms = content.losers.drain(..).map(|loser| loser.agenda.alarm).chain([version.agenda.alarm.take()]);
     let earliest = alarms.flatten().min_by_key(|alarm| {

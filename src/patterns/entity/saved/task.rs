@@ -180,7 +180,9 @@ impl<E: SavedEntity> EntityTask<'_, E> {
             let is_only_copy = versions.first().is_some_and(|winner| shard.may_have_only_copy(winner));
             let mut content = DraftContent::new(rows, takeover, versions, is_only_copy, self.saver.now());
             if !content.losers.is_empty() && !is_by_operator {
-                resolve::<E>(&mut content, &shard.context().cluster().node.context.store.timeline());
+                let node = &shard.context().cluster().node;
+                let on_panic = |why: String| node.router.failures.note("entity", shard.entity(), &why);
+                resolve::<E>(&mut content, &node.context.store.timeline(), on_panic);
             }
             draft.content = Some(content);
         }

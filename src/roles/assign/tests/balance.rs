@@ -295,7 +295,7 @@ proptest! {
     fn an_unweighed_assignment_does_not_depend_on_loads(
         world in super::properties::any_constrained_case(true, true, true),
         loads in prop::collection::vec(0_u8..60, 9),
-        balance in prop_oneof![Just(Balance::Even), Just(Balance::Sticky), Just(Balance::Off), Just(Balance::Rendezvous)],
+        balance in prop::sample::select(vec![Balance::Even, Balance::Sticky, Balance::Off, Balance::Rendezvous]),
     ) {
         let before = assign_roles_with_info(&PlacementInput { balance, ..world.placement_input() });
         let mut other = world;

@@ -31,13 +31,13 @@ proptest! {
     }
 
     #[test]
-    fn the_ranking_names_the_hosts_and_a_node_moves_only_its_own(mut world in any_constrained_case(false, false, true)) {
+    fn the_ranking_decides_and_a_node_moves_only_its_own(mut world in any_constrained_case(false, false, true)) {
         let (before, _) = come_to_rest(&mut world);
         for spec in &world.roles {
             let nodes = world.eligible_candidates(spec).into_iter().map(|candidate| &candidate.node);
-            let best: BTreeSet<_> = rendezvous_ranking(&spec.name, nodes).into_iter().take(spec.count as usize).collect();
+            let best = rendezvous_ranking(&spec.name, nodes).into_iter().take(spec.count as usize);
             let hosts = world.candidates.iter().filter(|candidate| before.wants(&spec.name, candidate.replica));
-            prop_assert_eq!(BTreeSet::from_iter(hosts.map(|host| &host.node)), best);
+            prop_assert_eq!(BTreeSet::from_iter(hosts.map(|host| &host.node)), BTreeSet::from_iter(best));
         }
         let lost = world.candidates.pop().unwrap();
         world.holdings.retain(|holding| holding.holder != lost.replica);
