@@ -87,6 +87,23 @@ fn a_last_voter_that_has_just_died_does_not_end_the_wait() {
 }
 
 #[test]
+fn a_missing_disk_counts_until_the_new_majority_has_lasted_for_the_time_of_an_eviction() {
+    TestCluster::run(1, |cluster| async move {
+        let mut site = Site::new(cluster).with_majority();
+        site.timing.evict_after = Some(LONG);
+        site.open(&NAMES).await;
+        let web = join(&site, non_voter(&site, "web")).await;
+        site.unplug(&NAMES);
+        site.cluster.advance(40 * SECOND).await;
+        tokio::join!(site.start("a"), site.start("b"));
+        for voters in [3, 2] {
+            site.cluster.advance(40 * SECOND).await;
+            assert_eq!(web.explain("gate").await.unwrap().roster, voters);
+        }
+    });
+}
+
+#[test]
 fn one_host_and_two_non_voters_are_no_majority() {
     with_one_history(async |site| {
         site.open(&NAMES).await;

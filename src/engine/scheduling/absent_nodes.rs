@@ -128,7 +128,13 @@ impl RoleManager {
         replica: ReplicaId,
     ) {
         let applies = cx.is_ready() && self.input.has_role_agreement && self.is_voter(replica);
-        if !applies || self.has_majority(cx, members) || self.system.absent_nodes().len() >= MAX_MEMBERS {
+        // Non-voters keep it Down through a stop of all. A disk that is missing then gets all of `evict_after` anew.
+        let may_have_stopped = self.system.members_with(Features::HAS_MET_NON_VOTER).next().is_some()
+            && self.majority_age(cx.now.instant) < Some(cx.config.timing.evict_after);
+        if !applies
+            || (self.has_majority(cx, members) && !may_have_stopped)
+            || self.system.absent_nodes().len() >= MAX_MEMBERS
+        {
             return;
         }
         // A member that never declared itself ready, or that only a datagram names, may not exist.

@@ -30,7 +30,10 @@ async fn simulate(condition: &str, cluster: &TestCluster) -> DuringAndAfter {
     match condition {
         "Down" | "EvictedStillCount" => lost_members(cluster, if condition == "Down" { 10 } else { 3_700 }).await,
         "Unready" => unready(cluster).await,
-        "RoleUnplaced" => reconfigured(cluster, plain, |it| it.role(RoleSpec::new("gate")), with_gate_kind).await,
+        "RoleUnplaced" => {
+            let mended = |it| with_gate_kind(it).role(RoleSpec::new("gate"));
+            reconfigured(cluster, plain, |it| it.role(RoleSpec::new("gate")), mended).await
+        }
         "RoleGaveUp" | "timer_overdue_seconds" => faulty_role(cluster, condition == "RoleGaveUp").await,
         "RoleStartSlow" | "RoleGap" => hanging_start(cluster, condition == "RoleGap").await,
         "RoleOverlap" => overlap(cluster).await,
