@@ -15,6 +15,7 @@ keep_going=false
 # shellcheck disable=SC2034 # the scripts use it
 slow_tests=(
     backup::a_million_rows_reach_the_other_member
+    canaries::each_invariant_can_fail
     canaries::random::random_trials_find_each_broken_rule
     scenarios::islands_that_lived_apart_for_a_day
     schedule::variants::the_rules_hold_on_the_second_thousand_seeds
