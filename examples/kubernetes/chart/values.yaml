@@ -5,6 +5,8 @@ replicas: 3
 # Sets `min_nodes` to a majority of the replicas, so that a pod with a new volume founds no cluster by itself.
 # After a stop of all, no pod is ready before that many run. A change of the majority restarts the pods.
 foundWithMajority: false
+# Sets `declarative_roles`: a role ends when no pod declares it any more. The example sets it in its code.
+declarativeRoles: false
 
 image:
   repository: parking-lot
@@ -81,5 +83,3 @@ env:
   UNISONO_NET: "0.0.0.0/0, ::/0"
   UNISONO_OWN_PORT: 4871
   UNISONO_BROADCAST: false
-  # A role ends when no pod declares it any more, and a rollback undoes a change. The example sets it in its code.
-  # UNISONO_DECLARATIVE_ROLES: true

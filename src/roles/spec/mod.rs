@@ -49,7 +49,7 @@ pub struct RoleSpec {
     ///
     /// Raise it whenever you change a role in the configuration. Then the new spec applies as soon as the first
     /// upgraded node is ready, even if the role was changed at run time before. Nodes that are not upgraded yet can
-    /// restart without bringing the old spec back.
+    /// restart without bringing the old spec back. A rollback needs [`declarative_roles`](crate::role#deployments).
     ///
     /// If you keep the revision, a rolling upgrade also ends with the new spec, unless the role was changed at run
     /// time. But during the upgrade, each node that starts with a different spec replaces the current one, and the role

@@ -109,6 +109,9 @@ spec:
         {{- $env = set $env "UNISONO_STORAGE_DATA_DIR" "/var/lib/parking/data" }}
         {{- $env = set $env "UNISONO_FOUNDING_WAIT_FOR_DISKS" "5m" }}
         {{- end }}
+        {{- if .Values.declarativeRoles }}
+        {{- $env = set $env "UNISONO_DECLARATIVE_ROLES" true }}
+        {{- end }}
         {{- if .Values.foundWithMajority }}
         {{- $env = set $env "UNISONO_FOUNDING_MIN_NODES" (add1 (div .Values.replicas 2)) }}
         {{- end }}
