@@ -100,7 +100,7 @@
 //!
 //! | [`Balance`] | A role runs on | You get | You accept |
 //! |---|---|---|---|
-//! | `Even`, the default | the least busy node | even numbers, and none on a node that is [short of CPU or memory](crate::load) | The places depend on the order of starts and crashes. |
+//! | `Even`, the default | the least busy node | even numbers, and no new one on a node that is [short of CPU or memory](crate::load) | The places depend on the order of starts and crashes. |
 //! | `Rendezvous` | the node with the highest hash of both names | the same places for the same names of nodes | The numbers are even only on average, and loads do not count. |
 //!
 //! To shard a cache or work by the same hash, use [`Cluster::rendezvous_ranking`] or [`rendezvous_ranking`].
