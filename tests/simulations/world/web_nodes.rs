@@ -31,6 +31,8 @@ impl World {
                 self.stop_web_node().await;
             }
         }
+        // Time has passed for the hosts.
+        self.observe();
     }
 
     async fn start_web_node(&mut self) {

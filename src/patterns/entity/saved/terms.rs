@@ -165,16 +165,17 @@ impl SavedShard {
         self.first_term_began.get().is_some_and(has_run_long_enough) || is_broken(Rule::NewShardForgetsCalls)
     }
 
-    /// Waits until a quorum holds all writes of this node. Ends the term if a witness knows a higher token.
+    /// Waits until a quorum holds all writes of this node. Ends the term if a witness knows a higher token, or if the
+    /// node is gone: the next read would show the version that was not confirmed.
     pub(super) async fn ask_for_copy(&self, writer: Ballot, replies: Vec<PendingReply>) -> Option<Verdict> {
         let StoredToken { stamp, replica } = writer.token;
-        let verdict = self.ask(FencingToken { stamp, replica }, WitnessGoal::Copy(writer.members), replies).await?;
-        if verdict == Verdict::Superseded
+        let verdict = self.ask(FencingToken { stamp, replica }, WitnessGoal::Copy(writer.members), replies).await;
+        if matches!(verdict, Some(Verdict::Superseded) | None)
             && self.term.lock().ignore_poison().take_if(|term| term.takeover.token == writer.token).is_some()
         {
             self.term_ended.notify_one();
         }
-        Some(verdict)
+        verdict
     }
 
     /// Begins a term with each token of this instance, and lets calls in while it lasts. Returns when the node is gone.
