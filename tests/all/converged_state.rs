@@ -143,6 +143,7 @@ fn a_role_that_its_policy_holds_back_is_not_missing() {
     });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn nothing_moves_after_it_and_only_the_hash_makes_nodes_a_part_of_it() {
     for balance in [Balance::Even, Balance::Rendezvous] {
