@@ -65,8 +65,14 @@ impl Engine {
     }
 
     pub(in crate::engine) fn on_stream_closed(&mut self, stream: StreamId) {
-        if let Some(state) = self.streams.open.remove(&stream) {
-            self.on_stream_lost(stream, &state, false, None);
+        let Some(state) = self.streams.open.remove(&stream) else { return };
+        match (state.purpose, &state.phase, state.peer) {
+            // A node answers each hello, if only with a refusal. So this is a proxy that does not reach the peer, and
+            // counts as a failed connect. No message is written before the welcome.
+            (StreamPurpose::Messaging, StreamPhase::AwaitingWelcome, Some(peer)) => {
+                self.messaging.on_stream_ended(net!(self), peer, stream, true);
+            }
+            _ => self.on_stream_lost(stream, &state, false, None),
         }
     }
 

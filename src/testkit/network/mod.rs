@@ -74,6 +74,8 @@ pub(super) enum TransportKind {
 pub(super) enum StreamOpenOutcome {
     Accepted,
     Refused,
+    /// A proxy accepts the stream, and closes it.
+    Closed,
     /// The host accepts the stream, but its process does not.
     Unanswered,
 }
@@ -202,6 +204,7 @@ impl Network {
         for rule in rules.matching(from, to) {
             match rule.effect {
                 NetworkEffect::StreamsRefused => return StreamOpenOutcome::Refused,
+                NetworkEffect::StreamsClosed => return StreamOpenOutcome::Closed,
                 NetworkEffect::StreamsUnanswered => opening = StreamOpenOutcome::Unanswered,
                 _ => {}
             }

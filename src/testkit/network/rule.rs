@@ -47,6 +47,7 @@ pub(super) enum NetworkEffect {
     NoDatagrams,
     NoStreams,
     StreamsRefused,
+    StreamsClosed,
     StreamsUnanswered,
     Resets(f64),
     LargestDatagram(usize),
@@ -185,6 +186,13 @@ impl NetworkRule {
     /// Refuses attempts to open a stream, as a host does where no process listens. Open streams continue.
     pub fn streams_refused() -> Self {
         Self::new(NetworkEffect::StreamsRefused)
+    }
+
+    /// Accepts each new stream and closes it, as a proxy does that cannot reach the other end. No stream is refused,
+    /// also if the process there has ended. Open streams continue.
+    #[doc(alias("proxy", "sidecar"))]
+    pub fn streams_closed() -> Self {
+        Self::new(NetworkEffect::StreamsClosed)
     }
 
     /// Lets hosts accept new streams, but not their processes, which never answer. Models a process

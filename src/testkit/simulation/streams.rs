@@ -121,13 +121,11 @@ impl Simulation {
             (NetworkPathState::Dropping, _) | (_, NetworkPathState::Dropping) => {
                 self.schedule_input(from, CONNECT_TIMEOUT, fail(false));
             }
+            _ if opening == StreamOpenOutcome::Closed => self.accept_and_close(from, stream, after),
             _ if self.hosts[target].engine.is_none() || opening == StreamOpenOutcome::Refused => {
                 self.schedule_input(from, after * 2, fail(true));
             }
-            _ if !self.can_handshake(from, target) => {
-                self.schedule_input(from, after * 2, Input::Connected { stream });
-                self.schedule_input(from, after * 4, Input::Closed { stream });
-            }
+            _ if !self.can_handshake(from, target) => self.accept_and_close(from, stream, after),
             _ => {
                 let is_sealed = self.hosts[from].keys.seals_with(&self.hosts[target].keys);
                 // The first frame waits for the round trip of the handshake.
@@ -150,6 +148,11 @@ impl Simulation {
                 self.schedule_input(from, after * 2, Input::Connected { stream });
             }
         }
+    }
+
+    fn accept_and_close(&mut self, from: usize, stream: StreamId, delay: Duration) {
+        self.schedule_input(from, delay * 2, Input::Connected { stream });
+        self.schedule_input(from, delay * 4, Input::Closed { stream });
     }
 
     /// Closes the streams that the driver closes when the keys of a process change.

@@ -114,6 +114,40 @@ fn handlers_are_called_over_a_member_that_reaches_both() {
 }
 
 #[test]
+fn a_proxy_that_closes_each_stream_is_bypassed_and_reported() {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
+        let log = Log::default();
+        let (host, others) = start_three(&cluster, &log, 64).await;
+        let caller = &others[0];
+        let mut events = caller.events();
+        let [near, far] = [caller, &host].map(|node| [cluster.index(name(node))]);
+        let _proxy = cluster.network().add(unisono::testkit::NetworkRule::streams_closed().between(&near, &far));
+        for number in 0..5 {
+            assert_eq!(gate_of(caller).call((number, Ask::Where)).await, Ok(host.node().to_string()));
+        }
+        cluster.advance(3 * SECOND).await;
+        assert!((0..5).all(|number| log.started_on(number).len() == 1));
+        let links: Vec<_> = drain_events(&mut events).await.into_iter().filter(is_about_links).collect();
+        let [Event::LinkBroken { to, over: Some(relay), .. }] = &links[..] else { panic!("{links:?}") };
+        assert_eq!([to, relay], [host.node(), others[1].node()]);
+    });
+}
+
+#[test]
+fn behind_sidecars_a_killed_process_is_found_by_probes() {
+    TestCluster::run_seeds(sample(0..3), |cluster| async move {
+        let (host, others) = start_three(&cluster, &Log::default(), 64).await;
+        let sidecar = unisono::testkit::NetworkRule::streams_closed().to(&[cluster.index(name(&host))]);
+        let _sidecar = cluster.network().add(sidecar);
+        cluster.crash(name(&host));
+        let began = cluster.elapsed();
+        gate_of(&others[0]).call_within((1, Ask::Where), LONG).await.unwrap();
+        let took = cluster.elapsed() - began;
+        assert!((SECOND..4 * SECOND).contains(&took), "{took:?}");
+    });
+}
+
+#[test]
 fn without_a_relay_a_call_reports_an_unreachable_node() {
     TestCluster::run_seeds(sample(0..3), |cluster| async move {
         let double = |builder: Builder| builder.handler("double", |number: u64, _| async move { number * 2 });
