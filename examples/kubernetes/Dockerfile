@@ -1,11 +1,14 @@
 # docker build -t parking-lot -f examples/kubernetes/Dockerfile .
-FROM rust:1-slim AS build
+# One release for both images, so that the programs find the glibc that they were linked with.
+ARG DEBIAN=trixie
+
+FROM rust:1-slim-${DEBIAN} AS build
 WORKDIR /unisono
 COPY . .
 RUN cargo build --release --locked --package unisono --example parking_lot --bin unisono \
     --features cli,dns,inspector,kubernetes,storage
 
-FROM debian:stable-slim
+FROM debian:${DEBIAN}-slim
 COPY --from=build /unisono/target/release/examples/parking_lot /usr/local/bin/parking_lot
 COPY --from=build /unisono/target/release/unisono /usr/local/bin/unisono
 USER 65534

@@ -54,6 +54,8 @@ nodeSelector: {}
 tolerations: []
 affinity: {}
 podAnnotations: {}
+# They do not replace the labels of the chart.
+podLabels: {}
 
 # For IPv6, write "[::]".
 inspectorHost: 0.0.0.0
@@ -81,5 +83,6 @@ env:
   RUST_LOG: warn
   UNISONO_KEY_MODE: require
   UNISONO_NET: "0.0.0.0/0, ::/0"
+  # The service and the network policy follow it. Choose it at the install: pods look for each other at their own port.
   UNISONO_OWN_PORT: 4871
   UNISONO_BROADCAST: false

@@ -12,6 +12,10 @@ app: {{ .Release.Name | quote }}
 {{ printf "[{ kind = %q, %s }]" .Values.discovery.kind (.Values.discovery.options | default $default) }}
 {{- end }}
 
+{{- define "parking.port" -}}
+{{ .Values.env.UNISONO_OWN_PORT | int | default 4871 }}
+{{- end }}
+
 {{- define "parking.tag" -}}
 {{ .Values.image.tag | toJson | trimAll "\"" }}
 {{- end }}

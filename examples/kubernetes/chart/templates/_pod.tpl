@@ -3,8 +3,8 @@
 {{- $hasVolume := eq .Values.kind "StatefulSet" -}}
 metadata:
   labels:
-    {{- include "parking.selector" . | nindent 4 }}
-    {{- include "parking.labels" . | nindent 4 }}
+    {{- $labels := merge (include "parking.selector" . | fromYaml) (include "parking.labels" . | fromYaml) }}
+    {{- merge $labels (.Values.podLabels | default dict) | toYaml | nindent 4 }}
   {{- with .Values.podAnnotations }}
   annotations:
     {{- toYaml . | nindent 4 }}
@@ -64,10 +64,10 @@ spec:
           drop: [ALL]
       ports:
         - name: cluster
-          containerPort: 4871
+          containerPort: {{ include "parking.port" . }}
           protocol: TCP
         - name: cluster-udp
-          containerPort: 4871
+          containerPort: {{ include "parking.port" . }}
           protocol: UDP
         - name: inspector
           containerPort: 4869

@@ -15,8 +15,8 @@ spec:
             matchLabels:
               {{- include "parking.selector" . | nindent 14 }}
       ports:
-        - { port: 4871, protocol: TCP }
-        - { port: 4871, protocol: UDP }
+        - { port: {{ include "parking.port" . }}, protocol: TCP }
+        - { port: {{ include "parking.port" . }}, protocol: UDP }
     {{- /* A rule with an empty `from` would admit all. */}}
     {{- with .Values.networkPolicy.inspectorFrom }}
     - from:

@@ -10,10 +10,10 @@ spec:
     {{- include "parking.selector" . | nindent 4 }}
   ports:
     - name: cluster
-      port: 4871
+      port: {{ include "parking.port" . }}
       protocol: TCP
     - name: cluster-udp
-      port: 4871
+      port: {{ include "parking.port" . }}
       protocol: UDP
     # Prometheus finds the pods by this port.
     - name: inspector
