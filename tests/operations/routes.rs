@@ -125,6 +125,18 @@ async fn other_addresses_need_a_token() {
 }
 
 #[tokio::test]
+async fn a_refusal_names_the_scheme_which_may_be_in_any_case() {
+    let larry = Cluster::builder().port(0).start().await.unwrap();
+    let server = serve(Inspector::new(&larry).token(TOKEN));
+    for (scheme, expected) in [("bearer", 200), ("BEARER ", 200), ("Basic", 401)] {
+        let headers = [LOCAL_HOST_HEADER, "Connection: close", &format!("Authorization: {scheme} {TOKEN}")];
+        let (status, rest) = http_request(&server, "GET /api/members", &headers);
+        let has_challenge = std::io::read_to_string(rest).unwrap().contains("\r\nwww-authenticate: Bearer realm=");
+        assert_eq!((status, has_challenge), (expected, expected == 401), "{scheme}");
+    }
+}
+
+#[tokio::test]
 async fn live_views_are_limited_and_release_their_slots() {
     let larry = Cluster::builder().port(0).start().await.unwrap();
     let server = serve(Inspector::new(&larry));

@@ -65,9 +65,14 @@ async fn answer_uncached(request: Request, next: Next) -> Response {
 }
 
 fn has_token(request: &Request, token: Option<&str>) -> bool {
-    let given =
-        request.headers().get(header::AUTHORIZATION).and_then(|value| value.to_str().ok()?.strip_prefix("Bearer "));
-    given.zip(token).is_some_and(|(given, token)| constant_time_eq(given, token))
+    bearer_token(request).zip(token).is_some_and(|(given, token)| constant_time_eq(given, token))
+}
+
+/// The scheme may be in any case, and several spaces may follow it (RFC 9110, 11.1 and 11.4).
+fn bearer_token(request: &Request) -> Option<&str> {
+    let credentials = request.headers().get(header::AUTHORIZATION)?.to_str().ok()?;
+    let (scheme, token) = credentials.split_once(' ')?;
+    scheme.eq_ignore_ascii_case("Bearer").then_some(token.trim_start_matches(' '))
 }
 
 fn authorize_request(shared: &InspectorStateExtractor, request: &Request) -> Result<(), InspectorApiError> {

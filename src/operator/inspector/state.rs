@@ -63,6 +63,8 @@ impl InspectorApiError {
 
 impl IntoResponse for InspectorApiError {
     fn into_response(self) -> Response {
-        (self.0, axum::Json(serde_json::json!({ "error": self.1 }))).into_response()
+        let challenge = [(axum::http::header::WWW_AUTHENTICATE, "Bearer realm=\"unisono\"")];
+        let challenge = (self.0 == StatusCode::UNAUTHORIZED).then_some(challenge);
+        (self.0, challenge, axum::Json(serde_json::json!({ "error": self.1 }))).into_response()
     }
 }

@@ -23,8 +23,9 @@ impl Metrics {
         let counters: Vec<&str> = self.iter().filter_map(|metric| metric.name.strip_suffix("_total")).collect();
         let open = self.into_openmetrics();
         let mut page = String::with_capacity(open.len() + 12 * counters.len());
-        // The only difference: in the older format, the description of a counter has the suffix `_total`.
+        // In the older format, a help has plain quotes, and the description of a counter has the suffix `_total`.
         for line in open.split_inclusive('\n').filter(|line| *line != "# EOF\n") {
+            let line = if line.starts_with("# HELP ") { &line.replace("\\\"", "\"") } else { line };
             match line.strip_prefix("# ").and_then(|rest| rest.split(' ').nth(1)) {
                 Some(name) if counters.contains(&name) => page += &line.replacen(name, &format!("{name}_total"), 1),
                 _ => page += line,
@@ -46,7 +47,9 @@ impl Collector for PrometheusCollector {
                 MetricKind::Histogram(_) => MetricType::Histogram,
             };
             let name = name.strip_suffix("_total").unwrap_or(name);
-            let mut family = encoder.encode_descriptor(name, help, None, metric_type)?;
+            // The encoder escapes only the values of labels.
+            let help = help.replace('\\', r"\\").replace('\n', r"\n").replace('"', "\\\"");
+            let mut family = encoder.encode_descriptor(name, &help, None, metric_type)?;
             for sample in samples {
                 if sample.labels.is_empty() {
                     encode_prometheus_sample(&mut family, kind, sample)?;
@@ -69,5 +72,18 @@ fn encode_prometheus_sample(encoder: &mut MetricEncoder<'_>, kind: &MetricKind, 
             let buckets: Vec<_> = histogram.buckets().collect();
             encoder.encode_histogram::<NoLabelSet>(histogram.sum().as_secs_f64(), histogram.count(), &buckets, None)
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_help_is_escaped_as_each_format_asks() {
+        let mut metrics = Metrics::default();
+        metrics.add("cars_total", "In \"C:\\\",\nor out.", 1.0);
+        assert_eq!(metrics.clone().into_text().lines().next(), Some(r#"# HELP cars_total In "C:\\",\nor out."#));
+        assert_eq!(metrics.into_openmetrics().lines().next(), Some(r#"# HELP cars In \"C:\\\",\nor out."#));
     }
 }
