@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::error::ConfigError;
-use crate::discovery::{LocalAddress, Target};
+use crate::discovery::{LocalAddress, Target, is_interface_of_this_host};
 use crate::roles::RoleSpec;
 
 /// Minimum duration of a setting that cannot be zero.
@@ -85,6 +85,10 @@ pub(super) fn parse_advertised_address(text: &str) -> Result<(LocalAddress, u16)
     match &advertised.0 {
         LocalAddress::Address(ip) if ip.is_unspecified() => {
             Err(ConfigError::Address { field: "advertise", value: text.to_owned() })
+        }
+        // More likely a mistyped host name, such as one with a port.
+        LocalAddress::Interface(name) if !is_host_name(name) && !is_interface_of_this_host(name) => {
+            Err(ConfigError::Host { field: "advertise", value: text.to_owned() })
         }
         _ => Ok(advertised),
     }

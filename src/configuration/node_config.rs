@@ -382,7 +382,7 @@ mod tests {
             ("port", check_error(|config| (config.port, config.discovery) = (0, vec![local.clone()]))),
             ("port", check_error(|config| config.port = u16::MAX)),
             ("own_port", check_error(|config| config.own_port = Some(Config::DEFAULT_PORT))),
-            ("bind", check_error(|config| config.bind = Some("the first one".into()))),
+            ("bind", check_error(|config| config.bind = Some("10.0.0.256".into()))),
             ("bind", check_error(|config| config.bind = Some("0.0.0.0".into()))),
             ("advertise", check_error(|config| config.advertise = Some("10.0.0.1:0".into()))),
             ("advertise", check_error(|config| config.advertise = Some("larry:4871".into()))),

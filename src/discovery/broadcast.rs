@@ -2,16 +2,17 @@
 //!
 //! ```text
 //!   own socket ─▶ broadcast address, or the group of IPv6 : cluster port ─▶ every beacon socket of the subnet
-//!        └──▶ on loopback also unicast to the first 16 node ports
+//!        └──▶ on loopback also to a group of IPv4, and to the first 16 node ports
 //!   beacon socket ──┐
 //!   own socket ─────┴▶ received beacons
 //! ```
 //!
 //! Beacons leave from the node's own socket, whose source address lies in the subnet.
 
-use std::net::{IpAddr, SocketAddr, SocketAddrV6};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV6};
 
 use bytes::Bytes;
+use socket2::SockRef;
 use tokio::sync::mpsc;
 
 pub(crate) use super::beacon::is_beacon;
@@ -21,6 +22,9 @@ use super::beacon_timer::BeaconTimer;
 use super::interfaces::{InterfaceAddress, broadcast_addresses, list_interface_addresses};
 use super::multicast::MULTICAST_GROUP_V6;
 use super::{Nets, NodeUdpSocket, Strategy, StrategyContext, StrategyRun};
+
+/// The group for beacons on loopback, which has no broadcast on macOS. It has the local scope of RFC 2365.
+const LOOPBACK_GROUP: Ipv4Addr = Ipv4Addr::new(239, 255, 48, 70);
 
 /// The default strategy: beacons to the subnet's broadcast address.
 ///
@@ -38,6 +42,8 @@ pub(crate) struct BroadcastBeaconTransport {
     /// Beacons that arrived at the node's own socket.
     pub(crate) unicast: mpsc::Receiver<(SocketAddr, Bytes)>,
     pub(crate) beacons: BeaconSocket,
+    /// Whether the log says that no beacon reaches this node.
+    pub(crate) has_warned: bool,
 }
 
 impl BroadcastBeaconTransport {
@@ -67,6 +73,30 @@ impl BroadcastBeaconTransport {
         targets.retain(|target| *target != bound);
         targets
     }
+
+    /// Joins the group on loopback, and sends to it. Returns whether that was possible.
+    fn send_to_loopback_group(&mut self, bytes: &[u8]) -> bool {
+        let (socket, bound) = self.socket.get();
+        let IpAddr::V4(own) = bound.ip() else { return false };
+        if let Some(link) = list_interface_addresses().iter().find(|link| link.ip == Ipv4Addr::LOCALHOST) {
+            self.beacons.join_multicast_group(LOOPBACK_GROUP.into(), link);
+        }
+        SockRef::from(&*socket).set_multicast_if_v4(&own).is_ok()
+            && socket.send_to(bytes, (LOOPBACK_GROUP, self.cluster_port)).is_ok()
+    }
+
+    /// For a loopback interface that carries only unicast, as that of IPv6.
+    fn warn_if_out_of_reach(&mut self, bound: SocketAddr) {
+        let first = self.cluster_port.saturating_add(1);
+        let last = self.cluster_port.saturating_add(Self::LOOPBACK_UNICAST_PORT_COUNT);
+        if !self.has_warned && !(first..=last).contains(&bound.port()) {
+            self.has_warned = true;
+            tracing::warn!(
+                "no beacon reaches this node at {bound}, since that interface has no broadcast; take an `own_port` \
+                 from {first} to {last}, or name other nodes in `peers` and set `broadcast = false`"
+            );
+        }
+    }
 }
 
 impl BeaconTransport for BroadcastBeaconTransport {
@@ -74,12 +104,19 @@ impl BeaconTransport for BroadcastBeaconTransport {
         let (socket, bound) = self.socket.get();
         let targets = self.beacon_destinations(bound);
         let mut failed = format!("no interface of this host has the address {} any more", bound.ip());
-        let mut sent = false;
+        let mut reaches_all_ports = bound.ip().is_loopback() && self.send_to_loopback_group(bytes);
+        let mut sent = reaches_all_ports;
         for target in targets {
             match socket.send_to(bytes, target) {
-                Ok(_) => sent = true,
+                Ok(_) => {
+                    sent = true;
+                    reaches_all_ports |= target.port() == self.cluster_port;
+                }
                 Err(error) => failed = format!("no beacon can be sent to {target}: {error}"),
             }
+        }
+        if sent && !reaches_all_ports {
+            self.warn_if_out_of_reach(bound);
         }
         let what_to_do = "check the network, or name other nodes in `peers`";
         if sent { Ok(()) } else { Err(format!("{failed}; {what_to_do}")) }
@@ -145,6 +182,7 @@ mod tests {
             socket: NodeUdpSocket::new(Arc::new(socket), bound),
             unicast: heard,
             beacons: BeaconSocket::new(bound.ip(), bound.port()),
+            has_warned: false,
         };
         let counts = Arc::<BeaconCounts>::default();
         let (callers, mut met) = mpsc::channel(16);

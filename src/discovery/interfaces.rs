@@ -9,6 +9,8 @@ use std::str::FromStr;
 use if_addrs::IfAddr;
 use ipnet::{IpNet, Ipv4Net};
 
+use crate::text::Escaped;
+
 pub(crate) use routes::InterfaceRoutes;
 
 /// How the names begin that Docker, Podman, libvirt, LXC and CNI plugins give to their bridges. Other hosts rarely
@@ -90,8 +92,8 @@ pub enum LocalAddress {
 }
 
 impl LocalAddress {
-    /// The maximum length of an interface name on Linux.
-    const MAX_INTERFACE_NAME_BYTES: usize = 15;
+    /// The maximum length of an interface name on Windows. Other systems allow less.
+    const MAX_INTERFACE_NAME_CHARS: usize = 256;
 
     /// The IP address that this value currently stands for.
     pub fn resolve(&self, nets: &Nets) -> Result<IpAddr, NoInterface> {
@@ -110,9 +112,11 @@ impl FromStr for LocalAddress {
         if let Ok(ip) = text.parse() {
             return Ok(Self::Address(ip));
         }
-        let is_name = (1..=Self::MAX_INTERFACE_NAME_BYTES).contains(&text.len())
-            && text.starts_with(|first: char| first.is_ascii_alphabetic())
-            && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.@".contains(&byte));
+        // Almost any text can be a name, as `Ethernet 2` or `eth0:1`. A mistyped address has no letter, or two colons.
+        let is_name = text.chars().count() <= Self::MAX_INTERFACE_NAME_CHARS
+            && text.contains(char::is_alphabetic)
+            && text.matches(':').count() < 2
+            && !text.contains(char::is_control);
         if is_name { Ok(Self::Interface(text.to_owned())) } else { Err(NoPlace) }
     }
 }
@@ -139,7 +143,7 @@ impl fmt::Display for NoInterface {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.name {
             None => write!(f, "no interface of this host has an address in {}", self.nets)?,
-            Some(name) => write!(f, "no interface {name} of this host has an address in {}", self.nets)?,
+            Some(name) => write!(f, "no interface {} of this host has an address in {}", Escaped(name), self.nets)?,
         }
         f.write_str("; configure a net that holds one of")?;
         for (index, (name, address)) in self.found.iter().enumerate() {
@@ -244,6 +248,10 @@ pub(crate) fn list_interface_addresses() -> Vec<InterfaceAddress> {
             Vec::new()
         }
     }
+}
+
+pub(crate) fn is_interface_of_this_host(name: &str) -> bool {
+    list_interface_addresses().iter().any(|link| link.name == name)
 }
 
 /// Chooses this host's address in `nets`: 127.0.0.1 for 127.0.0.0/8, otherwise the address of an interface.

@@ -81,7 +81,8 @@ pub(crate) use broadcast::{BroadcastBeaconTransport, is_beacon};
 pub use dns::{Dns, DnsError, Srv};
 pub use file::File;
 pub(crate) use interfaces::{
-    AmbiguousAddress, InterfaceAddress, InterfaceRoutes, choose_own_address, list_interface_addresses,
+    AmbiguousAddress, InterfaceAddress, InterfaceRoutes, choose_own_address, is_interface_of_this_host,
+    list_interface_addresses,
 };
 pub use interfaces::{LocalAddress, Nets, NoInterface, NoNets, NoPlace, own_address};
 #[cfg(feature = "kubernetes-unversioned")]

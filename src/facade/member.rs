@@ -33,7 +33,9 @@
 //! - **Dropping the last [`Cluster`] handle stops the node like a crash.** Call [`Cluster::leave`] before the process
 //!   ends. It hands the roles and rows to the other nodes.
 //! - **A killed process is noticed within milliseconds, but a silent host only after about two seconds.** [`Preset`]
-//!   adapts that time to your network. It is [longer](Cluster::members) while a large cluster is overloaded.
+//!   adapts that time to your network. It is [longer](Cluster::members) while a large cluster is overloaded. The
+//!   quick way needs a connection that is refused at once. So a kill also takes seconds behind a proxy that accepts
+//!   every connection, such as a sidecar, behind a firewall that drops resets, and on Windows.
 //! - **A name belongs to one process at a time.** A node that restarts gets its name ([`NodeId`]) back, with a new
 //!   [`ReplicaId`]. If a live member has that name, the new process gets [`WaitError::NameTaken`].
 //! - **A Down member is remembered for an hour.** Meanwhile the nodes keep a marker, called a tombstone, for each

@@ -28,7 +28,7 @@
 //!
 //! | If the node that tracks an entry | The other nodes |
 //! |---|---|
-//! | is killed | hide the entry within milliseconds |
+//! | is killed | hide the entry [usually](crate::member) within milliseconds |
 //! | is paused, is cut off, or loses power | hide it after some seconds |
 //! | becomes reachable again, even after its eviction | show it again by themselves |
 //! | leaves, is restarted, or is evicted | remove it at once |

@@ -33,7 +33,11 @@ fn run_plain_and_keyed(test: impl AsyncFn(&mut TwoHosts) -> Result<(), Failure>)
 
 impl TwoHosts {
     fn start(&mut self, node: &str, net: &str, env: Env<'_>) -> Result<Instant, Failure> {
-        let mut command = self.lab.command_on(host_of(node), parking_lot());
+        self.start_on(host_of(node), node, net, env)
+    }
+
+    fn start_on(&mut self, host: u8, node: &str, net: &str, env: Env<'_>) -> Result<Instant, Failure> {
+        let mut command = self.lab.command_on(host, parking_lot());
         command.args(["node", node, "--json", "--net", net, "--gates", "1"]).env("RUST_LOG", "warn");
         command.envs(self.key.iter().map(|key| ("UNISONO_KEYS", key))).envs(env.iter().copied());
         command.stderr(std::fs::File::create(self.logs.join(node)).unwrap());
@@ -129,6 +133,38 @@ fn a_node_listens_at_the_second_address_of_its_host_if_it_advertises_that() {
         hosts.lab.ip(1, "address add 10.77.0.101/24 dev eth0")?;
         hosts.start_with_seed("10.77.0.101:4871", &[("UNISONO_ADVERTISE", "10.77.0.101")], &[]).await?;
         hosts.assert_joined_at(["10.77.0.101", "10.77.0.2"]).await
+    });
+}
+
+#[test]
+fn the_label_of_an_address_names_it() {
+    run_plain_and_keyed(async |hosts| {
+        hosts.lab.ip(1, "address add 10.77.0.101/24 dev eth0 label eth0:1")?;
+        hosts.lab.ip(2, "address add 10.77.0.102/24 dev eth0 label eth0:сеть")?;
+        hosts.start("anna", NET, &[("UNISONO_BIND", "eth0:1")])?;
+        hosts.start("bela", NET, &[("UNISONO_ADVERTISE", "eth0:сеть")])?;
+        hosts.assert_joined_at(["10.77.0.101", "10.77.0.102"]).await
+    });
+}
+
+/// As on macOS.
+#[test]
+fn nodes_at_any_ports_meet_on_a_loopback_without_broadcast() {
+    run_plain_and_keyed(async |hosts| {
+        hosts.lab.ip(1, "address del 127.0.0.1/8 dev lo")?;
+        hosts.lab.ip(1, "address add 127.0.0.1/32 dev lo")?;
+        hosts.start_on(1, "anna", "127.0.0.0/8", &[("UNISONO_OWN_PORT", "7001")])?;
+        hosts.start_on(1, "bela", "127.0.0.0/8", &[("UNISONO_OWN_PORT", "7002")])?;
+        hosts.assert_joined_at(["127.0.0.1"; 2]).await
+    });
+}
+
+#[test]
+fn a_node_that_no_beacon_reaches_says_so() {
+    run_plain_and_keyed(async |hosts| {
+        hosts.start("anna", "::1/128", &[("UNISONO_OWN_PORT", "7001")])?;
+        hosts.logs.poll_until("anna warns", || hosts.logs.contains_text("anna", "`own_port` from 4871 to 4886")).await;
+        Ok(())
     });
 }
 

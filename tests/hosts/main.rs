@@ -24,6 +24,7 @@ mod doctor;
 mod joining;
 mod keys;
 mod memory;
+mod middleboxes;
 mod names;
 mod recorder;
 mod roles;

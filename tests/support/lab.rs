@@ -122,7 +122,7 @@ impl Lab {
         self.nft(host, &[&table]).map(drop)
     }
 
-    fn nft(&self, host: u8, arguments: &[&str]) -> Result<String, String> {
+    pub(crate) fn nft(&self, host: u8, arguments: &[&str]) -> Result<String, String> {
         output(self.command_on(host, "nft").args(arguments))
     }
 

@@ -112,3 +112,20 @@ fn a_broadcast_reaches_the_link_with_any_configured_subnet() {
         assert_eq!(found.iter().map(ToString::to_string).collect::<Vec<_>>(), targets, "{nets}, {own}/{prefix}");
     }
 }
+
+#[test]
+fn any_name_of_an_interface_is_taken_and_no_mistyped_address() {
+    let nets = "10.0.0.0/8".parse().unwrap();
+    let ip = IpAddr::from([10, 0, 0, 5]);
+    for name in
+        ["Ethernet 2", "vEthernet (Default Switch)", "イーサネット", "eth0:1", "6to4", "Local Area Connection* 1"]
+    {
+        assert_eq!(name.parse(), Ok(LocalAddress::Interface(name.to_owned())));
+        let links = [InterfaceAddress::for_test(name, ip)];
+        assert_eq!(pick_own_address(&nets, Some(name), &links, &InterfaceRoutes::default()), Some((ip, None)));
+    }
+    for text in ["", "10.0.0.256", "10.0.0.5:4871", "10.0.0.0/8", "[fd00::5]:4871", "fd00::g", "a\nb", &"a".repeat(257)]
+    {
+        assert_eq!(text.parse::<LocalAddress>(), Err(NoPlace), "{text:?}");
+    }
+}

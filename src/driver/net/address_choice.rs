@@ -6,7 +6,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use super::bind_error::BindError;
 use crate::blocking::resolve_host;
-use crate::discovery::{AmbiguousAddress, LocalAddress, Nets, choose_own_address, list_interface_addresses};
+use crate::discovery::{
+    AmbiguousAddress, LocalAddress, Nets, choose_own_address, is_interface_of_this_host, list_interface_addresses,
+};
 
 /// The addresses of a node, without their ports.
 #[derive(Debug)]
@@ -58,7 +60,7 @@ fn is_address_of_this_host(ip: IpAddr) -> bool {
 /// A name is that of an interface if this host has one, and otherwise a host name.
 async fn resolve_advertised_address(nets: &Nets, setting: &LocalAddress) -> Result<(IpAddr, LocalAddress), BindError> {
     match setting {
-        LocalAddress::Interface(name) if list_interface_addresses().iter().all(|link| link.name != *name) => {
+        LocalAddress::Interface(name) if !is_interface_of_this_host(name) => {
             let found = resolve_host(name, 0).await;
             let found = found.map_err(|source| BindError::AdvertiseUnresolved { name: name.clone(), source })?;
             let found: Vec<IpAddr> = found.iter().map(|address| address.ip()).collect();

@@ -27,7 +27,13 @@ pub(in crate::driver) struct UdpHandles {
 impl UdpHandles {
     /// `socket` must not block. Must be called within the runtime that receives.
     pub(in crate::driver) fn new(socket: std::net::UdpSocket) -> io::Result<Self> {
-        Ok(Self { receiver: UdpSocket::from_std(socket.try_clone()?)?, sender: Arc::new(socket) })
+        let receiver = socket.try_clone()?;
+        // Otherwise a child process inherits the copy, and keeps the port (rust-lang/rust#70719).
+        #[cfg(windows)]
+        if let Err(error) = socket2::SockRef::from(&receiver).set_no_inherit(true) {
+            tracing::debug!(%error, "child processes may inherit a socket");
+        }
+        Ok(Self { receiver: UdpSocket::from_std(receiver)?, sender: Arc::new(socket) })
     }
 }
 

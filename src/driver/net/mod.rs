@@ -12,3 +12,4 @@ mod progress;
 pub(super) mod stream;
 pub(super) mod stream_slots;
 pub(super) mod streams;
+mod tcp;

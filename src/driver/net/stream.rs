@@ -19,9 +19,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
-use socket2::{Domain, Socket, Type};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::net::{TcpSocket, TcpStream};
+use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
@@ -29,12 +28,11 @@ use super::counters::DriverCounters;
 use super::frames::{FrameError, FrameLimits, FrameReader};
 use super::handshake::{HandshakeOutcome, StreamHandshake, StreamKeyWatcher, wait_for_key_change, with_length_prefix};
 use super::progress::FrameProgress;
+use super::tcp::{connect_from_local_address, set_stream_options};
 use crate::engine::{Input, StreamId};
 use crate::no_sigpipe::NoSigpipe;
 use crate::seal::{SealedStreamError, StreamRecordEncryptor};
 
-/// How long a connect may take.
-const TCP_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a write may stay blocked because the peer does not read.
 pub(in crate::driver) const WRITE_STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the peer that opened a stream may take to send its first frame.
@@ -84,11 +82,7 @@ pub(in crate::driver) async fn connect_and_serve(
     wiring: StreamTaskContext,
 ) {
     let stream = wiring.stream;
-    let opened = match timeout(TCP_CONNECT_TIMEOUT, connect_from_local_address(own, to)).await {
-        Ok(opened) => opened,
-        Err(_) => Err(io::ErrorKind::TimedOut.into()),
-    };
-    match opened {
+    match connect_from_local_address(own, to).await {
         Ok(tcp) => {
             wiring.send_to_event_loop(Input::Connected { stream }).await;
             serve_stream(tcp, ConnectionSide::Connected, frames, wiring).await;
@@ -99,30 +93,6 @@ pub(in crate::driver) async fn connect_and_serve(
             wiring.send_to_event_loop(Input::ConnectFailed { stream, refused }).await;
         }
     }
-}
-
-/// Connects from the node's own address, so that others see a source inside the subnet even if the route uses another
-/// interface. Behind address translation, that address differs from the advertised one.
-///
-/// The socket is bound only if the route has another source. A bound socket shares its port with no other stream, also
-/// for a minute after it is closed, and the search for a free port gets slow once thousands are taken.
-async fn connect_from_local_address(own: IpAddr, to: SocketAddr) -> io::Result<TcpStream> {
-    let socket = if to.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-    if needs_binding(own, to) {
-        socket.bind(SocketAddr::new(own, 0))?;
-    }
-    socket.connect(to).await
-}
-
-fn needs_binding(own: IpAddr, to: SocketAddr) -> bool {
-    !own.is_unspecified() && source_of_route(to) != Some(own)
-}
-
-/// The address from which this host would send to `to`. Sends nothing.
-fn source_of_route(to: SocketAddr) -> Option<IpAddr> {
-    let socket = Socket::new(Domain::for_address(to), Type::DGRAM, None).ok()?;
-    socket.connect(&to.into()).ok()?;
-    Some(socket.local_addr().ok()?.as_socket()?.ip())
 }
 
 /// Which end of a stream this node is.
@@ -143,10 +113,7 @@ pub(in crate::driver) async fn serve_stream(
     frames: mpsc::Receiver<Bytes>,
     wiring: StreamTaskContext,
 ) {
-    // Frames are whole messages, so waiting for more bytes would only delay them.
-    if let Err(error) = tcp.set_nodelay(true) {
-        tracing::debug!(%error, "TCP_NODELAY was refused");
-    }
+    set_stream_options(&tcp);
     let (mut read, write) = tcp.split();
     let mut write = NoSigpipe(write);
     if exchange_frames(&mut read, &mut write, side, frames, &wiring).await {
@@ -429,19 +396,6 @@ mod tests {
             for first in [of_sender.recv().await, of_receiver.recv().await] {
                 assert_eq!(matches!(first, Some(Input::FrameProgress { .. })), is_slow, "{first:?}");
             }
-        }
-    }
-
-    /// Only Linux has more than one address on the loopback interface.
-    #[cfg(target_os = "linux")]
-    #[tokio::test]
-    async fn a_stream_is_bound_only_if_its_route_has_another_source() {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let to = listener.local_addr().unwrap();
-        for (own, is_bound) in [(IpAddr::from([127, 0, 0, 1]), false), (IpAddr::from([127, 0, 0, 2]), true)] {
-            assert_eq!(needs_binding(own, to), is_bound, "{own}");
-            let _stream = connect_from_local_address(own, to).await.unwrap();
-            assert_eq!(listener.accept().await.unwrap().1.ip(), own);
         }
     }
 

@@ -93,6 +93,7 @@ impl BeaconBroadcastTask {
             socket,
             unicast,
             beacons: BeaconSocket::new(bound.bound.ip(), bound.cluster_port),
+            has_warned: false,
         });
         let context = context.for_permanent_strategy(broadcast.name());
         Self { task: tasks.spawn(log.attach(supervise_discovery_strategy(Box::new(broadcast), context))), inbox }
