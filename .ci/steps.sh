@@ -1,6 +1,9 @@
 # shellcheck shell=bash
 # What .ci/run and .ci/long share: running steps, and the table of their times. A step is a function of the script.
 
+# shellcheck source=.ci/packages.sh
+source .ci/packages.sh
+
 export CARGO_TERM_COLOR=${CARGO_TERM_COLOR:-always}
 # What is built here is built once.
 export CARGO_INCREMENTAL=0
@@ -11,12 +14,13 @@ background_logs=()
 # Whether the other steps still run after one has failed.
 keep_going=false
 
-# Each takes a minute or more, and only .ci/long runs it. All are in the suites `simulations` and `operations`.
+# Each takes a minute or more, and only .ci/long runs it. They are in `simulations`, `operations` and `hosts`.
 # shellcheck disable=SC2034 # the scripts use it
 slow_tests=(
     backup::a_million_rows_reach_the_other_member
     canaries::each_invariant_can_fail
     canaries::random::random_trials_find_each_broken_rule
+    middleboxes::a_kill_is_noticed_at_once_behind_a_firewall
     scenarios::islands_that_lived_apart_for_a_day
     schedule::variants::the_rules_hold_on_the_second_thousand_seeds
     soak::nothing_grows_in_thirty_days
@@ -111,17 +115,4 @@ optimized_simulator() {
 # `clippy_with FEATURES` checks the library as an application with only these features builds it.
 clippy_with() {
     cargo clippy --locked --package unisono --lib --bins --no-default-features --features "$1" -- -D warnings
-}
-
-# `conda_packages NAME ARGUMENT...` installs programs from conda-forge, once, and sets `programs` to where they are.
-conda_packages() {
-    local prefix=$PWD/target/$1
-    shift
-    # shellcheck disable=SC2034 # the caller uses it
-    programs=$prefix/bin
-    [[ $(cat "$prefix/packages" 2>/dev/null) != "$*" ]] || return 0
-    command -v micromamba >/dev/null || { echo "this step needs micromamba, to install $*" >&2 && false; }
-    rm -rf "$prefix"
-    micromamba create --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge "$@"
-    echo "$*" >"$prefix/packages"
 }

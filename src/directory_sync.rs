@@ -1,4 +1,4 @@
-//! Syncs a directory, so that the names of its files outlast a power cut.
+//! Syncs a directory and its files, so that they outlast a power cut.
 
 use std::fs::File;
 use std::io::{self, ErrorKind};
@@ -16,7 +16,7 @@ pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
     if !cfg!(unix) {
         return Ok(());
     }
-    match File::open(path)?.sync_all() {
+    match sync_file(&File::open(path)?) {
         Err(why) if matches!(why.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => {
             if !HAS_WARNED.swap(true, Ordering::Relaxed) {
                 tracing::warn!(
@@ -29,4 +29,18 @@ pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
         }
         result => result,
     }
+}
+
+/// Syncs a file. Blocks. On macOS, `sync_all` also flushes the cache of the drive, which SMB and some other volumes
+/// refuse. They get a plain `fsync`.
+pub(crate) fn sync_file(file: &File) -> io::Result<()> {
+    let result = file.sync_all();
+    #[cfg(target_vendor = "apple")]
+    if let Err(why) = &result {
+        use rustix::io::Errno;
+        if let Some(Errno::NOTSUP | Errno::NOTTY | Errno::INVAL) = Errno::from_io_error(why) {
+            return Ok(rustix::fs::fsync(file)?);
+        }
+    }
+    result
 }

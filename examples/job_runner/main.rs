@@ -81,7 +81,8 @@ impl Runner {
             let submit = format!("{} {}", 1 + jobs * round / FAULT_ROUNDS, jobs * (round + 1) / FAULT_ROUNDS);
             let place = self.random_below_three();
             let mut victim = self.nodes.remove(place);
-            let fault = self.random_below_three();
+            // Only Unix has a signal that pauses a process. Elsewhere it is killed instead.
+            let fault = self.random_below_three().max(if cfg!(unix) { 0 } else { 1 });
             log(&format!("{} {}", victim.name, ["is paused", "is killed", "leaves"][fault]));
             match fault {
                 0 => victim.process.signal("-STOP")?,

@@ -51,8 +51,11 @@ pub(crate) fn shared_options(options: &Options, run: usize) -> Result<Vec<String
     Ok(shared.split(' ').chain(options.rendezvous.then_some("--rendezvous")).map(str::to_owned).collect())
 }
 
-/// The path of this program.
+/// The path of this program. Under an emulator, `PARKING_LOT_PROGRAM` names a script that starts it.
 pub(crate) fn current_executable() -> Result<PathBuf, Failure> {
+    if let Some(script) = std::env::var_os("PARKING_LOT_PROGRAM") {
+        return Ok(script.into());
+    }
     std::env::current_exe().map_err(|why| format!("the path of this program is unknown: {why}"))
 }
 

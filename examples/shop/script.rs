@@ -28,7 +28,11 @@ pub(crate) async fn run() -> Result {
     script.limit_rate().await?;
     let settings = script.save_settings("Cheese week", u32::MAX, 60).await?;
     script.kill_one().await?;
-    script.pause_one().await?;
+    if cfg!(unix) {
+        script.pause_one().await?;
+    } else {
+        script.step("no node is paused: this system has no signal for that");
+    }
     let counts = script.replace_all().await?;
     script.stop_all(&settings, &counts).await?;
     println!("all promises hold");

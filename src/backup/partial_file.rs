@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::error::BackupError;
 use super::format::{BackupSummary, check_backup};
-use crate::directory_sync::sync_directory;
+use crate::directory_sync::{sync_directory, sync_file};
 
 /// The name of a file that is being written. The file is removed when this is dropped.
 struct PartialFile(Option<PathBuf>);
@@ -55,7 +55,7 @@ pub(crate) fn replace_file<T, E: From<io::Error>>(
     }
     let (partial, mut file) = PartialFile::create(path)?;
     let written = write(&mut file)?;
-    file.sync_all()?;
+    sync_file(&file)?;
     drop(file);
     partial.rename(path)?;
     let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());

@@ -33,7 +33,8 @@
 //!
 //! # Restart a whole cluster
 //!
-//! Give each node its own directory, on a disk that honours `fsync`. This program is one of three nodes:
+//! Give each node its own directory, on a disk that honours `fsync`. On macOS it must be a local disk: a commit needs
+//! `F_FULLFSYNC`, which most network volumes refuse. This program is one of three nodes:
 //!
 //! ```no_run
 //! use std::time::Duration;

@@ -37,6 +37,7 @@ mod parking;
 #[path = "../support/ports.rs"]
 mod ports;
 mod presence;
+#[cfg(unix)]
 mod process_harness;
 mod processes;
 mod pushes;

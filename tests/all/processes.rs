@@ -17,6 +17,8 @@ fn the_script_of_the_example_succeeds_and_tells_every_step() {
     run_async_test(async {
         let mut script = tokio::process::Command::new(parking_lot());
         script.env_clear().env("RUST_LOG", "unisono=info").stdin(Stdio::null()).kill_on_drop(true);
+        // Windows opens no socket without it.
+        script.envs(std::env::var_os("SYSTEMROOT").map(|path| ("SYSTEMROOT", path)));
         let output = tokio::time::timeout(Duration::from_secs(120), script.output());
         let output = output.await.map_err(|_| "the script did not end within 120 s")?.map_err(|why| why.to_string())?;
         let told = String::from_utf8_lossy(&output.stdout);
@@ -132,6 +134,7 @@ fn a_node_that_leaves_hands_over_its_gates_and_its_cars() {
     });
 }
 
+#[cfg(unix)]
 #[test]
 fn a_node_that_is_sent_sigterm_leaves_in_order() {
     run_async_test(async {
