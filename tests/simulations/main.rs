@@ -42,6 +42,7 @@ mod shedding;
 mod sick_members;
 mod soak;
 mod stale_disks;
+mod steady_writes;
 mod tables;
 mod takeovers;
 mod trials;

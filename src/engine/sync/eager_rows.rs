@@ -94,7 +94,9 @@ impl Replication {
             }
             return Ok(());
         }
-        self.decode_and_merge_eager(cx, members, roles, body)
+        self.decode_and_merge_eager(cx, members, roles, body)?;
+        self.peers.record_eager_rows(cx.now.instant, sender, cx.store.base_of(sender));
+        Ok(())
     }
 
     /// Merges the rows in a body, a few at a time, so that a writer never waits for all of them. The rows of a

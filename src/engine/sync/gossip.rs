@@ -37,6 +37,10 @@ const MAX_STABILITY_REPORTS_PER_DIGEST: usize = 6;
 /// has asked each member that missed the change. A member that finds a difference stays busy.
 const FAST_DIGEST_ROUNDS: u32 = 2;
 
+/// The pause between digests under steady writes of the application. Each row shows the loss of the one before it, so
+/// digests only have to find a lost last one. Writes are steady once they have gone on this long, without such a pause.
+const STEADY_DIGEST_INTERVAL: Duration = Duration::from_millis(600);
+
 /// The minimum interval between digests, for each member; at most twice the configured interval results. With
 /// it, the digests of nodes that share a host cost their processor the same in a cluster of any size.
 const DIGEST_INTERVAL_PER_MEMBER: Duration = Duration::from_millis(1);
@@ -63,6 +67,8 @@ pub(in crate::engine) struct DigestGossipState {
     /// Whether a caller waits for stable time.
     pub(in crate::engine) has_write_barrier: bool,
     busy_until: Instant,
+    /// When the first and the last row of the application's latest series of writes arrived.
+    write_series: Option<(Instant, Instant)>,
     /// Whether an answer since the last round of questions showed the state of this node.
     has_equal_answer: bool,
     /// Members whose last digest differed. They are asked again soon.
@@ -83,20 +89,44 @@ impl DigestGossipState {
             member_list_exchanged_at: Instant::ZERO,
             has_write_barrier: false,
             busy_until: Instant::ZERO,
+            write_series: None,
             has_equal_answer: false,
             recheck: BTreeSet::new(),
             report_cursor: ReplicaId(0),
             clock_reported_at: SortedMap::new(),
         }
     }
+
+    fn note_application_write(&mut self, now: Instant) {
+        let first = match self.write_series {
+            Some((first, last)) if now.since(last) <= STEADY_DIGEST_INTERVAL => first,
+            _ => now,
+        };
+        self.write_series = Some((first, now));
+    }
+
+    fn has_steady_writes(&self, now: Instant) -> bool {
+        self.write_series.is_some_and(|(first, last)| {
+            last.since(first) >= STEADY_DIGEST_INTERVAL && now.since(last) <= STEADY_DIGEST_INTERVAL
+        })
+    }
 }
 
 impl Replication {
-    /// Calls [`Self::speed_up_digests`] if rows changed, unless all of them are loads.
+    /// Calls [`Self::speed_up_digests`] if rows changed, unless they are steady writes of the application, or loads.
     /// The next load follows soon, so it need not be known everywhere.
     pub(in crate::engine) fn speed_up_digests_if_rows_changed(&mut self, cx: &mut Context, rows: &[Row]) {
-        if rows.iter().any(|row| row.table.as_str() != signals::SIGNALS_TABLE) {
+        let now = cx.now.instant;
+        if rows.iter().any(|row| row.table.is_reserved() && row.table.as_str() != signals::SIGNALS_TABLE) {
             self.speed_up_digests(cx);
+        } else if rows.iter().any(|row| !row.table.is_reserved()) {
+            self.gossip.note_application_write(now);
+            if self.gossip.has_steady_writes(now) {
+                let pause = STEADY_DIGEST_INTERVAL.max(digest_interval_after_change(cx));
+                cx.timers.set_if_earlier(EngineTimer::Digest, now + pause);
+            } else {
+                self.speed_up_digests(cx);
+            }
         }
     }
 
@@ -130,8 +160,10 @@ impl Replication {
             return;
         }
         let mut targets = std::mem::take(&mut self.gossip.recheck);
-        let is_at_rest =
-            std::mem::take(&mut self.gossip.has_equal_answer) && !busy && !net.cx.store.awaits_stable_time();
+        let is_at_rest = std::mem::take(&mut self.gossip.has_equal_answer)
+            && !busy
+            && !self.gossip.has_steady_writes(now)
+            && !net.cx.store.awaits_stable_time();
         // Nodes outside the roster are included, so that islands discover each other.
         if let Some(probed) = net.members.swim.member_probed_at(now).filter(|_| is_at_rest) {
             // That member is random too, and wakes for the ping anyway.

@@ -13,6 +13,10 @@ use crate::time::{Instant, Now, Stamp};
 /// No datagram is on its way for longer than this.
 const MAX_DATAGRAM_LIFETIME: Duration = Duration::from_secs(60);
 
+/// For how long after a write that came in a datagram the next ones are expected that way. The repair of a lost last
+/// write may wait this long.
+const DATAGRAM_ACTIVITY_TIMEOUT: Duration = Duration::from_millis(500);
+
 /// One other node.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct PeerSyncState {
@@ -30,6 +34,8 @@ pub(in crate::engine) struct PeerSyncState {
     pub(in crate::engine) last_promise: Option<(Instant, Stamp)>,
     pub(in crate::engine) last_pull: Option<CompletePull>,
     pub(super) resend_requested_at: Option<Instant>,
+    /// When a datagram last brought its next write, and how many of its writes this node held then.
+    last_eager_write: Option<(Instant, u64)>,
 }
 
 /// This node knows all writes that the peer knew at the time of the request, except those of some authors.
@@ -107,6 +113,26 @@ impl PeerSyncStates {
         if let Some(peer) = self.known.get_mut(&from) {
             peer.last_pull = Some(pull);
         }
+    }
+
+    /// Takes how many writes of a peer this node holds after a datagram with rows. It may only have forwarded some.
+    pub(super) fn record_eager_rows(&mut self, now: Instant, from: ReplicaId, held: u64) {
+        if let Some(peer) = self.known.get_mut(&from)
+            && peer.last_eager_write.is_none_or(|(_, before)| held > before)
+        {
+            peer.last_eager_write = Some((now, held));
+        }
+    }
+
+    /// The peers whose writes keep arriving in datagrams.
+    pub(super) fn authors_of_recent_datagrams(&self, now: Instant) -> Vec<ReplicaId> {
+        let mut authors = Vec::new();
+        for (author, peer) in self.known.iter() {
+            if peer.last_eager_write.is_some_and(|(at, _)| now.since(at) < DATAGRAM_ACTIVITY_TIMEOUT) {
+                authors.push(*author);
+            }
+        }
+        authors
     }
 
     pub(in crate::engine) fn forget(&mut self, peer: ReplicaId) {

@@ -312,15 +312,17 @@ impl Replication {
         self.decode_and_merge_eager(net.cx, net.members, roles, body)
     }
 
-    /// The authors whose missing writes are about to arrive over push streams. Streams keep
-    /// the order, so an author with a hole is left out: the missing write will not come.
+    /// The authors whose missing writes are about to arrive, over push streams or in datagrams. No responder reads its
+    /// rows for them. An author with a hole is left out: the missing write will not come.
     pub(in crate::engine) fn actively_pushing_authors(&self, cx: &Context, streams: &StreamTable) -> Vec<ReplicaId> {
         let (now, gaps) = (cx.now.instant, cx.store.gaps());
         let pushed = streams.open.values().filter(|state| {
             matches!(state.phase, StreamPhase::ReceivingPush)
                 && now.since(state.last_activity_at) < PUSH_ACTIVITY_TIMEOUT
         });
-        let mut expected: Vec<_> = pushed.filter_map(|state| state.peer).filter(|peer| !gaps.contains(peer)).collect();
+        let mut expected: Vec<_> = pushed.filter_map(|state| state.peer).collect();
+        expected.extend(self.peers.authors_of_recent_datagrams(now));
+        expected.retain(|author| !gaps.contains(author));
         expected.sort_unstable();
         expected.dedup();
         expected.truncate(MAX_PUSHERS_IN_REPAIR_REQUEST);

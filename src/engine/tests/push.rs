@@ -137,6 +137,20 @@ fn rows_are_expected_while_a_push_is_active_and_has_no_hole() {
 }
 
 #[test]
+fn rows_are_expected_while_the_datagrams_of_their_author_leave_no_hole() {
+    let mut engine = engine(true);
+    engine.replication.peers.record_digest_request(NOW.instant, PEER);
+    for (at_ms, seq, is_expected) in [(0, 1, true), (100, 3, false), (200, 2, true), (600, 2, true), (700, 2, false)] {
+        let now = Now { instant: NOW.instant + Duration::from_millis(at_ms), ..NOW };
+        engine.handle(now, Input::StoreChanged);
+        let body = crate::replication::pack_rows_unbounded(&[numbered_write(PEER, seq)], Vec::new());
+        let Engine { replication, cx, members, roles, streams, .. } = &mut engine;
+        replication.on_eager_rows(cx, members, roles, PEER, &body).unwrap();
+        assert_eq!(replication.actively_pushing_authors(cx, streams) == [PEER], is_expected, "at {at_ms} ms");
+    }
+}
+
+#[test]
 fn the_slowest_push_is_given_up_if_it_blocks_the_others() {
     let mut engine = engine(true);
     let frame = || bytes::Bytes::from(vec![0; MAX_PUSH_BACKLOG_BYTES / 2]);
