@@ -111,8 +111,3 @@ optimized_simulator() {
     cargo test-long --locked --test simulations --no-run >&2 || return
     echo "$(target_directory)/debug/simulate"
 }
-
-# `clippy_with FEATURES` checks the library as an application with only these features builds it.
-clippy_with() {
-    cargo clippy --locked --package unisono --lib --bins --no-default-features --features "$1" -- -D warnings
-}
