@@ -198,6 +198,6 @@ mod tests {
     #[test]
     fn the_hash_is_part_of_the_protocol() {
         let spec = RoleSpec::new("gate");
-        assert_eq!(hash_of(&spec), xxh3_64(&wire::encode(&spec)).to_be_bytes()[..4]);
+        assert_eq!(hash_of(&spec), [117, 135, 20, 160]);
     }
 }
