@@ -94,7 +94,7 @@ pub struct TimingConfig {
     #[serde(with = "crate::time::span::option")]
     pub digest_idle: Option<Duration>,
     /// The pause between digests shortly after a change: 50, 100 or 400 ms. Two digests find a loss that no member
-    /// noticed. Under steady writes, the pause is at least 600 ms while the digests are equal.
+    /// noticed. Steady writes of the application cause a digest only each 600 ms, while the digests are equal.
     #[serde(with = "crate::time::span::option")]
     pub digest_busy: Option<Duration>,
     /// How long a missing write may be overtaken by later writes of its author before it is fetched: 50, 50 or 200 ms,

@@ -70,20 +70,42 @@ fn a_lost_last_row_is_repaired_within_two_seconds() {
                 let _delay = cluster.network().add(NetworkRule::delay(Delay::Fixed(20 * MS)));
                 let ending = write_steadily(&larry, per_second);
                 let lasting = write_steadily(&gary, per_second);
-                cluster.advance(5 * SECOND + Duration::from_millis(cluster.seed() * 130)).await;
-                ending.abort();
-                let loss = cluster.network().add(NetworkRule::no_datagrams().to(&[cluster.index("harry")]));
-                readings(&larry).insert("last", &1).unwrap();
-                cluster.advance(2 * MS).await;
-                drop(loss);
-                let lost_at = cluster.elapsed();
-                while readings(&harry).get("last").is_none() && cluster.elapsed() - lost_at < 5 * SECOND {
-                    cluster.advance(10 * MS).await;
-                }
+                let took = time_to_repair_last_row(&cluster, ending, &larry, &harry).await;
                 lasting.abort();
-                let took = cluster.elapsed() - lost_at;
                 assert!(took <= 2 * SECOND, "{preset:?}, {per_second} writes a second: {took:?}");
             });
         }
     }
+}
+
+/// In a larger cluster, it may be that no other member asks the one that has lost the row.
+#[test]
+fn the_last_row_of_the_only_writer_is_repaired_within_two_seconds() {
+    TestCluster::run_seeds(0..20, |cluster| async move {
+        let names = ["a", "b", "c", "d", "e", "f", "g", "h"];
+        let nodes = cluster.start_all(names, |builder| builder.preset(Preset::Wan)).await.unwrap();
+        cluster.settle().await.unwrap();
+        let ending = write_steadily(&nodes[0], 2);
+        let took = time_to_repair_last_row(&cluster, ending, &nodes[0], &nodes[1]).await;
+        assert!(took <= 2 * SECOND, "{took:?}");
+    });
+}
+
+async fn time_to_repair_last_row(
+    cluster: &TestCluster,
+    writer: tokio::task::JoinHandle<()>,
+    author: &Cluster,
+    reader: &Cluster,
+) -> Duration {
+    cluster.advance(5 * SECOND + Duration::from_millis(cluster.seed() * 130)).await;
+    writer.abort();
+    let loss = cluster.network().add(NetworkRule::no_datagrams().to(&[cluster.index(reader.node().as_str())]));
+    readings(author).insert("last", &1).unwrap();
+    cluster.advance(2 * MS).await;
+    drop(loss);
+    let lost_at = cluster.elapsed();
+    while readings(reader).get("last").is_none() && cluster.elapsed() - lost_at < 5 * SECOND {
+        cluster.advance(10 * MS).await;
+    }
+    cluster.elapsed() - lost_at
 }

@@ -67,8 +67,8 @@ impl Engine {
     pub(in crate::engine) fn on_stream_closed(&mut self, stream: StreamId) {
         let Some(state) = self.streams.open.remove(&stream) else { return };
         match (state.purpose, &state.phase, state.peer) {
-            // A node answers each hello, if only with a refusal. So this is a proxy that does not reach the peer, and
-            // counts as a failed connect. No message is written before the welcome.
+            // A node answers each hello, if only with a refusal. So this one has not reached it, as behind a proxy,
+            // and the link counts as broken. No message is written before the welcome.
             (StreamPurpose::Messaging, StreamPhase::AwaitingWelcome, Some(peer)) => {
                 self.messaging.on_stream_ended(net!(self), peer, stream, true);
             }

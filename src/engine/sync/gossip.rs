@@ -122,8 +122,7 @@ impl Replication {
         } else if rows.iter().any(|row| !row.table.is_reserved()) {
             self.gossip.note_application_write(now);
             if self.gossip.has_steady_writes(now) {
-                let pause = STEADY_DIGEST_INTERVAL.max(digest_interval_after_change(cx));
-                cx.timers.set_if_earlier(EngineTimer::Digest, now + pause);
+                cx.timers.set_if_earlier(EngineTimer::Digest, now + steady_digest_interval(cx));
             } else {
                 self.speed_up_digests(cx);
             }
@@ -150,6 +149,9 @@ impl Replication {
         let busy = now < self.gossip.busy_until || !self.gossip.recheck.is_empty();
         if busy {
             net.cx.timers.set(EngineTimer::Digest, now + digest_interval_after_change(net.cx));
+        } else if self.gossip.has_steady_writes(now) {
+            // The next row may be the last one, and be lost.
+            net.cx.timers.set(EngineTimer::Digest, now + steady_digest_interval(net.cx));
         } else {
             // A slightly shorter pause is cheaper if it keeps the digests in step with the probes.
             let idle = net.cx.config.timing.digest_idle;
@@ -368,4 +370,8 @@ impl Replication {
 fn digest_interval_after_change(cx: &Context) -> Duration {
     let busy = cx.config.timing.digest_busy;
     cx.coalescer.scale_delay_by_cluster_size(busy, DIGEST_INTERVAL_PER_MEMBER).min(busy * 2)
+}
+
+fn steady_digest_interval(cx: &Context) -> Duration {
+    STEADY_DIGEST_INTERVAL.min(cx.config.timing.digest_idle).max(digest_interval_after_change(cx))
 }
