@@ -48,8 +48,9 @@ impl BeaconSocket {
 
     /// Joins a group on an interface. If that fails, the next call tries again.
     pub(super) fn join_multicast_group(&mut self, group: IpAddr, on: &InterfaceAddress) {
+        self.bind_if_due();
         let Some(socket) = &self.socket else { return };
-        if self.joined.contains(&(group, on.index)) {
+        if self.has_joined(group, on) {
             return;
         }
         let socket = SockRef::from(socket);
@@ -67,6 +68,10 @@ impl BeaconSocket {
         }
     }
 
+    pub(super) fn has_joined(&self, group: IpAddr, on: &InterfaceAddress) -> bool {
+        self.joined.contains(&(group, on.index))
+    }
+
     /// Forgets the groups on interfaces that are gone. If such an interface comes back, they are joined again.
     pub(super) fn retain_interfaces(&mut self, links: &[InterfaceAddress]) {
         self.joined.retain(|(_, index)| links.iter().any(|link| link.index == *index));
@@ -74,9 +79,7 @@ impl BeaconSocket {
 
     /// Sends to a group, or to the broadcast address of a link.
     pub(super) fn send(&mut self, bytes: &[u8], to: IpAddr, on: &InterfaceAddress, ttl: u8) -> io::Result<()> {
-        if self.socket.is_none() && self.retry_at <= Instant::now() {
-            self.bind();
-        }
+        self.bind_if_due();
         let Some(socket) = &self.socket else { return Err(io::ErrorKind::AddrInUse.into()) };
         let socket = SockRef::from(socket);
         let to: SocketAddr = match (to, on.ip) {
@@ -110,6 +113,12 @@ impl BeaconSocket {
                 Err(error) if is_about_one_datagram(&error) => {}
                 Err(error) => self.on_socket_error(&error),
             }
+        }
+    }
+
+    fn bind_if_due(&mut self) {
+        if self.socket.is_none() && self.retry_at <= Instant::now() {
+            self.bind();
         }
     }
 

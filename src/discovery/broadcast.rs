@@ -78,10 +78,11 @@ impl BroadcastBeaconTransport {
     fn send_to_loopback_group(&mut self, bytes: &[u8]) -> bool {
         let (socket, bound) = self.socket.get();
         let IpAddr::V4(own) = bound.ip() else { return false };
-        if let Some(link) = list_interface_addresses().iter().find(|link| link.ip == Ipv4Addr::LOCALHOST) {
-            self.beacons.join_multicast_group(LOOPBACK_GROUP.into(), link);
-        }
-        SockRef::from(&*socket).set_multicast_if_v4(&own).is_ok()
+        let links = list_interface_addresses();
+        let Some(link) = links.iter().find(|link| link.ip == Ipv4Addr::LOCALHOST) else { return false };
+        self.beacons.join_multicast_group(LOOPBACK_GROUP.into(), link);
+        self.beacons.has_joined(LOOPBACK_GROUP.into(), link)
+            && SockRef::from(&*socket).set_multicast_if_v4(&own).is_ok()
             && socket.send_to(bytes, (LOOPBACK_GROUP, self.cluster_port)).is_ok()
     }
 
@@ -92,8 +93,8 @@ impl BroadcastBeaconTransport {
         if !self.has_warned && !(first..=last).contains(&bound.port()) {
             self.has_warned = true;
             tracing::warn!(
-                "no beacon reaches this node at {bound}, since that interface has no broadcast; take an `own_port` \
-                 from {first} to {last}, or name other nodes in `peers` and set `broadcast = false`"
+                "no beacon reaches this node at {bound:?}, since that interface has no broadcast; take an `own_port` \
+                 from {first:?} to {last:?}, or name other nodes in `peers` and set `broadcast = false`"
             );
         }
     }
