@@ -3,7 +3,7 @@
 
 # `debian_packages NAME...` installs those packages of Debian that are missing.
 debian_packages() {
-    if dpkg --status "$@" >/dev/null 2>&1; then return; fi
+    if (($(dpkg --status "$@" 2>/dev/null | grep -c '^Status: install ok installed') == $#)); then return; fi
     apt-get update -q
     DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends "$@"
 }

@@ -307,6 +307,8 @@ mod tests {
         std::fs::remove_file(path.join("rows.redb")).unwrap();
         let is_stored = writer.run_round(Now::new(crate::time::Instant::ZERO, 0), &|_| {});
         let has_file = path.join("rows.redb").exists();
+        // Windows removes no directory with an open file.
+        drop(writer);
         std::fs::remove_dir_all(path).unwrap();
         assert!(is_stored && has_file);
     }

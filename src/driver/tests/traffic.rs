@@ -246,7 +246,9 @@ async fn late_bytes_of_the_peer_do_not_reset_the_last_frame() {
     one.push_outputs([Output::Connect { stream, to }, Output::Frame { stream, bytes }, Output::Close { stream }]);
     let talk = async {
         let mut peer = listener.accept().await.unwrap().0;
-        let (mut left, mut buffer) = (MAX_FRAME_BYTES + 4, [0; 1_024]);
+        let mut left = MAX_FRAME_BYTES + 4;
+        // Large enough for a slow machine to finish while the closed stream lingers.
+        let mut buffer = vec![0; 32 << 10];
         while left > 0 {
             peer.write_all(&[0, 0, 0, 1, 7]).await.expect("the stream was reset");
             left -= peer.read(&mut buffer).await.expect("the stream was reset");

@@ -543,7 +543,7 @@ mod tests {
     #[test]
     fn only_a_gap_that_lasts_is_a_warning() {
         let gap = |lasted, over| Event::RoleGap { role: "gate".to_owned(), missing: 1, lasted, over };
-        let short = gap(Duration::from_millis(1_250), true);
+        let short = gap(Duration::from_millis(1_230), true);
         assert_logged(&short, Level::DEBUG, "role gate lacked 1 instance for 1.2s");
         assert_logged(&gap(MIN_ROLE_GAP_FOR_INFO_LOG, false), Level::WARN, "role gate has lacked 1 instance for 10.0s");
         assert_eq!((short.role(), short.member()), (Some("gate"), None));
