@@ -82,7 +82,10 @@ impl Runner {
             let place = self.random_below_three();
             let mut victim = self.nodes.remove(place);
             // Only Unix has a signal that pauses a process. Elsewhere it is killed instead.
-            let fault = self.random_below_three().max(if cfg!(unix) { 0 } else { 1 });
+            let fault = match self.random_below_three() {
+                0 if !cfg!(unix) => 1,
+                fault => fault,
+            };
             log(&format!("{} {}", victim.name, ["is paused", "is killed", "leaves"][fault]));
             match fault {
                 0 => victim.process.signal("-STOP")?,

@@ -84,7 +84,7 @@ impl World {
         let rules = [
             NetworkRule::no_streams(),
             NetworkRule::streams_unanswered(),
-            if other % 2 == 0 { NetworkRule::streams_refused() } else { NetworkRule::streams_closed() },
+            if other.is_multiple_of(2) { NetworkRule::streams_refused() } else { NetworkRule::streams_closed() },
             NetworkRule::resets(0.3),
             NetworkRule::no_datagrams(),
             NetworkRule::loss(0.4),
