@@ -5,6 +5,7 @@
 //! cargo run --release --bin ratios -- watch roles/    # the cases that have one of these words in their name
 //! cargo run --release --bin ratios -- --shrink 4      # a quarter of each size, for an unoptimized build
 //! cargo run --release --bin ratios -- --allocations   # without valgrind: faster, but blind to scans
+//! cargo run --release --bin ratios -- --counts        # instead: the hot paths, against benches/counts.txt
 //! ```
 //!
 //! A case is "N things, the operation N times" or "one operation over N things". So ten times the size may cost 12
@@ -20,9 +21,11 @@
 
 #![allow(clippy::disallowed_methods, reason = "the bans are for the library's core")]
 
+mod counts;
 #[path = "../../heap.rs"]
 mod heap;
 mod history;
+mod hot_paths;
 mod lab;
 mod messages;
 mod meter;
@@ -45,7 +48,7 @@ fn main() -> ExitCode {
     let options = match Options::parse(std::env::args().skip(1)) {
         Ok(options) => options,
         Err(why) => {
-            eprintln!("{why}\nusage: ratios [--shrink DIVISOR] [--allocations] [WORD]...");
+            eprintln!("{why}\nusage: ratios [--shrink DIVISOR] [--allocations] [WORD]... | --counts");
             return ExitCode::from(2);
         }
     };
@@ -54,6 +57,12 @@ fn main() -> ExitCode {
             Ok(status) => return if status.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE },
             Err(error) => println!("valgrind did not start: {error}"),
         }
+    }
+    if options.checks_counts {
+        return counts::check().unwrap_or_else(|why| {
+            eprintln!("{why:#}");
+            ExitCode::FAILURE
+        });
     }
     if !meter::counts_instructions() {
         println!("Only allocated bytes are counted, no instructions.");

@@ -18,6 +18,7 @@ const DUMPS_ENV_VAR: &str = "UNISONO_RATIOS_DUMPS";
 pub struct Cost {
     /// `None` without callgrind.
     pub instructions: Option<u64>,
+    pub allocations: u64,
     pub allocated_bytes: u64,
     /// By how much the live heap grew.
     pub retained_bytes: u64,
@@ -81,6 +82,7 @@ pub fn take_cost() -> Cost {
 
 /// Measures until it is dropped.
 struct Measurement {
+    allocations: usize,
     allocated: usize,
     in_use: usize,
 }
@@ -88,16 +90,17 @@ struct Measurement {
 impl Measurement {
     fn begin() -> Self {
         checkpoint();
-        Self { allocated: heap::allocated(), in_use: heap::in_use() }
+        Self { allocations: heap::allocations(), allocated: heap::allocated(), in_use: heap::in_use() }
     }
 }
 
 impl Drop for Measurement {
     fn drop(&mut self) {
         checkpoint();
+        let allocations = (heap::allocations() - self.allocations) as u64;
         let allocated_bytes = (heap::allocated() - self.allocated) as u64;
         let retained_bytes = heap::in_use().saturating_sub(self.in_use) as u64;
-        LAST_COST.set(Some(Cost { instructions: take_instructions(), allocated_bytes, retained_bytes }));
+        LAST_COST.set(Some(Cost { instructions: take_instructions(), allocations, allocated_bytes, retained_bytes }));
     }
 }
 

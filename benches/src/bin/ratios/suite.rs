@@ -20,16 +20,18 @@ const MIN_BYTES: u64 = 1_024;
 /// The arguments of the program.
 pub struct Options {
     pub allocations_only: bool,
+    pub checks_counts: bool,
     divisor: u32,
     words: Vec<String>,
 }
 
 impl Options {
     pub fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Self, String> {
-        let mut options = Self { allocations_only: false, divisor: 1, words: Vec::new() };
+        let mut options = Self { allocations_only: false, checks_counts: false, divisor: 1, words: Vec::new() };
         while let Some(argument) = arguments.next() {
             match argument.as_str() {
                 "--allocations" => options.allocations_only = true,
+                "--counts" => options.checks_counts = true,
                 "--shrink" => {
                     let divisor = arguments.next().and_then(|text| text.parse().ok()).filter(|divisor| *divisor > 0);
                     options.divisor = divisor.ok_or("--shrink needs a whole number above 0")?;
