@@ -40,6 +40,8 @@ pub(super) struct EvictedNodesInQuorum {
     /// The last check with a majority.
     majority_seen_at: Option<Instant>,
     had_all_disks: bool,
+    /// Whether this node has seen a disk go missing. Another member may notice that a second later.
+    has_seen_disk_loss: bool,
 }
 
 impl EvictedNodesInQuorum {
@@ -50,6 +52,7 @@ impl EvictedNodesInQuorum {
         let is_gap_short =
             self.majority_seen_at.is_some_and(|at| now.since(at) < MAX_MAJORITY_GAP.min(evict_after / 2));
         let has_lost_disk = std::mem::replace(&mut self.had_all_disks, has_all_disks) && !has_all_disks;
+        self.has_seen_disk_loss |= has_lost_disk;
         if has_lost_disk || !(has_majority || is_gap_short) {
             self.majority = None;
         }
@@ -175,7 +178,7 @@ impl RoleManager {
 
     /// It counts only if this node has a majority at the next check.
     pub(in crate::engine) fn inherit_majority_age(&mut self, now: Instant, age: Duration) {
-        if self.majority_age(now) < Some(age) {
+        if self.majority_age(now) < Some(age) && !self.absent.has_seen_disk_loss {
             self.absent.majority = Some(Stopwatch::resume(now, age));
         }
     }
@@ -214,6 +217,23 @@ impl RoleManager {
             if is_first && is_over {
                 self.unlist_absent_disks(cx);
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::engine::tests::{EngineParts, engine_parts};
+
+    #[test]
+    fn an_inherited_age_does_not_shorten_the_time_of_a_missing_disk() {
+        for has_all_disks in [true, false] {
+            let EngineParts { cx, mut roles, .. } = engine_parts();
+            roles.absent.track_majority(&cx, true, true);
+            roles.absent.track_majority(&cx, false, has_all_disks);
+            roles.inherit_majority_age(cx.now.instant, cx.config.timing.evict_after + Duration::from_secs(1));
+            assert_eq!(roles.absent.track_majority(&cx, true, has_all_disks), has_all_disks);
         }
     }
 }
