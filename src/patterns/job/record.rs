@@ -228,6 +228,8 @@ impl JobRecord {
             }
             self.attempts = self.attempts.saturating_add(1);
             self.assignment = Some(taker);
+            // In a conflict, it would pass for a later job with this key.
+            context.changes.needs_recent_grant = self.has_key;
         }
         self.mark_running(taker.run, queue, context);
         self.begun(job, self.attempts)

@@ -83,6 +83,22 @@ pub(crate) fn job_is_cancelled_while_its_host_is_evicted(seed: u64) -> Result<()
     })
 }
 
+/// The successor has not asked all members that the keeper knew, so it rules out no version of the keeper.
+pub(crate) fn job_is_finished_while_its_keeper_and_a_witness_are_frozen(seed: u64) -> Result<(), String> {
+    in_office(seed, async |cluster, third| {
+        queue(&third).enqueue_with(&Work::new(1), keyed(1).delay(5 * SECOND)).await.unwrap();
+        cluster.advance(SECOND).await;
+        cluster.freeze("host");
+        cluster.freeze("third");
+        assert!(holds_within(15 * SECOND, || successes(1) == 1).await, "it is lost");
+        cluster.advance(SECOND).await;
+        cluster.resume("host");
+        cluster.resume("third");
+        cluster.advance(15 * SECOND).await;
+        assert!(runs(1).len() == 1, "it runs twice: {:?}", runs(1));
+    })
+}
+
 pub(crate) fn alarm_fails_once(seed: u64) -> Result<(), String> {
     in_office(seed, async |_, third| {
         reminder(&third, 1).call(Wish::Remind(Work::new(1).failing(1), SECOND)).await.unwrap();

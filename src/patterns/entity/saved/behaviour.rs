@@ -113,6 +113,8 @@ pub(crate) struct TurnChanges {
     pub(super) is_deleted: bool,
     /// A version is written also if the state is the same. So the answer cannot come from a replaced host.
     pub(crate) must_save: bool,
+    /// The version would do harm even if it is refused, so a host that may have been paused asks before it writes.
+    pub(crate) needs_recent_grant: bool,
     pub(crate) save_waiter: Option<SaveWaiter>,
 }
 

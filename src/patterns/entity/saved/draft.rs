@@ -56,6 +56,7 @@ pub(super) struct DraftContent {
     /// Whether it was inherited, and no witness may hold it. It then counts as changed.
     pub(super) is_only_copy: bool,
     /// Of the turns since the last write.
+    pub(super) needs_recent_grant: bool,
     pub(super) save_waiters: Vec<SaveWaiter>,
 }
 
@@ -101,6 +102,7 @@ impl DraftContent {
             calls,
             losers,
             is_resolved: false,
+            needs_recent_grant: false,
             save_waiters: Vec::new(),
         }
     }
@@ -131,6 +133,7 @@ impl DraftContent {
         if bytes > MAX_STATE_BYTES {
             return Err(Answer::StateTooLarge(bytes as u64));
         }
+        self.needs_recent_grant |= changes.needs_recent_grant;
         self.save_waiters.extend(changes.save_waiter);
         self.version.state = state;
         self.version.agenda.alarm = changes.alarm;

@@ -20,6 +20,11 @@ use crate::typed::saved::Ballot;
 const MAX_WAITING_ANSWERS: usize = 1_024;
 /// The pause before a disk that has failed is asked again.
 const DISK_RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// After this time, a successor may have deleted an entity and removed its row. Nothing would then outrank a version of
+/// the old term, so the host asks the witnesses before it writes one.
+const MAX_GRANT_AGE: Duration = Duration::from_secs(20);
+/// Shorter than the pause after which a member is Down, with each preset.
+const MAX_RECENT_GRANT_AGE: Duration = Duration::from_millis(500);
 
 /// The part of an entity that does not know its type.
 pub(super) struct Saver {
@@ -157,13 +162,15 @@ impl Saver {
 
     async fn save(&self, generation: u64, answers: &mut [(Caller, Answer)]) -> Result<(), SaveFailure> {
         let term = self.shard.term().ok_or(SaveFailure::Replaced)?;
-        if !self.draft().content_of(generation).ok_or(SaveFailure::Replaced)?.is_changed {
-            return Ok(());
-        }
+        let max_grant_age = match self.draft().content_of(generation).ok_or(SaveFailure::Replaced)? {
+            content if !content.is_changed => return Ok(()),
+            content if content.needs_recent_grant => MAX_RECENT_GRANT_AGE,
+            _ => MAX_GRANT_AGE,
+        };
         let mut writer = Ballot { token: term.takeover.token, members: self.shard.members() };
         // The losers must be safe before a version replaces them. And an instance that was replaced must write no
         // version for other members than before: its successor could not rule that version out.
-        let mut may_write = !self.keep_losers(generation)? && self.shard.was_granted_by(writer.members);
+        let mut may_write = !self.keep_losers(generation)? && self.shard.was_granted_by(writer.members, max_grant_age);
         let mut waiters = Vec::new();
         loop {
             let mut replies = Vec::new();
@@ -220,6 +227,7 @@ impl Saver {
         };
         content.is_changed = false;
         content.is_only_copy = false;
+        content.needs_recent_grant = false;
         saved.counters.saves.fetch_add(1, Ordering::Relaxed);
         if std::mem::take(&mut content.is_resolved) {
             saved.counters.resolved.fetch_add(1, Ordering::Relaxed);

@@ -23,10 +23,6 @@ use crate::typed::saved::{Ballot, SavedVersion, StoredToken};
 /// How long a save may still take after its shard was asked to end. After that, the callers repeat their calls.
 const LAST_SAVE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// After this time, a successor may have deleted an entity and removed its row. Nothing would then outrank a version of
-/// the old term, so the host asks the witnesses before it writes one.
-const MAX_GRANT_AGE: Duration = Duration::from_secs(20);
-
 /// The pause before a shard asks again whether the witnesses hold what it has inherited.
 const INHERITANCE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -153,9 +149,9 @@ impl SavedShard {
     }
 
     /// Whether these members have confirmed this term lately.
-    pub(super) fn was_granted_by(&self, members: MemberSetId) -> bool {
+    pub(super) fn was_granted_by(&self, members: MemberSetId, max_age: Duration) -> bool {
         let Some((granted_by, asked)) = *self.last_grant.lock().ignore_poison() else { return false };
-        granted_by == members && (asked.elapsed() < MAX_GRANT_AGE || is_broken(Rule::OldGrantCounts))
+        granted_by == members && (asked.elapsed() < max_age || is_broken(Rule::OldGrantCounts))
     }
 
     /// Whether calls that have expired may be forgotten. After a stop of all, an outbox repeats its call however long
