@@ -116,7 +116,7 @@ impl PeerSyncStates {
     }
 
     /// Takes how many writes of a peer this node holds after a datagram with rows. It may only have forwarded some.
-    pub(super) fn record_eager_rows(&mut self, now: Instant, from: ReplicaId, held: u64) {
+    pub(in crate::engine) fn record_eager_rows(&mut self, now: Instant, from: ReplicaId, held: u64) {
         if let Some(peer) = self.known.get_mut(&from)
             && peer.last_eager_write.is_none_or(|(_, before)| held > before)
         {
@@ -124,15 +124,18 @@ impl PeerSyncStates {
         }
     }
 
-    /// The peers whose writes keep arriving in datagrams.
+    /// The peers whose writes keep arriving in datagrams, the most recent first.
     pub(super) fn authors_of_recent_datagrams(&self, now: Instant) -> Vec<ReplicaId> {
         let mut authors = Vec::new();
         for (author, peer) in self.known.iter() {
-            if peer.last_eager_write.is_some_and(|(at, _)| now.since(at) < DATAGRAM_ACTIVITY_TIMEOUT) {
-                authors.push(*author);
+            if let Some((at, _)) = peer.last_eager_write
+                && now.since(at) < DATAGRAM_ACTIVITY_TIMEOUT
+            {
+                authors.push((now.since(at), *author));
             }
         }
-        authors
+        authors.sort_unstable();
+        authors.into_iter().map(|(_, author)| author).collect()
     }
 
     pub(in crate::engine) fn forget(&mut self, peer: ReplicaId) {

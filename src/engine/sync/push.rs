@@ -321,11 +321,16 @@ impl Replication {
                 && now.since(state.last_activity_at) < PUSH_ACTIVITY_TIMEOUT
         });
         let mut expected: Vec<_> = pushed.filter_map(|state| state.peer).collect();
-        expected.extend(self.peers.authors_of_recent_datagrams(now));
+        // The request has room for few, and those with a stream write most.
+        for author in self.peers.authors_of_recent_datagrams(now) {
+            if !expected.contains(&author) {
+                expected.push(author);
+            }
+        }
         expected.retain(|author| !gaps.contains(author));
+        expected.truncate(MAX_PUSHERS_IN_REPAIR_REQUEST);
         expected.sort_unstable();
         expected.dedup();
-        expected.truncate(MAX_PUSHERS_IN_REPAIR_REQUEST);
         expected
     }
 }

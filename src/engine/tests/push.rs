@@ -151,6 +151,20 @@ fn rows_are_expected_while_the_datagrams_of_their_author_leave_no_hole() {
 }
 
 #[test]
+fn of_many_authors_those_with_a_stream_and_the_most_recent_ones_are_expected() {
+    let mut engine = engine(true);
+    accept_push_stream(&mut engine, PEER);
+    let authors: Vec<_> = (100..140).map(ReplicaId).collect();
+    for author in &authors {
+        engine.cx.now.instant = NOW.instant + Duration::from_millis(author.0);
+        engine.replication.peers.record_digest_request(NOW.instant, *author);
+        engine.replication.peers.record_eager_rows(engine.cx.now.instant, *author, 1);
+    }
+    let expected = engine.replication.actively_pushing_authors(&engine.cx, &engine.streams);
+    assert_eq!(expected, [&[PEER], &authors[25..]].concat());
+}
+
+#[test]
 fn the_slowest_push_is_given_up_if_it_blocks_the_others() {
     let mut engine = engine(true);
     let frame = || bytes::Bytes::from(vec![0; MAX_PUSH_BACKLOG_BYTES / 2]);
