@@ -19,6 +19,7 @@
 mod apps;
 mod harness;
 mod options;
+mod page_rows;
 mod report;
 mod rounds;
 mod row;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail, ensure};
 
-use crate::report::PAGE_ROWS;
+use crate::page_rows::PAGE_ROWS;
 use crate::row::Scenario;
 use crate::sides::Side;
 

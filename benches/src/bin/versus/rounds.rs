@@ -45,10 +45,12 @@ impl Samples {
         let figures = || self.timed.iter().filter_map(|figures| figures.get(row));
         let counted = self.counted.get(row).and_then(|figure| figure.cost);
         let wake_ups = median(figures().filter_map(|figure| Some(figure.cost?.wake_ups)));
+        let processor_nanoseconds =
+            median(figures().filter_map(|figure| Some(figure.cost?.processor_nanoseconds))).unwrap_or_default();
         Some(Figure {
             value: median(figures().map(|figure| figure.value)).filter(|_| self.failure.is_none())?,
             reference: median(figures().filter_map(|figure| figure.reference)),
-            cost: wake_ups.map(|wake_ups| Cost { wake_ups, ..counted.unwrap_or_default() }),
+            cost: wake_ups.map(|wake_ups| Cost { wake_ups, processor_nanoseconds, ..counted.unwrap_or_default() }),
         })
     }
 

@@ -11,9 +11,11 @@ mod jobs;
 mod load;
 mod local;
 mod named;
+mod ordinary;
 mod presence;
 mod roles;
 mod saved;
+mod simulated;
 mod stream;
 mod table;
 mod topics;
@@ -104,10 +106,12 @@ async fn serve(app: String, side: Side) -> Result<()> {
         ("jobs", _) => jobs::serve(commands).await,
         ("load", _) => load::serve(commands).await,
         ("local", _) => local::serve(commands).await,
+        ("ordinary", _) => ordinary::serve(commands).await,
         ("presence", _) => presence::serve(commands).await,
         ("roles", _) => roles::serve(commands).await,
         ("saved", Side::Valkey) => saved::serve_valkey(commands).await,
         ("saved", _) => saved::serve(commands).await,
+        ("simulated", _) => simulated::serve(commands).await,
         ("topics", _) => topics::serve(side, commands).await,
         // These three differ only in the gossip interval of chitchat.
         ("table" | "bulk" | "members", Side::Floor) => table::serve::<Floor>(side, commands).await,

@@ -44,6 +44,16 @@ pub async fn flood(writer: &mut impl Writer, writes: std::ops::Range<u64>, keys:
     Ok(vec![began, now()])
 }
 
+/// Makes ten of these writes a second.
+pub async fn trickle(writer: &mut impl Writer, writes: std::ops::Range<u64>) -> Result<()> {
+    for number in writes {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        writer.write_buffered(key(number), numbered(number)).await?;
+        writer.flush().await?;
+    }
+    Ok(())
+}
+
 /// Says that it is ready, and returns the time of arrival of each write. Each must arrive once, and unchanged.
 pub async fn receive(mut reader: impl Reader, count: u64) -> Result<Vec<u64>> {
     let mut times = vec![0; count.try_into()?];

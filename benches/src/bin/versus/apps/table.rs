@@ -55,6 +55,7 @@ async fn execute<R: Replica>(node: &mut R, word: &str, numbers: &[u64]) -> Resul
         ("send", &[count, pause_micros]) => stream::send_paced(node, count, pause_micros).await,
         ("receive", &[count]) => stream::receive(node.watch().await?, count).await,
         ("flood", &[first, end, keys]) => stream::flood(node, first..end, keys).await,
+        ("trickle", &[first, end]) => stream::trickle(node, first..end).await.map(|()| vec![]),
         ("await-writes", &[first, end, keys]) => Ok(vec![await_writes(node, first..end, keys).await?]),
         ("sent-bytes", []) => Ok(vec![node.sent_bytes().await?]),
         _ => Err(unknown(word)),

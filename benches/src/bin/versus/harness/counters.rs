@@ -46,6 +46,12 @@ pub(super) fn memory_bytes(process: u32, name: &str) -> Result<u64> {
     Ok(sum_fields(&std::fs::read_to_string(format!("/proc/{process}/status"))?, name) * 1_024)
 }
 
+/// What the process has caused to be written to block devices.
+pub(super) fn disk_bytes(process: u32) -> Result<u64> {
+    let counts = std::fs::read_to_string(format!("/proc/{process}/io"))?;
+    Ok(counts.lines().find_map(|line| line.strip_prefix("write_bytes: ")).context("no count of writes")?.parse()?)
+}
+
 pub(super) fn processor_nanoseconds(process: u32) -> Result<u64> {
     let (process, mut clock, mut time) = (process.try_into()?, 0, libc::timespec { tv_sec: 0, tv_nsec: 0 });
     // SAFETY: both calls get a valid pointer.

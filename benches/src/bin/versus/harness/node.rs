@@ -11,7 +11,7 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use unisono::security::Key;
 
 use super::child::{KillOnDrop, check_interruption};
-use super::counters::{memory_bytes, resident_bytes};
+use super::counters::{disk_bytes, memory_bytes, resident_bytes};
 use crate::sides::Side;
 use crate::sides::unisono::KEY_VARIABLE;
 use crate::{TIMEOUT, apps, now};
@@ -97,6 +97,10 @@ impl Node {
     /// The resident memory without the code, which processes share.
     pub fn private_bytes(&self) -> Result<u64> {
         memory_bytes(self.id(), "RssAnon")
+    }
+
+    pub fn disk_bytes(&self) -> Result<u64> {
+        disk_bytes(self.id())
     }
 
     /// Sends SIGKILL, and returns when.

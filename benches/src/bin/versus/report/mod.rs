@@ -10,6 +10,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 
+use crate::page_rows::PAGE_ROWS;
 use crate::rounds::Results;
 use crate::sides::Side;
 
@@ -18,28 +19,6 @@ pub use table::tables;
 const BEGIN: &str = "<!-- versus: begin -->\n";
 const END: &str = "<!-- versus: end -->\n";
 const CHART: &str = "performance.svg";
-
-/// The scenarios that the page shows, and the positions of their rows.
-pub const PAGE_ROWS: [(&str, &[usize]); 18] = [
-    ("call-remote", &[0]),
-    ("call-64", &[0]),
-    ("call-starved", &[0]),
-    ("call-named", &[0]),
-    ("visible-3", &[0]),
-    ("visible-25", &[0]),
-    ("sustained", &[0]),
-    ("pull", &[0]),
-    ("put", &[0]),
-    ("idle", &[1, 2]),
-    ("start-200", &[0]),
-    ("topic-rate", &[0]),
-    ("saved-call", &[0]),
-    ("saved-64", &[0]),
-    ("jobs-rate", &[0]),
-    ("jobs-start", &[0, 1]),
-    ("durable-commit", &[0]),
-    ("roles-1000", &[1]),
-];
 
 /// Replaces what is between the markers of `docs/performance.md`, and the chart beside it.
 /// The page has no figures of other commits.

@@ -6,7 +6,7 @@ use super::comparison;
 use super::numbers::{number, quantity};
 use super::verdict::{Verdict, basis_name, bound};
 use crate::rounds::{Line, Results};
-use crate::row::{Aim, Basis};
+use crate::row::{Aim, Basis, Unit};
 use crate::sides::Side;
 
 /// The variants of unisono share its column.
@@ -37,7 +37,7 @@ fn cost_table(results: &Results<'_>) -> String {
     let mut text = String::new();
     let counted = || results.lines.iter().filter(|line| line.figures.values().any(|figure| figure.cost.is_some()));
     if counted().next().is_some() {
-        text += "\nWake-ups / system calls / allocations for each operation, in all processes together:\n\n";
+        text += "\nProcessor time / wake-ups / system calls / allocations for each operation, in all processes:\n\n";
         text += &table(counted(), &[], cost_cell, |_| Vec::new());
     }
     text
@@ -92,7 +92,8 @@ fn figure_or_failure_cell(line: &Line<'_>, side: Side) -> Option<String> {
 fn cost_cell(line: &Line<'_>, side: Side) -> Option<String> {
     let cost = line.figures.get(&side)?.cost?;
     let counts = [Some(cost.wake_ups), cost.system_calls, cost.allocations];
-    Some(counts.map(|count| count.map_or("–".into(), number)).join(" / "))
+    let counts = counts.map(|count| count.map_or("–".into(), number)).join(" / ");
+    Some(format!("{} / {counts}", quantity(cost.processor_nanoseconds, Unit::Nanoseconds)))
 }
 
 /// The ratio to the reference of the row, or else to the first other side that has a figure.
@@ -127,7 +128,7 @@ fn aim_cells(line: &Line<'_>) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::row::{Figure, Row, Unit};
+    use crate::row::{Figure, Row};
 
     #[test]
     fn only_the_terminal_tells_of_aims_and_failures() {

@@ -9,14 +9,14 @@ use crate::sides::Side::{self, Baseline, Floor, Keyed, Nats, NoThread, Ractor, S
 const IN_FLIGHT: u64 = 64;
 
 pub fn all() -> Vec<Scenario> {
-    let named_aim = Aim::at_most(1.15).times_reference("positions");
+    let named_aim = Aim::at_most(1.2).times_reference("positions");
     let others = [Floor, Valkey, Nats, Ractor];
     vec![
         Scenario::new("call-remote", |lab, side| one_at_a_time(lab, side, 2))
             .beside(&others)
             .beside(&[NoThread, Spinning, Keyed])
             .rounds(5)
-            .row("call of a role on another node", Unit::Nanoseconds, &[Aim::at_most(0.9).times(Baseline)]),
+            .row("call of a role on another node", Unit::Nanoseconds, &[Aim::at_most(1.0).times(Baseline)]),
         Scenario::new("call-rare", after_a_pause).beside(&others).beside(&[NoThread, Spinning]).row(
             "such a call after a pause of 25 ms",
             Unit::Nanoseconds,

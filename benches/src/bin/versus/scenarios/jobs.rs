@@ -19,7 +19,7 @@ pub fn all() -> Vec<Scenario> {
         Scenario::new("jobs-rate", empty_jobs).beside(&[Valkey]).row(
             "empty jobs from 64 producers",
             Unit::PerSecond,
-            &[Aim::at_least(0.9).times(Valkey)],
+            &[Aim::at_least(1.0).times(Valkey)],
         ),
         Scenario::new("jobs-start", starts)
             .row(

@@ -6,6 +6,7 @@ mod durable;
 mod jobs;
 mod local;
 mod members;
+mod ordinary;
 mod patterns;
 mod roles;
 mod saved;
@@ -22,6 +23,7 @@ pub fn all() -> Vec<Scenario> {
         calls::all,
         writes::all,
         members::all,
+        ordinary::all,
         topics::all,
         patterns::all,
         saved::all,

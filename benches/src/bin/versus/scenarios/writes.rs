@@ -68,7 +68,7 @@ fn under_load(lab: &Lab, side: Side, rate: u64) -> Result<Vec<Figure>> {
 }
 
 /// Starts a first node with `rows` rows, and the processes of a second. Returns the ports that make it a copy.
-fn start_original(lab: &Lab, side: Side, rows: u64) -> Result<(Fleet, String)> {
+pub fn start_original(lab: &Lab, side: Side, rows: u64) -> Result<(Fleet, String)> {
     let mut fleet = Fleet::launch(lab, side, "bulk", 2)?;
     let port = fleet.found()?;
     fleet.nodes[0].ask(&format!("flood 0 {rows} {rows}"))?;

@@ -190,6 +190,19 @@ impl Replica for Valkey {
         self.reads.inbox.take(take_values).await
     }
 
+    /// To its replicas, without the headers of TCP.
+    async fn sent_bytes(&self) -> Result<u64> {
+        let mut connection = Connection::open(self.port).await?;
+        send(&mut connection, &[b"INFO", b"stats"]).await?;
+        let take_text = |rest: &mut &[u8]| match take_item(rest)? {
+            Item::Text(text) => Some(String::from_utf8_lossy(text).into_owned()),
+            _ => Some(String::new()),
+        };
+        let text = connection.inbox.take(take_text).await?;
+        let count = text.lines().find_map(|line| line.strip_prefix("total_net_repl_output_bytes:"));
+        Ok(count.context("the server does not count these bytes")?.parse()?)
+    }
+
     async fn count_rows(&mut self) -> Result<usize> {
         send(&mut self.reads, &[b"DBSIZE"]).await?;
         let take_count = |rest: &mut &[u8]| Some(if let Item::Integer(count) = take_item(rest)? { count } else { 0 });
