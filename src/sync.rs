@@ -3,6 +3,6 @@
 mod poison;
 
 pub(crate) use std::sync::atomic::AtomicBool;
-pub(crate) use std::sync::{Mutex, MutexGuard};
+pub(crate) use std::sync::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
 
 pub(crate) use poison::IgnorePoison;

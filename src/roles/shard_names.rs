@@ -52,8 +52,8 @@ pub(crate) struct ShardName<'a> {
 impl<'a> ShardName<'a> {
     /// `None` if the role is not a shard.
     pub(crate) fn parse(role: &'a str) -> Option<Self> {
-        let (kind, index) = role.rsplit_once('/')?;
-        Some(Self { kind, entity: kind.strip_prefix(ENTITY_KIND_PREFIX)?, index: index.parse().ok()? })
+        let (entity, index) = role.strip_prefix(ENTITY_KIND_PREFIX)?.rsplit_once('/')?;
+        Some(Self { kind: &role[..ENTITY_KIND_PREFIX.len() + entity.len()], entity, index: index.parse().ok()? })
     }
 }
 

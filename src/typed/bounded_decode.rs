@@ -38,6 +38,7 @@ impl ValueDecodeError {
 pub(super) struct DecodeState {
     form: Form,
     parts_left: Cell<usize>,
+    pub(super) has_variant: Cell<bool>,
     offset: Cell<usize>,
     offset_of_last_part: Cell<usize>,
     /// Of the innermost part that has failed.
@@ -61,6 +62,7 @@ impl DecodeState {
             binary_offsets,
             form,
             parts_left: Cell::new(parts),
+            has_variant: Cell::new(false),
             offset: Cell::new(0),
             offset_of_last_part: Cell::new(0),
             offset_of_failure: Cell::new(None),
@@ -249,6 +251,7 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for WithDecodeBudget<'_, V> {
     }
 
     fn visit_enum<A: EnumAccess<'de>>(self, inner: A) -> Result<V::Value, A::Error> {
+        self.1.state.has_variant.set(true);
         self.0.visit_enum(WithDecodeBudget(inner, self.1))
     }
 }

@@ -24,6 +24,7 @@ use crate::crdt::Value;
 use crate::id::ReplicaId;
 use crate::store::{RowKey, StoreTransaction, StoredTable};
 use crate::time::Stamp;
+use crate::wire;
 
 /// The header of a share, in front of its payload: its version, and which shares of the same key it replaces.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -85,8 +86,9 @@ impl ReplicaShareLineage {
 
     /// The bytes of a share: this lineage, then the payload.
     pub fn encode_with_payload(&self, payload: &[u8]) -> Result<Vec<u8>, RowError> {
-        let mut bytes =
-            postcard::to_stdvec(self).map_err(|error| RowError::Encode { what: "value", why: error.to_string() })?;
+        let bytes = Vec::with_capacity(wire::encoded_len(self) + payload.len());
+        let mut bytes = postcard::to_extend(self, bytes)
+            .map_err(|error| RowError::Encode { what: "value", why: error.to_string() })?;
         bytes.extend_from_slice(payload);
         Ok(bytes)
     }
@@ -157,6 +159,9 @@ impl ReplicaSharesOfKey {
     /// Separates live rows from obsolete ones. Rows that are not valid shares are treated as live, so that reading them
     /// is an error.
     pub(super) fn partition_live_and_obsolete(&mut self) {
+        if self.sole_plain_share().is_some() {
+            return;
+        }
         let lineages: Vec<_> =
             self.ordinary_rows().map(|(key, value)| decode_replica_share_lineage(key, value)).collect();
         let records: Vec<_> = self.recorded_lineages().collect();
@@ -175,6 +180,14 @@ impl ReplicaSharesOfKey {
         obsolete.extend(self.folds.rows().filter(|row| !counts(row)).map(|row| (row.key.clone(), row.value.clone())));
         live.extend(self.folds.rows().find(counts).and_then(|row| Some((row.key.clone(), share_for_folds(total?)?))));
         (self.live, self.obsolete) = (live, obsolete);
+    }
+
+    /// The author of the only row, if that is live and replaces nothing. Most keys are like this.
+    fn sole_plain_share(&self) -> Option<ReplicaId> {
+        let other_rows = self.obsolete.len() + self.removal_records.len() + self.folds.rows().count();
+        let (key, value) = self.live.first_key_value().filter(|_| self.live.len() == 1 && other_rows == 0)?;
+        let (author, lineage) = decode_replica_share_lineage(key, value)?;
+        (!lineage.gone && lineage.replaced.is_empty()).then_some(author)
     }
 
     /// For each author, the version up to which ordinary shares replace its rows, or what folds hold of it.
@@ -256,6 +269,9 @@ impl ReplicaSharesOfKey {
     ) -> ReplicaShareLineage {
         let (own, version) = (writer.replica(), writer.next_stamp());
         let mut replaced = BTreeMap::new();
+        if self.sole_plain_share() == Some(own) {
+            return ReplicaShareLineage { version, gone: false, replaced };
+        }
         let mut add = |author: ReplicaId, said: ReplacedReplicaShares| {
             if author != own {
                 replaced.entry(author).or_insert_with(ReplacedReplicaShares::default).join(said);

@@ -91,6 +91,7 @@ where
 
 /// Encodes a value whose type may have no `Deserialize`, and says whether serde might fail to read it from its buffer.
 /// A compact form that is a string of bytes does not count: a `Uuid` reads that in any case.
+#[inline]
 pub(super) fn encode_unchecked<T, F>(value: &T, form: Form, bytes: &mut EncodedBytes) -> Result<bool, ValueError>
 where
     T: Serialize + ?Sized,
@@ -120,7 +121,11 @@ where
 #[inline]
 pub(super) fn check_key<K: Serialize + DeserializeOwned>(bytes: &[u8], is_compared: bool) -> Result<(), ValueError> {
     let refusal = |cause| ValueError { path: String::new(), cause };
-    let key = Postcard::decode::<K>(bytes).map_err(|failure| refusal(failure.cause))?;
+    let state = DecodeState::new(bytes, Form::Compact);
+    let key = Postcard::read::<K>(bytes, &state).map_err(|failure| refusal(failure.cause))?;
+    if !is_compared && !state.has_variant.get() {
+        return Ok(());
+    }
     let mut guard = Postcard::guard::<K>(Form::Compact);
     guard.needs_fixed_order = is_compared;
     let mut again = EncodedBytes::new();

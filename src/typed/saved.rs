@@ -14,19 +14,22 @@ use super::agenda::{Agenda, Due, OutboxEntry, RetryState};
 use super::encoding::{Encoding, Named};
 use super::from_json::parse_value;
 use super::lineage::ReplicaShareLineage;
-use super::row_codec::{RowError, decode_value, encode_value};
+use super::row_codec::{RowError, check_value_len, decode_value};
 use super::share::{DecodedReplicaShare, ReplicaShareLayout, ReplicaShareRows, decode_replica_share};
 use super::to_json::to_json;
 use super::value::{TableValue, sealed::SealedValue};
 use crate::id::{MemberSetId, ReplicaId};
 use crate::sabotage::{Rule, is_broken};
 use crate::time::Stamp;
+use crate::wire;
 
 pub(crate) const SAVED_LAYOUT: ReplicaShareLayout =
     ReplicaShareLayout { table_suffix: "saved", has_lineage: true, extra_key_bytes: 0 };
 
 /// How many ancestors a version names.
 const MAX_ANCESTORS: usize = 3;
+/// The room that most versions need beside their state and their calls.
+const USUAL_HEADER_BYTES: usize = 192;
 
 /// The form of a table of saved states of type `V`. A key reads as the state of its winning version.
 pub(crate) struct Saved<V>(PhantomData<fn() -> V>);
@@ -127,7 +130,10 @@ impl SavedVersion {
     }
 
     pub(crate) fn encode(&self) -> Result<Vec<u8>, RowError> {
-        encode_value(self)
+        let content_bytes = self.state.as_ref().map_or(0, Bytes::len) + self.calls.len();
+        let bytes = wire::encode_append(Vec::with_capacity(USUAL_HEADER_BYTES + content_bytes), self);
+        check_value_len(&bytes)?;
+        Ok(bytes)
     }
 
     /// Whether `other` has no acknowledged change that this version lacks.

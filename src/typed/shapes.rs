@@ -96,6 +96,7 @@ impl Shapes {
     }
 
     /// Call this once, after the value is serialized.
+    #[inline]
     pub(super) fn are_all_known(&self) -> bool {
         self.look_up(self.current());
         self.new.borrow().is_empty() && !self.is_incomplete.get()

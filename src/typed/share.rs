@@ -81,12 +81,6 @@ pub struct DecodedReplicaShare<'a> {
     pub payload: &'a [u8],
 }
 
-/// The prefix of the row keys of all shares of a key. No other row key starts with it.
-pub(super) fn replica_share_key_prefix(key: &[u8]) -> Vec<u8> {
-    let length = u16::try_from(key.len()).unwrap_or(u16::MAX);
-    [&length.to_be_bytes(), key].concat()
-}
-
 /// Encodes a key for a table whose values have this layout, or are whole rows (`None`).
 ///
 /// # Errors
@@ -110,9 +104,8 @@ pub fn encode_key_for_layout<K: Serialize + ?Sized>(
 /// # Errors
 /// [`RowError::KeyTooLong`]: the part and the replica id need space in addition to the key.
 pub fn replica_share_row_key(key: &[u8], part: &[u8], replica: ReplicaId) -> Result<Vec<u8>, RowError> {
-    let mut row = replica_share_key_prefix(key);
-    row.extend_from_slice(part);
-    row.extend_from_slice(&replica.0.to_be_bytes());
+    let length = u16::try_from(key.len()).unwrap_or(u16::MAX);
+    let row = [&length.to_be_bytes(), key, part, &replica.0.to_be_bytes()].concat();
     let bytes = key.len() + part.len();
     if bytes > MAX_REPLICA_SHARE_KEY_BYTES {
         Err(RowError::KeyTooLong { bytes, most: MAX_REPLICA_SHARE_KEY_BYTES })
@@ -183,12 +176,10 @@ mod tests {
             Ok(DecodedReplicaShare { author, part: b"part", version: Stamp::default(), payload: b"payload" })
         );
         assert_eq!(user_key_of_row_key(&key), Some(&b"ab"[..]));
-        assert!(key.starts_with(&replica_share_key_prefix(b"ab")));
+        assert!(key.starts_with(b"\0\x02ab"));
         assert!(
-            !key.starts_with(&replica_share_key_prefix(b"a"))
-                && !replica_share_row_key(b"a", b"b", author.replica)
-                    .unwrap()
-                    .starts_with(&replica_share_key_prefix(b"ab"))
+            !key.starts_with(b"\0\x01a")
+                && !replica_share_row_key(b"a", b"b", author.replica).unwrap().starts_with(b"\0\x02ab")
         );
     }
 

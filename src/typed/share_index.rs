@@ -30,10 +30,10 @@ const KEYS_PER_FOLD_BATCH: usize = 1_000;
 
 /// An index over the values of keys. It changes under the same lock as the shares, so both always agree.
 pub(crate) trait SecondaryIndex: Any + Send + Sync {
-    /// The key has these live shares now.
-    fn insert(&mut self, key: &Arc<[u8]>, live: &ReplicaShareRows);
     /// The key is about to change.
-    fn remove(&mut self, key: &Arc<[u8]>, live: &ReplicaShareRows);
+    fn before_change(&mut self, live: &ReplicaShareRows);
+    /// That key has these live shares now.
+    fn after_change(&mut self, key: &Arc<[u8]>, live: &ReplicaShareRows);
     /// The tasks to wake when the lock is released.
     fn take_woken(&mut self) -> Vec<Waker>;
 }
@@ -84,8 +84,8 @@ impl ReplicaShareIndex {
         self.read_lock().snapshot.live_crdt_shares_of_key(key)
     }
 
-    /// All shares of a key.
-    pub fn all_crdt_shares_of_key(&self, key: &[u8]) -> ReplicaSharesOfKey {
+    /// All shares of a key. A change of the key copies them while they are held.
+    pub fn all_crdt_shares_of_key(&self, key: &[u8]) -> Arc<ReplicaSharesOfKey> {
         self.read_lock().snapshot.all_crdt_shares_of_key(key).cloned().unwrap_or_default()
     }
 
@@ -175,33 +175,27 @@ fn unlock_and_wake(mut state: RwLockWriteGuard<'_, ReplicaShareIndexState>) {
 }
 
 impl ReplicaShareIndexState {
-    fn update_secondary_index(
-        &mut self,
-        key: &[u8],
-        update: fn(&mut dyn SecondaryIndex, &Arc<[u8]>, &ReplicaShareRows),
-    ) {
-        if let Some(index) = self.secondary.as_deref_mut()
-            && let Some((key, shares)) = self.snapshot.entry(key)
-        {
-            update(index, key, &shares.live);
-        }
-    }
-
     /// Applies what one batch changed of one key. Returns the change of its value if `is_watched`.
     fn apply_changes(
         &mut self,
         is_watched: bool,
         key: &[u8],
-        changes: &[&RowChange],
+        changes: &[(&[u8], &RowChange)],
     ) -> Option<RowChange<ReplicaShareRows>> {
-        let Self { snapshot: gathered, keys_to_compact: needing_compaction, actors, .. } = self;
+        let Self { snapshot: gathered, keys_to_compact: needing_compaction, actors, secondary, .. } = self;
         let mut is_only_folded = true;
-        let (old, new) = gathered.modify_crdt_shares_of_key(key, |shares| {
+        let (old, new) = gathered.modify_crdt_shares_of_key(key, |held_key, shares| {
             let old = is_watched.then(|| shares.live.clone());
-            for change in changes {
+            if let Some(index) = secondary {
+                index.before_change(&shares.live);
+            }
+            for (_, change) in changes {
                 is_only_folded &= shares.set_row(&change.key, change.new.as_ref());
             }
             shares.partition_live_and_obsolete();
+            if let Some(index) = secondary {
+                index.after_change(held_key, &shares.live);
+            }
             if actors.get(key).is_some_and(|held| !held.is_among(&shares.live)) && !is_broken(Rule::ActorsReused) {
                 actors.remove(key);
             }
@@ -215,7 +209,7 @@ impl ReplicaShareIndexState {
         let sum = |group: &Option<ReplicaShareRows>| group.as_ref().map(merge_replica_shares::<Counter>);
         let changed = is_watched && old != new && !(is_only_folded && sum(&old) == sum(&new));
         let value = |group: Option<ReplicaShareRows>| group.filter(|group| !group.is_empty());
-        let origin = changes.last()?.origin;
+        let origin = changes.last()?.1.origin;
         changed.then(|| RowChange { key: RowKey::from(key), old: value(old), new: value(new), origin })
     }
 }
@@ -226,23 +220,22 @@ impl ChangeSink for ReplicaShareIndex {
     }
 
     fn on_change_batch(&self, changes: &[RowChange]) -> bool {
-        let mut by_key: BTreeMap<&[u8], Vec<&RowChange>> = BTreeMap::new();
+        let mut by_key = Vec::with_capacity(changes.len());
         for change in changes {
             // Ignores rows that are not shares: they belong to no key.
             if let Some(key) = share::user_key_of_row_key(&change.key) {
-                by_key.entry(key).or_default().push(change);
+                by_key.push((key, change));
             }
         }
+        by_key.sort_by_key(|(key, _)| *key);
         let told: Vec<_> = {
             let mut keys = self.state.write().ignore_poison();
             // Checked under the lock: a watcher that was added before a read receives every change
             // that the read did not show.
             let is_watched = !self.sinks.is_empty();
             let mut told = Vec::new();
-            for (key, changes) in &by_key {
-                keys.update_secondary_index(key, SecondaryIndex::remove);
-                told.extend(keys.apply_changes(is_watched, key, changes));
-                keys.update_secondary_index(key, SecondaryIndex::insert);
+            for changes in by_key.chunk_by(|one, next| one.0 == next.0) {
+                told.extend(keys.apply_changes(is_watched, changes[0].0, changes));
             }
             unlock_and_wake(keys);
             if self.layout == MERGE_LAYOUT {

@@ -25,14 +25,9 @@ pub struct ReplicaShareSnapshot {
 
 impl ReplicaShareSnapshot {
     /// All shares of a key.
-    pub fn all_crdt_shares_of_key(&self, key: &[u8]) -> Option<&ReplicaSharesOfKey> {
-        self.entry(key).map(|(_, shares)| shares)
-    }
-
-    /// The same, with the bytes of the key that this holds.
-    pub(super) fn entry(&self, key: &[u8]) -> Option<(&Arc<[u8]>, &ReplicaSharesOfKey)> {
+    pub fn all_crdt_shares_of_key(&self, key: &[u8]) -> Option<&Arc<ReplicaSharesOfKey>> {
         let at = self.shares.binary_search_by(|other| (**other).cmp(key)).ok()?;
-        self.shares.row_at(at).map(|(key, shares)| (key, &**shares))
+        self.shares.row_at(at).map(|(_, shares)| shares)
     }
 
     /// The shares that make up the value of a key; empty if it has none.
@@ -56,17 +51,18 @@ impl ReplicaShareSnapshot {
         self.shares.iter_range(from, to, |row| (!row.1.live.is_empty()).then(|| row.clone()))
     }
 
-    /// Changes the shares of a key.
+    /// Changes the shares of a key. `change` also gets the bytes of the key that this holds.
     pub(super) fn modify_crdt_shares_of_key<R>(
         &mut self,
         key: &[u8],
-        change: impl FnOnce(&mut ReplicaSharesOfKey) -> R,
+        change: impl FnOnce(&Arc<[u8]>, &mut ReplicaSharesOfKey) -> R,
     ) -> Option<R> {
         let found = self.shares.binary_search_by(|other| (**other).cmp(key));
         let at = found.unwrap_or_else(|at| self.shares.insert(at, (key.into(), Arc::default())));
+        let key = Arc::clone(&self.shares.row_at(at)?.0);
         let shares = Arc::make_mut(self.shares.value_mut(at)?);
         let before = shares.live.is_empty();
-        let result = change(shares);
+        let result = change(&key, shares);
         self.live_keys = self.live_keys + usize::from(before) - usize::from(shares.live.is_empty());
         if shares.live.is_empty() && shares.obsolete.is_empty() && shares.removal_records.is_empty() {
             self.shares.remove(at);

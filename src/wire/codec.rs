@@ -10,6 +10,8 @@ use postcard::ser_flavors::Size;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+const SHORT_MESSAGE_BYTES: usize = 56;
+
 /// Bytes from a peer that cannot be decoded. The caller counts and drops them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("malformed bytes from a peer")]
@@ -17,10 +19,11 @@ pub struct Malformed;
 
 /// Encodes a value.
 pub fn encode<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
-    encode_append(Vec::new(), value)
+    encode_append(Vec::with_capacity(SHORT_MESSAGE_BYTES), value)
 }
 
 /// Encodes a value and appends it to `bytes`.
+#[inline]
 pub fn encode_append<T: Serialize + ?Sized>(bytes: Vec<u8>, value: &T) -> Vec<u8> {
     postcard::to_extend(value, bytes).expect("a vector grows, and no message holds a type that postcard refuses")
 }
@@ -39,6 +42,7 @@ pub fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<T, Malfor
 }
 
 /// Decodes a value and returns it with the remaining bytes.
+#[inline]
 pub fn decode_prefix<'a, T: Serialize + Deserialize<'a>>(bytes: &'a [u8]) -> Result<(T, &'a [u8]), Malformed> {
     let (value, rest) = postcard::take_from_bytes::<T>(bytes).map_err(|_| Malformed)?;
     let used = &bytes[..bytes.len() - rest.len()];

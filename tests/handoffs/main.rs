@@ -21,7 +21,7 @@ mod sorted_map;
 mod sync {
     pub(crate) use crate::poison::IgnorePoison;
     pub(crate) use loom::sync::atomic::AtomicBool;
-    pub(crate) use loom::sync::{Mutex, MutexGuard};
+    pub(crate) use loom::sync::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
 }
 
 use std::pin::pin;

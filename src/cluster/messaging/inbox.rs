@@ -322,8 +322,12 @@ impl Inbox {
         item.read_trace_context();
         state.bytes += bytes;
         state.items.push_back(item);
+        // Whoever takes a message wakes a reader for the next one.
+        let is_first = state.items.len() == 1;
         drop(state);
-        self.filled.notify_one();
+        if is_first {
+            self.filled.notify_one();
+        }
         Ok(())
     }
 

@@ -4,7 +4,7 @@ mod incoming;
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::sync::{Arc, Mutex, OnceLock, RwLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -59,7 +59,7 @@ impl LocalNodeView {
 
     /// The current status; `None` once the node is gone.
     pub(super) fn status(&self) -> Option<Arc<Status>> {
-        if self.gone.get() { None } else { Some(self.statuses.get()) }
+        if self.end.is_stopped() { None } else { Some(self.statuses.get()) }
     }
 }
 
@@ -76,7 +76,7 @@ pub(crate) struct MessageRouter {
     pub(crate) overloads: OverloadLog,
     pub(crate) failures: FailureLog,
     pub(crate) undecoded: UndecodedMessages,
-    roles: Mutex<BTreeMap<String, Arc<Inbox>>>,
+    roles: RwLock<BTreeMap<String, Arc<Inbox>>>,
     pub(super) pending_casts: Mutex<PendingCasts>,
     /// `None` once the node is gone.
     handlers: Mutex<Option<BTreeMap<String, Arc<Inbox>>>>,
@@ -132,22 +132,20 @@ impl RemoteReplySender for MessageRouter {
 
 impl MessageRouter {
     pub(crate) fn new(here: LocalNodeView, messaging: Arc<AppMessages>, clock: Clock) -> Arc<Self> {
-        let (calls, roles, handlers) = (Mutex::default(), Mutex::default(), Mutex::new(Some(BTreeMap::new())));
-        let (measured, leftovers) = (Mutex::default(), Mutex::default());
         let router = Arc::new(Self {
             local_node: here,
             messaging,
             topics: OnceLock::new(),
             clock,
             started: Instant::now(),
-            calls,
-            call_metrics: measured,
+            calls: Mutex::default(),
+            call_metrics: Mutex::default(),
             overloads: OverloadLog::default(),
             failures: FailureLog::default(),
             undecoded: UndecodedMessages::default(),
-            roles,
-            pending_casts: leftovers,
-            handlers,
+            roles: RwLock::default(),
+            pending_casts: Mutex::default(),
+            handlers: Mutex::new(Some(BTreeMap::new())),
         });
         let recipient: Weak<Self> = Arc::downgrade(&router);
         router.messaging.set_recipient(recipient);
@@ -162,7 +160,7 @@ impl MessageRouter {
     /// Opens the inbox of a role whose task starts here.
     pub(crate) fn open_role_inbox(self: &Arc<Self>, role: &str, line: RoleTaskControl) -> RoleInboxGuard {
         let inbox = Inbox::new(role, &self.overloads);
-        self.roles.lock().ignore_poison().insert(role.to_owned(), Arc::clone(&inbox));
+        self.roles.write().ignore_poison().insert(role.to_owned(), Arc::clone(&inbox));
         RoleInboxGuard { router: Arc::clone(self), role: role.to_owned(), inbox, control: line }
     }
 
@@ -196,7 +194,7 @@ impl MessageRouter {
     /// The inbox of a role or handler on this node, if it takes messages.
     pub(super) fn inbox(&self, target: MessageTarget<'_>) -> Option<Arc<Inbox>> {
         let inbox = match target {
-            MessageTarget::Role(role) => self.roles.lock().ignore_poison().get(role).cloned(),
+            MessageTarget::Role(role) => self.roles.read().ignore_poison().get(role).cloned(),
             MessageTarget::Handler(handler) => {
                 self.handlers.lock().ignore_poison().as_ref().and_then(|all| all.get(handler).cloned())
             }
@@ -323,7 +321,7 @@ impl RoleInboxGuard {
 impl Drop for RoleInboxGuard {
     fn drop(&mut self) {
         self.router.close_inbox(&self.role, &self.inbox, self.control.is_stop_requested());
-        let mut roles = self.router.roles.lock().ignore_poison();
+        let mut roles = self.router.roles.write().ignore_poison();
         if roles.get(&self.role).is_some_and(|inbox| Arc::ptr_eq(inbox, &self.inbox)) {
             roles.remove(&self.role);
         }

@@ -48,6 +48,7 @@ pub(crate) struct AgendaIndex {
     timeline: Arc<Timeline>,
     queues: BTreeMap<(WorkKind, u32), WorkQueue>,
     lengths: [usize; WorkKind::ALL.len()],
+    times_before_change: DueTimes,
     /// Woken once, by any alarm that is set for a time.
     alarm_waiter: Option<Waker>,
     /// Woken by each change of their keys.
@@ -72,31 +73,19 @@ pub(crate) enum NextDue {
 }
 
 impl SecondaryIndex for AgendaIndex {
-    fn insert(&mut self, key: &Arc<[u8]>, live: &ReplicaShareRows) {
-        self.wake_watcher_of(key);
-        for (kind, time) in WorkKind::ALL.into_iter().zip(self.times_of(live)) {
-            let Some(time) = time else { continue };
-            let queue = self.queues.entry((kind, self.shard_of(key))).or_default();
-            if queue.keys.insert((time, Arc::clone(key))) {
-                self.lengths[kind as usize] += 1;
-            }
-            if let Some((_, waker)) = queue.waiter.take_if(|(until, _)| time < *until) {
-                self.woken.push(waker);
-            }
-            if let Some(waker) = self.alarm_waiter.take_if(|_| kind == WorkKind::Alarm && time > WallTime::default()) {
-                self.woken.push(waker);
-            }
-        }
+    fn before_change(&mut self, live: &ReplicaShareRows) {
+        self.times_before_change = self.times_of(live);
     }
 
-    fn remove(&mut self, key: &Arc<[u8]>, live: &ReplicaShareRows) {
-        self.wake_watcher_of(key);
-        for (kind, time) in WorkKind::ALL.into_iter().zip(self.times_of(live)) {
-            if let Some(time) = time
-                && let Some(queue) = self.queues.get_mut(&(kind, self.shard_of(key)))
-                && queue.keys.remove(&(time, Arc::clone(key)))
-            {
-                self.lengths[kind as usize] -= 1;
+    fn after_change(&mut self, key: &Arc<[u8]>, live: &ReplicaShareRows) {
+        if let Some(waker) = self.key_watchers.get(key) {
+            self.woken.push(waker.clone());
+        }
+        let before = std::mem::take(&mut self.times_before_change);
+        let after = self.times_of(live);
+        for kind in WorkKind::ALL {
+            if before[kind as usize].is_some() || after[kind as usize].is_some() {
+                self.reschedule(key, kind, before[kind as usize], after[kind as usize]);
             }
         }
     }
@@ -107,6 +96,25 @@ impl SecondaryIndex for AgendaIndex {
 }
 
 impl AgendaIndex {
+    fn reschedule(&mut self, key: &Arc<[u8]>, kind: WorkKind, before: Option<WallTime>, after: Option<WallTime>) {
+        let queue = self.queues.entry((kind, self.shard_of(key))).or_default();
+        if before != after {
+            if before.is_some_and(|time| queue.keys.remove(&(time, Arc::clone(key)))) {
+                self.lengths[kind as usize] -= 1;
+            }
+            if after.is_some_and(|time| queue.keys.insert((time, Arc::clone(key)))) {
+                self.lengths[kind as usize] += 1;
+            }
+        }
+        let Some(time) = after else { return };
+        if let Some((_, waker)) = queue.waiter.take_if(|(until, _)| time < *until) {
+            self.woken.push(waker);
+        }
+        if let Some(waker) = self.alarm_waiter.take_if(|_| kind == WorkKind::Alarm && time > WallTime::default()) {
+            self.woken.push(waker);
+        }
+    }
+
     fn times_of(&self, live: &ReplicaShareRows) -> DueTimes {
         let mut times = DueTimes::default();
         let mut set = |kind: WorkKind, due: Due| times[kind as usize] = due.time(&self.timeline);
@@ -135,12 +143,6 @@ impl AgendaIndex {
         shard_of_hash(xxh3_64(key), self.shards)
     }
 
-    fn wake_watcher_of(&mut self, key: &[u8]) {
-        if let Some(waker) = self.key_watchers.get(key) {
-            self.woken.push(waker.clone());
-        }
-    }
-
     /// Orders all keys anew, if the number of shards or the timeline has changed.
     pub(super) fn configure(&mut self, shards: u32, timeline: Arc<Timeline>, rows: &ReplicaShareSnapshot) {
         if self.shards == shards && self.timeline.gaps_after(0) == timeline.gaps_after(0) {
@@ -153,7 +155,7 @@ impl AgendaIndex {
             self.woken.extend(queue.waiter.map(|(_, waker)| waker));
             for (_, key) in queue.keys {
                 let Some(shares) = rows.all_crdt_shares_of_key(&key) else { continue };
-                self.insert(&key, &shares.live);
+                self.after_change(&key, &shares.live);
             }
         }
     }

@@ -45,9 +45,14 @@ impl SavedTable {
         self.0.shared.groups.as_ref().map(|groups| groups.live_crdt_shares_of_key(key)).unwrap_or_default()
     }
 
+    /// The same among the other rows of the key, without a copy.
+    pub(crate) fn shares(&self, key: &[u8]) -> Arc<ReplicaSharesOfKey> {
+        self.0.replica_shares_of_key(key)
+    }
+
     /// Whether the key still has the rows that were read.
     pub(crate) fn is_unchanged(&self, key: &[u8], read: &ReplicaShareRows) -> bool {
-        self.read(key) == *read
+        self.shares(key).live == *read
     }
 
     /// Logs the first state that does not decode. The doctor then looks at all states, and not only at some.
@@ -57,7 +62,7 @@ impl SavedTable {
 
     /// The winning version of a key.
     pub(crate) fn version(&self, key: &[u8]) -> Option<SavedVersion> {
-        ranked_versions(&self.read(key)).ok()?.into_iter().next()
+        ranked_versions(&self.shares(key).live).ok()?.into_iter().next()
     }
 
     /// Uses the keys that have work. No row of this table can change meanwhile.
@@ -112,7 +117,9 @@ impl SavedTable {
             let row_key = replica_share_row_key(key, &[], author.replica)?;
             let row_value = replica_share_row_value(author, &lineage.encode_with_payload(&payload)?);
             writer.put(stored, &row_key, &row_value, None)?;
-            Ok([(row_key[..].into(), row_value[..].into())].into())
+            let mut rows = ReplicaShareRows::new();
+            rows.insert(row_key[..].into(), row_value[..].into());
+            Ok(rows)
         })
     }
 

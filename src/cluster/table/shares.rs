@@ -1,6 +1,8 @@
 //! Writes to tables whose values consist of shares. Each replica writes its own shares, and removes
 //! shares that it has seen.
 
+use std::sync::Arc;
+
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -118,7 +120,7 @@ impl<K: Serialize + DeserializeOwned, T: TableValue> Table<K, T> {
         })
     }
 
-    pub(super) fn replica_shares_of_key(&self, key: &[u8]) -> ReplicaSharesOfKey {
+    pub(super) fn replica_shares_of_key(&self, key: &[u8]) -> Arc<ReplicaSharesOfKey> {
         self.shared.groups.as_ref().map(|groups| groups.all_crdt_shares_of_key(key)).unwrap_or_default()
     }
 

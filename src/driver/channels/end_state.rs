@@ -94,7 +94,7 @@ impl NodeShutdownState {
 
     /// Whether the node is gone.
     pub(crate) fn is_stopped(&self) -> bool {
-        self.0.gone.get()
+        self.0.why.get().is_some() && self.0.gone.get()
     }
 
     /// Turns true when the node is no longer a member, which may be before it is gone. Waits and watches end then.

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use tokio::sync::Notify;
 
-use crate::sync::{IgnorePoison as _, Mutex, MutexGuard};
+use crate::sync::{IgnorePoison as _, RwLock, RwLockReadGuard};
 
 /// Sets the value. Dropping it closes the channel; the last value stays readable.
 #[derive(Debug)]
@@ -29,7 +29,8 @@ pub struct WatchReceiver<T> {
 
 #[derive(Debug)]
 struct WatchChannel<T> {
-    state: Mutex<WatchValue<T>>,
+    /// A reader that is preempted holds up no other reader.
+    state: RwLock<WatchValue<T>>,
     changed: Notify,
 }
 
@@ -42,7 +43,7 @@ struct WatchValue<T> {
 impl<T: Clone> WatchSender<T> {
     /// Creates a channel with its first value.
     pub fn new(value: T) -> Self {
-        let state = Mutex::new(WatchValue { value, open: true });
+        let state = RwLock::new(WatchValue { value, open: true });
         Self { shared: Arc::new(WatchChannel { state, changed: Notify::new() }) }
     }
 
@@ -54,19 +55,19 @@ impl<T: Clone> WatchSender<T> {
     /// Replaces the value and wakes all waiting tasks.
     pub fn set(&self, value: T) {
         // The old value is dropped after the lock is released.
-        let _old = std::mem::replace(&mut self.shared.lock().value, value);
+        let _old = std::mem::replace(&mut self.shared.state.write().ignore_poison().value, value);
         self.shared.changed.notify_waiters();
     }
 
     /// The value.
     pub fn get(&self) -> T {
-        self.shared.lock().value.clone()
+        self.shared.read().value.clone()
     }
 }
 
 impl<T> Drop for WatchSender<T> {
     fn drop(&mut self) {
-        self.shared.lock().open = false;
+        self.shared.state.write().ignore_poison().open = false;
         self.shared.changed.notify_waiters();
     }
 }
@@ -74,12 +75,18 @@ impl<T> Drop for WatchSender<T> {
 impl<T: Clone> WatchReceiver<T> {
     /// The newest value. It stays readable after the sender is gone.
     pub fn get(&self) -> T {
-        self.shared.lock().value.clone()
+        self.shared.read().value.clone()
+    }
+
+    /// The newest value; `None` once the sender is gone.
+    pub(crate) fn get_if_open(&self) -> Option<T> {
+        let state = self.shared.read();
+        state.open.then(|| state.value.clone())
     }
 
     /// Whether the sender still exists.
     pub fn is_open(&self) -> bool {
-        self.shared.lock().open
+        self.shared.read().open
     }
 
     /// Waits until `wanted` accepts the value, and returns it; `None` if the sender is gone before that. Skips values
@@ -90,7 +97,7 @@ impl<T: Clone> WatchReceiver<T> {
             // From here on no change is missed.
             changed.as_mut().enable();
             let (value, open) = {
-                let state = self.shared.lock();
+                let state = self.shared.read();
                 (state.value.clone(), state.open)
             };
             if wanted(&value) {
@@ -111,14 +118,15 @@ impl<T> Clone for WatchReceiver<T> {
 }
 
 impl<T> WatchChannel<T> {
-    fn lock(&self) -> MutexGuard<'_, WatchValue<T>> {
-        self.state.lock().ignore_poison()
+    fn read(&self) -> RwLockReadGuard<'_, WatchValue<T>> {
+        self.state.read().ignore_poison()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::sync::Mutex;
 
     #[tokio::test]
     async fn waiting_tasks_are_woken_in_order() {

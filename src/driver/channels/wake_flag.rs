@@ -62,8 +62,10 @@ impl Wake for WakeFlagState {
     }
 
     fn wake_by_ref(self: &Arc<Self>) {
-        if !self.is_woken.swap(true, Ordering::AcqRel) {
-            self.task.get().into_iter().for_each(Waker::wake_by_ref);
+        if !self.is_woken.swap(true, Ordering::AcqRel)
+            && let Some(task) = self.task.get()
+        {
+            task.wake_by_ref();
         }
     }
 }

@@ -75,7 +75,7 @@ impl RoleTaskControl {
 
     /// Whether the role has been asked to end.
     pub fn is_stop_requested(&self) -> bool {
-        self.stop.get() || !self.stop.is_open()
+        self.stop.get_if_open().unwrap_or(true)
     }
 
     /// The current fencing token.

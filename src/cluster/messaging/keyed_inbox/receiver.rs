@@ -1,5 +1,6 @@
 //! [`KeyReceiver`]: takes the messages for one key.
 
+use std::cell::LazyCell;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -63,13 +64,15 @@ impl KeyReceiver {
 
     fn poll_item(&self, context: &Context<'_>) -> Poll<Option<InboxItem>> {
         let mut abandoned = AbandonedCalls::default();
-        let now = Instant::now();
+        let now = LazyCell::new(Instant::now);
         let state = &mut *self.inbox.lock();
         let queue = state.queues.get_mut(&self.key).filter(|queue| queue.generation == self.generation);
         let Some(queue) = queue else { return Poll::Ready(None) };
         queue.until_started = None;
         queue.busy_since = None;
-        state.bytes -= queue.take_hopeless_calls(now, &mut abandoned);
+        if !queue.calls.is_empty() {
+            state.bytes -= queue.take_hopeless_calls(*now, &mut abandoned);
+        }
         if !abandoned.shed.is_empty() {
             self.inbox.router.overloads.note(&self.inbox.role);
         }
@@ -89,7 +92,7 @@ impl KeyReceiver {
         state.bytes -= call.body.encoded_len();
         queue.has_served = true;
         queue.recent_calls.add(now.saturating_duration_since(self.inbox.attached));
-        queue.busy_since = Some(now);
+        queue.busy_since = Some(*now);
         Poll::Ready(Some(call))
     }
 }

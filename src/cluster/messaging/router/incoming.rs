@@ -69,7 +69,7 @@ impl IncomingMessageHandler for MessageRouter {
             std::mem::take(&mut calls.waiting)
         };
         drop(waiting);
-        let roles = std::mem::take(&mut *self.roles.lock().ignore_poison());
+        let roles = std::mem::take(&mut *self.roles.write().ignore_poison());
         let handlers = self.handlers.lock().ignore_poison().take().unwrap_or_default();
         let leftovers = std::mem::take(&mut *self.pending_casts.lock().ignore_poison());
         for (to, inbox) in roles.into_iter().chain(handlers) {

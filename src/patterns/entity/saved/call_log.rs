@@ -83,11 +83,12 @@ impl CallLog {
 
     /// If it does not fit, it forgets what has expired, and then the oldest.
     pub(super) fn encode_within(&mut self, room: usize, now: Stamp) -> Bytes {
-        if wire::encoded_len(self) > room {
+        let length = wire::encoded_len(self);
+        if length > room {
             self.forget_expired(now);
             while wire::encoded_len(self) > room && self.shrink() {}
         }
-        wire::encode(self).into()
+        wire::encode_append(Vec::with_capacity(length), self).into()
     }
 
     pub(super) fn recall(&self, call: &CallId, now: Stamp) -> Recall {

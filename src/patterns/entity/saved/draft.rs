@@ -111,8 +111,8 @@ impl DraftContent {
     ///
     /// The last save of a former host may arrive after the takeover. If that has ruled it out, it is replaced unread:
     /// to begin again from it would repeat the call or the alarm that has just run.
-    pub(super) fn follow_rows(&mut self, rows: ReplicaShareRows, takeover: Ballot) -> bool {
-        if rows == self.rows {
+    pub(super) fn follow_rows(&mut self, rows: &ReplicaShareRows, takeover: Ballot) -> bool {
+        if *rows == self.rows {
             self.takeover = takeover;
             return true;
         }
@@ -122,7 +122,7 @@ impl DraftContent {
         let are_late_saves = !arrived.is_empty() && arrived.iter().all(|version| takeover.rules_out(version));
         let goes_on = are_late_saves && self.is_changed && self.takeover == takeover;
         if goes_on {
-            self.rows = rows;
+            self.rows.clone_from(rows);
         }
         goes_on
     }

@@ -221,7 +221,7 @@ impl Saver {
             if let Some(written) = saved.states.replace(&self.key, &content.rows, &content.version)? {
                 break written;
             }
-            if !content.follow_rows(saved.states.read(&self.key), takeover) {
+            if !content.follow_rows(&saved.states.read(&self.key), takeover) {
                 return Err(SaveFailure::Replaced);
             }
         };

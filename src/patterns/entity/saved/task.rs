@@ -95,7 +95,6 @@ impl<E: SavedEntity> EntityTask<'_, E> {
     /// `Ok` is an answer that must wait until the draft is safe, and `Err` one that shows nothing of it.
     async fn serve(&mut self, request: Request, from: ReplicaId) -> Result<Answer, Answer> {
         let generation = self.refresh_draft()?;
-        let now = self.saver.now();
         match request {
             Request::Call(id, call) => return self.answer_call(generation, &id, Turn::Call(&call, from)).await,
             Request::Idempotent(call) => {
@@ -115,6 +114,7 @@ impl<E: SavedEntity> EntityTask<'_, E> {
                 return Ok(Answer::Reply(outbox.into()));
             }
             Request::Delivered(report) => {
+                let now = self.saver.now();
                 self.saver.with_content(generation, |content| content.note_delivery(&report, now))?;
             }
         }
@@ -170,7 +170,9 @@ impl<E: SavedEntity> EntityTask<'_, E> {
         let Saver { shard, key, .. } = self.saver;
         let takeover = shard.takeover().ok_or(Answer::Repeat)?;
         let mut draft = self.saver.draft();
-        if draft.content.as_mut().is_some_and(|content| !content.follow_rows(shard.saved.states.read(key), takeover)) {
+        if let Some(content) = &mut draft.content
+            && !content.follow_rows(&shard.saved.states.shares(key).live, takeover)
+        {
             draft.discard();
         }
         if draft.content.is_none() {
